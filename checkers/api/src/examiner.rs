@@ -38,6 +38,11 @@ impl Examiner {
         self
     }
 
+    /// The names of the checkers.
+    pub fn names(&self) -> impl Iterator<Item = &'static str> {
+        self.checkers.iter().map(|checker| checker.name())
+    }
+
     /// The obligations that a run must meet.
     pub fn obligations(&self) -> &[Obligation] {
         &self.obligations

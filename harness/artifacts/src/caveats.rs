@@ -5,8 +5,8 @@ use std::time::Duration;
 use duress_checker_api::{FaultSpan, Verdict};
 use duress_core::history::Time;
 use duress_core::plugin::{OptionDefault, TargetFacts, Value};
+use duress_engine::scenario::fault_model_caveat;
 use duress_engine::{Engine, RunDir, RunResults, program};
-use duress_fault::Kind;
 use duress_health::stats;
 use duress_report::text::shell_path;
 use duress_scenario::{Faults, Scenario};
@@ -83,33 +83,5 @@ fn outage_caveat(checked: &RunResults, facts: &TargetFacts) -> Option<String> {
         length.as_secs_f64(),
         duress_fault::standard_description(&fault.what),
         facts.assumes
-    ))
-}
-
-/// States the target's relevant assumption if the scenario or `extra_kinds` includes Byzantine faults or disk faults
-/// that damage synced data.
-pub fn fault_model_caveat(scenario: &Scenario, extra_kinds: &[Kind]) -> Option<String> {
-    let mut kinds = extra_kinds.to_vec();
-    match &scenario.faults {
-        Faults::None => {}
-        Faults::Planned(plan) => kinds.extend(&plan.kinds),
-        Faults::Scripted(faults) => kinds.extend(faults.iter().map(|timed| timed.fault.kind())),
-    }
-    if kinds.contains(&Kind::Byzantine) {
-        let assumption = match scenario.target.facts().liars {
-            0 => "The target assumes that no node is Byzantine".to_owned(),
-            max_byzantine => format!("The target tolerates Byzantine faults in at most {max_byzantine} of its nodes"),
-        };
-        return Some(format!("{assumption}. Violations are expected beyond that limit."));
-    }
-    if let Some(kind) = kinds.iter().find(|kind| matches!(kind, Kind::Wipe | Kind::Restore | Kind::Damage)) {
-        return Some(format!(
-            "The {kind} fault destroys synced data. Check whether the target claims to survive that."
-        ));
-    }
-    let disks = kinds.iter().find(|kind| matches!(kind, Kind::BitFlip | Kind::SyncLies))?;
-    Some(format!(
-        "The target assumes that synced data stays intact. Violations are expected under {} faults.",
-        disks.name()
     ))
 }

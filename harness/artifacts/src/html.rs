@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use duress_checker_api::{Run, Verdict, check_all, text};
+use duress_checker_api::{Run, Verdict, text};
 use duress_core::plugin::TargetFacts;
 use duress_engine::simulation::simulator;
 use duress_engine::{Engine, RunDir, RunResults, assemble, hunt, node_logs, program, scenario};
@@ -108,8 +108,9 @@ pub fn store(engine: &Engine, page: &HtmlReport<'_>, directory: &RunDir) {
     store_html(engine, &page.html(), directory);
 }
 
+/// Replaces a report without following links, because a resumed hunt's directory may come from elsewhere.
 fn store_html(engine: &Engine, html: &str, directory: &RunDir) {
-    if let Err(error) = std::fs::write(directory.report(), html) {
+    if let Err(error) = duress_engine::files::replace(&directory.report(), html.as_bytes()) {
         engine.warn(&format!("{}: cannot write {}: {error}", program::name(), directory.report().display()));
     }
 }
@@ -130,8 +131,8 @@ fn describe_drill(scenario: &Scenario, run: &Run<'_>) -> String {
 /// The diagrams of a finding. A hunt keeps only the text of a violation, so the shrunk history is checked again.
 fn finding_diagrams(engine: &Engine, finding: &hunt::Finding) -> String {
     let Ok(run) = Run::new(&finding.shrunk.run.events, false) else { return String::new() };
-    let checkers = simulator(engine).checkers(&finding.shrunk.case.scenario);
-    let mut reports = check_all(&run, &checkers, &duress_hunt::BUDGET.into()).reports.into_iter();
+    let examiner = simulator(engine).checkers_for(&finding.shrunk.case.scenario, &finding.property);
+    let mut reports = examiner.decide(&run, &duress_hunt::BUDGET.into()).results.reports.into_iter();
     let report = reports.find(|report| report.summary == finding.shrunk.violation.summary);
     counterexample_diagrams(&report.unwrap_or_else(|| finding.report(Some(&run))), &run)
 }

@@ -6,8 +6,10 @@
 mod capture;
 pub mod caveats;
 pub mod ci;
-pub mod counterexample;
 pub mod diagram;
 pub mod html;
+pub mod hunt;
 pub mod messages;
 mod program_trace;
+
+pub use duress_engine::counterexample;

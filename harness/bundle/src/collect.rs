@@ -126,12 +126,12 @@ fn process_finding(engine: &Engine, file: &Path, header: ReproHeader) -> Result<
     let (text, name) = (String::from_utf8_lossy(&files::read(file)?).into_owned(), file.display().to_string());
     let scenario = Scenario::parse_stored(&text, &name, &engine.definitions());
     let scenario = scenario.map_err(|error| Failure::Usage(error.to_string()))?;
-    let fingerprint = header.simulation.map(|fingerprint| format!("{:#}\n", serde_json::json!(fingerprint)));
+    let fingerprint = header.simulation.as_ref().map(|fingerprint| format!("{:#}\n", serde_json::json!(fingerprint)));
     let texts = [("scenario.yaml", Some(scenario.to_yaml())), (RunFingerprint::FILE, fingerprint)];
     let part = |(name, text): (&str, Option<_>)| Some(Part { name: name.into(), from: PartSource::Text(text?) });
     let violation = summarized(file).unwrap_or_else(|| {
         let summary = format!("the {} checker found a violation", header.checker);
-        Violation { property: header.checker, explanation: vec![summary.clone()], summary }
+        Violation { property: header.checker.clone(), explanation: vec![summary.clone()], summary }
     });
     let parts = texts.into_iter().filter_map(part).collect();
     Ok(Gathered { scenario, parts, repro: None, violation: Some(violation), simulated: false })

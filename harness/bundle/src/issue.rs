@@ -195,7 +195,7 @@ impl Issue<'_> {
             let _ = writeln!(text, "{}\n\n{}\n", self.inline(&repro.summary), self.inline(&note));
             return;
         }
-        let outcome = check_run(&run, &simulator.checkers(&repro.case.scenario), &BUDGET);
+        let outcome = check_run(&run, &simulator.checkers_for(&repro.case.scenario, &repro.property), &BUDGET);
         let violation = outcome.violation_of(&repro.property);
         for point in counterexample::render(&run.events, violation.map_or(&[][..], |violation| &violation.core)) {
             let _ = writeln!(text, "{}", self.inline(&point));

@@ -1,32 +1,27 @@
 //! `duress hunt`: searches many runs for a violation.
 
-mod coverage;
 pub(crate) mod live;
-mod real;
-mod real_report;
-mod report;
+mod progress;
 mod shard;
 
-use std::io::IsTerminal;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
-use std::sync::Arc;
 
 use clap::Args;
-use duress_artifacts::caveats::fault_model_caveat;
+use duress_artifacts::hunt::{ci_report, coverage, store_pages};
 use duress_checker_api::{Class, Verdict};
-use duress_engine::files::write;
-use duress_engine::hunt::{Finding, Hunt, HuntEvent, HuntOptions, HuntReport, Regression, Search};
-use duress_engine::scenario::{describe, duration, fresh_seed, resolve};
-use duress_engine::{Failure, SIM, program, program_sim};
-use duress_fault::Kind;
-use duress_hunt::{Divergence, ExtraFaults, HuntProgress, HuntSummary, statistics};
+use duress_engine::hunt::{FinishedHunt, Hunt, HuntEvent, HuntRequest, Resume, Search};
+use duress_engine::scenario::{duration, resolve};
+use duress_engine::{Failure, program};
+use duress_hunt::statistics::grouped;
+use duress_report::terminal;
 use duress_report::text::shell_path;
 use duress_scenario::Scenario;
+use tabled::builder::Builder;
 
+use self::progress::Progress;
 use crate::args::{ReportArgs, ScenarioArgs};
 use crate::frontend::engine;
-use crate::json;
 use crate::shard::ShardArgs;
 use crate::{backends, console, reports};
 
@@ -46,13 +41,17 @@ Examples:
   # The same programs in virtual time, with an exact replay
   duress hunt examples/systems/redis.yaml --backend sim
 
-Each run varies the faults and their timing; the simulator also varies the network and the load. A guided
-search finds deep bugs sooner, and a random one bounds the failure rate. A failing run is shrunk and saved as
-a *.repro.yaml file for `duress replay`. Ctrl-C stops the hunt and reports the results so far. Add -v for
-coverage tables.
+Some runs are the scenario as written, with its steps and limits. The others vary the faults and their
+timing; the simulator also varies the network and the load. A failing run is shrunk and saved as a
+*.repro.yaml file for `duress replay`. Ctrl-C stops the hunt and reports the results so far, and --resume
+continues it. Add -v for coverage tables.
 
-Exit codes: 0 no violation; 1 a guarantee was violated, a node panicked, or the cluster did not recover;
-2 no run was conclusive, or the hunt was interrupted without a finding; 254 harness failure; 255 usage error.";
+Exit codes: 0 no violation; 1 a guarantee or a limit was violated, a node panicked, or a simulated cluster did
+not recover; 2 the scenario as written or most runs had no verdict, or the hunt was interrupted without a
+finding; 254 harness failure; 255 usage error.";
+
+/// The number of a counterexample's steps that the terminal shows for processes without `-v`.
+const MAX_STEPS: usize = 12;
 
 fn seeds(text: &str) -> Result<u64, String> {
     text.parse().ok().filter(|seeds| *seeds > 0).ok_or_else(|| "expected a whole number, 1 or more".into())
@@ -65,7 +64,7 @@ pub(crate) struct HuntArgs {
     /// Where to run (see `list backends`) [default: sim, or local for targets that run real programs]
     #[arg(long, alias = "world", value_name = "NAME", value_parser = backends::worlds())]
     backend: Option<String>,
-    /// Duration of each run's workload; simulated runs may be shorter [default: the scenario's]
+    /// Duration of each run's workload; varied runs of state machines are shorter [default: the scenario's]
     #[arg(long, value_name = "DURATION")]
     duration: Option<String>,
     /// Number of runs
@@ -75,7 +74,7 @@ pub(crate) struct HuntArgs {
     /// guided, or random with --runs or a script of faults]
     #[arg(long, value_name = "guided|random")]
     pub(crate) search: Option<Search>,
-    /// Directory in which guided searches of state machines share their most promising cases
+    /// Directory in which guided searches share their most promising cases
     #[arg(long, value_name = "DIR")]
     pub(crate) corpus: Option<PathBuf>,
     /// Time limit for the search [default: 60s, 10m for processes, or none with --runs]
@@ -84,7 +83,7 @@ pub(crate) struct HuntArgs {
     /// Number of threads, or of real clusters at once [default: one thread per core, or clusters up to 80 % CPU load]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=512))]
     pub(crate) jobs: Option<u16>,
-    /// Continue after the first finding, and group findings by violated property
+    /// Continue after the first finding, and group findings by violated property and kind of failure
     #[arg(long)]
     pub(crate) keep_going: bool,
     /// Fault kinds to add to the scenario's (`duress list faults`): power-loss, slow-disk, clock-rate, slow, …, or none
@@ -94,232 +93,141 @@ pub(crate) struct HuntArgs {
     /// Time limit for shrinking each finding [default: 30s, or 5m for processes]
     #[arg(long, value_name = "DURATION")]
     pub(crate) shrink: Option<String>,
+    /// Directory of failing seeds, which run first and to which new ones are added [default: duress-seeds, if it exists]
+    #[arg(long, value_name = "DIR", conflicts_with = "shard")]
+    regressions: Option<PathBuf>,
+    /// Continue the scenario's latest hunt, or a --shard, without repeating its runs
+    #[arg(long)]
+    resume: bool,
     #[command(flatten)]
-    real: real::RealHuntArgs,
+    reruns: RerunArgs,
     #[command(flatten)]
     pub(crate) shard: ShardArgs,
     #[command(flatten)]
     pub(crate) reports: ReportArgs,
 }
 
+#[derive(Debug, Args)]
+#[command(next_help_heading = "Real processes and simulated programs")]
+struct RerunArgs {
+    /// Runs without the failure before shrinking rejects a smaller schedule [default: 3]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=100))]
+    tries: Option<u16>,
+    /// Reruns that measure how often a finding reproduces [default: 10, or 2 in the simulator]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(0..=1000))]
+    confirm: Option<u16>,
+}
+
 /// The directory of regression seeds. The user opts in by creating it.
 const REGRESSIONS: &str = "duress-seeds";
 
 impl HuntArgs {
-    fn options(&self) -> Result<HuntOptions, Failure> {
-        Ok(HuntOptions {
-            seeds: self.seeds,
-            search: self.search,
-            corpus: self.corpus.clone(),
-            time: self.time.as_ref().map(|text| duration("--time-limit", text)).transpose()?,
-            jobs: self.jobs.map(usize::from),
-            keep_going: self.keep_going,
-            also: self.also.clone(),
-            shrink: duration("--shrink", self.shrink.as_deref().unwrap_or("30s"))?,
-            out: Some(self.scenario_args.out.clone()),
-            regressions: Some(PathBuf::from(REGRESSIONS)).filter(|folder| folder.is_dir()),
-        })
+    fn request(&self, scenario: &Scenario) -> Result<HuntRequest, Failure> {
+        let mut request = HuntRequest::new(engine(), scenario, self.backend.as_deref())?;
+        let RerunArgs { tries, confirm } = self.reruns;
+        if let Some(flag) =
+            tries.map(|_| "--tries").or(confirm.map(|_| "--confirm")).filter(|_| request.backend.is_none())
+        {
+            return Err(Failure::Usage(format!(
+                "{flag} applies only to real processes and simulated programs, and this hunt simulates state \
+                 machines; remove it, or add --backend {}",
+                engine().default_backend()
+            )));
+        }
+        request.tries = tries.map_or(request.tries, usize::from);
+        request.confirm = confirm.map_or(request.confirm, usize::from);
+        request.resume = if self.resume { Resume::Latest } else { Resume::No };
+        request.source.clone_from(&self.scenario_args.scenario);
+        let options = &mut request.options;
+        (options.seeds, options.search, options.keep_going) = (self.seeds, self.search, self.keep_going);
+        (options.corpus, options.also, options.jobs) =
+            (self.corpus.clone(), self.also.clone(), self.jobs.map(usize::from));
+        options.time = self.time.as_ref().map(|text| duration("--time-limit", text)).transpose()?;
+        options.shrink = self.shrink.as_ref().map_or(Ok(options.shrink), |text| duration("--shrink", text))?;
+        options.out = Some(self.scenario_args.out.clone());
+        options.regressions =
+            self.regressions.clone().or(Some(PathBuf::from(REGRESSIONS)).filter(|folder| folder.is_dir()));
+        Ok(request)
     }
 }
 
 pub(crate) fn hunt(args: &HuntArgs) -> Result<ExitCode, Failure> {
     crate::report_files::begin(&args.reports, None);
     let scenario_args = &args.scenario_args;
-    let scenario =
-        resolve(engine(), scenario_args.scenario.as_deref(), &scenario_args.options(args.duration.as_deref()))?;
-    match (select_backend(args, &scenario)?, args.shard.shard) {
-        (backend, Some(shard)) => shard::hunt(args, &scenario, backend, shard),
-        (None, None) => simulated(args, scenario),
-        (Some(backend), None) => real::hunt(args, &scenario, backend),
+    let (file, as_json) = (scenario_args.scenario.as_deref(), scenario_args.json);
+    let scenario = resolve(engine(), file, &scenario_args.options(args.duration.as_deref()))?;
+    let request = args.request(&scenario)?;
+    if let Some(shard) = args.shard.shard {
+        return shard::hunt(args, &scenario, request, shard);
     }
-}
-
-/// The backend of the hunt, or `None` for simulated state machines.
-fn select_backend<'a>(args: &'a HuntArgs, scenario: &Scenario) -> Result<Option<&'a str>, Failure> {
-    let default = if engine().target_of(scenario)?.machines().is_some() { SIM } else { backends::default() };
-    let backend = args.backend.as_deref().unwrap_or(default);
-    Ok((backend != SIM || program_sim::applies(engine(), scenario)).then_some(backend))
-}
-
-fn simulated(args: &HuntArgs, mut scenario: Scenario) -> Result<ExitCode, Failure> {
-    args.real.refuse(false)?;
-    scenario.seed.get_or_insert_with(fresh_seed);
-    let scenario_args = &args.scenario_args;
-    let progress = Arc::new(HuntProgress::default());
-    live::stop_on_signal(progress.clone())?;
-    live::show_one_panic();
-    let hunt = Hunt::new(engine(), &scenario, &args.options()?)?;
-    let directory = hunt.directory().expect("`out` is set").clone();
-    let search_options = hunt.options().clone();
-    let print_line = |line: String| {
-        if !scenario_args.json {
-            println!("{line}");
-        }
-    };
-    print_line(describe(&scenario));
-    let extras: Vec<&str> = search_options.extras.kinds.iter().map(|extra| extra.standard_name()).collect();
-    if !extras.is_empty() {
-        print_line(format!("Additional faults: {}", extras.join(", ")));
-    }
-    if !scenario_args.json {
-        println!(
-            "Search: {}, first seed: {}, threads: {}",
-            hunt.strategy().search,
-            search_options.base,
-            search_options.jobs
-        );
-        console::print_path("Run directory", directory.path());
-        println!();
-    }
-    let mut spinner = None;
-    let report = hunt.run(&progress, &mut |event| {
-        if !scenario_args.json {
-            show_event(event, &progress, &mut spinner);
-        }
-    })?;
-    let assumption_note = fault_model_caveat(&scenario, &search_options.extras.kinds)
-        .or_else(|| assumption(&scenario, &search_options.extras));
-    let mut results = results(&report, assumption_note.as_deref());
-    let mut stored = json::to_value(&results);
-    if let Some(fields) = stored.as_object_mut() {
-        fields.remove("report");
-    }
-    write(&directory.path().join("hunt.json"), format!("{stored:#}\n").as_bytes())?;
-    let stored = json::to_value(&results.coverage);
-    write(&directory.path().join("coverage.json"), format!("{stored:#}\n").as_bytes())?;
-    let outcome = report::HuntReporter { scenario: &scenario, report: &report };
-    if !args.reports.no_report {
-        outcome.page(&directory);
-    }
-    if scenario_args.json {
-        results.report =
-            directory.report().is_file().then(|| directory.report()).map(|file| file.to_string_lossy().into_owned());
-        console::json(Some(&scenario), &results);
+    let hunt = run(args, &scenario, &request, &|_| {})?;
+    let page = hunt.directory.as_ref().map(|directory| directory.report()).filter(|_| !args.reports.no_report);
+    if as_json {
+        let mut output = hunt.output();
+        output.report = page.filter(|page| page.is_file()).map(|page| page.to_string_lossy().into_owned());
+        console::json(Some(&hunt.scenario), &output);
     } else {
-        if console::options().verbose {
-            print_line(coverage::table(&report.coverage));
-            print_line(facts(&report.stats));
-        } else {
-            print_line(coverage::summary(&report.coverage));
-        }
-        let features = report.stats.guided.as_ref().map(|guided| guided.features);
-        let guidance = crate::guidance::guidance(features, &report.stats.marks);
-        guidance.into_iter().for_each(|(label, value)| print_line(format!("{label}: {value}")));
-        assumption_note.into_iter().for_each(print_line);
-        print_line(report.conclusion());
-        if let Some(file) = &report.undecided {
-            print_line(format!("\nFirst inconclusive run: {} replay {} --trace", program::name(), shell_path(file)));
-        }
-        if !args.reports.no_report {
-            console::print_path("\nReport", &directory.report());
-        }
+        print(&hunt);
+        page.inspect(|page| console::print_path("\nReport", page));
     }
-    let ci_report = outcome.ci_report(scenario_args.scenario.as_deref(), &directory);
-    Ok(reports::publish_with_exit_code(&args.reports, &[ci_report], report.verdict, scenario_args.json))
-}
-
-fn show_event(event: HuntEvent<'_>, progress: &Arc<HuntProgress>, spinner: &mut Option<live::Spinner>) {
-    match event {
-        HuntEvent::RegressionFailed(Regression { kind, number }, file) => {
-            println!("Regression {kind} {number} in {} still fails", file.display())
-        }
-        HuntEvent::RegressionsPassed(count, kind, file) => {
-            println!("{count} regression {kind}s in {} passed", file.display())
-        }
-        HuntEvent::SearchStarted => {
-            *spinner = std::io::stderr().is_terminal().then(|| live::Spinner::start(progress.clone()))
-        }
-        HuntEvent::SearchEnded => *spinner = None,
-        HuntEvent::RegressionAdded(kind, file) => println!("Saved the {kind} to {}", file.display()),
-        HuntEvent::Totals(stats) => println!("{}", summary(stats)),
-        HuntEvent::Found(finding, runs) => {
-            println!("\n{}\n  Replay: {}", finding.describe(runs), finding.replay(engine()))
-        }
+    let conclusion = hunt.conclusion();
+    let code = reports::publish_with_exit_code(&args.reports, &[ci_report(&hunt)], conclusion.verdict, as_json);
+    let broken = hunt.totals().undecided.iter().find(|(_, runs)| runs.class == Class::Infrastructure);
+    match broken.filter(|_| (conclusion.verdict, conclusion.class) == (Verdict::Unknown, Some(Class::Infrastructure))) {
+        Some((reason, _)) => Err(Failure::infrastructure("the hunt failed", reason)),
+        None => Ok(code),
     }
 }
 
-fn summary(stats: &HuntSummary) -> String {
-    let elapsed = stats.elapsed.as_secs_f64().max(0.001);
-    let [ok, fail, info] = stats.operations.map(statistics::grouped);
-    format!(
-        "{} runs in {elapsed:.1} s ({:.0}/s)\n{:.0} s simulated ({:.0} x real time), {:.1} M \
-         events/s\nOperations: {ok} ok, {fail} fail, {info} info (indeterminate)",
-        statistics::grouped(stats.runs),
-        stats.runs as f64 / elapsed,
-        stats.simulated.as_secs_f64(),
-        stats.simulated.as_secs_f64() / elapsed,
-        stats.events as f64 / 1e6 / elapsed,
-    )
-}
-
-fn results(report: &HuntReport, assumption: Option<&str>) -> json::HuntOutput {
-    let (stats, verdict) = (&report.stats, report.verdict);
-    let findings: Vec<_> = report.findings.iter().map(json::FindingRow::from).collect();
-    let nondeterminism =
-        stats.nondeterminism.as_ref().map(|Divergence { seed, event, first, second }| json::DivergenceRow {
-            seed: *seed,
-            event: *event,
-            first: first.as_ref().map(ToString::to_string),
-            second: second.as_ref().map(ToString::to_string),
-        });
-    let inconclusive = (verdict == Verdict::Unknown).then_some(Class::Inconclusive);
-    let class = report.findings.iter().map(Finding::class).max().or(inconclusive);
-    json::HuntOutput {
-        verdict,
-        class,
-        interrupted: stats.interrupted,
-        statistics: stats.statistics(),
-        search: if stats.guided.is_some() { Search::Guided } else { Search::Random }.to_string(),
-        features: stats.guided.as_ref().map(|guided| guided.features),
-        marks: stats.marks.clone(),
-        runs: stats.runs,
-        clean: stats.clean(),
-        failed: stats.failed,
-        unknown: stats.unknown,
-        first_unknown_seed: stats.first_unknown,
-        reasons: stats.reasons.clone(),
-        failure_rate_at_most: stats.failure_rate_at_most(),
-        operations: json::OutcomeCounts {
-            ok: stats.operations[0],
-            fail: stats.operations[1],
-            info: stats.operations[2],
-        },
-        events: stats.events,
-        simulated_s: stats.simulated.as_secs_f64(),
-        elapsed_s: stats.elapsed.as_secs_f64(),
-        findings,
-        facts: stats.facts.clone(),
-        coverage: coverage::json_rows(&report.coverage),
-        assumption: assumption.as_ref().map(ToString::to_string),
-        first_unknown_repro: report.undecided.as_ref().map(|file| file.to_string_lossy()).map(String::from),
-        nondeterminism,
-        report: None,
-        real: None,
+/// Runs a hunt with progress output and signal handling, and stores its HTML reports.
+fn run(
+    args: &HuntArgs,
+    scenario: &Scenario,
+    request: &HuntRequest,
+    observe: &(dyn Fn(&HuntEvent<'_>) + Sync),
+) -> Result<FinishedHunt, Failure> {
+    let progress = Progress::new(request, args.scenario_args.json);
+    let notify = |event: HuntEvent<'_>| {
+        observe(&event);
+        progress.show(event);
+    };
+    let interrupter = live::interrupt_hunt_on_signal(request.progress.clone())?;
+    live::show_one_panic();
+    let hunt = Hunt::new(engine(), scenario, request, &notify)?;
+    interrupter.get_or_init(|| hunt.interrupter());
+    progress.announce(&hunt);
+    let hunt = hunt.run()?;
+    if !args.reports.no_report {
+        store_pages(engine(), &hunt);
     }
+    Ok(hunt)
 }
 
-/// The facts that nodes reported, with their counts.
-fn facts(stats: &HuntSummary) -> String {
-    let fact = |(name, count): (&smol_str::SmolStr, &u64)| format!("{name} {} times", statistics::grouped(*count));
-    let facts: Vec<String> = stats.facts.iter().map(fact).collect();
-    if facts.is_empty() { String::new() } else { format!("Events reported by nodes: {}\n", facts.join(", ")) }
-}
-
-/// The target's clock assumption, and whether this hunt's faults respected it.
-fn assumption(scenario: &Scenario, extras: &ExtraFaults) -> Option<String> {
-    let facts = scenario.target.facts();
-    let drift = facts.clock_drift_ppm?;
-    let clock_faults: Vec<&str> = extras.excessive_clock_faults().into_iter().map(Kind::name).collect();
-    Some(match clock_faults.is_empty() {
-        false => format!(
-            "Note: {} exceeded the target's clock assumption ({}, {drift} ppm), which may explain a violation.",
-            clock_faults.join(" and "),
-            facts.assumes
-        ),
-        true => format!(
-            "Note: generated clock faults stayed within the target's assumption ({}, {drift} ppm). To exceed \
-             it, add --also clock-jump,clock-rate.",
-            facts.assumes
-        ),
-    })
+fn print(hunt: &FinishedHunt) {
+    let (totals, options) = (hunt.totals(), console::options());
+    // The counterexample of state machines is minimal.
+    let max_steps = if options.verbose || totals.processes.is_none() { usize::MAX } else { MAX_STEPS };
+    for finding in &totals.findings {
+        println!("\n{}\n  Replay: {}", finding.describe(totals.runs, max_steps), hunt.replay_command(finding));
+    }
+    println!();
+    totals.overview().iter().for_each(|(label, value)| println!("{label}: {value}"));
+    let output = hunt.output();
+    if options.verbose {
+        for matrix in coverage::matrices(&output.coverage) {
+            println!("\n{}", terminal::rendered(Builder::from(matrix), options));
+        }
+        coverage::untested(&output.coverage).inspect(|untested| println!("{untested}"));
+        let facts: Vec<_> =
+            totals.facts.iter().map(|(name, count)| format!("{name} {} times", grouped(*count))).collect();
+        if !facts.is_empty() {
+            println!("Events reported by nodes: {}", facts.join(", "));
+        }
+    }
+    let undecided = output.real.iter().flat_map(|real| &real.undecided).filter_map(|runs| runs.run.as_ref());
+    undecided.for_each(|run| console::print_path("Run without a verdict", Path::new(run)));
+    if let Some(file) = &hunt.undecided {
+        println!("First inconclusive run: {} replay {} --trace", program::name(), shell_path(file));
+    }
+    println!("{}", hunt.closing_text());
 }

@@ -16,7 +16,7 @@ use duress_engine::replay::programs::ProgramRepro;
 use duress_engine::replay::{ReproHeader, ReproSource, cluster, finding_in, stored_simulation};
 use duress_engine::scenario::{describe, fresh_seed};
 use duress_engine::{Failure, RunDir, SIM, assemble, check, exit, files, program, real, replay};
-use duress_hunt::{Property, Repro};
+use duress_hunt::{Envelope, Property, Repro, ReproKind};
 use duress_scenario::Scenario;
 
 use crate::frontend::engine;
@@ -154,7 +154,8 @@ fn simulated_run(path: &Path) -> Option<(RunDir, ReproHeader)> {
     let mut reports = check::stored(&run).into_iter().flat_map(|results| results.reports);
     let checker = reports.find(|report| report.verdict == Verdict::Invalid).map(|report| report.checker.to_string());
     let version = recorded.version.clone();
-    Some((run, ReproHeader { checker: checker.unwrap_or_default(), version, run: None, simulation: Some(recorded) }))
+    let envelope = Envelope::new(ReproKind::Scenario, checker.unwrap_or_default(), version);
+    Some((run, ReproHeader { envelope, simulation: Some(recorded) }))
 }
 
 fn replay_finding(mut repro: Repro, source: ReproSource, args: &ReplayArgs) -> Result<ExitCode, Failure> {
@@ -196,14 +197,18 @@ fn replay_real_finding(bytes: &[u8], file: &str, header: ReproHeader, args: &Rep
     let usage = |error: duress_scenario::Error| Failure::Usage(error.to_string());
     // Full validation reads the files that the scenario names, so it waits for consent too.
     args.authorize(&mut Scenario::parse_stored(&text, file, &plugins).map_err(usage)?)?;
-    let mut scenario = Scenario::parse(&text, file, &[], &plugins).map_err(usage)?;
+    let checkout = std::env::current_dir().and_then(|path| path.canonicalize()).unwrap_or_default();
+    let moved = header.in_checkout(&text, &checkout).inspect(|_| {
+        eprintln!("note: the repro is from another checkout, so its files are taken from {}", checkout.display())
+    });
+    let mut scenario = Scenario::parse(moved.as_deref().unwrap_or(&text), file, &[], &plugins).map_err(usage)?;
     args.authorize(&mut scenario)?;
     scenario.seed.get_or_insert_with(fresh_seed);
-    if let Some(recorded) = header.simulation.filter(|_| backend.name() == SIM) {
-        let checker = Some(header.checker).filter(|name| !name.is_empty());
+    if let Some(recorded) = header.simulation.clone().filter(|_| backend.name() == SIM) {
+        let checker = Some(header.checker.clone()).filter(|name| !name.is_empty());
         return programs::replay(&ProgramRepro { scenario, checker, recorded }, args);
     }
-    repeat_unchanged(backend, &scenario, &Property::Checker(header.checker.as_str().into()), args)
+    repeat_unchanged(backend, &scenario, &Property::from_name(&header.checker), args)
 }
 
 fn repeat_unchanged(

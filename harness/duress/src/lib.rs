@@ -24,7 +24,7 @@
 //! | [`replay`] | simulate a violation again, exactly | |
 //! | `model_check` | explore every state of a small cluster | `model-check` |
 //! | `check`, `check_run` | check a history from Duress or another tool, or a stored run | `formats` |
-//! | `run` | run a scenario on real processes | `run` |
+//! | `run`, `hunt_processes`, `replay_processes` | use real processes or simulated programs | `run` |
 //! | `main` | give your binary the whole command line | `cli` |
 //!
 //! `cli` is the default, includes all other features and needs Linux. With `default-features = false`, only the
@@ -76,8 +76,6 @@ pub use {serde, serde_json};
 
 #[cfg(feature = "cli")]
 pub use cli::main;
-#[cfg(feature = "run")]
-pub use real::{RunOptions, run};
 #[cfg(feature = "cli")]
 pub use released::{Kits, Plugs, backend, checkers, history, kit, machine, plug, prelude, workloads};
 #[cfg(any(feature = "formats", feature = "run"))]
@@ -87,6 +85,11 @@ pub use {
     checking::{check, check_run},
     duress_check::{Input as CheckInput, Model as CheckModel, Options as CheckOptions},
     duress_formats as formats,
+};
+#[cfg(feature = "run")]
+pub use {
+    duress_engine::hunt::output as hunt_output,
+    real::{ProcessReplay, RunOptions, hunt_processes, replay_processes, run},
 };
 #[cfg(feature = "model-check")]
 pub use {

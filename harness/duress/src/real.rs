@@ -1,11 +1,17 @@
-//! Runs a scenario on real processes, through the user's binary.
+//! Runs, hunts and replays processes, through the user's binary.
 
-use std::path::PathBuf;
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
-use duress_checker_api::Results;
+use duress_checker_api::{Results, Verdict};
+use duress_engine::hunt::HuntOptions;
+use duress_engine::hunt::output::HuntOutput;
 use duress_engine::{Failure, exit, files};
+use duress_scenario::format_duration;
 use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use tempfile::TempDir;
 
 use crate::{CheckReport, ScenarioBuilder};
 
@@ -14,9 +20,10 @@ use crate::{CheckReport, ScenarioBuilder};
 pub struct RunOptions {
     /// A binary whose `main` calls `duress::main` with the scenario's plugins.
     pub binary: PathBuf,
-    /// The backend, such as `docker`, `vm` or `ssh`. Default: `local`.
+    /// The backend, such as `docker`, `vm`, `ssh`, or `sim` to simulate programs. Default: `local`, or for a replay the
+    /// simulator if the finding comes from it.
     pub backend: Option<String>,
-    /// Whether to end the run at the first violation. Register and transaction workloads support this.
+    /// Whether to end the run at the first violation. Register and transaction workloads support this, in [`run`] only.
     pub stop_on_violation: bool,
     /// The directory under which the history, the logs and the HTML report are stored. Default: a temporary directory
     /// that is removed afterwards.
@@ -62,31 +69,94 @@ struct RunOutput {
 /// # Errors
 /// If the scenario is invalid, the binary cannot be started, or the cluster cannot be deployed.
 pub fn run(scenario: &ScenarioBuilder, options: &RunOptions) -> Result<CheckReport, Failure> {
-    let yaml = scenario.build()?.to_yaml();
-    let temporary =
-        tempfile::tempdir().map_err(|e| Failure::infrastructure("cannot create a temporary directory", e))?;
-    let file = temporary.path().join("scenario.yaml");
-    files::write(&file, yaml.as_bytes())?;
+    let (temporary, file) = stored(scenario)?;
+    let mut arguments = vec!["run".into(), file.into()];
+    arguments.extend(options.stop_on_violation.then(|| "--stop-on-violation".into()));
+    arguments.extend(options.out.is_none().then(|| "--no-report".into()));
+    let RunOutput { run, results } = call(options, arguments, options.out.as_deref().unwrap_or(temporary.path()))?;
+    Ok(CheckReport::new(results, options.out.is_some().then_some(run)))
+}
 
+/// Hunts a scenario on real processes, or with the backend `sim` in simulated programs. The set-up is that of [`run`].
+///
+/// The runs and the repro files are stored under the `out` of `hunt`, or else that of `run`; one of them is required.
+/// The result is the contents of `hunt.json`.
+///
+/// # Errors
+/// If the scenario or an option is invalid, the binary cannot be started, or no run can be carried out.
+pub fn hunt_processes(scenario: &ScenarioBuilder, hunt: &HuntOptions, run: &RunOptions) -> Result<HuntOutput, Failure> {
+    let out = hunt.out.as_ref().or(run.out.as_ref());
+    let out =
+        out.ok_or_else(|| Failure::Usage("a hunt of processes needs a directory for its runs; set `out`".into()))?;
+    let (temporary, file) = stored(scenario)?;
+    let text = |value: Option<String>| value.map(OsString::from);
+    let given = [
+        ("--runs", text(hunt.seeds.map(|runs| runs.to_string()))),
+        ("--search", text(hunt.search.map(|search| search.to_string()))),
+        ("--time-limit", text(hunt.time.map(format_duration))),
+        ("--jobs", text(hunt.jobs.map(|jobs| jobs.to_string()))),
+        ("--also", text(hunt.also.as_ref().filter(|kinds| !kinds.is_empty()).map(|kinds| kinds.join(",")))),
+        ("--shrink", text(Some(format_duration(hunt.shrink)))),
+        ("--corpus", hunt.corpus.clone().map(OsString::from)),
+        ("--regressions", Some(hunt.regressions.as_deref().unwrap_or(temporary.path()).into())),
+    ];
+    let mut arguments = vec!["hunt".into(), file.into()];
+    arguments.extend(given.into_iter().filter_map(|(flag, value)| Some([flag.into(), value?])).flatten());
+    arguments.extend(hunt.keep_going.then(|| "--keep-going".into()));
+    arguments.extend(run.stop_on_violation.then(|| "--stop-on-violation".into()));
+    call(&RunOptions { backend: run.backend.clone().or(Some("local".into())), ..run.clone() }, arguments, out)
+}
+
+/// The result of [`replay_processes`].
+#[derive(Clone, Debug, Deserialize)]
+#[non_exhaustive]
+pub struct ProcessReplay {
+    /// Invalid if any run has a violation. A simulated run that differs from the recorded one is never valid.
+    pub verdict: Verdict,
+    /// The property that the repro violates.
+    pub property: String,
+    /// The number of runs that showed the violation, as a sentence.
+    pub summary: String,
+    /// For simulated programs, whether every run had the recorded trace hash.
+    pub same_run: Option<bool>,
+}
+
+/// Runs a repro from [`hunt_processes`], or a bundle, `runs` times. This starts the programs that the file names, so pass
+/// only a file that you trust.
+///
+/// # Errors
+/// If the file is malformed, the binary cannot be started, or no run can be carried out.
+pub fn replay_processes(repro: impl AsRef<Path>, runs: u32, options: &RunOptions) -> Result<ProcessReplay, Failure> {
+    let (temporary, file) = (temporary_directory()?, Path::new(".").join(repro));
+    let mut arguments = vec!["replay".into(), file.into(), "--allow-programs".into(), format!("--runs={runs}").into()];
+    arguments.extend(options.stop_on_violation.then(|| "--stop-on-violation".into()));
+    call(options, arguments, options.out.as_deref().unwrap_or(temporary.path()))
+}
+
+fn temporary_directory() -> Result<TempDir, Failure> {
+    tempfile::tempdir().map_err(|e| Failure::infrastructure("cannot create a temporary directory", e))
+}
+
+/// A temporary directory, and the scenario's file in it.
+fn stored(scenario: &ScenarioBuilder) -> Result<(TempDir, PathBuf), Failure> {
+    let (yaml, temporary) = (scenario.build()?.to_yaml(), temporary_directory()?);
+    let file = temporary.path().join("scenario.yaml");
+    files::write(&file, yaml.as_bytes()).map(|()| (temporary, file))
+}
+
+/// Runs a subcommand of the binary, which stores its runs under `out`, and parses its results.
+fn call<T: DeserializeOwned>(options: &RunOptions, arguments: Vec<OsString>, out: &Path) -> Result<T, Failure> {
     let mut command = Command::new(&options.binary);
-    command.arg("run").arg(file).args(["--json", "--out"]);
-    match &options.out {
-        Some(out) => command.arg(out),
-        None => command.arg(temporary.path().join("runs")).arg("--no-report"),
-    };
+    command.args(arguments).args(["--json", "--out"]).arg(out);
     command.args(options.backend.as_ref().map(|backend| format!("--world={backend}")));
-    command.args(options.stop_on_violation.then_some("--stop-on-violation"));
     // Under GitHub Actions, the binary would append to the job summary.
     command.env_remove("GITHUB_ACTIONS");
-
     let binary = options.binary.display();
     let output = command.output().map_err(|e| Failure::infrastructure(&format!("cannot start {binary}"), e))?;
     // A run that could not be completed prints results too, but exits with 254.
     let has_verdict = matches!(output.status.code(), Some(0..=2));
     match serde_json::from_slice(&output.stdout) {
-        Ok(RunOutput { run, results }) if has_verdict => {
-            Ok(CheckReport::new(results, options.out.is_some().then_some(run)))
-        }
+        Ok(results) if has_verdict => Ok(results),
         _ if output.status.code() == Some(exit::USAGE.into()) => Err(Failure::Usage(diagnostics(&output))),
         _ => {
             let message = format!("{binary} gave no verdict ({})\n{}", output.status, diagnostics(&output));

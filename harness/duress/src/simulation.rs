@@ -2,12 +2,12 @@
 
 use std::path::Path;
 
-use duress_engine::hunt::{Hunt, HuntOptions, HuntReport};
+use duress_engine::hunt::{Hunt, HuntOptions, HuntReport, HuntRequest};
 #[cfg(feature = "model-check")]
 use duress_engine::model_check::{ModelCheck, ModelCheckOptions, ModelCheckReport};
 use duress_engine::replay::{ReplayOptions, ReplayReport, ReproSource};
 use duress_engine::{Engine, Failure, files};
-use duress_hunt::{HuntProgress, Repro};
+use duress_hunt::Repro;
 
 use crate::ScenarioBuilder;
 
@@ -19,7 +19,8 @@ use crate::ScenarioBuilder;
 /// # Errors
 /// If the scenario or an option is invalid, the target cannot be simulated, or a repro file cannot be written.
 pub fn hunt(scenario: &ScenarioBuilder, options: &HuntOptions) -> Result<HuntReport, Failure> {
-    Hunt::new(&scenario.engine, &scenario.build()?, options)?.run(&HuntProgress::default(), &mut |_| {})
+    let request = HuntRequest::simulated(options.clone());
+    Ok(Hunt::new(&scenario.engine, &scenario.build()?, &request, &|_| {})?.run()?.into())
 }
 
 /// Simulates a repro from [`Finding::repro`](crate::Finding::repro) or [`read_repro`], and reports whether its violation

@@ -15,7 +15,7 @@ use duress_core::seed::Seed;
 use duress_fault::Kind;
 use duress_health::crashes::UnexpectedExits;
 use duress_health::service_level::ServiceLevel;
-use duress_scenario::{CheckerConfig, Faults, Limits, Scenario, Workload};
+use duress_scenario::{CheckerConfig, Limits, Scenario, Workload};
 use duress_standard_workloads::custom;
 use duress_target_api::client::RetryPolicy;
 use duress_workload_api::{CombinedGenerator, ConfiguredWorkload, Generator, WorkloadSize};
@@ -42,7 +42,7 @@ pub fn require_simulatable(engine: &Engine, scenario: &Scenario) -> Result<(), F
         if let Some(refusal) = duress_hunt::unsupported_fault(scenario, &[]) {
             return Err(Failure::Usage(refusal));
         }
-        return require_supported(engine, scenario, &fault_kinds(scenario));
+        return require_supported(engine, scenario, &scenario.fault_kinds());
     }
     Err(Failure::Usage(format!(
         "the {} target runs real programs, and this operation needs state machines; use `duress run` or `duress hunt`",
@@ -61,15 +61,6 @@ fn require_plugins(engine: &Engine, scenario: &Scenario) -> Result<(), Failure> 
     match plugins.find(|chosen| engine.checker(chosen.name(), &chosen.options).is_none()) {
         Some(missing) => Err(Failure::Usage(format!("the {} checker is not registered", missing.name()))),
         None => Ok(()),
-    }
-}
-
-/// The kinds of faults that a scenario can schedule.
-pub(crate) fn fault_kinds(scenario: &Scenario) -> Vec<Kind> {
-    match &scenario.faults {
-        Faults::None => Vec::new(),
-        Faults::Planned(plan) => plan.kinds.clone(),
-        Faults::Scripted(faults) => faults.iter().map(|timed| timed.fault.kind()).collect(),
     }
 }
 

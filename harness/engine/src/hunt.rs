@@ -1,16 +1,26 @@
-//! Searches many seeds of a scenario for violations, and shrinks the ones that it finds.
+//! The one hunt: searches a scenario for violations on any executor, shrinks them, and stores the results.
+//!
+//! [`duress_hunt::search`] chooses and counts the runs. This module adds the executors and the files: regression seeds,
+//! corpora, checkpoints, repros and `hunt.json`.
 
+mod corpus;
 mod driver;
+mod executor;
 mod finding;
+mod finished;
+mod machines;
 mod options;
+pub mod output;
 #[cfg(feature = "run")]
-pub mod real;
+mod programs;
 mod report;
+mod search_seed;
 mod seeds;
-mod strategy;
+mod store;
 
-pub use driver::{Hunt, HuntEvent, Regression, search};
-pub use finding::{Finding, shrink_and_store};
-pub use options::HuntOptions;
+pub use driver::Hunt;
+pub use executor::{HuntEvent, Notify};
+pub use finding::Finding;
+pub use finished::FinishedHunt;
+pub use options::{HuntOptions, HuntRequest, Resume, Search};
 pub use report::HuntReport;
-pub use strategy::{Search, Strategy};

@@ -13,6 +13,7 @@
 
 pub mod assemble;
 pub mod check;
+pub mod counterexample;
 mod engine;
 mod error;
 pub mod exit;

@@ -4,6 +4,7 @@ use std::hash::{BuildHasher, Hasher};
 use std::path::Path;
 use std::time::Duration;
 
+use duress_fault::Kind;
 use duress_hunt::Repro;
 use duress_scenario::{Faults, Options, Scenario};
 
@@ -118,4 +119,27 @@ pub fn describe_with(scenario: &Scenario, faults: &str) -> String {
         duress_scenario::format_duration(scenario.time),
         scenario.seed.unwrap_or_default(),
     )
+}
+
+/// States the target's relevant assumption if the scenario or `extra_kinds` includes Byzantine faults or disk faults
+/// that damage synced data.
+pub fn fault_model_caveat(scenario: &Scenario, extra_kinds: &[Kind]) -> Option<String> {
+    let kinds = [extra_kinds, &scenario.fault_kinds()].concat();
+    if kinds.contains(&Kind::Byzantine) {
+        let assumption = match scenario.target.facts().liars {
+            0 => "The target assumes that no node is Byzantine".to_owned(),
+            max_byzantine => format!("The target tolerates Byzantine faults in at most {max_byzantine} of its nodes"),
+        };
+        return Some(format!("{assumption}. Violations are expected beyond that limit."));
+    }
+    if let Some(kind) = kinds.iter().find(|kind| matches!(kind, Kind::Wipe | Kind::Restore | Kind::Damage)) {
+        return Some(format!(
+            "The {kind} fault destroys synced data. Check whether the target claims to survive that."
+        ));
+    }
+    let disks = kinds.iter().find(|kind| matches!(kind, Kind::BitFlip | Kind::SyncLies))?;
+    Some(format!(
+        "The target assumes that synced data stays intact. Violations are expected under {} faults.",
+        disks.name()
+    ))
 }

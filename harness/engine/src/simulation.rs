@@ -3,14 +3,10 @@
 pub mod trace;
 
 use std::collections::BTreeMap;
-use std::path::Path;
 
 use duress_adapter::{SimulatedTarget, TargetAdapter};
-use duress_checker_api::Checker;
+use duress_checker_api::Examiner;
 use duress_core::history::{Event, Host, Time, jsonl};
-use duress_health::faults::FaultsVerified;
-use duress_health::service_level::ServiceLevel;
-use duress_health::stats::Stats;
 use duress_hunt::{Case, CaseRunner, ExecutedOp, FilteredGenerator, TraceEvent, TraceStep};
 use duress_scenario::Scenario;
 use duress_sim::{Clients, ErasedNodes, Execution, SimEvent, SimPlan, SimRun, Simulator};
@@ -18,6 +14,7 @@ use duress_target_api::NodeId;
 use duress_workload_api::Generator;
 use smol_str::ToSmolStr;
 
+use crate::assemble::Scope;
 use crate::files::write;
 pub use crate::registry::SIM;
 use crate::{Engine, Failure, RunDir, assemble};
@@ -138,31 +135,24 @@ impl CaseRunner for SimRunner {
         self.world.recycle(run);
     }
 
-    fn checkers(&self, scenario: &Scenario) -> Vec<Box<dyn Checker>> {
-        let mut checkers = assemble::checkers(&self.engine, scenario, None);
-        checkers.retain(|checker| applies_in_hunts(checker.as_ref()));
-        checkers
+    fn checkers(&self, scenario: &Scenario) -> Examiner {
+        assemble::examiner(&self.engine, scenario, Scope::Varied)
+    }
+
+    fn checkers_as_written(&self, scenario: &Scenario) -> Examiner {
+        assemble::examiner(&self.engine, scenario, Scope::AsWritten)
     }
 }
 
-/// Whether a checker applies in hunts. Simulated faults need no verification, and a hunt's runs are too short and too
-/// faulty for statistics or service levels.
-fn applies_in_hunts(checker: &dyn Checker) -> bool {
-    let others: [&dyn Checker; 3] = [&FaultsVerified, &Stats { min_ok: 0 }, &ServiceLevel::default()];
-    others.iter().all(|other| other.name() != checker.name())
-}
-
-/// Writes a history as JSON Lines.
-pub(crate) fn write_history(path: &Path, events: &[Event]) -> Result<(), Failure> {
+/// A history as JSON Lines.
+pub(crate) fn history_text(events: &[Event]) -> String {
     let mut history = Vec::new();
-    for event in events {
-        jsonl::write(event, &mut history).map_err(|e| Failure::infrastructure("cannot write the history", e))?;
-    }
-    write(path, &history)
+    events.iter().for_each(|event| jsonl::write(event, &mut history).expect("events can be written to memory"));
+    String::from_utf8(history).expect("JSON is UTF-8")
 }
 
 /// Writes a run's history and trace hash into its directory.
 pub fn store(run: &SimRun, directory: &RunDir) -> Result<(), Failure> {
-    write_history(&directory.history(), &run.events)?;
+    write(&directory.history(), history_text(&run.events).as_bytes())?;
     trace::store(run, directory).map_err(|e| Failure::infrastructure("cannot write the trace hash", e))
 }

@@ -6,7 +6,7 @@
 use std::ops::ControlFlow;
 use std::time::Duration;
 
-use duress_checker_api::Checker;
+use duress_checker_api::Examiner;
 use duress_core::history::{EventKind, Phase, Stage, Time};
 use duress_core::seed::Seed;
 use duress_fault::TimedFault;
@@ -39,7 +39,7 @@ pub struct Branches {
 
 struct Brancher<'a> {
     runner: &'a mut dyn CaseRunner,
-    checkers: Vec<Box<dyn Checker>>,
+    checkers: Examiner,
     case: &'a Case,
     property: &'a Property,
     futures: u32,
@@ -51,7 +51,7 @@ struct Brancher<'a> {
 /// Tries `futures` futures from moments throughout the run of `case`. Returns `None` if that run does not violate
 /// `property`.
 pub fn branch(runner: &mut dyn CaseRunner, case: &Case, property: &Property, futures: u32) -> Option<Branches> {
-    let (checkers, mut traced) = (runner.checkers(&case.scenario), Vec::new());
+    let (checkers, mut traced) = (runner.checkers_for(&case.scenario, property), Vec::new());
     let run = runner.traced(case, &mut |step| traced.push(step));
     check_run(&run, &checkers, &BUDGET).violation_of(property)?;
     let main = run.events.iter().find(|event| matches!(event.kind, EventKind::Phase { phase: Phase::Main }));

@@ -62,6 +62,11 @@ impl Case {
         }
     }
 
+    /// The case of `duress run --backend sim`.
+    pub fn as_run(scenario: &Scenario) -> Case {
+        Case { counts_bytes: true, ..Case::from_scenario(scenario) }
+    }
+
     /// The run's seed.
     pub fn seed(&self) -> Seed {
         Seed(self.scenario.seed.unwrap_or_default())

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use duress_core::plugin::TargetFacts;
 use duress_fault::Kind;
-use duress_scenario::{Faults, Scenario};
+use duress_scenario::Scenario;
 use duress_sim::{Coverage, Situation};
 
 /// The count of each situation, including possible situations that never occurred.
@@ -12,6 +12,11 @@ pub fn with_zeros(coverage: &Coverage, scenario: &Scenario, extras: &[Kind]) -> 
     let mut counts: BTreeMap<Situation, u64> = possible(scenario, extras).into_iter().map(|one| (one, 0)).collect();
     counts.extend(coverage.counts().iter().map(|(situation, count)| (*situation, *count)));
     counts
+}
+
+/// The key of a situation in [`Totals::coverage`](crate::Totals::coverage).
+pub fn key(situation: &Situation) -> String {
+    [situation.event, situation.role, situation.context].join("/")
 }
 
 /// The cluster states that the target can be in, as the simulator names them.
@@ -38,11 +43,7 @@ fn cluster_states(facts: &TargetFacts) -> &'static [&'static str] {
 fn possible(scenario: &Scenario, extras: &[Kind]) -> Vec<Situation> {
     let facts = scenario.target.facts();
     let (roles, cluster_states) = (facts.roles, cluster_states(facts));
-    let kinds: Vec<Kind> = match &scenario.faults {
-        Faults::None => Vec::new(),
-        Faults::Planned(plan) => plan.kinds.clone(),
-        Faults::Scripted(faults) => faults.iter().map(|timed| timed.fault.kind()).collect(),
-    };
+    let kinds = scenario.fault_kinds();
     let mut fault_names: Vec<&'static str> = Vec::new();
     for kind in &kinds {
         fault_names.push(kind.name());

@@ -1,23 +1,32 @@
-//! Searches many simulated runs of a scenario for a violation, shrinks it, and stores it for exact replay.
+//! Searches many runs of a scenario for a violation, on any executor.
 //!
-//! - [`Case`] is the complete input of one run, and [`draw`] derives one from a scenario and a seed.
-//! - [`hunt()`] runs cases in parallel and returns a [summary](HuntSummary).
-//! - [`guided::search`] does the same with cases that it derives from the coverage of earlier runs.
-//! - [`shrink()`] minimizes a case while it still violates the same [`Property`].
+//! - [`search()`] runs cases on an [`Executor`] and returns [`Totals`], which have a [`FindingRecord`] for each anomaly.
+//! - [`guided`] has the features and the corpus by which a search derives cases from earlier runs.
+//! - [`Envelope`] is the first line of every repro file.
+//!
+//! The rest serves the simulator of state machines. The caller provides the [`CaseRunner`], so this crate knows no
+//! target.
+//!
+//! - [`Case`] is the complete input of one run, [`draw`] derives one from a seed, and [`Machines`] runs a search's tasks.
+//! - [`shrink()`] minimizes a case while it still shows the same [`Anomaly`].
 //! - [`branch()`] finds the step after which a violation was certain.
-//! - [`Repro`] is the file format of a finding.
-//! - [`search_nearby`] looks for a stored violation after the code has changed.
+//! - [`Repro`] stores a case, and [`search_nearby`] looks for its violation after the code has changed.
 //! - [`counterexample`] and [`trace`] render a run.
-//!
-//! The caller provides the [`CaseRunner`], so this crate knows no target.
 
 mod branch;
 mod case;
 pub mod counterexample;
 pub mod coverage;
+mod cursor;
+mod description;
 mod determinism;
+mod envelope;
+mod executor;
+mod finding;
 pub mod guided;
+mod machines;
 mod nearby;
+mod planner;
 mod recipe;
 mod repro;
 mod search;
@@ -27,19 +36,31 @@ pub mod statistics;
 mod summary;
 mod support;
 mod swarm;
+mod totals;
 pub mod trace;
+mod tracking;
 mod violation;
 
 pub use branch::{BranchPoint, Branches, branch};
 pub use case::{Case, ExecutedOp, FilteredGenerator, Gap, Selection};
+pub use cursor::Cursor;
 pub use determinism::Divergence;
+pub use envelope::{Envelope, ReproKind};
+pub use executor::{
+    Capabilities, Control, Example, Executor, GRACE, KeptRun, Measurements, Origin, Purpose, RunResult, Task,
+    Variation, Worker,
+};
+pub use finding::{Anomaly, FailedCheck, FindingRecord, LocalDetails, Undecided};
+pub use machines::Machines;
 pub use nearby::{NearbySearch, Recurrence, search_nearby};
 pub use repro::{Repro, ReproError};
-pub use search::{BUDGET, HuntProgress, SearchOptions, case, hunt};
+pub use search::{HuntProgress, Observer, SearchOptions, search};
 pub use shrink::{CaseSize, Shrunk, resolve_selectors, shrink};
 pub use simulator::{CaseRunner, RunnerFactory};
-pub use summary::{HuntSummary, ProgressSample, ViolationGroup};
+pub use summary::{GuidedSummary, HuntSummary, ProgressSample, ViolationGroup};
 pub use support::unsupported_fault;
-pub use swarm::{ExtraFaults, draw, implied};
+pub use swarm::{ExtraFaults, draw, implied, skews_clocks};
+pub use totals::{ProcessCounts, Totals, UndecidedRuns, WrittenRuns};
 pub use trace::{TraceEvent, TraceStep};
-pub use violation::{Property, RunCheck, Violation, check_run};
+pub use tracking::Searched;
+pub use violation::{BUDGET, Property, RunCheck, Violation, check_run};

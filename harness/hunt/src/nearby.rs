@@ -38,7 +38,7 @@ pub fn search_nearby(
     simulator: &mut dyn CaseRunner,
     mut keep_going: impl FnMut(u64) -> bool,
 ) -> NearbySearch {
-    let checkers = simulator.checkers(&case.scenario);
+    let checkers = simulator.checkers_for(&case.scenario, property);
     let mut nearby = NearbySearch::default();
     while keep_going(nearby.runs) {
         let case = variant(case, nearby.runs);

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 use thiserror::Error;
 
-use crate::{Case, Gap, Property, Selection};
+use crate::{Case, Envelope, Gap, Property, ReproKind, Selection};
 use numbers::NumbersRow;
 
 mod numbers;
@@ -250,14 +250,21 @@ impl Repro {
             max_events: case.max_events.min(MAX_EVENTS),
         };
         let body = serde_yaml::to_string(&file).expect("a repro can be written as YAML");
+        let envelope = Envelope::new(ReproKind::Case, self.property.name().into(), self.version.clone());
         format!(
-            "# Repro of a simulated run, written by Duress {}. To replay it (--trace prints every step):\n\
+            "{envelope}\n\
+             # Repro of a simulated run, written by Duress {}. To replay it (--trace prints every step):\n\
              #   duress replay THIS-FILE\n\
              {CHECKSUM}{:016x}\n\
              {body}",
             self.version,
             checksum(&body)
         )
+    }
+
+    /// Whether [`parse`](Repro::parse) accepts the size of the file. A long run that is only partly shrunk has long lists.
+    pub fn fits_a_file(&self) -> bool {
+        self.to_yaml().len() <= MAX_FILE_BYTES
     }
 
     /// Whether the file has changed since it was written, apart from comments. `None` if it has no checksum.
@@ -275,6 +282,7 @@ impl Repro {
             if bytes.len() > MAX_FILE_BYTES {
                 return Err(format!("the file exceeds the limit of {} KiB for repro files", MAX_FILE_BYTES >> 10));
             }
+            Envelope::parse(bytes).map_err(|problem| truncate(&problem))?;
             let text = std::str::from_utf8(bytes).map_err(|e| format!("the file is not valid UTF-8: {e}"))?;
             let file: File = duress_yaml::from_str(text).map_err(|e| truncate(&e.to_string()))?;
             file.check(plugins)
@@ -326,7 +334,7 @@ impl File {
         check_count("operations.without", self.operations.without.len(), MAX_OPERATIONS)?;
         check_count("operations.limits", self.operations.limits.len(), MAX_OPERATIONS)?;
         let hosts: BTreeSet<Host> = scenario.host_names().into_iter().collect();
-        let schedule = read_schedule(&self.schedule, &hosts, &scenario)?;
+        let schedule = read_schedule(&self.schedule, &hosts, &scenario, true)?;
         if !(1..=MAX_EVENTS).contains(&self.max_events) {
             return Err(format!("max_events must be from 1 to {MAX_EVENTS}"));
         }
@@ -503,7 +511,7 @@ pub(crate) fn has_valid_faults(case: &Case) -> bool {
     case.schedule.iter().map(write_timed).all(|row| {
         // Reading a file is lenient about faults that need more nodes, but a new file must not have any.
         let fits = serde_yaml::to_string(&row.fault).is_ok_and(|fault| case.scenario.fault(&fault, "fault").is_ok());
-        fits && read_timed(&row, &hosts, &case.scenario).is_ok()
+        fits && read_timed(&row, &hosts, &case.scenario, true).is_ok()
     })
 }
 
@@ -551,15 +559,21 @@ pub(crate) fn read_schedule(
     rows: &[TimedRow],
     hosts: &BTreeSet<Host>,
     scenario: &Scenario,
+    for_machines: bool,
 ) -> ParseResult<Vec<TimedFault>> {
     check_count("schedule", rows.len(), MAX_FAULTS)?;
     if rows.iter().map(|row| row.number).collect::<BTreeSet<u64>>().len() < rows.len() {
         return Err("two faults in the schedule have the same number".into());
     }
-    rows.iter().map(|row| read_timed(row, hosts, scenario)).collect()
+    rows.iter().map(|row| read_timed(row, hosts, scenario, for_machines)).collect()
 }
 
-fn read_timed(row: &TimedRow, hosts: &BTreeSet<Host>, scenario: &Scenario) -> ParseResult<TimedFault> {
+fn read_timed(
+    row: &TimedRow,
+    hosts: &BTreeSet<Host>,
+    scenario: &Scenario,
+    for_machines: bool,
+) -> ParseResult<TimedFault> {
     let reader = Reader { hosts, scenario, number: row.number };
     let fault = serde_yaml::to_string(&row.fault).map_err(|e| truncate(&e.to_string()))?;
     let fault =
@@ -576,7 +590,7 @@ fn read_timed(row: &TimedRow, hosts: &BTreeSet<Host>, scenario: &Scenario) -> Pa
             Some(LeewayRow::TimeAndAim) => Leeway::TimeAndTarget,
         },
     };
-    match duress_sim::unsupported(&timed) {
+    match duress_sim::unsupported(&timed).filter(|_| for_machines) {
         Some(feature) => Err(format!("fault {}: the simulator does not support {feature}", row.number)),
         None => Ok(timed),
     }

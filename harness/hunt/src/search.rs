@@ -1,31 +1,43 @@
-//! Running many seeds of a scenario, on all cores.
+//! The one search: runs the planner's jobs on an executor's threads, and counts their results in order.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use duress_checker_api::Budget;
-use duress_core::seed::Seed;
-use duress_scenario::Scenario;
-use duress_sim::SimRun;
+use crate::executor::{Control, Executor, Limits, Origin, Purpose, RunResult, Task, Worker};
+use crate::guided::{CaseFormat, Recipe};
+use crate::planner::{Job, Planner};
+use crate::tracking::{Searched, Tracker};
+use crate::{Cursor, Totals};
 
-use crate::{Case, ExtraFaults, HuntSummary, RunCheck, RunnerFactory, check_run, determinism, swarm};
+/// The time between checkpoints doubles from the first value to the second. A short search then saves its progress
+/// too, and many long ones do not overload a file server.
+const CHECKPOINT_INTERVALS: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(30));
 
 /// The options of a search.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub struct SearchOptions {
-    /// The maximum number of runs.
+    /// The maximum number of runs, including those of earlier attempts.
     pub runs: Option<u64>,
-    /// The wall-clock time limit.
+    /// The wall-clock time after which no more runs start.
     pub time: Option<Duration>,
+    /// The moment from which `time` counts.
+    pub began: Instant,
     /// The number of threads.
     pub jobs: usize,
     /// Whether to continue after the first finding.
     pub keep_going: bool,
-    /// The seed of the first run. Later runs use consecutive seeds.
+    /// The first of the consecutive seeds.
     pub base: u64,
-    /// Fault kinds to inject in addition to the scenario's.
-    pub extras: ExtraFaults,
+    /// Whether later runs vary the earlier ones that reached rare states.
+    pub is_guided: bool,
+    /// Cases that failed in earlier hunts. They run first.
+    pub regressions: Vec<Origin>,
+    /// The number of runs that clear a regression, if the executor is not exact.
+    pub tries: usize,
+    /// Cases from corpus files.
+    pub stored: Vec<Arc<Recipe>>,
 }
 
 /// Live counters and a stop flag, shared with other threads.
@@ -33,8 +45,6 @@ pub struct SearchOptions {
 pub struct HuntProgress {
     /// Completed runs.
     pub runs: AtomicU64,
-    /// Events handled.
-    pub events: AtomicU64,
     /// Virtual time that passed, in microseconds.
     pub simulated_us: AtomicU64,
     /// Runs with a finding.
@@ -47,85 +57,171 @@ pub struct HuntProgress {
     pub stop: AtomicBool,
 }
 
-impl HuntProgress {
-    pub(crate) fn count(&self, run: &SimRun, checked: &RunCheck) {
-        self.runs.fetch_add(1, Ordering::Relaxed);
-        self.findings.fetch_add((!checked.violations.is_empty()).into(), Ordering::Relaxed);
-        self.events.fetch_add(run.stats.events, Ordering::Relaxed);
-        self.simulated_us.fetch_add(u64::try_from(run.stats.simulated.as_micros()).unwrap_or(0), Ordering::Relaxed);
-    }
+/// Receives the progress of a search, on any of its threads and one call at a time.
+pub trait Observer: Sync {
+    /// A regression has run.
+    fn regression(&self, _run: &RunResult) {}
+
+    /// Stores the totals so far, which have every finding. `corpus` has the most promising cases. Returns cases that
+    /// other searches have shared since the last call.
+    fn checkpoint(&self, totals: &mut Totals, corpus: &[Arc<Recipe>]) -> Vec<Arc<Recipe>>;
 }
 
-/// Threads put their results together after this many runs.
-const BATCH: u64 = 32;
-
-/// The budget for checking one run, which usually takes milliseconds.
-pub const BUDGET: Budget = Budget { time: Duration::from_secs(5), memory_bytes: 256 << 20 };
-
-/// The case of a hunt's run with this seed.
-pub fn case(scenario: &Scenario, options: &SearchOptions, seed: u64) -> Case {
-    swarm::draw(scenario, &options.extras, Seed(seed))
+struct Search<'a> {
+    executor: &'a dyn Executor,
+    observer: &'a dyn Observer,
+    limits: Limits<'a>,
+    state: Mutex<State<'a>>,
+    /// Signals that a job has finished, or that a generation has been planned.
+    changed: Condvar,
 }
 
-/// Runs the search. Seeds are started in order and every started seed is finished, so the earliest finding does not
-/// depend on the number of threads.
+struct State<'a> {
+    planner: Planner<'a>,
+    tracker: Tracker<'a>,
+    /// The numbers of jobs that were started, and whose results were counted.
+    started: u64,
+    counted: u64,
+    /// Results that wait for those of earlier jobs, by position.
+    waiting: BTreeMap<u64, (Job, Result<Vec<RunResult>, String>)>,
+    checkpoint_due: Instant,
+    checkpoint_interval: Duration,
+}
+
+/// Searches for violations. It continues from `earlier`, and first counts the `recovered` runs, which an attempt without
+/// checkpoints has left.
+///
+/// Jobs start in order and their results are counted in order, so with an exact executor the results depend only on the
+/// options, and not on the number of threads.
 ///
 /// # Errors
-/// If the threads cannot be started.
-pub fn hunt(
-    scenario: &Scenario,
+/// If the cursor in `earlier` does not fit `format`.
+pub fn search(
+    executor: &dyn Executor,
     options: &SearchOptions,
-    make: &RunnerFactory<'_>,
+    format: &CaseFormat<'_>,
+    (mut earlier, recovered): (Totals, Vec<RunResult>),
     progress: &HuntProgress,
-) -> Result<HuntSummary, rayon::ThreadPoolBuildError> {
-    let started = Instant::now();
-    let next = AtomicU64::new(0);
-    let should_stop = || {
-        progress.stop.load(Ordering::Relaxed)
-            || (!options.keep_going && progress.findings.load(Ordering::Relaxed) > 0)
-            || options.time.is_some_and(|time| started.elapsed() >= time)
+    observer: &dyn Observer,
+) -> Result<Searched, String> {
+    let (capabilities, began) = (executor.capabilities(), options.began);
+    let cursor: Cursor = earlier.cursor.take().unwrap_or_default();
+    let mut tracker = Tracker::new(executor, options, format, progress, earlier, &cursor)?;
+    recovered.into_iter().for_each(|run| tracker.recover(run));
+    let mut planner = Planner::new(options, capabilities, &tracker.totals, &tracker.cursor);
+    planner.corpus = cursor.corpus(format)?;
+    let is_over = tracker.has_failed();
+    let limits = Limits {
+        progress,
+        deadline: options.time.and_then(|time| began.checked_add(time)),
+        keep_going: options.keep_going,
+        is_exact: capabilities.is_exact,
+        end: AtomicU64::new(if is_over { 0 } else { u64::MAX }),
     };
-    let total = Mutex::new(HuntSummary::default());
-    let gather = |part: &mut HuntSummary| {
-        let mut total = total.lock().unwrap_or_else(PoisonError::into_inner);
-        total.merge(std::mem::take(part));
-        total.record_sample(started.elapsed());
-        progress.situations.store(total.coverage.counts().len() as u64, Ordering::Relaxed);
-    };
-    let work = || {
-        let mut simulator = make();
-        let checkers = simulator.checkers(scenario);
-        let mut part = HuntSummary::default();
-        // Complete at least one run, even if the hunt is stopped immediately.
-        let mut begun = false;
-        while !begun || !should_stop() {
-            begun = true;
-            let number = next.fetch_add(1, Ordering::Relaxed);
-            if options.runs.is_some_and(|runs| number >= runs) {
-                break;
-            }
-            let seed = options.base.wrapping_add(number);
-            let case = case(scenario, options, seed);
-            let run = simulator.simulate(&case);
-            let checked = check_run(&run, &checkers, &BUDGET);
-            if checked.harness_failure.is_some() {
-                progress.stop.store(true, Ordering::Relaxed);
-            }
-            progress.count(&run, &checked);
-            if number == 0 && checked.harness_failure.is_none() {
-                part.nondeterminism = determinism::check(simulator.as_mut(), &case, seed, &run);
-            }
-            part.count(seed, &|| case.clone(), None, &run, checked);
-            simulator.recycle(run);
-            if part.runs >= BATCH {
-                gather(&mut part);
+    let (waiting, checkpoint_interval) = (BTreeMap::new(), CHECKPOINT_INTERVALS.0);
+    let state = State { planner, tracker, started: 0, counted: 0, waiting, checkpoint_due: began, checkpoint_interval };
+    let search = Search { executor, observer, limits, state: Mutex::new(state), changed: Condvar::new() };
+    search.checkpoint(&mut search.lock());
+    std::thread::scope(|scope| {
+        for _ in 1..options.jobs {
+            // The other threads take over the share of one that cannot be started. The stack is as large as the main
+            // thread's, because the jobs run checkers.
+            let _ = std::thread::Builder::new().stack_size(8 << 20).spawn_scoped(scope, || search.work());
+        }
+        search.work();
+    });
+    let State { planner, tracker, .. } = search.state.into_inner().unwrap_or_else(PoisonError::into_inner);
+    Ok(tracker.finish(&planner.corpus))
+}
+
+impl<'a> Search<'a> {
+    fn lock(&self) -> MutexGuard<'_, State<'a>> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn work(&self) {
+        /// Ends the search when a thread panics, so that the others do not wait for its job.
+        struct EndOnPanic<'s, 'a>(&'s Search<'a>);
+        impl Drop for EndOnPanic<'_, '_> {
+            fn drop(&mut self) {
+                if std::thread::panicking() {
+                    self.0.limits.end.store(0, Ordering::Relaxed);
+                    drop(self.0.lock());
+                    self.0.changed.notify_all();
+                }
             }
         }
-        gather(&mut part);
-    };
-    let pool = rayon::ThreadPoolBuilder::new().num_threads(options.jobs.max(1)).build()?;
-    pool.broadcast(|_| work());
-    let mut summary = total.into_inner().unwrap_or_else(PoisonError::into_inner);
-    summary.finish(scenario, started.elapsed(), progress.stop.load(Ordering::Relaxed));
-    Ok(summary)
+        let (_guard, mut worker) = (EndOnPanic(self), self.executor.worker());
+        while let Some((position, job)) = self.next_job() {
+            let results = self.run(worker.as_mut(), position, &job);
+            self.count(position, job, results);
+            self.changed.notify_all();
+        }
+    }
+
+    fn next_job(&self) -> Option<(u64, Job)> {
+        let mut state = self.lock();
+        loop {
+            let is_late = self.limits.is_out_of_time() && !state.planner.has_required_job();
+            if is_late || self.limits.is_needless(state.started) {
+                return None;
+            }
+            let (runs, is_idle) = (state.tracker.cursor.runs, state.started == state.counted);
+            match state.planner.next(runs, is_idle) {
+                Some(job) => {
+                    state.started += 1;
+                    return Some((state.started - 1, job));
+                }
+                None if is_idle => return None,
+                None => state = self.changed.wait(state).unwrap_or_else(PoisonError::into_inner),
+            }
+        }
+    }
+
+    fn run(&self, worker: &mut dyn Worker, position: u64, job: &Job) -> Result<Vec<RunResult>, String> {
+        let Job { purpose, attempt, seed, .. } = *job;
+        // A regression that the time limit left out would turn a known failure into `valid`.
+        let is_required = job.is_required || (purpose == Purpose::Regression && !self.limits.is_stopped());
+        let control = Control { purpose, attempt, seed, position, is_required, limits: &self.limits };
+        let has_failed = |results: &[RunResult]| results.iter().any(|run| !run.failed.is_empty());
+        let mut results = worker.execute(&job.task, &control)?;
+        if job.also_as_written && !results.is_empty() && !has_failed(&results) && control.is_wanted() {
+            results.extend(worker.execute(&Task::Run(Origin::Written(seed.0)), &control)?);
+        }
+        if has_failed(&results) {
+            control.found_violation();
+        }
+        Ok(results)
+    }
+
+    /// Counts the results of a job, and of the later ones that have waited for it.
+    fn count(&self, position: u64, job: Job, results: Result<Vec<RunResult>, String>) {
+        let state = &mut *self.lock();
+        state.waiting.insert(position, (job, results));
+        let known = state.tracker.examples.len();
+        while let Some((job, results)) = state.waiting.remove(&state.counted) {
+            state.counted += 1;
+            if let (Purpose::Regression, Ok(runs)) = (job.purpose, &results) {
+                runs.iter().for_each(|run| self.observer.regression(run));
+            }
+            // The jobs that happened to be running when the search ended must not affect exact results.
+            let is_surplus = state.tracker.has_failed() || (state.tracker.is_over() && !job.is_required);
+            if !(self.limits.is_exact && is_surplus) {
+                state.tracker.count(&job, results, &mut state.planner);
+            }
+            if state.tracker.is_over() {
+                self.limits.end.fetch_min(state.counted, Ordering::Relaxed);
+            }
+        }
+        if state.tracker.examples.len() > known || Instant::now() >= state.checkpoint_due {
+            self.checkpoint(state);
+        }
+    }
+
+    fn checkpoint(&self, state: &mut State<'a>) {
+        let (mut totals, corpus) = state.tracker.snapshot(&state.planner.corpus);
+        state.planner.stored.extend(self.observer.checkpoint(&mut totals, &corpus));
+        state.checkpoint_due = Instant::now() + state.checkpoint_interval;
+        state.checkpoint_interval = (state.checkpoint_interval * 2).min(CHECKPOINT_INTERVALS.1);
+    }
 }

@@ -1,4 +1,4 @@
-//! Minimizes a case while it still violates the same property.
+//! Minimizes a case while it still shows the same anomaly.
 //!
 //! Delta debugging removes faults, operations and message randomness, and simple passes reduce everything else. The
 //! passes repeat until a fixed point or the deadline. Random decisions are keyed, so removing one input does not
@@ -28,7 +28,7 @@ use duress_core::history::{EventKind, Phase};
 use duress_scenario::Scenario;
 use duress_sim::{Network, Numbered, RandomizedMessages, SimRun};
 
-use crate::{Case, Property, RunnerFactory, Violation};
+use crate::{Anomaly, Case, RunnerFactory, Violation};
 use workers::WorkerPool;
 
 pub use dimensions::resolve_selectors;
@@ -55,7 +55,7 @@ pub struct Shrunk {
 }
 
 /// How large a case is, dimension by dimension.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct CaseSize {
     /// Faults.
     pub faults: usize,
@@ -126,17 +126,17 @@ const MAX_BATCH: usize = 64;
 const CONFIRMATIONS: usize = 3;
 
 /// Shrinks `case`, which was drawn from the scenario `source`, for at most `time` on `jobs` threads. Returns `None` if
-/// the case does not violate the property, or the result does not do so reliably.
+/// the case does not show the anomaly, or the result does not do so reliably.
 pub fn shrink(
     source: &Scenario,
     case: &Case,
-    property: &Property,
+    anomaly: &Anomaly,
     make: &RunnerFactory<'_>,
     jobs: usize,
     time: Duration,
 ) -> Option<Shrunk> {
     let started = Instant::now();
-    let workers = WorkerPool::new(case, property, make, jobs.max(1));
+    let workers = WorkerPool::new(case, anomaly, make, jobs.max(1));
     let run = workers.simulate(case);
     workers.violation(&run)?;
     let before = CaseSize::measure(case, &run);

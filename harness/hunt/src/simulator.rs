@@ -1,10 +1,10 @@
 //! The interface through which hunts execute cases.
 
-use duress_checker_api::Checker;
+use duress_checker_api::Examiner;
 use duress_scenario::Scenario;
 use duress_sim::{Execution, SimRun};
 
-use crate::{Case, ExecutedOp, TraceStep};
+use crate::{Case, ExecutedOp, Property, TraceStep};
 
 /// Runs cases. Each thread has one of its own.
 pub trait CaseRunner: Send {
@@ -23,8 +23,16 @@ pub trait CaseRunner: Send {
     /// Reuses the memory of a finished run.
     fn recycle(&mut self, run: SimRun);
 
-    /// The checkers for runs of this scenario.
-    fn checkers(&self, scenario: &Scenario) -> Vec<Box<dyn Checker>>;
+    /// The examiner for runs whose faults, duration and sizes differ from this scenario's.
+    fn checkers(&self, scenario: &Scenario) -> Examiner;
+
+    /// The examiner of `duress run`, which also holds a run to the scenario's faults, steps and limits.
+    fn checkers_as_written(&self, scenario: &Scenario) -> Examiner;
+
+    /// The examiner that can find a violation of `property`.
+    fn checkers_for(&self, scenario: &Scenario, property: &Property) -> Examiner {
+        if property.is_limit() { self.checkers_as_written(scenario) } else { self.checkers(scenario) }
+    }
 }
 
 /// Makes a simulator for runs of one target.

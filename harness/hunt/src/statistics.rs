@@ -7,6 +7,9 @@
 /// The confidence level of each one-sided bound.
 const CONFIDENCE: f64 = 0.95;
 
+/// The exact bounds take time linear in the number of failures, and add little to the rate above this.
+pub(crate) const MAX_BOUNDED_FAILURES: u64 = 10_000;
+
 /// The one-sided 95 % upper bound on the failure rate. It is 1 if there are no runs.
 pub fn upper_bound(failures: u64, runs: u64) -> f64 {
     if failures >= runs {
@@ -62,12 +65,15 @@ pub fn describe(failures: u64, runs: u64) -> String {
     if runs == 0 {
         return "no run was checked, so the failure rate is unknown".into();
     }
+    let rate = percent(failures as f64 / runs as f64);
+    if failures > MAX_BOUNDED_FAILURES {
+        return format!("{} of {} runs failed: {rate}", grouped(failures), grouped(runs));
+    }
     let upper = percent(upper_bound(failures, runs));
     if failures == 0 {
         return format!("{} {counted} clean: failure rate below {upper} at 95 % confidence", grouped(runs));
     }
     let lower = percent(lower_bound(failures, runs));
-    let rate = percent(failures as f64 / runs as f64);
     format!(
         "{} of {} {counted} failed: {rate}; one-sided 95 % confidence bounds: {lower} to {upper}",
         grouped(failures),
@@ -75,16 +81,17 @@ pub fn describe(failures: u64, runs: u64) -> String {
     )
 }
 
-/// Describes runs that depend on each other, as those of a guided search do.
-pub fn describe_guided(failures: u64, runs: u64) -> String {
-    let counted = format!("{} {}", grouped(runs), if runs == 1 { "run" } else { "runs" });
-    match (runs, failures) {
-        (0, _) => describe(0, 0),
-        (_, 0) => format!("{counted} clean in a guided search; --search random bounds the failure rate"),
-        _ => format!(
-            "{} of {counted} failed in a guided search; --search random measures the failure rate",
-            grouped(failures)
-        ),
+/// Describes the failed and the conclusive runs of a search, of which only the `independent` ones give a rate.
+pub(crate) fn describe_search(all: (u64, u64), independent: (u64, u64), is_guided: bool) -> String {
+    if all == independent || all.1 == 0 {
+        return describe(all.0, all.1);
+    }
+    let runs = format!("{} {}", grouped(all.1), if all.1 == 1 { "run" } else { "runs" });
+    let result = if all.0 == 0 { format!("{runs} clean") } else { format!("{} of {runs} failed", grouped(all.0)) };
+    let search = if is_guided { " in a guided search" } else { "" };
+    match independent {
+        (_, 0) => format!("{result}{search}"),
+        (failed, runs) => format!("{result}{search}; of the independent ones, {}", describe(failed, runs)),
     }
 }
 

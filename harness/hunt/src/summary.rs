@@ -1,17 +1,16 @@
-//! The totals and findings of a search.
+//! The totals of a hunt of state machines, in the form that the library has released. The hunt itself keeps
+//! [`Totals`](crate::Totals).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use duress_checker_api::Verdict;
-use duress_core::history::{EventKind, Outcome, marks};
-use duress_scenario::Scenario;
+use duress_checker_api::{Class, Tally, Verdict};
 use duress_sim::{Coverage, SimRun};
 use smol_str::SmolStr;
 
 use crate::recipe::Recipe;
-use crate::{Case, Divergence, Property, RunCheck, Violation, statistics};
+use crate::{Case, Divergence, Property, Violation, statistics};
 
 /// All runs that violated the same property.
 #[derive(Clone, Debug)]
@@ -38,7 +37,7 @@ pub struct HuntSummary {
     pub runs: u64,
     /// Runs with a violation.
     pub failed: u64,
-    /// Runs with an unknown verdict.
+    /// Runs with an unknown verdict. If the scenario as written has no verdict, no run counts as valid.
     pub unknown: u64,
     /// The number of unknown verdicts, by reason.
     pub reasons: BTreeMap<String, u64>,
@@ -59,7 +58,7 @@ pub struct HuntSummary {
     /// The number of times that each mark was reached. Marks that were declared or evaluated but never reached have a
     /// zero.
     pub marks: BTreeMap<SmolStr, u64>,
-    /// Present if the search was guided. Its runs are not independent, so they give no failure rate.
+    /// Present if the search was guided. Only some of its runs are independent.
     pub guided: Option<GuidedSummary>,
     /// Operations by outcome: ok, fail, info.
     pub operations: [u64; 3],
@@ -82,6 +81,8 @@ pub struct GuidedSummary {
     pub features: usize,
     /// The cases with the rarest features, from which a later search can continue.
     pub corpus: Vec<Arc<Recipe>>,
+    /// The numbers of failed and of conclusive runs among those that are independent.
+    pub independent: (u64, u64),
 }
 
 /// The progress of a hunt at one moment.
@@ -99,36 +100,38 @@ pub struct ProgressSample {
     pub features: usize,
 }
 
-/// The maximum number of progress samples. Beyond it, every second sample is dropped.
-const MAX_SAMPLES: usize = 600;
-
 impl HuntSummary {
     /// The number of valid runs.
     pub fn clean(&self) -> u64 {
         self.runs - self.failed - self.unknown
     }
 
-    /// The share of failing runs, as a sentence. It has confidence bounds only if the runs were independent.
-    pub fn statistics(&self) -> String {
-        let describe = if self.guided.is_some() { statistics::describe_guided } else { statistics::describe };
-        describe(self.failed, self.failed + self.clean())
+    /// The failed and the conclusive runs among those that are independent.
+    fn sample(&self) -> (u64, u64) {
+        self.guided.as_ref().map_or((self.failed, self.failed + self.clean()), |guided| guided.independent)
     }
 
-    /// The upper bound of the failure rate at 95 % confidence. A guided search gives none, so its bound is 1.
+    /// The share of failing runs, as a sentence.
+    pub fn statistics(&self) -> String {
+        statistics::describe_search((self.failed, self.failed + self.clean()), self.sample(), self.guided.is_some())
+    }
+
+    /// The upper bound of the failure rate at 95 % confidence, from the independent runs.
     pub fn failure_rate_at_most(&self) -> f64 {
-        if self.guided.is_some() { 1.0 } else { statistics::upper_bound(self.failed, self.failed + self.clean()) }
+        let (failed, runs) = self.sample();
+        statistics::upper_bound(failed, runs)
     }
 
     /// The overall verdict. Liveness violations make it invalid, as safety violations do.
     pub fn verdict(&self) -> Verdict {
-        if !self.findings.is_empty() {
-            Verdict::Invalid
-        } else if self.clean() == 0 || self.interrupted {
-            // No run was conclusive, or some requested runs did not happen.
-            Verdict::Unknown
-        } else {
-            Verdict::Valid
+        let mut tally = Tally::default();
+        tally.count(Verdict::Valid, None, self.clean());
+        tally.count(Verdict::Invalid, None, self.failed.max(self.findings.len() as u64));
+        tally.count(Verdict::Unknown, None, self.unknown);
+        if self.interrupted {
+            tally.mark_gap(Class::Inconclusive);
         }
+        tally.conclusion().verdict
     }
 
     /// Merges the results of another hunt of the same scenario.
@@ -182,88 +185,6 @@ impl HuntSummary {
         self.samples.extend(other.samples);
         self.elapsed += other.elapsed;
         self.interrupted |= other.interrupted;
-    }
-
-    /// Records a progress sample.
-    pub(crate) fn record_sample(&mut self, after: Duration) {
-        let (runs, failed, situations) = (self.runs, self.failed, self.coverage.counts().len());
-        let features = self.guided.as_ref().map_or(0, |guided| guided.features);
-        self.samples.push(ProgressSample { after, runs, failed, situations, features });
-        if self.samples.len() > MAX_SAMPLES {
-            // The count is odd, so the latest sample survives.
-            let mut stays = false;
-            self.samples.retain(|_| {
-                stays = !stays;
-                stays
-            });
-        }
-    }
-
-    /// Completes the totals of a search.
-    pub(crate) fn finish(&mut self, scenario: &Scenario, elapsed: Duration, interrupted: bool) {
-        (self.elapsed, self.interrupted) = (elapsed, interrupted);
-        for mark in scenario.target.plugin.marks() {
-            self.marks.entry(SmolStr::new_static(mark)).or_default();
-        }
-    }
-
-    /// Adds a run. `case` is called only for a run that is kept as an example.
-    pub(crate) fn count(
-        &mut self,
-        seed: u64,
-        case: &dyn Fn() -> Case,
-        recipe: Option<&Arc<Recipe>>,
-        run: &SimRun,
-        checked: RunCheck,
-    ) {
-        self.runs += 1;
-        self.events += run.stats.events;
-        self.simulated += run.stats.simulated;
-        self.coverage.add(&run.coverage);
-        for event in &run.events {
-            match &event.kind {
-                EventKind::Complete(completion) => {
-                    self.operations[match completion.outcome {
-                        Outcome::Ok => 0,
-                        Outcome::Fail => 1,
-                        Outcome::Info => 2,
-                    }] += 1;
-                }
-                EventKind::Fact(fact) if fact.what == duress_checker_api::text::MEASUREMENT_FACT => {}
-                EventKind::Fact(fact) => match marks::parse(&fact.what, &fact.value) {
-                    Some((mark, reached)) => *self.marks.entry(mark.into()).or_default() += u64::from(reached),
-                    None => *self.facts.entry(fact.what.clone()).or_default() += 1,
-                },
-                _ => {}
-            }
-        }
-        if let Some(message) = checked.harness_failure {
-            self.harness_failure.get_or_insert((seed, message));
-        }
-        if checked.violations.is_empty() {
-            if let Some(reason) = checked.unknown {
-                self.unknown += 1;
-                if self.first_unknown.is_none() {
-                    (self.first_unknown, self.first_unknown_case) = (Some(seed), Some(Box::new(case())));
-                }
-                if self.reasons.len() < MAX_REASONS || self.reasons.contains_key(&reason) {
-                    *self.reasons.entry(reason).or_default() += 1;
-                }
-            }
-            return;
-        }
-        self.failed += 1;
-        for violation in checked.violations {
-            let found = self.findings.entry(violation.property.clone());
-            found.and_modify(|found| found.count += 1).or_insert_with(|| ViolationGroup {
-                count: 1,
-                seed,
-                case: case(),
-                recipe: recipe.cloned(),
-                violation,
-                run: run.clone(),
-            });
-        }
     }
 }
 

@@ -47,18 +47,15 @@ fn is_clock_fault(kind: Kind) -> bool {
 /// unless the scenario already has clock faults.
 pub fn implied(scenario: &Scenario) -> ExtraFaults {
     let mut kinds = implied_by_faults(&scenario.faults);
-    if scenario.faults != Faults::None && lease_drift(&scenario.target).is_some() && !skews_clocks(&scenario.faults) {
+    if scenario.faults != Faults::None && lease_drift(&scenario.target).is_some() && !skews_clocks(scenario) {
         kinds.push(Kind::ClockRate);
     }
     ExtraFaults { kinds, requested: false }
 }
 
-fn skews_clocks(faults: &Faults) -> bool {
-    match faults {
-        Faults::None => false,
-        Faults::Planned(plan) => plan.kinds.iter().copied().any(is_clock_fault),
-        Faults::Scripted(faults) => faults.iter().any(|timed| is_clock_fault(timed.fault.kind())),
-    }
+/// Whether the scenario has clock faults of its own. A hunt keeps their parameters, whatever the target assumes.
+pub fn skews_clocks(scenario: &Scenario) -> bool {
+    scenario.fault_kinds().into_iter().any(is_clock_fault)
 }
 
 fn implied_by_faults(faults: &Faults) -> Vec<Kind> {

@@ -1,11 +1,17 @@
 //! Checks a simulated run for safety and liveness violations.
 
 use std::fmt;
+use std::time::Duration;
 
-use duress_checker_api::{Budget, Checker, Report, Run, Verdict, check_all};
+use duress_checker_api::{Budget, Class, Decision, Examiner, Report, Run, text};
 use duress_scenario::Scenario;
 use duress_sim::{SimOutcome, SimRun};
 use smol_str::SmolStr;
+
+use crate::{Anomaly, FailedCheck, Undecided};
+
+/// The budget for checking one varied run, which usually takes milliseconds.
+pub const BUDGET: Budget = Budget { time: Duration::from_secs(5), memory_bytes: 256 << 20 };
 
 /// A property that a run can violate. Findings are grouped by property.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -29,6 +35,16 @@ impl Property {
             Property::Convergence => "convergence",
             Property::Panic => "panic",
         }
+    }
+
+    /// Whether the property is one of safety or of availability.
+    pub fn class(&self) -> Class {
+        if *self == Property::Unavailable || self.is_limit() { Class::Unavailable } else { Class::Bug }
+    }
+
+    /// Whether the property is a limit of the scenario, which says nothing about a run with other faults or load.
+    pub fn is_limit(&self) -> bool {
+        self.name() == "service-level"
     }
 
     /// The property with this name. Any other name is a checker's.
@@ -73,8 +89,10 @@ pub struct Violation {
 pub struct RunCheck {
     /// The violations, starting with those of the checkers, in order.
     pub violations: Vec<Violation>,
+    /// The same violations, with their signatures.
+    pub failed: Vec<FailedCheck>,
     /// The reason why the verdict is unknown, if it is.
-    pub unknown: Option<String>,
+    pub unknown: Option<Undecided>,
     /// The panic message, if the simulator itself failed.
     pub harness_failure: Option<String>,
 }
@@ -84,29 +102,59 @@ impl RunCheck {
     pub fn violation_of(&self, property: &Property) -> Option<&Violation> {
         self.violations.iter().find(|violation| violation.property == *property)
     }
-}
 
-/// Runs the checkers, and checks how the run ended.
-pub fn check_run(run: &SimRun, checkers: &[Box<dyn Checker>], budget: &Budget) -> RunCheck {
-    let mut checked = RunCheck::default();
-    match Run::new(&run.events, false) {
-        Err(malformed) => checked.unknown = Some(format!("malformed history: {malformed}")),
-        Ok(history) => {
-            let check = || check_all(&history, checkers, &(*budget).into()).reports;
-            let mut reports = check();
-            // Budgets use wall-clock time, which also passes while the process is stopped or starved.
-            if reports.iter().any(Report::is_out_of_time) {
-                reports = check();
-            }
-            for report in reports {
-                let core = report.core.iter().map(|at| history.spans[*at].invoked).collect();
-                checked.add(report, core, matches!(run.ended, SimOutcome::Complete { .. }));
-            }
+    /// The violation that shows this anomaly.
+    pub fn into_violation(self, anomaly: &Anomaly) -> Option<Violation> {
+        self.violations.into_iter().zip(self.failed).find(|(_, check)| check.shows(anomaly)).map(|(found, _)| found)
+    }
+
+    /// Adds a violation that no checker can see in the history.
+    fn add(&mut self, property: Property, signature: String, summary: String, explanation: Vec<String>) {
+        let (checker, class) = (property.name().into(), property.class());
+        self.failed.push(FailedCheck { checker, signatures: vec![signature], class, summary: summary.clone() });
+        self.violations.push(Violation { property, summary, explanation, core: Vec::new() });
+    }
+
+    fn from_decision(decision: &Decision, history: &Run<'_>) -> RunCheck {
+        let violation = |report: &Report| Violation {
+            property: Property::Checker(report.checker.clone()),
+            summary: report.summary.clone(),
+            explanation: report.explanation.clone(),
+            core: report.core.iter().map(|at| history.spans[*at].invoked).collect(),
+        };
+        RunCheck {
+            violations: decision
+                .violations
+                .iter()
+                .map(|one| violation(&decision.results.reports[one.report]))
+                .collect(),
+            failed: decision.violations.iter().map(FailedCheck::from).collect(),
+            unknown: Undecided::of(decision),
+            harness_failure: None,
         }
     }
-    let mut violated = |property, summary: String, explanation| {
-        checked.violations.push(Violation { property, summary, explanation, core: Vec::new() });
+}
+
+/// Decides a run, and checks how it ended. The machine cannot be the cause of a simulated crash or failure to recover,
+/// so these are violations.
+pub fn check_run(run: &SimRun, examiner: &Examiner, budget: &Budget) -> RunCheck {
+    let mut checked = match Run::new(&run.events, false) {
+        Err(malformed) => RunCheck {
+            unknown: Some(Undecided::new(Class::Inconclusive, format!("malformed history: {malformed}"))),
+            ..RunCheck::default()
+        },
+        Ok(history) => {
+            let decide = || examiner.decide(&history, &(*budget).into());
+            // Budgets use wall-clock time, which also passes while the process is stopped or starved.
+            let decision = Some(decide()).filter(|first| !first.results.reports.iter().any(Report::is_out_of_time));
+            RunCheck::from_decision(&decision.unwrap_or_else(decide), &history)
+        }
     };
+    if !matches!(run.ended, SimOutcome::Complete { .. }) {
+        // An aborted run is expected to lack its final reads.
+        checked.unknown = None;
+    }
+    let mut violated = |property, summary, explanation| checked.add(property, String::new(), summary, explanation);
     match &run.ended {
         SimOutcome::Complete { converged: true, .. } => {}
         SimOutcome::Complete { converged: false, .. } => {
@@ -128,31 +176,19 @@ pub fn check_run(run: &SimRun, checkers: &[Box<dyn Checker>], budget: &Budget) -
             violated(Property::Unavailable, message, why.collect());
         }
         SimOutcome::Panicked { node: Some(node), message } => {
-            violated(Property::Panic, format!("{node} panicked: {message}"), Vec::new());
+            checked.add(
+                Property::Panic,
+                text::without_numbers(message),
+                format!("{node} panicked: {message}"),
+                Vec::new(),
+            );
         }
         SimOutcome::Panicked { node: None, message } => checked.harness_failure = Some(message.clone()),
         SimOutcome::OutOfEvents => {
-            checked.unknown.get_or_insert_with(|| "the run stopped at the event limit".into());
+            checked
+                .unknown
+                .get_or_insert_with(|| Undecided::new(Class::Inconclusive, "the run stopped at the event limit"));
         }
     }
     checked
-}
-
-impl RunCheck {
-    fn add(&mut self, report: Report, core: Vec<usize>, complete: bool) {
-        match report.verdict {
-            Verdict::Valid => {}
-            // An aborted run is expected to lack its final reads.
-            Verdict::Unknown if !complete => {}
-            Verdict::Unknown => {
-                self.unknown.get_or_insert(report.summary);
-            }
-            Verdict::Invalid => self.violations.push(Violation {
-                property: Property::Checker(report.checker),
-                summary: report.summary,
-                explanation: report.explanation,
-                core,
-            }),
-        }
-    }
 }

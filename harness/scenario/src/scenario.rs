@@ -210,6 +210,15 @@ impl Scenario {
         self.faults.schedule(seed, self.time)
     }
 
+    /// The kinds of faults that the scenario can schedule. A kind may occur several times.
+    pub fn fault_kinds(&self) -> Vec<duress_fault::Kind> {
+        match &self.faults {
+            Faults::None => Vec::new(),
+            Faults::Planned(plan) => plan.kinds.clone(),
+            Faults::Scripted(faults) => faults.iter().map(|timed| timed.fault.kind()).collect(),
+        }
+    }
+
     /// The size of the quorum that is healed first and must then serve, if requested.
     pub fn heal_first(&self) -> Option<usize> {
         match self.limits.heal {

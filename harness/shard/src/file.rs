@@ -179,3 +179,10 @@ pub fn result_files(directory: &Path) -> Result<Vec<PathBuf>, Failure> {
     names.sort_unstable();
     Ok(names.into_iter().map(|name| directory.join(name)).collect())
 }
+
+/// A name from a result file as one harmless path component.
+pub fn file_stem(name: &str) -> String {
+    let safe = |c: char| if c.is_ascii_alphanumeric() || c == '_' { c } else { '-' };
+    let stem: String = name.chars().take(64).map(safe).collect();
+    Some(stem.trim_start_matches('-')).filter(|stem| !stem.is_empty()).unwrap_or("unnamed").to_owned()
+}

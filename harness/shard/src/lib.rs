@@ -5,8 +5,6 @@
 //! combines the files.
 
 mod file;
-mod finding;
-mod hunt;
 mod matrix;
 mod merge;
 mod result;
@@ -15,9 +13,7 @@ mod shard;
 mod suite;
 
 pub use duress_engine::fingerprint::Inputs;
-pub use file::{ShardFile, read, reopen, result_files};
-pub use finding::{Finding, file_stem};
-pub use hunt::{HuntResult, ProcessCounts};
+pub use file::{ShardFile, file_stem, read, reopen, result_files};
 pub use matrix::{CellResult, MatrixResult};
 pub use merge::{Merged, merge};
 pub use result::{Payload, ShardResult};

@@ -3,10 +3,9 @@
 use std::collections::BTreeMap;
 
 use duress_checker_api::{Tally, Verdict};
+use duress_hunt::FindingRecord;
 use duress_validate::matrix::{Axis, MAX_CELLS};
 use serde::{Deserialize, Serialize};
-
-use crate::finding::Finding;
 
 const LABELS: [&str; 5] = ["safe", "unsafe", "unavailable", "unknown", "-"];
 /// The maximum number of axes, and of findings in one combination.
@@ -35,7 +34,7 @@ pub struct CellResult {
     /// The median latencies of reads and writes and the longest outage, in milliseconds.
     pub costs_ms: Option<[f64; 3]>,
     /// The findings of a simulated combination.
-    pub findings: Vec<Finding>,
+    pub findings: Vec<FindingRecord>,
 }
 
 impl CellResult {

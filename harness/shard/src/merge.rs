@@ -85,10 +85,7 @@ impl Merged {
     /// The verdict and its cause. A violation counts whatever is missing, but a gap rules out `valid`.
     pub fn verdict(&self) -> (Verdict, Option<Class>) {
         let mut claims = match &self.result {
-            Payload::Hunt(hunt) => {
-                let (verdict, class) = hunt.verdict();
-                vec![Tally::of(verdict, class)]
-            }
+            Payload::Hunt(hunt) => hunt.claims().collect(),
             Payload::Suite(suite) => suite.claims(),
             Payload::Matrix(matrix) => matrix.claims(),
         };
@@ -115,7 +112,7 @@ impl Merged {
     pub fn headline(&self) -> String {
         let verdict = self.verdict().0;
         let doubt = match &self.result {
-            Payload::Hunt(hunt) if verdict == Verdict::Unknown => hunt.doubt().map(|(_, reason)| reason.to_owned()),
+            Payload::Hunt(hunt) if verdict == Verdict::Unknown => hunt.doubt(),
             _ => None,
         };
         let scope = self.only.map(|shard| format!(" in shard {shard}")).unwrap_or_default();

@@ -1,10 +1,10 @@
 //! The contents of a result file.
 
 use duress_checker_api::Verdict;
+use duress_hunt::Totals;
 use serde::{Deserialize, Serialize};
 
 use crate::Inputs;
-use crate::hunt::HuntResult;
 use crate::matrix::{CellResult, MatrixResult};
 use crate::shard::Shard;
 use crate::suite::SuiteResult;
@@ -34,7 +34,7 @@ pub struct ShardResult {
 #[serde(rename_all = "kebab-case")]
 pub enum Payload {
     /// The results of `hunt`.
-    Hunt(Box<HuntResult>),
+    Hunt(Box<Totals>),
     /// The results of `suite`.
     Suite(SuiteResult),
     /// The results of `validate --matrix`.

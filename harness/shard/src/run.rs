@@ -1,11 +1,9 @@
 //! Runs one shard of each kind of command, and saves its progress.
 
-mod machines;
+mod hunt;
 mod matrix;
-mod processes;
 mod suite;
 
-pub use machines::MachineShard;
+pub use hunt::HuntShard;
 pub use matrix::matrix;
-pub use processes::ProcessShard;
 pub use suite::suite;

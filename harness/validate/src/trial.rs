@@ -4,11 +4,11 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use duress_checker_api::{Report, Verdict};
-use duress_engine::hunt::Finding;
+use duress_checker_api::{Report, Tally, Verdict, combine};
+use duress_engine::hunt::{Finding, Hunt, HuntOptions, HuntReport, HuntRequest, Search};
 use duress_engine::simulation::simulator;
-use duress_engine::{Engine, Failure, RunDir, hunt};
-use duress_hunt::{HuntProgress, HuntSummary, Property, SearchOptions, statistics};
+use duress_engine::{Engine, Failure, RunDir, assemble};
+use duress_hunt::{HuntProgress, HuntSummary, Property, statistics};
 use duress_scenario::Scenario;
 
 use crate::{RealRun, RealRunner};
@@ -70,6 +70,12 @@ pub struct TrialRunner {
 pub struct Trial {
     /// The name of the workload or setting, and of the trial's directory.
     pub name: String,
+    /// The claims that must all hold for the configuration to be safe.
+    pub claims: Vec<Tally>,
+    /// The reason why a hunt has no verdict, with the unmet obligation.
+    pub doubt: Option<String>,
+    /// Labelled lines on how a hunt's runs differ from the scenario, and on those without a verdict.
+    pub caveats: Vec<(String, String)>,
     /// The hunt's statistics.
     pub hunt_result: HuntSummary,
     /// The minimized findings.
@@ -107,34 +113,32 @@ impl TrialRunner {
         if let Some(real) = &self.real {
             return Trial::run_real(real, scenario, name);
         }
-        // Reset the shared counter, which the hunt uses to decide when to stop.
-        self.progress.findings.store(0, Ordering::Relaxed);
-        let options = SearchOptions {
-            runs: None,
-            time: Some(self.time),
-            jobs: std::thread::available_parallelism().map_or(1, usize::from),
-            keep_going,
-            base: scenario.seed.unwrap_or_default(),
-            extras: duress_hunt::implied(scenario),
-        };
-        let hunt_result = hunt::search(&self.engine, scenario, &options, &self.progress)?;
-        if let Some((seed, summary)) = &hunt_result.harness_failure {
-            return Err(Failure::Infrastructure(format!(
-                "the simulator failed in the run with seed {seed}: {summary}"
-            )));
-        }
+        let (time, shrink) = (Some(self.time), SHRINK_BUDGET.min(self.time));
+        let options = HuntOptions { search: Some(Search::Random), time, keep_going, shrink, ..HuntOptions::default() };
+        let mut request = HuntRequest::simulated(options);
+        request.progress = self.progress.clone();
+        let hunt = Hunt::new(&self.engine, scenario, &request, &|_| {})?.run()?;
+        let (claims, doubt, caveats) = (hunt.claims().collect(), hunt.totals().doubt(), hunt.totals().caveats());
+        let HuntReport { stats: hunt_result, mut findings, .. } = hunt.into();
         let folder = self.directory.path().join(name);
-        let failed = |e| Failure::infrastructure(&format!("cannot create {}", folder.display()), e);
-        std::fs::create_dir_all(&folder).map_err(failed)?;
-        let folder = RunDir::open(&folder).map_err(failed)?;
-        let shrink = SHRINK_BUDGET.min(self.time);
-        let keep = |(property, found): (&Property, _)| {
-            hunt::shrink_and_store(&self.engine, scenario, &options, property, found, shrink, &folder)
-        };
-        let findings = hunt_result.findings.iter().map(keep).collect::<Result<_, _>>()?;
-        let checkers = simulator(&self.engine).checkers(scenario);
-        let checkers = checkers.iter().map(|checker| checker.name().to_owned()).collect();
-        Ok(Trial { name: name.to_owned(), hunt_result, findings, real_runs: Vec::new(), checkers })
+        std::fs::create_dir_all(&folder)
+            .map_err(|e| Failure::infrastructure(&format!("cannot create {}", folder.display()), e))?;
+        findings.iter_mut().try_for_each(|finding| finding.store(&folder))?;
+        // The others only measure obligations.
+        let (own, applied) =
+            (assemble::checkers(&self.engine, scenario, None), simulator(&self.engine).checkers(scenario));
+        let names = own.iter().map(|checker| checker.name()).filter(|name| applied.names().any(|one| one == *name));
+        let checkers = names.map(String::from).collect();
+        Ok(Trial {
+            name: name.to_owned(),
+            claims,
+            doubt,
+            caveats,
+            hunt_result,
+            findings,
+            real_runs: Vec::new(),
+            checkers,
+        })
     }
 }
 
@@ -156,7 +160,19 @@ impl Trial {
                 checkers.push(report.checker.to_string());
             }
         }
-        Ok(Trial { name: name.to_owned(), hunt_result, findings: Vec::new(), real_runs, checkers })
+        // Real runs are few, so each of them is a claim of its own.
+        let claims = real_runs.iter().map(|run| Tally::of(run.verdict(), None)).collect();
+        let (doubt, caveats) = Default::default();
+        Ok(Trial {
+            name: name.to_owned(),
+            claims,
+            doubt,
+            caveats,
+            hunt_result,
+            findings: Vec::new(),
+            real_runs,
+            checkers,
+        })
     }
 
     /// The first real run with the worst verdict.
@@ -174,18 +190,13 @@ impl Trial {
 
     /// The trial's verdict.
     pub fn safety(&self) -> SafetyVerdict {
-        // Real runs are few, so each of them must be conclusive.
-        match self.worst_run().map(RealRun::verdict) {
-            Some(Verdict::Invalid) => return SafetyVerdict::Unsafe,
-            Some(Verdict::Unknown) => return SafetyVerdict::Unknown,
-            Some(Verdict::Valid) | None => {}
-        }
-        let violated = self.findings.iter().any(|finding| finding.property != Property::Unavailable);
-        match (violated, self.findings.is_empty()) {
-            (true, _) => SafetyVerdict::Unsafe,
-            (_, false) => SafetyVerdict::Unavailable,
-            _ if self.hunt_result.clean() == 0 || self.hunt_result.interrupted => SafetyVerdict::Unknown,
-            _ => SafetyVerdict::Safe,
+        match combine(self.claims.iter().copied()).verdict {
+            Verdict::Valid => SafetyVerdict::Safe,
+            Verdict::Unknown => SafetyVerdict::Unknown,
+            Verdict::Invalid if matches!(&self.findings[..], [only] if only.property == Property::Unavailable) => {
+                SafetyVerdict::Unavailable
+            }
+            Verdict::Invalid => SafetyVerdict::Unsafe,
         }
     }
 

@@ -1,7 +1,7 @@
 //! The progress line and signal handling of a running hunt.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
@@ -29,6 +29,26 @@ pub(crate) fn interrupt_on_signal(runs: Arc<dyn Interrupt>) -> Result<(), Failur
         _ if count > 2 => exit_interrupted("aborted before the results were reported".into()),
         _ => {}
     })
+}
+
+/// The first Ctrl-C stops a hunt, which still reports its results. The second kills its clusters, if it has any, and the
+/// next exits without a verdict. Signals are handled once this returns; put the hunt's handle into the result.
+pub(super) fn interrupt_hunt_on_signal(
+    progress: Arc<HuntProgress>,
+) -> Result<Arc<OnceLock<Arc<dyn Interrupt>>>, Failure> {
+    let slot = Arc::new(OnceLock::<Arc<dyn Interrupt>>::new());
+    let hunt = slot.clone();
+    signals::watch(move |count| {
+        progress.stop.store(true, Ordering::Relaxed);
+        match hunt.get().map(|hunt| hunt.interrupt()) {
+            Some(Interruption::Stopping) => eprintln!("\nStopping the clusters. Press Ctrl-C again to kill them."),
+            effect if count > 1 + u32::from(effect == Some(Interruption::Killed)) => {
+                exit_interrupted("the hunt was aborted; its directory has the findings so far".into())
+            }
+            _ => {}
+        }
+    })?;
+    Ok(slot)
 }
 
 /// Prints only the first panic, because a target that panics does so in many runs.

@@ -40,7 +40,7 @@ fn generate() -> Value {
         ("report", generator.subschema_for::<Report>()),
         ("results", generator.subschema_for::<Results>()),
         ("side", generator.subschema_for::<SideRow>()),
-        ("size", generator.subschema_for::<SizeRow>()),
+        ("size", generator.subschema_for::<duress_engine::hunt::output::SizeRow>()),
         ("trial", generator.subschema_for::<TrialRow>()),
     ];
     let mut definitions = generator.take_definitions(true);

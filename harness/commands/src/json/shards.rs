@@ -4,10 +4,13 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use duress_checker_api::{Class, Verdict};
-use duress_shard::{CellResult, Finding, HuntResult};
+use duress_engine::hunt::output::AsWrittenRow;
+use duress_hunt::{FindingRecord, Totals};
+use duress_shard::CellResult;
 use duress_suite::EntryResult;
 use duress_validate::matrix::{Axis, settings_at};
 use serde::Serialize;
+use smol_str::SmolStr;
 
 use super::hunts::{CoverageRow, OutcomeCounts};
 use super::validation::CostRow;
@@ -72,10 +75,12 @@ pub(crate) struct MergedHuntRow {
     first_unknown_seed: Option<u64>,
     /// The number of runs without a verdict, for up to 20 reasons.
     reasons: BTreeMap<String, u64>,
-    /// The upper bound at 95 % confidence. Null for a guided search, and above 10,000 failed runs.
+    /// The runs of the scenario as written. Null if every run is one.
+    as_written: Option<AsWrittenRow>,
+    /// The upper bound at 95 % confidence, from the independent runs. Null without any, and above 10,000 failed runs.
     failure_rate_at_most: Option<f64>,
     /// The number of times that each mark was reached.
-    marks: BTreeMap<String, u64>,
+    marks: BTreeMap<SmolStr, u64>,
     operations: OutcomeCounts,
     events: u64,
     simulated_s: f64,
@@ -83,10 +88,10 @@ pub(crate) struct MergedHuntRow {
     elapsed_s: f64,
     findings: Vec<MergedFindingRow>,
     /// The number of times that nodes reported each fact.
-    facts: BTreeMap<String, u64>,
+    facts: BTreeMap<SmolStr, u64>,
     coverage: Vec<CoverageRow>,
     /// The number of faults of each kind that were injected into processes.
-    faults: BTreeMap<String, u64>,
+    faults: BTreeMap<SmolStr, u64>,
     /// The target's assumption, and whether the faults respected it.
     assumption: Option<String>,
     /// A seed whose two simulations differed.
@@ -99,7 +104,7 @@ pub(crate) struct MergedHuntRow {
 pub(crate) struct MergedFindingRow {
     /// The violated property.
     pub(crate) property: String,
-    /// The kind of failure on processes, if the checker distinguishes several.
+    /// The kind of failure, if the checker distinguishes several.
     pub(crate) signature: String,
     pub(crate) class: Class,
     pub(crate) summary: String,
@@ -112,6 +117,8 @@ pub(crate) struct MergedFindingRow {
     pub(crate) seed: u64,
     /// The seed of the run that was shrunk to the repro.
     pub(crate) repro_seed: u64,
+    /// Whether `hunt --seed REPRO_SEED --runs 1` repeats that run.
+    pub(crate) seed_repeats: bool,
     pub(crate) faults: usize,
     pub(crate) nodes: u16,
     pub(crate) operations: usize,
@@ -198,15 +205,8 @@ impl MergeOutput {
 }
 
 impl MergedHuntRow {
-    pub(crate) fn new(hunt: &HuntResult, findings: Vec<MergedFindingRow>) -> MergedHuntRow {
-        let situation = |(key, count): (&String, &u64)| {
-            let mut parts = key.splitn(3, '/').map(String::from);
-            let [what, whom, when] = [(); 3].map(|()| parts.next().unwrap_or_default());
-            CoverageRow { what, whom, when, count: *count }
-        };
-        let mut coverage: Vec<_> = hunt.coverage.iter().map(situation).collect();
-        coverage.sort_by(|a, b| (&a.what, &a.whom, &a.when).cmp(&(&b.what, &b.whom, &b.when)));
-        let ([ok, fail, info], processes) = (hunt.operations, hunt.processes.clone().unwrap_or_default());
+    pub(crate) fn new(hunt: &Totals, findings: Vec<MergedFindingRow>) -> MergedHuntRow {
+        let processes = hunt.processes.clone().unwrap_or_default();
         MergedHuntRow {
             runs: hunt.runs,
             clean: hunt.clean(),
@@ -215,15 +215,16 @@ impl MergedHuntRow {
             infrastructure: processes.infrastructure,
             first_unknown_seed: hunt.first_unknown_seed,
             reasons: hunt.reasons.clone(),
+            as_written: AsWrittenRow::of(hunt),
             failure_rate_at_most: hunt.failure_rate_at_most(),
             marks: hunt.marks.clone(),
-            operations: OutcomeCounts { ok, fail, info },
+            operations: hunt.operations.into(),
             events: hunt.events,
             simulated_s: hunt.simulated.as_secs_f64(),
             elapsed_s: hunt.elapsed.as_secs_f64(),
             findings,
             facts: hunt.facts.clone(),
-            coverage,
+            coverage: CoverageRow::all(hunt),
             faults: processes.faults,
             assumption: hunt.assumption.clone(),
             nondeterministic_seed: hunt.nondeterministic_seed,
@@ -232,7 +233,12 @@ impl MergedHuntRow {
 }
 
 impl MergedFindingRow {
-    pub(crate) fn new(finding: &Finding, repro: &Path, history: Option<&Path>, replay: String) -> MergedFindingRow {
+    pub(crate) fn new(
+        finding: &FindingRecord,
+        repro: &Path,
+        history: Option<&Path>,
+        replay: String,
+    ) -> MergedFindingRow {
         MergedFindingRow {
             property: finding.property.clone(),
             signature: finding.signature.clone(),
@@ -243,6 +249,7 @@ impl MergedFindingRow {
             runs: finding.runs,
             seed: finding.seed,
             repro_seed: finding.repro_seed,
+            seed_repeats: !finding.needs_repro,
             faults: finding.faults,
             nodes: finding.nodes,
             operations: finding.operations,

@@ -40,7 +40,7 @@ pub(super) fn run(args: &RunArgs, scenario: &Scenario) -> Result<ExitCode, Failu
     if !scenario_args.json {
         println!("{}, simulated", describe(scenario));
     }
-    let case = Case { counts_bytes: true, ..Case::from_scenario(scenario) };
+    let case = Case::as_run(scenario);
     let simulated = Arc::new(AtomicBool::new(false));
     let (finished, unfinished) = (simulated.clone(), directory.clone());
     signals::watch(move |_| {

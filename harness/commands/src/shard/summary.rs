@@ -8,17 +8,17 @@ use duress_artifacts::html;
 use duress_checker_api::{Class, Verdict, text};
 use duress_engine::{Failure, RunDir, SIM, files, program};
 use duress_hunt::statistics::grouped;
+use duress_hunt::{FindingRecord, Totals};
 use duress_report::ci::{CiCheck, CiRun};
 use duress_report::html::{self as page, HtmlReport, ListedRun};
 use duress_report::terminal;
 use duress_report::text::{shell_path, shell_word};
-use duress_shard::{Finding, HuntResult, MatrixResult, Merged, Payload, SuiteEntry, file_stem};
+use duress_shard::{MatrixResult, Merged, Payload, SuiteEntry, file_stem};
 use duress_validate::matrix::{name_at, settings_at};
 use tabled::builder::Builder;
 
 use crate::args::ReportArgs;
 use crate::frontend::engine;
-use crate::guidance::guidance;
 use crate::matrix_svg::svg;
 use crate::{console, json, reports};
 
@@ -34,6 +34,7 @@ struct StoredFinding {
     /// The position of the combination in a matrix.
     cell: Option<usize>,
     title: String,
+    remarks: Vec<String>,
     row: json::MergedFindingRow,
 }
 
@@ -64,7 +65,7 @@ impl Extractor<'_> {
     fn finding(
         &mut self,
         name: &str,
-        finding: &Finding,
+        finding: &FindingRecord,
         backend: Option<&str>,
     ) -> Result<json::MergedFindingRow, Failure> {
         let repro = self.write(name, "repro.yaml", &finding.repro)?;
@@ -82,7 +83,8 @@ impl<'a> Summary<'a> {
                 let backend = hunt.processes.as_ref().map(|counts| counts.backend.as_str());
                 for finding in &hunt.findings {
                     let row = extractor.finding(&finding.property, finding, backend)?;
-                    findings.push(StoredFinding { cell: None, title: finding.title(), row });
+                    let (title, remarks) = (finding.anomaly().to_string(), finding.all_remarks(hunt.runs));
+                    findings.push(StoredFinding { cell: None, title, remarks, row });
                 }
             }
             Payload::Suite(suite) => {
@@ -97,9 +99,10 @@ impl<'a> Summary<'a> {
                 for (position, cell) in &matrix.cells {
                     for finding in &cell.findings {
                         let name = format!("{}-{}", settings_at(&axes, *position).join("-"), finding.property);
-                        let title = format!("{} with {}", finding.title(), name_at(&axes, *position));
+                        let title = format!("{} with {}", finding.anomaly(), name_at(&axes, *position));
                         let row = extractor.finding(&name, finding, None)?;
-                        findings.push(StoredFinding { cell: Some(*position), title, row });
+                        let remarks = finding.all_remarks(cell.runs);
+                        findings.push(StoredFinding { cell: Some(*position), title, remarks, row });
                     }
                 }
                 let label = |position| matrix.cells.get(&position).map_or("", |cell| cell.label.as_str());
@@ -172,10 +175,10 @@ impl<'a> Summary<'a> {
     }
 
     fn page(&self) -> HtmlReport<'_> {
-        let finding = |StoredFinding { title, row, .. }: &StoredFinding| page::Finding {
+        let finding = |StoredFinding { title, remarks, row, .. }: &StoredFinding| page::Finding {
             property: title.clone(),
             summary: row.summary.clone(),
-            remarks: remarks(row),
+            remarks: remarks.clone(),
             counterexample: row.story.clone(),
             replay: row.replay.clone(),
             ..page::Finding::default()
@@ -198,10 +201,10 @@ impl<'a> Summary<'a> {
             let finished = merged.count as usize - merged.missing.len() - merged.unfinished.len();
             println!("{}: {finished} of {} finished\n", merged.name, text::count(merged.count as usize, "shard"));
         }
-        for StoredFinding { cell, title, row } in &self.findings {
+        for StoredFinding { cell, title, remarks, row } in &self.findings {
             let mut lines = vec![format!("FOUND {title}: {}", row.summary)];
             if cell.is_none() || console::options().verbose {
-                lines.extend([remarks(row), row.story.clone()].concat());
+                lines.extend(remarks.iter().chain(&row.story).cloned());
             }
             lines.extend(row.history.iter().map(|file| format!("History: {file}")));
             println!("{}\n  Replay: {}\n", lines.join("\n  "), row.replay);
@@ -260,43 +263,14 @@ impl<'a> Summary<'a> {
     }
 }
 
-fn remarks(row: &json::MergedFindingRow) -> Vec<String> {
-    let sizes = [(row.faults, "fault"), (row.nodes.into(), "node"), (row.operations, "operation")];
-    let mut remarks = vec![
-        format!("Failing runs: {}.", grouped(row.runs)),
-        format!("Smallest repro: {}.", sizes.map(|(n, noun)| text::count(n, noun)).join(", ")),
-    ];
-    remarks.extend((!row.repeatable).then(|| "No rerun showed the violation again.".to_owned()));
-    remarks
-}
-
 /// The totals of a hunt as labelled lines.
-fn facts(hunt: &HuntResult) -> Vec<(String, String)> {
-    let [clean, failed, unknown] = [hunt.clean(), hunt.failed, hunt.unknown].map(grouped);
-    let [ok, fail, info] = hunt.operations.map(grouped);
-    let time = hunt.elapsed.as_secs_f64();
-    let mut facts = vec![
-        ("Runs", format!("{} in {time:.1} s: {clean} valid, {failed} invalid, {unknown} unknown", grouped(hunt.runs))),
-        ("Operations", format!("{ok} ok, {fail} fail, {info} info (indeterminate)")),
-    ];
+fn facts(hunt: &Totals) -> Vec<(String, String)> {
+    let mut facts = [hunt.overview(), hunt.caveats()].concat();
     let untested: Vec<&str> = hunt.coverage.iter().filter(|(_, count)| **count == 0).map(|(name, _)| &**name).collect();
-    if !hunt.coverage.is_empty() {
-        let all = hunt.coverage.len();
-        facts.push(("Coverage", format!("{} of {all} fault situations tested", all - untested.len())));
-    }
     if console::options().verbose && !untested.is_empty() {
-        facts.push(("Never tested", untested.join(", ")));
+        facts.push(("Never tested".into(), untested.join(", ")));
     }
-    facts.extend(
-        hunt.first_unknown_seed
-            .filter(|_| !hunt.guided)
-            .map(|seed| ("First run without a verdict", format!("seed {seed}"))),
-    );
-    facts.extend(hunt.reasons.iter().map(|(reason, count)| ("No verdict", format!("{count} x {reason}"))));
-    let divergence = |seed| format!("two runs of seed {seed} differ, so replay will not be exact");
-    facts.extend(hunt.nondeterministic_seed.map(|seed| ("Determinism", divergence(seed))));
-    facts.extend(hunt.assumption.iter().map(|note| ("Note", note.trim_start_matches("Note: ").to_owned())));
-    facts.into_iter().map(|(label, value)| (label.to_owned(), value)).chain(guidance(None, &hunt.marks)).collect()
+    facts
 }
 
 fn table(matrix: &MatrixResult) -> String {

@@ -1,82 +1,129 @@
-//! The phases of a hunt: regression seeds, search and shrinking.
+//! The phases of a hunt: preparation, search, shrinking and storage.
 
-use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Instant;
 
-use duress_hunt::{Case, HuntProgress, HuntSummary, Property, Repro, SearchOptions, guided};
+use duress_fault::Kind;
+use duress_hunt::guided::Recipe;
+use duress_hunt::{GRACE, HuntProgress, Observer, RunResult, SearchOptions, Totals};
 use duress_scenario::Scenario;
 
-use super::seeds::{self, SeedStore};
-use super::strategy::{read_cases, run_guided, run_seeds};
-use super::{Finding, HuntOptions, HuntReport, Strategy};
-use crate::simulation::simulator;
-use crate::{Engine, Failure, RunDir, assemble, files, program};
-
-/// A run that failed in an earlier hunt.
-#[derive(Clone, Copy, Debug)]
-pub struct Regression {
-    /// `seed` for a finding of a random search, and `case` for one of a guided search.
-    pub kind: &'static str,
-    /// The seed, or the case's position in its file, starting at 1.
-    pub number: u64,
-}
-
-/// A progress notification of [`Hunt::run`].
-pub enum HuntEvent<'a> {
-    /// A regression from this file still fails.
-    RegressionFailed(Regression, &'a Path),
-    /// This many regressions of one kind, from this file, pass.
-    RegressionsPassed(u64, &'static str, &'a Path),
-    /// The search over new seeds begins.
-    SearchStarted,
-    /// The search over new seeds has ended.
-    SearchEnded,
-    /// A regression of this kind was added to this file.
-    RegressionAdded(&'static str, &'a Path),
-    /// The totals are final, and shrinking begins.
-    Totals(&'a HuntSummary),
-    /// A violation has been shrunk. The number is the hunt's total of runs.
-    Found(&'a Finding, u64),
-}
+use super::corpus::CorpusDirectory;
+use super::executor::HuntExecutor;
+use super::machines::MachineExecutor;
+use super::seeds::SeedStore;
+use super::{FinishedHunt, HuntEvent, HuntOptions, HuntRequest, Notify, Resume, Search, search_seed, store};
+use crate::{Engine, Failure, Interrupt, Interruption, RunDir, SIM, files, scenario};
 
 /// A validated hunt that is ready to run.
 pub struct Hunt<'a> {
     engine: &'a Engine,
-    scenario: &'a Scenario,
-    options: SearchOptions,
-    strategy: Strategy,
-    shrink: Duration,
+    request: &'a HuntRequest,
+    notify: Notify<'a>,
+    scenario: Scenario,
+    executor: Box<dyn HuntExecutor + 'a>,
+    search: Search,
+    /// The maximum number of runs.
+    runs: Option<u64>,
+    seeds: Option<SeedStore>,
     directory: Option<RunDir>,
-    regressions: Option<SeedStore>,
+    /// The totals of earlier attempts, or else their runs if they have left no checkpoint.
+    earlier: (Totals, Vec<RunResult>),
+}
+
+fn executor<'a>(
+    engine: &'a Engine,
+    scenario: &Scenario,
+    request: &'a HuntRequest,
+    notify: Notify<'a>,
+) -> Result<Box<dyn HuntExecutor + 'a>, Failure> {
+    match &request.backend {
+        None => Ok(Box::new(MachineExecutor::new(engine, scenario, &request.options)?)),
+        #[cfg(feature = "run")]
+        Some(backend) => {
+            Ok(Box::new(super::programs::ProgramExecutor::new(engine, backend, scenario, request, notify)?))
+        }
+        #[cfg(not(feature = "run"))]
+        Some(backend) => {
+            let _ = notify;
+            Err(Failure::Usage(format!("the {backend} backend needs the cargo feature `run`")))
+        }
+    }
 }
 
 impl<'a> Hunt<'a> {
-    /// Validates the hunt, and creates its directory if [`HuntOptions::out`] is set.
-    pub fn new(engine: &'a Engine, scenario: &'a Scenario, options: &HuntOptions) -> Result<Hunt<'a>, Failure> {
-        assemble::require_simulatable(engine, scenario)?;
-        let resolved = options.resolve(scenario)?;
-        if let Some(refusal) = duress_hunt::unsupported_fault(scenario, &resolved.extras.kinds) {
-            return Err(Failure::Usage(refusal));
-        }
-        assemble::require_supported(engine, scenario, &Vec::from_iter(resolved.extras.kinds.iter().copied()))?;
-        let strategy = options.strategy(scenario, &resolved.extras)?;
-        if let Some(missing) = options.regressions.as_ref().filter(|folder| !folder.is_dir()) {
-            return Err(Failure::Usage(format!("the regression directory {} does not exist", missing.display())));
-        }
-        let create = |out| RunDir::with_scenario(engine, out, &format!("{}-hunt", scenario.name), scenario);
-        let directory = options.out.as_deref().map(create).transpose()?;
-        let regressions = options.regressions.as_deref().map(|folder| SeedStore::open(folder, &scenario.name));
-        Ok(Hunt { engine, scenario, options: resolved, strategy, shrink: options.shrink, directory, regressions })
+    /// Validates a hunt that another machine may run, and returns the kind of search that it would use.
+    pub fn validate(engine: &Engine, scenario: &Scenario, request: &HuntRequest) -> Result<Search, Failure> {
+        request.options.choose_search(executor(engine, scenario, request, &|_| {})?.can_guide())
     }
 
-    /// The options of the search, with all defaults filled in.
-    pub fn options(&self) -> &SearchOptions {
-        &self.options
+    /// Validates the hunt, and creates or reopens its directory if it has one. A scenario without a seed gets a random
+    /// one, or that of the resumed hunt.
+    pub fn new(
+        engine: &'a Engine,
+        scenario: &Scenario,
+        request: &'a HuntRequest,
+        notify: Notify<'a>,
+    ) -> Result<Hunt<'a>, Failure> {
+        let (mut scenario, options) = (scenario.clone(), &request.options);
+        let is_one_seed = request.backend.is_none() && (options.seeds, options.search) == (Some(1), None);
+        let repeated = scenario.seed.filter(|_| is_one_seed).and_then(search_seed::decode);
+        scenario.seed = repeated.map(|(first, _)| first).or(scenario.seed);
+        let reopened = match &request.resume {
+            Resume::No => None,
+            Resume::Latest => Some(store::reopen(engine, &mut scenario, request)?),
+            // On another machine, the directory is missing.
+            Resume::From(_) => store::reopen(engine, &mut scenario, request).ok(),
+        };
+        scenario.seed.get_or_insert_with(scenario::fresh_seed);
+        let mut executor = executor(engine, &scenario, request, notify)?;
+        let (search, runs) = match repeated.filter(|_| executor.can_guide()) {
+            Some((_, runs)) => (Search::Guided, Some(runs)),
+            None => (options.choose_search(executor.can_guide())?, options.seeds),
+        };
+        executor.check_machine()?;
+        // A seed means another run in each simulator and on real processes, so each has its own file.
+        let suffix = request.backend.as_deref().map_or("", |backend| if backend == SIM { ".sim" } else { ".real" });
+        let open =
+            |folder| SeedStore::open(engine, folder, &format!("{}{suffix}", scenario.name), &executor.case_format());
+        let seeds = options.regressions.as_deref().map(open).transpose()?;
+        let stored = match &request.resume {
+            Resume::From(totals) => Some(Totals::clone(totals)),
+            _ => reopened.as_ref().map(store::read_checkpoint).transpose()?.flatten(),
+        };
+        let directory = match reopened {
+            Some(directory) => Some(directory),
+            None => options.out.as_deref().map(|out| store::create(engine, out, &scenario, request)).transpose()?,
+        };
+        let recorded = directory.as_ref().map(|directory| executor.open(directory)).transpose()?.unwrap_or_default();
+        let earlier = stored.map_or_else(|| (executor.empty_totals(), recorded), |totals| (totals, Vec::new()));
+        Ok(Hunt { engine, request, notify, scenario, executor, search, runs, seeds, directory, earlier })
+    }
+
+    /// The scenario, with the first seed.
+    pub fn scenario(&self) -> &Scenario {
+        &self.scenario
     }
 
     /// The kind of search.
-    pub fn strategy(&self) -> &Strategy {
-        &self.strategy
+    pub fn search(&self) -> Search {
+        self.search
+    }
+
+    /// The maximum number of runs.
+    pub fn runs(&self) -> Option<u64> {
+        self.runs
+    }
+
+    /// The maximum number of runs at once.
+    pub fn jobs(&self) -> usize {
+        self.executor.jobs()
+    }
+
+    /// The kinds of faults that varied runs have beside the scenario's.
+    pub fn additional_faults(&self) -> Vec<Kind> {
+        self.executor.additional_faults()
     }
 
     /// The directory of the hunt, if it stores files.
@@ -84,145 +131,151 @@ impl<'a> Hunt<'a> {
         self.directory.as_ref()
     }
 
-    /// Runs the hunt. Another thread can watch or stop it through `progress`.
-    pub fn run(
-        mut self,
-        progress: &HuntProgress,
-        notify: &mut dyn FnMut(HuntEvent<'_>),
-    ) -> Result<HuntReport, Failure> {
-        let Hunt { engine, scenario, .. } = self;
-        if !scenario.log_patterns.marks.is_empty() {
-            engine
-                .warn("warning: log_patterns.marks has no effect here, because simulated state machines write no logs");
-        }
-        let mut stats = self.run_regressions(progress, notify)?;
-        if !should_stop(&stats, &self.options) {
-            notify(HuntEvent::SearchStarted);
-            let searched = self.strategy.run(engine, scenario, &self.options, self.options.base, progress);
-            notify(HuntEvent::SearchEnded);
-            stats.merge(searched?);
-        }
-        warn_of_nondeterminism(engine, &stats);
-        self.add_regressions(&stats, notify);
-        if let Some((seed, message)) = &stats.harness_failure {
-            let message =
-                format!("the simulator failed in the run with seed {seed}, which is a bug in Duress: {message}");
-            return Err(Failure::Infrastructure(message));
-        }
-        notify(HuntEvent::Totals(&stats));
-        let mut findings = Vec::new();
-        for found in stats.findings.values() {
-            let mut finding = Finding::new(engine, scenario, &self.options, found, self.shrink);
-            if let Some(directory) = &self.directory {
-                finding.store(directory)?;
-            }
-            notify(HuntEvent::Found(&finding, stats.runs));
-            findings.push(finding);
-        }
-        let undecided = stats.first_unknown_case.as_deref().zip(self.directory.as_ref());
-        let undecided = undecided.map(|(case, directory)| self.store_undecided(case, directory)).transpose()?;
-        Ok(HuntReport {
-            verdict: stats.verdict(),
-            findings,
-            coverage: duress_hunt::coverage::with_zeros(&stats.coverage, scenario, &self.options.extras.kinds),
-            stats,
-            directory: self.directory.map(|directory| directory.path().to_owned()),
-            undecided,
-        })
+    /// The number of runs of earlier attempts.
+    pub fn earlier_runs(&self) -> u64 {
+        self.earlier.0.runs + self.earlier.1.len() as u64
     }
 
-    /// Repeats the runs that failed in earlier hunts. Those that pass now are left out of the totals.
-    fn run_regressions(
-        &self,
-        progress: &HuntProgress,
-        notify: &mut dyn FnMut(HuntEvent<'_>),
-    ) -> Result<HuntSummary, Failure> {
-        let (Hunt { engine, scenario, options, .. }, mut total) = (self, HuntSummary::default());
-        let Some(store) = &self.regressions else { return Ok(total) };
-        let case_file = store.case_file();
-        let cases = if case_file.exists() { read_cases(engine, scenario, options, &case_file)? } else { Vec::new() };
-        let stored: [(_, _, Vec<u64>); 2] =
-            [("seed", store.file(), store.seeds().collect()), ("case", &case_file, (1..=cases.len() as u64).collect())];
-        for (kind, file, numbers) in stored {
-            let mut passed = 0;
-            for number in numbers {
-                if total.interrupted || should_stop(&total, options) {
-                    break;
-                }
-                let once = seeds::single_seed(number, options);
-                let stats = match kind {
-                    "seed" => run_seeds(engine, scenario, &once, progress)?,
-                    _ => run_guided(engine, scenario, &once, &cases[number as usize - 1..][..1], progress)?,
-                };
-                if stats.clean() > 0 {
-                    passed += 1;
-                    total.nondeterminism = total.nondeterminism.or(stats.nondeterminism);
-                    continue;
-                }
-                if !stats.findings.is_empty() {
-                    notify(HuntEvent::RegressionFailed(Regression { kind, number }, file));
-                }
-                total.merge(stats);
-            }
-            if passed > 0 {
-                notify(HuntEvent::RegressionsPassed(passed, kind, file));
-            }
-        }
-        Ok(total)
+    /// A handle that stops the hunt, which then reports its results so far. A second call kills its clusters.
+    pub fn interrupter(&self) -> Arc<dyn Interrupt> {
+        Arc::new(Stop { progress: self.request.progress.clone(), runs: self.executor.interrupter() })
     }
 
-    fn add_regressions(&mut self, stats: &HuntSummary, notify: &mut dyn FnMut(HuntEvent<'_>)) {
-        let Some(store) = &mut self.regressions else { return };
-        let seeded = stats.findings.iter().filter(|(_, found)| found.recipe.is_none());
-        let seeds: Vec<_> = seeded.map(|(property, found)| (found.seed, property)).collect();
-        let recipes: Vec<_> = stats.findings.values().filter_map(|found| found.recipe.clone()).collect();
-        let cases = guided::write_recipes(&recipes, self.scenario, &self.options.extras);
-        let results = [
-            ("seed", store.add(&seeds), store.file().to_owned()),
-            ("case", store.add_cases(&cases), store.case_file()),
-        ];
-        for (kind, added, file) in results {
-            match added {
-                Ok(true) => notify(HuntEvent::RegressionAdded(kind, &file)),
-                Ok(false) => {}
-                Err(error) => {
-                    self.engine.warn(&format!("warning: cannot save the {kind} to {}: {error}", file.display()))
-                }
-            }
-        }
-    }
+    /// Runs the hunt. If it has a directory, that receives the repro files and `hunt.json`.
+    pub fn run(mut self) -> Result<FinishedHunt, Failure> {
+        let (began, mut earlier) = (Instant::now(), std::mem::take(&mut self.earlier));
+        let Hunt { engine, request, notify, .. } = self;
+        let (executor, format, options) = (self.executor.as_ref(), self.executor.case_format(), &request.options);
+        let _active = self.directory.as_ref().map(|directory| crate::run_dir::lock_active(directory.path()));
+        let base = self.scenario.seed.unwrap_or_default();
+        let open = |folder| CorpusDirectory::open(engine, folder, &self.scenario, &format);
+        let (corpus, stored) = options.corpus.as_deref().map(open).transpose()?.unzip();
 
-    /// Stores a run without a verdict for inspection. It is no finding, so its file is not named `*.repro.yaml`.
-    fn store_undecided(&self, case: &Case, directory: &RunDir) -> Result<PathBuf, Failure> {
-        let repro = Repro {
-            version: program::version(),
-            property: Property::from_name("undecided"),
-            summary: format!("The run with seed {} was inconclusive.", case.seed().0),
-            trace_hash: simulator(self.engine).simulate(case).trace_hash,
-            case: case.clone(),
+        let is_overdue = || request.time_limit().is_some_and(|limit| began.elapsed() > limit.saturating_add(GRACE));
+        let divergence = executor.check_determinism(base, &is_overdue);
+        earlier.0.nondeterministic_seed = earlier.0.nondeterministic_seed.or(divergence.as_ref().map(|_| base));
+        let search = SearchOptions {
+            runs: self.runs,
+            time: request.time_limit(),
+            began,
+            jobs: executor.jobs(),
+            keep_going: options.keep_going,
+            base,
+            is_guided: self.search == Search::Guided,
+            regressions: self.seeds.as_ref().map(SeedStore::origins).unwrap_or_default(),
+            tries: request.tries,
+            stored: stored.unwrap_or_default(),
         };
-        let path = directory.path().join("undecided.yaml");
-        files::write(&path, repro.to_yaml().as_bytes()).map(|()| path)
+        let files = Checkpoints { hunt: &self, corpus: Mutex::new(corpus), passed: 0.into() };
+        let mut searched = duress_hunt::search(executor, &search, &format, earlier, &request.progress, &files)
+            .map_err(|problem| Failure::Usage(format!("cannot resume the hunt: {problem}")))?;
+        let interrupted = request.progress.stop.load(Ordering::Relaxed);
+        files.corpus.into_inner().ok().flatten().inspect(|corpus| corpus.save(&searched.corpus));
+        if let Some(message) = searched.failure.take() {
+            match searched.totals.findings.is_empty() {
+                true => return Err(executor.failure(message)),
+                false => engine.warn(&format!("warning: the search ended early: {message}")),
+            }
+        }
+        if let passed @ 1.. = files.passed.into_inner() {
+            notify(HuntEvent::RegressionsPassed(passed));
+        }
+        self.checkpoint(&mut searched.totals)?;
+        notify(HuntEvent::Searched(&searched.totals));
+        for file in self.seeds.iter().flat_map(|seeds| seeds.add(engine, &searched.examples, &format)) {
+            notify(HuntEvent::RegressionAdded(&file));
+        }
+
+        let starts_from_nothing =
+            executor.capabilities().has_snapshots && options.corpus.is_none() && matches!(request.resume, Resume::No);
+        let mut simulated = Vec::new();
+        for (at, example) in searched.examples.iter().enumerate() {
+            let Some((mut record, finding)) = executor.investigate(example) else { continue };
+            let position = example.position.filter(|_| starts_from_nothing && record.needs_repro);
+            if let Some(seed) = position.and_then(|position| search_seed::encode(base, position)) {
+                (record.repro_seed, record.needs_repro) = (seed, false);
+            }
+            searched.totals.findings[at].replace_repro(record);
+            self.checkpoint(&mut searched.totals)?;
+            let record = &searched.totals.findings[at];
+            simulated.extend(finding.map(|mut finding| {
+                (finding.count, finding.seed, finding.path) =
+                    (record.runs, record.repro_seed, record.local.path.clone());
+                finding.history_path.clone_from(&record.local.history_path);
+                (at, finding)
+            }));
+        }
+        let undecided = searched.first_unknown.as_ref().and_then(|origin| executor.undecided_repro(origin));
+        let mut hunt = FinishedHunt {
+            request: HuntRequest {
+                resume: Resume::No,
+                options: HuntOptions { seeds: self.runs, ..options.clone() },
+                ..request.clone()
+            },
+            engine: engine.clone(),
+            search: self.search,
+            additional_faults: executor.additional_faults(),
+            // Only processes stop shrinking when the user interrupts.
+            interrupted: interrupted || (request.backend.is_some() && request.progress.stop.load(Ordering::Relaxed)),
+            elapsed: if request.backend.is_some() { began.elapsed() } else { searched.totals.elapsed },
+            undecided_case: undecided.as_ref().map(|repro| Box::new(repro.case.clone())),
+            undecided: None,
+            scenario: self.scenario.clone(),
+            directory: self.directory.clone(),
+            searched,
+            simulated,
+            divergence,
+        };
+        if let Some(directory) = &self.directory {
+            // It is no finding, so its file is not named `*.repro.yaml`.
+            let path = directory.path().join("undecided.yaml");
+            hunt.undecided =
+                undecided.map(|repro| files::write(&path, repro.to_yaml().as_bytes()).map(|()| path)).transpose()?;
+            store::write_results(directory, &hunt.output())?;
+        }
+        Ok(hunt)
+    }
+
+    /// Stores the totals and the repro files.
+    fn checkpoint(&self, totals: &mut Totals) -> Result<(), Failure> {
+        let stored = self.directory.as_ref().map_or(Ok(()), |directory| store::write_checkpoint(directory, totals));
+        (self.notify)(HuntEvent::Checkpoint(totals));
+        stored
     }
 }
 
-/// Runs only the search phase of a hunt, and warns if the target is not deterministic.
-pub fn search(
-    engine: &Engine,
-    scenario: &Scenario,
-    options: &SearchOptions,
-    progress: &HuntProgress,
-) -> Result<HuntSummary, Failure> {
-    run_seeds(engine, scenario, options, progress).inspect(|stats| warn_of_nondeterminism(engine, stats))
+/// Writes the files of a search in progress.
+struct Checkpoints<'h, 'a> {
+    hunt: &'h Hunt<'a>,
+    corpus: Mutex<Option<CorpusDirectory<'h>>>,
+    passed: AtomicU64,
 }
 
-fn warn_of_nondeterminism(engine: &Engine, stats: &HuntSummary) {
-    if let Some(divergence) = &stats.nondeterminism {
-        engine.warn(&format!("warning: {divergence}"));
+impl Observer for Checkpoints<'_, '_> {
+    fn regression(&self, run: &RunResult) {
+        match self.hunt.seeds.as_ref().filter(|_| !run.failed.is_empty()) {
+            Some(seeds) => (self.hunt.notify)(HuntEvent::RegressionFailed(&run.origin, &seeds.file_of(&run.origin))),
+            None => _ = self.passed.fetch_add(run.undecided.is_none().into(), Ordering::Relaxed),
+        }
+    }
+
+    fn checkpoint(&self, totals: &mut Totals, corpus: &[Arc<Recipe>]) -> Vec<Arc<Recipe>> {
+        if let Err(failure) = self.hunt.checkpoint(totals) {
+            self.hunt.engine.warn(&format!("warning: {failure}"));
+        }
+        let mut directory = self.corpus.lock().unwrap_or_else(PoisonError::into_inner);
+        directory.as_mut().map(|directory| directory.exchange(corpus)).unwrap_or_default()
     }
 }
 
-/// Whether these results end the hunt.
-fn should_stop(summary: &HuntSummary, options: &SearchOptions) -> bool {
-    summary.harness_failure.is_some() || (!summary.findings.is_empty() && !options.keep_going)
+struct Stop {
+    progress: Arc<HuntProgress>,
+    runs: Option<Arc<dyn Interrupt>>,
+}
+
+impl Interrupt for Stop {
+    fn interrupt(&self) -> Interruption {
+        self.progress.stop.store(true, Ordering::Relaxed);
+        self.runs.as_ref().map_or(Interruption::Checking, |runs| runs.interrupt())
+    }
 }

@@ -1,19 +1,17 @@
-//! A violation that a hunt has found: shrinking, storage and description.
+//! A violation in simulated state machines, with its shrunk case and its run.
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::path::PathBuf;
-use std::time::Duration;
+use std::path::{Path, PathBuf};
 
 use duress_checker_api::{Class, Report, Run};
 use duress_core::history::Event;
 use duress_core::plugin::docs::format_value;
-use duress_hunt::{CaseSize, Property, Repro, SearchOptions, Shrunk, ViolationGroup, counterexample, statistics};
+use duress_hunt::{Anomaly, CaseSize, FindingRecord, Property, Repro, Shrunk, counterexample, statistics};
 use duress_scenario::Scenario;
 use duress_sim::RandomizedMessages;
 
-use crate::simulation::{simulator, write_history};
-use crate::{Engine, Failure, RunDir, files, program, replay};
+use crate::{Engine, Failure, program, replay, simulation};
 
 const NOT_SHRUNK: &str =
     "The violation did not occur again with the same seed, so this is the original run, not shrunk.";
@@ -24,9 +22,10 @@ pub struct Finding {
     pub property: Property,
     /// The number of runs that violated it.
     pub count: u64,
-    /// The lowest seed among those runs.
+    /// The seed of the run that was shrunk. A hunt of this one seed repeats the violation, unless a guided search
+    /// with a corpus or a regression case found it.
     pub seed: u64,
-    /// Whether a guided search found the run. The seed alone does not determine it then.
+    /// Whether a guided search found the run.
     pub guided: bool,
     /// Whether the violation occurred again when it was simulated again. If not, the target is nondeterministic, and
     /// `shrunk` holds the original run. The recorded history is a counterexample in both cases.
@@ -41,34 +40,9 @@ pub struct Finding {
     pub options: Vec<String>,
 }
 
-/// Shrinks the earliest run that violated a property, for at most `time`, and stores it in `directory`.
-pub fn shrink_and_store(
-    engine: &Engine,
-    scenario: &Scenario,
-    options: &SearchOptions,
-    property: &Property,
-    found: &ViolationGroup,
-    time: Duration,
-    directory: &RunDir,
-) -> Result<Finding, Failure> {
-    debug_assert_eq!(*property, found.violation.property);
-    let mut finding = Finding::new(engine, scenario, options, found, time);
-    finding.store(directory).map(|()| finding)
-}
-
 impl Finding {
-    pub(super) fn new(
-        engine: &Engine,
-        scenario: &Scenario,
-        options: &SearchOptions,
-        found: &ViolationGroup,
-        time: Duration,
-    ) -> Finding {
-        let property = found.violation.property.clone();
-        let case = found.case.clone();
-        let shrunk = duress_hunt::shrink(scenario, &case, &property, &|| simulator(engine), options.jobs, time);
-        let repeatable = shrunk.is_some();
-        let shrunk = shrunk.unwrap_or_else(|| unshrunk(case, found));
+    /// A finding of one run of `scenario`, without files.
+    pub(super) fn new(scenario: &Scenario, seed: u64, guided: bool, repeatable: bool, shrunk: Shrunk) -> Finding {
         let (target, original) = (&shrunk.case.scenario.target, &scenario.target);
         let option = |name| {
             let [drawn, original] = [target, original].map(|target| format_value(target.options().get(name)));
@@ -82,28 +56,39 @@ impl Finding {
         let options = target.differing_options(original).into_iter().map(option);
         let options =
             options.chain(workloads[0].differing_options(workloads[1]).into_iter().map(workload_option)).collect();
-        Finding {
-            property,
-            count: found.count,
-            seed: found.seed,
-            guided: found.recipe.is_some(),
-            repeatable,
-            shrunk,
-            path: None,
-            history_path: None,
-            options,
-        }
+        let property = shrunk.violation.property.clone();
+        Finding { property, count: 1, seed, guided, repeatable, shrunk, path: None, history_path: None, options }
     }
 
-    pub(super) fn store(&mut self, directory: &RunDir) -> Result<(), Failure> {
-        let file = |extension| directory.path().join(format!("{}.{extension}", self.property));
-        let (repro, history) = (file("repro.yaml"), file("history.jsonl"));
-        if !self.repeatable {
-            write_history(&history, self.history())?;
-            self.history_path = Some(history);
-        }
-        files::write(&repro, self.repro().to_yaml().as_bytes())?;
-        self.path = Some(repro);
+    /// The finding as reports and result files hold it.
+    pub fn record(&self, signature: &str) -> FindingRecord {
+        let Shrunk { violation, before, after, tried, complete, elapsed, run, .. } = &self.shrunk;
+        let anomaly = Anomaly { checker: self.property.name().into(), signature: signature.into() };
+        let history = Some(self.history()).filter(|_| !self.repeatable).map(simulation::history_text);
+        let mut record = FindingRecord {
+            runs: self.count,
+            explanation: violation.explanation.clone(),
+            counterexample: self.counterexample(),
+            repeatable: self.repeatable,
+            shrunk_completely: *complete,
+            repro: self.repro().to_yaml(),
+            history,
+            needs_repro: self.guided,
+            remarks: self.shrinking(),
+            ..FindingRecord::new(&anomaly, self.seed, self.class(), self.summary())
+        };
+        record.set_sizes(*before, *after);
+        let local = &mut record.local;
+        (local.options, local.tried, local.shrink_time) = (self.options.clone(), *tried, *elapsed);
+        local.trace_hash = format!("{:016x}", run.trace_hash);
+        record
+    }
+
+    /// Writes the repro file into a directory, with the history if the repro cannot recreate it.
+    pub fn store(&mut self, directory: &Path) -> Result<(), Failure> {
+        let mut record = self.record("");
+        super::store::write_finding(directory, &mut record, 0)?;
+        (self.path, self.history_path) = (record.local.path, record.local.history_path);
         Ok(())
     }
 
@@ -141,57 +126,41 @@ impl Finding {
 
     /// Whether the violation is one of safety or of availability.
     pub fn class(&self) -> Class {
-        match self.property {
-            Property::Unavailable => Class::Unavailable,
-            Property::Checker(_) | Property::Convergence | Property::Panic => Class::Bug,
+        self.property.class()
+    }
+
+    /// Sentences about the shrinking and its result.
+    fn shrinking(&self) -> Vec<String> {
+        let Shrunk { case, before, after, tried, complete, elapsed, .. } = &self.shrunk;
+        let end = if *complete { "" } else { "; a longer --shrink may reduce it further" };
+        let mut lines = match (self.repeatable, *tried) {
+            (false, _) => vec![NOT_SHRUNK.to_owned()],
+            (true, 0) => vec![format!("Not shrunk: {}.", size(after))],
+            (true, tried) => vec![
+                format!("Shrunk from {}", size(before)),
+                format!("       to   {}", size(after)),
+                format!("in {:.1} s and {} attempts{end}.", elapsed.as_secs_f64(), statistics::grouped(tried)),
+            ],
+        };
+        lines.extend((!self.options.is_empty()).then(|| format!("With {}.", self.options.join(", "))));
+        if let RandomizedMessages::Only(links) = &case.chance
+            && !links.is_empty()
+        {
+            lines.push(format!("Randomized messages: {}", chance(links)));
         }
+        lines
     }
 
-    fn frequency(&self, runs: u64) -> String {
-        let origin =
-            if self.guided { " of a guided search".into() } else { format!(", first with seed {}", self.seed) };
-        format!("{} of {} runs{origin}", self.count, statistics::grouped(runs))
-    }
-
-    /// Sentences about the frequency and the shrinking, for HTML reports. `runs` is the hunt's total.
+    /// Sentences about the frequency and the shrinking. `runs` is the hunt's total.
     pub fn remarks(&self, runs: u64) -> Vec<String> {
-        let shrunk = &self.shrunk;
-        let mut remarks = vec![
-            format!("In {}.", self.frequency(runs)),
-            match self.repeatable {
-                false => NOT_SHRUNK.to_owned(),
-                true => format!("Shrunk from {} to {}.", size(&shrunk.before), size(&shrunk.after)),
-            },
-        ];
-        remarks.extend((!self.options.is_empty()).then(|| format!("With {}.", self.options.join(", "))));
-        remarks
+        self.record("").all_remarks(runs)
     }
 
     /// The finding as plain text, without a final newline. `runs` is the hunt's total.
     pub fn describe(&self, runs: u64) -> String {
-        let Shrunk { case, violation, before, after, tried, complete, elapsed, .. } = &self.shrunk;
-        let mut lines =
-            vec![format!("FOUND {}: {}", self.property, violation.summary), format!("in {}", self.frequency(runs))];
-        if self.repeatable {
-            let end = if *complete { "" } else { "; a longer --shrink may reduce it further" };
-            lines.push(format!("shrunk from {}", size(before)));
-            lines.push(format!("       to   {}", size(after)));
-            lines.push(format!("in {:.1} s and {} attempts{end}", elapsed.as_secs_f64(), statistics::grouped(*tried)));
-        } else {
-            lines.push(NOT_SHRUNK.to_owned());
-        }
-        if !self.options.is_empty() {
-            lines.push(format!("with {}", self.options.join(", ")));
-        }
-        if let RandomizedMessages::Only(links) = &case.chance
-            && !links.is_empty()
-        {
-            lines.push(format!("randomized messages: {}", chance(links)));
-        }
-        lines.extend(self.counterexample());
-        lines.extend(violation.explanation.iter().cloned());
-        lines.extend(self.history_path.as_ref().map(|path| format!("history: {}", path.display())));
-        lines.join("\n  ")
+        let mut record = self.record("");
+        record.local.history_path.clone_from(&self.history_path);
+        record.describe(runs, usize::MAX)
     }
 
     /// The finding as a checker's report.
@@ -217,15 +186,6 @@ impl fmt::Debug for Finding {
             .field("violation", &self.shrunk.violation)
             .finish_non_exhaustive()
     }
-}
-
-/// The run of a violation that did not repeat, exactly as the search recorded it.
-fn unshrunk(case: duress_hunt::Case, found: &ViolationGroup) -> Shrunk {
-    let (run, mut violation) = (found.run.clone(), found.violation.clone());
-    // Every report format shows the summary.
-    violation.summary.push_str(" (not repeatable)");
-    let size = CaseSize::measure(&case, &run);
-    Shrunk { case, violation, run, before: size, after: size, tried: 0, complete: false, elapsed: Duration::ZERO }
 }
 
 /// Describes the size of a case.

@@ -1,16 +1,39 @@
 //! The options of a hunt.
 
+use std::fmt;
 use std::path::PathBuf;
+use std::str::FromStr;
+use std::sync::Arc;
 use std::time::Duration;
 
-use duress_fault::Kind;
-use duress_hunt::{ExtraFaults, SearchOptions, guided};
+use duress_hunt::{HuntProgress, Totals};
 use duress_scenario::Scenario;
 
-use super::{Search, Strategy};
-use crate::Failure;
+use crate::{Engine, Failure, SIM, program_sim};
 
-const DEFAULT_TIME: Duration = Duration::from_secs(60);
+/// The way in which a hunt chooses its runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Search {
+    /// Every run has its own seed. The runs are independent, so they all bound the failure rate.
+    Random,
+    /// Most runs vary earlier ones that reached rare states. The others are independent.
+    Guided,
+}
+
+impl fmt::Display for Search {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(if *self == Search::Random { "random" } else { "guided" })
+    }
+}
+
+impl FromStr for Search {
+    type Err = String;
+
+    fn from_str(name: &str) -> Result<Search, String> {
+        let search = [Search::Random, Search::Guided].into_iter().find(|search| search.to_string() == name);
+        search.ok_or_else(|| "expected random or guided".into())
+    }
+}
 
 /// The limits and outputs of a hunt. By default it stops at the first violation or after a minute, and uses no files.
 #[derive(Clone, Debug)]
@@ -21,7 +44,7 @@ pub struct HuntOptions {
     pub search: Option<Search>,
     /// A directory from which a guided search takes its first cases, and to which it adds its own.
     pub corpus: Option<PathBuf>,
-    /// The time limit of the search. Default: 60 s without `seeds`, and unlimited with it.
+    /// The time limit of the search. Default: unlimited with `seeds`, and otherwise 60 s, or 10 minutes for processes.
     pub time: Option<Duration>,
     /// The number of threads. Default: one per core.
     pub jobs: Option<usize>,
@@ -31,7 +54,7 @@ pub struct HuntOptions {
     pub also: Option<Vec<String>>,
     /// The time limit for shrinking each violation. Default: 30 s.
     pub shrink: Duration,
-    /// The directory under which the scenario and the repro files are stored.
+    /// The directory under which the scenario, the results and the repro files are stored.
     pub out: Option<PathBuf>,
     /// An existing directory of regression seeds. Its seeds run first, and failing seeds are added to it.
     pub regressions: Option<PathBuf>,
@@ -60,43 +83,82 @@ impl HuntOptions {
         HuntOptions { seeds: Some(count), ..HuntOptions::default() }
     }
 
-    /// The search for a scenario with these additional faults.
-    pub(super) fn strategy(&self, scenario: &Scenario, extras: &ExtraFaults) -> Result<Strategy, Failure> {
-        let search = Search::choose(self.search, self.seeds.is_some(), guided::can_guide(scenario, extras))?;
-        if search == Search::Random && self.corpus.is_some() {
-            return Err(Failure::Usage(
-                "only a guided search has a corpus; add --search guided, or remove --corpus".into(),
-            ));
+    /// The requested search, or the default: guided unless the runs are counted or the faults are fixed.
+    pub(super) fn choose_search(&self, can_guide: bool) -> Result<Search, Failure> {
+        let search = match self.search {
+            Some(search) => search,
+            None if can_guide && self.seeds.is_none() => Search::Guided,
+            None => Search::Random,
+        };
+        let problem = match search {
+            _ if self.seeds == Some(0) || self.jobs == Some(0) => "`seeds` and `jobs` must be at least 1",
+            Search::Guided if !can_guide => {
+                "a guided search chooses faults, but this scenario has only a script or no faults; add --faults"
+            }
+            Search::Random if self.corpus.is_some() => {
+                "only a guided search has a corpus; add --search guided, or remove --corpus"
+            }
+            _ => return Ok(search),
+        };
+        Err(Failure::Usage(problem.into()))
+    }
+}
+
+/// The earlier results from which a hunt continues.
+#[derive(Clone, Debug, Default)]
+pub enum Resume {
+    /// None: the hunt is new.
+    #[default]
+    No,
+    /// Those of the scenario's latest hunt under [`HuntOptions::out`], which must have had the same inputs.
+    Latest,
+    /// These, from a [checkpoint](super::HuntEvent::Checkpoint). The caller has compared the inputs.
+    From(Box<Totals>),
+}
+
+/// A hunt on any executor.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct HuntRequest {
+    /// The options that every executor has. A hunt of processes needs `out`.
+    pub options: HuntOptions,
+    /// The backend of real processes or simulated programs. `None` simulates state machines.
+    pub backend: Option<String>,
+    /// For processes, the number of runs that reject a smaller schedule, or that clear a regression.
+    pub tries: usize,
+    /// For processes, the number of runs that measure a finding's reproduction rate.
+    pub confirm: usize,
+    /// The earlier results.
+    pub resume: Resume,
+    /// The scenario's file, by which a repro finds its programs in another checkout.
+    pub source: Option<PathBuf>,
+    /// Lets another thread watch or stop the hunt.
+    pub progress: Arc<HuntProgress>,
+}
+
+impl HuntRequest {
+    /// The default hunt of a scenario on a backend. Without one, a target is simulated if it has state machines, and
+    /// runs on the default backend otherwise.
+    pub fn new(engine: &Engine, scenario: &Scenario, backend: Option<&str>) -> Result<HuntRequest, Failure> {
+        let default = if engine.target_of(scenario)?.machines().is_some() { SIM } else { engine.default_backend() };
+        let backend = backend.unwrap_or(default);
+        if backend == SIM && !program_sim::applies(engine, scenario) {
+            return Ok(HuntRequest::simulated(HuntOptions::default()));
         }
-        Ok(Strategy { search, corpus: self.corpus.clone() })
+        let options = HuntOptions { shrink: Duration::from_secs(300), ..HuntOptions::default() };
+        let confirm = if backend == SIM { 2 } else { 10 };
+        Ok(HuntRequest { backend: Some(backend.into()), tries: 3, confirm, ..HuntRequest::simulated(options) })
     }
 
-    /// Fills in the defaults for a scenario.
-    pub(super) fn resolve(&self, scenario: &Scenario) -> Result<SearchOptions, Failure> {
-        if self.seeds == Some(0) || self.jobs == Some(0) {
-            return Err(Failure::Usage("`seeds` and `jobs` must be at least 1".into()));
-        }
-        let extras = match &self.also {
-            None => duress_hunt::implied(scenario),
-            Some(names) => {
-                let known: Vec<&str> = Kind::ALL.iter().map(|(kind, _)| kind.standard_name()).collect();
-                let names = names.iter().filter(|name| *name != "none");
-                let extra = |name: &String| {
-                    Kind::named(name).ok_or_else(|| {
-                        Failure::Usage(format!("--also {name}: unknown fault; choose from {}", known.join(", ")))
-                    })
-                };
-                ExtraFaults { kinds: names.map(extra).collect::<Result<_, _>>()?, requested: true }
-            }
-        };
-        let cores = std::thread::available_parallelism().map_or(1, usize::from);
-        Ok(SearchOptions {
-            runs: self.seeds,
-            time: if self.seeds.is_none() { Some(self.time.unwrap_or(DEFAULT_TIME)) } else { self.time },
-            jobs: self.jobs.unwrap_or(cores).clamp(1, 512),
-            keep_going: self.keep_going,
-            base: scenario.seed.unwrap_or_default(),
-            extras,
-        })
+    /// A hunt of simulated state machines.
+    pub fn simulated(options: HuntOptions) -> HuntRequest {
+        let progress = Arc::default();
+        HuntRequest { options, backend: None, tries: 1, confirm: 0, resume: Resume::No, source: None, progress }
+    }
+
+    /// The time limit of the search, with its default.
+    pub fn time_limit(&self) -> Option<Duration> {
+        let default = Duration::from_secs(if self.backend.is_some() { 600 } else { 60 });
+        self.options.time.or(self.options.seeds.is_none().then_some(default))
     }
 }

@@ -1,20 +1,21 @@
-//! The result of a hunt.
+//! The result of a hunt of state machines, in the form that the library has released.
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::PathBuf;
 
 use duress_checker_api::Verdict;
-use duress_hunt::{HuntSummary, statistics};
+use duress_hunt::{GuidedSummary, HuntSummary, KeptRun, Property, ViolationGroup, coverage};
 use duress_sim::Situation;
 
-use super::Finding;
+use super::{Finding, FinishedHunt};
 
 /// The result of a hunt. `Display` prints the counterexamples and the verdict, for assertion messages.
 #[must_use = "a violation is reported in the verdict, not as an error"]
 #[non_exhaustive]
 pub struct HuntReport {
-    /// Invalid if there is a finding. Otherwise unknown if the hunt was stopped or no run had a verdict.
+    /// Invalid if there is a finding. Otherwise unknown if the hunt was stopped, or if the scenario as written or most
+    /// runs had no verdict.
     pub verdict: Verdict,
     /// One finding per violated property.
     pub findings: Vec<Finding>,
@@ -26,37 +27,80 @@ pub struct HuntReport {
     pub directory: Option<PathBuf>,
     /// The repro file of the first run without a verdict, if the hunt stores files.
     pub undecided: Option<PathBuf>,
+    conclusion: String,
 }
 
 impl HuntReport {
     /// The failure rate, the reasons for unknown runs and the verdict, as plain text.
     pub fn conclusion(&self) -> String {
-        let (summary, verdict) = (&self.stats, self.verdict);
-        let mut text = summary.statistics();
-        if let Some(seed) = summary.first_unknown {
-            text.push_str(&match summary.unknown {
-                1 if summary.guided.is_some() => "\n1 more run was inconclusive:".into(),
-                more if summary.guided.is_some() => {
-                    format!("\n{} more runs were inconclusive:", statistics::grouped(more))
-                }
-                1 => format!("\n1 more run was inconclusive, with seed {seed}:"),
-                more => {
-                    format!("\n{} more runs were inconclusive, the first with seed {seed}:", statistics::grouped(more))
-                }
-            });
-            for (reason, count) in &summary.reasons {
-                text.push_str(&format!("\n  {count} x {reason}"));
-            }
+        self.conclusion.clone()
+    }
+}
+
+impl From<FinishedHunt> for HuntReport {
+    fn from(mut hunt: FinishedHunt) -> HuntReport {
+        let (verdict, conclusion, stats) = (hunt.conclusion().verdict, hunt.closing_text(), summary(&hunt));
+        hunt.simulated.sort_by(|one, other| one.1.property.cmp(&other.1.property));
+        let mut findings: Vec<Finding> = hunt.simulated.into_iter().map(|(_, finding)| finding).collect();
+        findings.dedup_by(|later, first| {
+            first.count += if later.property == first.property { later.count } else { 0 };
+            later.property == first.property
+        });
+        HuntReport {
+            verdict,
+            findings,
+            coverage: coverage::with_zeros(&stats.coverage, &hunt.scenario, &hunt.additional_faults),
+            stats,
+            directory: hunt.directory.map(|directory| directory.path().to_owned()),
+            undecided: hunt.undecided,
+            conclusion,
         }
-        let none_repeats = !self.findings.is_empty() && self.findings.iter().all(|finding| !finding.repeatable);
-        let repeatable = if none_repeats { ", not repeatable" } else { "" };
-        let suffix = match summary.interrupted {
-            true if verdict == Verdict::Unknown => ": interrupted before any violation was found",
-            true => "; the hunt was interrupted, so there may be more violations",
-            false => "",
+    }
+}
+
+fn summary(hunt: &FinishedHunt) -> HuntSummary {
+    let (searched, totals) = (&hunt.searched, hunt.totals());
+    let mut findings: BTreeMap<Property, ViolationGroup> = BTreeMap::new();
+    for (example, record) in searched.examples.iter().zip(&totals.findings) {
+        let (KeptRun::InMemory(kept), property) = (&example.kept, Property::from_name(&record.property)) else {
+            continue;
         };
-        let verdict = verdict.to_string().to_uppercase();
-        format!("{text}\n\n{verdict}{repeatable}{suffix}")
+        let (case, run, violations) = &**kept;
+        let Some(violation) = violations.iter().find(|violation| violation.property == property) else { continue };
+        let (seed, recipe) = (example.origin.seed(), example.origin.recipe().cloned());
+        let group = || ViolationGroup {
+            count: 0,
+            seed,
+            case: case.clone(),
+            recipe,
+            violation: violation.clone(),
+            run: run.clone(),
+        };
+        findings.entry(property).or_insert_with(group).count += record.runs;
+    }
+    let undecided = totals.undecided_as_written().filter(|_| !hunt.interrupted);
+    let independent = totals.independent.map_or((0, 0), |tally| (tally.invalid, tally.invalid + tally.valid));
+    let guided = GuidedSummary { features: totals.features, corpus: searched.corpus.clone(), independent };
+    HuntSummary {
+        runs: totals.runs,
+        failed: totals.failed,
+        unknown: if undecided.is_some() { totals.runs - totals.failed } else { totals.unknown },
+        reasons: undecided.map_or(&totals.reasons, |written| &written.reasons).clone(),
+        harness_failure: None,
+        nondeterminism: hunt.divergence.clone(),
+        findings,
+        first_unknown: totals.first_unknown_seed,
+        first_unknown_case: hunt.undecided_case.clone(),
+        coverage: searched.coverage.clone(),
+        facts: totals.facts.clone(),
+        marks: totals.marks.clone(),
+        guided: totals.guided.then_some(guided),
+        operations: totals.operations,
+        events: totals.events,
+        simulated: totals.simulated,
+        elapsed: totals.elapsed,
+        interrupted: hunt.interrupted,
+        samples: searched.samples.clone(),
     }
 }
 
@@ -72,7 +116,7 @@ impl fmt::Display for HuntReport {
             }
             writeln!(f)?;
         }
-        f.write_str(&self.conclusion())
+        f.write_str(&self.conclusion)
     }
 }
 

@@ -1,103 +1,135 @@
-//! Regression seeds, stored in the user's repository as `duress-seeds/<scenario>.txt`.
+//! Regressions, stored in the user's repository. A hunt runs them first.
 //!
-//! A hunt runs these seeds first. The file has one sorted line per seed, so that it merges cleanly. No seed determines
-//! a finding of a guided search, so those go to `<scenario>.cases.jsonl`, in the format of a corpus file.
+//! `duress-seeds/<scenario>.txt` has one sorted line per seed, so that it merges cleanly. No seed determines a case that
+//! a guided search has derived, so those go to `<scenario>.cases.jsonl`, in the format of a corpus file.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use duress_hunt::{Property, SearchOptions};
+use duress_hunt::guided::CaseFormat;
+use duress_hunt::{Example, Origin};
 
-use crate::files;
+use super::corpus::read_cases;
+use super::store;
+use crate::{Engine, Failure, files};
 
-/// The maximum number of seeds that are read from a file.
-const MAX_SEEDS: usize = 10_000;
+/// The maximum number of regressions in a file.
+const MAX_REGRESSIONS: usize = 10_000;
+const HEADER: &str = "# Regression seeds, which `duress hunt` runs first. Columns: seed, violated property, version.";
+/// The last word of a seed that failed with the scenario as written.
+const AS_WRITTEN: &str = "as-written";
 
-const HEADER: &str = "# Regression seeds, which `duress hunt` runs first. Columns: seed, violated property, version.\n";
-
-/// The seeds of one scenario.
+/// The regressions of one scenario on one executor.
 pub(super) struct SeedStore {
     file: PathBuf,
-    /// Seeds, and the rest of their lines.
-    known: BTreeMap<u64, String>,
+    known: Vec<Origin>,
+}
+
+/// The run that a line names. `None` for a comment, and for anything else that does not start with a seed.
+fn parse(line: &[u8]) -> Option<Origin> {
+    let line = String::from_utf8_lossy(line);
+    let mut words = line.trim_start_matches('\u{feff}').split_whitespace();
+    let seed = words.next()?.parse().ok()?;
+    Some(if words.next_back() == Some(AS_WRITTEN) { Origin::Written(seed) } else { Origin::Seed(seed) })
+}
+
+/// The lines of a file, in whatever encoding it has. A missing file has none.
+fn lines(file: &Path) -> Result<Vec<Vec<u8>>, Failure> {
+    let bytes = store::read(file)?.unwrap_or_default();
+    if bytes.contains(&0) {
+        return Err(Failure::Usage(format!("{}: the file is binary or UTF-16; save it as UTF-8", file.display())));
+    }
+    let separator = if bytes.contains(&b'\n') { b'\n' } else { b'\r' };
+    let bytes = bytes.strip_suffix(&[separator]).unwrap_or(&bytes);
+    Ok(bytes.split(|byte| *byte == separator).filter(|_| !bytes.is_empty()).map(Vec::from).collect())
 }
 
 impl SeedStore {
-    /// Reads the seeds of a scenario. A missing file counts as empty.
-    pub(super) fn open(folder: &Path, scenario: &str) -> SeedStore {
-        let file = folder.join(format!("{scenario}.txt"));
-        let text = std::fs::read_to_string(&file).unwrap_or_default();
-        let line = |line: &str| {
-            let (seed, rest) = line.trim().split_once(' ').unwrap_or((line.trim(), ""));
-            Some((seed.parse().ok()?, rest.trim().to_owned()))
-        };
-        // Lines without a seed, such as merge markers, are skipped.
-        SeedStore { file, known: text.lines().filter_map(line).take(MAX_SEEDS).collect() }
+    /// Reads the regressions with this name.
+    pub(super) fn open(
+        engine: &Engine,
+        folder: &Path,
+        name: &str,
+        format: &CaseFormat<'_>,
+    ) -> Result<SeedStore, Failure> {
+        if !folder.is_dir() {
+            return Err(Failure::Usage(format!("the regression directory {} does not exist", folder.display())));
+        }
+        let mut store = SeedStore { file: folder.join(format!("{name}.txt")), known: Vec::new() };
+        for (line, number) in lines(&store.file)?.iter().zip(1..) {
+            let text = String::from_utf8_lossy(line);
+            match parse(line) {
+                Some(origin) => store.known.push(origin),
+                None if text.trim_start_matches('\u{feff}').trim().chars().next().is_none_or(|first| first == '#') => {}
+                None => engine.warn(&format!(
+                    "warning: {}, line {number}: skipped, because it has no seed",
+                    store.file.display()
+                )),
+            }
+        }
+        store.known.sort_by_key(|origin| (origin.seed(), matches!(origin, Origin::Written(_))));
+        store.known.dedup();
+        let cases = read_cases(engine, format, &store.case_file(), usize::MAX)?;
+        store.known.extend(cases.into_iter().map(Origin::Derived));
+        if store.known.len() > MAX_REGRESSIONS {
+            engine
+                .warn(&format!("warning: {}: only the first {MAX_REGRESSIONS} regressions run", store.file.display()));
+        }
+        Ok(store)
     }
 
-    /// The seeds.
-    pub(super) fn seeds(&self) -> impl Iterator<Item = u64> + '_ {
-        self.known.keys().copied()
+    /// The runs that failed in earlier hunts.
+    pub(super) fn origins(&self) -> Vec<Origin> {
+        self.known.iter().take(MAX_REGRESSIONS).cloned().collect()
     }
 
-    /// The path of the file.
-    pub(super) fn file(&self) -> &Path {
-        &self.file
-    }
-
-    /// The path of the file for the findings of guided searches.
-    pub(super) fn case_file(&self) -> PathBuf {
+    fn case_file(&self) -> PathBuf {
         self.file.with_extension("cases.jsonl")
     }
 
-    /// Adds lines to the [case file](Self::case_file), and returns whether any was new.
-    pub(super) fn add_cases(&self, lines: &str) -> std::io::Result<bool> {
-        let file = self.case_file();
-        let old = if file.exists() { std::fs::read_to_string(&file)? } else { String::new() };
-        let mut all: BTreeSet<&str> = old.lines().collect();
-        let before = all.len();
-        all.extend(lines.lines());
-        if all.len() == before {
-            return Ok(false);
-        }
-        files::replace(&file, (Vec::from_iter(all).join("\n") + "\n").as_bytes()).map(|()| true)
+    /// The file that holds a run of this kind.
+    pub(super) fn file_of(&self, origin: &Origin) -> PathBuf {
+        if origin.recipe().is_some() { self.case_file() } else { self.file.clone() }
     }
 
-    /// Adds failing seeds, and returns whether any was new.
-    pub(super) fn add(&mut self, failing: &[(u64, &Property)]) -> std::io::Result<bool> {
-        let before = self.known.len();
-        for (seed, property) in failing {
-            let rest = || format!("{property} {}", env!("CARGO_PKG_VERSION"));
-            self.known.entry(*seed).or_insert_with(rest);
+    /// Adds the runs that are new, and returns the files that have changed. Every other line stays as it is.
+    pub(super) fn add(&self, engine: &Engine, examples: &[Example], format: &CaseFormat<'_>) -> Vec<PathBuf> {
+        let mut changed = Vec::new();
+        for example in examples {
+            let file = self.file_of(&example.origin);
+            match insert(&file, example, format) {
+                Ok(true) if !changed.contains(&file) => changed.push(file),
+                Ok(_) => {}
+                Err(failure) => engine.warn(&format!("warning: cannot save the regression: {failure}")),
+            }
         }
-        if self.known.len() == before {
-            return Ok(false);
-        }
-        let lines: String = self.known.iter().map(|(seed, rest)| format!("{seed} {rest}\n")).collect();
-        files::replace(&self.file, format!("{HEADER}{lines}").as_bytes()).map(|()| true)
+        changed
     }
 }
 
-/// The options for running a single seed.
-pub(super) fn single_seed(seed: u64, options: &SearchOptions) -> SearchOptions {
-    SearchOptions { runs: Some(1), jobs: 1, base: seed, ..options.clone() }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn seeds_are_kept_in_order_and_each_once() {
-        let folder = tempfile::tempdir().unwrap();
-        std::fs::write(folder.path().join("atc.txt"), "<<<<<<< ours\n17 linearizable 0.1.0\n=======\n3 panic 0.1.0\n")
-            .unwrap();
-        let mut store = SeedStore::open(folder.path(), "atc");
-        assert_eq!(store.seeds().collect::<Vec<_>>(), [3, 17]);
-        let failing = [(5, &Property::Panic)];
-        assert!(store.add(&failing).unwrap() && !store.add(&failing).unwrap());
-        let text = std::fs::read_to_string(store.file()).unwrap();
-        let seeds: Vec<&str> = text.lines().skip(1).map(|line| line.split(' ').next().unwrap()).collect();
-        assert_eq!(seeds, ["3", "5", "17"]);
-    }
+/// Adds a run to a file, and returns whether it was new. The file is read again, because another hunt may have changed it.
+fn insert(file: &Path, Example { anomaly, origin, .. }: &Example, format: &CaseFormat<'_>) -> Result<bool, Failure> {
+    let mut lines = lines(file)?;
+    let (line, at) = match origin {
+        Origin::Derived(recipe) => {
+            let line = Vec::from(format.write(std::slice::from_ref(recipe)).trim_end());
+            if lines.iter().any(|known| known.trim_ascii_end() == line) {
+                return Ok(false);
+            }
+            let at = lines.iter().position(|known| *known > line);
+            (line, at)
+        }
+        _ if lines.iter().any(|line| parse(line).as_ref() == Some(origin)) => return Ok(false),
+        _ => {
+            lines.extend(lines.is_empty().then(|| HEADER.into()));
+            let property = anomaly.checker.replace(|c: char| !c.is_ascii_graphic(), "-");
+            let kind = if let Origin::Written(_) = origin { AS_WRITTEN } else { "" };
+            let line = format!("{} {property} {} {kind}", origin.seed(), env!("CARGO_PKG_VERSION"));
+            let at = lines.iter().position(|known| parse(known).is_some_and(|known| known.seed() > origin.seed()));
+            (line.trim_end().into(), at)
+        }
+    };
+    lines.insert(at.unwrap_or(lines.len()), line);
+    lines.push(Vec::new());
+    let written = files::replace(file, &lines.join(&b'\n'));
+    written.map(|()| true).map_err(|e| Failure::infrastructure(&format!("cannot write {}", file.display()), e))
 }

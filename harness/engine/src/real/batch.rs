@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::mpsc::{self, RecvTimeoutError};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
@@ -16,6 +17,9 @@ use super::pool::{self, lock};
 use super::preflight::check;
 use crate::program_sim::{self, SimulationOptions, SimulationRecord};
 use crate::{Engine, Failure, Frontend, Interrupt, Interruption, RunDir, RunResults, SIM, files};
+
+/// The time between two checks of whether a simulated run is overdue.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The files that a [`Batch`] keeps. Runs that are not valid always keep all of theirs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -110,7 +114,7 @@ impl<'a> Batch<'a> {
         pool::for_each(jobs, scenarios.len(), &|index| {
             let Some(_permit) = self.admission.wait(&|| !self.is_stopped()) else { return false };
             notify(BatchEvent::Started { index });
-            let run = self.prune(self.launch(&scenarios[index], &scenarios[index].name));
+            let run = self.prune(self.launch(&scenarios[index], &scenarios[index].name, None, &|| false));
             notify(BatchEvent::Finished { index, run: &run });
             lock(&finished).insert(index, run);
             true
@@ -125,11 +129,6 @@ impl<'a> Batch<'a> {
         }
     }
 
-    /// Runs an [admitted](Batch::admit) scenario in `out/folder`, and keeps all files.
-    pub(crate) fn launch(&self, scenario: &Scenario, folder: &str) -> BatchRun {
-        self.execute(scenario, folder, None)
-    }
-
     /// Simulates a scenario in `out/folder` once for each of `options`, and keeps all files.
     pub(crate) fn repeat(
         &self,
@@ -137,15 +136,26 @@ impl<'a> Batch<'a> {
         folder: &str,
         jobs: usize,
         options: &[SimulationOptions],
+        is_overdue: &(dyn Fn() -> bool + Sync),
         finished: &(dyn Fn(usize, BatchRun) + Sync),
     ) {
         pool::for_each(jobs, options.len(), &|index| {
-            self.admit(&|| true, &mut || finished(index, self.execute(scenario, folder, Some(&options[index]))));
+            self.admit(&|| true, &mut || {
+                finished(index, self.launch(scenario, folder, Some(&options[index]), is_overdue))
+            });
             !self.is_stopped()
         });
     }
 
-    fn execute(&self, scenario: &Scenario, folder: &str, options: Option<&SimulationOptions>) -> BatchRun {
+    /// Runs an [admitted](Batch::admit) scenario in `out/folder`, and keeps all files. A real run ends with its scenario,
+    /// but a simulated one can take any time, so it is killed once it `is_overdue`, and then counts as interrupted.
+    pub(crate) fn launch(
+        &self,
+        scenario: &Scenario,
+        folder: &str,
+        options: Option<&SimulationOptions>,
+        is_overdue: &(dyn Fn() -> bool + Sync),
+    ) -> BatchRun {
         let began = Instant::now();
         let directory = match RunDir::create_unlinked(&self.engine, &self.out, folder) {
             Ok(directory) => directory,
@@ -153,10 +163,19 @@ impl<'a> Batch<'a> {
                 return BatchRun { directory: None, outcome: Err(failure), elapsed: began.elapsed(), simulation: None };
             }
         };
-        // A sandbox dies with the thread that started it, so this thread waits for it.
-        let outcome = files::write(&directory.scenario(), scenario.to_yaml().as_bytes())
-            .and_then(|()| options.map_or(Ok(()), |options| program_sim::configure(&directory, options)))
-            .and_then(|()| execute(&self.engine, self.backend, &directory, scenario, LaunchOptions::QUIET, |_| {}));
+        let (path, active, is_simulated) = (directory.path(), &self.active, self.is_simulated());
+        let outcome = std::thread::scope(|scope| {
+            let (_running, ended) = mpsc::channel::<()>();
+            scope.spawn(move || {
+                while is_simulated && ended.recv_timeout(POLL_INTERVAL) == Err(RecvTimeoutError::Timeout) {
+                    lock(&active.runs).get(path).filter(|_| is_overdue()).map(|run| run.interrupt());
+                }
+            });
+            // A sandbox dies with the thread that started it, so this thread waits for it.
+            files::write(&directory.scenario(), scenario.to_yaml().as_bytes())
+                .and_then(|()| options.map_or(Ok(()), |options| program_sim::configure(&directory, options)))
+                .and_then(|()| execute(&self.engine, self.backend, &directory, scenario, LaunchOptions::QUIET, |_| {}))
+        });
         lock(&self.active.runs).remove(directory.path());
         let simulation = program_sim::record(&directory);
         BatchRun { directory: Some(directory), outcome, elapsed: began.elapsed(), simulation }

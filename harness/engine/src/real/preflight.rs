@@ -30,7 +30,7 @@ pub fn check(engine: &Engine, backend: &dyn Backend, scenario: &Scenario) -> Res
         };
         return Err(Failure::Usage(format!("{nodes} nodes exceed the limit of {MAX_NODES} for {scope}")));
     }
-    let kinds = assemble::fault_kinds(scenario);
+    let kinds = scenario.fault_kinds();
     assemble::require_supported(engine, scenario, &kinds)?;
     if backend.name() == SIM && kinds.contains(&Kind::Descriptors) {
         let message = "cannot inject descriptors: the simulator does not model that limit for programs; remove it from \

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
-use duress_checker_api::{Class, Results, Verdict};
+use duress_checker_api::{Class, Results, Tally, Verdict, combine};
 use duress_core::history::{Event, EventKind};
 use duress_deploy_api::Backend;
 use duress_fault::{Fault, Selector, TimedFault, Trigger};
@@ -71,16 +71,17 @@ pub fn repeat(
 impl ReplayTally {
     /// The overall verdict. An interrupted replay is never valid.
     pub fn verdict(&self, times: u32) -> Result<Verdict, Failure> {
-        match self {
-            ReplayTally { failed, .. } if *failed == times => {
-                Err(Failure::Infrastructure("every run failed before it had a verdict".into()))
-            }
-            ReplayTally { reproduced: 0, other: 0, unknown: 0, failed: 0, .. } if !self.interrupted => {
-                Ok(Verdict::Valid)
-            }
-            ReplayTally { reproduced: 0, other: 0, .. } => Ok(Verdict::Unknown),
-            _ => Ok(Verdict::Invalid),
+        if self.failed == times {
+            return Err(Failure::Infrastructure("every run failed before it had a verdict".into()));
         }
+        // A replay asks whether a rare failure is gone, so each of its runs is a claim of its own.
+        let runs = [
+            (Verdict::Invalid, self.reproduced + self.other),
+            (Verdict::Unknown, self.unknown + self.failed + u32::from(self.interrupted)),
+            (Verdict::Valid, self.valid),
+        ];
+        Ok(combine(runs.into_iter().filter(|(_, count)| *count > 0).map(|(verdict, _)| Tally::of(verdict, None)))
+            .verdict)
     }
 
     /// Counts a run, and returns its summary.

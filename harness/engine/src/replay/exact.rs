@@ -45,7 +45,7 @@ pub fn replay(
     assemble::require_supported(engine, &repro.case.scenario, &kinds)?;
     let mut simulator = simulator(engine);
     let (run, trace) = simulate(simulator.as_mut(), repro, options)?;
-    let checked = check_run(&run, &simulator.checkers(&repro.case.scenario), &BUDGET);
+    let checked = check_run(&run, &simulator.checkers_for(&repro.case.scenario, &repro.property), &BUDGET);
     let same = run.trace_hash == repro.trace_hash;
     let search = (!same && checked.violation_of(&repro.property).is_none() && !options.search.is_zero())
         .then(|| search(engine, simulator.as_mut(), repro, options));
@@ -120,7 +120,7 @@ fn without_the_violation(repro: &Repro, checked: &RunCheck, same: bool) -> (Verd
         return (Verdict::Invalid, format!("but not {property}: {} is violated", others.join(", ")));
     }
     match &checked.unknown {
-        Some(reason) => (Verdict::Unknown, reason.clone()),
+        Some(reason) => (Verdict::Unknown, reason.to_string()),
         None if same => (Verdict::Valid, format!("{property} is no longer violated")),
         None => (Verdict::Unknown, format!("{property} is not violated, but the run differs from the recorded one")),
     }

@@ -1,40 +1,66 @@
-//! The repro of a finding on real processes: an ordinary scenario, which `duress run` accepts, below a one-line comment.
+//! The repro of a finding in processes: an ordinary scenario, which `duress run` accepts, below its [`Envelope`].
 //!
 //! A finding in simulated programs has a second comment with its fingerprint, which is long and therefore comes last.
 
-use std::fmt;
 use std::path::Path;
 
-use serde::{Deserialize, Serialize};
+use duress_hunt::{Envelope, ReproKind};
+use serde_yaml::Value;
 
 use crate::program_sim::RunFingerprint;
 use crate::{RunDir, files};
 
-const PREFIX: &str = "# duress-repro: ";
 const TRAILER_PREFIX: &str = "# duress-simulation: ";
 
-/// The first line of a repro from real processes.
-#[derive(Debug, Deserialize, Serialize)]
+/// The comments of a repro from processes. It exposes the fields of its envelope.
+#[derive(Debug)]
 pub struct ReproHeader {
-    /// The checker that found the scenario invalid.
-    pub checker: String,
-    /// The version of Duress that wrote the file.
-    pub version: String,
-    /// The name of a failing run among those of the hunt.
-    pub run: Option<String>,
-    /// The fingerprint of that run, if it was simulated.
-    #[serde(skip)]
+    /// The first line.
+    pub envelope: Envelope,
+    /// The fingerprint of the failing run, if it was simulated.
     pub simulation: Option<RunFingerprint>,
 }
 
+impl std::ops::Deref for ReproHeader {
+    type Target = Envelope;
+
+    fn deref(&self) -> &Envelope {
+        &self.envelope
+    }
+}
+
 impl ReproHeader {
-    /// The header of a file's contents. `None` for other scenarios, and for repros of state machines.
+    /// The header of a file's contents. `None` for all other files, whose parser reports a damaged envelope.
     pub fn parse(bytes: &[u8]) -> Option<ReproHeader> {
-        let mut lines = bytes.strip_prefix(PREFIX.as_bytes())?.split(|byte| *byte == b'\n');
-        let header: ReproHeader = serde_json::from_slice(lines.next()?).ok()?;
-        let trailer = lines.rev().find_map(|line| line.strip_prefix(TRAILER_PREFIX.as_bytes()));
+        let envelope = Envelope::parse(bytes).ok()?.filter(|envelope| envelope.kind == ReproKind::Scenario)?;
+        let trailer = bytes.rsplit(|byte| *byte == b'\n').find_map(|line| line.strip_prefix(TRAILER_PREFIX.as_bytes()));
         // A damaged fingerprint still selects the simulator, and matches no run.
-        Some(ReproHeader { simulation: trailer.map(|json| serde_json::from_slice(json).unwrap_or_default()), ..header })
+        Some(ReproHeader { envelope, simulation: trailer.map(|json| serde_json::from_slice(json).unwrap_or_default()) })
+    }
+
+    /// The repro's scenario for the checkout at `current`, if that is another one and has the scenario's file too. Each
+    /// path into the hunt's checkout then leads into this one, provided that it exists there.
+    pub fn in_checkout(&self, scenario: &str, current: &Path) -> Option<String> {
+        fn rebase(value: &mut Value, old: &Path, new: &Path) {
+            match value {
+                Value::String(text) => {
+                    let moved =
+                        Path::new(text).strip_prefix(old).ok().and_then(|rest| new.join(rest).canonicalize().ok());
+                    *text =
+                        moved.and_then(|path| path.into_os_string().into_string().ok()).unwrap_or(std::mem::take(text));
+                }
+                Value::Sequence(items) => items.iter_mut().for_each(|item| rebase(item, old, new)),
+                Value::Mapping(fields) => fields.values_mut().for_each(|field| rebase(field, old, new)),
+                _ => {}
+            }
+        }
+        let (old, file) = self.source.as_ref()?;
+        if old == current || old.parent().is_none() || file.is_absolute() || !current.join(file).is_file() {
+            return None;
+        }
+        let mut scenario: Value = duress_yaml::from_str(scenario).ok()?;
+        rebase(&mut scenario, old, current);
+        serde_yaml::to_string(&scenario).ok()
     }
 
     /// The text below the scenario.
@@ -51,11 +77,5 @@ impl ReproHeader {
     /// The failing run, if the repro `file` is still in the directory of its hunt.
     pub fn stored_run(&self, file: &Path) -> Option<RunDir> {
         RunDir::open(file.canonicalize().ok()?.parent()?).ok()?.hunted_run(self.run.as_ref()?)
-    }
-}
-
-impl fmt::Display for ReproHeader {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{PREFIX}{}", serde_json::to_string(self).map_err(|_| fmt::Error)?)
     }
 }

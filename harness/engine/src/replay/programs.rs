@@ -60,19 +60,26 @@ impl ProgramRepro {
         let mut each = vec![options.clone()];
         each.resize(times as usize, SimulationOptions::default());
         let progress = Mutex::new(Progress::default());
-        batch.repeat(&self.scenario, &format!("{}-replay", self.scenario.name), jobs, &each, &|index, run| {
-            let progress = &mut *lock(&progress);
-            let summary = self.count(&run, progress);
-            if let Some(directory) = &run.directory {
-                finished(progress.runs.len() + 1, directory, &summary);
-                // A reopened directory holds no lock, and so no descriptor.
-                progress.runs.extend(RunDir::open(directory.path()).map(|directory| (directory, summary)));
-            }
-            match index {
-                0 => progress.first = Some(run),
-                _ => batch.discard_node_data(&run),
-            }
-        });
+        batch.repeat(
+            &self.scenario,
+            &format!("{}-replay", self.scenario.name),
+            jobs,
+            &each,
+            &|| false,
+            &|index, run| {
+                let progress = &mut *lock(&progress);
+                let summary = self.count(&run, progress);
+                if let Some(directory) = &run.directory {
+                    finished(progress.runs.len() + 1, directory, &summary);
+                    // A reopened directory holds no lock, and so no descriptor.
+                    progress.runs.extend(RunDir::open(directory.path()).map(|directory| (directory, summary)));
+                }
+                match index {
+                    0 => progress.first = Some(run),
+                    _ => batch.discard_node_data(&run),
+                }
+            },
+        );
         let Progress { mut tally, exact, runs, first } = std::mem::take(&mut *lock(&progress));
         tally.interrupted = batch.is_stopped();
         let interrupted = || Failure::Interrupted("the replay was interrupted before its first run had ended".into());
@@ -92,7 +99,7 @@ impl ProgramRepro {
                 return format!("failed to run: {failure}");
             }
         };
-        let outcome = progress.tally.count(&Property::Checker(self.checker.as_deref().unwrap_or("").into()), results);
+        let outcome = progress.tally.count(&Property::from_name(self.checker.as_deref().unwrap_or("")), results);
         let outcome = if self.checker.is_some() { outcome } else { results.verdict.to_string() };
         let is_exact = run.simulation.as_ref().is_some_and(|record| record.trace_hash == self.recorded.trace_hash);
         progress.exact += u32::from(is_exact);

@@ -64,8 +64,9 @@ pub fn stored_simulation(engine: &Engine, scenario: &[u8], violated: &[String]) 
     let scenario = scenario.map_err(|error| Failure::Usage(error.to_string()))?;
     let case =
         trace::case(engine, &scenario).ok_or_else(|| Failure::Usage(format!("this version cannot simulate {name}")))?;
-    let checkers = simulator(engine).checkers(&scenario);
-    let is_checked = |property: &Property| checkers.iter().any(|checker| checker.name() == property.name());
+    let simulator = simulator(engine);
+    let is_checked =
+        |property: &Property| simulator.checkers_for(&scenario, property).names().any(|name| name == property.name());
     let Some(property) = violated.iter().map(|name| Property::stored(name, &scenario)).find(is_checked) else {
         return Err(Failure::Usage(format!(
             "this simulated run has no violation to replay; run its scenario.yaml with `{} run --backend sim`",

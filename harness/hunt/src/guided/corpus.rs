@@ -20,21 +20,24 @@ const CHEAP_EVENTS: u64 = 3_000;
 
 /// A point of the main phase to which the search can return.
 #[derive(Clone, Debug)]
-pub(super) struct Checkpoint {
-    pub(super) recipe: Arc<Recipe>,
-    pub(super) moment: Moment,
+pub struct Checkpoint {
+    /// The case.
+    pub recipe: Arc<Recipe>,
+    /// The point.
+    pub moment: Moment,
 }
 
 /// The position of an event in a run.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Moment {
+pub struct Moment {
     /// The time since the start of the main phase.
-    pub(super) at: Duration,
+    pub at: Duration,
     /// The number of events until then, which is the cost of returning.
-    pub(super) events: u64,
+    pub events: u64,
 }
 
 struct Cell {
+    feature: Feature,
     checkpoint: Checkpoint,
     /// Whether the search has returned to this checkpoint.
     is_used: bool,
@@ -86,19 +89,19 @@ impl Hasher for Prehashed {
 pub(super) type FeatureMap<T> = HashMap<Feature, T, BuildHasherDefault<Prehashed>>;
 
 #[derive(Default)]
-pub(super) struct Corpus {
+pub(crate) struct Corpus {
     /// The cells of each [`Family`], in the order of their discovery.
     cells: [Vec<Cell>; Family::SHARES.len()],
     index: FeatureMap<usize>,
 }
 
 impl Corpus {
-    pub(super) fn features(&self) -> usize {
+    pub(crate) fn features(&self) -> usize {
         self.index.len()
     }
 
     /// Counts the features of a run, and keeps the run for some of them.
-    pub(super) fn add(&mut self, recipe: &Arc<Recipe>, features: &[(Feature, Moment)], random: &mut Random) {
+    pub(crate) fn add(&mut self, recipe: &Arc<Recipe>, features: &[(Feature, Moment)], random: &mut Random) {
         for &(feature, moment) in features {
             let cells = &mut self.cells[feature.family()];
             let checkpoint = || Checkpoint { recipe: recipe.clone(), moment };
@@ -110,13 +113,14 @@ impl Corpus {
             } else if cells.len() < MAX_FEATURES {
                 self.index.insert(feature, cells.len());
                 let last_root = recipe.root.seed();
-                cells.push(Cell { checkpoint: checkpoint(), is_used: false, discoveries: 1, last_root, visits: 0 });
+                let checkpoint = checkpoint();
+                cells.push(Cell { feature, checkpoint, is_used: false, discoveries: 1, last_root, visits: 0 });
             }
         }
     }
 
     /// Chooses `count` checkpoints, preferring features that are rare and little explored.
-    pub(super) fn choose(&mut self, count: usize, random: &mut Random) -> Vec<Checkpoint> {
+    pub(crate) fn choose(&mut self, count: usize, random: &mut Random) -> Vec<Checkpoint> {
         let running_sums = self.cells.each_ref().map(|cells| {
             let add = |sum: &mut f64, cell: &Cell| {
                 *sum += cell.weight();
@@ -138,8 +142,8 @@ impl Corpus {
         (0..count).filter_map(choose).collect()
     }
 
-    /// At most `count` cases, taken in turn from the rarest features of each family.
-    pub(super) fn rarest(&self, count: usize) -> Vec<Arc<Recipe>> {
+    /// At most `count` cases, taken in turn from the rarest features of each family, each with that feature.
+    pub(crate) fn rarest(&self, count: usize) -> Vec<(Arc<Recipe>, (Feature, Moment))> {
         let mut ranked: Vec<(usize, &Cell)> = Vec::new();
         for cells in &self.cells {
             let mut cells: Vec<&Cell> = cells.iter().collect();
@@ -148,7 +152,8 @@ impl Corpus {
         }
         ranked.sort_by_key(|(rank, _)| *rank);
         let mut seen = BTreeSet::new();
-        let recipes = ranked.into_iter().map(|(_, cell)| &cell.checkpoint.recipe);
-        recipes.filter(|recipe| seen.insert(Arc::as_ptr(recipe))).take(count).cloned().collect()
+        let cells =
+            ranked.into_iter().filter(|(_, cell)| seen.insert(Arc::as_ptr(&cell.checkpoint.recipe))).take(count);
+        cells.map(|(_, cell)| (cell.checkpoint.recipe.clone(), (cell.feature, cell.checkpoint.moment))).collect()
     }
 }

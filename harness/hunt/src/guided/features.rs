@@ -77,13 +77,31 @@ impl Family {
     ];
 }
 
-/// A hash whose lowest bits are the [`Family`].
+/// A hash whose lowest bits name its kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub(super) struct Feature(u64);
+pub struct Feature(u64);
 
 impl Feature {
     pub(super) fn new(family: Family, contents: impl Hash) -> Feature {
         Feature(hash(contents) << Family::BITS | family as u64)
+    }
+
+    /// A combination of the roles of programs and the faults on them.
+    pub fn cluster_state(hash: u32) -> Feature {
+        Feature::new(Family::Cluster, hash)
+    }
+
+    /// A kind of line in a program's log.
+    pub fn log_line(hash: u32) -> Feature {
+        Feature::new(Family::Mark, hash)
+    }
+
+    pub(crate) fn bits(self) -> u64 {
+        self.0
+    }
+
+    pub(crate) fn from_bits(bits: u64) -> Option<Feature> {
+        Some(Feature(bits)).filter(|feature| feature.family() < Family::SHARES.len())
     }
 
     pub(super) fn family(self) -> usize {

@@ -5,7 +5,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use duress_fault::Host;
+use duress_core::seed::Seed;
+use duress_fault::{AdminFault, Effect, Fault, Host, Kind};
 use duress_scenario::{Faults, Scenario};
 use serde::{Deserialize, Serialize};
 
@@ -31,81 +32,116 @@ struct Line {
     schedule: Vec<TimedRow>,
 }
 
-/// Identifies everything that limits the faults of a case. The target's other options, its code and the workload may
-/// change between hunts.
-fn fault_model(scenario: &Scenario, extras: &ExtraFaults) -> String {
-    let (target, facts) = (&scenario.target, scenario.target.facts());
-    let limits =
-        (target.kind(), scenario.host_names(), facts.notice, facts.clock_drift_ppm, facts.synchronous, facts.quorum);
-    let text = format!("{limits:?} {:?} {:?} {extras:?}", scenario.time, scenario.faults);
-    format!("{:016x}", duress_core::seed::Seed(0).derive(&text).0)
+/// Writes and reads the cases of one hunt.
+pub struct CaseFormat<'a> {
+    scenario: &'a Scenario,
+    /// The additional faults of a hunt of state machines. `None` for processes, whose scenario includes them.
+    extras: Option<&'a ExtraFaults>,
+    /// Identifies everything that limits the faults of a case. The target's other options, its code and the workload may
+    /// change between hunts.
+    fault_model: String,
 }
 
-/// Serializes cases as JSON Lines.
-pub fn write_recipes(recipes: &[Arc<Recipe>], scenario: &Scenario, extras: &ExtraFaults) -> String {
-    let fault_model = fault_model(scenario, extras);
-    let line = |recipe: &Arc<Recipe>| {
+impl<'a> CaseFormat<'a> {
+    /// The format for a hunt of state machines with `extras`, or of processes without.
+    pub fn new(scenario: &'a Scenario, extras: Option<&'a ExtraFaults>) -> CaseFormat<'a> {
+        let (target, facts) = (&scenario.target, scenario.target.facts());
+        let limits = (
+            target.kind(),
+            scenario.host_names(),
+            facts.notice,
+            facts.clock_drift_ppm,
+            facts.synchronous,
+            facts.quorum,
+        );
+        let executor = extras.map_or_else(|| "processes".to_owned(), |extras| format!("{extras:?}"));
+        let text = format!("{limits:?} {:?} {:?} {executor}", scenario.time, scenario.faults);
+        CaseFormat { scenario, extras, fault_model: format!("{:016x}", Seed(0).derive(&text).0) }
+    }
+
+    /// Serializes cases as JSON Lines.
+    pub fn write(&self, recipes: &[Arc<Recipe>]) -> String {
+        recipes.iter().map(|recipe| self.write_line(recipe) + "\n").collect()
+    }
+
+    pub(crate) fn write_line(&self, recipe: &Recipe) -> String {
         let line = Line {
             format: FORMAT,
-            fault_model: fault_model.clone(),
+            fault_model: self.fault_model.clone(),
             seed: recipe.root.seed(),
             genes: if let Root::Blank { genes, .. } = recipe.root { Some(genes) } else { None },
             duration: Span(recipe.time),
             schedule: recipe.schedule.iter().map(repro::write_timed).collect(),
         };
-        serde_json::to_string(&line).expect("a schedule can be written as JSON") + "\n"
-    };
-    recipes.iter().map(line).collect()
-}
+        serde_json::to_string(&line).expect("a schedule can be written as JSON")
+    }
 
-/// Parses a corpus file. Returns its cases, and the number of cases that belong to another fault model.
-///
-/// # Errors
-/// The line number and the problem, if a line is malformed.
-pub fn read_recipes(
-    text: &str,
-    scenario: &Scenario,
-    extras: &ExtraFaults,
-) -> Result<(Vec<Arc<Recipe>>, usize), String> {
-    let (expected, mut recipes, mut foreign) = (fault_model(scenario, extras), Vec::new(), 0);
-    for (line, number) in text.lines().zip(1..).filter(|(line, _)| !line.trim().is_empty()) {
-        let located = |problem: String| format!("line {number}: {}", repro::truncate(&problem));
-        let line: Line = serde_json::from_str(line.trim_start_matches('\u{feff}'))
-            .map_err(|e| located(e.to_string().replace(" at line 1 column ", " at column ")))?;
-        match line.format {
-            FORMAT if line.fault_model == expected => {
-                recipes.push(Arc::new(read(&line, scenario, extras).map_err(located)?))
-            }
-            FORMAT => foreign += 1,
-            other => {
-                return Err(located(format!(
-                    "unsupported corpus format {other}; this version of Duress reads format {FORMAT}"
-                )));
+    /// Parses a file of cases, and stops after `max` that fit. Returns them, and the number of cases that belong to
+    /// another fault model.
+    ///
+    /// # Errors
+    /// The line number and the problem, if a line is malformed.
+    pub fn read(&self, text: &str, max: usize) -> Result<(Vec<Arc<Recipe>>, usize), String> {
+        let (mut recipes, mut foreign) = (Vec::new(), 0);
+        for (line, number) in text.lines().zip(1..).filter(|(line, _)| !line.trim().is_empty()) {
+            match self.read_line(line).map_err(|problem| format!("line {number}: {problem}"))? {
+                Some(_) if recipes.len() == max => break,
+                Some(recipe) => recipes.push(recipe),
+                None => foreign += 1,
             }
         }
+        Ok((recipes, foreign))
     }
-    Ok((recipes, foreign))
-}
 
-fn read(line: &Line, scenario: &Scenario, extras: &ExtraFaults) -> Result<Recipe, String> {
-    let root = line.genes.map_or(Root::Swarm(line.seed), |genes| Root::Blank { seed: line.seed, genes });
-    let drawn = root.case(scenario, extras).scenario;
-    if !(MIN_TIME.min(scenario.time)..=scenario.time).contains(&line.duration.0) {
-        return Err(format!("duration must be from 1s to the scenario's {:?}", scenario.time));
+    /// Returns `None` for a case of another fault model.
+    pub(crate) fn read_line(&self, line: &str) -> Result<Option<Arc<Recipe>>, String> {
+        let read = || {
+            let line: Line = serde_json::from_str(line.trim_start_matches('\u{feff}'))
+                .map_err(|e| e.to_string().replace(" at line 1 column ", " at column "))?;
+            match line.format {
+                FORMAT if line.fault_model == self.fault_model => Ok(Some(Arc::new(self.recipe(&line)?))),
+                FORMAT => Ok(None),
+                other => {
+                    Err(format!("unsupported corpus format {other}; this version of Duress reads format {FORMAT}"))
+                }
+            }
+        };
+        read().map_err(|problem| repro::truncate(&problem))
     }
-    let hosts: BTreeSet<Host> = drawn.host_names().into_iter().collect();
-    let schedule = repro::read_schedule(&line.schedule, &hosts, &drawn)?;
-    if schedule.iter().any(|timed| timed.number > u32::MAX.into()) {
-        return Err(format!("a fault's number must be at most {}", u32::MAX));
+
+    fn recipe(&self, line: &Line) -> Result<Recipe, String> {
+        let scenario = self.scenario;
+        let root = line.genes.map_or(Root::Swarm(line.seed), |genes| Root::Blank { seed: line.seed, genes });
+        if !(MIN_TIME.min(scenario.time)..=scenario.time).contains(&line.duration.0) {
+            return Err(format!("duration must be from 1s to the scenario's {:?}", scenario.time));
+        }
+        let drawn = self.extras.map(|extras| root.case(scenario, extras).scenario);
+        let drawn = drawn.as_ref().unwrap_or(scenario);
+        let hosts: BTreeSet<Host> = drawn.host_names().into_iter().collect();
+        let schedule = repro::read_schedule(&line.schedule, &hosts, drawn, self.extras.is_some())?;
+        if schedule.iter().any(|timed| timed.number > u32::MAX.into()) {
+            return Err(format!("a fault's number must be at most {}", u32::MAX));
+        }
+        let mut kinds = scenario.fault_kinds();
+        if let Some(extras) = self.extras {
+            kinds.extend(Repertoire::new(scenario, extras).kinds.iter().chain(&extras.kinds));
+        }
+        match schedule.iter().find(|timed| !self.allows(&timed.fault, &kinds)) {
+            Some(timed) => {
+                Err(format!("the schedule has a {:#} fault, which is not among the hunt's faults", timed.fault.kind()))
+            }
+            None => Ok(Recipe { root, time: line.duration.0, schedule }),
+        }
     }
-    let mut kinds = [Repertoire::new(scenario, extras).kinds, extras.kinds.clone()].concat();
-    match &scenario.faults {
-        Faults::None => {}
-        Faults::Planned(plan) => kinds.extend(&plan.kinds),
-        Faults::Scripted(faults) => kinds.extend(faults.iter().map(|timed| timed.fault.kind())),
-    }
-    match schedule.iter().map(|timed| timed.fault.kind()).find(|kind| !kinds.contains(kind)) {
-        Some(kind) => Err(format!("the schedule has a {kind:#} fault, which is not among the hunt's faults")),
-        None => Ok(Recipe { root, time: line.duration.0, schedule }),
+
+    /// A file must not introduce a command of its own.
+    fn allows(&self, fault: &Fault, kinds: &[Kind]) -> bool {
+        match (fault, &self.scenario.faults) {
+            (Fault::Admin { effect: effect @ AdminFault::Run(_), .. }, Faults::Planned(plan)) => {
+                kinds.contains(&fault.kind()) && plan.effects(fault.kind()).contains(&Effect::Admin(effect.clone()))
+            }
+            (Fault::Admin { effect: AdminFault::Run(_), .. }, _) => false,
+            _ => kinds.contains(&fault.kind()),
+        }
     }
 }

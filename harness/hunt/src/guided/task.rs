@@ -1,7 +1,6 @@
 //! One unit of a guided search: reaching a starting point, and running several futures from it.
 
 use std::ops::ControlFlow;
-use std::sync::Arc;
 use std::time::Duration;
 
 use duress_core::seed::Seed;
@@ -19,39 +18,29 @@ use super::watcher::Watcher;
 use crate::recipe::Recipe;
 use crate::recipe::random::Random;
 use crate::recipe::root::{MAX_TIMEOUTS, MIN_TIME, Root};
-use crate::{Case, CaseRunner, ExtraFaults, swarm};
+use crate::{Case, CaseRunner, ExtraFaults, Task, swarm};
 
 /// The number of futures from the start of a new case, and from a checkpoint.
 const FRESH_FUTURES: usize = 2;
 const BRANCH_FUTURES: usize = 4;
 
-/// The work for one thread.
-pub(super) enum Task {
-    /// Runs cases unchanged.
-    Repeat(Vec<Arc<Recipe>>),
-    /// Starts from a new case.
-    Fresh(Root),
-    /// Returns to a checkpoint and continues differently.
-    Branch(Checkpoint),
-}
-
 /// A finished run with the features that it reached after its starting point.
-pub(super) struct Explored<'a> {
-    pub(super) recipe: Recipe,
-    pub(super) features: Vec<(Feature, Moment)>,
-    pub(super) run: &'a SimRun,
+pub(crate) struct Explored<'a> {
+    pub(crate) recipe: Recipe,
+    pub(crate) features: Vec<(Feature, Moment)>,
+    pub(crate) run: &'a SimRun,
     /// The events and the virtual time that the run shares with an earlier one.
-    pub(super) shared: (u64, Duration),
+    pub(crate) shared: (u64, Duration),
 }
 
 /// Receives each run of a task. `Break` ends the task.
 type Finished<'a> = &'a mut dyn FnMut(Explored<'_>) -> ControlFlow<()>;
 
 /// The inputs that all tasks share.
-pub(super) struct SearchSpace<'a> {
-    pub(super) scenario: &'a Scenario,
-    pub(super) extras: &'a ExtraFaults,
-    pub(super) repertoire: Repertoire,
+pub(crate) struct SearchSpace<'a> {
+    pub(crate) scenario: &'a Scenario,
+    pub(crate) extras: &'a ExtraFaults,
+    pub(crate) repertoire: &'a Repertoire,
 }
 
 /// A case, and the futures to explore in it.
@@ -75,14 +64,15 @@ impl Start {
 }
 
 impl SearchSpace<'_> {
-    pub(super) fn case(&self, recipe: &Recipe) -> Case {
+    pub(crate) fn case(&self, recipe: &Recipe) -> Case {
         let mut case = recipe.root.case(self.scenario, self.extras);
         (case.scenario.time, case.schedule) = (recipe.time, recipe.schedule.clone());
         case
     }
 
-    pub(super) fn run(&self, task: &Task, mut random: Random, runner: &mut dyn CaseRunner, finished: Finished<'_>) {
+    pub(crate) fn run(&self, task: &Task, mut random: Random, runner: &mut dyn CaseRunner, finished: Finished<'_>) {
         let starts = match task {
+            Task::Run(_) => Vec::new(),
             Task::Repeat(recipes) => {
                 recipes.iter().map(|recipe| Start::unchanged(recipe.root, self.case(recipe))).collect()
             }
@@ -105,7 +95,7 @@ impl SearchSpace<'_> {
     ) -> ControlFlow<()> {
         let (case, target) = (&start.case, &start.case.scenario.target);
         let source = FaultSource {
-            repertoire: &self.repertoire,
+            repertoire: self.repertoire,
             nodes: case.scenario.node_names(),
             clients: case.scenario.client_names(),
             timeout: target.facts().notice,

@@ -21,12 +21,17 @@ const SMALL_CLUSTER: u16 = 3;
 
 /// Identifies a starting point relative to the scenario.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Root {
+pub enum Root {
     /// The case that a random search draws for this seed.
     Swarm(u64),
     /// A busy cluster without planned faults, for the explorer. The lower half of `genes` varies the target's options
     /// one by one, and the upper half selects the workload.
-    Blank { seed: u64, genes: u64 },
+    Blank {
+        /// The seed of the case.
+        seed: u64,
+        /// The variation.
+        genes: u64,
+    },
 }
 
 impl Root {

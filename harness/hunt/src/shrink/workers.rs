@@ -3,36 +3,31 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 
-use duress_checker_api::Checker;
+use duress_checker_api::Examiner;
 use duress_sim::SimRun;
 use rayon::prelude::*;
 
 use crate::repro::has_valid_faults;
-use crate::{BUDGET, Case, CaseRunner, ExecutedOp, Property, RunnerFactory, Violation, check_run};
+use crate::{Anomaly, BUDGET, Case, CaseRunner, ExecutedOp, RunnerFactory, Violation, check_run};
 
 pub(super) struct WorkerPool<'a> {
     /// `None` when running on one thread.
     pool: Option<rayon::ThreadPool>,
     /// One per thread. The lock is held during simulation, but not during checking.
     simulators: Vec<Mutex<Box<dyn CaseRunner>>>,
-    checkers: Vec<Box<dyn Checker>>,
-    property: &'a Property,
+    checkers: Examiner,
+    anomaly: &'a Anomaly,
     tried: AtomicU64,
 }
 
 impl WorkerPool<'_> {
-    pub(super) fn new<'a>(
-        case: &Case,
-        property: &'a Property,
-        make: &RunnerFactory<'_>,
-        jobs: usize,
-    ) -> WorkerPool<'a> {
+    pub(super) fn new<'a>(case: &Case, anomaly: &'a Anomaly, make: &RunnerFactory<'_>, jobs: usize) -> WorkerPool<'a> {
         // Fall back to one thread if the pool cannot be built.
         let pool = (jobs > 1).then(|| rayon::ThreadPoolBuilder::new().num_threads(jobs).build().ok()).flatten();
         let simulators: Vec<_> = (0..pool.as_ref().map_or(1, |_| jobs)).map(|_| make()).collect();
         let checkers = simulators[0].checkers(&case.scenario);
         let simulators = simulators.into_iter().map(Mutex::new).collect();
-        WorkerPool { pool, simulators, checkers, property, tried: AtomicU64::new(0) }
+        WorkerPool { pool, simulators, checkers, anomaly, tried: AtomicU64::new(0) }
     }
 
     /// How many candidates are tried at a time.
@@ -67,8 +62,7 @@ impl WorkerPool<'_> {
 
     /// The run's violation of the property, if any.
     pub(super) fn violation(&self, run: &SimRun) -> Option<Violation> {
-        let violations = check_run(run, &self.checkers, &BUDGET).violations;
-        violations.into_iter().find(|violation| violation.property == *self.property)
+        check_run(run, &self.checkers, &BUDGET).into_violation(self.anomaly)
     }
 
     /// Whether the case violates the property and can be stored as a repro.

@@ -3,17 +3,21 @@
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-use duress_checker_api::{Budget, Checker, Class, Limit, Report, Run, Settings};
+use duress_checker_api::{Budget, Checker, Class, Examiner, Limit, Report, Run, Settings};
 use duress_core::history::{Function, Op, Outcome, Process, Value};
 use duress_core::plugin::PluginCatalog;
+use duress_hunt::guided::CaseFormat;
 use duress_hunt::{
-    Case, CaseRunner, ExtraFaults, HuntProgress, HuntSummary, Property, SearchOptions, TraceStep, hunt, shrink,
+    Capabilities, Case, CaseRunner, Example, Executor, ExtraFaults, FindingRecord, HuntProgress, KeptRun, Machines,
+    Searched, TraceStep, Worker, shrink,
 };
 use duress_scenario::Scenario;
 use duress_sim::{Done, Service, SimRun, Simulator, TypedNodes};
 use duress_target_api::client::{self, Answer, Disposition, RetryPolicy};
 use duress_target_api::{ClockReading, Effects, Input, Machine, NodeId, Observation, Role, Status};
 use duress_workload_api::{FinalOp, Generator, Next, Slot};
+
+use crate::search::{Silent, options};
 
 /// The defect to simulate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -181,12 +185,16 @@ impl CaseRunner for ToyRunner {
         self.world.recycle(run);
     }
 
-    fn checkers(&self, _: &Scenario) -> Vec<Box<dyn Checker>> {
-        Vec::new()
+    fn checkers(&self, _: &Scenario) -> Examiner {
+        Examiner::new(Vec::new())
+    }
+
+    fn checkers_as_written(&self, scenario: &Scenario) -> Examiner {
+        self.checkers(scenario)
     }
 }
 
-fn scenario() -> Scenario {
+pub(crate) fn scenario() -> Scenario {
     let text = "target: {kind: quorum, nodes: 3}\nworkload: {kind: register, concurrency: 3}\ntime: 2s\nseed: 1\n";
     let plugins = PluginCatalog {
         targets: duress_kv::target::TARGETS,
@@ -196,74 +204,90 @@ fn scenario() -> Scenario {
     Scenario::parse(text, "toy", &[], &plugins).unwrap()
 }
 
-fn hunted(flaw: Flaw, runs: u64) -> HuntSummary {
-    let make = || -> Box<dyn CaseRunner> {
-        Box::new(ToyRunner { world: Simulator::new(), nodes: TypedNodes::new(flaw, Clients), flaw })
-    };
-    let options = SearchOptions {
-        runs: Some(runs),
-        time: None,
-        jobs: 2,
-        keep_going: true,
-        base: 1,
-        extras: ExtraFaults::default(),
-    };
-    let progress = HuntProgress::default();
-    let hunted = hunt(&scenario(), &options, &make, &progress).unwrap();
-    assert_eq!(progress.runs.load(Ordering::Relaxed), hunted.runs);
-    for (property, found) in &hunted.findings {
-        let case = duress_hunt::case(&scenario(), &options, found.seed);
-        let shrunk =
-            shrink(&scenario(), &case, property, &make, 2, Duration::from_secs(20)).expect("the violation repeats");
+struct Toys(Machines, Flaw);
+
+fn runner(flaw: Flaw) -> Box<dyn CaseRunner> {
+    Box::new(ToyRunner { world: Simulator::new(), nodes: TypedNodes::new(flaw, Clients), flaw })
+}
+
+impl Executor for Toys {
+    fn capabilities(&self) -> Capabilities {
+        // The toy runner cannot be steered, which runs as written need.
+        Capabilities { variation: None, ..self.0.capabilities() }
+    }
+
+    fn worker(&self) -> Box<dyn Worker + '_> {
+        self.0.worker(runner(self.1))
+    }
+
+    fn describe(&self, Example { anomaly, origin, kept, .. }: &Example) -> FindingRecord {
+        let KeptRun::InMemory(kept) = kept else { panic!("the run was not kept") };
+        let violation = &kept.2[0];
+        let record = FindingRecord::new(anomaly, origin.seed(), Class::Bug, violation.summary.clone());
+        FindingRecord { explanation: violation.explanation.clone(), ..record }
+    }
+}
+
+fn hunted(flaw: Flaw, runs: u64) -> Searched {
+    let (scenario, progress) = (scenario(), HuntProgress::default());
+    let (toys, format) =
+        (Toys(Machines::new(scenario.clone(), ExtraFaults::default()), flaw), CaseFormat::new(&scenario, None));
+    let hunted =
+        duress_hunt::search(&toys, &options(runs, 2, true), &format, Default::default(), &progress, &Silent).unwrap();
+    assert_eq!(progress.runs.load(Ordering::Relaxed), hunted.totals.runs);
+    for Example { anomaly, origin, .. } in &hunted.examples {
+        let shrunk = shrink(&scenario, &toys.0.case(origin), anomaly, &|| runner(flaw), 2, Duration::from_secs(20));
+        let shrunk = shrunk.expect("the violation repeats");
         assert!(shrunk.complete, "shrinking reached its deadline");
         assert!(
             shrunk.after.faults == 0 && shrunk.after.operations <= 2 && shrunk.after.random_messages == 0,
             "{:?}",
             shrunk.after
         );
-        assert_eq!(shrunk.violation.property, *property);
+        assert_eq!(shrunk.violation.property.name(), anomaly.checker);
     }
     hunted
 }
 
+/// The only finding of a hunt, which must violate `property`.
+fn finding(flaw: Flaw, runs: u64, property: &str) -> FindingRecord {
+    let findings = hunted(flaw, runs).totals.findings;
+    assert_eq!(Vec::from_iter(findings.iter().map(|finding| &finding.property)), [property]);
+    findings[0].clone()
+}
+
 #[test]
 fn a_sound_target_is_clean() {
-    let hunted = hunted(Flaw::None, 30);
-    assert_eq!((hunted.runs, hunted.clean(), hunted.findings.len()), (30, 30, 0));
+    let totals = hunted(Flaw::None, 30).totals;
+    assert_eq!((totals.runs, totals.clean(), totals.findings.len()), (30, 30, 0));
 }
 
 #[test]
 fn a_panic_names_its_node_and_says_why() {
-    let hunted = hunted(Flaw::Panics(3), 10);
-    let found = &hunted.findings[&Property::Panic];
-    assert_eq!(found.count, 10);
-    let summary = &found.violation.summary;
+    let FindingRecord { runs, summary, signature, .. } = finding(Flaw::Panics(3), 10, "panic");
+    assert_eq!((runs, signature.as_str()), (10, "request is too much"));
     assert!(summary.starts_with('n') && summary.ends_with(" panicked: request 3 is too much"), "{summary}");
-    assert_eq!(hunted.harness_failure, None);
 }
 
 #[test]
 fn a_target_that_never_serves_is_unavailable() {
-    let hunted = hunted(Flaw::Silent, 5);
-    let found = &hunted.findings[&Property::Unavailable];
-    assert!(found.violation.summary.starts_with("No client received a response"), "{}", found.violation.summary);
+    let summary = finding(Flaw::Silent, 5, "unavailable").summary;
+    assert!(summary.starts_with("No client received a response"), "{summary}");
 }
 
 #[test]
 fn a_target_that_stops_serving_is_unavailable_and_named() {
-    let hunted = hunted(Flaw::StopsAfter(1), 5);
-    let violation = &hunted.findings[&Property::Unavailable].violation;
-    assert!(violation.summary.contains("n2 did not recover"), "{}", violation.summary);
-    assert!(violation.explanation.iter().any(|line| line.starts_with("n2: ")), "{violation:?}");
+    let finding = finding(Flaw::StopsAfter(1), 5, "unavailable");
+    assert!(finding.summary.contains("n2 did not recover"), "{}", finding.summary);
+    assert!(finding.explanation.iter().any(|line| line.starts_with("n2: ")), "{finding:?}");
 }
 
 #[test]
 fn a_harness_that_fails_is_no_finding() {
-    let hunted = hunted(Flaw::Harness, 1_000);
-    assert!(hunted.findings.is_empty(), "{:?}", hunted.findings.keys());
-    let (_, message) = hunted.harness_failure.expect("the failure is recorded");
-    assert_eq!(message, "injected harness failure");
-    assert!(hunted.runs < 1_000, "the hunt must stop");
+    let Searched { totals, failure, .. } = hunted(Flaw::Harness, 1_000);
+    assert!(totals.findings.is_empty(), "{:?}", totals.findings);
+    assert!(failure.expect("the failure is recorded").ends_with("injected harness failure"));
+    assert!(totals.runs < 1_000, "the hunt must stop");
 }
 
 /// A checker that reports an exhausted budget a given number of times, as if its process had been stopped.
@@ -293,9 +317,11 @@ fn a_search_that_ran_out_of_time_is_tried_once_more() {
     let mut toys = ToyRunner { world: Simulator::new(), nodes: TypedNodes::new(Flaw::None, Clients), flaw: Flaw::None };
     let run = toys.simulate(&Case::from_scenario(&scenario()));
     let unknown = |limit: Limit, times: u32| {
-        duress_hunt::check_run(&run, &[Box::new(Starved(limit, times.into()))], &Budget::default()).unknown
+        let examiner = Examiner::new(vec![Box::new(Starved(limit, times.into()))]);
+        let reason = duress_hunt::check_run(&run, &examiner, &Budget::default()).unknown;
+        reason.is_some_and(|reason| reason.1 == "Given up.")
     };
-    assert_eq!(unknown(Limit::Time, 1), None);
-    assert_eq!(unknown(Limit::Time, 2).as_deref(), Some("Given up."));
-    assert_eq!(unknown(Limit::Memory, 1).as_deref(), Some("Given up."));
+    assert!(!unknown(Limit::Time, 1));
+    assert!(unknown(Limit::Time, 2));
+    assert!(unknown(Limit::Memory, 1));
 }

@@ -4,3 +4,4 @@ mod abnormal_runs;
 mod malformed_repro;
 mod repertoire;
 mod repro;
+mod search;

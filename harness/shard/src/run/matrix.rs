@@ -7,7 +7,6 @@ use duress_validate::matrix::{Axis, Cell, cell_count, explore_cell};
 use duress_validate::{LoadVariant, TrialRunner};
 
 use crate::file::ShardFile;
-use crate::finding::Finding;
 use crate::matrix::{CellResult, MatrixResult};
 use crate::result::{Payload, ShardResult};
 
@@ -49,6 +48,6 @@ fn stored(cell: &Cell) -> CellResult {
         summary: cell.summary(),
         runs: trial.map_or(0, |trial| trial.hunt_result.runs),
         costs_ms: cell.costs().map(|costs| [costs.read_ms, costs.write_ms, costs.outage_ms]),
-        findings: trial.iter().flat_map(|trial| &trial.findings).map(Finding::simulated).collect(),
+        findings: trial.iter().flat_map(|trial| &trial.findings).map(|finding| finding.record("")).collect(),
     }
 }

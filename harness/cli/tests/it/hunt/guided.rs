@@ -27,11 +27,9 @@ fn the_search_follows_from_the_limits_and_the_faults() {
         let hunt = expect(&workspace, &format!("hunt {arguments} --seed 1 --no-report"), 0);
         assert_eq!(hunt["search"], search, "{arguments}");
         let is_bounded = hunt["failure_rate_at_most"].as_f64() < Some(1.0);
-        assert_eq!([is_bounded, hunt["statistics"].as_str().unwrap().contains("95 %")], [search == "random"; 2]);
+        assert_eq!([is_bounded, hunt["statistics"].as_str().unwrap().contains("95 %")], [true; 2]);
     }
-    for arguments in
-        ["script.yaml --search guided", "--runs 2 --corpus c", "--backend local --corpus c", "--search best"]
-    {
+    for arguments in ["script.yaml --search guided", "--runs 2 --corpus c", "--search best"] {
         assert_eq!(workspace.run(&format!("hunt {arguments} --json")).0, 255, "{arguments}");
     }
 }
@@ -48,6 +46,9 @@ fn a_deep_bug_is_found_without_hints_on_any_number_of_threads() {
     let summary =
         |hunt: &Value| json!([hunt["runs"], hunt["events"], hunt["features"], hunt["findings"][0]["trace_hash"]]);
     assert_eq!(summary(&one), summary(&two));
+    let by_seed =
+        format!("hunt --bug commit-index-regresses --seed {} --runs 1 --shrink 0s", one["findings"][0]["seed"]);
+    assert_eq!(summary(&expect(&workspace, &by_seed, 1)), summary(&one));
     let repro = one["findings"][0]["repro"].as_str().unwrap();
     assert_eq!(expect(&workspace, &format!("replay {repro}"), 1)["same_run"], true);
     workspace.write("fixed.yaml", &workspace.read(repro).replace("commit-index-regresses", "none"));
@@ -94,8 +95,8 @@ fn a_corpus_is_shared_and_validated() {
     let stored = workspace.read("corpus/quorum-register-1.jsonl");
     let cases = stored.lines().count();
     assert!(cases > 10, "{stored}");
-    // The stored cases alone reach the features again.
-    let second = expect(&workspace, &format!("{hunt} --runs {cases}"), 0);
+    // After the first seed, the stored cases alone reach the features again.
+    let second = expect(&workspace, &format!("{hunt} --runs {}", cases + 1), 0);
     assert!(second["features"].as_u64() >= first["features"].as_u64(), "{second:#}");
 
     let line = stored.lines().find(|line| line.contains("\"partition\"")).unwrap();
@@ -123,7 +124,7 @@ fn a_guided_finding_becomes_a_regression_case() {
 }
 
 #[test]
-fn guided_shards_share_a_corpus_and_merge_without_a_bound() {
+fn guided_shards_share_a_corpus_and_merge_with_the_bound_of_their_seeds() {
     let workspace = Workspace::new();
     for shard in ["1/2", "2/2"] {
         expect(
@@ -134,7 +135,9 @@ fn guided_shards_share_a_corpus_and_merge_without_a_bound() {
     }
     assert_eq!(std::fs::read_dir(workspace.path("c")).unwrap().count(), 2);
     let merged = &expect(&workspace, "merge out --no-report", 0)["hunt"];
-    assert_eq!((&merged["runs"], &merged["failure_rate_at_most"]), (&json!(20), &Value::Null));
+    assert_eq!(merged["runs"], 20);
+    let bound = merged["failure_rate_at_most"].as_f64().unwrap();
+    assert!(bound > duress_hunt::statistics::upper_bound(0, 20) && bound < 1.0, "{merged:#}");
 }
 
 #[test]

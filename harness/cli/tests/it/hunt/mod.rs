@@ -1,5 +1,7 @@
 //! Hunting, shrinking and replaying with the real binary.
 
+mod agreement;
+mod as_written;
 mod clocks;
 mod guided;
 mod textbook;

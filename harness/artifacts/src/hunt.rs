@@ -1,0 +1,151 @@
+//! The HTML and CI reports of a hunt.
+
+pub mod coverage;
+
+use duress_checker_api::{Report, Results, Run, Table};
+use duress_engine::hunt::output::CoverageRow;
+use duress_engine::hunt::{FinishedHunt, Search};
+use duress_engine::scenario::describe;
+use duress_engine::{Engine, RunDir, check, program};
+use duress_hunt::{FindingRecord, ProgressSample};
+use duress_report::ci::{CiCheck, CiRun};
+use duress_report::html::{Curve, Finding, HtmlReport, counterexample_diagrams};
+use duress_report::text::{shell_path, shell_word};
+use duress_scenario::format_duration;
+
+use crate::ci::{relative_path, target_line};
+use crate::html;
+
+/// The shell command that repeats a hunt's search.
+pub fn rerun_command(hunt: &FinishedHunt) -> String {
+    let (options, is_guided) = (&hunt.request.options, hunt.search == Search::Guided);
+    // The limit on runs shapes a guided search, so it stays as it was.
+    let runs = options.seeds.or((!is_guided).then_some(hunt.totals().runs.max(1)));
+    let given = [
+        ("backend", hunt.request.backend.as_deref().map(shell_word)),
+        ("seed", hunt.scenario.seed.map(|seed| seed.to_string())),
+        ("search", is_guided.then(|| hunt.search.to_string())),
+        ("runs", runs.map(|runs| runs.to_string())),
+        ("time-limit", options.time.filter(|_| is_guided).map(format_duration)),
+        ("also", options.also.as_ref().map(|kinds| shell_word(&kinds.join(",")))),
+        ("corpus", options.corpus.as_deref().map(shell_path)),
+    ];
+    let flags: String = given.into_iter().filter_map(|(name, value)| Some(format!(" --{name} {}", value?))).collect();
+    let file = hunt.directory.as_ref().map(|directory| shell_path(&directory.scenario())).unwrap_or_default();
+    format!("{} hunt {file}{flags}{}", program::name(), if options.keep_going { " --keep-going" } else { "" })
+}
+
+/// Writes the HTML report of a hunt that has a directory, and that of each finding's run of processes.
+pub fn store_pages(engine: &Engine, hunt: &FinishedHunt) {
+    let (Some(directory), totals, scenario) = (&hunt.directory, hunt.totals(), &hunt.scenario) else { return };
+    let finding = |(at, record): (usize, &FindingRecord)| {
+        let mut page = match hunt.simulated.iter().find(|(position, _)| *position == at) {
+            Some((_, finding)) => html::html_finding(engine, finding, totals.runs),
+            None => finding_in_processes(engine, hunt, record).unwrap_or_default(),
+        };
+        (page.property, page.summary) = (record.anomaly().to_string(), record.summary.clone());
+        (page.counterexample, page.replay) = (record.counterexample.clone(), hunt.replay_command(record));
+        page.remarks = remarks(record, totals.runs);
+        let run = record.local.run.as_ref().and_then(|run| html::stored_report(&RunDir::open(run).ok()?));
+        page.remarks.extend(run.map(|report| format!("Timeline and logs: {}", report.display())));
+        page
+    };
+    // The timeline shows the first finding's run.
+    let run = hunt.simulated.first().and_then(|(_, first)| Run::new(first.history(), false).ok());
+    let reports = hunt.simulated.iter().map(|(_, finding)| finding.report(run.as_ref()));
+    let results = Results::from_reports(reports.chain(coverage_report(&CoverageRow::all(totals))).collect());
+    let page = HtmlReport {
+        name: &format!("{} (hunt)", scenario.name),
+        verdict: totals.findings.first().map_or_else(|| hunt.headline(), |first| format!("INVALID: {}", first.summary)),
+        outcome: Some(hunt.conclusion().verdict),
+        subject: format!("{}; {}", describe(scenario), totals.statistics()),
+        guarantees: html::guarantees(scenario.target.facts()),
+        commands: vec![("Rerun the hunt", rerun_command(hunt))],
+        findings: totals.findings.iter().enumerate().map(finding).collect(),
+        curves: curves(hunt),
+        results: Some(&results).filter(|results| !results.reports.is_empty()),
+        run: run.as_ref(),
+        facts: [totals.overview(), totals.caveats()].concat(),
+        scenario: scenario.to_yaml(),
+        ..HtmlReport::default()
+    };
+    html::store(engine, &page, directory);
+}
+
+/// Writes the report of a finding's stored run, and draws its operations.
+fn finding_in_processes(engine: &Engine, hunt: &FinishedHunt, record: &FindingRecord) -> Option<Finding> {
+    let directory = RunDir::open(record.local.run.as_ref()?).ok()?;
+    let (checked, scenario) =
+        (check::recorded(&directory).ok()??, duress_engine::scenario::stored(engine, &directory).ok()?);
+    html::page(engine, &checked, &directory, &scenario, hunt.replay_command(record), String::new());
+    let report = checked.results.reports.iter().find(|report| report.checker == record.property)?;
+    Some(Finding { operations: counterexample_diagrams(report, &checked.run()?), ..Finding::default() })
+}
+
+fn remarks(record: &FindingRecord, runs: u64) -> Vec<String> {
+    record.all_remarks(runs).into_iter().chain(record.schedule.iter().map(|fault| format!("Fault {fault}."))).collect()
+}
+
+fn coverage_report(situations: &[CoverageRow]) -> Option<Report> {
+    let tested = situations.iter().filter(|row| row.count > 0).count();
+    let mut report = Report::valid("coverage", format!("{tested} of {} situations were tested.", situations.len()));
+    for mut rows in coverage::matrices(situations) {
+        report.tables.push(Table { title: "Faults by role and cluster state".into(), columns: rows.remove(0), rows });
+    }
+    (!situations.is_empty()).then_some(report)
+}
+
+fn curves(hunt: &FinishedHunt) -> Vec<Curve> {
+    let curve = |name, value: fn(&ProgressSample) -> f64| Curve {
+        name,
+        points: hunt.samples().iter().map(|sample| (sample.after.as_secs_f64(), value(sample))).collect(),
+    };
+    let curves = [
+        Some(curve("runs", |sample| sample.runs as f64)),
+        Some(curve("runs with a violation", |sample| sample.failed as f64)),
+        hunt.request.backend.is_none().then(|| curve("situations tested", |sample| sample.situations as f64)),
+        hunt.totals().guided.then(|| curve("features reached", |sample| sample.features as f64)),
+    ];
+    curves.into_iter().flatten().collect()
+}
+
+/// Describes a hunt for CI reports: one test case per finding, or a single one if there are none.
+pub fn ci_report(hunt: &FinishedHunt) -> CiRun {
+    let (totals, conclusion, first) = (hunt.totals(), hunt.conclusion(), hunt.totals().findings.first());
+    let check = |record: &FindingRecord| CiCheck {
+        name: record.property.clone(),
+        verdict: conclusion.verdict,
+        class: Some(record.class),
+        summary: record.summary.clone(),
+        explanation: [remarks(record, totals.runs), record.explanation.clone()].concat(),
+    };
+    let mut checks: Vec<CiCheck> = totals.findings.iter().map(check).collect();
+    if checks.is_empty() {
+        checks.push(CiCheck {
+            name: "hunt".into(),
+            verdict: conclusion.verdict,
+            class: conclusion.class,
+            summary: if conclusion.class.is_some() { hunt.headline() } else { totals.statistics() },
+            explanation: totals.caveats().into_iter().map(|(label, value)| format!("{label}: {value}")).collect(),
+        });
+    }
+    let stored = hunt.directory.as_ref().map(RunDir::scenario).unwrap_or_default();
+    let file = hunt.request.source.as_ref().unwrap_or(&stored);
+    let files = totals.findings.iter().flat_map(|record| {
+        let history = record.local.history_path.clone().filter(|_| record.history.is_some());
+        record.local.path.clone().into_iter().chain(history)
+    });
+    let files = files.chain(hunt.directory.as_ref().and_then(html::stored_report));
+    CiRun {
+        name: hunt.scenario.name.clone(),
+        line: target_line(file),
+        file: relative_path(file),
+        seed: hunt.scenario.seed,
+        summary: checks[0].summary.clone(),
+        checks,
+        counterexample: first.map(|first| first.counterexample.clone()).unwrap_or_default(),
+        replay: first.map_or_else(|| rerun_command(hunt), |first| hunt.replay_command(first)),
+        attachments: files.map(|file| file.display().to_string()).collect(),
+        seconds: hunt.elapsed.as_secs_f64(),
+    }
+}

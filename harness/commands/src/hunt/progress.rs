@@ -1,0 +1,115 @@
+//! The output of a hunt in progress.
+
+use std::io::IsTerminal;
+use std::sync::{Mutex, PoisonError};
+use std::time::Instant;
+
+use duress_checker_api::text;
+use duress_core::seed::Seed;
+use duress_engine::SIM;
+use duress_engine::hunt::{Hunt, HuntEvent, HuntRequest, Resume};
+use duress_engine::scenario::describe;
+use duress_hunt::{Origin, Purpose};
+use duress_scenario::{Faults, Scenario, format_duration};
+
+use super::live::Spinner;
+use crate::console;
+
+/// Prints a line per run of processes, which suits terminals and CI logs, and a spinner for state machines.
+pub(super) struct Progress<'a> {
+    request: &'a HuntRequest,
+    is_quiet: bool,
+    began: Instant,
+    spinner: Mutex<Option<Spinner>>,
+}
+
+impl<'a> Progress<'a> {
+    pub(super) fn new(request: &'a HuntRequest, is_quiet: bool) -> Progress<'a> {
+        Progress { request, is_quiet, began: Instant::now(), spinner: Mutex::default() }
+    }
+
+    fn set_spinner(&self, spinner: Option<Spinner>) {
+        *self.spinner.lock().unwrap_or_else(PoisonError::into_inner) = spinner;
+    }
+
+    pub(super) fn announce(&self, hunt: &Hunt<'_>) {
+        if self.is_quiet {
+            return;
+        }
+        let HuntRequest { options, backend, resume, progress, .. } = self.request;
+        println!("{}", describe(hunt.scenario()));
+        let added: Vec<&str> = hunt.additional_faults().iter().map(|kind| kind.standard_name()).collect();
+        if !added.is_empty() {
+            println!("Additional faults: {}", added.join(", "));
+        } else if let Faults::Scripted(_) = hunt.scenario().faults {
+            println!("Every run follows the script. Use --faults or --also for random faults.");
+        }
+        let is_adaptive =
+            options.jobs.is_none() && hunt.jobs() > 1 && backend.as_deref().is_some_and(|name| name != SIM);
+        let limits =
+            [hunt.runs().map(|runs| text::count(runs as usize, "run")), self.request.time_limit().map(format_duration)];
+        println!(
+            "Backend {}: {} search, up to {} at once{}, for at most {}",
+            backend.as_deref().unwrap_or(SIM),
+            hunt.search(),
+            text::count(hunt.jobs(), if backend.is_some() { "cluster" } else { "run" }),
+            if is_adaptive { " as CPU load allows" } else { "" },
+            limits.into_iter().flatten().collect::<Vec<_>>().join(" or ")
+        );
+        hunt.directory().inspect(|directory| console::print_path("Run directory", directory.path()));
+        if !matches!(resume, Resume::No) {
+            println!("Resuming after {}", text::count(hunt.earlier_runs() as usize, "run"));
+        }
+        if backend.is_some() {
+            println!();
+        } else if std::io::stderr().is_terminal() {
+            self.set_spinner(Some(Spinner::start(progress.clone())));
+        }
+    }
+
+    pub(super) fn show(&self, event: HuntEvent<'_>) {
+        let seconds = self.began.elapsed().as_secs();
+        let clock = format!("{:>3}:{:02}", seconds / 60, seconds % 60);
+        let seed = |scenario: &Scenario| scenario.seed.unwrap_or_default();
+        match event {
+            _ if self.is_quiet => {}
+            HuntEvent::Repeated(run, hash) => {
+                println!("{clock}  seed {} ran twice with the same trace hash, {hash}", seed(run))
+            }
+            HuntEvent::Ran(Purpose::Regression, run, result) => {
+                println!("{clock}  regression seed {}: {result}", seed(run))
+            }
+            HuntEvent::Ran(Purpose::Search, run, result) => {
+                println!("{clock}  seed {}, {}: {result}", seed(run), faults(run))
+            }
+            HuntEvent::Ran(_, run, result) => {
+                println!("{clock}  {} in {}: {result}", faults(run), format_duration(run.time))
+            }
+            HuntEvent::RegressionFailed(Origin::Derived(_), file) => {
+                println!("A regression case in {} still fails", file.display())
+            }
+            HuntEvent::RegressionFailed(origin, file) => {
+                println!("Regression seed {} in {} still fails", origin.seed(), file.display())
+            }
+            HuntEvent::RegressionsPassed(runs) => println!("{} passed", text::count(runs as usize, "regression run")),
+            HuntEvent::RegressionAdded(file) => println!("Saved the regression to {}", file.display()),
+            HuntEvent::Searched(_) => self.set_spinner(None),
+            HuntEvent::Shrinking(anomaly) => {
+                println!("\nShrinking {anomaly}, for at most {}", format_duration(self.request.options.shrink))
+            }
+            HuntEvent::Confirming(anomaly) => {
+                println!("\nConfirming {anomaly} with {}", text::count(self.request.confirm, "rerun"))
+            }
+            _ => {}
+        }
+    }
+}
+
+/// Summarizes a schedule, as in "2 partition + 1 kill".
+fn faults(scenario: &Scenario) -> String {
+    let schedule = scenario.schedule(Seed(scenario.seed.unwrap_or_default()));
+    let mut kinds: Vec<_> = schedule.faults().iter().map(|timed| timed.fault.kind()).collect();
+    kinds.sort_unstable();
+    let counts: Vec<_> = kinds.chunk_by(|a, b| a == b).map(|same| format!("{} {:#}", same.len(), same[0])).collect();
+    if counts.is_empty() { "no faults".into() } else { counts.join(" + ") }
+}

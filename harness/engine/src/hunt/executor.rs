@@ -1,0 +1,91 @@
+//! What a hunt needs from an executor beyond running cases, and the events by which both report progress.
+
+use std::fmt::Display;
+use std::path::Path;
+use std::sync::Arc;
+
+use duress_fault::Kind;
+use duress_hunt::guided::CaseFormat;
+use duress_hunt::{Anomaly, Divergence, Example, Executor, FindingRecord, Origin, Purpose, Repro, RunResult, Totals};
+use duress_scenario::Scenario;
+
+use super::Finding;
+use crate::{Failure, Interrupt, RunDir};
+
+/// A progress notification of [`Hunt::run`](super::Hunt::run).
+#[non_exhaustive]
+pub enum HuntEvent<'a> {
+    /// Two simulations of this scenario's programs had this trace hash.
+    Repeated(&'a Scenario, &'a str),
+    /// A run of processes has ended, with this result. Runs of state machines are too many to report.
+    Ran(Purpose, &'a Scenario, &'a dyn Display),
+    /// A regression from this file still fails.
+    RegressionFailed(&'a Origin, &'a Path),
+    /// This many runs of regressions passed.
+    RegressionsPassed(u64),
+    /// A failing run was added to this file of regressions.
+    RegressionAdded(&'a Path),
+    /// The totals so far, with every finding. The hunt can be resumed from them.
+    Checkpoint(&'a Totals),
+    /// The search has ended.
+    Searched(&'a Totals),
+    /// Shrinking begins.
+    Shrinking(&'a Anomaly),
+    /// The measurement of the reproduction rate begins.
+    Confirming(&'a Anomaly),
+}
+
+/// Receives events, on any thread.
+pub type Notify<'a> = &'a (dyn Fn(HuntEvent<'_>) + Sync);
+
+/// A shrunk finding, with the typed form of one in state machines.
+pub(super) type Investigation = (FindingRecord, Option<Finding>);
+
+/// An executor that can also shrink and describe its runs.
+pub(super) trait HuntExecutor: Executor {
+    /// The number of runs at once.
+    fn jobs(&self) -> usize;
+
+    /// Whether a guided search has any faults to choose.
+    fn can_guide(&self) -> bool;
+
+    /// The kinds of faults that varied runs have beside the scenario's.
+    fn additional_faults(&self) -> Vec<Kind>;
+
+    /// The format of the hunt's derived cases.
+    fn case_format(&self) -> CaseFormat<'_>;
+
+    /// The totals before the first run, with a zero for everything that a hunt could reach.
+    fn empty_totals(&self) -> Totals;
+
+    /// Refuses a hunt that this machine cannot carry out.
+    fn check_machine(&self) -> Result<(), Failure> {
+        Ok(())
+    }
+
+    /// Starts to use the hunt's directory. Returns the runs of the search that it has on record.
+    fn open(&mut self, _directory: &RunDir) -> Result<Vec<RunResult>, Failure> {
+        Ok(Vec::new())
+    }
+
+    /// Runs a seed twice, if the runs are meant to be identical, and returns their difference.
+    fn check_determinism(&self, seed: u64, is_overdue: &(dyn Fn() -> bool + Sync)) -> Option<Divergence>;
+
+    /// Shrinks a failing run. Returns `None` if the run is not on record and does not fail again.
+    fn investigate(&self, example: &Example) -> Option<Investigation>;
+
+    /// The repro of a run without a verdict, if no run directory is kept for it.
+    fn undecided_repro(&self, _origin: &Origin) -> Option<Repro> {
+        None
+    }
+
+    /// A handle that ends the runs in progress, if they do not watch the hunt's stop flag.
+    fn interrupter(&self) -> Option<Arc<dyn Interrupt>> {
+        None
+    }
+
+    /// The error with which a worker ended the search.
+    fn failure(&self, message: String) -> Failure {
+        Failure::Infrastructure(message)
+    }
+}

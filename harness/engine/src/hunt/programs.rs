@@ -1,0 +1,22 @@
+//! The executor of real processes, where a seed fixes the schedule but not the outcome, and of simulated programs, where
+//! it fixes both.
+//!
+//! Runs take seconds, so every result goes to a journal, and a resumed hunt repeats none of them. The shrinker sees
+//! runs only through a `Runner`, so it works on any backend and is tested without processes.
+
+mod cluster;
+mod determinism;
+mod executor;
+mod features;
+mod finding;
+mod journal;
+mod outcome;
+mod pin;
+mod shrink;
+mod splice;
+mod swarm;
+#[cfg(test)]
+mod tests;
+mod trials;
+
+pub(super) use executor::ProgramExecutor;

@@ -1,0 +1,124 @@
+//! Executes the runs of a hunt on a backend, and decides which of their files to keep.
+
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use duress_checker_api::text::without_numbers;
+use duress_checker_api::{Class, Verdict};
+use duress_hunt::{Purpose, Undecided};
+use duress_scenario::Scenario;
+
+use super::features::RunFeatures;
+use super::outcome::RunOutcome;
+use super::trials::{IsOverdue, Runner};
+use crate::program_sim::SimulationRecord;
+use crate::real::pool::lock;
+use crate::real::{Batch, BatchRun};
+use crate::{Engine, Failure, RunDir, files};
+
+/// The number of searched runs with the same result that keep their histories and logs.
+const MAX_KEPT: usize = 10;
+
+pub(super) struct ClusterRunner<'a> {
+    engine: &'a Engine,
+    pub(super) batch: Batch<'a>,
+    /// The number of runs with each result.
+    seen: Mutex<BTreeMap<String, usize>>,
+    /// Whether any run got as far as its checkers.
+    has_worked: AtomicBool,
+    /// An error in the scenario that only a running cluster reveals, such as a failed self-test of the client.
+    pub(super) misconfigured: Mutex<Option<Failure>>,
+}
+
+impl<'a> ClusterRunner<'a> {
+    pub(super) fn new(engine: &'a Engine, batch: Batch<'a>) -> Self {
+        ClusterRunner {
+            engine,
+            batch,
+            seen: Mutex::default(),
+            has_worked: false.into(),
+            misconfigured: Mutex::default(),
+        }
+    }
+
+    /// Summarizes a finished run of `scenario`, and deletes its needless files. Returns `None` if it was interrupted.
+    pub(super) fn outcome(&self, scenario: &Scenario, run: BatchRun, purpose: Purpose) -> Option<RunOutcome> {
+        let checked = run.outcome.as_ref().ok().filter(|_| purpose == Purpose::Search);
+        let features =
+            checked.map(|checked| RunFeatures::new(scenario, &checked.stored.events, run.directory.as_ref()));
+        let run = self.batch.prune(run);
+        let mut outcome = match run.outcome {
+            Ok(checked) if !checked.interrupted || checked.results.verdict == Verdict::Invalid => {
+                self.has_worked.store(true, Ordering::SeqCst);
+                let mut outcome = RunOutcome::new(&checked.decision, &checked.stored.events);
+                if self.batch.is_simulated() {
+                    outcome.blame_target(&checked.decision);
+                }
+                outcome
+            }
+            Ok(_) | Err(Failure::Interrupted(_)) => {
+                run.directory.inspect(RunDir::discard);
+                return None;
+            }
+            Err(failure @ Failure::Usage(_)) if !self.has_worked.load(Ordering::SeqCst) => {
+                lock(&self.misconfigured).get_or_insert(failure);
+                return None;
+            }
+            Err(failure) => {
+                RunOutcome::infrastructure(run.directory.as_ref().and_then(logged_error).unwrap_or(failure.to_string()))
+            }
+        };
+        outcome.features = features.unwrap_or_default();
+        outcome.simulation = run.simulation.map(|record| SimulationRecord { files: BTreeMap::new(), ..record });
+        if let Some(directory) = &run.directory {
+            self.prune(directory, &mut outcome, purpose);
+        }
+        Some(outcome)
+    }
+
+    /// Deletes the files that add nothing to earlier runs. Notes the remaining ones in `outcome`.
+    fn prune(&self, directory: &RunDir, outcome: &mut RunOutcome, purpose: Purpose) {
+        let result = match &outcome.undecided {
+            Some(Undecided(_, reason, unmet)) if unmet.is_empty() => without_numbers(reason),
+            Some(Undecided(.., unmet)) => unmet.clone(),
+            None => outcome.to_string(),
+        };
+        let count = *lock(&self.seen).entry(result).and_modify(|count| *count += 1).or_insert(1);
+        let blames_target = matches!(outcome.undecided, None | Some(Undecided(Class::Unavailable, ..)));
+        outcome.has_data = count == 1 && blames_target;
+        if !outcome.has_data {
+            directory.discard_node_data(self.engine);
+        }
+        let keep = match purpose {
+            Purpose::Regression | Purpose::Search => count <= MAX_KEPT,
+            // Any failing candidate may become the finding's example.
+            Purpose::Shrink => count == 1 || !outcome.failed.is_empty(),
+            Purpose::Confirm => count == 1,
+        };
+        match keep {
+            true => outcome.run = directory.path().file_name().map(|name| name.to_string_lossy().into_owned()),
+            false => directory.discard(),
+        }
+    }
+}
+
+impl Runner for ClusterRunner<'_> {
+    fn admit(&self, wanted: &dyn Fn() -> bool, work: &mut dyn FnMut()) {
+        self.batch.admit(&|| wanted() && lock(&self.misconfigured).is_none(), work);
+    }
+
+    fn execute(&self, scenario: &Scenario, purpose: Purpose, is_overdue: IsOverdue<'_>) -> Option<RunOutcome> {
+        self.outcome(scenario, self.batch.launch(scenario, RunDir::HUNT_RUNS, None, is_overdue), purpose)
+    }
+
+    fn is_deterministic(&self) -> bool {
+        self.batch.is_simulated()
+    }
+}
+
+/// The error with which the controller ended.
+fn logged_error(directory: &RunDir) -> Option<String> {
+    let log = files::read(&directory.log()).ok()?;
+    Some(String::from_utf8_lossy(&log).rsplit_once("the run failed: ")?.1.lines().next()?.to_owned())
+}

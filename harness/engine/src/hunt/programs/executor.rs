@@ -1,0 +1,218 @@
+//! Turns the tasks of a search into runs of scenarios on a backend.
+
+use std::cell::Cell;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
+
+use duress_deploy_api::Backend;
+use duress_fault::Kind;
+use duress_hunt::guided::{CaseFormat, Recipe};
+use duress_hunt::{
+    Capabilities, Control, Divergence, Example, Executor, FindingRecord, Origin, ProcessCounts, Purpose, RunResult,
+    Task, Totals, Variation, Worker,
+};
+use duress_scenario::{Faults, Scenario};
+
+use super::cluster::ClusterRunner;
+use super::journal::{Journal, TrialKey};
+use super::outcome::RunOutcome;
+use super::pin::schedule;
+use super::swarm::Swarm;
+use super::trials::Trials;
+use super::{determinism, splice};
+use crate::hunt::executor::{HuntExecutor, Investigation};
+use crate::hunt::{HuntRequest, Notify};
+use crate::real::pool::lock;
+use crate::real::{self, Batch, Keep};
+use crate::{Engine, Failure, Interrupt, RunDir, SIM, scenario};
+
+const JOURNAL: &str = "runs.jsonl";
+
+pub(in crate::hunt) struct ProgramExecutor<'a> {
+    pub(super) engine: &'a Engine,
+    pub(super) request: &'a HuntRequest,
+    pub(super) notify: Notify<'a>,
+    pub(super) backend: &'a dyn Backend,
+    pub(super) swarm: Swarm,
+    jobs: usize,
+    pub(super) journal: Mutex<Journal>,
+    /// The hunt's directory, and the runner that stores its runs there.
+    opened: Option<(RunDir, ClusterRunner<'a>)>,
+    /// Set if two simulations of one seed have differed.
+    has_diverged: AtomicBool,
+}
+
+impl<'a> ProgramExecutor<'a> {
+    pub(in crate::hunt) fn new(
+        engine: &'a Engine,
+        backend: &str,
+        scenario: &Scenario,
+        request: &'a HuntRequest,
+        notify: Notify<'a>,
+    ) -> Result<Self, Failure> {
+        let backend = real::backend(engine, backend)?;
+        let swarm = Swarm::new(scenario, request.options.also.as_deref().unwrap_or_default(), &engine.definitions())?;
+        let jobs = real::max_jobs(backend, scenario, request.options.jobs)?;
+        let (journal, has_diverged) = Default::default();
+        Ok(ProgramExecutor { engine, request, notify, backend, swarm, jobs, journal, opened: None, has_diverged })
+    }
+
+    pub(super) fn opened(&self) -> &(RunDir, ClusterRunner<'a>) {
+        self.opened.as_ref().expect("a hunt of processes has a directory")
+    }
+
+    pub(super) fn trials(&self) -> Trials<'_> {
+        let (engine, runner) = (self.engine, &self.opened().1);
+        Trials { engine, runner, journal: &self.journal, jobs: self.jobs, notify: self.notify }
+    }
+
+    pub(super) fn scenario(&self, origin: &Origin) -> Scenario {
+        self.swarm.scenario(origin, &self.engine.definitions())
+    }
+
+    /// The runs of the search in the journal. The journal has only hashes of their scenarios, so the faults of a failing
+    /// run that its seed does not determine come from its directory.
+    fn recorded(&self) -> Vec<RunResult> {
+        let (journal, first) = (lock(&self.journal), self.swarm.base.seed.unwrap_or_default());
+        let result = |(trial, outcome): (&TrialKey, &RunOutcome)| {
+            let mut origin = Origin::Seed(trial.seed);
+            if TrialKey::new(Purpose::Search, &self.scenario(&origin), 0) != *trial {
+                let run = outcome.run.as_ref().and_then(|name| self.opened().0.hunted_run(name));
+                let faults = run.and_then(|run| scenario::stored(self.engine, &run).ok()).map(|run| schedule(&run));
+                origin = Origin::Derived(Arc::new(Recipe::new(
+                    trial.seed,
+                    self.swarm.base.time,
+                    faults.unwrap_or_default(),
+                )));
+            }
+            outcome.result(origin, None)
+        };
+        let searched = journal.outcomes.iter().filter(|(trial, _)| trial.purpose == Purpose::Search);
+        let mut runs: Vec<RunResult> = searched.map(result).collect();
+        runs.sort_by_key(|run| run.origin.seed().wrapping_sub(first));
+        runs
+    }
+
+    fn run(&self, origin: Origin, control: &Control<'_>) -> Option<RunResult> {
+        let (scenario, started, result) = (self.scenario(&origin), Cell::new(false), Cell::new(None));
+        let wanted = || {
+            started.set(control.is_wanted() && !control.is_cancelled());
+            started.get()
+        };
+        self.trials().run(
+            control.purpose,
+            &scenario,
+            control.attempt,
+            (&wanted, &|| control.is_overdue()),
+            &|outcome| {
+                if !outcome.failed.is_empty() {
+                    control.found_violation();
+                }
+                result.set(Some(outcome.result(origin.clone(), Some(&scenario))));
+            },
+        );
+        let was_abandoned = started.get() && control.is_overdue() && !control.is_cancelled();
+        result.take().or_else(|| was_abandoned.then(|| RunResult::overdue(origin)))
+    }
+}
+
+impl Worker for &ProgramExecutor<'_> {
+    fn execute(&mut self, task: &Task, control: &Control<'_>) -> Result<Vec<RunResult>, String> {
+        let origins = match task {
+            Task::Run(origin) => vec![origin.clone()],
+            Task::Repeat(recipes) => recipes.iter().cloned().map(Origin::Derived).collect(),
+            Task::Fresh(_) => vec![Origin::Seed(control.seed.0)],
+            Task::Branch(checkpoint) => {
+                let branch = splice::branch(&self.swarm, checkpoint, control.seed.0, &self.engine.definitions());
+                vec![branch.map_or(Origin::Seed(control.seed.0), |recipe| Origin::Derived(Arc::new(recipe)))]
+            }
+        };
+        let results = origins.into_iter().filter_map(|origin| self.run(origin, control)).collect();
+        lock(&self.opened().1.misconfigured).as_ref().map_or(Ok(results), |failure| Err(failure.to_string()))
+    }
+}
+
+impl Executor for ProgramExecutor<'_> {
+    fn capabilities(&self) -> Capabilities {
+        let is_exact = self.backend.name() == SIM && !self.has_diverged.load(Ordering::Relaxed);
+        let variation = Variation { description: "vary the faults and their timing", cost: 1.0, head_start: 0.0 };
+        let varies = matches!(self.swarm.base.faults, Faults::Planned(_)) || self.swarm.extra.is_some();
+        Capabilities { is_exact, has_snapshots: false, aims_faults: false, variation: varies.then_some(variation) }
+    }
+
+    fn worker(&self) -> Box<dyn Worker + '_> {
+        Box::new(self)
+    }
+
+    fn describe(&self, example: &Example) -> FindingRecord {
+        self.finding(example, false).expect("the journal has every run of the search")
+    }
+}
+
+impl HuntExecutor for ProgramExecutor<'_> {
+    fn jobs(&self) -> usize {
+        self.jobs
+    }
+
+    fn can_guide(&self) -> bool {
+        matches!(self.swarm.base.faults, Faults::Planned(_))
+    }
+
+    fn additional_faults(&self) -> Vec<Kind> {
+        let own = self.swarm.written.fault_kinds();
+        self.swarm.kinds().into_iter().filter(|kind| !own.contains(kind)).collect()
+    }
+
+    fn case_format(&self) -> CaseFormat<'_> {
+        CaseFormat::new(&self.swarm.base, None)
+    }
+
+    fn empty_totals(&self) -> Totals {
+        let faults = self.swarm.kinds().into_iter().map(|kind| (kind.standard_name().into(), 0)).collect();
+        Totals {
+            marks: self.swarm.base.log_patterns.marks.iter().map(|(name, _)| (name.into(), 0)).collect(),
+            processes: Some(ProcessCounts { backend: self.backend.name().into(), faults, ..ProcessCounts::default() }),
+            ..Totals::default()
+        }
+    }
+
+    fn check_machine(&self) -> Result<(), Failure> {
+        if self.request.options.out.is_none() {
+            return Err(Failure::Usage("a hunt of processes needs a directory for its runs; set `out`".into()));
+        }
+        let added =
+            self.swarm.extra.clone().map(|plan| Scenario { faults: Faults::Planned(plan), ..self.swarm.base.clone() });
+        [&self.swarm.base].into_iter().chain(&added).try_for_each(|one| real::check(self.engine, self.backend, one))
+    }
+
+    fn open(&mut self, directory: &RunDir) -> Result<Vec<RunResult>, Failure> {
+        let path = directory.path().join(JOURNAL);
+        let failed = |e| Failure::infrastructure(&format!("cannot open {}", path.display()), e);
+        self.journal = Mutex::new(Journal::open(&path).map_err(failed)?);
+        let batch = Batch::new(self.engine, self.backend, directory.path(), self.request.options.jobs, Keep::Failures);
+        self.opened = Some((directory.clone(), ClusterRunner::new(self.engine, batch)));
+        Ok(self.recorded())
+    }
+
+    fn check_determinism(&self, seed: u64, is_overdue: &(dyn Fn() -> bool + Sync)) -> Option<Divergence> {
+        let scenario = Some(self.scenario(&Origin::Seed(seed))).filter(|_| self.backend.name() == SIM)?;
+        let divergence = determinism::check(&self.opened().1, &self.trials(), &scenario, is_overdue)?;
+        self.engine.warn(&format!("warning: {divergence}"));
+        self.has_diverged.store(true, Ordering::Relaxed);
+        let (event, lines) = divergence.first.unzip();
+        let (first, second) = lines.map(|[first, second]| (first, second)).unzip();
+        Some(Divergence { seed, event, first, second })
+    }
+
+    fn investigate(&self, example: &Example) -> Option<Investigation> {
+        Some((self.finding(example, true)?, None))
+    }
+
+    fn interrupter(&self) -> Option<Arc<dyn Interrupt>> {
+        Some(self.opened().1.batch.interrupter())
+    }
+
+    fn failure(&self, message: String) -> Failure {
+        lock(&self.opened().1.misconfigured).take().unwrap_or(Failure::Infrastructure(message))
+    }
+}

@@ -1,0 +1,178 @@
+//! Shrinks a failing run of processes, measures how often the result reproduces, and writes its repro.
+
+use std::time::{Duration, Instant};
+
+use duress_checker_api::{Report, text};
+use duress_fault::TimedFault;
+use duress_hunt::{CaseSize, Envelope, Example, FindingRecord, KeptRun, Origin, Property, Purpose, ReproKind};
+use duress_scenario::{Scenario, format_duration};
+
+use super::executor::ProgramExecutor;
+use super::journal::TrialKey;
+use super::outcome::RunOutcome;
+use super::pin::schedule;
+use super::shrink::{Shrinker, ShrunkSchedule};
+use crate::hunt::HuntEvent;
+use crate::program_sim::RunFingerprint;
+use crate::real::pool::lock;
+use crate::replay::{ReproHeader, runs_programs};
+use crate::{RunDir, SIM, check, counterexample, program};
+
+/// The reruns of a shrunk scenario.
+#[derive(Default)]
+struct Reruns {
+    total: usize,
+    /// Those that showed the anomaly.
+    reproduced: usize,
+    /// Those with the trace hash of the shrunk run.
+    exact: usize,
+}
+
+impl ProgramExecutor<'_> {
+    /// The journal's record of an example's run.
+    fn outcome_of(&self, example: &Example, scenario: &Scenario) -> Option<RunOutcome> {
+        let (journal, own) = (lock(&self.journal), TrialKey::new(Purpose::Search, scenario, 0));
+        let kept = if let KeptRun::Directory { name, .. } = &example.kept { Some(name) } else { None };
+        let candidates = journal.outcomes.iter().filter(|(trial, outcome)| {
+            trial.seed == own.seed && trial.purpose <= Purpose::Search && outcome.showing(&example.anomaly).is_some()
+        });
+        let best = candidates.max_by_key(|(trial, outcome)| (outcome.run.as_ref() == kept, **trial == own));
+        best.map(|(_, outcome)| outcome.clone())
+    }
+
+    /// The record of an example, after shrinking and reruns if `investigates` is set.
+    pub(super) fn finding(&self, example: &Example, investigates: bool) -> Option<FindingRecord> {
+        let (anomaly, original, trials) = (&example.anomaly, self.scenario(&example.origin), &self.trials());
+        let first = self.outcome_of(example, &original)?;
+        let is_active = || investigates && !self.opened().1.batch.is_stopped();
+        // A limit says nothing about a run with other faults.
+        let shrinks = investigates && !Property::from_name(&anomaly.checker).is_limit();
+        let time = if shrinks { self.request.options.shrink } else { Duration::ZERO };
+        let (plugins, tries) = (&self.engine.definitions(), self.request.tries);
+        let shrinker = Shrinker { trials, plugins, anomaly, tries, began: Instant::now(), time };
+        if is_active() && !time.is_zero() {
+            (self.notify)(HuntEvent::Shrinking(anomaly));
+        }
+        let mut shrunk = ShrunkSchedule::new(original.clone(), first.clone());
+        shrunk.complete = investigates;
+        if shrinks {
+            shrinker.shrink(&mut shrunk);
+        }
+        let (confirm, mut reruns) = (if investigates { self.request.confirm } else { 0 }, Reruns::default());
+        if is_active() && confirm > 0 {
+            (self.notify)(HuntEvent::Confirming(anomaly));
+        }
+        for rerun in shrinker.confirm(&shrunk.scenario, confirm) {
+            reruns.total += 1;
+            reruns.reproduced += usize::from(rerun.showing(anomaly).is_some());
+            reruns.exact +=
+                usize::from(rerun.trace_hash().is_some() && rerun.trace_hash() == shrunk.outcome.trace_hash());
+        }
+        self.record(example, (&original, &first), &shrunk, &reruns)
+    }
+
+    fn record(
+        &self,
+        example: &Example,
+        (original, first): (&Scenario, &RunOutcome),
+        shrunk: &ShrunkSchedule,
+        reruns: &Reruns,
+    ) -> Option<FindingRecord> {
+        let (failed, hash) = (shrunk.outcome.showing(&example.anomaly)?, shrunk.outcome.trace_hash());
+        let directory = |outcome: &RunOutcome| self.opened().0.hunted_run(outcome.run.as_ref()?);
+        let run = directory(&shrunk.outcome);
+        let mut record = FindingRecord {
+            repeatable: reruns.reproduced > 0 && (hash.is_none() || reruns.exact == reruns.total),
+            shrunk_completely: shrunk.complete,
+            needs_repro: example.origin.recipe().is_some(),
+            remarks: self.remarks(&example.origin, original, shrunk, reruns),
+            schedule: schedule(&shrunk.scenario).iter().map(describe_fault).collect(),
+            ..FindingRecord::new(&example.anomaly, example.origin.seed(), failed.class, failed.summary.clone())
+        };
+        if let Some((report, steps)) = run.as_ref().and_then(|run| explanation(run, &record.property)) {
+            (record.explanation, record.counterexample) = (report.explanation, steps);
+        }
+        record.set_sizes(size(original, first), size(&shrunk.scenario, &shrunk.outcome));
+        record.repro = self.repro(&record, shrunk, run.as_ref());
+
+        let (local, backend) = (&mut record.local, self.backend.name());
+        (local.tried, local.shrink_time, local.trace_hash) =
+            (shrunk.runs, shrunk.elapsed, hash.unwrap_or_default().into());
+        (local.tries, local.reproduced, local.reruns) = (self.request.tries, reruns.reproduced, reruns.total);
+        local.first_run = directory(first).map(|run| run.path().into());
+        local.history_path = run.as_ref().map(RunDir::history);
+        local.run = run.map(|run| run.path().into());
+        let options = [
+            (backend != SIM || reruns.exact < reruns.total).then(|| format!(" --runs {}", local.tries)),
+            (![SIM, self.engine.default_backend()].contains(&backend)).then(|| format!(" --backend {backend}")),
+            runs_programs(self.engine, &shrunk.scenario).then(|| " --allow-programs".into()),
+        ];
+        local.replay_options = options.into_iter().flatten().collect();
+        Some(record)
+    }
+
+    fn repro(&self, record: &FindingRecord, shrunk: &ShrunkSchedule, run: Option<&RunDir>) -> String {
+        let mut envelope = Envelope::new(ReproKind::Scenario, record.property.clone(), program::version());
+        envelope.run.clone_from(&shrunk.outcome.run);
+        envelope.source = self.request.source.as_ref().and_then(|file| {
+            let checkout = std::env::current_dir().and_then(|path| path.canonicalize()).ok()?;
+            let file = file.canonicalize().ok()?.strip_prefix(&checkout).ok()?.to_owned();
+            checkout.to_str().and(file.to_str()).is_some().then_some((checkout, file))
+        });
+        let header = ReproHeader { envelope, simulation: run.and_then(RunFingerprint::read) };
+        let remarks: String = record.remarks.iter().map(|line| format!("# {line}\n")).collect();
+        format!("{}\n{remarks}{}{}", header.envelope, shrunk.scenario.to_yaml(), header.trailer())
+    }
+
+    fn remarks(&self, origin: &Origin, original: &Scenario, shrunk: &ShrunkSchedule, reruns: &Reruns) -> Vec<String> {
+        let size = |scenario: &Scenario| {
+            format!("{} in {}", text::count(schedule(scenario).len(), "fault"), format_duration(scenario.time))
+        };
+        let result = match shrunk.scenario == *original {
+            true => format!("Not shrunk: {}", size(original)),
+            false => format!("Shrunk from {} to {}", size(original), size(&shrunk.scenario)),
+        };
+        let (runs, tries) = (text::count(shrunk.runs as usize, "run"), self.request.tries);
+        let end = if shrunk.complete { "" } else { " Shrinking stopped early; --resume continues it." };
+        let Reruns { total, reproduced, exact } = *reruns;
+        let rate = match shrunk.outcome.trace_hash() {
+            _ if total == 0 => "The reproduction rate was not measured.".into(),
+            Some(hash) if exact == total => {
+                format!("Repeated exactly in {total} of {total} reruns: trace hash {hash}.")
+            }
+            Some(_) => format!(
+                "Reproduced in {reproduced} of {total} reruns, with the same trace in {exact}. Replay will not be exact."
+            ),
+            None => format!("Reproduced in {reproduced} of {total} reruns."),
+        };
+        let written = matches!(origin, Origin::Written(_)).then(|| "The run is the scenario as written.".into());
+        written.into_iter().chain([format!("{result} ({runs}, up to {tries} per candidate).{end}"), rate]).collect()
+    }
+}
+
+/// A stored run's report of a checker, and the steps of its counterexample.
+fn explanation(directory: &RunDir, checker: &str) -> Option<(Report, Vec<String>)> {
+    let checked = check::recorded(directory).ok()??;
+    let report = checked.results.reports.iter().find(|report| report.checker == checker)?;
+    Some((report.clone(), counterexample::steps_from_reports(&checked.run()?, std::slice::from_ref(report))))
+}
+
+fn size(scenario: &Scenario, outcome: &RunOutcome) -> CaseSize {
+    CaseSize {
+        faults: schedule(scenario).len(),
+        nodes: scenario.target.nodes(),
+        clients: scenario.clients,
+        keys: scenario.workload.object_counts().into_iter().map(|(_, count)| count as u32).max().unwrap_or(1),
+        operations: outcome.operations.iter().map(|count| *count as usize).sum(),
+        random_messages: 0,
+    }
+}
+
+fn describe_fault(timed: &TimedFault) -> String {
+    let start = match &timed.when {
+        None => format!("at {}", text::span(timed.at)),
+        Some(_) => format!("{} after its trigger", text::span(timed.at)),
+    };
+    let duration = if timed.lasts.is_zero() { String::new() } else { format!(" for {}", text::span(timed.lasts)) };
+    format!("{start}{duration}: {:#}", timed.fault)
+}

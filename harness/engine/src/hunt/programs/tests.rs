@@ -1,0 +1,180 @@
+//! Tests the shrinker and the variations of a scenario against functions that stand in for clusters.
+
+use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+use duress_checker_api::{Report, Results};
+use duress_core::history::{FaultEvent, Stage};
+use duress_core::plugin::PluginCatalog;
+use duress_fault::{Fault, Kind, Selector};
+use duress_hunt::guided::{CaseFormat, Checkpoint, Moment, Recipe};
+use duress_hunt::{Anomaly, Origin, Purpose};
+use duress_scenario::Scenario;
+
+use super::journal::Journal;
+use super::outcome::RunOutcome;
+use super::pin::{Injection, pinned, schedule};
+use super::shrink::{Shrinker, ShrunkSchedule};
+use super::splice::branch;
+use super::swarm::Swarm;
+use super::trials::{IsOverdue, Runner, Trials};
+use crate::{Engine, Registry};
+
+fn plugins() -> PluginCatalog<'static> {
+    PluginCatalog {
+        targets: duress_kv::target::TARGETS,
+        workloads: duress_standard_workloads::definitions(),
+        judges: duress_catalog::definitions(),
+    }
+}
+
+fn scenario(faults: &str) -> Scenario {
+    Scenario::parse(&format!("{{target: paxos, seed: 1, duration: 40s, faults: {faults}}}"), "t", &[], &plugins())
+        .unwrap()
+}
+
+fn kinds(scenario: &Scenario) -> BTreeSet<Kind> {
+    schedule(scenario).iter().map(|timed| timed.fault.kind()).collect()
+}
+
+fn outcome(result: &str) -> RunOutcome {
+    let mut report = if result == "valid" { Report::valid("set", "") } else { Report::invalid("set", "") };
+    report.set_metric(result, 1.0);
+    RunOutcome::new(&Results::from_reports(vec![report]).into(), &[])
+}
+
+/// Maps a scenario, and the number of its earlier runs, to an argument of [`outcome`].
+type Behaviour = fn(&Scenario, usize) -> &'static str;
+
+struct FakeCluster {
+    behaviour: Behaviour,
+    executed: Mutex<Vec<Scenario>>,
+    /// The number of runs until an interruption.
+    limit: AtomicUsize,
+    journal: Mutex<Journal>,
+}
+
+impl Runner for FakeCluster {
+    fn admit(&self, wanted: &dyn Fn() -> bool, work: &mut dyn FnMut()) {
+        wanted().then(work);
+    }
+
+    fn execute(&self, scenario: &Scenario, _: Purpose, _: IsOverdue<'_>) -> Option<RunOutcome> {
+        let mut executed = self.executed.lock().unwrap();
+        (executed.len() < self.limit.load(Ordering::SeqCst)).then(|| {
+            let earlier = executed.iter().filter(|other| *other == scenario).count();
+            executed.push(scenario.clone());
+            outcome((self.behaviour)(scenario, earlier))
+        })
+    }
+}
+
+impl FakeCluster {
+    fn new(behaviour: Behaviour) -> FakeCluster {
+        FakeCluster { behaviour, executed: Mutex::default(), limit: 1000.into(), journal: Mutex::default() }
+    }
+
+    fn runs(&self) -> usize {
+        self.executed.lock().unwrap().len()
+    }
+
+    /// The shrunk schedule, and the numbers of reruns that fail and that ran.
+    fn shrink(&self, tries: usize) -> (ShrunkSchedule, (usize, usize)) {
+        let (engine, plugins) = (&Engine::new(Registry::standard()), &plugins());
+        let trials = &Trials { engine, runner: self, journal: &self.journal, jobs: 1, notify: &|_| {} };
+        let anomaly = &Anomaly { checker: "set".into(), signature: "lost".into() };
+        let shrinker = Shrinker { trials, plugins, anomaly, tries, began: Instant::now(), time: Duration::MAX };
+        let mut shrunk = ShrunkSchedule::new(scenario("[partition, kill, pause, delay]"), outcome("lost"));
+        shrinker.shrink(&mut shrunk);
+        let reruns = shrinker.confirm(&shrunk.scenario, 9);
+        (shrunk, (reruns.iter().filter(|rerun| rerun.showing(anomaly).is_some()).count(), reruns.len()))
+    }
+}
+
+#[test]
+fn branches_keep_the_limits_of_the_plan_and_survive_a_corpus_file() {
+    let (plugins, at) = (&plugins(), Duration::from_secs(15));
+    let swarm =
+        &Swarm::new(&scenario("{kinds: [kill, pause, partition], interval: 5s, duration: 3s}"), &[], plugins).unwrap();
+    let early = |scenario: &Scenario| -> Vec<_> {
+        let faults = schedule(scenario).into_iter().filter(|timed| timed.at < at);
+        faults.map(|timed| (timed.at.as_secs(), timed.fault.kind())).collect()
+    };
+    let (parent, format) = (swarm.draw(2, plugins), CaseFormat::new(&swarm.base, None));
+    let recipe = Arc::new(Recipe::new(2, parent.time, pinned(&parent, &[])));
+    let checkpoint = Checkpoint { recipe, moment: Moment { at, events: 0 } };
+    let branches: Vec<_> =
+        (10..40).filter_map(|seed| branch(swarm, &checkpoint, seed, plugins).map(Arc::new)).collect();
+    assert!(branches.len() > 20);
+    assert_eq!(format.read(&format.write(&branches), usize::MAX).unwrap(), (branches.clone(), 0));
+    for recipe in branches {
+        let scenario = swarm.scenario(&Origin::Derived(recipe), plugins);
+        assert!(schedule(&scenario).windows(2).all(|pair| pair[0].end() <= pair[1].at), "{}", scenario.to_yaml());
+        assert_eq!(early(&scenario), early(&parent));
+    }
+}
+
+/// Loses data in every third run with a kill and a pause. A kill alone causes another anomaly.
+fn flaky(scenario: &Scenario, earlier: usize) -> &'static str {
+    match [Kind::Crash, Kind::Pause].map(|kind| kinds(scenario).contains(&kind)) {
+        [true, true] if earlier % 3 == 2 => "lost",
+        [true, false] => "stale",
+        _ => "valid",
+    }
+}
+
+#[test]
+fn a_flaky_failure_shrinks_only_with_enough_tries() {
+    let (shrunk, rate) = FakeCluster::new(flaky).shrink(3);
+    assert_eq!((schedule(&shrunk.scenario).len(), shrunk.complete, rate), (2, true, (3, 9)));
+    assert_eq!(kinds(&shrunk.scenario), [Kind::Crash, Kind::Pause].into());
+    assert_eq!(schedule(&FakeCluster::new(flaky).shrink(2).0.scenario).len(), 8);
+}
+
+#[test]
+fn a_failure_that_needs_no_fault_keeps_none() {
+    let (shrunk, rate) = FakeCluster::new(|_, _| "lost").shrink(3);
+    assert_eq!((schedule(&shrunk.scenario).len(), shrunk.scenario.time.as_secs(), rate), (0, 3, (9, 9)));
+}
+
+#[test]
+fn resumed_shrinking_repeats_no_run() {
+    let (whole, resumed) = (FakeCluster::new(flaky), FakeCluster::new(flaky));
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, "{\"trial\": torn").unwrap();
+    let reopen = |limit| {
+        drop(std::mem::take(&mut *resumed.journal.lock().unwrap()));
+        *resumed.journal.lock().unwrap() = Journal::open(file.path()).unwrap();
+        resumed.limit.store(limit, Ordering::SeqCst);
+        resumed.shrink(3).0
+    };
+    assert!(!reopen(4).complete);
+    assert!(Journal::open(file.path()).is_err(), "the journal is locked");
+    assert_eq!(reopen(1000).scenario, whole.shrink(3).0.scenario);
+    assert_eq!(resumed.runs(), whole.runs());
+}
+
+#[test]
+fn seeds_draw_every_subset_of_the_kinds() {
+    let subsets = |faults| {
+        let swarm = Swarm::new(&scenario(faults), &["delay".into(), "pause".into()], &plugins()).unwrap();
+        (0..60).map(|seed| kinds(&swarm.draw(seed, &plugins()))).collect::<BTreeSet<_>>()
+    };
+    assert_eq!(subsets("[kill]").len(), 7);
+    let scripted = subsets("[{at: 1s, duration: 1s, kill: n1}]");
+    assert!(scripted.len() == 3 && scripted.iter().all(|kinds| kinds.contains(&Kind::Crash)), "{scripted:?}");
+}
+
+#[test]
+fn random_victims_become_names_or_the_leader() {
+    let n2 = Selector::Names(vec!["n2".into()]);
+    for (selector, leader, expected) in [("one", "n2", &Selector::Primary), ("one", "n1", &n2), ("n2", "n2", &n2)] {
+        let (kind, hosts) = ("crash".into(), vec!["n2".into()]);
+        let event = FaultEvent { fault: 1, stage: Stage::Start, kind, what: String::new(), hosts, links: vec![] };
+        let scenario = scenario(&format!("[{{at: 1s, duration: 1s, kill: {selector}}}]"));
+        let faults = pinned(&scenario, &[Injection { event, leader: Some(leader.into()) }]);
+        assert_eq!(faults[0].fault, Fault::crash(expected.clone()));
+    }
+}

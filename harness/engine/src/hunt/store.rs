@@ -1,0 +1,150 @@
+//! The files in a hunt's directory: its inputs, its checkpoint, its repros and its results.
+
+use std::path::Path;
+
+use duress_hunt::{FindingRecord, Totals};
+use duress_scenario::Scenario;
+use serde::Serialize;
+
+use super::HuntRequest;
+use super::output::HuntOutput;
+use crate::fingerprint::Inputs;
+use crate::{Engine, Failure, RunDir, SIM, files, scenario};
+
+/// The settings that must not change when a hunt is resumed, apart from the scenario.
+const SETTINGS: &str = "settings.txt";
+/// The hashes of Duress and of the programs. Hunts of earlier releases have none.
+const INPUTS: &str = "inputs.json";
+const CHECKPOINT: &str = "checkpoint.json";
+/// The maximum size of a checkpoint or of a file of cases, in bytes.
+pub(super) const MAX_BYTES: u64 = 256 << 20;
+
+fn folder_name(scenario: &Scenario) -> String {
+    format!("{}-hunt", scenario.name)
+}
+
+fn settings(request: &HuntRequest) -> String {
+    let (backend, also) =
+        (request.backend.as_deref().unwrap_or(SIM), request.options.also.as_deref().unwrap_or_default());
+    format!("duress {}\n--backend {backend}\n--also {}\n", env!("CARGO_PKG_VERSION"), also.join(","))
+}
+
+fn inputs(scenario: &Scenario) -> Result<Inputs, Failure> {
+    Ok(Inputs::new("hunt")?.with_programs(scenario, None))
+}
+
+/// Creates the directory of a new hunt.
+pub(super) fn create(
+    engine: &Engine,
+    out: &Path,
+    scenario: &Scenario,
+    request: &HuntRequest,
+) -> Result<RunDir, Failure> {
+    let directory = RunDir::with_scenario(engine, out, &folder_name(scenario), scenario)?;
+    files::write_json(&directory.path().join(INPUTS), &inputs(scenario)?)?;
+    files::write(&directory.path().join(SETTINGS), settings(request).as_bytes()).map(|()| directory)
+}
+
+/// The scenario's latest hunt, which must have had the same inputs. Only its seed is taken over: stored commands never
+/// run.
+pub(super) fn reopen(engine: &Engine, scenario: &mut Scenario, request: &HuntRequest) -> Result<RunDir, Failure> {
+    let folder = request.options.out.clone().unwrap_or_default().join(folder_name(scenario));
+    let refuse = |problem: &str| {
+        Failure::Usage(format!("--resume: {problem} in {}; omit --resume to start a new hunt", folder.display()))
+    };
+    let is_resumable = |directory: &RunDir| directory.scenario().is_file() && directory.path().join(SETTINGS).is_file();
+    let directory =
+        RunDir::latest(&folder).filter(|directory| request.options.out.is_some() && is_resumable(directory));
+    let directory = directory.ok_or_else(|| refuse("no hunt that can be resumed"))?;
+    let stored = scenario::stored(engine, &directory)?;
+    scenario.seed = scenario.seed.or(stored.seed);
+    if stored.to_yaml() != scenario.to_yaml() {
+        return Err(refuse("the scenario or the seed differs from the latest hunt"));
+    }
+    if files::read(&directory.path().join(SETTINGS))? != settings(request).as_bytes() {
+        return Err(refuse("--backend, --also or the version of Duress differs from the latest hunt"));
+    }
+    let Some(earlier) = read_json::<Inputs>(&directory.path().join(INPUTS))? else {
+        engine.warn("warning: the earlier runs have no record of their programs, so a change to those goes unnoticed");
+        return Ok(directory);
+    };
+    match inputs(scenario)?.difference(&earlier) {
+        Some(difference) => Err(refuse(&format!("{difference}, compared with the latest hunt"))),
+        None => Ok(directory),
+    }
+}
+
+/// The contents of a file that this module or a search has written. `None` only if it does not exist.
+pub(super) fn read(file: &Path) -> Result<Option<Vec<u8>>, Failure> {
+    let read = || match file.symlink_metadata().and_then(|_| file.metadata()) {
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound && !file.is_symlink() => Ok(None),
+        Ok(found) if !found.is_file() || found.len() > MAX_BYTES => {
+            Err(std::io::Error::other(format!("not a regular file of at most {} MiB", MAX_BYTES >> 20)))
+        }
+        _ => std::fs::read(file).map(Some),
+    };
+    read().map_err(|error| Failure::Usage(format!("cannot read {}: {error}", file.display())))
+}
+
+fn read_json<T: serde::de::DeserializeOwned>(file: &Path) -> Result<Option<T>, Failure> {
+    let parse = |bytes: Vec<u8>| serde_json::from_slice(&bytes);
+    read(file)?.map(parse).transpose().map_err(|error| Failure::Usage(format!("{}: {error}", file.display())))
+}
+
+/// The totals of the latest checkpoint, if there is one.
+pub(super) fn read_checkpoint(directory: &RunDir) -> Result<Option<Totals>, Failure> {
+    let file = directory.path().join(CHECKPOINT);
+    let validate = |totals: Totals| totals.validate(false).map(|()| totals);
+    read_json(&file)?
+        .map(validate)
+        .transpose()
+        .map_err(|problem| Failure::Usage(format!("{}: {problem}", file.display())))
+}
+
+/// Writes the files of each finding, notes their paths, and writes the checkpoint.
+pub(super) fn write_checkpoint(directory: &RunDir, totals: &mut Totals) -> Result<(), Failure> {
+    for at in 0..totals.findings.len() {
+        let stem = file_stem(&totals.findings[at]);
+        let others = totals.findings[..at].iter().filter(|earlier| file_stem(earlier) == stem).count();
+        write_finding(directory.path(), &mut totals.findings[at], others)?;
+    }
+    let json = serde_json::to_vec(totals).map_err(|e| Failure::infrastructure("cannot serialize the totals", e))?;
+    replace(&directory.path().join(CHECKPOINT), &json)
+}
+
+/// Writes the files of a finding, which follows `others` of the same property, and notes their paths.
+pub(super) fn write_finding(directory: &Path, finding: &mut FindingRecord, others: usize) -> Result<(), Failure> {
+    let name = if others == 0 { file_stem(finding) } else { format!("{}.{}", file_stem(finding), others + 1) };
+    let write = |extension: &str, text: &String| {
+        let path = directory.join(format!("{name}.{extension}"));
+        replace(&path, text.as_bytes()).map(|()| path)
+    };
+    finding.local.path = Some(write("repro.yaml", &finding.repro)?);
+    if let Some(history) = &finding.history {
+        finding.local.history_path = Some(write("history.jsonl", history)?);
+    }
+    Ok(())
+}
+
+/// A property's name as a file name. The name may come from a user's checker or from a stored file.
+fn file_stem(finding: &FindingRecord) -> String {
+    finding.property.chars().take(64).map(|c| if c.is_ascii_alphanumeric() || c == '_' { c } else { '-' }).collect()
+}
+
+/// Writes `hunt.json`, and `coverage.json` for state machines.
+pub(super) fn write_results(directory: &RunDir, output: &HuntOutput) -> Result<(), Failure> {
+    fn write(path: &Path, value: &impl Serialize) -> Result<(), Failure> {
+        let mut json = serde_json::to_value(value).expect("the results are plain data with string keys");
+        json.as_object_mut().map(|fields| fields.remove("report"));
+        replace(path, format!("{json:#}\n").as_bytes())
+    }
+    if output.real.is_none() {
+        write(&directory.path().join("coverage.json"), &output.coverage)?;
+    }
+    write(&directory.path().join("hunt.json"), output)
+}
+
+/// Replaces a file without following links, because a resumed hunt's directory may come from elsewhere.
+fn replace(path: &Path, bytes: &[u8]) -> Result<(), Failure> {
+    files::replace(path, bytes).map_err(|e| Failure::infrastructure(&format!("cannot write {}", path.display()), e))
+}

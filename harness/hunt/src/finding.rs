@@ -1,0 +1,284 @@
+//! The findings of a hunt on any executor, as reports show them and as result files store them.
+
+use std::fmt;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use duress_checker_api::evidence::Violation;
+use duress_checker_api::{Class, Decision, Verdict, text};
+use serde::{Deserialize, Serialize};
+
+use crate::CaseSize;
+use crate::statistics::grouped;
+
+/// The maximum number of seeds that are listed for a group of runs.
+pub(crate) const MAX_SEEDS: usize = 1_000;
+
+/// A kind of failure. Runs with the same anomaly count as one finding.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Anomaly {
+    /// The checker that reported it, or the name of another [`Property`](crate::Property).
+    pub checker: String,
+    /// The name of the anomaly, or a crash message without its numbers. Empty if the checker draws no distinction.
+    pub signature: String,
+}
+
+impl fmt::Display for Anomaly {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.signature.as_str() {
+            "" => f.write_str(&self.checker),
+            signature => write!(f, "{} ({signature})", self.checker),
+        }
+    }
+}
+
+/// A check that found a run invalid. Journals store it.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+pub struct FailedCheck {
+    /// As in [`Anomaly`].
+    pub checker: String,
+    /// The first signature names the run's group. A rerun reproduces an anomaly if it has its signature anywhere.
+    pub signatures: Vec<String>,
+    /// Whether the violation is one of safety or of availability.
+    pub class: Class,
+    /// The violation in one sentence.
+    pub summary: String,
+}
+
+impl From<&Violation> for FailedCheck {
+    fn from(violation: &Violation) -> FailedCheck {
+        let (checker, summary) = (violation.checker.clone(), violation.summary.clone());
+        FailedCheck {
+            checker,
+            signatures: violation.signatures().map(String::from).collect(),
+            class: violation.class,
+            summary,
+        }
+    }
+}
+
+/// The reason why a run has no verdict. Journals store it as a list.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+pub struct Undecided(
+    /// The cause.
+    pub Class,
+    /// What happened in this run.
+    pub String,
+    /// The unmet obligation and how to meet it, which is the same text in every run. Empty if the run was not checked.
+    #[serde(default)]
+    pub String,
+);
+
+impl Undecided {
+    /// The reason for a run that was not checked.
+    pub fn new(class: Class, reason: impl Into<String>) -> Undecided {
+        Undecided(class, reason.into(), String::new())
+    }
+
+    /// The main reason for a decision's verdict, if that is unknown.
+    pub fn of(decision: &Decision) -> Option<Undecided> {
+        let results = Some(&decision.results).filter(|results| results.verdict == Verdict::Unknown)?;
+        let class = results.class.unwrap_or(Class::Inconclusive);
+        Some(match decision.unmet.iter().find(|unmet| unmet.class == class).or(decision.unmet.first()) {
+            Some(one) => {
+                Undecided(class, one.reason.clone(), format!("Unmet obligation: {}. {}", one.name, one.remedy))
+            }
+            None => Undecided::new(class, "Nothing was checked."),
+        })
+    }
+}
+
+impl fmt::Display for Undecided {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}{}{}", self.1, if self.2.is_empty() { "" } else { " " }, self.2)
+    }
+}
+
+impl FailedCheck {
+    /// The anomaly under which the run is grouped.
+    pub fn anomaly(&self) -> Anomaly {
+        Anomaly { checker: self.checker.clone(), signature: self.signatures.first().cloned().unwrap_or_default() }
+    }
+
+    /// Whether the check reproduces an anomaly.
+    pub fn shows(&self, anomaly: &Anomaly) -> bool {
+        self.checker == anomaly.checker
+            && (anomaly.signature.is_empty() || self.signatures.contains(&anomaly.signature))
+    }
+}
+
+/// All runs with one anomaly, and the smallest repro of any of them. The fields are those of shard format 1.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+pub struct FindingRecord {
+    /// The violated property.
+    pub property: String,
+    /// The kind of failure, if the checker distinguishes several.
+    pub signature: String,
+    /// The number of runs.
+    pub runs: u64,
+    /// The lowest seed of those runs.
+    pub seed: u64,
+    /// The seed of the run that was shrunk. All following fields describe the result.
+    pub repro_seed: u64,
+    /// Whether the violation is one of safety or of availability.
+    pub class: Class,
+    /// The violation in one sentence.
+    pub summary: String,
+    /// The checker's explanation.
+    pub explanation: Vec<String>,
+    /// The counterexample, step by step.
+    pub counterexample: Vec<String>,
+    /// The number of faults.
+    pub faults: usize,
+    /// The number of operations.
+    pub operations: usize,
+    /// The number of nodes.
+    pub nodes: u16,
+    /// Whether the violation occurred again in a rerun.
+    pub repeatable: bool,
+    /// Whether shrinking ended before its time limit.
+    pub shrunk_completely: bool,
+    /// The text of the repro file.
+    pub repro: String,
+    /// The text of the history file, for a violation in state machines that is not repeatable.
+    pub history: Option<String>,
+    /// The seeds of the first runs.
+    #[serde(default)]
+    pub seeds: Vec<u64>,
+    /// Whether `repro_seed` does not repeat the run, because a guided search derived it from others.
+    #[serde(default)]
+    pub needs_repro: bool,
+    /// Sentences about the shrinking and the reruns.
+    #[serde(default)]
+    pub remarks: Vec<String>,
+    /// The faults of a repro of processes, one per line. A counterexample of state machines has them among its steps.
+    #[serde(default)]
+    pub schedule: Vec<String>,
+    /// The details that only the hunt that made the finding has.
+    #[serde(skip)]
+    pub local: LocalDetails,
+}
+
+/// The parts of a finding that are not stored with it.
+#[derive(Clone, Debug, Default)]
+pub struct LocalDetails {
+    /// The options that differ from the scenario's.
+    pub options: Vec<String>,
+    /// The sizes before and after shrinking.
+    pub sizes: [CaseSize; 2],
+    /// The number of candidates that the shrinker ran.
+    pub tried: u64,
+    /// The duration of shrinking.
+    pub shrink_time: Duration,
+    /// Empty for real processes.
+    pub trace_hash: String,
+    /// The number of runs that reject a smaller schedule.
+    pub tries: usize,
+    /// The number of `reruns` that showed the anomaly.
+    pub reproduced: usize,
+    /// The number of fresh runs of the shrunk case.
+    pub reruns: usize,
+    /// The directory of the run that was shrunk.
+    pub first_run: Option<PathBuf>,
+    /// The directory of a failing run of the shrunk case.
+    pub run: Option<PathBuf>,
+    /// The repro file, once it is written.
+    pub path: Option<PathBuf>,
+    /// The history file.
+    pub history_path: Option<PathBuf>,
+    /// The options that `replay` needs, each with a leading space.
+    pub replay_options: String,
+}
+
+impl FindingRecord {
+    /// The record of one run that shows `anomaly`, without a repro.
+    pub fn new(anomaly: &Anomaly, seed: u64, class: Class, summary: String) -> FindingRecord {
+        FindingRecord {
+            property: anomaly.checker.clone(),
+            signature: anomaly.signature.clone(),
+            runs: 1,
+            seed,
+            repro_seed: seed,
+            class,
+            summary,
+            explanation: Vec::new(),
+            counterexample: Vec::new(),
+            faults: 0,
+            operations: 0,
+            nodes: 0,
+            repeatable: false,
+            shrunk_completely: false,
+            repro: String::new(),
+            history: None,
+            seeds: vec![seed],
+            needs_repro: false,
+            remarks: Vec::new(),
+            schedule: Vec::new(),
+            local: LocalDetails::default(),
+        }
+    }
+
+    /// The property and the signature.
+    pub fn anomaly(&self) -> Anomaly {
+        Anomaly { checker: self.property.clone(), signature: self.signature.clone() }
+    }
+
+    /// Sets the sizes before and after shrinking.
+    pub fn set_sizes(&mut self, before: CaseSize, after: CaseSize) {
+        (self.faults, self.operations, self.nodes) = (after.faults, after.operations, after.nodes);
+        self.local.sizes = [before, after];
+    }
+
+    /// Takes the repro and its description from `other`, and keeps the counts.
+    pub fn replace_repro(&mut self, other: FindingRecord) {
+        *self = FindingRecord { runs: self.runs, seed: self.seed, seeds: std::mem::take(&mut self.seeds), ..other };
+    }
+
+    /// Adds the runs of a finding with the same anomaly, and keeps the better repro.
+    pub(crate) fn add(&mut self, other: FindingRecord) {
+        let rank = |one: &FindingRecord| (!one.repeatable, one.faults, one.operations, one.nodes, one.repro_seed);
+        (self.runs, self.seed) = (self.runs.saturating_add(other.runs), self.seed.min(other.seed));
+        self.seeds.extend(other.seeds.iter().take(MAX_SEEDS.saturating_sub(self.seeds.len())));
+        if rank(&other) < rank(self) {
+            self.replace_repro(other);
+        }
+    }
+
+    /// Sentences about the frequency, the shrinking and the reruns. `runs` is the hunt's total.
+    pub fn all_remarks(&self, runs: u64) -> Vec<String> {
+        let origin = match self.needs_repro {
+            true => " of a guided search; only the repro repeats it".to_owned(),
+            false => format!(", first with seed {}", self.repro_seed),
+        };
+        let mut remarks = vec![format!("In {} of {} runs{origin}.", grouped(self.runs), grouped(runs))];
+        remarks.extend(self.remarks.iter().cloned());
+        if self.remarks.is_empty() {
+            let sizes = [(self.faults, "fault"), (self.nodes.into(), "node"), (self.operations, "operation")];
+            remarks.push(format!("The repro has {}.", sizes.map(|(n, noun)| text::count(n, noun)).join(", ")));
+        }
+        remarks
+    }
+
+    /// The finding as plain text, without a final newline. The middle of a counterexample above `max_steps` is omitted.
+    pub fn describe(&self, runs: u64, max_steps: usize) -> String {
+        let mut lines = vec![format!("FOUND {}: {}", self.anomaly(), self.summary)];
+        lines.extend(self.all_remarks(runs));
+        lines.extend(self.schedule.iter().map(|fault| format!("Fault {fault}")));
+        let mut steps = self.counterexample.clone();
+        if steps.len().saturating_sub(1) > max_steps {
+            let omitted = format!("… {} more steps; -v shows all", steps.len() - max_steps);
+            steps.splice(max_steps / 2..steps.len() - max_steps / 2, [omitted]);
+        }
+        lines.extend(steps);
+        // A counterexample without operations consists of the explanation.
+        let is_new = |line: &&String| !self.counterexample.iter().any(|step| step == line.trim());
+        lines.extend(self.explanation.iter().filter(is_new).take(max_steps).cloned());
+        let LocalDetails { first_run, run, history_path, .. } = &self.local;
+        let paths = match first_run {
+            Some(_) => [("First run", first_run.as_ref()), ("Shrunk run", run.as_ref().filter(|_| run != first_run))],
+            None => [("History", history_path.as_ref()), ("Run", run.as_ref())],
+        };
+        lines.extend(paths.into_iter().filter_map(|(label, path)| Some(format!("{label}: {}", path?.display()))));
+        lines.join("\n  ")
+    }
+}

@@ -1,0 +1,237 @@
+//! Chooses the tasks of a search: regressions, seeds, runs of the scenario as written, and guided variations.
+//!
+//! A guided search knows no protocol and no bug. Runs are abstracted to features, the corpus keeps a case for each, and
+//! tasks return to the rare ones. With snapshots, tasks come in generations whose results join the corpus in order, so
+//! the search depends only on its first seed and the stored cases, and not on the number of threads.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use duress_core::seed::Seed;
+
+use crate::executor::{Capabilities, Origin, Purpose, RunResult, Task, Variation};
+use crate::guided::{Checkpoint, Corpus, Recipe, Root};
+use crate::recipe::random::Random;
+use crate::{Cursor, SearchOptions, Totals};
+
+/// The number of guided tasks in a generation.
+const GENERATION: usize = 64;
+/// The number of those that start from the corpus.
+const BRANCHES: usize = 42;
+/// The number of consecutive seeds that run beside each generation.
+const SEEDS_PER_GENERATION: usize = 4;
+/// The number of seeds that run before the first generation. They find the shallow bugs, and a seed repeats those.
+const OPENING_SEEDS: u64 = 64;
+/// Without snapshots: the number of seeds before the first branch, and the share of branches among the later runs.
+const WARM_UP: u64 = 8;
+const BRANCH_SHARE: f64 = 0.5;
+/// After their head start, the runs as written get one part of the work for this many parts of varied runs.
+const VARIED_PARTS: f64 = 12.0;
+/// During the head start, one in this many seeds also runs as written.
+const HEAD_START_STRIDE: u64 = 4;
+
+/// A task, and its place in the search.
+pub(crate) struct Job {
+    pub(crate) task: Task,
+    pub(crate) purpose: Purpose,
+    pub(crate) attempt: usize,
+    pub(crate) seed: Seed,
+    /// The distance of a consecutive seed from the first.
+    pub(crate) offset: Option<u64>,
+    /// Whether the task's seed then runs as written, unless it has failed already.
+    pub(crate) also_as_written: bool,
+    /// Whether the search has no verdict without this job.
+    pub(crate) is_required: bool,
+}
+
+impl Job {
+    fn new(task: Task, seed: Seed) -> Job {
+        Job {
+            task,
+            purpose: Purpose::Search,
+            attempt: 0,
+            seed,
+            offset: None,
+            also_as_written: false,
+            is_required: false,
+        }
+    }
+}
+
+pub(crate) struct Planner<'a> {
+    options: &'a SearchOptions,
+    capabilities: Capabilities,
+    queue: VecDeque<Job>,
+    /// Cases from corpus files that have not run yet.
+    pub(crate) stored: VecDeque<Arc<Recipe>>,
+    pub(crate) corpus: Corpus,
+    random: Random,
+    /// The offsets of seeds that an earlier attempt left out, and of the first seed that none has reached.
+    skipped: VecDeque<u64>,
+    next_offset: u64,
+    /// The number of jobs of the search so far, including the runs of earlier attempts. Each has at least one run.
+    planned: u64,
+    planned_as_written: u64,
+}
+
+impl<'a> Planner<'a> {
+    pub(crate) fn new(
+        options: &'a SearchOptions,
+        capabilities: Capabilities,
+        earlier: &Totals,
+        cursor: &Cursor,
+    ) -> Self {
+        // A resumed search must not repeat its earlier choices.
+        let seed = Seed(options.base.wrapping_add(cursor.runs << 32)).derive("search");
+        let mut planner = Planner {
+            options,
+            capabilities,
+            queue: VecDeque::new(),
+            stored: options.stored.iter().cloned().collect(),
+            corpus: Corpus::default(),
+            random: Random::new(seed),
+            skipped: cursor.skipped.iter().copied().collect(),
+            next_offset: cursor.next_offset,
+            planned: cursor.runs,
+            planned_as_written: earlier.as_written.as_ref().map_or(0, |written| written.tally.runs()),
+        };
+        if earlier.runs == 0 {
+            for attempt in 0..if capabilities.is_exact { 1 } else { options.tries } {
+                let job = |origin: &Origin| Job::new(Task::Run(origin.clone()), seed);
+                let jobs = options.regressions.iter().map(job);
+                planner.queue.extend(jobs.map(|job| Job { purpose: Purpose::Regression, attempt, ..job }));
+            }
+        }
+        if cursor.runs == 0 {
+            let first = planner.seed_job(0);
+            planner.push(Job { is_required: true, ..first });
+        } else if capabilities.variation.is_some() && planner.planned_as_written == 0 {
+            let job = Job::new(Task::Run(Origin::Written(options.base)), seed);
+            planner.queue.push_back(Job { is_required: true, ..job });
+            planner.planned_as_written = 1;
+        }
+        planner
+    }
+
+    /// Whether a job without which the search has no verdict has yet to start.
+    pub(crate) fn has_required_job(&self) -> bool {
+        self.queue.iter().any(|job| job.is_required)
+    }
+
+    /// The next job. `runs` is the number of runs of the search so far, and `is_idle` says that no job is in progress.
+    /// Returns `None` if the search is complete, or if the next job depends on those in progress.
+    pub(crate) fn next(&mut self, runs: u64, is_idle: bool) -> Option<Job> {
+        if self.queue.is_empty() && self.has_room() {
+            self.plan(runs, is_idle);
+        }
+        self.queue.pop_front()
+    }
+
+    fn has_room(&self) -> bool {
+        self.options.runs.is_none_or(|runs| self.planned < runs)
+    }
+
+    fn push(&mut self, job: Job) {
+        if self.has_room() {
+            self.planned += 1;
+            self.queue.push_back(job);
+        }
+    }
+
+    fn plan(&mut self, runs: u64, is_idle: bool) {
+        let opening = match self.capabilities.has_snapshots {
+            _ if !self.options.stored.is_empty() => 0,
+            true => OPENING_SEEDS.min(self.options.runs.map_or(u64::MAX, |runs| runs / 4)),
+            false => WARM_UP,
+        };
+        if !self.options.is_guided || self.planned < opening {
+            let job = self.seed_job(self.planned);
+            self.push(job);
+        } else if !self.capabilities.has_snapshots {
+            let job = self.single_job();
+            self.push(job);
+        } else if is_idle {
+            self.plan_generation(runs);
+        }
+    }
+
+    /// The job of the next consecutive seed, after `runs` runs.
+    fn seed_job(&mut self, runs: u64) -> Job {
+        let offset = self.skipped.pop_front().unwrap_or_else(|| {
+            self.next_offset += 1;
+            self.next_offset - 1
+        });
+        let seed = self.options.base.wrapping_add(offset);
+        let due = self.capabilities.variation.map_or(0, |variation| runs_as_written(variation, runs));
+        let also_as_written = self.planned_as_written < due;
+        self.planned_as_written += u64::from(also_as_written);
+        Job { offset: Some(offset), also_as_written, ..Job::new(Task::Run(Origin::Seed(seed)), Seed(seed)) }
+    }
+
+    /// The next job of an executor whose runs take too long to wait for a generation.
+    fn single_job(&mut self) -> Job {
+        // Seeds fit the numbers of every JSON reader.
+        let seed = Seed(self.random.next().bits() >> 12);
+        let task = match self.random.chance(BRANCH_SHARE) {
+            true => self.stored.pop_front().map(|recipe| Task::Repeat(vec![recipe])).or_else(|| {
+                let checkpoint = self.corpus.choose(1, &mut self.random).pop();
+                checkpoint.map(Task::Branch)
+            }),
+            false => None,
+        };
+        task.map_or_else(|| self.seed_job(self.planned), |task| Job::new(task, seed))
+    }
+
+    fn plan_generation(&mut self, runs: u64) {
+        let stored = self.stored.drain(..self.stored.len().min(GENERATION));
+        let mut tasks: Vec<Task> = stored.map(|recipe| Task::Repeat(vec![recipe])).collect();
+        if tasks.is_empty() {
+            // A run as written takes longest, and branches come next, so they start first.
+            for _ in 0..SEEDS_PER_GENERATION.min(self.options.runs.map_or(usize::MAX, |runs| runs as usize / 100)) {
+                let job = self.seed_job(runs);
+                self.push(job);
+            }
+            let random = &mut self.random;
+            tasks
+                .extend(self.corpus.choose(BRANCHES, random).into_iter().map(|checkpoint| revisit(checkpoint, random)));
+            tasks.resize_with(GENERATION, || {
+                let seed = random.next().bits() >> 12;
+                let is_blank = self.capabilities.aims_faults && random.chance(0.85);
+                Task::Fresh(if is_blank { Root::Blank { seed, genes: 0 } } else { Root::Swarm(seed) })
+            });
+        }
+        let generation = Seed(self.random.next().bits());
+        for (task, index) in tasks.into_iter().zip(0..) {
+            self.push(Job::new(task, Seed(generation.decide(&[index]).bits())));
+        }
+    }
+
+    /// Adds the features of a run to the corpus.
+    pub(crate) fn learn(&mut self, run: &RunResult) {
+        if let Some((recipe, features)) = run.features.as_ref().filter(|_| self.options.is_guided) {
+            self.corpus.add(recipe, features, &mut self.random);
+        }
+    }
+}
+
+/// The number of runs as written that are due when a search has had `runs` runs. The first seed always has one.
+fn runs_as_written(Variation { cost, head_start, .. }: Variation, runs: u64) -> u64 {
+    let early = (runs / HEAD_START_STRIDE).min(((head_start / cost) as u64).saturating_sub(1));
+    1 + early + (runs as f64 / (VARIED_PARTS * cost)) as u64
+}
+
+/// A task that makes use of a checkpoint.
+fn revisit(checkpoint: Checkpoint, random: &mut Random) -> Task {
+    match checkpoint.recipe.root {
+        // A similar configuration meets new faults.
+        Root::Blank { seed, genes } if random.chance(0.1) => {
+            Task::Fresh(Root::Blank { seed, genes: random.mutate(genes) })
+        }
+        // The same faults meet other operations.
+        Root::Blank { seed, genes } if random.chance(0.12) => {
+            let roots = [(); 3].map(|()| Root::Blank { seed, genes: genes ^ (random.next().bits() << 32) });
+            Task::Repeat(roots.map(|root| Arc::new(Recipe { root, ..Recipe::clone(&checkpoint.recipe) })).into())
+        }
+        _ => Task::Branch(checkpoint),
+    }
+}

@@ -1,0 +1,397 @@
+//! The results of a hunt on any executor: its counts, its findings and its verdict.
+//!
+//! The same value is a hunt's checkpoint, a shard's result file and the sum of several shards. Its fields are those of
+//! shard format 1, and later ones have defaults. Adding totals is commutative and associative.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use duress_checker_api::{Class, Conclusion, Tally, Verdict, combine, text};
+use serde::{Deserialize, Serialize};
+use smol_str::SmolStr;
+
+use crate::executor::{KeptRun, Origin, RunResult};
+use crate::finding::MAX_SEEDS;
+use crate::statistics::{self, grouped};
+use crate::{Cursor, FindingRecord};
+
+/// The maximum number of runs in one file. The sum over all shards fits in 64 bits.
+const MAX_RUNS: u64 = 1 << 48;
+/// The maximum number of distinct findings.
+pub(crate) const MAX_FINDINGS: usize = 1_000;
+/// The maximum number of distinct reasons for runs without a verdict.
+const MAX_REASONS: usize = 20;
+/// The maximum number of names in each of the other tables.
+const MAX_NAMES: usize = 100_000;
+
+/// The results of a hunt. They exclude reruns, and regressions that passed.
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+pub struct Totals {
+    /// The number of runs that a shard without findings must have, unless a time limit may end it.
+    pub required_runs: Option<u64>,
+    /// A seed that also ran as written counts once. Invariant: failed + unknown + infrastructure failures <= runs.
+    pub runs: u64,
+    /// Runs with a violation.
+    pub failed: u64,
+    /// Runs with an unknown verdict.
+    pub unknown: u64,
+    /// The seed of the first run with an unknown verdict.
+    pub first_unknown_seed: Option<u64>,
+    /// The number of runs without a verdict, by reason. Runs with the same unmet obligation count under the first.
+    pub reasons: BTreeMap<String, u64>,
+    /// The numbers of ok, fail and info operations.
+    pub operations: [u64; 3],
+    /// The number of simulator events.
+    pub events: u64,
+    /// The virtual time of all runs.
+    pub simulated: Duration,
+    /// The real time of the search, over all attempts and shards.
+    pub elapsed: Duration,
+    /// The number of times that nodes reported each fact.
+    pub facts: BTreeMap<SmolStr, u64>,
+    /// The number of times that each mark was reached; for programs, the number of runs.
+    pub marks: BTreeMap<SmolStr, u64>,
+    /// Whether a guided search derived some runs from others.
+    pub guided: bool,
+    /// The count of each situation, keyed by `fault/role/state`.
+    pub coverage: BTreeMap<String, u64>,
+    /// The lowest seed whose two simulations had different traces.
+    pub nondeterministic_seed: Option<u64>,
+    /// The target's assumption, and whether the faults respected it.
+    pub assumption: Option<String>,
+    /// Present for a hunt on real processes or simulated programs.
+    pub processes: Option<ProcessCounts>,
+    /// The findings, in the order of their discovery. Those of several shards are in the order of their seeds.
+    pub findings: Vec<FindingRecord>,
+    /// The runs of seeds, which bound the failure rate. Absent in files from before guided searches counted them.
+    #[serde(default)]
+    pub independent: Option<Tally>,
+    /// The runs of the scenario as written. Absent if all runs are, and in files from before hunts had such runs.
+    #[serde(default)]
+    pub as_written: Option<WrittenRuns>,
+    /// Examples for the keys of `reasons`.
+    #[serde(default)]
+    pub undecided: BTreeMap<String, UndecidedRuns>,
+    /// The number of distinct features that a guided search reached; for several shards, the largest.
+    #[serde(default)]
+    pub features: usize,
+    /// The point from which an unfinished search continues.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cursor: Option<Cursor>,
+}
+
+/// The further totals of a hunt on real processes or simulated programs.
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+pub struct ProcessCounts {
+    /// The backend.
+    pub backend: String,
+    /// Runs that the harness could not carry out.
+    pub infrastructure: u64,
+    /// The unknown runs that the simulator could not finish.
+    pub aborted: u64,
+    /// Whether the cluster was unavailable or did not recover in any run.
+    pub unavailable: bool,
+    /// Whether consecutive failures ended a search.
+    pub gave_up: bool,
+    /// The number of injected faults of each kind.
+    pub faults: BTreeMap<SmolStr, u64>,
+}
+
+/// The runs of the scenario as written. They are checked as `duress run` checks them, with all steps and limits.
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+pub struct WrittenRuns {
+    /// The counts.
+    pub tally: Tally,
+    /// As in [`Totals::reasons`].
+    pub reasons: BTreeMap<String, u64>,
+    /// The seed of the first run with an unknown verdict.
+    pub first_unknown_seed: Option<u64>,
+    /// Completes the sentence "the other runs ...".
+    pub variation: String,
+}
+
+/// Runs that have no verdict for the same reason.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+pub struct UndecidedRuns {
+    /// The cause.
+    pub class: Class,
+    /// The seeds of the first runs.
+    pub seeds: Vec<u64>,
+    /// The name of an example's run directory.
+    pub run: Option<String>,
+}
+
+impl Totals {
+    /// The number of valid runs.
+    pub fn clean(&self) -> u64 {
+        self.runs - self.failed - self.unknown - self.infrastructure()
+    }
+
+    /// The number of runs that the harness could not carry out.
+    pub fn infrastructure(&self) -> u64 {
+        self.processes.as_ref().map_or(0, |counts| counts.infrastructure)
+    }
+
+    /// The claims that must all hold for `valid`: one about the search's runs, and one about the scenario as written.
+    pub fn claims(&self) -> impl Iterator<Item = Tally> + use<> {
+        let processes = self.processes.clone().unwrap_or_default();
+        let unavailable = u64::from(processes.unavailable).min(self.unknown);
+        let mut searched = Tally::default();
+        searched.count(Verdict::Valid, None, self.clean());
+        searched.count(Verdict::Invalid, self.findings.iter().map(|finding| finding.class).max(), self.failed);
+        searched.count(Verdict::Unknown, Some(Class::Inconclusive), self.unknown - unavailable);
+        searched.count(Verdict::Unknown, Some(Class::Unavailable), unavailable);
+        searched.count(Verdict::Unknown, Some(Class::Infrastructure), processes.infrastructure);
+        if processes.aborted > 0 {
+            searched.mark_gap(Class::Inconclusive);
+        } else if processes.gave_up {
+            searched.mark_gap(Class::Infrastructure);
+        }
+        std::iter::once(searched).chain(self.as_written.as_ref().map(|written| written.tally))
+    }
+
+    /// The verdict of a search that was not interrupted.
+    pub fn conclusion(&self) -> Conclusion {
+        combine(self.claims())
+    }
+
+    /// The runs as written, if they have no verdict. The varied runs then support no claim about the scenario.
+    pub fn undecided_as_written(&self) -> Option<&WrittenRuns> {
+        self.as_written.as_ref().filter(|written| written.tally.conclusion().verdict == Verdict::Unknown)
+    }
+
+    /// The reason for an unknown verdict, with the most frequent unmet obligation.
+    pub fn doubt(&self) -> Option<String> {
+        let doubt = self.conclusion().doubt?;
+        if self.processes.as_ref().is_some_and(|counts| counts.aborted > 0) {
+            return Some("some runs could not be simulated to their end".into());
+        }
+        let (subject, reasons) = match self.undecided_as_written().filter(|written| !written.reasons.is_empty()) {
+            Some(written) => ("the scenario as written has no verdict".to_owned(), &written.reasons),
+            None => (doubt.to_string(), &self.reasons),
+        };
+        let reason = reasons.iter().max_by_key(|(_, count)| **count).map(|(reason, _)| format!(". {reason}"));
+        Some(subject + &reason.unwrap_or_default())
+    }
+
+    /// The numbers of failed and of conclusive runs among those that bound the failure rate.
+    fn sample(&self) -> (u64, u64) {
+        match self.independent {
+            _ if self.undecided_as_written().is_some() && self.failed == 0 => (0, 0),
+            Some(tally) => (tally.invalid, tally.invalid.saturating_add(tally.valid)),
+            None if self.guided => (0, 0),
+            None => (self.failed, self.failed + self.clean()),
+        }
+    }
+
+    /// The upper bound of the failure rate at 95 % confidence. `None` if no run supports one, or too many failed.
+    pub fn failure_rate_at_most(&self) -> Option<f64> {
+        let (failed, runs) = self.sample();
+        (runs > 0 && failed <= statistics::MAX_BOUNDED_FAILURES).then(|| statistics::upper_bound(failed, runs))
+    }
+
+    /// The failure rate, as a sentence.
+    pub fn statistics(&self) -> String {
+        if self.undecided_as_written().is_some() && self.failed == 0 {
+            return format!("no violation in {} runs, which do not bound the failure rate", grouped(self.runs));
+        }
+        statistics::describe_search((self.failed, self.failed + self.clean()), self.sample(), self.guided)
+    }
+
+    /// Checks the invariants of totals that were read from a file. An error starts with the name of the field.
+    pub fn validate(&self, finished: bool) -> Result<(), String> {
+        let Totals { runs, failed, .. } = *self;
+        let failed_as_written = self.as_written.as_ref().map_or(0, |written| written.tally.invalid);
+        if runs > MAX_RUNS {
+            Err(format!("runs: more than {MAX_RUNS}"))
+        } else if failed.saturating_add(self.unknown).saturating_add(self.infrastructure()) > runs {
+            Err(format!("runs: {runs} is fewer than the runs that failed or have no verdict"))
+        } else if (failed > 0) == self.findings.is_empty() || self.findings.len() > MAX_FINDINGS {
+            Err(format!("findings: {} do not fit {failed} failed runs", self.findings.len()))
+        } else if let Some(required) = self.required_runs.filter(|required| runs < *required)
+            && finished
+            && self.conclusion().verdict == Verdict::Valid
+        {
+            Err(format!("runs: the shard is marked as finished after {runs} of {required} runs"))
+        } else if self.cursor.as_ref().is_some_and(|cursor| !cursor.fits(runs)) {
+            Err(format!("cursor: the position does not fit {runs} runs"))
+        } else if failed_as_written > failed || self.independent.is_some_and(|tally| tally.runs() > runs) {
+            Err(format!("runs: {runs} is fewer than the independent runs, or than those that failed as written"))
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Adds the results of other seeds.
+    pub fn add(&mut self, other: Totals) -> Result<(), String> {
+        match (&mut self.processes, other.processes) {
+            (None, None) => {}
+            (Some(total), Some(other)) if total.backend == other.backend => total.add(other),
+            _ => return Err("processes: the other shards used another backend".into()),
+        }
+        self.runs += other.runs;
+        self.failed += other.failed;
+        self.unknown += other.unknown;
+        self.first_unknown_seed = lowest(self.first_unknown_seed, other.first_unknown_seed);
+        self.nondeterministic_seed = lowest(self.nondeterministic_seed, other.nondeterministic_seed);
+        self.add_work(other.operations, other.events, other.simulated);
+        self.elapsed = self.elapsed.saturating_add(other.elapsed);
+        (self.guided, self.features, self.cursor) =
+            (self.guided | other.guided, self.features.max(other.features), None);
+        other.reasons.into_iter().for_each(|(reason, count)| _ = add_reason(&mut self.reasons, reason, "", count));
+        self.undecided.clear();
+        add_counts(&mut self.facts, other.facts);
+        add_counts(&mut self.marks, other.marks);
+        add_counts(&mut self.coverage, other.coverage);
+        if let Some(other) = &other.independent {
+            self.independent.get_or_insert_default().add(other);
+        }
+        if let Some(other) = other.as_written {
+            self.as_written.get_or_insert_default().add(other);
+        }
+        for finding in other.findings {
+            match self.findings.iter_mut().find(|known| known.anomaly() == finding.anomaly()) {
+                Some(known) => known.add(finding),
+                None => self.findings.push(finding),
+            }
+        }
+        self.findings.sort_by_key(|finding| (finding.seed, finding.anomaly()));
+        if self.findings.len() > MAX_FINDINGS {
+            return Err(format!("findings: the shards have more than {MAX_FINDINGS} distinct findings"));
+        }
+        Ok(())
+    }
+
+    fn add_work(&mut self, operations: [u64; 3], events: u64, simulated: Duration) {
+        self.operations = [0, 1, 2].map(|outcome| self.operations[outcome].saturating_add(operations[outcome]));
+        self.events = self.events.saturating_add(events);
+        self.simulated = self.simulated.saturating_add(simulated);
+    }
+
+    /// Counts a run, apart from its findings and its coverage.
+    pub(crate) fn count(&mut self, run: &mut RunResult, is_independent: bool) {
+        let ((verdict, class), seed) = (run.verdict(), run.origin.seed());
+        let is_broken = (verdict, class) == (Verdict::Unknown, Some(Class::Infrastructure)) && self.processes.is_some();
+        self.runs += 1;
+        self.failed += u64::from(verdict == Verdict::Invalid);
+        self.unknown += u64::from(verdict == Verdict::Unknown && !is_broken);
+        self.guided |= is_independent && matches!(run.origin, Origin::Derived(_));
+        let is_independent = is_independent && run.origin.recipe().is_none();
+        self.independent.get_or_insert_default().count(verdict, class, is_independent.into());
+        let measured = &mut run.measured;
+        self.add_work(measured.operations, measured.events, measured.simulated);
+        add_counts(&mut self.facts, std::mem::take(&mut measured.facts));
+        add_counts(&mut self.marks, std::mem::take(&mut measured.marks));
+        if let Some(counts) = &mut self.processes {
+            counts.infrastructure += u64::from(is_broken);
+            counts.aborted += u64::from(run.is_aborted);
+            counts.unavailable |= (verdict, class) == (Verdict::Unknown, Some(Class::Unavailable));
+            add_counts(&mut counts.faults, std::mem::take(&mut measured.faults));
+        }
+        let Some(undecided) = run.undecided.as_ref().filter(|_| verdict == Verdict::Unknown) else { return };
+        self.first_unknown_seed.get_or_insert(seed);
+        if let Some(reason) = add_reason(&mut self.reasons, undecided.to_string(), &undecided.2, 1) {
+            let class = undecided.0;
+            let group = self.undecided.entry(reason).or_insert(UndecidedRuns { class, seeds: Vec::new(), run: None });
+            group.seeds.extend((group.seeds.len() < MAX_SEEDS).then_some(seed));
+            if let KeptRun::Directory { name, has_data } = &run.kept
+                && (*has_data || group.run.is_none())
+            {
+                group.run = Some(name.clone());
+            }
+        }
+    }
+}
+
+impl WrittenRuns {
+    pub(crate) fn count(&mut self, run: &RunResult) {
+        let (verdict, class) = run.verdict();
+        self.tally.count(verdict, class, 1);
+        if run.is_aborted {
+            self.tally.mark_gap(Class::Inconclusive);
+        }
+        if let Some(undecided) = run.undecided.as_ref().filter(|_| verdict == Verdict::Unknown) {
+            self.first_unknown_seed.get_or_insert(run.origin.seed());
+            add_reason(&mut self.reasons, undecided.to_string(), &undecided.2, 1);
+        }
+    }
+
+    fn add(&mut self, other: WrittenRuns) {
+        self.tally.add(&other.tally);
+        self.first_unknown_seed = lowest(self.first_unknown_seed, other.first_unknown_seed);
+        other.reasons.into_iter().for_each(|(reason, count)| _ = add_reason(&mut self.reasons, reason, "", count));
+        self.variation = other.variation;
+    }
+}
+
+impl ProcessCounts {
+    fn add(&mut self, other: ProcessCounts) {
+        self.infrastructure += other.infrastructure;
+        self.aborted = self.aborted.saturating_add(other.aborted);
+        self.unavailable |= other.unavailable;
+        self.gave_up |= other.gave_up;
+        add_counts(&mut self.faults, other.faults);
+    }
+}
+
+fn lowest(one: Option<u64>, other: Option<u64>) -> Option<u64> {
+    one.into_iter().chain(other).min()
+}
+
+/// Adds counts by name, and keeps the first names in alphabetical order.
+pub(crate) fn add_counts<N: Ord>(total: &mut BTreeMap<N, u64>, other: impl IntoIterator<Item = (N, u64)>) {
+    for (name, count) in other {
+        let sum = total.entry(name).or_default();
+        *sum = sum.saturating_add(count);
+        if total.len() > MAX_NAMES {
+            total.pop_last();
+        }
+    }
+}
+
+/// Counts a reason under the first one that has the same `unmet` obligation, or else differs only in its numbers. Returns
+/// that one, unless the table is full.
+fn add_reason(reasons: &mut BTreeMap<String, u64>, reason: String, unmet: &str, count: u64) -> Option<String> {
+    let is_alike = |known: &&String| match unmet {
+        "" => text::without_numbers(known) == text::without_numbers(&reason),
+        _ => known.ends_with(unmet),
+    };
+    let known = reasons.keys().find(is_alike).cloned();
+    let key = known.or((reasons.len() < MAX_REASONS).then_some(reason))?;
+    add_counts(reasons, [(key.clone(), count)]);
+    Some(key)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn on_processes(runs: u64, unknown: u64, counts: ProcessCounts) -> Totals {
+        Totals { runs, unknown, processes: Some(counts), ..Totals::default() }
+    }
+
+    #[test]
+    fn the_verdict_of_shards_follows_from_their_sum() {
+        let default = ProcessCounts::default;
+        let as_written = Some(WrittenRuns { tally: Tally::of(Verdict::Unknown, None), ..WrittenRuns::default() });
+        for (other, expected) in [
+            (on_processes(2, 2, default()), None),
+            (on_processes(3, 3, default()), Some(Class::Inconclusive)),
+            (Totals { as_written, ..on_processes(99, 0, default()) }, Some(Class::Inconclusive)),
+            (on_processes(1, 1, ProcessCounts { aborted: 1, ..default() }), Some(Class::Inconclusive)),
+            (on_processes(1, 1, ProcessCounts { unavailable: true, ..default() }), Some(Class::Unavailable)),
+            (on_processes(1, 0, ProcessCounts { gave_up: true, ..default() }), Some(Class::Infrastructure)),
+        ] {
+            let mut total = on_processes(3, 0, default());
+            total.add(other).unwrap();
+            assert_eq!(total.conclusion().class, expected, "{total:?}");
+        }
+    }
+
+    #[test]
+    fn many_failures_get_a_rate_without_bounds() {
+        let hunt = Totals { runs: MAX_RUNS, failed: MAX_RUNS / 4, ..Totals::default() };
+        assert!(hunt.statistics().ends_with("runs failed: 25 %"), "{}", hunt.statistics());
+        assert_eq!(hunt.failure_rate_at_most(), None);
+    }
+}
