@@ -1,19 +1,19 @@
 //! The requests of the main phase, and the periods in which the target served them.
 //!
 //! Availability and outages ask whether requests are served, not whether they are fast. The target is serving for the
-//! whole duration of a request whose latency is *ordinary*: typical of the run without faults, or of its client at that
-//! time. Any other served request was blocked, and shows service only at the moment of its reply.
+//! whole duration of a request whose latency is *ordinary*: typical of the run without faults, or of its operation at
+//! that time. Any other served request was blocked, and shows service only at the moment of its reply.
 
 use std::collections::BTreeMap;
 
 use duress_checker_api::Run;
-use duress_core::history::{Host, Operation, Outcome, Process, Time};
+use duress_core::history::{Host, Operation, Outcome, Time};
 
 /// Errors with which a working service declines a request.
 const DECLINED: [&str; 6] = ["cas-mismatch", "lock-held", "not-holder", "not-done", "conflict", "empty"];
 /// A latency is ordinary up to this multiple of the 90th percentile without faults, or of the latencies around it.
 const SPREAD: u64 = 3;
-/// This many consecutive served requests of one process, with similar latencies, show a slow service.
+/// This many successive requests of one operation, served with similar latencies, show a slow service.
 const STREAK: usize = 3;
 
 /// Whether a working service answered the request with a refusal.
@@ -31,7 +31,7 @@ pub(crate) struct Request<'r> {
     /// Whether it was served with an ordinary latency, possibly after the main phase.
     pub(crate) ordinary: bool,
     pub(crate) node: Option<&'r Host>,
-    process: Process,
+    name: &'r str,
 }
 
 impl Request<'_> {
@@ -71,7 +71,7 @@ impl<'r> Load<'r> {
                 served: answered && completed.is_some(),
                 ordinary: answered,
                 node: o.node.as_ref(),
-                process: o.process,
+                name: o.op.name(),
             }
         };
         let mut requests: Vec<_> = run.operations.iter().filter(is_load).map(request).collect();
@@ -103,18 +103,27 @@ fn fault_free_latency(run: &Run<'_>, requests: &[Request<'_>]) -> u64 {
     rank.map_or(0, |rank| *latencies.select_nth_unstable(rank).1)
 }
 
-/// Marks the requests of processes that were served again and again at a similar latency, as over a slow network.
+/// Marks the requests of periods in which an operation was served again and again at a similar latency, as on a slow
+/// disk. Blocked requests all wait for the same moment, so they do not follow one another.
 fn mark_slow_streaks(requests: &mut [Request<'_>]) {
-    let mut by_process: BTreeMap<Process, Vec<usize>> = BTreeMap::new();
-    for (index, request) in requests.iter().enumerate() {
-        by_process.entry(request.process).or_default().push(index);
+    let mut by_name: BTreeMap<&str, Vec<&mut Request<'_>>> = BTreeMap::new();
+    for request in requests.iter_mut().filter(|request| request.served) {
+        by_name.entry(request.name).or_default().push(request);
     }
-    for streak in by_process.values().flat_map(|indices| indices.windows(STREAK)) {
-        let served = |index: &usize| if requests[*index].served { requests[*index].latency() } else { 0 };
-        let limit = streak.iter().map(served).min().unwrap_or(0).saturating_mul(SPREAD);
-        for index in streak {
-            let request = &mut requests[*index];
-            request.ordinary |= request.served && request.latency() <= limit;
+    for mut served in by_name.into_values() {
+        // A round starts with the first request that is invoked after the previous round's first one has ended.
+        let mut rounds = vec![0];
+        for (index, request) in served.iter().enumerate().skip(1) {
+            if request.invoked >= served[rounds[rounds.len() - 1]].ended {
+                rounds.push(index);
+            }
+        }
+        rounds.push(served.len());
+        for bounds in rounds.windows(STREAK + 1) {
+            let fastest = bounds[..STREAK].iter().map(|first| served[*first].latency()).min().unwrap_or(0);
+            for request in &mut served[bounds[0]..bounds[STREAK]] {
+                request.ordinary |= request.latency() <= fastest.saturating_mul(SPREAD);
+            }
         }
     }
 }

@@ -129,4 +129,6 @@ fn a_slow_service_is_available_and_a_blocked_one_is_not() {
     assert_eq!(closed_loop(FAULT, OK, under_fault(700)), [1.0, 0.0, 0.0], "slow under a fault");
     assert_eq!(closed_loop("", "fail lock-held", |_| 9), [1.0, 0.0, 0.0], "declined");
     assert_eq!(closed_loop(FAULT, OK, under_fault(3000)), [0.7, 1.0, 3000.0], "blocked");
+    let slow_writes = [steady(0..1000, OK), (1000..4000, 100, 700, OK), steady(4000..5000, OK)];
+    assert_eq!(stats("", &slow_writes).figures["availability"], 1.0, "many clients");
 }
