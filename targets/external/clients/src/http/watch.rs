@@ -133,3 +133,16 @@ impl<C: Send + 'static> MessageStream for EventStream<C> {
         self.rules.message(&String::from_utf8_lossy(&line))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_deletion_is_an_event_without_a_value() {
+        let (events, revision) = (Some("/events".into()), Some("/kv/mod_revision".into()));
+        let rules = EventRules { events, value: "/kv/value".into(), base64: true, revision, compacted: None };
+        let line = r#"{"events": [{"type": "DELETE", "kv": {"key": "dzA=", "mod_revision": 7}}]}"#;
+        assert_eq!(rules.message(line), Ok(Message { events: vec![(Some(7), Value::Nil)], compacted: None }));
+    }
+}
