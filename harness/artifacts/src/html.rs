@@ -61,6 +61,7 @@ pub fn render_report(
     commands.push(("Check again", format!("{name} check {}", shell_path(directory.path()))));
     let (from, to) = window(&run, reports);
     let started_ms = run.header.as_ref().map_or(0, |header| header.started_unix_ms);
+    let unmet = checked.unmet.iter().map(|one| ("unmet obligation".into(), format!("{}. {}", one.name, one.remedy)));
     let tails = node_logs::tails(directory);
     let texts = tails.iter().map(|(node, log)| (node.as_str(), log.as_str()));
     let page = HtmlReport {
@@ -70,7 +71,7 @@ pub fn render_report(
         guarantees: guarantees(facts),
         counterexample: steps_from_reports(&run, reports),
         commands,
-        facts: checked.facts.clone(),
+        facts: unmet.chain(checked.facts.clone()).collect(),
         results: Some(&checked.results),
         run: Some(&run),
         diagram,

@@ -17,7 +17,7 @@ use tabled::builder::Builder;
 use crate::args::ScenarioArgs;
 use crate::frontend::engine;
 use crate::json;
-use crate::validate::real::{BackendArgs, RunPlan, run_json};
+use crate::validate::real::{BackendArgs, RunPlan};
 use crate::{console, options};
 
 pub(crate) const EXAMPLES: &str = "\
@@ -74,7 +74,7 @@ pub(crate) fn compare(args: &CompareArgs) -> Result<ExitCode, Failure> {
         }
     }
     let Comparison { metrics, runs, real_runs, violations: [a, b] } = match backend {
-        None => compare_with_progress(&one, &other, args),
+        None => compare_with_progress(&one, &other, args)?,
         Some(backend) => {
             let directory = RunDir::create(engine(), &args.scenario_args.out, &format!("{}-compare", one.name))?;
             let (runs, jobs, json) =
@@ -111,7 +111,7 @@ pub(crate) fn compare(args: &CompareArgs) -> Result<ExitCode, Failure> {
             a: side(&one, a),
             b: side(&other, b),
             figures: rows,
-            real_runs: backend.map(|_| real_runs.iter().map(run_json).collect()),
+            real_runs: backend.map(|_| real_runs.iter().map(Into::into).collect()),
         };
         console::json(Some(&one), &result);
         return Ok(ExitCode::SUCCESS);
@@ -129,7 +129,7 @@ pub(crate) fn compare(args: &CompareArgs) -> Result<ExitCode, Failure> {
 }
 
 /// Runs the comparison with progress on standard error: a bar on a terminal, and otherwise a line per quarter.
-fn compare_with_progress(a: &Scenario, b: &Scenario, args: &CompareArgs) -> Comparison {
+fn compare_with_progress(a: &Scenario, b: &Scenario, args: &CompareArgs) -> Result<Comparison, Failure> {
     let runs = args.runs.unwrap_or(40);
     let total = 2 * u64::from(runs);
     let style = ProgressStyle::with_template("Simulated {pos} of {len} runs {bar:30} {eta} left");

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use duress_checker_api::text;
+use duress_checker_api::{Tally, Verdict, combine, text};
 use duress_core::plugin::Rule;
+use duress_engine::hunt::Finding;
 use duress_engine::{Failure, model_check};
-use duress_hunt::statistics;
+use duress_hunt::{HuntSummary, statistics};
 use duress_scenario::Scenario;
 
 use crate::service_levels::{LevelMeasurement, ServiceLevelObjective};
@@ -74,58 +75,55 @@ pub fn assess(
             service_levels::measure(&trials.engine, scenario, levels, needs),
         )
     };
-    let safety = completed.iter().map(Trial::safety).max().unwrap_or(SafetyVerdict::Unknown);
-    // A missed service level takes precedence over an unmeasured one.
-    let safety = match levels.iter().map(|level| level.met).min_by_key(|met| (*met != Some(false), met.is_some())) {
-        Some(Some(false)) => SafetyVerdict::Unsafe,
-        Some(None) => safety.max(SafetyVerdict::Unknown),
-        _ => safety,
+    let refutations = [
+        model_result.as_ref().filter(|result| result.violated).map(|result| result.description.clone()),
+        levels
+            .iter()
+            .find(|one| one.met == Some(false))
+            .map(|one| format!("{} is not met: {}.", one.level, one.summary)),
+        // A static rule makes a configuration unsafe even if no run showed a violation.
+        rules.iter().find(|rule| rule.breaks).map(|rule| format!("{}.", rule.what)),
+    ];
+    let refutation = refutations.into_iter().flatten().next();
+    let unmeasured = levels.iter().find(|level| level.met.is_none());
+    let others = refutation.iter().map(|_| Verdict::Invalid).chain(unmeasured.map(|_| Verdict::Unknown));
+    let claims = completed.iter().flat_map(|trial| trial.claims.iter().copied());
+    let safety = match combine(claims.chain(others.map(|verdict| Tally::of(verdict, None)))).verdict {
+        Verdict::Valid => SafetyVerdict::Safe,
+        Verdict::Unknown => SafetyVerdict::Unknown,
+        Verdict::Invalid
+            if refutation.is_none() && completed.iter().all(|one| one.safety() != SafetyVerdict::Unsafe) =>
+        {
+            SafetyVerdict::Unavailable
+        }
+        Verdict::Invalid => SafetyVerdict::Unsafe,
     };
-    let safety = if model_result.as_ref().is_some_and(|model_result| model_result.violated) {
-        SafetyVerdict::Unsafe
-    } else {
-        safety
-    };
-    // A static rule makes a configuration unsafe even if no run showed a violation.
-    let by_rule = rules.iter().find(|rule| rule.breaks).map(|rule| rule.what);
-    let safety = if by_rule.is_some() { SafetyVerdict::Unsafe } else { safety };
-    let runs: u64 = completed.iter().map(|trial| trial.hunt_result.runs).sum();
-    let whole_runs = text::count(runs as usize, "run");
-    let real = completed.iter().filter(|_| trials.real.is_some()).map(|trial| &trial.hunt_result);
-    let (failed, unknown) = real.fold((0, 0), |(failed, unknown), one| (failed + one.failed, unknown + one.unknown));
-    let summary = match (safety, completed.iter().flat_map(|trial| &trial.findings).next(), by_rule) {
-        _ if failed > 0 => format!("UNSAFE: {failed} of {whole_runs} had a violation."),
-        (SafetyVerdict::Unknown, ..) if unknown > 0 => format!("UNKNOWN: {unknown} of {whole_runs} had no verdict."),
-        (SafetyVerdict::Safe, ..) if trials.real.is_some() => format!("SAFE: no violation in {whole_runs}."),
-        (SafetyVerdict::Safe, ..) => format!("SAFE: no violation in {} simulated runs.", statistics::grouped(runs)),
-        (SafetyVerdict::Unknown, ..) if completed.iter().any(|trial| trial.hunt_result.interrupted) => {
-            format!("UNKNOWN: interrupted after {} runs.", statistics::grouped(runs))
-        }
-        (SafetyVerdict::Unknown, ..) => {
-            "UNKNOWN: a workload had no conclusive run, or an objective could not be measured.".into()
-        }
-        (_, Some(found), _) => format!("{}: {}", safety.label().to_uppercase(), found.summary()),
-        (.., None) if model_result.as_ref().is_some_and(|model_result| model_result.violated) => {
-            format!(
-                "UNSAFE: {}",
-                model_result.as_ref().map(|model_result| model_result.description.as_str()).unwrap_or_default()
-            )
-        }
-        (.., None) => {
-            let level = levels.iter().find(|level| level.met == Some(false));
-            format!(
-                "UNSAFE: {}",
-                level.map_or_else(String::new, |level| format!("{} is not met: {}.", level.level, level.summary))
-            )
-        }
-        (.., rule) => format!("UNSAFE: {}.", rule.unwrap_or_default()),
-    };
+    let unmeasured = unmeasured.map(|level| format!("{} could not be measured: {}.", level.level, level.summary));
+    let reason = trial_reason(safety, &completed, trials.real.is_some()).or(refutation).or(unmeasured);
     Ok(Assessment {
         safety,
-        summary,
+        summary: format!("{}: {}", safety.label().to_uppercase(), reason.unwrap_or_default()),
         rules,
         trials: completed,
         model_check: model_result.map(|model_result| model_result.description),
         levels,
     })
+}
+
+/// The reason for a verdict, if the trials give it.
+fn trial_reason(safety: SafetyVerdict, trials: &[Trial], is_real: bool) -> Option<String> {
+    let sum = |count: fn(&HuntSummary) -> u64| trials.iter().map(|trial| count(&trial.hunt_result)).sum::<u64>();
+    let (runs, failed, unknown) = (sum(|hunt| hunt.runs), sum(|hunt| hunt.failed), sum(|hunt| hunt.unknown));
+    let (real_runs, runs) = (text::count(runs as usize, "run"), statistics::grouped(runs));
+    match safety {
+        SafetyVerdict::Safe if is_real => Some(format!("no violation in {real_runs}.")),
+        SafetyVerdict::Safe => Some(format!("no violation in {runs} simulated runs.")),
+        SafetyVerdict::Unknown if is_real => (unknown > 0).then(|| format!("{unknown} of {real_runs} had no verdict.")),
+        SafetyVerdict::Unknown if trials.iter().any(|trial| trial.hunt_result.interrupted) => {
+            Some(format!("interrupted after {runs} runs."))
+        }
+        SafetyVerdict::Unknown => trials.iter().find_map(|trial| trial.doubt.clone()),
+        _ if is_real => (failed > 0).then(|| format!("{failed} of {real_runs} had a violation.")),
+        _ => trials.iter().flat_map(|trial| &trial.findings).next().map(Finding::summary),
+    }
 }

@@ -3,6 +3,7 @@
 use duress_engine::Failure;
 use duress_scenario::{Scenario, format_duration};
 
+use crate::RealRun;
 use crate::trial::{LoadVariant, SafetyVerdict, Trial, TrialRunner};
 
 /// The search stops once the range has shrunk by this factor.
@@ -89,10 +90,11 @@ pub fn search(
         let trial = trials.run(&load_with(value)?, &range.format_value(value), false)?;
         let safety = trial.safety();
         on_trial(key, &range.format_value(value), safety);
+        let doubt = trial.doubt.clone().or_else(|| trial.worst_run().map(RealRun::summary)).unwrap_or_default();
         tried.push((value, trial));
         match safety {
             SafetyVerdict::Unknown => Err(Failure::Interrupted(format!(
-                "the runs with {key}={} were inconclusive",
+                "the runs with {key}={} were inconclusive: {doubt}",
                 range.format_value(value)
             ))),
             safety => Ok(safety == SafetyVerdict::Safe),

@@ -18,6 +18,7 @@ use duress_sim::{Latency, SimRun};
 
 use crate::RealRunner;
 use crate::metrics::{RunMetrics, mean, served_by_host};
+use crate::sample::Sample;
 
 /// The start and end of the partition, long enough for every node to detect it.
 const PARTITION_SPAN: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(14));
@@ -111,9 +112,9 @@ pub fn classify(
         violations[0] = simulate(engine, split, None, &mut |run| {
             served
                 .push(Run::new(&run.events, false).map_or((0.0, 0.0), |run| worst_host(split, &run, PARTITION_SPAN.0)));
-        });
+        })?;
         violations[1] =
-            simulate(engine, slow, Some(SLOW_LINK_LATENCY), &mut |run| metrics.push(RunMetrics::from_run(run)));
+            simulate(engine, slow, Some(SLOW_LINK_LATENCY), &mut |run| metrics.push(RunMetrics::from_run(run)))?;
     }
     let available = served.iter().all(|(reads, writes)| reads.min(*writes) > 0.5);
     let (reads, writes): (Vec<f64>, Vec<f64>) = served.into_iter().unzip();
@@ -145,10 +146,16 @@ fn worst_host(scenario: &Scenario, run: &Run<'_>, start: Duration) -> (f64, f64)
 }
 
 /// Simulates [`RUNS`] runs, optionally with this mean link latency, and returns how many had a violation.
-fn simulate(engine: &Engine, scenario: &Scenario, latency: Option<Duration>, observe: &mut dyn FnMut(&SimRun)) -> u64 {
+/// `observe` sees the runs that have a verdict.
+fn simulate(
+    engine: &Engine,
+    scenario: &Scenario,
+    latency: Option<Duration>,
+    observe: &mut dyn FnMut(&SimRun),
+) -> Result<u64, Failure> {
     let mut simulator = simulator(engine);
     let checkers = simulator.checkers(scenario);
-    let mut violations = 0;
+    let mut sample = Sample::default();
     for number in 0..RUNS {
         let seed = Some(scenario.seed.unwrap_or_default().wrapping_add(number));
         let mut case = Case::from_scenario(&Scenario { seed, ..scenario.clone() });
@@ -156,9 +163,10 @@ fn simulate(engine: &Engine, scenario: &Scenario, latency: Option<Duration>, obs
             case.network.latency = Latency::between(latency / 2, latency * 3 / 2);
         }
         let run = simulator.simulate(&case);
-        violations += u64::from(!check_run(&run, &checkers, &BUDGET).violations.is_empty());
-        observe(&run);
+        if sample.add(check_run(&run, &checkers, &BUDGET)) {
+            observe(&run);
+        }
         simulator.recycle(run);
     }
-    violations
+    Ok(sample.require_conclusive()?.violations)
 }

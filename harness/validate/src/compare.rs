@@ -8,6 +8,7 @@ use duress_scenario::Scenario;
 use rayon::prelude::*;
 
 use crate::metrics::{RunMetrics, mean};
+use crate::sample::Sample;
 use crate::{RealRun, RealRunner};
 
 /// The result of comparing configuration A with configuration B.
@@ -47,11 +48,20 @@ type MetricRow = (&'static str, &'static str, fn(&RunMetrics) -> f64);
 /// A run's metrics, and whether it had a violation.
 type RunSample = (RunMetrics, bool);
 
-/// Simulates each scenario `runs` times. Both must support simulation and have the same seed.
+/// Simulates each scenario `runs` times. Both must support simulation and have the same seed. A seed is left out if
+/// either of its runs has no verdict.
 ///
 /// `on_run` is called from worker threads after each run.
-pub fn compare(engine: &Engine, a: &Scenario, b: &Scenario, runs: u16, on_run: &(dyn Fn() + Sync)) -> Comparison {
-    summarize(&sample_runs(engine, a, runs, on_run), &sample_runs(engine, b, runs, on_run))
+pub fn compare(
+    engine: &Engine,
+    a: &Scenario,
+    b: &Scenario,
+    runs: u16,
+    on_run: &(dyn Fn() + Sync),
+) -> Result<Comparison, Failure> {
+    let (a, b) = (sample_runs(engine, a, runs, on_run)?, sample_runs(engine, b, runs, on_run)?);
+    let (a, b): (Vec<_>, Vec<_>) = a.into_iter().zip(b).filter_map(|(a, b)| a.zip(b)).unzip();
+    Ok(summarize(&a, &b))
 }
 
 /// Runs both scenarios on real processes. A seed is left out if either of its runs has no verdict.
@@ -95,17 +105,28 @@ fn summarize(a: &[RunSample], b: &[RunSample]) -> Comparison {
     }
 }
 
-/// Simulates a scenario once for each seed.
-fn sample_runs(engine: &Engine, scenario: &Scenario, runs: u16, on_run: &(dyn Fn() + Sync)) -> Vec<RunSample> {
-    let base = scenario.seed.unwrap_or_default();
+/// Simulates a scenario once for each seed. A run without a verdict gives `None`.
+fn sample_runs(
+    engine: &Engine,
+    scenario: &Scenario,
+    runs: u16,
+    on_run: &(dyn Fn() + Sync),
+) -> Result<Vec<Option<RunSample>>, Failure> {
+    let (base, examiner) = (scenario.seed.unwrap_or_default(), simulator(engine).checkers(scenario));
     let simulate_one = |simulator: &mut Box<dyn duress_hunt::CaseRunner>, number: u16| {
         let scenario = Scenario { seed: Some(base.wrapping_add(number.into())), ..scenario.clone() };
         let run = simulator.simulate(&Case::from_scenario(&scenario));
-        let checked = check_run(&run, &simulator.checkers(&scenario), &BUDGET);
-        let sample = (RunMetrics::from_run(&run), !checked.violations.is_empty());
+        let measured = (RunMetrics::from_run(&run), check_run(&run, &examiner, &BUDGET));
         simulator.recycle(run);
         on_run();
-        sample
+        measured
     };
-    (0..runs).into_par_iter().map_init(|| simulator(engine), simulate_one).collect()
+    let measured: Vec<_> = (0..runs).into_par_iter().map_init(|| simulator(engine), simulate_one).collect();
+    let mut sample = Sample::default();
+    let conclusive = measured.into_iter().map(|(metrics, check)| {
+        let violated = !check.violations.is_empty();
+        sample.add(check).then_some((metrics, violated))
+    });
+    let conclusive = conclusive.collect();
+    sample.require_conclusive().map(|_| conclusive)
 }

@@ -4,6 +4,9 @@
 //! levels. [`matrix`] tries every combination of some options, and [`boundary`] searches for the value at which safety
 //! changes. [`compare`] and [`classify`] measure costs and trade-offs. [`guarantees`] tests a database's own
 //! configuration file.
+//!
+//! To validate a scenario, pass a [`TrialRunner::simulated`] to [`assessment::assess`]. Each result converts to a
+//! [`output::ValidateOutput`], which writes `validate.json`.
 
 pub mod assessment;
 pub mod boundary;
@@ -13,7 +16,9 @@ mod environment;
 pub mod guarantees;
 pub mod matrix;
 mod metrics;
+pub mod output;
 mod real;
+mod sample;
 pub mod service_levels;
 mod trial;
 

@@ -1,8 +1,9 @@
 //! Tests every combination of some options for safety and cost.
 
+use duress_checker_api::{Tally, Verdict, combine};
 use duress_engine::Failure;
 use duress_engine::simulation::simulator;
-use duress_hunt::Case;
+use duress_hunt::{Case, statistics};
 
 use crate::metrics::RunMetrics;
 use crate::trial::{LoadVariant, SafetyVerdict, Trial, TrialRunner};
@@ -61,9 +62,37 @@ impl Cell {
             Ok((trial, _)) => match (trial.findings.first(), trial.worst_run()) {
                 (Some(found), _) => found.summary(),
                 (_, Some(run)) if trial.safety() != SafetyVerdict::Safe => run.summary(),
-                _ => duress_hunt::statistics::describe(0, trial.hunt_result.clean()),
+                _ => trial.doubt.clone().unwrap_or_else(|| statistics::describe(0, trial.hunt_result.clean())),
             },
         }
+    }
+}
+
+/// The results of all combinations.
+#[non_exhaustive]
+pub struct Matrix {
+    /// The options and their values.
+    pub axes: Vec<Axis>,
+    /// The combinations, in the order of [`settings_at`].
+    pub cells: Vec<Cell>,
+}
+
+impl Matrix {
+    /// Safe if every combination that the target accepts has a verdict. An unsafe one is an answer too.
+    pub fn safety(&self) -> SafetyVerdict {
+        let verdicts = self.cells.iter().flat_map(|cell| &cell.result).map(|(trial, _)| trial.safety().verdict());
+        let answered = |verdict| if verdict == Verdict::Invalid { Verdict::Valid } else { verdict };
+        match combine(verdicts.map(|verdict| Tally::of(answered(verdict), None))).verdict {
+            Verdict::Valid => SafetyVerdict::Safe,
+            _ => SafetyVerdict::Unknown,
+        }
+    }
+
+    /// The number of combinations with each result.
+    pub fn summary(&self) -> String {
+        let [safe, refuted, unavailable, unknown, rejected] = ["safe", "unsafe", "unavailable", "unknown", "-"]
+            .map(|label| self.cells.iter().filter(|cell| cell.label() == label).count());
+        format!("{safe} safe, {refuted} unsafe, {unavailable} unavailable, {unknown} unknown, {rejected} rejected")
     }
 }
 
@@ -102,8 +131,9 @@ pub fn name_at(axes: &[Axis], position: usize) -> String {
 }
 
 /// Hunts every combination.
-pub fn explore(axes: &[Axis], load: &LoadVariant<'_>, trials: &TrialRunner) -> Result<Vec<Cell>, Failure> {
-    (0..cell_count(axes)).map(|position| explore_cell(axes, position, load, trials)).collect()
+pub fn explore(axes: Vec<Axis>, load: &LoadVariant<'_>, trials: &TrialRunner) -> Result<Matrix, Failure> {
+    let cells = (0..cell_count(&axes)).map(|position| explore_cell(&axes, position, load, trials));
+    Ok(Matrix { cells: cells.collect::<Result<_, _>>()?, axes })
 }
 
 /// Hunts the combination at `position`.

@@ -1,5 +1,6 @@
 //! A trial: one hunt, or one series of real runs, on one configuration.
 
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -100,6 +101,14 @@ pub struct PropertyResult {
 const SHRINK_BUDGET: Duration = Duration::from_secs(5);
 
 impl TrialRunner {
+    /// A runner that hunts each variant for `time`. Creates the validation's directory below `out`, with the scenario.
+    pub fn simulated(engine: &Engine, scenario: &Scenario, out: &Path, time: Duration) -> Result<TrialRunner, Failure> {
+        let directory = RunDir::create(engine, out, &format!("{}-validate", scenario.name))?;
+        duress_engine::files::write(&directory.scenario(), scenario.to_yaml().as_bytes())?;
+        let (engine, progress, started) = (engine.clone(), Arc::default(), Instant::now());
+        Ok(TrialRunner { engine, directory, time, progress, started, real: None })
+    }
+
     /// Whether a signal has stopped the validation.
     pub fn is_stopped(&self) -> bool {
         self.progress.stop.load(Ordering::Relaxed) || self.real.as_ref().is_some_and(|real| real.batch.is_stopped())

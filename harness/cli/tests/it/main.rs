@@ -19,6 +19,7 @@ mod hunt;
 mod json;
 mod library;
 mod model;
+mod obligations;
 mod output;
 mod planted_bugs;
 mod releases;

@@ -1,7 +1,7 @@
 //! Outputs of `hunt`, `replay` and `model`.
 
 use duress_checker_api::Verdict;
-pub(crate) use duress_engine::hunt::output::{CoverageRow, FindingRow, HuntOutput, OutcomeCounts};
+pub(crate) use duress_engine::hunt::output::{CoverageRow, HuntOutput, OutcomeCounts};
 use duress_engine::replay::cluster::ReplayTally;
 use serde::Serialize;
 

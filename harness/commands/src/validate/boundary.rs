@@ -9,9 +9,8 @@ use duress_validate::boundary::{Boundary, search};
 use duress_validate::{SafetyVerdict, TrialRunner};
 
 use super::ValidateArgs;
-use super::output::{finish, trial_json, trial_text};
+use super::output::{finish, trial_text};
 use crate::frontend::engine;
-use crate::json;
 
 /// Every value is tried with the same seed.
 pub(super) fn boundary(
@@ -25,19 +24,8 @@ pub(super) fn boundary(
             println!("{key}={value:<10} {}", safety.label());
         }
     };
-    let Boundary { key, safety, summary, safe, unsafe_value: broken, tried, counterexample, scenario } =
-        search(spec, &|set| args.variant(seed, set), trials, &show)?;
-    let steps: Vec<_> = tried
-        .iter()
-        .map(|(value, trial)| json::BoundaryRow { value: value.to_string(), trial: trial_json(trial) })
-        .collect();
-    let result = json::ValidateDetails {
-        key: Some(key.to_string()),
-        safe: Some(safe.as_ref().map(ToString::to_string)),
-        broken: Some(broken.as_ref().map(ToString::to_string)),
-        tried: Some(steps),
-        ..Default::default()
-    };
+    let boundary = search(spec, &|set| args.variant(seed, set), trials, &show)?;
+    let Boundary { key, safety, summary, tried, counterexample, scenario, .. } = &boundary;
     let counterexample = counterexample.map(|index| &tried[index]);
     if let Some((value, trial)) = counterexample.filter(|_| !args.scenario_args.json) {
         println!("\n{key}={value}:\n{}", trial_text(trial));
@@ -49,11 +37,11 @@ pub(super) fn boundary(
         name: &scenario.name,
         verdict: summary.clone(),
         outcome: Some(safety.verdict()),
-        subject: scenario::describe(&scenario),
+        subject: scenario::describe(scenario),
         findings: findings.collect(),
         facts: tried.iter().map(|(value, trial)| (value.clone(), trial.safety().label().to_owned())).collect(),
         scenario: scenario.to_yaml(),
         ..HtmlReport::default()
     };
-    finish(args, &scenario, trials, safety, &summary, page, &[], result)
+    finish(args, scenario, trials, (&boundary).into(), page, &[])
 }

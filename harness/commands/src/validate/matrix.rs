@@ -8,16 +8,16 @@ use duress_engine::{Failure, files, scenario};
 use duress_report::html::{HtmlReport, ListedRun};
 use duress_report::terminal;
 use duress_scenario::{Scenario, format_duration};
-use duress_validate::matrix::{Axis, Cell, cell_count, explore, parse};
+use duress_validate::matrix::{Axis, Cell, Matrix, cell_count, explore, parse};
 use duress_validate::{RealRun, SafetyVerdict, Trial, TrialRunner};
 use tabled::builder::Builder;
 
 use super::ValidateArgs;
-use super::output::{finish, trial_json};
+use super::output::{caveats_text, finish};
 use super::real::{counterexample_text, listed_run, rerun_command};
+use crate::console;
 use crate::frontend::engine;
 use crate::matrix_svg::svg;
-use crate::{console, json};
 
 pub(super) fn matrix(
     args: &ValidateArgs,
@@ -34,46 +34,32 @@ pub(super) fn matrix(
         };
         println!("{}\nTesting {count} combinations {each} each\n", scenario::describe(scenario));
     }
-    let cells = explore(&axes, &|set| args.variant(scenario.seed, set), trials)?;
+    let matrix = explore(axes, &|set| args.variant(scenario.seed, set), trials)?;
+    let Matrix { axes, cells, .. } = &matrix;
     if let Some(first) = cells.first().filter(|_| cells.iter().all(|cell| cell.result.is_err())) {
         trials.directory.discard();
         return Err(Failure::Usage(format!(
             "--matrix: every combination was rejected, so nothing was tested\n{}: {}",
-            cell_name(&axes, first),
+            cell_name(axes, first),
             first.summary()
         )));
     }
-    let text = table(&axes, &cells);
-    let drawn = svg(&axes, &cells.iter().map(Cell::label).collect::<Vec<_>>());
+    let text = table(axes, cells);
+    let drawn = svg(axes, &cells.iter().map(Cell::label).collect::<Vec<_>>());
     files::write(&trials.directory.path().join("matrix.svg"), drawn.as_bytes())?;
-    let count = |word| cells.iter().filter(|cell| cell.label() == word).count();
-    let summary = format!(
-        "{} safe, {} unsafe, {} unavailable, {} unknown, {} rejected",
-        count("safe"),
-        count("unsafe"),
-        count("unavailable"),
-        count("unknown"),
-        count("-")
-    );
     if !args.scenario_args.json {
         println!("{text}\n");
-        for cell in &cells {
+        for cell in cells {
             match &cell.result {
-                Err(reason) => println!("{}:\n  rejected: {reason}\n", cell_name(&axes, cell)),
+                Err(reason) => println!("{}:\n  rejected: {reason}\n", cell_name(axes, cell)),
                 Ok((trial, _)) if findings_text(trial).is_empty() => {}
-                Ok((trial, _)) => println!("{}:\n{}", cell_name(&axes, cell), findings_text(trial)),
+                Ok((trial, _)) => println!("{}:\n{}", cell_name(axes, cell), findings_text(trial)),
             }
         }
     }
     let known = cells.iter().filter_map(|cell| cell.result.as_ref().ok());
-    // Unsafe cells are a valid answer for a matrix. Only an unknown cell makes it inconclusive.
-    let safety = if known.clone().any(|(trial, _)| trial.safety() == SafetyVerdict::Unknown) {
-        SafetyVerdict::Unknown
-    } else {
-        SafetyVerdict::Safe
-    };
     let listed = |cell: &Cell| ListedRun {
-        name: cell_name(&axes, cell),
+        name: cell_name(axes, cell),
         verdict: cell
             .result
             .as_ref()
@@ -85,8 +71,8 @@ pub(super) fn matrix(
     };
     let page = HtmlReport {
         name: &scenario.name,
-        verdict: summary.clone(),
-        outcome: Some(safety.verdict()),
+        verdict: matrix.summary(),
+        outcome: Some(matrix.safety().verdict()),
         subject: scenario::describe(scenario),
         listed: cells.iter().map(listed).collect(),
         findings: known
@@ -95,17 +81,7 @@ pub(super) fn matrix(
         scenario: scenario.to_yaml(),
         ..HtmlReport::default()
     };
-    let cells: Vec<_> = cells.iter().map(|cell| cell_json(&axes, cell)).collect();
-    finish(
-        args,
-        scenario,
-        trials,
-        safety,
-        &summary,
-        page,
-        &[],
-        json::ValidateDetails { cells: Some(cells), ..Default::default() },
-    )
+    finish(args, scenario, trials, (&matrix).into(), page, &[])
 }
 
 fn worst_run(cell: &Cell) -> Option<&RealRun> {
@@ -127,6 +103,9 @@ fn findings_text(trial: &Trial) -> String {
             None => text.extend(run.directory.iter().map(|stored| format!("    Rerun: {}\n", rerun_command(stored)))),
         }
     }
+    if trial.safety() == SafetyVerdict::Unknown {
+        text += &caveats_text(trial);
+    }
     for one in &trial.findings {
         let _ = writeln!(text, "  {}: {}", one.property, one.summary());
         if console::options().verbose {
@@ -135,17 +114,6 @@ fn findings_text(trial: &Trial) -> String {
         let _ = writeln!(text, "    Replay: {}", one.replay(engine()));
     }
     text
-}
-
-fn cell_json(axes: &[Axis], cell: &Cell) -> json::CellRow {
-    let settings = axes.iter().zip(&cell.settings).map(|(axis, value)| (axis.name.clone(), value.clone())).collect();
-    let costs = cell.costs().map(|costs| json::CostRow {
-        read_ms: costs.read_ms,
-        change_ms: costs.write_ms,
-        longest_outage_ms: costs.outage_ms,
-    });
-    let trial = cell.result.as_ref().ok().map(|(trial, _)| trial_json(trial));
-    json::CellRow { settings, came: cell.label().to_string(), words: cell.summary().to_string(), costs, trial }
 }
 
 fn table(axes: &[Axis], cells: &[Cell]) -> String {

@@ -8,13 +8,12 @@ pub(crate) mod real;
 mod shard;
 
 use std::process::ExitCode;
-use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use clap::Args;
 use duress_artifacts::html::{guarantees, html_finding};
 use duress_core::plugin::Rule;
-use duress_engine::{Failure, RunDir, files, program, scenario};
+use duress_engine::{Failure, RunDir, program, scenario};
 use duress_report::html::HtmlReport;
 use duress_report::text::shell_path;
 use duress_scenario::{Scenario, format_duration};
@@ -22,11 +21,10 @@ use duress_validate::assessment::{Assessment, Progress, assess};
 use duress_validate::service_levels::ServiceLevelObjective;
 use duress_validate::{SafetyVerdict, Trial, TrialRunner, service_levels};
 
-use self::output::{finish, level_json, level_text, trial_json, trial_text};
+use self::output::{finish, level_text, trial_text};
 use self::real::{BackendArgs, MAX_RUNS, RunPlan, listed_run, needs_real_runs};
 use crate::args::{ReportArgs, ScenarioArgs};
 use crate::frontend::engine;
-use crate::json;
 use crate::shard::ShardArgs;
 use crate::{hunt, options};
 
@@ -147,22 +145,12 @@ pub(crate) fn validate(args: &ValidateArgs) -> Result<ExitCode, Failure> {
     let plan = args.run_plan(&scenario, time)?;
     let many = args.matrix.is_some() || args.minimize.is_some();
     let time = time.unwrap_or(if many { DEFAULT_TIMES.0 } else { DEFAULT_TIMES.1 });
-    let progress = Arc::new(duress_hunt::HuntProgress::default());
-    if plan.is_none() {
-        hunt::live::stop_on_signal(progress.clone())?;
+    let mut trials = TrialRunner::simulated(engine(), &scenario, &args.scenario_args.out, time)?;
+    trials.real = plan.map(|plan| plan.start(&trials.directory)).transpose()?;
+    if trials.real.is_none() {
+        hunt::live::stop_on_signal(trials.progress.clone())?;
         hunt::live::show_one_panic();
     }
-    let directory = RunDir::create(engine(), &args.scenario_args.out, &format!("{}-validate", scenario.name))?;
-    files::write(&directory.scenario(), scenario.to_yaml().as_bytes())?;
-    let real = plan.map(|plan| plan.start(&directory)).transpose()?;
-    let trials = TrialRunner {
-        engine: engine().clone(),
-        directory: directory.clone(),
-        time,
-        progress,
-        started: Instant::now(),
-        real,
-    };
     if let Some(shard) = shard {
         return shard.run(args, scenario.seed, &trials);
     }
@@ -186,8 +174,8 @@ pub(crate) fn validate(args: &ValidateArgs) -> Result<ExitCode, Failure> {
         }
         Progress::TrialFinished(trial) => println!("{}", trial_text(trial)),
     };
-    let Assessment { safety, summary, rules, trials: completed, model_check: model_summary, levels } =
-        assess(&scenario, &workloads(args, &scenario), &args.promise, &args.needs, &trials, &show)?;
+    let assessment = assess(&scenario, &workloads(args, &scenario), &args.promise, &args.needs, &trials, &show)?;
+    let Assessment { safety, summary, rules, trials: completed, model_check: model_summary, levels } = &assessment;
     if !args.scenario_args.json {
         if let Some(model_summary) = &model_summary {
             println!("Model check of a small cluster:\n  {}\n", model_summary.replace('\n', "\n  "));
@@ -197,23 +185,8 @@ pub(crate) fn validate(args: &ValidateArgs) -> Result<ExitCode, Failure> {
             println!("Service-level objectives:\n{levels}");
         }
     }
-    let page = page(&scenario, &directory, &summary, &completed, safety, &rules);
-    finish(
-        args,
-        &scenario,
-        &trials,
-        safety,
-        &summary,
-        page,
-        &completed,
-        json::ValidateDetails {
-            rules: Some(rules.iter().map(as_json).collect()),
-            trials: Some(completed.iter().map(trial_json).collect()),
-            levels: Some(levels.iter().map(level_json).collect()),
-            proof: Some(model_summary.as_ref().map(ToString::to_string)),
-            ..Default::default()
-        },
-    )
+    let page = page(&scenario, &trials.directory, summary, completed, *safety, rules);
+    finish(args, &scenario, &trials, (&assessment).into(), page, completed)
 }
 
 /// The scenario, plus a variant with the lock workload if the user chose no workload and the target supports locks.
@@ -240,10 +213,6 @@ fn rules_text(rules: &[Rule]) -> String {
     if all.is_empty() { "Static rules: no problems found.\n\n".into() } else { format!("{all}\n") }
 }
 
-fn as_json(rule: &Rule) -> json::RuleRow {
-    json::RuleRow { breaks: rule.breaks, what: rule.what.to_string(), why: rule.why.to_string(), ..Default::default() }
-}
-
 fn page<'a>(
     scenario: &'a Scenario,
     directory: &RunDir,
@@ -260,6 +229,7 @@ fn page<'a>(
             .into_iter()
             .map(move |property| (format!("{}, {}", trial.name, property.name), property.summary))
     });
+    let caveats = completed.iter().flat_map(|trial| trial.caveats.clone());
     HtmlReport {
         name: &scenario.name,
         verdict: summary.to_owned(),
@@ -271,7 +241,7 @@ fn page<'a>(
             .flat_map(|trial| trial.findings.iter().map(|one| html_finding(engine(), one, trial.hunt_result.runs)))
             .collect(),
         listed: completed.iter().flat_map(|trial| &trial.real_runs).map(|run| listed_run(run, directory)).collect(),
-        facts: rules.iter().map(rule).chain(properties).collect(),
+        facts: rules.iter().map(rule).chain(properties).chain(caveats).collect(),
         commands: vec![(
             "Search longer",
             format!("{} hunt {} --time-limit 10m", program::name(), shell_path(&directory.scenario())),

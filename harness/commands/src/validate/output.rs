@@ -4,47 +4,39 @@ use std::process::ExitCode;
 
 use duress_artifacts::ci::{relative_path, target_line};
 use duress_artifacts::html;
-use duress_checker_api::Results;
+use duress_checker_api::{Results, Verdict};
 use duress_engine::hunt::Finding;
-use duress_engine::{Failure, exit, files};
+use duress_engine::{Failure, exit};
 use duress_hunt::{Property, statistics};
 use duress_report::ci::{CiCheck, CiRun};
 use duress_report::html::HtmlReport;
 use duress_scenario::Scenario;
+use duress_validate::output::ValidateOutput;
 use duress_validate::service_levels::LevelMeasurement;
 use duress_validate::{PropertyResult, SafetyVerdict, Trial, TrialRunner};
 
 use super::ValidateArgs;
-use super::real::{counterexample_text, rerun_command, run_json, unknown_runs_text};
+use super::real::{counterexample_text, rerun_command, unknown_runs_text};
 use crate::frontend::engine;
-use crate::json;
 use crate::{console, reports};
 
 /// Finishes any kind of validation: writes the HTML report, prints the summary, and publishes the CI reports.
-#[expect(clippy::too_many_arguments, reason = "each argument is a separate part of the output")]
 pub(super) fn finish(
     args: &ValidateArgs,
     scenario: &Scenario,
-    TrialRunner { directory, started, .. }: &TrialRunner,
-    safety: SafetyVerdict,
-    description: &str,
+    runner: &TrialRunner,
+    mut output: ValidateOutput,
     page: HtmlReport<'_>,
     trials: &[Trial],
-    details: json::ValidateDetails,
 ) -> Result<ExitCode, Failure> {
+    let directory = &runner.directory;
     if !args.reports.no_report {
         html::store(engine(), &page, directory);
     }
     let report = directory.report().is_file().then(|| directory.report());
+    output.report = report.as_ref().map(|path| path.to_string_lossy().into_owned());
+    let (verdict, description) = (output.verdict, &output.summary);
     if args.scenario_args.json {
-        let report = report.as_ref().map(|path| path.to_string_lossy().into_owned());
-        let output = json::ValidateOutput {
-            verdict: safety.verdict(),
-            came: safety.label().into(),
-            summary: description.into(),
-            report,
-            details,
-        };
         console::json(Some(scenario), &output);
     } else {
         println!("{description}");
@@ -62,7 +54,7 @@ pub(super) fn finish(
     guarantees.extend(failed_run.iter().flat_map(|run| &run.results).flat_map(CiCheck::from_results));
     let rerun = failed_run.and_then(|run| run.directory.as_ref()).map(rerun_command);
     if guarantees.is_empty() {
-        let (verdict, summary) = (safety.verdict(), description.to_owned());
+        let summary = description.to_owned();
         guarantees.push(CiCheck { name: "safe".into(), verdict, class: None, summary, explanation: Vec::new() });
     }
     let ci_report = CiRun {
@@ -77,18 +69,10 @@ pub(super) fn finish(
         attachments: report.iter().map(|file| file.display().to_string()).collect(),
         seconds: trials.iter().map(|trial| trial.hunt_result.elapsed.as_secs_f64()).sum(),
     };
-    // `duress serve` lists the validation from this file.
-    let findings: Vec<_> = found().map(json::FindingRow::from).collect();
-    let results = serde_json::json!({
-        "verdict": safety.verdict(),
-        "summary": description,
-        "elapsed_s": started.elapsed().as_secs_f64(),
-        "findings": findings,
-    });
-    files::write(&directory.path().join("validate.json"), format!("{results:#}\n").as_bytes())?;
-    Ok(match reports::publish_with_exit_code(&args.reports, &[ci_report], safety.verdict(), args.scenario_args.json) {
-        code if safety == SafetyVerdict::Safe => code,
-        _ => exit::code_for(safety.verdict()),
+    output.store(runner)?;
+    Ok(match reports::publish_with_exit_code(&args.reports, &[ci_report], verdict, args.scenario_args.json) {
+        code if verdict == Verdict::Valid => code,
+        _ => exit::code_for(verdict),
     })
 }
 
@@ -127,30 +111,21 @@ pub(super) fn trial_text(trial: &Trial) -> String {
     }
     text += &unknown_runs_text(&trial.real_runs);
     let hunt = &trial.hunt_result;
-    text + &format!("  {}\n", statistics::describe(hunt.failed, hunt.failed + hunt.clean()))
+    text += &caveats_text(trial);
+    // The varied runs bound nothing about a scenario that has no verdict as written.
+    if trial.doubt.is_none() {
+        text += &format!("  {}\n", statistics::describe(hunt.failed, hunt.failed + hunt.clean()));
+    }
+    text
 }
 
-pub(super) fn trial_json(trial: &Trial) -> json::TrialRow {
-    let property_row = |PropertyResult { name, held, summary: description }: PropertyResult| {
-        let found =
-            trial.findings.iter().find(|violation| violation.property.name() == name).map(json::FindingRow::from);
-        json::PropertyRow { name: name.to_string(), kept: held, words: description.to_string(), finding: found }
-    };
-    json::TrialRow {
-        name: trial.name.to_string(),
-        runs: trial.hunt_result.runs,
-        came: trial.safety().label().to_string(),
-        promises: trial.properties().into_iter().map(property_row).collect(),
-        real_runs: (!trial.real_runs.is_empty()).then(|| trial.real_runs.iter().map(run_json).collect()),
-    }
+/// How the runs of a hunt differ from the scenario, and why some have no verdict.
+pub(super) fn caveats_text(trial: &Trial) -> String {
+    trial.caveats.iter().map(|(label, text)| format!("  {label}: {text}\n")).collect()
 }
 
 pub(super) fn level_text(level: &LevelMeasurement) -> String {
     format!("  {:<7}  {:<21}  {}\n", result_label(level.met), level.level, level.summary)
-}
-
-pub(super) fn level_json(level: &LevelMeasurement) -> json::LevelRow {
-    json::LevelRow { level: level.level.to_string(), kept: level.met, words: level.summary.to_string() }
 }
 
 #[cfg(test)]

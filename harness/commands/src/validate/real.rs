@@ -1,5 +1,6 @@
 //! The options, progress and output of real runs, shared by `validate`, `compare` and `classify`.
 
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
@@ -9,7 +10,7 @@ use duress_artifacts::html;
 use duress_checker_api::{Report, Verdict, text};
 use duress_deploy_api::Backend;
 use duress_engine::real::{self, Batch, BatchRun, Keep};
-use duress_engine::{Failure, RunDir, SIM, assemble, program, program_sim};
+use duress_engine::{Failure, RunDir, SIM, assemble, check, program, program_sim};
 use duress_report::ci::outcome_name;
 use duress_report::html::ListedRun;
 use duress_report::terminal;
@@ -18,7 +19,7 @@ use duress_scenario::Scenario;
 use duress_validate::{RealRun, RealRunner};
 
 use crate::frontend::engine;
-use crate::{backends, console, hunt, json};
+use crate::{backends, console, hunt};
 
 /// Maximum number of lines of a counterexample without `--verbose`.
 const MAX_LINES: usize = 4;
@@ -148,21 +149,14 @@ pub(super) fn counterexample_text(report: &Report, run: &RealRun) -> String {
     lines.iter().chain(&rerun).map(|line| ["    ", line, "\n"].concat()).collect()
 }
 
-/// The reasons that runs were inconclusive.
+/// The reasons that runs were inconclusive, and each unmet obligation once.
 pub(super) fn unknown_runs_text(runs: &[RealRun]) -> String {
-    let unknown = runs.iter().filter(|run| run.verdict() == Verdict::Unknown && run.directory.is_some());
-    unknown.map(|run| format!("  {}, seed {}: {}\n", run.name, run.seed, run.summary())).collect()
-}
-
-pub(crate) fn run_json(run: &RealRun) -> json::RealRunRow {
-    json::RealRunRow {
-        name: run.name.clone(),
-        seed: run.seed,
-        verdict: run.verdict(),
-        summary: run.summary(),
-        directory: run.directory.as_ref().map(|directory| directory.path().display().to_string()),
-        elapsed_s: run.elapsed.as_secs_f64(),
-    }
+    let unknown = || runs.iter().filter(|run| run.verdict() == Verdict::Unknown && run.directory.is_some());
+    let reasons = unknown().map(|run| format!("  {}, seed {}: {}\n", run.name, run.seed, run.summary()));
+    let decisions = unknown().filter_map(|run| check::stored_decision(run.directory.as_ref()?));
+    let unmet = decisions.flat_map(|decision| decision.unmet);
+    let remedies: BTreeSet<String> = unmet.map(|one| format!("  Unmet: {}. {}\n", one.name, one.remedy)).collect();
+    reasons.chain(remedies).collect()
 }
 
 /// A run's row in the HTML report of `parent`.

@@ -9,7 +9,7 @@ mod verdict;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use duress_checker_api::{Report, Verdict};
+use duress_checker_api::{Report, Tally, Verdict, combine};
 use duress_configs::sandbox::{Deployment, Failover};
 use duress_configs::{Analysis, Finding, Guarantee, Product};
 use duress_engine::{Engine, Failure, scenario};
@@ -179,7 +179,8 @@ impl TestResults {
     /// The verdict on the configuration.
     pub fn verdict(&self) -> Verdict {
         let required = self.checks.iter().filter(|result| result.required).map(|result| result.status.verdict());
-        required.chain(self.other_violations.iter().map(|_| Verdict::Invalid)).max().unwrap_or(Verdict::Unknown)
+        let claims = required.chain(self.other_violations.iter().map(|_| Verdict::Invalid));
+        combine(claims.map(|verdict| Tally::of(verdict, None))).verdict
     }
 }
 

@@ -84,6 +84,19 @@ fn two_masters_are_a_split_brain_unless_they_are_shards() {
     run.assert_verdict("split-brain", Verdict::Valid);
 }
 
+#[requires("userns", "redis-server")]
+#[test]
+fn a_misspelled_update_is_not_valid() {
+    let client = r#"target.client={redis: {append: "RPUSHH {key} {value}", read: "LRANGE {key} 0 -1"}}"#;
+    on_redis("run", &[client, "workload={kind: list-append, rate: 100}"]).assert_verdict("updates", Verdict::Unknown);
+}
+
+#[test]
+fn a_final_check_may_not_leave_a_group_uncompared() {
+    let check = r"target.final_checks.sums.run={command: [sums], match: '(\w+) sum=(\d+)'}";
+    on_redis("run", &[check]).assert_error(255, &["has several groups"]);
+}
+
 #[test]
 fn a_fault_after_the_last_operation_is_still_injected() {
     let late =

@@ -18,6 +18,7 @@ use self::render::ConfigAssessment;
 use super::ValidateArgs;
 use super::real::BackendArgs;
 use crate::args::ScenarioArgs;
+use crate::frontend::engine;
 use crate::{console, reports};
 
 #[derive(Debug, Args)]
@@ -130,7 +131,10 @@ pub(super) fn add_hint(args: &ValidateArgs, failure: Failure) -> Failure {
     }
 }
 
-/// Refuses the options that only apply to scenarios.
+/// Options that only tune runs. They cannot change the result of the static rules.
+const RUN_TUNING: [&str; 6] = ["--concurrency", "--rate", "--seed", "--runs-dir", "--time-limit", "--duration"];
+
+/// Refuses the options that only apply to scenarios, or warns of those that cannot affect the verdict.
 fn refuse_scenario_options(args: &ValidateArgs, path: &Path, product: Product) -> Result<(), Failure> {
     // No `..` in these patterns: a new option must be either used or refused here.
     let ValidateArgs {
@@ -189,8 +193,12 @@ fn refuse_scenario_options(args: &ValidateArgs, path: &Path, product: Product) -
         ("--dependency", !needs.is_empty(), false),
     ];
     let refused = options.into_iter().filter(|(_, given, accepted)| *given && !(file.run && *accepted));
-    let names: Vec<&str> = refused.map(|(name, ..)| name).collect();
+    let (ignored, names): (Vec<&str>, Vec<&str>) =
+        refused.map(|(name, ..)| name).partition(|name| !file.run && RUN_TUNING.contains(name));
     if names.is_empty() {
+        if !ignored.is_empty() {
+            engine().warn(&format!("warning: ignoring {}, because nothing is run without --run", ignored.join(", ")));
+        }
         return Ok(());
     }
     let reason = match file.run {

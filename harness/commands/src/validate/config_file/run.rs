@@ -7,7 +7,7 @@ use std::time::Instant;
 use duress_artifacts::html;
 use duress_configs::Analysis;
 use duress_configs::sandbox::{self, DeployError, Programs};
-use duress_engine::{Failure, RunDir, files, real, scenario};
+use duress_engine::{Failure, RunDir, real, scenario};
 use duress_scenario::Options;
 use duress_validate::guarantees::{Check, TestPlan};
 
@@ -16,7 +16,7 @@ use super::run_report::{RunReport, deployment_text};
 use crate::frontend::engine;
 use crate::validate::ValidateArgs;
 use crate::validate::real::RunPlan;
-use crate::{console, json, reports};
+use crate::{console, reports};
 
 /// The only backend whose nodes are sure to have the programs that were found on this machine.
 pub(super) const BACKEND: &str = "local";
@@ -67,12 +67,6 @@ pub(super) fn run(
         console::print_path("\nScenarios and runs", directory.path());
         page.iter().for_each(|file| console::print_path("Report", file));
     }
-    // `duress serve` lists the validation from this file.
-    let mut stored = json::to_value(&output);
-    let violated =
-        results.checks.iter().filter_map(|result| Some((result.check, &result.counterexample.as_ref()?.report)));
-    stored["findings"] = violated.map(|(check, found)| serde_json::json!({"property": check.id(), "summary": found.summary, "story": found.explanation})).collect();
-    stored["elapsed_s"] = started.elapsed().as_secs_f64().into();
-    files::write(&directory.path().join("validate.json"), format!("{stored:#}\n").as_bytes())?;
+    output.store_tested(&results, &directory, started.elapsed())?;
     Ok(reports::publish_with_exit_code(&args.reports, &report.ci_reports(), results.verdict(), common.json))
 }

@@ -15,7 +15,7 @@ use duress_validate::guarantees::{CheckResult, Counterexample, Status, TestResul
 use tabled::builder::Builder;
 
 use super::render::{class_of, printable, safety_name, sentence};
-use crate::validate::real::{counterexample_text, listed_run, rerun_command, run_json, unknown_runs_text};
+use crate::validate::real::{counterexample_text, listed_run, rerun_command, unknown_runs_text};
 use crate::{console, json};
 
 /// The limit on the overrides that the text lists. JSON has all of them.
@@ -184,7 +184,7 @@ impl RunReport<'_> {
             details: json::ValidateDetails {
                 tested: Some(self.results.checks.iter().map(tested).collect()),
                 overrides: Some(self.deployment.overrides.iter().map(overridden).collect()),
-                real_runs: Some(self.results.runs.iter().map(run_json).collect()),
+                real_runs: Some(self.results.runs.iter().map(Into::into).collect()),
                 ..details
             },
         }

@@ -1,0 +1,65 @@
+//! Writes `validate.json`, from which `duress serve` lists a validation.
+
+use std::time::Duration;
+
+use duress_checker_api::Verdict;
+use duress_engine::hunt::output::FindingRow;
+use duress_engine::{Failure, RunDir, files};
+use serde::Serialize;
+
+use super::ValidateOutput;
+use crate::TrialRunner;
+use crate::guarantees::TestResults;
+
+#[derive(Serialize)]
+struct Stored<Head, Finding> {
+    #[serde(flatten)]
+    head: Head,
+    elapsed_s: f64,
+    findings: Vec<Finding>,
+}
+
+impl<Head: Serialize, Finding: Serialize> Stored<Head, Finding> {
+    fn write(&self, directory: &RunDir) -> Result<(), Failure> {
+        files::write(&directory.path().join("validate.json"), format!("{:#}\n", serde_json::json!(self)).as_bytes())
+    }
+}
+
+#[derive(Serialize)]
+struct Headline<'a> {
+    verdict: Verdict,
+    summary: &'a str,
+}
+
+#[derive(Serialize)]
+struct ViolatedGuarantee<'a> {
+    property: &'static str,
+    summary: &'a str,
+    story: &'a [String],
+}
+
+impl ValidateOutput {
+    /// Stores the validation of a scenario in the directory of its trials. The findings are those of an assessment: in a
+    /// matrix or a boundary search, unsafe values are part of the answer.
+    pub fn store(&self, trials: &TrialRunner) -> Result<(), Failure> {
+        let properties = self.details.trials.iter().flatten().flat_map(|trial| &trial.promises);
+        let findings: Vec<&FindingRow> = properties.filter_map(|property| property.finding.as_ref()).collect();
+        let head = Headline { verdict: self.verdict, summary: &self.summary };
+        let stored = Stored { head, elapsed_s: trials.started.elapsed().as_secs_f64(), findings };
+        stored.write(&trials.directory)
+    }
+
+    /// Stores the test of a configuration file on real servers.
+    pub fn store_tested(&self, results: &TestResults, directory: &RunDir, elapsed: Duration) -> Result<(), Failure> {
+        let findings = results.checks.iter().filter_map(|result| {
+            let report = &result.counterexample.as_ref()?.report;
+            Some(ViolatedGuarantee {
+                property: result.check.id(),
+                summary: &report.summary,
+                story: &report.explanation,
+            })
+        });
+        let stored = Stored { head: self, elapsed_s: elapsed.as_secs_f64(), findings: findings.collect() };
+        stored.write(directory)
+    }
+}
