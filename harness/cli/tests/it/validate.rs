@@ -7,7 +7,8 @@ use crate::support::{Workspace, printed};
 #[test]
 fn only_overlapping_quorums_are_safe() {
     let out = tempfile::tempdir().unwrap();
-    let matrix = ["--matrix", "read_quorum=1..3,write_quorum=1..3"];
+    // Every cell also runs the scenario as written, so that must be cheap.
+    let matrix = ["--matrix", "read_quorum=1..3,write_quorum=1..3", "--rate", "100", "--duration", "5s"];
     let requested = ["validate", "--target", "quorum", "--nodes", "3", "--seed", "1", "--time-limit", "1s", "--json"];
     let output = run_into(&[&requested[..], &matrix].concat(), out.path());
     let text: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
