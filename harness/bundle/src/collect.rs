@@ -124,6 +124,8 @@ fn process_finding(engine: &Engine, file: &Path, header: ReproHeader) -> Result<
         return whole_directory(engine, &run, BTreeMap::new());
     }
     let (text, name) = (String::from_utf8_lossy(&files::read(file)?).into_owned(), file.display().to_string());
+    let checkout = std::env::current_dir().and_then(|path| path.canonicalize()).ok();
+    let text = checkout.and_then(|checkout| header.in_checkout(&text, &checkout)).unwrap_or(text);
     let scenario = Scenario::parse_stored(&text, &name, &engine.definitions());
     let scenario = scenario.map_err(|error| Failure::Usage(error.to_string()))?;
     let fingerprint = header.simulation.as_ref().map(|fingerprint| format!("{:#}\n", serde_json::json!(fingerprint)));

@@ -119,7 +119,7 @@ struct RerunArgs {
 }
 
 /// The directory of regression seeds. The user opts in by creating it.
-const REGRESSIONS: &str = "duress-seeds";
+pub(crate) const REGRESSIONS: &str = "duress-seeds";
 
 impl HuntArgs {
     fn request(&self, scenario: &Scenario) -> Result<HuntRequest, Failure> {

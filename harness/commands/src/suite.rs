@@ -15,7 +15,7 @@ use crate::check::input::size;
 use crate::frontend::engine;
 use crate::json;
 use crate::shard::{Preflight, ShardArgs};
-use crate::{console, report_files, reports};
+use crate::{console, hunt, report_files, reports};
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -102,9 +102,11 @@ pub(crate) fn suite(args: &SuiteArgs) -> Result<ExitCode, Failure> {
         resume: args.resume,
         known: Vec::new(),
         out: args.out.clone(),
+        regressions: Some(PathBuf::from(hunt::REGRESSIONS)).filter(|folder| folder.is_dir()),
         html_report: !no_report,
         ci_reports: junit.is_some() || sarif.is_some() || markdown.is_some(),
     };
+    hunt::live::show_one_panic();
     let show = |progress: Progress<'_>| show_progress(args, progress);
     let (outcome, shard) = match args.shard.shard {
         None => (duress_suite::run(engine(), suite, &options, &show)?, None),

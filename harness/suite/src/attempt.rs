@@ -6,10 +6,14 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use duress_artifacts::hunt::{rerun_command, store_pages};
 use duress_artifacts::messages::violation_diagram;
 use duress_artifacts::{counterexample, html};
 use duress_checker_api::{Class, Verdict};
+use duress_deploy_api::Backend;
+use duress_engine::hunt::{Hunt, HuntRequest};
 use duress_engine::real::{self, LaunchOptions};
+use duress_engine::scenario::duration;
 use duress_engine::simulation::{self, simulator};
 use duress_engine::{Engine, Failure, Frontend, Interrupt, Interruption, RunDir, RunResults, assemble, check, program};
 use duress_hunt::Case;
@@ -18,7 +22,7 @@ use duress_scenario::Scenario;
 use duress_sim::SimOutcome;
 
 use crate::file::Entry;
-use crate::hunt;
+use crate::options::Options;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The stack of a main thread, on which the same run executes outside a suite.
@@ -43,11 +47,11 @@ pub(crate) struct Outcome {
 }
 
 /// Connects the engine of one attempt to the suite.
-pub(crate) struct EntryFrontend {
+struct EntryFrontend {
     suite: Engine,
     name: String,
     /// The handle of the cluster or hunt, once it has started.
-    pub(crate) active: OnceLock<Arc<dyn Interrupt>>,
+    active: OnceLock<Arc<dyn Interrupt>>,
 }
 
 impl Frontend for EntryFrontend {
@@ -65,26 +69,28 @@ impl Frontend for EntryFrontend {
     }
 }
 
-/// Runs or hunts `scenario`, which has a seed, and stores the results in `out`. Each increment of `stops` interrupts it
-/// once. A simulation or a checker cannot be interrupted and has nothing to clean up, so its thread is abandoned.
+/// Runs or hunts `scenario`, which has a seed, and stores the results. Each increment of `stops` interrupts it once. A
+/// simulation or a checker cannot be interrupted and has nothing to clean up, so its thread is abandoned.
 pub(crate) fn attempt(
     engine: &Engine,
     entry: &Entry,
     scenario: &Scenario,
-    out: &Path,
+    options: &Options,
     stops: &AtomicU32,
 ) -> Result<Outcome, Failure> {
     let backend = entry.backend(engine, scenario)?;
-    let is_abandonable = backend.is_none() && entry.hunt.is_none();
+    // The first request ends a hunt or a cluster gracefully, and the second kills a cluster.
+    let max_forwarded = if backend.is_some() { 2 } else { u32::from(entry.hunt.is_some()) };
     let frontend = Arc::new(EntryFrontend { suite: engine.clone(), name: entry.name.clone(), active: OnceLock::new() });
     let (sender, receiver) = mpsc::channel();
     let execute = {
         let (engine, frontend) = (engine.clone().with_frontend(frontend.clone()), frontend.clone());
-        let (entry, scenario, out) = (entry.clone(), scenario.clone(), out.to_owned());
+        let (entry, scenario) = (entry.clone(), scenario.clone());
+        let (out, regressions) = (options.out.clone(), options.regressions.clone());
         move || {
             let rerun = entry.run_command(&scenario);
             let _ = sender.send(match (&entry.hunt, backend) {
-                (Some(limit), _) => hunt::hunt(&entry, &scenario, limit, &out, &frontend),
+                (Some(limit), _) => hunt(&engine, &entry, &scenario, limit, out, regressions, &frontend),
                 (None, Some(backend)) => run_processes(&engine, backend, &scenario, &out, rerun),
                 (None, None) => run_machines(&engine, &scenario, &out, rerun),
             });
@@ -101,10 +107,10 @@ pub(crate) fn attempt(
             Err(RecvTimeoutError::Timeout) => {}
         }
         let effect = frontend.active.get().map(|active| active.interrupt());
-        forwarded += u32::from(effect.is_some());
-        if is_abandonable || effect == Some(Interruption::Checking) {
-            return Err(Failure::Interrupted("The run was stopped before it had a verdict.".into()));
+        if forwarded == max_forwarded || effect == Some(Interruption::Checking) && entry.hunt.is_none() {
+            return Err(Failure::Interrupted("Stopped before there was a verdict.".into()));
         }
+        forwarded += u32::from(effect.is_some());
     }
 }
 
@@ -124,7 +130,7 @@ fn run_machines(engine: &Engine, scenario: &Scenario, out: &Path, rerun: String)
 
 fn run_processes(
     engine: &Engine,
-    backend: &dyn duress_deploy_api::Backend,
+    backend: &dyn Backend,
     scenario: &Scenario,
     out: &Path,
     rerun: String,
@@ -134,6 +140,44 @@ fn run_processes(
     let report = |checked: &RunResults| html::page(engine, checked, &directory, scenario, rerun.clone(), String::new());
     let checked = real::execute(engine, backend, &directory, scenario, LaunchOptions::QUIET, report)?;
     Ok(Outcome::of_run(&checked, &directory, rerun))
+}
+
+fn hunt(
+    engine: &Engine,
+    entry: &Entry,
+    scenario: &Scenario,
+    limit: &str,
+    out: PathBuf,
+    regressions: Option<PathBuf>,
+    frontend: &EntryFrontend,
+) -> Result<Outcome, Failure> {
+    let mut request = HuntRequest::new(engine, scenario, entry.world.as_deref())?;
+    request.source = Some(entry.scenario.clone());
+    request.options.time = Some(duration("hunt:", limit)?);
+    (request.options.out, request.options.regressions) = (Some(out), regressions);
+    let hunt = Hunt::new(engine, scenario, &request, &|_| {})?;
+    let _ = frontend.active.set(hunt.interrupter());
+    let hunt = hunt.run()?;
+    store_pages(engine, &hunt);
+    let (conclusion, totals) = (hunt.conclusion(), hunt.totals());
+    let first = totals.findings.first();
+    let summary = match first {
+        Some(finding) => finding.summary.clone(),
+        None if conclusion.verdict == Verdict::Valid => totals.statistics(),
+        None if hunt.interrupted => format!("Stopped early: {}", totals.statistics()),
+        None => hunt.headline(),
+    };
+    Ok(Outcome {
+        verdict: conclusion.verdict,
+        class: conclusion.class,
+        summary,
+        violated: totals.findings.iter().map(|finding| finding.property.clone()).collect(),
+        counterexample: first.map(|finding| finding.counterexample.clone()).unwrap_or_default(),
+        rerun: first.map_or_else(|| rerun_command(&hunt), |finding| hunt.replay_command(finding)),
+        report: hunt.directory.as_ref().and_then(html::stored_report),
+        repro: first.map(|finding| finding.repro.clone()),
+        nondeterministic_seed: hunt.divergence.as_ref().map(|divergence| divergence.seed),
+    })
 }
 
 impl Outcome {

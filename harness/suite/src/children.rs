@@ -1,4 +1,4 @@
-//! Starts child processes, and stops them on a signal or when the suite is killed.
+//! Starts the builds and suites of a bisection, and stops them on a signal or when this process is killed.
 
 use std::os::unix::process::CommandExt;
 use std::process::{Command, Output};
@@ -51,7 +51,7 @@ pub(crate) fn stop_on_signal(stop: &Arc<AtomicBool>, running: &Arc<RunningChildr
     })
 }
 
-pub(crate) fn interrupt_all(running: &RunningChildren) {
+fn interrupt_all(running: &RunningChildren) {
     for pid in running.lock().unwrap_or_else(PoisonError::into_inner).iter() {
         let _ = kill(*pid, Signal::SIGINT);
     }

@@ -1,6 +1,6 @@
 //! Runs one suite entry, and compares its outcome with the expectation.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Instant;
 
@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::attempt::{Outcome, attempt};
 use crate::file::{Entry, Expect};
+use crate::options::Options;
 
 /// The result of a suite entry. It is journaled, so that the suite can resume.
 #[derive(Clone, Debug, Deserialize, Serialize)]
@@ -53,7 +54,7 @@ pub(crate) fn run_with_retries(
     engine: &Engine,
     entry: &Entry,
     scenario: &Scenario,
-    out: &Path,
+    options: &Options,
     retries: u32,
     stops: &AtomicU32,
 ) -> EntryResult {
@@ -62,7 +63,7 @@ pub(crate) fn run_with_retries(
     let mut tries = 0;
     loop {
         tries += 1;
-        let outcome = attempt(engine, entry, &scenario, out, stops);
+        let outcome = attempt(engine, entry, &scenario, options, stops);
         let is_permanent = matches!(outcome, Err(Failure::Usage(_)));
         let result =
             outcome.map_or_else(|failure| failed(entry, &scenario, &failure), |outcome| evaluate(entry, outcome));

@@ -10,12 +10,13 @@ mod children;
 pub mod conformance;
 mod entry;
 mod file;
-mod hunt;
+mod options;
 mod report;
 mod resume;
 mod runner;
 
 pub use entry::EntryResult;
 pub use file::{MAX_ENTRIES, Partition, Suite, read};
+pub use options::{Options, Progress, Recorded};
 pub use report::{SuiteResult, summarize};
-pub use runner::{Options, Progress, Recorded, run};
+pub use runner::run;

@@ -1,76 +1,19 @@
 //! Runs a suite's entries in parallel, within limits on time and memory.
 
-use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use duress_checker_api::{Conclusion, Tally, Verdict, combine};
 use duress_engine::{Engine, Failure, RunDir, signals};
-use duress_report::ci::CiRun;
 use duress_scenario::Scenario;
 use serde_json::json;
 
 use crate::entry::{EntryResult, run_with_retries, skipped};
-use crate::file::{Entry, Partition, Suite};
+use crate::file::{Entry, Suite};
+use crate::options::{Options, Progress, Recorded};
 use crate::report::{SuiteResult, write_html};
 use crate::resume::{Journal, PreviousResults};
-
-/// The settings of a suite run.
-#[derive(Debug)]
-pub struct Options {
-    /// The number of entries that run at a time. The default is half the cores.
-    pub jobs: Option<u16>,
-    /// The time limit of the whole suite.
-    pub time: Option<Duration>,
-    /// The free memory, in bytes, that an entry needs to start while others are running.
-    pub memory: Option<u64>,
-    /// The subset of entries to run.
-    pub partition: Option<Partition>,
-    /// Whether to reuse the previous results of unchanged entries.
-    pub resume: bool,
-    /// Further previous results with their fingerprints, from [`Progress::Checkpoint`].
-    pub known: Vec<(EntryResult, Option<String>)>,
-    /// The folder in which runs are stored.
-    pub out: PathBuf,
-    /// Whether to write `report.html`.
-    pub html_report: bool,
-    /// Whether to emit [`Progress::CiReports`], which reads every finished entry's scenario file.
-    pub ci_reports: bool,
-}
-
-/// A progress event. Worker threads may emit events concurrently.
-pub enum Progress<'a> {
-    /// The entries are validated and about to run.
-    Started {
-        /// The suite's name.
-        name: &'a str,
-        /// The number of selected entries.
-        count: usize,
-        /// The number of entries whose previous result is reused.
-        reused: usize,
-        /// The names of entries whose previous result is out of date.
-        outdated: &'a [String],
-        /// The suite's run directory.
-        directory: &'a Path,
-    },
-    /// An entry has a result, new or reused.
-    Finished(&'a EntryResult),
-    /// The CI reports of all entries that have finished so far.
-    CiReports(Vec<CiRun>),
-    /// In a shard, the results that are new since the last checkpoint. The first has all reused results.
-    Checkpoint(Vec<Recorded>),
-}
-
-/// An entry's result, with all that a shard's result file stores about it.
-pub struct Recorded {
-    /// The result.
-    pub result: EntryResult,
-    /// The hash of the entry's inputs.
-    pub fingerprint: Option<String>,
-    /// The result as a CI report.
-    pub ci_report: CiRun,
-}
 
 /// Runs a suite. A termination signal stops the running entries and skips the rest.
 pub fn run(
@@ -251,7 +194,7 @@ impl SuiteRunner<'_> {
             return skipped(entry, reason);
         }
         self.running.fetch_add(1, Ordering::SeqCst);
-        let result = run_with_retries(self.engine, entry, scenario, &self.options.out, self.suite.retries, self.stops);
+        let result = run_with_retries(self.engine, entry, scenario, self.options, self.suite.retries, self.stops);
         self.running.fetch_sub(1, Ordering::SeqCst);
         result
     }

@@ -44,6 +44,7 @@ fn a_failed_entry_names_its_expectation_and_saves_its_seed() {
         );
         assert!(!text.contains("as expected"), "{text}");
     }
+    assert!(here.read("duress-runs/quorum-r1w1-hunt/latest/hunt.json").contains("linearizable"));
     assert!(here.read("duress-seeds/quorum-r1w1.txt").contains(" linearizable "));
 }
 

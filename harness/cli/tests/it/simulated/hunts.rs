@@ -106,6 +106,9 @@ fn a_merged_repro_replays_exactly() {
     let replay = format!("replay {}", finding["repro"].as_str().unwrap());
     assert_eq!(workspace.run(&replay).0, 255);
     assert_eq!(expect(&workspace, &format!("{replay} --allow-programs"), 1)["same_run"], true);
+    expect(&workspace, &format!("bundle {} -o merged.zip", merged["directory"].as_str().unwrap()), 0);
+    let bundled = expect(&workspace, "replay merged.zip --allow-programs", 1);
+    assert_eq!((&bundled["same_run"], &bundled["property"]), (&json!(true), &finding["property"]));
 }
 
 #[requires("userns", "python3")]
