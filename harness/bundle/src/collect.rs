@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use duress_checker_api::Verdict;
 use duress_engine::program_sim::{RECORD_FILE, RunFingerprint};
-use duress_engine::replay::{ReproHeader, finding_in};
+use duress_engine::replay::ReproHeader;
 use duress_engine::simulation::{simulator, trace};
 use duress_engine::{Engine, Failure, RunDir, assemble, check, files, node_logs, program, scenario};
 use duress_hunt::{BUDGET, Case, Repro, check_run};
@@ -82,9 +82,14 @@ pub(crate) fn gather(engine: &Engine, from: &Path) -> Result<Gathered, Failure> 
     }
     let directory = open_directory(from)?;
     let repros = repro_files(&directory)?;
-    if repros.iter().any(|(_, path)| ReproHeader::read(path).is_some()) {
+    if let Some((first, path)) = repros.iter().find(|(_, path)| ReproHeader::read(path).is_some()) {
         // Each finding on processes has a scenario and a run of its own.
-        return gather(engine, &finding_in(directory.path())?);
+        let others: Vec<&str> = repros.keys().filter(|name| *name != first).map(String::as_str).collect();
+        if !others.is_empty() {
+            let others = others.join(", ");
+            engine.warn(&format!("warning: the bundle has only {first}; bundle the other findings by file: {others}"));
+        }
+        return gather(engine, path);
     }
     whole_directory(engine, &directory, repros)
 }

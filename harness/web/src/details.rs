@@ -52,9 +52,9 @@ impl Details {
             backend: backend(&path),
             ..Details::default()
         });
-        // A matrix is valid when every combination has an answer, even if that answer is "unsafe".
+        // The picture identifies a merged matrix, and one of version 0.2.
         let (is_matrix, is_shard) = (path.join("matrix.svg").exists(), run.has_scenario && path.join(SUMMARY).exists());
-        Details { is_partial: is_matrix || is_shard, ..details }
+        Details { is_partial: details.is_partial || is_matrix || is_shard, ..details }
     }
 }
 
@@ -87,6 +87,9 @@ struct Search {
     statistics: Option<String>,
     elapsed_s: Option<f64>,
     findings: Vec<Finding>,
+    /// Whether this is a matrix or a boundary search, which is valid if it has an answer, even "unsafe".
+    #[serde(default)]
+    survey: bool,
     /// The details of a hunt on real processes.
     #[serde(default)]
     real: serde_json::Value,
@@ -114,7 +117,7 @@ fn search(directory: &Path) -> Option<Details> {
         backend: search.real["backend"].as_str().unwrap_or("sim").into(),
         checks: search.findings.into_iter().map(Check::from).collect(),
         only_failures: true,
-        ..Details::default()
+        is_partial: search.survey,
     })
 }
 

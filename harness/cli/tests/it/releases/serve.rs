@@ -105,7 +105,7 @@ fn every_link_of_a_suite_a_shard_and_a_merge_works() {
 }
 
 #[test]
-fn a_matrix_resolves_no_failure() {
+fn a_matrix_or_a_boundary_search_resolves_no_failure() {
     let sample = Sample::of("dd0e02f");
     let store = |day: u32, verdict: &str, findings: &str| {
         let directory = sample.path(&format!("store/a-validate/2027010{day}T000000Z"));
@@ -117,8 +117,10 @@ fn a_matrix_resolves_no_failure() {
     };
     store(1, "invalid", r#"{"property": "linearizable", "summary": "a stale read"}"#);
     std::fs::write(store(2, "valid", "").join("matrix.svg"), "").unwrap();
+    let survey = r#"{"verdict": "valid", "survey": true, "findings": []}"#;
+    std::fs::write(store(3, "valid", "").join("validate.json"), survey).unwrap();
     let server = Server::start(&sample, "store");
     server.shows("/trends", "1 new");
-    store(3, "valid", "");
+    store(4, "valid", "");
     server.shows("/trends", "1 resolved");
 }
