@@ -35,13 +35,13 @@ fn generate() -> Value {
         ("entry", generator.subschema_for::<ListRow>()),
         ("faults-in-force", generator.subschema_for::<Vec<FaultStatus>>()),
         ("faults-measured", generator.subschema_for::<Vec<FaultEvidence>>()),
-        ("finding", generator.subschema_for::<FindingRow>()),
+        ("finding", generator.subschema_for::<duress_engine::hunt::output::FindingRow>()),
         ("lost", generator.subschema_for::<Vec<LossRow>>()),
         ("report", generator.subschema_for::<Report>()),
         ("results", generator.subschema_for::<Results>()),
         ("side", generator.subschema_for::<SideRow>()),
         ("size", generator.subschema_for::<duress_engine::hunt::output::SizeRow>()),
-        ("trial", generator.subschema_for::<TrialRow>()),
+        ("trial", generator.subschema_for::<duress_validate::output::TrialRow>()),
     ];
     let mut definitions = generator.take_definitions(true);
     definitions.extend(parts);
