@@ -29,6 +29,8 @@ impl<Head: Serialize, Finding: Serialize> Stored<Head, Finding> {
 struct Headline<'a> {
     verdict: Verdict,
     summary: &'a str,
+    /// Whether this is a matrix or a boundary search, whose verdict is not one on the scenario.
+    survey: bool,
 }
 
 #[derive(Serialize)]
@@ -44,7 +46,8 @@ impl ValidateOutput {
     pub fn store(&self, trials: &TrialRunner) -> Result<(), Failure> {
         let properties = self.details.trials.iter().flatten().flat_map(|trial| &trial.promises);
         let findings: Vec<&FindingRow> = properties.filter_map(|property| property.finding.as_ref()).collect();
-        let head = Headline { verdict: self.verdict, summary: &self.summary };
+        let survey = self.details.cells.is_some() || self.details.tried.is_some();
+        let head = Headline { verdict: self.verdict, summary: &self.summary, survey };
         let stored = Stored { head, elapsed_s: trials.started.elapsed().as_secs_f64(), findings };
         stored.write(&trials.directory)
     }
