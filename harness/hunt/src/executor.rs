@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use duress_checker_api::{Class, Verdict};
@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 
 use crate::guided::{Checkpoint, Feature, Moment, Recipe, Root};
-use crate::{Anomaly, Case, FailedCheck, FindingRecord, HuntProgress, Undecided, Violation};
+use crate::{Anomaly, Case, FailedCheck, FindingRecord, Undecided, Violation};
 
 /// The time for which a simulated run may continue after the time limit, before it is abandoned.
 pub const GRACE: Duration = Duration::from_secs(15);
@@ -64,6 +64,8 @@ pub struct Variation {
     pub cost: f64,
     /// The work that runs as written may take at the start of a search, beyond their steady share, in varied runs.
     pub head_start: f64,
+    /// After the head start, the runs as written get one part of the work for this many parts of varied runs.
+    pub varied_parts: f64,
 }
 
 /// Identifies the case of a run, relative to the scenario.
@@ -132,6 +134,23 @@ pub struct Control<'a> {
     /// Whether the search needs this task for any verdict, so that it starts even after the time limit.
     pub(crate) is_required: bool,
     pub(crate) limits: &'a Limits<'a>,
+}
+
+/// Live counters and a stop flag, shared with other threads.
+#[derive(Debug, Default)]
+pub struct HuntProgress {
+    /// Completed runs.
+    pub runs: AtomicU64,
+    /// Virtual time that passed, in microseconds.
+    pub simulated_us: AtomicU64,
+    /// Runs with a finding.
+    pub findings: AtomicU64,
+    /// Situations covered.
+    pub situations: AtomicU64,
+    /// Features that a guided search has reached.
+    pub features: AtomicU64,
+    /// Set to end the hunt.
+    pub stop: AtomicBool,
 }
 
 /// The reasons for which a search ends early.

@@ -8,7 +8,6 @@ use duress_checker_api::evidence::Violation;
 use duress_checker_api::{Class, Decision, Verdict, text};
 use serde::{Deserialize, Serialize};
 
-use crate::CaseSize;
 use crate::statistics::grouped;
 
 /// The maximum number of seeds that are listed for a group of runs.
@@ -157,6 +156,23 @@ pub struct FindingRecord {
     /// The details that only the hunt that made the finding has.
     #[serde(skip)]
     pub local: LocalDetails,
+}
+
+/// How large a case is, dimension by dimension.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct CaseSize {
+    /// Faults.
+    pub faults: usize,
+    /// Nodes.
+    pub nodes: u16,
+    /// Client hosts.
+    pub clients: u16,
+    /// Registers or locks; one for a set.
+    pub keys: u32,
+    /// Operations of the main phase.
+    pub operations: usize,
+    /// Messages whose delivery is randomized.
+    pub random_messages: u64,
 }
 
 /// The parts of a finding that are not stored with it.

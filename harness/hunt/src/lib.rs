@@ -47,15 +47,16 @@ pub use cursor::Cursor;
 pub use determinism::Divergence;
 pub use envelope::{Envelope, ReproKind};
 pub use executor::{
-    Capabilities, Control, Example, Executor, GRACE, KeptRun, Measurements, Origin, Purpose, RunResult, Task,
-    Variation, Worker,
+    Capabilities, Control, Example, Executor, GRACE, HuntProgress, KeptRun, Measurements, Origin, Purpose, RunResult,
+    Task, Variation, Worker,
 };
-pub use finding::{Anomaly, FailedCheck, FindingRecord, LocalDetails, Undecided};
+pub use finding::{Anomaly, CaseSize, FailedCheck, FindingRecord, LocalDetails, Undecided};
 pub use machines::Machines;
 pub use nearby::{NearbySearch, Recurrence, search_nearby};
+pub use planner::SearchOptions;
 pub use repro::{Repro, ReproError};
-pub use search::{HuntProgress, Observer, SearchOptions, search};
-pub use shrink::{CaseSize, Shrunk, resolve_selectors, shrink};
+pub use search::{Observer, search};
+pub use shrink::{Shrunk, resolve_selectors, shrink};
 pub use simulator::{CaseRunner, RunnerFactory};
 pub use summary::{GuidedSummary, HuntSummary, ProgressSample, ViolationGroup};
 pub use support::unsupported_fault;

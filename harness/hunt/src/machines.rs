@@ -1,7 +1,7 @@
 //! Runs the tasks of a search in the simulator of state machines.
 
 use std::ops::ControlFlow;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use duress_checker_api::{Budget, Class, Examiner};
 use duress_core::history::{EventKind, Outcome, marks};
@@ -23,6 +23,8 @@ const VARIED_OPERATIONS: f64 = 180.0;
 const UNLIMITED_RATE: f64 = 130.0;
 /// See [`Variation::head_start`]. This is about a third of a second.
 const HEAD_START: f64 = 400.0;
+/// See [`Variation::varied_parts`].
+const VARIED_PARTS: f64 = 24.0;
 /// A run as written looks at the clock after this many events.
 const CLOCK_STRIDE: u64 = 1 << 12;
 
@@ -33,6 +35,9 @@ pub struct Machines {
     /// The additional kinds of faults.
     pub extras: ExtraFaults,
     repertoire: Repertoire,
+    /// The first run of a nondeterministic target, with its seed. The search checks it in place of a new one, because
+    /// its violation may never occur again.
+    diverged: Mutex<Option<(u64, SimRun)>>,
 }
 
 struct MachineWorker<'a> {
@@ -44,7 +49,7 @@ struct MachineWorker<'a> {
 impl Machines {
     /// The cases of `scenario`, with additional kinds of faults.
     pub fn new(scenario: Scenario, extras: ExtraFaults) -> Machines {
-        Machines { repertoire: Repertoire::new(&scenario, &extras), scenario, extras }
+        Machines { repertoire: Repertoire::new(&scenario, &extras), scenario, extras, diverged: Mutex::default() }
     }
 
     fn space(&self) -> SearchSpace<'_> {
@@ -62,6 +67,7 @@ impl Machines {
                           check steps or limits",
             cost: (scenario.time.as_secs_f64() / VARIED_SECONDS).max(operations / VARIED_OPERATIONS).max(1.0),
             head_start: HEAD_START,
+            varied_parts: VARIED_PARTS,
         };
         let aims_faults = !self.repertoire.kinds.is_empty() && matches!(scenario.faults, Faults::Planned(_));
         Capabilities { is_exact: true, has_snapshots: true, aims_faults, variation: Some(variation) }
@@ -81,7 +87,14 @@ impl Machines {
     pub fn check_determinism(&self, runner: &mut dyn CaseRunner, seed: u64) -> Option<Divergence> {
         let case = self.case(&Origin::Seed(seed));
         let run = runner.simulate(&case);
-        determinism::check(runner, &case, seed, &run)
+        let divergence = determinism::check(runner, &case, seed, &run)?;
+        *self.diverged.lock().unwrap_or_else(PoisonError::into_inner) = Some((seed, run));
+        Some(divergence)
+    }
+
+    fn take_diverged(&self, origin: &Origin) -> Option<SimRun> {
+        let mut diverged = self.diverged.lock().unwrap_or_else(PoisonError::into_inner);
+        diverged.take_if(|(seed, _)| *origin == Origin::Seed(*seed)).map(|(_, run)| run)
     }
 
     /// The state of one thread.
@@ -111,7 +124,8 @@ impl Worker for MachineWorker<'_> {
         match task {
             Task::Run(origin @ Origin::Written(_)) => self.run_as_written(origin, control),
             Task::Run(origin) => {
-                let run = self.runner.simulate(&self.machines.case(origin));
+                let diverged = self.machines.take_diverged(origin);
+                let run = diverged.unwrap_or_else(|| self.runner.simulate(&self.machines.case(origin)));
                 let result = self.machines.result(origin.clone(), &run, check_run(&run, &self.varied, &BUDGET));
                 self.runner.recycle(run);
                 Ok(vec![result?])
@@ -144,7 +158,14 @@ impl MachineWorker<'_> {
     fn explore(&mut self, task: &Task, control: &Control<'_>) -> Result<Vec<RunResult>, String> {
         let MachineWorker { machines, runner, varied } = self;
         let (mut results, mut suspect) = (Vec::new(), None);
-        machines.space().run(task, Random::new(control.seed), runner.as_mut(), &mut |explored| {
+        let (space, mut random) = (machines.space(), Random::new(control.seed));
+        let starts = match task {
+            Task::Run(_) => Vec::new(),
+            Task::Repeat(recipes) => recipes.iter().map(|recipe| space.repeat(recipe)).collect(),
+            Task::Fresh(root) => vec![space.fresh(*root)],
+            Task::Branch(checkpoint) => vec![space.branch(checkpoint, &mut random)],
+        };
+        space.run(&starts, random, runner.as_mut(), &mut |explored| {
             let Explored { recipe, features, run, shared } = explored;
             let (recipe, checked) = (Arc::new(recipe), check_run(run, varied, &BUDGET));
             let origin = match task {

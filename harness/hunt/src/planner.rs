@@ -6,13 +6,14 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use duress_core::seed::Seed;
 
 use crate::executor::{Capabilities, Origin, Purpose, RunResult, Task, Variation};
 use crate::guided::{Checkpoint, Corpus, Recipe, Root};
 use crate::recipe::random::Random;
-use crate::{Cursor, SearchOptions, Totals};
+use crate::{Cursor, Totals};
 
 /// The number of guided tasks in a generation.
 const GENERATION: usize = 64;
@@ -25,10 +26,33 @@ const OPENING_SEEDS: u64 = 64;
 /// Without snapshots: the number of seeds before the first branch, and the share of branches among the later runs.
 const WARM_UP: u64 = 8;
 const BRANCH_SHARE: f64 = 0.5;
-/// After their head start, the runs as written get one part of the work for this many parts of varied runs.
-const VARIED_PARTS: f64 = 12.0;
 /// During the head start, one in this many seeds also runs as written.
 const HEAD_START_STRIDE: u64 = 4;
+
+/// The options of a search.
+#[derive(Clone, Debug)]
+pub struct SearchOptions {
+    /// The maximum number of runs, including those of earlier attempts.
+    pub runs: Option<u64>,
+    /// The wall-clock time after which no more runs start.
+    pub time: Option<Duration>,
+    /// The moment from which `time` counts.
+    pub began: Instant,
+    /// The number of threads.
+    pub jobs: usize,
+    /// Whether to continue after the first finding.
+    pub keep_going: bool,
+    /// The first of the consecutive seeds.
+    pub base: u64,
+    /// Whether later runs vary the earlier ones that reached rare states.
+    pub is_guided: bool,
+    /// Cases that failed in earlier hunts. They run first.
+    pub regressions: Vec<Origin>,
+    /// The number of runs that clear a regression, if the executor is not exact.
+    pub tries: usize,
+    /// Cases from corpus files.
+    pub stored: Vec<Arc<Recipe>>,
+}
 
 /// A task, and its place in the search.
 pub(crate) struct Job {
@@ -215,9 +239,9 @@ impl<'a> Planner<'a> {
 }
 
 /// The number of runs as written that are due when a search has had `runs` runs. The first seed always has one.
-fn runs_as_written(Variation { cost, head_start, .. }: Variation, runs: u64) -> u64 {
+fn runs_as_written(Variation { cost, head_start, varied_parts, .. }: Variation, runs: u64) -> u64 {
     let early = (runs / HEAD_START_STRIDE).min(((head_start / cost) as u64).saturating_sub(1));
-    1 + early + (runs as f64 / (VARIED_PARTS * cost)) as u64
+    1 + early + (runs as f64 / (varied_parts * cost)) as u64
 }
 
 /// A task that makes use of a checkpoint.

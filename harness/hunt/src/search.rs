@@ -1,7 +1,7 @@
 //! The one search: runs the planner's jobs on an executor's threads, and counts their results in order.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -9,53 +9,11 @@ use crate::executor::{Control, Executor, Limits, Origin, Purpose, RunResult, Tas
 use crate::guided::{CaseFormat, Recipe};
 use crate::planner::{Job, Planner};
 use crate::tracking::{Searched, Tracker};
-use crate::{Cursor, Totals};
+use crate::{Cursor, HuntProgress, SearchOptions, Totals};
 
 /// The time between checkpoints doubles from the first value to the second. A short search then saves its progress
 /// too, and many long ones do not overload a file server.
 const CHECKPOINT_INTERVALS: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(30));
-
-/// The options of a search.
-#[derive(Clone, Debug)]
-pub struct SearchOptions {
-    /// The maximum number of runs, including those of earlier attempts.
-    pub runs: Option<u64>,
-    /// The wall-clock time after which no more runs start.
-    pub time: Option<Duration>,
-    /// The moment from which `time` counts.
-    pub began: Instant,
-    /// The number of threads.
-    pub jobs: usize,
-    /// Whether to continue after the first finding.
-    pub keep_going: bool,
-    /// The first of the consecutive seeds.
-    pub base: u64,
-    /// Whether later runs vary the earlier ones that reached rare states.
-    pub is_guided: bool,
-    /// Cases that failed in earlier hunts. They run first.
-    pub regressions: Vec<Origin>,
-    /// The number of runs that clear a regression, if the executor is not exact.
-    pub tries: usize,
-    /// Cases from corpus files.
-    pub stored: Vec<Arc<Recipe>>,
-}
-
-/// Live counters and a stop flag, shared with other threads.
-#[derive(Debug, Default)]
-pub struct HuntProgress {
-    /// Completed runs.
-    pub runs: AtomicU64,
-    /// Virtual time that passed, in microseconds.
-    pub simulated_us: AtomicU64,
-    /// Runs with a finding.
-    pub findings: AtomicU64,
-    /// Situations covered.
-    pub situations: AtomicU64,
-    /// Features that a guided search has reached.
-    pub features: AtomicU64,
-    /// Set to end the hunt.
-    pub stop: AtomicBool,
-}
 
 /// Receives the progress of a search, on any of its threads and one call at a time.
 pub trait Observer: Sync {

@@ -28,7 +28,7 @@ use duress_core::history::{EventKind, Phase};
 use duress_scenario::Scenario;
 use duress_sim::{Network, Numbered, RandomizedMessages, SimRun};
 
-use crate::{Anomaly, Case, RunnerFactory, Violation};
+use crate::{Anomaly, Case, CaseSize, RunnerFactory, Violation};
 use workers::WorkerPool;
 
 pub use dimensions::resolve_selectors;
@@ -52,23 +52,6 @@ pub struct Shrunk {
     pub complete: bool,
     /// The wall-clock time spent.
     pub elapsed: Duration,
-}
-
-/// How large a case is, dimension by dimension.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct CaseSize {
-    /// Faults.
-    pub faults: usize,
-    /// Nodes.
-    pub nodes: u16,
-    /// Client hosts.
-    pub clients: u16,
-    /// Registers or locks; one for a set.
-    pub keys: u32,
-    /// Operations of the main phase.
-    pub operations: usize,
-    /// Messages whose delivery is randomized.
-    pub random_messages: u64,
 }
 
 impl CaseSize {

@@ -231,7 +231,11 @@ impl<'a> Hunt<'a> {
             let path = directory.path().join("undecided.yaml");
             hunt.undecided =
                 undecided.map(|repro| files::write(&path, repro.to_yaml().as_bytes()).map(|()| path)).transpose()?;
-            store::write_results(directory, &hunt.output())?;
+            let output = hunt.output();
+            if output.real.is_none() {
+                store::write_result(directory, "coverage.json", &output.coverage)?;
+            }
+            store::write_result(directory, "hunt.json", &output)?;
         }
         Ok(hunt)
     }

@@ -7,7 +7,6 @@ use duress_scenario::Scenario;
 use serde::Serialize;
 
 use super::HuntRequest;
-use super::output::HuntOutput;
 use crate::fingerprint::Inputs;
 use crate::{Engine, Failure, RunDir, SIM, files, scenario};
 
@@ -131,17 +130,11 @@ fn file_stem(finding: &FindingRecord) -> String {
     finding.property.chars().take(64).map(|c| if c.is_ascii_alphanumeric() || c == '_' { c } else { '-' }).collect()
 }
 
-/// Writes `hunt.json`, and `coverage.json` for state machines.
-pub(super) fn write_results(directory: &RunDir, output: &HuntOutput) -> Result<(), Failure> {
-    fn write(path: &Path, value: &impl Serialize) -> Result<(), Failure> {
-        let mut json = serde_json::to_value(value).expect("the results are plain data with string keys");
-        json.as_object_mut().map(|fields| fields.remove("report"));
-        replace(path, format!("{json:#}\n").as_bytes())
-    }
-    if output.real.is_none() {
-        write(&directory.path().join("coverage.json"), &output.coverage)?;
-    }
-    write(&directory.path().join("hunt.json"), output)
+/// Writes a result file, without the field that names the HTML report.
+pub(super) fn write_result(directory: &RunDir, name: &str, value: &impl Serialize) -> Result<(), Failure> {
+    let mut json = serde_json::to_value(value).expect("the results are plain data with string keys");
+    json.as_object_mut().map(|fields| fields.remove("report"));
+    replace(&directory.path().join(name), format!("{json:#}\n").as_bytes())
 }
 
 /// Replaces a file without following links, because a resumed hunt's directory may come from elsewhere.

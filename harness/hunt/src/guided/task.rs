@@ -18,7 +18,7 @@ use super::watcher::Watcher;
 use crate::recipe::Recipe;
 use crate::recipe::random::Random;
 use crate::recipe::root::{MAX_TIMEOUTS, MIN_TIME, Root};
-use crate::{Case, CaseRunner, ExtraFaults, Task, swarm};
+use crate::{Case, CaseRunner, ExtraFaults, swarm};
 
 /// The number of futures from the start of a new case, and from a checkpoint.
 const FRESH_FUTURES: usize = 2;
@@ -44,7 +44,7 @@ pub(crate) struct SearchSpace<'a> {
 }
 
 /// A case, and the futures to explore in it.
-struct Start {
+pub(crate) struct Start {
     root: Root,
     case: Case,
     /// The time of the main phase at which the futures begin.
@@ -70,19 +70,27 @@ impl SearchSpace<'_> {
         case
     }
 
-    pub(crate) fn run(&self, task: &Task, mut random: Random, runner: &mut dyn CaseRunner, finished: Finished<'_>) {
-        let starts = match task {
-            Task::Run(_) => Vec::new(),
-            Task::Repeat(recipes) => {
-                recipes.iter().map(|recipe| Start::unchanged(recipe.root, self.case(recipe))).collect()
-            }
-            Task::Fresh(root @ Root::Swarm(_)) => vec![Start::unchanged(*root, root.case(self.scenario, self.extras))],
-            Task::Fresh(root) => {
-                let case = root.case(self.scenario, self.extras);
-                vec![Start { root: *root, case, from: Duration::ZERO, futures: FRESH_FUTURES }]
-            }
-            Task::Branch(checkpoint) => vec![self.branch(checkpoint, &mut random)],
-        };
+    /// Runs a case unchanged.
+    pub(crate) fn repeat(&self, recipe: &Recipe) -> Start {
+        Start::unchanged(recipe.root, self.case(recipe))
+    }
+
+    /// Starts from a new case. Only a blank one receives faults.
+    pub(crate) fn fresh(&self, root: Root) -> Start {
+        let case = root.case(self.scenario, self.extras);
+        match root {
+            Root::Swarm(_) => Start::unchanged(root, case),
+            _ => Start { root, case, from: Duration::ZERO, futures: FRESH_FUTURES },
+        }
+    }
+
+    pub(crate) fn run(
+        &self,
+        starts: &[Start],
+        mut random: Random,
+        runner: &mut dyn CaseRunner,
+        finished: Finished<'_>,
+    ) {
         let _ = starts.iter().try_for_each(|start| self.explore(start, &mut random, runner, finished));
     }
 
@@ -135,7 +143,7 @@ impl SearchSpace<'_> {
     }
 
     /// Cuts a case off near a checkpoint, and gives it time for a new ending.
-    fn branch(&self, Checkpoint { recipe, moment }: &Checkpoint, random: &mut Random) -> Start {
+    pub(crate) fn branch(&self, Checkpoint { recipe, moment }: &Checkpoint, random: &mut Random) -> Start {
         let (root, mut case) = (recipe.root, self.case(recipe));
         let timeout = case.scenario.target.facts().notice;
         // Starting earlier lets a fault catch the causes of the step that reached the feature.

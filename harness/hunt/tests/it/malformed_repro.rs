@@ -81,8 +81,8 @@ fn rejects_and_locates_each_invalid_field() {
     let wrong = [
         ("format:", "format: 1", "unsupported repro format 1"),
         ("format:", "format: -1", "format"),
-        ("format:", "format: 1e400", "line 4"),
-        ("format:", "format: 99999999999999999999", "line 4"),
+        ("format:", "format: 1e400", "line 5"),
+        ("format:", "format: 99999999999999999999", "line 5"),
         ("format:", "format: one", "format: invalid type: string \"one\""),
         ("format:", "format: [1]", "format: invalid type: sequence"),
         ("format:", "other: 1", "other"),

@@ -69,7 +69,7 @@ impl Table {
 
 impl Executor for Table {
     fn capabilities(&self) -> Capabilities {
-        let variation = Some(Variation { description: "differ", cost: 1.0, head_start: 0.0 });
+        let variation = Some(Variation { description: "differ", cost: 1.0, head_start: 0.0, varied_parts: 12.0 });
         Capabilities { is_exact: self.is_exact, has_snapshots: false, aims_faults: false, variation }
     }
 

@@ -135,7 +135,12 @@ impl Worker for &ProgramExecutor<'_> {
 impl Executor for ProgramExecutor<'_> {
     fn capabilities(&self) -> Capabilities {
         let is_exact = self.backend.name() == SIM && !self.has_diverged.load(Ordering::Relaxed);
-        let variation = Variation { description: "vary the faults and their timing", cost: 1.0, head_start: 0.0 };
+        let variation = Variation {
+            description: "vary the faults and their timing",
+            cost: 1.0,
+            head_start: 0.0,
+            varied_parts: 12.0,
+        };
         let varies = matches!(self.swarm.base.faults, Faults::Planned(_)) || self.swarm.extra.is_some();
         Capabilities { is_exact, has_snapshots: false, aims_faults: false, variation: varies.then_some(variation) }
     }

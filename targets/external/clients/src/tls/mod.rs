@@ -4,7 +4,8 @@
 mod disabled;
 #[cfg(feature = "tls")]
 mod enabled;
-#[cfg(all(test, feature = "tls"))]
+#[cfg(test)]
+#[cfg(feature = "tls")]
 mod tests;
 #[cfg(feature = "tls")]
 mod version1;
