@@ -207,6 +207,9 @@ impl Control<'_> {
     }
 }
 
+/// The features of a run, each with the moment at which it first appeared.
+type Reached = Vec<(Feature, Moment)>;
+
 /// The part of a run that a search needs.
 #[derive(Debug)]
 pub struct RunResult {
@@ -221,7 +224,7 @@ pub struct RunResult {
     /// The counts that add up over a search.
     pub measured: Measurements,
     /// The case with its faults spelled out, and the features that the run reached.
-    pub features: Option<(Arc<Recipe>, Vec<(Feature, Moment)>)>,
+    pub features: Option<(Arc<Recipe>, Reached)>,
     /// What remains of the run.
     pub kept: KeptRun,
 }

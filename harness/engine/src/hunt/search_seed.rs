@@ -16,7 +16,7 @@ const SLACK: u64 = 2;
 pub(super) fn encode(first: u64, position: u64) -> Option<u64> {
     let length = position / UNIT + 1 + SLACK;
     (first >> FIRST_SEED_BITS == 0 && length >> LENGTH_BITS == 0)
-        .then(|| (TAG << FIRST_SEED_BITS | first) << LENGTH_BITS | length)
+        .then_some((TAG << FIRST_SEED_BITS | first) << LENGTH_BITS | length)
 }
 
 /// The first seed and the number of runs of the search that a seed stands for.
