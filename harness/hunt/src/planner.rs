@@ -44,6 +44,9 @@ pub struct SearchOptions {
     pub keep_going: bool,
     /// The first of the consecutive seeds.
     pub base: u64,
+    /// The number of seeds before `base` that belong to other shards of a random search. They include the first run as
+    /// written.
+    pub preceding: u64,
     /// Whether later runs vary the earlier ones that reached rare states.
     pub is_guided: bool,
     /// Cases that failed in earlier hunts. They run first.
@@ -129,7 +132,7 @@ impl<'a> Planner<'a> {
         if cursor.runs == 0 {
             let first = planner.seed_job(0);
             planner.push(Job { is_required: true, ..first });
-        } else if capabilities.variation.is_some() && planner.planned_as_written == 0 {
+        } else if capabilities.variation.is_some() && planner.planned_as_written == 0 && options.preceding == 0 {
             let job = Job::new(Task::Run(Origin::Written(options.base)), seed);
             planner.queue.push_back(Job { is_required: true, ..job });
             planner.planned_as_written = 1;
@@ -186,8 +189,14 @@ impl<'a> Planner<'a> {
             self.next_offset - 1
         });
         let seed = self.options.base.wrapping_add(offset);
-        let due = self.capabilities.variation.map_or(0, |variation| runs_as_written(variation, runs));
-        let also_as_written = self.planned_as_written < due;
+        let due = |runs| self.capabilities.variation.map_or(0, |variation| runs_as_written(variation, runs));
+        // In a random search the choice depends only on the seed's position, so shards and resumed searches agree with
+        // a whole one.
+        let position = self.options.preceding + offset;
+        let also_as_written = match self.options.is_guided {
+            true => self.planned_as_written < due(runs),
+            false => position.checked_sub(1).map_or(0, due) < due(position),
+        };
         self.planned_as_written += u64::from(also_as_written);
         Job { offset: Some(offset), also_as_written, ..Job::new(Task::Run(Origin::Seed(seed)), Seed(seed)) }
     }

@@ -304,6 +304,11 @@ impl Totals {
 }
 
 impl WrittenRuns {
+    /// No runs yet, beside others that differ as `variation` says.
+    pub(crate) fn beside(variation: &str) -> WrittenRuns {
+        WrittenRuns { variation: variation.into(), ..WrittenRuns::default() }
+    }
+
     pub(crate) fn count(&mut self, run: &RunResult) {
         let (verdict, class) = run.verdict();
         self.tally.count(verdict, class, 1);

@@ -72,8 +72,8 @@ impl<'a> Tracker<'a> {
         let capabilities = executor.capabilities();
         totals.guided |= options.is_guided && capabilities.has_snapshots;
         totals.processes.iter_mut().for_each(|counts| counts.gave_up = false);
-        if let Some(variation) = capabilities.variation {
-            totals.as_written.get_or_insert_with(WrittenRuns::default).variation = variation.description.into();
+        if let Some(variation) = capabilities.variation.filter(|_| options.preceding == 0) {
+            totals.as_written.get_or_insert_with(|| WrittenRuns::beside(variation.description));
         }
         Ok(Tracker {
             executor,
@@ -127,7 +127,8 @@ impl<'a> Tracker<'a> {
         }
         // A run as written has a claim of its own. If it fails, it also replaces its seed's varied run in the totals.
         if let Some(run) = runs.pop_if(|run| matches!(run.origin, Origin::Written(_))) {
-            self.totals.as_written.get_or_insert_default().count(&run);
+            let variation = || self.executor.capabilities().variation.map_or("", |variation| variation.description);
+            self.totals.as_written.get_or_insert_with(|| WrittenRuns::beside(variation())).count(&run);
             if !run.failed.is_empty() {
                 runs = vec![run];
             }
@@ -178,13 +179,16 @@ impl<'a> Tracker<'a> {
         let finding = &mut self.totals.findings[at];
         finding.runs += 1;
         finding.seeds.extend((finding.seeds.len() < MAX_SEEDS).then_some(run.origin.seed()));
-        // The best example is one that a seed repeats, and that has kept the most files.
-        let rank = |example: &Example| {
-            (example.origin.recipe().is_none(), matches!(example.kept, KeptRun::Directory { has_data: true, .. }))
+        // The best example is one that a seed repeats, that is short, and that has kept the most files.
+        let rank = |Example { origin, kept, .. }: &Example| {
+            let has_data = matches!(kept, KeptRun::Directory { has_data: true, .. });
+            (origin.recipe().is_none(), has_data, matches!(origin, Origin::Seed(_)))
         };
         if rank(&example) > rank(&self.examples[at]) {
             finding.replace_repro(self.executor.describe(&example));
-            finding.seed = example.origin.seed();
+            if !matches!(self.examples[at].origin, Origin::Written(_)) {
+                finding.seed = example.origin.seed();
+            }
             self.examples[at] = example;
         }
     }

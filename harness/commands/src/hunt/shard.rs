@@ -51,7 +51,7 @@ pub(super) fn hunt(
     if options.regressions.is_some() {
         eprintln!("warning: shards neither run nor save the regression seeds in {REGRESSIONS}");
     }
-    let state = match if args.resume { file.resume()? } else { None } {
+    let state = match if args.resume { HuntShard::resume(&file)? } else { None } {
         Some(state) if state.finished => state,
         resumed => {
             let part = HuntShard::new(&file, resumed, scenario, whole)?;

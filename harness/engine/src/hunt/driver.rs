@@ -161,6 +161,7 @@ impl<'a> Hunt<'a> {
             jobs: executor.jobs(),
             keep_going: options.keep_going,
             base,
+            preceding: if self.search == Search::Guided { 0 } else { request.preceding },
             is_guided: self.search == Search::Guided,
             regressions: self.seeds.as_ref().map(SeedStore::origins).unwrap_or_default(),
             tries: request.tries,
@@ -191,6 +192,8 @@ impl<'a> Hunt<'a> {
         let mut simulated = Vec::new();
         for (at, example) in searched.examples.iter().enumerate() {
             let Some((mut record, finding)) = executor.investigate(example) else { continue };
+            // The first failing seed repeats the finding, also if a shorter run was shrunk in its place.
+            record.repro_seed = searched.totals.findings[at].seed;
             let position = example.position.filter(|_| starts_from_nothing && record.needs_repro);
             if let Some(seed) = position.and_then(|position| search_seed::encode(base, position)) {
                 (record.repro_seed, record.needs_repro) = (seed, false);

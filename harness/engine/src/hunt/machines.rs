@@ -1,6 +1,7 @@
 //! The executor of simulated state machines.
 
-use std::time::Duration;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use duress_fault::Kind;
 use duress_hunt::guided::{CaseFormat, can_guide};
@@ -15,6 +16,9 @@ use super::{Finding, HuntOptions};
 use crate::scenario::fault_model_caveat;
 use crate::simulation::simulator;
 use crate::{Engine, Failure, assemble, program, replay};
+
+/// The number of varied runs among which a substitute for a failing run as written is sought.
+const SHORTER_SEEDS: u64 = 100;
 
 pub(super) struct MachineExecutor<'a> {
     engine: &'a Engine,
@@ -61,6 +65,21 @@ impl<'a> MachineExecutor<'a> {
             tried: 0,
             complete: false,
             elapsed: Duration::ZERO,
+        })
+    }
+
+    /// A varied run with the same anomaly as a run as written. It is far shorter, and therefore shrinks faster and further.
+    fn shorter_example(&self, example: &Example) -> Option<Example> {
+        let Origin::Written(first) = example.origin else { return None };
+        let (began, mut simulator) = (Instant::now(), simulator(self.engine));
+        let checkers = simulator.checkers(&self.machines.scenario);
+        let seeds = (1..=SHORTER_SEEDS).map(|offset| Origin::Seed(first.wrapping_add(offset)));
+        seeds.take_while(|_| began.elapsed() < self.shrink).find_map(|origin| {
+            let case = self.machines.case(&origin);
+            let run = simulator.simulate(&case);
+            let violation = check_run(&run, &checkers, &BUDGET).into_violation(&example.anomaly)?;
+            let kept = KeptRun::InMemory(Arc::new((case, run, vec![violation])));
+            Some(Example { origin, kept, ..example.clone() })
         })
     }
 
@@ -161,8 +180,11 @@ impl HuntExecutor for MachineExecutor<'_> {
     }
 
     fn investigate(&self, example: &Example) -> Option<Investigation> {
+        let is_limit = Property::from_name(&example.anomaly.checker).is_limit();
+        let shorter = if is_limit { None } else { self.shorter_example(example) };
+        let example = shorter.as_ref().unwrap_or(example);
         let (case, make) = (self.machines.case(&example.origin), || simulator(self.engine));
-        let shrunk = match Property::from_name(&example.anomaly.checker).is_limit() {
+        let shrunk = match is_limit {
             // A limit says nothing about a run with fewer operations or other faults.
             true => self.unshrunk(example, true).map(|run| Shrunk { complete: true, ..run }),
             false => {

@@ -128,6 +128,8 @@ pub struct HuntRequest {
     pub tries: usize,
     /// For processes, the number of runs that measure a finding's reproduction rate.
     pub confirm: usize,
+    /// The number of seeds before the first that belong to other shards of the same hunt.
+    pub preceding: u64,
     /// The earlier results.
     pub resume: Resume,
     /// The scenario's file, by which a repro finds its programs in another checkout.
@@ -153,7 +155,16 @@ impl HuntRequest {
     /// A hunt of simulated state machines.
     pub fn simulated(options: HuntOptions) -> HuntRequest {
         let progress = Arc::default();
-        HuntRequest { options, backend: None, tries: 1, confirm: 0, resume: Resume::No, source: None, progress }
+        HuntRequest {
+            options,
+            backend: None,
+            tries: 1,
+            confirm: 0,
+            preceding: 0,
+            resume: Resume::No,
+            source: None,
+            progress,
+        }
     }
 
     /// The time limit of the search, with its default.

@@ -30,6 +30,7 @@ pub(crate) fn options(runs: u64, jobs: usize, keep_going: bool) -> SearchOptions
         jobs,
         keep_going,
         base: 0,
+        preceding: 0,
         is_guided: false,
         regressions,
         tries: 3,

@@ -22,6 +22,15 @@ pub struct HuntShard<'a> {
 }
 
 impl<'a> HuntShard<'a> {
+    /// The stored state of the shard. One that was [reopened](crate::reopen) with nothing left to do is finished again.
+    pub fn resume(file: &ShardFile) -> Result<Option<ShardResult>, Failure> {
+        let finish = |state: ShardResult| match &state.result {
+            Payload::Hunt(totals) if !state.finished && totals.cursor.is_none() => file.save(state.result, true),
+            _ => Ok(state),
+        };
+        file.resume()?.map(finish).transpose()
+    }
+
     /// Narrows a whole hunt to the shard of `file`. Its time limit includes that of earlier attempts.
     pub fn new(
         file: &'a ShardFile,
@@ -34,12 +43,14 @@ impl<'a> HuntShard<'a> {
         let fits =
             |totals: &Totals| totals.runs <= length + 1 && totals.processes.is_some() == request.backend.is_some();
         let earlier = match resumed.map(|state| state.result) {
-            Some(Payload::Hunt(totals)) if fits(&totals) && totals.cursor.is_some() => Some(totals),
+            Some(Payload::Hunt(totals)) if fits(&totals) => Some(totals),
             Some(_) => return Err(file.unresumable("the results are not those of this hunt")),
             None => None,
         };
         let elapsed = earlier.as_ref().map(|totals| totals.elapsed).unwrap_or_default();
         request.resume = earlier.map_or(Resume::No, Resume::From);
+        // Without --runs, the blocks are not parts of one sequence.
+        request.preceding = request.options.seeds.map_or(0, |_| seeds.start - scenario.seed.unwrap_or_default());
         let options = &mut request.options;
         (options.seeds, options.regressions) = (options.seeds.map(|_| length), None);
         options.time = limit.map(|limit| limit.saturating_sub(elapsed));

@@ -31,7 +31,8 @@ fn long_faults_are_tested_and_their_seed_repeats_the_finding() {
     let seed = &hunt["findings"][0]["seed"];
     assert_eq!((&hunt["as_written"]["failed"], &hunt["failed"]), (&json!(1), &json!(1)), "{hunt:#}");
     expect(&workspace, &format!("run lease.yaml --backend sim --seed {seed} --no-report"), 1);
-    assert_eq!(expect(&workspace, "replay duress-runs/lease-hunt/latest", 1)["same_run"], true);
+    let replay = format!("replay {}", hunt["findings"][0]["repro"].as_str().unwrap());
+    assert_eq!(expect(&workspace, &replay, 1)["same_run"], true);
     for again in [format!("--seed {seed}"), "--seed 2 --regressions seeds".into()] {
         let hunt = expect(&workspace, &format!("hunt lease.yaml --runs 1 --shrink 0s --no-report {again}"), 1);
         assert_eq!(&hunt["findings"][0]["seed"], seed);
@@ -57,8 +58,10 @@ fn an_unmet_obligation_is_named_and_leaves_no_bound() {
         .write("t.yaml", &format!("target: {{kind: paxos, nodes: 3}}\nworkload: {{rate: 50}}\nduration: 2s\n{faults}"));
     let line = format!("hunt t.yaml --runs 10 {QUICK}");
     assert_eq!(expect(&workspace, &line, 2)["failure_rate_at_most"], 1.0);
-    let text = printed(&workspace.command(&line).output().unwrap()).replace('\n', " ");
-    assert!(text.contains("kill faults are injected") && !text.contains("runs clean"), "{text}");
+    let text = printed(&workspace.command(&line).output().unwrap());
+    let text = Vec::from_iter(text.split_whitespace()).join(" ");
+    assert!(text.contains("the trigger never fired") && text.contains("Unmet obligation"), "{text}");
+    assert!(!text.contains("runs clean"), "{text}");
 }
 
 #[test]

@@ -132,8 +132,10 @@ fn safe_settings_are_clean() {
 fn a_seed_that_lost_a_write_is_clean() {
     clean(&["examples/bugs/vote.yaml", "--seed", "18785", "--runs", "1"]);
     let seed = ["examples/bugs/vote-late-snapshots.yaml", "--seed", "10000051", "--runs", "1"];
-    clean(&seed);
     let out = tempfile::tempdir().unwrap();
+    // As written, this seed misses one of the script's triggers, so only its varied run has a verdict.
+    let (_, results) = hunt(&seed, out.path());
+    assert_eq!((&results["clean"], &results["failed"]), (&1.into(), &0.into()), "{results:#}");
     let planted = [&seed[..], &["--bug", "snapshot-replaces-whole-log", "--shrink", "0s"]].concat();
     let (code, results) = hunt(&planted, out.path());
     assert_eq!((code, &results["findings"][0]["property"]), (Some(1), &"linearizable".into()), "{results:#}");
