@@ -74,6 +74,11 @@ impl Undecided {
         Undecided(class, reason.into(), String::new())
     }
 
+    /// The unmet obligation, if the run was checked.
+    pub(crate) fn obligation(&self) -> Option<String> {
+        Some(self.2.clone()).filter(|text| !text.is_empty())
+    }
+
     /// The main reason for a decision's verdict, if that is unknown.
     pub fn of(decision: &Decision) -> Option<Undecided> {
         let results = Some(&decision.results).filter(|results| results.verdict == Verdict::Unknown)?;

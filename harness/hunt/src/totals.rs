@@ -3,7 +3,7 @@
 //! The same value is a hunt's checkpoint, a shard's result file and the sum of several shards. Its fields are those of
 //! shard format 1, and later ones have defaults. Adding totals is commutative and associative.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use duress_checker_api::{Class, Conclusion, Tally, Verdict, combine, text};
@@ -69,6 +69,9 @@ pub struct Totals {
     /// The runs of the scenario as written. Absent if all runs are, and in files from before hunts had such runs.
     #[serde(default)]
     pub as_written: Option<WrittenRuns>,
+    /// The obligations by which `reasons` are grouped, so that a merge groups them in the same way.
+    #[serde(default)]
+    pub unmet: BTreeSet<String>,
     /// Examples for the keys of `reasons`.
     #[serde(default)]
     pub undecided: BTreeMap<String, UndecidedRuns>,
@@ -104,6 +107,8 @@ pub struct WrittenRuns {
     pub tally: Tally,
     /// As in [`Totals::reasons`].
     pub reasons: BTreeMap<String, u64>,
+    /// As in [`Totals::unmet`].
+    pub unmet: BTreeSet<String>,
     /// The seed of the first run with an unknown verdict.
     pub first_unknown_seed: Option<u64>,
     /// Completes the sentence "the other runs ...".
@@ -238,7 +243,8 @@ impl Totals {
         self.elapsed = self.elapsed.saturating_add(other.elapsed);
         (self.guided, self.features, self.cursor) =
             (self.guided | other.guided, self.features.max(other.features), None);
-        other.reasons.into_iter().for_each(|(reason, count)| _ = add_reason(&mut self.reasons, reason, "", count));
+        merge_reasons(&mut self.reasons, other.reasons, &other.unmet);
+        self.unmet.extend(other.unmet);
         self.undecided.clear();
         add_counts(&mut self.facts, other.facts);
         add_counts(&mut self.marks, other.marks);
@@ -291,6 +297,7 @@ impl Totals {
         let Some(undecided) = run.undecided.as_ref().filter(|_| verdict == Verdict::Unknown) else { return };
         self.first_unknown_seed.get_or_insert(seed);
         if let Some(reason) = add_reason(&mut self.reasons, undecided.to_string(), &undecided.2, 1) {
+            self.unmet.extend(undecided.obligation());
             let class = undecided.0;
             let group = self.undecided.entry(reason).or_insert(UndecidedRuns { class, seeds: Vec::new(), run: None });
             group.seeds.extend((group.seeds.len() < MAX_SEEDS).then_some(seed));
@@ -317,14 +324,16 @@ impl WrittenRuns {
         }
         if let Some(undecided) = run.undecided.as_ref().filter(|_| verdict == Verdict::Unknown) {
             self.first_unknown_seed.get_or_insert(run.origin.seed());
-            add_reason(&mut self.reasons, undecided.to_string(), &undecided.2, 1);
+            let reason = add_reason(&mut self.reasons, undecided.to_string(), &undecided.2, 1);
+            self.unmet.extend(reason.and(undecided.obligation()));
         }
     }
 
     fn add(&mut self, other: WrittenRuns) {
         self.tally.add(&other.tally);
         self.first_unknown_seed = lowest(self.first_unknown_seed, other.first_unknown_seed);
-        other.reasons.into_iter().for_each(|(reason, count)| _ = add_reason(&mut self.reasons, reason, "", count));
+        merge_reasons(&mut self.reasons, other.reasons, &other.unmet);
+        self.unmet.extend(other.unmet);
         self.variation = other.variation;
     }
 }
@@ -351,6 +360,13 @@ pub(crate) fn add_counts<N: Ord>(total: &mut BTreeMap<N, u64>, other: impl IntoI
         if total.len() > MAX_NAMES {
             total.pop_last();
         }
+    }
+}
+
+fn merge_reasons(reasons: &mut BTreeMap<String, u64>, others: BTreeMap<String, u64>, unmet: &BTreeSet<String>) {
+    for (reason, count) in others {
+        let obligation = unmet.iter().find(|obligation| reason.ends_with(*obligation));
+        add_reason(reasons, reason, obligation.map_or("", String::as_str), count);
     }
 }
 

@@ -97,7 +97,8 @@ fn evaluate(entry: &Entry, outcome: Outcome) -> EntryResult {
         broken: outcome.violated,
         story: outcome.counterexample,
         again: outcome.rerun,
-        report: outcome.report,
+        // JSON cannot hold a path that is not UTF-8.
+        report: outcome.report.map(|path| path.to_string_lossy().into_owned().into()),
         repro: outcome.repro,
         ..skipped(entry, &summary)
     }
