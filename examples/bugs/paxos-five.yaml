@@ -1,6 +1,6 @@
 # Five Paxos nodes. Leadership moves from n1 to n2 and back, then n1 receives n3's delayed replies
 # to its first ballot.
-# Expected: valid without a planted bug.
+# Expected: no violation without a planted bug. A trigger then fires in few runs, so a hunt is unknown.
 #
 #   duress hunt examples/bugs/paxos-five.yaml --bug answers-to-older-ballot-count
 

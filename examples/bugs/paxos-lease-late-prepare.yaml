@@ -1,6 +1,6 @@
 # Five Paxos nodes with read leases. n5 wins a pre-vote, but a slow disk delays its prepare until n2
 # has been elected and holds a lease.
-# Expected: valid without a planted bug.
+# Expected: no violation without a planted bug. A trigger then fires in few runs, so a hunt is unknown.
 #
 #   duress hunt examples/bugs/paxos-lease-late-prepare.yaml --bug lease-checked-only-in-pre-vote
 

@@ -1,6 +1,6 @@
 # Three Paxos nodes. The link n1-n3 is cut, and n2 has a slow disk. When n3 is elected, n2 loses
 # power and can then reach only n1. Its Paxos promise to n3 must survive.
-# Expected: valid without a planted bug.
+# Expected: no violation without a planted bug. A trigger then fires in few runs, so a hunt is unknown.
 #
 #   duress hunt examples/bugs/paxos-promises.yaml --bug promise-before-durable
 

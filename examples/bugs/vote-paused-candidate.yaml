@@ -1,6 +1,6 @@
 # Failover by vote with three nodes. After a restart, n3 wins a pre-vote and is paused before the
 # second reply arrives. It resumes after the other nodes have elected a primary.
-# Expected: valid without a planted bug.
+# Expected: no violation without a planted bug. A trigger then fires in few runs, so a hunt is unknown.
 #
 #   duress hunt examples/bugs/vote-paused-candidate.yaml --bug pre-vote-counted-as-vote
 

@@ -1,6 +1,6 @@
 # Failover by vote with three nodes. n2 replaces n1's unreplicated entries with fewer entries and
 # commits them. n1 then restarts, and votes on a candidate that lacks them.
-# Expected: valid without a planted bug.
+# Expected: no violation without a planted bug. A trigger then fires in few runs, so a hunt is unknown.
 #
 #   duress hunt examples/bugs/vote-truncations.yaml --bug truncated-entries-reappear
 

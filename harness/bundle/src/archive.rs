@@ -13,7 +13,7 @@ use zip::{CompressionMethod, ZipWriter};
 
 use crate::collect::{Part, PartSource};
 use crate::mask::Mask;
-use crate::open::{MANIFEST, PLAIN_FORMAT, PORTABLE_FORMAT};
+use crate::open::{MANIFEST, PLAIN_FORMAT, PORTABLE_FORMAT, hex};
 use crate::portable::PortableScenario;
 
 /// Everything that goes into one bundle.
@@ -70,11 +70,6 @@ impl<W: Write + Seek> Writer<W> {
         self.listed.push(BundleEntry { name: name.into(), bytes, masked });
         Ok(())
     }
-}
-
-/// A checksum as sha256sum(1) prints it.
-pub(crate) fn hex(sha256: Sha256) -> String {
-    sha256.finalize().iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 fn options() -> SimpleFileOptions {

@@ -13,7 +13,6 @@ use serde_json::Value;
 use sha2::{Digest, Sha256};
 use zip::ZipArchive;
 
-use crate::archive::hex;
 use crate::files::FOLDER;
 
 /// The format of a bundle whose scenario runs as it is.
@@ -159,4 +158,9 @@ pub fn open(path: &Path) -> Result<(BundleContent, String), Failure> {
         return Ok((BundleContent::Simulation(scenario, failed_checkers), version));
     }
     Ok((BundleContent::Run(scenario, failed_checkers, archive.json(RunFingerprint::FILE)?), version))
+}
+
+/// A checksum as sha256sum(1) prints it.
+pub(crate) fn hex(sha256: Sha256) -> String {
+    sha256.finalize().iter().map(|byte| format!("{byte:02x}")).collect()
 }

@@ -22,11 +22,17 @@ use duress_scenario::Scenario;
 use duress_sim::SimOutcome;
 
 use crate::file::Entry;
-use crate::options::Options;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The stack of a main thread, on which the same run executes outside a suite.
 const STACK_BYTES: usize = 8 << 20;
+
+/// The folders of runs and of regression seeds.
+#[derive(Clone)]
+pub(crate) struct Folders {
+    pub(crate) out: PathBuf,
+    pub(crate) regressions: Option<PathBuf>,
+}
 
 /// The result of a run or a hunt, before it is compared with the expectation.
 pub(crate) struct Outcome {
@@ -75,7 +81,7 @@ pub(crate) fn attempt(
     engine: &Engine,
     entry: &Entry,
     scenario: &Scenario,
-    options: &Options,
+    folders: &Folders,
     stops: &AtomicU32,
 ) -> Result<Outcome, Failure> {
     let backend = entry.backend(engine, scenario)?;
@@ -86,7 +92,7 @@ pub(crate) fn attempt(
     let execute = {
         let (engine, frontend) = (engine.clone().with_frontend(frontend.clone()), frontend.clone());
         let (entry, scenario) = (entry.clone(), scenario.clone());
-        let (out, regressions) = (options.out.clone(), options.regressions.clone());
+        let Folders { out, regressions } = folders.clone();
         move || {
             let rerun = entry.run_command(&scenario);
             let _ = sender.send(match (&entry.hunt, backend) {

@@ -12,9 +12,8 @@ use duress_report::ci::{CiCheck, CiRun, outcome_name};
 use duress_scenario::Scenario;
 use serde::{Deserialize, Serialize};
 
-use crate::attempt::{Outcome, attempt};
-use crate::file::{Entry, Expect};
-use crate::options::Options;
+use crate::attempt::{Folders, Outcome, attempt};
+use crate::file::{Entry, Expect, today};
 
 /// The result of a suite entry. It is journaled, so that the suite can resume.
 #[derive(Clone, Debug, Deserialize, Serialize)]
@@ -54,7 +53,7 @@ pub(crate) fn run_with_retries(
     engine: &Engine,
     entry: &Entry,
     scenario: &Scenario,
-    options: &Options,
+    folders: &Folders,
     retries: u32,
     stops: &AtomicU32,
 ) -> EntryResult {
@@ -63,7 +62,7 @@ pub(crate) fn run_with_retries(
     let mut tries = 0;
     loop {
         tries += 1;
-        let outcome = attempt(engine, entry, &scenario, options, stops);
+        let outcome = attempt(engine, entry, &scenario, folders, stops);
         let is_permanent = matches!(outcome, Err(Failure::Usage(_)));
         let result =
             outcome.map_or_else(|failure| failed(entry, &scenario, &failure), |outcome| evaluate(entry, outcome));
@@ -141,11 +140,6 @@ fn apply_expectation(
             (Verdict::Invalid, class.or(bug), format!("Known issue {issue} expired on {until}: {summary}"))
         }
     }
-}
-
-/// The current UTC date, such as `2027-01-31`.
-pub(crate) fn today() -> String {
-    humantime::format_rfc3339_seconds(std::time::SystemTime::now()).to_string().chars().take(10).collect()
 }
 
 impl EntryResult {

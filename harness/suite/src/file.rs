@@ -11,8 +11,6 @@ use duress_scenario::{Options, Scenario};
 use serde::Deserialize;
 use serde_yaml::Value;
 
-use crate::entry::today;
-
 /// Maximum number of entries in a suite.
 pub const MAX_ENTRIES: usize = 10_000;
 
@@ -260,6 +258,11 @@ impl Partition {
     pub(crate) fn contains(self, name: &str) -> bool {
         duress_core::seed::Seed(0).derive(name).0 % self.total == self.part - 1
     }
+}
+
+/// The current UTC date, such as `2027-01-31`.
+pub(crate) fn today() -> String {
+    humantime::format_rfc3339_seconds(std::time::SystemTime::now()).to_string().chars().take(10).collect()
 }
 
 #[cfg(test)]

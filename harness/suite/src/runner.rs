@@ -9,6 +9,7 @@ use duress_engine::{Engine, Failure, RunDir, signals};
 use duress_scenario::Scenario;
 use serde_json::json;
 
+use crate::attempt::Folders;
 use crate::entry::{EntryResult, run_with_retries, skipped};
 use crate::file::{Entry, Suite};
 use crate::options::{Options, Progress, Recorded};
@@ -194,7 +195,8 @@ impl SuiteRunner<'_> {
             return skipped(entry, reason);
         }
         self.running.fetch_add(1, Ordering::SeqCst);
-        let result = run_with_retries(self.engine, entry, scenario, self.options, self.suite.retries, self.stops);
+        let folders = Folders { out: self.options.out.clone(), regressions: self.options.regressions.clone() };
+        let result = run_with_retries(self.engine, entry, scenario, &folders, self.suite.retries, self.stops);
         self.running.fetch_sub(1, Ordering::SeqCst);
         result
     }

@@ -38,27 +38,27 @@ bugs were written after the search was tuned, by a model that had not seen it.
 
 const DETECTION_COLUMNS: &str = "
 | bug | target | options | found | median runs | median time (s) | max time (s) |
-|---|---|---|--:|--:|--:|--:|
+|---|---|---|--:|--:|--:|
 ";
 
 const GUIDED_CONTROLS: &str = "
 ## Control runs
 
 The safe configurations were hunted without a bug for five minutes each, with a guided search on one thread from seed 1.
-Most `unknown` runs never granted a lock, so there was nothing to check.
+The counts include the few runs that have no verdict, for example because no lock was ever granted.
 
-| options | runs | violations | unknown |
-|---|--:|--:|--:|
+| options | runs | violations |
+|---|--:|--:|
 ";
 
 const REGRESSIONS: &str = "
 ## Regression scenarios
 
 The test suite finds each bug with a scenario that is made for it, in a random search of at most the stated number of
-runs. Without the bug, the same scenarios and those named `safe-*` are clean from seed 1.
+runs. Without the bug, the same scenarios and those named `safe-*` have no violation from seed 1.
 
-| scenario | bugs (run limit) | runs without a bug | violations | unknown |
-|---|---|--:|--:|--:|
+| scenario | bugs (run limit) | runs without a bug | violations |
+|---|---|--:|--:|
 ";
 
 /// The maximum length of a line of prose.
@@ -113,7 +113,7 @@ fn detection(text: &mut String, data: &Value) {
 }
 
 fn counts(entry: &Value) -> String {
-    ["runs", "failed", "unknown"].map(|what| shown(entry[what].as_f64(), 0)).join(" | ")
+    ["runs", "failed"].map(|what| shown(entry[what].as_f64(), 0)).join(" | ")
 }
 
 fn twins(text: &mut String, data: &Value) {

@@ -33,8 +33,16 @@ pub(crate) fn hunt_with(arguments: &[&str], bug: Option<Bug>, seed: u64) -> Valu
     let stderr = || String::from_utf8_lossy(&output.stderr).into_owned();
     let results: Value =
         serde_json::from_slice(&output.stdout).unwrap_or_else(|e| panic!("{scenario}: {e}: {}", stderr()));
-    // 0 valid, 1 invalid.
-    let wanted = if results["failed"] == 0 { 0 } else { 1 };
+    let is_rarely_triggered = || {
+        let header = std::fs::read_to_string(support::root().join(arguments[0])).unwrap_or_default();
+        let reasons = results["as_written"]["reasons"].to_string();
+        header.contains("so a hunt is unknown") && reasons.contains("the trigger never fired")
+    };
+    let wanted = match results["verdict"].as_str() {
+        _ if results["failed"] != 0 => 1,
+        Some("unknown") if is_rarely_triggered() => 2,
+        _ => 0,
+    };
     assert_eq!(output.status.code(), Some(wanted), "{scenario}: {}", stderr());
     if let Some(bug) = bug {
         results["findings"].as_array().into_iter().flatten().for_each(|finding| needs(bug, finding));

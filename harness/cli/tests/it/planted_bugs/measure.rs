@@ -65,7 +65,7 @@ fn measure_that_guided_hunts_are_clean() {
     for control in CONTROLS.into_iter().filter(|control| asked(control)) {
         let results =
             hunt_with(&Vec::from_iter(control.split(' ').chain(["--time-limit", "5m", "--jobs", "1"])), None, 1);
-        let entry = json!({ "runs": results["runs"], "failed": results["failed"], "unknown": results["unknown"] });
+        let entry = json!({ "runs": results["runs"], "failed": results["failed"] });
         println!("{control}: {entry}");
         store("controls", control, entry);
         assert_eq!(results["failed"], 0, "{control}: {}", results["findings"]);
@@ -81,7 +81,7 @@ fn measure_that_twins_are_clean() {
         let so_far = |what: &str| before[what].as_u64().unwrap_or(0);
         let results = hunt(scenario, None, so_far("runs") + 1, TWIN, &["--keep-going", "--shrink", "0s"]);
         let sum = |what: &str| so_far(what) + results[what].as_u64().unwrap_or(0);
-        let entry = json!({ "runs": sum("runs"), "failed": sum("failed"), "unknown": sum("unknown") });
+        let entry = json!({ "runs": sum("runs"), "failed": sum("failed") });
         println!("{scenario}: {entry}");
         store("twins", scenario, entry);
         assert_eq!(results["failed"], 0, "{scenario}: {}", results["findings"]);

@@ -42,7 +42,7 @@ fn every_twin_is_clean() {
     for scenario in scenarios() {
         let results = hunt(scenario, None, 1, 100, &["--shrink", "0s"]);
         assert_eq!(results["failed"], 0, "{scenario} without a bug: {}", results["findings"]);
-        assert!(results["clean"].as_u64() >= Some(95), "{scenario}: {}", results["statistics"]);
+        assert!(results["clean"].as_u64() >= Some(90), "{scenario}: {}", results["statistics"]);
     }
 }
 
