@@ -176,7 +176,8 @@ pub fn result_files(directory: &Path) -> Result<Vec<PathBuf>, Failure> {
     let names = fs::read_dir(directory).and_then(|entries| entries.map(|entry| Ok(entry?.file_name())).collect());
     let mut names: Vec<_> = names.map_err(|e| Failure::Usage(format!("cannot read {}: {e}", directory.display())))?;
     names.retain(|name| name.to_str().is_some_and(|name| name.starts_with("shard-") && name.ends_with(".json")));
-    names.sort_unstable();
+    // In the order of the shards, so that a merge cites the same runs as a whole hunt.
+    names.sort_unstable_by(|one, other| (one.len(), one).cmp(&(other.len(), other)));
     Ok(names.into_iter().map(|name| directory.join(name)).collect())
 }
 

@@ -2,16 +2,10 @@
 
 use serde_json::{Value, json};
 
-use crate::shards::{STALE, expect};
+use crate::shards::expect;
 use crate::support::{Workspace, printed};
 
 const GUIDED: &str = "--search guided --seed 1 --shrink 0s --no-report";
-
-fn stale_workspace() -> Workspace {
-    let workspace = Workspace::new();
-    workspace.write("stale.yaml", STALE);
-    workspace
-}
 
 #[test]
 fn the_search_follows_from_the_limits_and_the_faults() {

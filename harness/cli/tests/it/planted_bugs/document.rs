@@ -38,7 +38,7 @@ bugs were written after the search was tuned, by a model that had not seen it.
 
 const DETECTION_COLUMNS: &str = "
 | bug | target | options | found | median runs | median time (s) | max time (s) |
-|---|---|---|--:|--:|--:|
+|---|---|---|--:|--:|--:|--:|
 ";
 
 const GUIDED_CONTROLS: &str = "
