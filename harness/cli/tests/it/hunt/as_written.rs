@@ -40,6 +40,19 @@ fn long_faults_are_tested_and_their_seed_repeats_the_finding() {
 }
 
 #[test]
+fn a_varied_run_is_shrunk_in_place_of_a_long_one() {
+    let workspace = Workspace::new();
+    let scenario = crate::support::root().join("examples/lease-clock-jump.yaml");
+    workspace.write("jump.yaml", &std::fs::read_to_string(scenario).unwrap());
+    let [unshrunk, shrunk] = ["0s", "1m"].map(|time| {
+        let hunt = expect(&workspace, &format!("hunt jump.yaml --seed 1 --runs 1 --shrink {time} --no-report"), 1);
+        assert_eq!((&hunt["as_written"]["failed"], &hunt["findings"][0]["seed"]), (&json!(1), &json!(1)));
+        hunt["findings"][0]["before"]["operations"].as_u64().unwrap()
+    });
+    assert!(shrunk < unshrunk / 2, "{shrunk} and {unshrunk} operations");
+}
+
+#[test]
 fn a_violated_limit_is_a_finding_that_replays() {
     let workspace = Workspace::new();
     let hunt =
