@@ -30,7 +30,7 @@ pub struct Unmet {
     pub name: String,
     /// The cause.
     pub class: Class,
-    /// What happened in this run.
+    /// The specific reason in this run.
     pub reason: String,
     /// How to meet the obligation.
     pub remedy: String,

@@ -20,7 +20,7 @@ pub enum ReproKind {
     Case,
 }
 
-/// What a repro file holds, and which violation it shows.
+/// The kind of a repro file, and the violation that it shows.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 pub struct Envelope {
     #[serde(default)]

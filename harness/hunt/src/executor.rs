@@ -22,7 +22,7 @@ pub const GRACE: Duration = Duration::from_secs(15);
 
 /// Carries out the runs of a search.
 pub trait Executor: Sync {
-    /// What the executor can do.
+    /// The executor's capabilities.
     fn capabilities(&self) -> Capabilities;
 
     /// Creates the state of one thread.
@@ -41,7 +41,7 @@ pub trait Worker {
     fn execute(&mut self, task: &Task, control: &Control<'_>) -> Result<Vec<RunResult>, String>;
 }
 
-/// What an [`Executor`] can do, apart from running a case.
+/// The capabilities of an [`Executor`], apart from running a case.
 #[derive(Clone, Copy, Debug)]
 pub struct Capabilities {
     /// A case always yields the same run. One run then clears a regression, and the findings do not depend on the number
@@ -225,7 +225,7 @@ pub struct RunResult {
     pub measured: Measurements,
     /// The case with its faults spelled out, and the features that the run reached.
     pub features: Option<(Arc<Recipe>, Reached)>,
-    /// What remains of the run.
+    /// The data that is kept of the run.
     pub kept: KeptRun,
 }
 
@@ -248,7 +248,7 @@ pub struct Measurements {
     pub coverage: Coverage,
 }
 
-/// What remains of a run that is not valid.
+/// The data that is kept of a run that is not valid.
 #[derive(Clone, Debug, Default)]
 pub enum KeptRun {
     /// Only its case.

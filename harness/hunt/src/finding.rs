@@ -61,7 +61,7 @@ impl From<&Violation> for FailedCheck {
 pub struct Undecided(
     /// The cause.
     pub Class,
-    /// What happened in this run.
+    /// The specific reason in this run.
     pub String,
     /// The unmet obligation and how to meet it, which is the same text in every run. Empty if the run was not checked.
     #[serde(default)]

@@ -56,7 +56,7 @@ impl Machines {
         SearchSpace { scenario: &self.scenario, extras: &self.extras, repertoire: &self.repertoire }
     }
 
-    /// What the simulator offers for this scenario.
+    /// The simulator's capabilities for this scenario.
     pub fn capabilities(&self) -> Capabilities {
         let (scenario, workload) = (&self.scenario, &self.scenario.workload);
         let unlimited = if workload.has_own_pace() { 0.0 } else { UNLIMITED_RATE * f64::from(workload.concurrency()) };

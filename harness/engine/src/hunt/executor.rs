@@ -1,4 +1,4 @@
-//! What a hunt needs from an executor beyond running cases, and the events by which both report progress.
+//! An executor's duties in a hunt beyond running cases, and the events by which both report progress.
 
 use std::fmt::Display;
 use std::path::Path;

@@ -129,7 +129,7 @@ impl FaultScheduler {
         whole.absent.retain(|node| !will_return(node));
         whole.down.clear();
         let selected = timed.fault.resolve(&whole, self.seed.derive("nemesis"), timed.number);
-        // A random choice among fewer hosts skips nobody.
+        // A random choice among fewer hosts skips no member.
         let selected = selected.ok().filter(|selected| selected.hosts.len() > hit.hosts.len());
         selected.into_iter().flat_map(|selected| selected.hosts).filter(|host| !hit.hosts.contains(host)).collect()
     }
