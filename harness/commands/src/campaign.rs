@@ -7,11 +7,11 @@ use std::process::ExitCode;
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand};
-use duress_campaign::{BatchEngine, Campaign, EngineKind, Kubernetes, Record, Slurm, Status};
+use duress_campaign::batch::{BatchEngine, Campaign, EngineKind, Kubernetes, Record, Slurm, Status};
+use duress_campaign::shards::ranges;
 use duress_engine::{Failure, exit, program, scenario};
 use duress_hunt::statistics::grouped;
 use duress_report::text::shell_path;
-use duress_shard::ranges;
 
 use crate::args::ReportArgs;
 use crate::{console, json, merge, report_files};
@@ -174,7 +174,7 @@ fn collect(args: &CollectArgs) -> Result<ExitCode, Failure> {
         }
         return Ok(ExitCode::from(exit::UNKNOWN));
     }
-    let merged = duress_shard::merge(&files)?;
+    let merged = duress_campaign::shards::merge(&files)?;
     if merged.count != record.shards {
         let (file, count, expected) = (files[0].display(), merged.count, record.shards);
         return Err(Failure::Usage(format!("{file}: one of {count} shards, but the campaign has {expected}")));

@@ -10,7 +10,7 @@ use duress_core::history::Phase;
 use duress_engine::real::{Controller, LaunchOptions};
 use duress_engine::signals::Signals;
 use duress_engine::{Failure, RunDir};
-use duress_run::{ControlRequest, Progress};
+use duress_real_run::{ControlRequest, Progress};
 use indicatif::{ProgressBar, ProgressStyle};
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::layer::SubscriberExt;
@@ -94,7 +94,7 @@ pub(crate) fn run_controller(args: &ControllerArgs) -> Result<ExitCode, Failure>
 fn log_to(directory: &RunDir) -> Result<(), Failure> {
     let file = std::fs::File::options().create(true).append(true).open(directory.log());
     let file = file.map_err(|e| Failure::infrastructure("cannot open duress.log", e))?;
-    // `DURESS_LOG=debug`, or `duress_run=trace,info`.
+    // `DURESS_LOG=debug`, or `duress_real_run=trace,info`.
     let requested = std::env::var("DURESS_LOG").ok().and_then(|text| text.parse::<Targets>().ok());
     let filter = requested.unwrap_or_else(|| Targets::new().with_default(tracing::Level::INFO));
     let lines = tracing_subscriber::fmt::layer().with_writer(std::sync::Mutex::new(file)).with_ansi(false);

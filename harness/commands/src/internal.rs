@@ -10,7 +10,7 @@ use clap::Args;
 use duress_adapter::ProgramAdapter;
 use duress_deploy_api::Network;
 use duress_engine::Failure;
-use duress_runtime::NodeConfig;
+use duress_node_runtime::NodeConfig;
 use serde::de::DeserializeOwned;
 
 use crate::frontend::engine;
@@ -61,7 +61,7 @@ pub(crate) fn node(args: &InternalArgs) -> Result<ExitCode, Failure> {
 pub(crate) fn client(args: &InternalArgs) -> Result<ExitCode, Failure> {
     log();
     let control = control(args)?.ok_or_else(|| Failure::Usage("a client host needs --control-fd".into()))?;
-    duress_runtime::client_host::run_client_host(config(args)?, control)
+    duress_node_runtime::client_host::run_client_host(config(args)?, control)
         .map_err(|e| Failure::infrastructure("the client host failed", e))?;
     Ok(ExitCode::SUCCESS)
 }

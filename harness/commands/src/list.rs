@@ -210,7 +210,7 @@ fn section(section_name: &str, plugins: &PluginCatalog<'_>) -> List {
         }
         "faults" => {
             let all = Kind::ALL.iter().map(|(kind, description)| {
-                let families = duress_run::families_of(*kind);
+                let families = duress_real_run::families_of(*kind);
                 let named =
                     |expand: fn(FaultFamily) -> String| families.iter().map(|one| expand(*one)).collect::<Vec<_>>();
                 let takes = named(|one| one.to_string()).join(", ");
@@ -219,7 +219,7 @@ fn section(section_name: &str, plugins: &PluginCatalog<'_>) -> List {
                     Kind::Upgrade => "a new, ready process on each node".into(),
                     Kind::Wipe | Kind::Restore | Kind::Damage => "the contents of the data directory".into(),
                     _ if kind.changes_membership() => "the target's reply and member list".into(),
-                    _ => named(|one| duress_run::evidence_description(one).to_owned()).join("; "),
+                    _ => named(|one| duress_real_run::evidence_description(one).to_owned()).join("; "),
                 };
                 [kind.name().to_owned(), (*description).to_owned(), takes, shown]
             });

@@ -4,8 +4,8 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::Args;
+use duress_campaign::shards::{Merged, Payload, file_stem, result_files};
 use duress_engine::{Failure, RunDir};
-use duress_shard::{Merged, Payload, file_stem, result_files};
 
 use crate::args::ReportArgs;
 use crate::frontend::engine;
@@ -49,7 +49,7 @@ pub(crate) fn merge(args: &MergeArgs) -> Result<ExitCode, Failure> {
         }
         files.extend(found);
     }
-    report(duress_shard::merge(&files)?, &args.out, &args.reports, args.json)
+    report(duress_campaign::shards::merge(&files)?, &args.out, &args.reports, args.json)
 }
 
 /// Stores and prints merged results, and returns their exit code.

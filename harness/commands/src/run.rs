@@ -111,7 +111,7 @@ fn capabilities(backend: &dyn Backend, scenario: &Scenario) -> String {
         line += &format!(" ({})", kinds.iter().map(|kind| kind.standard_name()).collect::<Vec<_>>().join(", "));
     }
     for family in FaultFamily::ALL {
-        let needed = kinds.iter().any(|kind| duress_run::families_of(*kind).contains(&family));
+        let needed = kinds.iter().any(|kind| duress_real_run::families_of(*kind).contains(&family));
         if !needed && backend.lacks(family, &scenario.hosts).is_some() {
             line += &format!("; cannot inject faults into {family}");
         }

@@ -6,10 +6,10 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::Args;
-use duress_campaign::USAGE_EXIT_CODE;
+use duress_campaign::batch::USAGE_EXIT_CODE;
+use duress_campaign::shards::{Inputs, Shard, ShardFile, ShardResult};
 use duress_engine::{Failure, RunDir, exit};
 use duress_scenario::Scenario;
-use duress_shard::{Inputs, Shard, ShardFile, ShardResult};
 
 use crate::args::ReportArgs;
 use crate::frontend::engine;

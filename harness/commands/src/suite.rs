@@ -112,7 +112,7 @@ pub(crate) fn suite(args: &SuiteArgs) -> Result<ExitCode, Failure> {
         None => (duress_suite::run(engine(), suite, &options, &show)?, None),
         Some(shard) => {
             let file = args.shard.open(shard, &args.out, &suite.name, "suite", suite.inputs(engine())?)?;
-            let (outcome, state) = duress_shard::run::suite(engine(), &file, suite, options, &show)?;
+            let (outcome, state) = duress_campaign::shards::run::suite(engine(), &file, suite, options, &show)?;
             (outcome, Some((file, state.finished)))
         }
     };

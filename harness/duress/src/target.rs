@@ -24,9 +24,9 @@
 
 pub use duress_adapter::*;
 pub use duress_core::plugin::{Bug, Group, Opt, OptionError, Opts, Target, TargetFacts};
+pub use duress_machine_sim::{Clients, ErasedNodes};
 #[cfg(feature = "run")]
-pub use duress_runtime::{NodeConfig, NodeError};
-pub use duress_sim::{Clients, ErasedNodes};
+pub use duress_node_runtime::{NodeConfig, NodeError};
 pub use duress_target_api::*;
 
 /// The imports that most targets need.

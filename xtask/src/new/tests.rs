@@ -91,7 +91,7 @@ fn existing_folders_and_packages_are_refused() {
     create(checkout.path(), Kind::Target, "sample").unwrap();
     checkout.assert_refused(Kind::Target, "sample", "targets/sample already exists");
     checkout.assert_refused(Kind::Workload, "sample", "duress-sample already exists");
-    checkout.assert_refused(Kind::Target, "sim", "duress-sim already exists");
+    checkout.assert_refused(Kind::Target, "hunt", "duress-hunt already exists");
 }
 
 #[test]

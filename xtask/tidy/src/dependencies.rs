@@ -15,7 +15,7 @@ struct Rule {
 }
 
 const APIS: &[&str] = &["checkers/api", "harness/deploy/api", "targets/api", "workloads/api"];
-const SCHEDULING: &[&str] = &["harness/lifecycle", "nemesis/fault", "nemesis/scheduler"];
+const SCHEDULING: &[&str] = &["harness/executors/lifecycle", "nemesis/fault", "nemesis/scheduler"];
 
 const SYSTEM: &[&str] = &["axum", "hyper", "nix", "procfs-core", "rustix", "tokio"];
 const TERMINAL: &[&str] = &["clap", "indicatif", "ratatui"];
@@ -25,34 +25,40 @@ const NOT_PURE: &[&[&str]] = &[SYSTEM, TERMINAL, MODEL_CHECKER];
 const RULES: &[Rule] = &[
     Rule { crates: APIS, except: &[], may_use: &[], forbidden: NOT_PURE },
     Rule { crates: SCHEDULING, except: &[], may_use: &[APIS], forbidden: NOT_PURE },
-    Rule { crates: &["harness/formats"], except: &[], may_use: &[], forbidden: NOT_PURE },
+    Rule { crates: &["harness/input/formats"], except: &[], may_use: &[], forbidden: NOT_PURE },
     Rule { crates: &["targets"], except: &["targets/bundled", "targets/external"], may_use: &[], forbidden: NOT_PURE },
-    Rule { crates: &["checkers"], except: &[], may_use: &[&["harness/formats"]], forbidden: NOT_PURE },
+    Rule { crates: &["checkers"], except: &[], may_use: &[&["harness/input/formats"]], forbidden: NOT_PURE },
     Rule { crates: &["workloads"], except: &[], may_use: &[&["checkers"]], forbidden: NOT_PURE },
-    Rule { crates: &["harness/sim"], except: &[], may_use: &[APIS, SCHEDULING], forbidden: NOT_PURE },
+    Rule { crates: &["harness/executors/machine-sim"], except: &[], may_use: &[APIS, SCHEDULING], forbidden: NOT_PURE },
     Rule {
-        crates: &["harness/hunt", "harness/scenario"],
+        crates: &["harness/engine/hunt", "harness/input/scenario"],
         except: &[],
-        may_use: &[APIS, SCHEDULING, &["harness/sim", "harness/yaml"]],
+        may_use: &[APIS, SCHEDULING, &["harness/executors/machine-sim", "harness/input/yaml"]],
         forbidden: NOT_PURE,
     },
-    Rule { crates: &["harness/model-check"], except: &[], may_use: &[APIS], forbidden: &[SYSTEM, TERMINAL] },
+    Rule { crates: &["harness/executors/model-check"], except: &[], may_use: &[APIS], forbidden: &[SYSTEM, TERMINAL] },
     Rule {
-        crates: &["harness/run", "harness/runtime"],
+        crates: &["harness/executors/real-run", "harness/executors/node-runtime"],
         except: &[],
         may_use: &[APIS, SCHEDULING],
         forbidden: &[TERMINAL, MODEL_CHECKER],
     },
     Rule {
-        crates: &["harness/deploy", "harness/program-sim", "nemesis/clock", "nemesis/disk", "nemesis/network"],
+        crates: &[
+            "harness/deploy",
+            "harness/executors/program-sim",
+            "nemesis/clock",
+            "nemesis/disk",
+            "nemesis/network",
+        ],
         except: &[],
-        may_use: &[&["harness/yaml"]],
+        may_use: &[&["harness/input/yaml"]],
         forbidden: &[TERMINAL, MODEL_CHECKER],
     },
     Rule {
-        crates: &["harness/report"],
+        crates: &["harness/reports/report"],
         except: &[],
-        may_use: &[&["checkers/api", "harness/formats"]],
+        may_use: &[&["checkers/api", "harness/input/formats"]],
         forbidden: &[TERMINAL, MODEL_CHECKER],
     },
 ];
@@ -89,7 +95,7 @@ fn finds_an_indirect_dependency() {
 #[test]
 fn the_library_without_features_is_portable() {
     let used = closure(["duress"], &["--no-default-features"]);
-    assert!(used.contains("duress-sim") && used.contains("duress-linearizability"), "{used:?}");
+    assert!(used.contains("duress-machine-sim") && used.contains("duress-linearizability"), "{used:?}");
     assert_none(NOT_PURE.concat().into_iter().filter(|name| used.contains(*name)).map(String::from));
 }
 

@@ -8,9 +8,9 @@ use crate::workspace::{PACKAGES, assert_none, relative};
 const PURE: &[&str] = &[
     "checkers",
     "harness/core",
-    "harness/lifecycle",
-    "harness/scenario",
-    "harness/sim",
+    "harness/executors/lifecycle",
+    "harness/input/scenario",
+    "harness/executors/machine-sim",
     "nemesis/fault",
     "nemesis/scheduler",
     "targets",

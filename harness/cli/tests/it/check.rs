@@ -113,7 +113,7 @@ fn stores_compressed_files_and_pages() {
         let html = std::fs::read_to_string(&page).unwrap();
         assert!(html.contains("<svg") && html.contains("line 6") && !html.contains("src="), "{html}");
     }
-    let compressed = root().join("harness/formats/tests/data/valid/plain.edn.gz");
+    let compressed = root().join("harness/input/formats/tests/data/valid/plain.edn.gz");
     let output = run_with_input(&["check", compressed.to_str().unwrap(), "--model", "register"], b"");
     assert!(out(&output).contains("2 operations"), "{}", out(&output));
 }
@@ -128,7 +128,7 @@ fn conversion_preserves_verdicts_or_reports_losses() {
     for path in [json, text] {
         assert_eq!(run_with_input(&["check", path], b"").status.code(), Some(1), "{path}");
     }
-    let log = root().join("harness/formats/tests/data/valid/etcd.log");
+    let log = root().join("harness/input/formats/tests/data/valid/etcd.log");
     let (edn, other) = (directory.path().join("h.edn"), directory.path().join("other.json"));
     let (log, edn, file) = (log.to_str().unwrap(), edn.to_str().unwrap(), other.to_str().unwrap());
     // EDN can state the history's conventions in a comment, which JSON cannot.

@@ -47,7 +47,7 @@ fn examples_keep_their_contents_and_executable_bits() {
     let read = |path: &Path| (fs::read(path).unwrap(), path.metadata().unwrap().permissions().mode() & 0o100);
     for original in files(&root().join("examples")) {
         let name = original.strip_prefix(root()).unwrap().to_str().unwrap();
-        assert!(here.path(name).is_file(), "{name} is missing; link it in harness/docs/embedded/packages");
+        assert!(here.path(name).is_file(), "{name} is missing; link it in harness/tools/docs/embedded/packages");
         if name.ends_with("Cargo.toml") {
             let manifest = here.read(name);
             assert!(manifest.contains(&format!("path = {:?}", root().join("harness/duress"))), "{manifest}");

@@ -195,7 +195,7 @@ fn commands_work_in_a_directory_whose_name_is_not_utf8() {
 
 #[test]
 fn malformed_scenarios_get_located_errors() {
-    let folder = root().join("harness/scenario/tests/malformed");
+    let folder = root().join("harness/input/scenario/tests/malformed");
     let mut count = 0;
     for entry in std::fs::read_dir(&folder).unwrap() {
         let path = entry.unwrap().path();

@@ -3,10 +3,10 @@
 use std::path::{Component, Path, PathBuf};
 
 use clap::{Args, Parser};
-use duress_campaign::{BatchEngine, Campaign, EngineKind, Job, Kubernetes, PodOptions, Record, Reply, Slurm};
+use duress_campaign::batch::{BatchEngine, Campaign, EngineKind, Job, Kubernetes, PodOptions, Record, Reply, Slurm};
+use duress_campaign::shards::{Inputs, Shard};
 use duress_engine::{Failure, program, scenario};
 use duress_report::text::shell_path;
-use duress_shard::{Inputs, Shard};
 
 use super::{CampaignArgs, output, refuse};
 use crate::check::input::size;

@@ -11,7 +11,7 @@ use duress_fault::{Fault, Kind};
 use duress_operate::faults::{from_arguments, to_inline_yaml};
 use duress_operate::protocol::{ClusterRequest, StatusReply};
 use duress_operate::registry::RegisteredCluster;
-use duress_run::FaultEvidence;
+use duress_real_run::FaultEvidence;
 use duress_scenario::Scenario;
 use serde_json::{Value, json};
 

@@ -8,7 +8,7 @@ use duress_fault::Kind;
 use duress_operate::faults::{Recovery, recovery};
 use duress_operate::protocol::{ClusterRequest, StatusReply};
 use duress_operate::registry::RegisteredCluster;
-use duress_run::{FaultEvidence, RunStatus};
+use duress_real_run::{FaultEvidence, RunStatus};
 
 use super::args::ClusterArgs;
 use super::fault::print_evidence;

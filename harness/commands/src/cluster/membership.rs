@@ -10,7 +10,7 @@ use duress_operate::faults::to_inline_yaml;
 use duress_operate::protocol::{ClusterRequest, StatusReply};
 use duress_operate::registry::RegisteredCluster;
 use duress_operate::status::is_absent;
-use duress_run::FaultEvidence;
+use duress_real_run::FaultEvidence;
 use duress_scenario::Scenario;
 use serde_json::json;
 

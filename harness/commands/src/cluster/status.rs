@@ -9,7 +9,7 @@ use duress_engine::Failure;
 use duress_operate::protocol::{ClusterRequest, StatusReply};
 use duress_operate::registry::RegisteredCluster;
 use duress_operate::status::{HEADINGS, cells, rate};
-use duress_run::RunStatus;
+use duress_real_run::RunStatus;
 use tabled::builder::Builder;
 use tabled::settings::Style;
 

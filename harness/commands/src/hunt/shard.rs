@@ -2,12 +2,12 @@
 
 use std::process::ExitCode;
 
+use duress_campaign::shards::Shard;
+use duress_campaign::shards::run::HuntShard;
 use duress_engine::fingerprint::Inputs;
 use duress_engine::hunt::{Hunt, HuntEvent, HuntRequest, Search};
 use duress_engine::{Failure, RunDir};
 use duress_scenario::Scenario;
-use duress_shard::Shard;
-use duress_shard::run::HuntShard;
 
 use super::{HuntArgs, REGRESSIONS};
 use crate::frontend::engine;

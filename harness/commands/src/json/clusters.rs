@@ -2,7 +2,7 @@
 
 use duress_checker_api::{Results, Unmet, Verdict};
 use duress_core::history::{Completion, Event};
-use duress_run::{FaultEvidence, FaultStatus, RunStatus};
+use duress_real_run::{FaultEvidence, FaultStatus, RunStatus};
 use serde::Serialize;
 
 /// The output of `up`.

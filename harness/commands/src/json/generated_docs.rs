@@ -1,7 +1,7 @@
 //! Generates `docs/schema/output.json`. The test rewrites the file if `DURESS_WRITE_DOCS` is set.
 
 use duress_checker_api::{Report, Results};
-use duress_run::{FaultEvidence, FaultStatus};
+use duress_real_run::{FaultEvidence, FaultStatus};
 use schemars::JsonSchema;
 use schemars::generate::SchemaSettings;
 use serde_json::{Value, json};

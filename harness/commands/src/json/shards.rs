@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use duress_campaign::shards::CellResult;
 use duress_checker_api::{Class, Verdict};
 use duress_engine::hunt::output::AsWrittenRow;
 use duress_hunt::{FindingRecord, Totals};
-use duress_shard::CellResult;
 use duress_suite::EntryResult;
 use duress_validate::matrix::{Axis, settings_at};
 use serde::Serialize;

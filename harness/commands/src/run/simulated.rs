@@ -10,8 +10,8 @@ use duress_engine::scenario::describe;
 use duress_engine::simulation::{simulator, store};
 use duress_engine::{Failure, RunDir, assemble, check, signals};
 use duress_hunt::Case;
+use duress_machine_sim::SimOutcome;
 use duress_scenario::Scenario;
-use duress_sim::SimOutcome;
 
 use crate::args::RunArgs;
 use crate::frontend::{engine, exit_interrupted};

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use duress_artifacts::html;
+use duress_campaign::shards::{MatrixResult, Merged, Payload, SuiteEntry, file_stem};
 use duress_checker_api::{Class, Verdict, text};
 use duress_engine::{Failure, RunDir, SIM, files, program};
 use duress_hunt::statistics::grouped;
@@ -13,7 +14,6 @@ use duress_report::ci::{CiCheck, CiRun};
 use duress_report::html::{self as page, HtmlReport, ListedRun};
 use duress_report::terminal;
 use duress_report::text::{shell_path, shell_word};
-use duress_shard::{MatrixResult, Merged, Payload, SuiteEntry, file_stem};
 use duress_validate::matrix::{name_at, settings_at};
 use tabled::builder::Builder;
 

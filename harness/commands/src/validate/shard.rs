@@ -2,8 +2,8 @@
 
 use std::process::ExitCode;
 
+use duress_campaign::shards::{Inputs, Shard, ShardFile, ShardResult};
 use duress_engine::{Failure, SIM, scenario};
-use duress_shard::{Inputs, Shard, ShardFile, ShardResult};
 use duress_validate::TrialRunner;
 use duress_validate::matrix::{Axis, parse};
 
@@ -56,7 +56,8 @@ impl MatrixShard {
 
     pub(super) fn run(self, args: &ValidateArgs, seed: Option<u64>, trials: &TrialRunner) -> Result<ExitCode, Failure> {
         let MatrixShard { axes, file, resumed } = self;
-        let state = duress_shard::run::matrix(&file, resumed, &axes, &|set| args.variant(seed, set), trials)?;
+        let state =
+            duress_campaign::shards::run::matrix(&file, resumed, &axes, &|set| args.variant(seed, set), trials)?;
         args.shard.finish(state, &file, &trials.directory, &args.reports, args.scenario_args.json)
     }
 }

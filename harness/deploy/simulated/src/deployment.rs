@@ -13,10 +13,10 @@ use duress_deploy_api::disks::Disks;
 use duress_deploy_api::links::Links;
 use duress_deploy_api::{Deployment, Error, HostSpec, Process, ProcessSpec, UnsupportedFamily};
 use duress_local::{EtcHosts, HostLauncher};
+use duress_subsystems::disk::VirtualDisks;
+use duress_subsystems::network::VirtualLinks;
+use duress_subsystems::syscalls::VirtualClocks;
 use duress_supervisor::Host;
-use duress_syscalls::VirtualClocks;
-use duress_virtual_disk::VirtualDisks;
-use duress_virtual_network::VirtualLinks;
 
 use crate::process::SimulatedProcess;
 use crate::process_control::Request;

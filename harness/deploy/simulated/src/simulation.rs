@@ -9,9 +9,9 @@ use std::process::ExitStatus;
 
 use duress_deploy_api::Error;
 use duress_program_sim_api::{STOPS_FILE, SimulationOptions, SimulationRecord, TraceMask};
+use duress_subsystems::disk::DiskSubsystem;
+use duress_subsystems::network::Network;
 use duress_supervisor::{Config, End, Subsystem};
-use duress_virtual_disk::DiskSubsystem;
-use duress_virtual_network::Network;
 
 use crate::debug::Debugger;
 pub(crate) use crate::deployment::deploy;
@@ -49,9 +49,9 @@ pub fn simulate(
     let mut subsystems: Vec<Box<dyn Subsystem>> =
         vec![Box::new(debugger), Box::new(loaded.clone()), Box::new(ProcessControl::default()), Box::new(network)];
     subsystems.push(Box::new(OutputLimit::new(directory)));
-    subsystems.extend(duress_syscalls::subsystems());
+    subsystems.extend(duress_subsystems::syscalls::subsystems());
     subsystems.push(Box::new(DiskSubsystem::default()));
-    subsystems.push(Box::new(duress_syscalls::Io::default()));
+    subsystems.push(Box::new(duress_subsystems::syscalls::Io::default()));
 
     // The file exists with and without the option, so that descriptor and inode numbers do not depend on it.
     let stops = File::create(directory.join(STOPS_FILE))?;

@@ -8,8 +8,8 @@ use duress_checker_api::{Class, Report, Run};
 use duress_core::history::Event;
 use duress_core::plugin::docs::format_value;
 use duress_hunt::{Anomaly, CaseSize, FindingRecord, Property, Repro, Shrunk, counterexample, statistics};
+use duress_machine_sim::RandomizedMessages;
 use duress_scenario::Scenario;
-use duress_sim::RandomizedMessages;
 
 use crate::{Engine, Failure, program, replay, simulation};
 

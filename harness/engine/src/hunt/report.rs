@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use duress_checker_api::Verdict;
 use duress_hunt::{GuidedSummary, HuntSummary, KeptRun, Property, ViolationGroup, coverage};
-use duress_sim::Situation;
+use duress_machine_sim::Situation;
 
 use super::{Finding, FinishedHunt};
 

@@ -3,8 +3,8 @@
 use std::ffi::OsString;
 
 use duress_core::history::{Op, Outcome, Process, Value};
-use duress_run::{ClientReport, TargetError};
-use duress_runtime::client_host::{Command, Completion};
+use duress_node_runtime::client_host::{Command, Completion};
+use duress_real_run::{ClientReport, TargetError};
 use duress_target_api::{CallCompletion, NodeId, RequestOrigin};
 use smol_str::SmolStr;
 

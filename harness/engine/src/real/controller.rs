@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use duress_deploy_api::Backend;
-use duress_run::{ControlRequest, OnlineCheck, Progress, RunError};
+use duress_real_run::{ControlRequest, OnlineCheck, Progress, RunError};
 use duress_scenario::Scenario;
 use tokio::sync::{mpsc, watch};
 
@@ -61,7 +61,7 @@ impl Controller {
         stop: watch::Receiver<bool>,
     ) -> Result<(), Failure> {
         let RunInputs { plan, target, generator } = self.assembled;
-        let ended = duress_run::run(plan, backend, target, generator, progress, stop).await;
+        let ended = duress_real_run::run(plan, backend, target, generator, progress, stop).await;
         // A cluster in the background has no visible standard error, so the log must have the reason too.
         let ended = ended.inspect_err(|e| tracing::error!("the run failed: {e}")).map_err(|e| match e {
             RunError::SelfTest(_) => Failure::Usage(e.to_string()),

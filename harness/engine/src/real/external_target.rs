@@ -10,8 +10,8 @@ use duress_core::plugin::admin::{
     ActionPlan, FinalCheckPlan, MembershipPlan, NodeState, Step, StepRequest, StepResult,
 };
 use duress_core::plugin::{Opts, WorkloadScope};
-use duress_run::{ClientReport, GracefulStop, NodeMessage, ProcessPlan, Target, TargetError};
-use duress_runtime::control;
+use duress_node_runtime::control;
+use duress_real_run::{ClientReport, GracefulStop, NodeMessage, ProcessPlan, Target, TargetError};
 use duress_scenario::Scenario;
 
 use super::control_frames::{arguments, client_report, invoke, resource_answer};

@@ -7,12 +7,12 @@ use duress_core::history::{Fact, Host, NodeReport, Op, Process};
 use duress_core::plugin::TargetFacts;
 use duress_core::seed::Seed;
 use duress_fault::{HostFault, tampered};
-use duress_run::{
+use duress_node_runtime::NodeConfig;
+use duress_node_runtime::client_host::{ClientHostConfig, Command};
+use duress_node_runtime::control::{NodeCommand, RuntimeMessage};
+use duress_real_run::{
     AddressChange, ClientReport, MembershipPlan, NodeMessage, NodeState, ProcessPlan, Tampered, Target, TargetError,
 };
-use duress_runtime::NodeConfig;
-use duress_runtime::client_host::{ClientHostConfig, Command};
-use duress_runtime::control::{NodeCommand, RuntimeMessage};
 use duress_scenario::Scenario;
 use duress_target_api::client::RetryPolicy;
 use duress_target_api::{MembershipChange, NodeId, Observation, Status, Tamper};

@@ -8,7 +8,7 @@ use duress_checker_api::{Budget, RegisterOp};
 use duress_core::history::{Event, EventKind, Function, Outcome, Value, operations};
 use duress_isolation::{Limits, TransactionKind, check_levels, read};
 use duress_linearizability::engine::online::{Online, State};
-use duress_run::OnlineCheck;
+use duress_real_run::OnlineCheck;
 use duress_scenario::{Scenario, Workload};
 
 /// The online checker for those of a scenario's workloads that have one.

@@ -7,7 +7,7 @@ use duress_adapter::NodeImage;
 use duress_core::seed::Seed;
 use duress_deploy_api::{self as backend, Placement};
 use duress_hunt::Case;
-use duress_run::{RunPlan, SelfTest, Target};
+use duress_real_run::{RunPlan, SelfTest, Target};
 use duress_scenario::Scenario;
 use duress_workload_api::{ConfiguredWorkload, Generator};
 

@@ -67,7 +67,7 @@ pub fn check(engine: &Engine, backend: &dyn Backend, scenario: &Scenario) -> Res
     let clients = scenario.client_names().into_iter().map(HostSpec::new);
     let hosts: Vec<HostSpec> = scenario.node_names().into_iter().map(HostSpec::node).chain(clients).collect();
     backend.check(&hosts, &placement).map_err(|e| Failure::Infrastructure(e.to_string()))?;
-    duress_run::check(backend, &placement, schedule.faults(), heal_first)
+    duress_real_run::check(backend, &placement, schedule.faults(), heal_first)
         .map_err(|refusal| Failure::Infrastructure(refusal.to_string()))
 }
 

@@ -8,7 +8,7 @@ use duress_checker_api::Verdict;
 use duress_hunt::{
     BUDGET, CaseRunner, Recurrence, Repro, RunCheck, TraceEvent, TraceStep, check_run, counterexample, search_nearby,
 };
-use duress_sim::SimRun;
+use duress_machine_sim::SimRun;
 
 use super::{NearbyReport, ReplayReport, ReproSource};
 use crate::simulation::simulator;

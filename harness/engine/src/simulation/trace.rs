@@ -8,8 +8,8 @@ use std::path::PathBuf;
 
 use duress_core::history::{Event, jsonl};
 use duress_hunt::{Case, Repro};
+use duress_machine_sim::SimRun;
 use duress_scenario::Scenario;
-use duress_sim::SimRun;
 use serde::{Deserialize, Serialize};
 
 use super::simulator;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use duress_core::history::{Host, Op};
 use duress_core::plugin::WorkloadScope;
-use duress_runtime::client_host::{ClientHostError, TargetClient, run_client_host_with};
+use duress_node_runtime::client_host::{ClientHostError, TargetClient, run_client_host_with};
 use duress_target_api::client::Outcome;
 use duress_target_api::{NodeId, Reply, RequestOrigin};
 use tokio::net::TcpStream;

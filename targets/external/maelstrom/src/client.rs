@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use duress_clients::{ClientReply, with_backoff};
 use duress_core::history::{Op, Value};
 use duress_core::seed::Seed;
-use duress_runtime::client_host::{ClientHostError, TargetClient, run_client_host_with};
+use duress_node_runtime::client_host::{ClientHostError, TargetClient, run_client_host_with};
 use duress_target_api::client::Outcome;
 use duress_target_api::{NodeId, Reply, RequestOrigin};
 use serde_json::Value as Json;

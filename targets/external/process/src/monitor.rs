@@ -13,7 +13,7 @@ use std::time::Duration;
 use duress_adapter::{MonitorNotice, MonitorReport, NodePlacement};
 use duress_core::history::observed::SHARD;
 use duress_core::history::{Fact, Host, NodeReport};
-use duress_runtime::control;
+use duress_node_runtime::control;
 use procfs_core::net::{TcpNetEntries, TcpState};
 use procfs_core::{ExplicitSystemInfo, FromReadSI};
 use serde::{Deserialize, Serialize};

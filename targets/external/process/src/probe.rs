@@ -5,7 +5,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use duress_runtime::server::HttpPool;
+use duress_node_runtime::server::HttpPool;
 use duress_target_api::client::Event;
 use http_body_util::Full;
 use hyper::body::Bytes;

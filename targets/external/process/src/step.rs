@@ -192,7 +192,7 @@ impl StepRunner {
             let text = serde_json::to_string(&extract_value(result, pattern.as_ref(), self.compares))?;
             control.set_nonblocking(true)?;
             let (_reader, mut writer) = tokio::net::UnixStream::from_std(control)?.into_split();
-            duress_runtime::control::write(&mut writer, &text).await.map_err(io::Error::other)
+            duress_node_runtime::control::write(&mut writer, &text).await.map_err(io::Error::other)
         })
     }
 }

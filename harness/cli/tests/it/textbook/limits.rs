@@ -1,7 +1,7 @@
 //! Large clusters, forged messages and options that contradict each other.
 
 use duress::Verdict;
-use duress_sim::SimOutcome;
+use duress_machine_sim::SimOutcome;
 
 use super::{EXAMPLES, scenario, simulate};
 

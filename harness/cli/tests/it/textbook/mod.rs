@@ -41,7 +41,7 @@ fn scenario(base: &str, settings: &str, seed: u64) -> Result<Scenario, duress::E
 
 struct Simulated {
     scenario: Scenario,
-    run: duress_sim::SimRun,
+    run: duress_machine_sim::SimRun,
 }
 
 #[track_caller]

@@ -11,8 +11,8 @@ use std::rc::Rc;
 use std::{fs, io};
 
 use duress_program_sim_api::{CoreDump, RAW_TRACE_FILE, SimulationOptions, TraceMask};
+use duress_subsystems::network::Network;
 use duress_supervisor::{Context, Errno, Host, Nanos, Pid, Subsystem, Tid, control};
-use duress_virtual_network::Network;
 
 use self::trace::Trace;
 use crate::logs::Logs;

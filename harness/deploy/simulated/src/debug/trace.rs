@@ -5,8 +5,8 @@ use std::io::{self, BufWriter, Write};
 use std::path::Path;
 
 use duress_program_sim_api::{TraceMask, trace_text};
+use duress_subsystems::network::{Packet, PacketKind, Protocol};
 use duress_supervisor::Nanos;
-use duress_virtual_network::{Packet, PacketKind, Protocol};
 
 const MAX_PAYLOAD_BYTES: usize = 400;
 const MAX_LOG_LINE_BYTES: usize = 4096;

@@ -1,0 +1,232 @@
+//! Targets whose nodes are unmodified external programs.
+//!
+//! Each node has a *monitor*: a Duress process on the same host that polls the node's readiness and role and reports
+//! them as JSON over the control channel. Client hosts run [`duress_node_runtime::client_host`] with a target-specific
+//! client.
+
+use std::ffi::OsString;
+use std::net::Ipv4Addr;
+use std::os::unix::net::UnixStream;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use duress_core::history::{Fact, Host, NodeReport};
+use duress_core::plugin::admin::{ActionPlan, FinalCheckPlan, MembershipPlan, NodeState, StepRequest};
+use duress_core::plugin::{Opts, WorkloadScope};
+use serde::{Deserialize, Serialize};
+
+const NO_STEPS: &str = "this target does not support actions";
+
+/// The hosts of a run.
+#[derive(Clone, Copy, Debug)]
+pub struct HostAddresses<'a> {
+    /// Every node with its address.
+    pub nodes: &'a [(Host, Ipv4Addr)],
+    /// The addresses of the client hosts.
+    pub clients: &'a [Ipv4Addr],
+}
+
+/// A node's position in the cluster and its data directory.
+#[derive(Clone, Copy, Debug)]
+pub struct NodePlacement<'a> {
+    /// All hosts, including this node's.
+    pub hosts: HostAddresses<'a>,
+    /// The node's index in `hosts.nodes`.
+    pub node: usize,
+    /// The data directory, which is subject to disk faults. Its parent belongs to the harness and contains the node's
+    /// `log`.
+    pub data: &'a Path,
+}
+
+/// The container image for a node's host.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NodeImage {
+    /// The node.
+    pub node: Host,
+    /// The image. Options for its container may follow a `#`, as in `redis:7#memory=1048576&cpus=0.5`.
+    pub image: String,
+    /// Arguments to the container engine's `build` command, excluding the image name, if the image must be built first.
+    pub build: Vec<String>,
+    /// Additional host names by which other nodes reach this node.
+    pub names: Vec<String>,
+}
+
+/// The launch specification of a node and its monitor.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Program {
+    /// The executable.
+    pub program: PathBuf,
+    /// The arguments after the program's name.
+    pub args: Vec<OsString>,
+    /// Added to the environment.
+    pub env: Vec<(OsString, OsString)>,
+    /// The working directory.
+    pub working_dir: PathBuf,
+    /// The node monitor's configuration.
+    pub attendant: serde_json::Value,
+    /// The signal that requests a graceful shutdown.
+    pub stop: i32,
+    /// The timeout for a graceful shutdown.
+    pub stops_within: Duration,
+    /// The configuration for [`ProgramAdapter::contained`], if the node runs its image's entrypoint instead of `program`.
+    pub contained: Option<serde_json::Value>,
+}
+
+/// A node monitor's report about its node.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum MonitorReport {
+    /// The node is ready.
+    Ready,
+    /// The node's role and status.
+    Report(NodeReport),
+    /// A target-specific observation.
+    Fact(Fact),
+    /// The number of messages sent to peers in this incarnation.
+    Sent(u64),
+}
+
+/// A node monitor's report about auxiliary commands. Sent on the same channel as [`MonitorReport`].
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum MonitorNotice {
+    /// A setup command has started, and is retried for this long.
+    SetupStarted(Duration),
+    /// A setup command never succeeded, for this reason.
+    SetupFailed(String),
+    /// A poll found the role unchanged. Carries the number of such polls since the node started.
+    RoleConfirmed(u64),
+    /// A sidecar has exited.
+    SidecarExited {
+        /// The sidecar's name in the scenario.
+        name: String,
+        /// Its exit status as a shell reports it.
+        status: i32,
+    },
+}
+
+/// A target whose nodes are programs.
+pub trait ProgramAdapter: Send + Sync {
+    /// Returns the launch specification of a node, and creates any files that it needs besides its data.
+    ///
+    /// # Errors
+    /// If the files cannot be created.
+    fn node(&self, options: &Opts, placement: &NodePlacement<'_>) -> Result<Program, String>;
+
+    /// Like [`node`](Self::node), for a target whose nodes depend on the membership or have variants.
+    ///
+    /// # Errors
+    /// If the files cannot be created.
+    fn incarnation(
+        &self,
+        options: &Opts,
+        placement: &NodePlacement<'_>,
+        _state: &NodeState,
+    ) -> Result<Program, String> {
+        self.node(options, placement)
+    }
+
+    /// The declared action with this name.
+    fn action(&self, _options: &Opts, _name: &str) -> Option<ActionPlan> {
+        None
+    }
+
+    /// The support for membership changes, if any.
+    fn membership(&self, _options: &Opts) -> Option<MembershipPlan> {
+        None
+    }
+
+    /// The checks to run on every member after the final reads.
+    fn final_checks(&self, _options: &Opts) -> Vec<FinalCheckPlan> {
+        Vec::new()
+    }
+
+    /// The configuration for [`run_step`](Self::run_step). `placement` describes the node that the step is about.
+    /// Planning a step has no side effects.
+    ///
+    /// # Errors
+    /// If the target has no such step, or the step is invalid.
+    fn step(
+        &self,
+        _options: &Opts,
+        _placement: &NodePlacement<'_>,
+        _request: &StepRequest,
+    ) -> Result<serde_json::Value, String> {
+        Err(NO_STEPS.into())
+    }
+
+    /// Executes a step on a node's host, and sends its [`StepResult`](duress_core::plugin::admin::StepResult) as JSON.
+    ///
+    /// # Errors
+    /// If the result cannot be sent.
+    fn run_step(&self, _config: serde_json::Value, _control: UnixStream) -> Result<(), String> {
+        Err(NO_STEPS.into())
+    }
+
+    /// The image that each node requires. Empty if the nodes can run on any host.
+    ///
+    /// # Errors
+    /// If the options do not determine the images.
+    fn images(&self, _options: &Opts) -> Result<Vec<NodeImage>, String> {
+        Ok(Vec::new())
+    }
+
+    /// Replaces this process with the entrypoint of the host's image. `image` describes how to start the image, if the
+    /// host has one. Returns only on failure, with an error message.
+    fn contained(&self, _config: serde_json::Value, _image: Option<String>) -> String {
+        "this target does not use container images".into()
+    }
+
+    /// The configuration of client hosts that run `workloads`. `hosts` has the nodes of all groups, and clients send
+    /// their operations to the first `serving` of them. The default passes those nodes to [`ProgramAdapter::clients`].
+    ///
+    /// # Errors
+    /// If the options do not describe a valid client.
+    fn workload_clients(
+        &self,
+        options: &Opts,
+        hosts: &HostAddresses<'_>,
+        serving: usize,
+        _workloads: &[WorkloadScope],
+    ) -> Result<serde_json::Value, String> {
+        self.clients(options, &HostAddresses { nodes: &hosts.nodes[..serving], clients: hosts.clients })
+    }
+
+    /// The configuration with which client hosts reach these nodes.
+    ///
+    /// # Errors
+    /// If the configuration cannot be written.
+    fn clients(&self, options: &Opts, hosts: &HostAddresses<'_>) -> Result<serde_json::Value, String>;
+
+    /// Whether the client is tested with a write, a read and compare-and-sets before a register workload.
+    fn tests_client(&self, _options: &Opts) -> bool {
+        false
+    }
+
+    /// Whether a node is allowed to exit on its own.
+    fn may_end(&self, options: &Opts) -> bool;
+
+    /// Called when a node's process has exited on its own, with status 0 if `success`. Returning true starts the node
+    /// again at once and records no failure. `data` is [`NodePlacement::data`]; `starting` is true until the workload begins.
+    fn restarts(&self, _options: &Opts, _node: usize, _data: &Path, _success: bool, _starting: bool) -> bool {
+        false
+    }
+
+    /// Warnings about the configuration, one line each, to print before a run.
+    fn warnings(&self, _options: &Opts) -> Vec<String> {
+        Vec::new()
+    }
+
+    /// Monitors a node. Blocks until the control channel closes.
+    ///
+    /// # Errors
+    /// If the monitor cannot run.
+    fn attend(&self, config: serde_json::Value, control: UnixStream) -> Result<(), String>;
+
+    /// Runs the clients of a client host. Blocks until the control channel closes.
+    ///
+    /// # Errors
+    /// If the clients cannot run.
+    fn run_clients(&self, config: serde_json::Value, control: UnixStream) -> Result<(), String>;
+}

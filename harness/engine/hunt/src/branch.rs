@@ -1,0 +1,150 @@
+//! Finds the moment at which a failing run was lost, by trying other futures from each of its moments.
+//!
+//! A future keeps the run up to its moment. From there the network and the disks have new latencies, each active fault
+//! ends at a random time, and each later fault is left out or moved. The operations stay the same.
+
+use std::ops::ControlFlow;
+use std::time::Duration;
+
+use duress_checker_api::Examiner;
+use duress_core::history::{EventKind, Phase, Stage, Time};
+use duress_core::seed::Seed;
+use duress_fault::TimedFault;
+use duress_machine_sim::{Latency, SimRun};
+
+use crate::{BUDGET, Case, CaseRunner, Property, TraceEvent, TraceStep, check_run, counterexample};
+
+/// The number of moments that are spread over the run, in addition to the starts of its faults.
+const SAMPLES: usize = 16;
+
+/// The futures of one moment.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct BranchPoint {
+    /// The step after which the futures begin.
+    pub step: TraceStep,
+    /// The number of futures that violate the property.
+    pub failed: u32,
+}
+
+/// The futures of a failing run.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Branches {
+    /// The number of futures of each moment.
+    pub futures: u32,
+    /// The moments, in order.
+    pub points: Vec<BranchPoint>,
+    /// The index of the first point from which on every future fails.
+    pub certain: Option<usize>,
+}
+
+struct Brancher<'a> {
+    runner: &'a mut dyn CaseRunner,
+    checkers: Examiner,
+    case: &'a Case,
+    property: &'a Property,
+    futures: u32,
+    /// The number and the start of each fault that the run injected.
+    starts: Vec<(u64, Time)>,
+    main_began: Time,
+}
+
+/// Tries `futures` futures from moments throughout the run of `case`. Returns `None` if that run does not violate
+/// `property`.
+pub fn branch(runner: &mut dyn CaseRunner, case: &Case, property: &Property, futures: u32) -> Option<Branches> {
+    let (checkers, mut traced) = (runner.checkers_for(&case.scenario, property), Vec::new());
+    let run = runner.traced(case, &mut |step| traced.push(step));
+    check_run(&run, &checkers, &BUDGET).violation_of(property)?;
+    let main = run.events.iter().find(|event| matches!(event.kind, EventKind::Phase { phase: Phase::Main }));
+    let starts = run.events.iter().filter_map(|event| match &event.kind {
+        EventKind::Fault(fault) if fault.stage == Stage::Start => Some((fault.fault, event.time)),
+        _ => None,
+    });
+    let main_began = main.map_or(Time(0), |event| event.time);
+    let mut brancher = Brancher { runner, checkers, case, property, futures, starts: starts.collect(), main_began };
+    let steps = moments(&run, traced, main_began);
+
+    let last = steps.len().checked_sub(1)?;
+    let at_fault = |index: &usize| brancher.starts.iter().any(|(_, at)| *at == steps[*index].at);
+    let mut indexes: Vec<usize> =
+        (0..=SAMPLES).map(|sample| sample * last / SAMPLES).chain((0..last).filter(at_fault)).collect();
+    indexes.sort_unstable();
+    indexes.dedup();
+    let mut results: Vec<(usize, u32)> =
+        indexes.into_iter().map(|index| (index, brancher.failures(steps[index].at))).collect();
+    let mut certain = results.iter().rposition(|(_, failed)| *failed < futures).map_or(0, |position| position + 1);
+    if certain > 0 && certain < results.len() {
+        // Bisect to the step itself, and keep the two moments around it.
+        let (mut low, mut high) = (results[certain - 1], results[certain]);
+        while high.0 - low.0 > 1 {
+            let middle = low.0.midpoint(high.0);
+            let result = (middle, brancher.failures(steps[middle].at));
+            if result.1 < futures { low = result } else { high = result }
+        }
+        results.splice(certain..certain, [low, high]);
+        results.dedup();
+        certain = results.iter().position(|result| *result == high)?;
+    }
+    let points: Vec<_> =
+        results.into_iter().map(|(index, failed)| BranchPoint { step: steps[index].clone(), failed }).collect();
+    Some(Branches { futures, certain: Some(certain).filter(|index| *index < points.len()), points })
+}
+
+/// One step for each instant from `since` on: an event of the history if there is one, or else the input of a node.
+fn moments(run: &SimRun, traced: Vec<TraceStep>, since: Time) -> Vec<TraceStep> {
+    let history = run.events.iter().filter_map(|event| {
+        Some(TraceStep { at: event.time, event: TraceEvent::History(counterexample::describe_event(event)?) })
+    });
+    let mut steps: Vec<TraceStep> = history.chain(traced).filter(|step| step.at >= since).collect();
+    steps.sort_by_key(|step| step.at);
+    steps.dedup_by_key(|step| step.at);
+    steps
+}
+
+impl Brancher<'_> {
+    /// The number of futures from `moment` that violate the property.
+    fn failures(&mut self, moment: Time) -> u32 {
+        (0..self.futures).filter(|future| self.fails(moment, Seed(u64::from(*future)).derive("future"))).count() as u32
+    }
+
+    fn fails(&mut self, moment: Time, seed: Seed) -> bool {
+        let schedule = self.case.schedule.iter().filter_map(|timed| self.vary(timed, moment, seed));
+        let case = Case { schedule: schedule.collect(), ..self.case.clone() };
+        // A synchronous protocol may rely on the highest latency.
+        let slowdown = if case.scenario.target.facts().synchronous { 1.0 } else { 1.5 };
+        let widen =
+            |latency: Latency| Latency { low: latency.low / 2, high: latency.high.mul_f64(slowdown), ..latency };
+        let mut result = None;
+        self.runner.steer(&case, &mut |execution| {
+            let mut is_past = false;
+            result = execution.resume(&mut |controls| {
+                if !is_past && controls.now() >= moment.0 {
+                    is_past = true;
+                    controls.reseed(seed, widen(case.network.latency), widen(case.disk.sync));
+                }
+                ControlFlow::Continue(())
+            });
+        });
+        let run = result.expect("the hook does not pause");
+        let fails = check_run(&run, &self.checkers, &BUDGET).violation_of(self.property).is_some();
+        self.runner.recycle(run);
+        fails
+    }
+
+    /// A fault as it is in one future, if it is part of it.
+    fn vary(&self, timed: &TimedFault, moment: Time, seed: Seed) -> Option<TimedFault> {
+        let factor = |topic: u64| 2.0 * seed.decide(&[timed.number, topic]).unit();
+        let since = |start: Time| Duration::from_nanos(moment.0.saturating_sub(start.0));
+        // A time at or before `past` is kept. A later one moves, by up to its distance from `past`.
+        let shift = |time: Duration, past: Duration, topic| match time.checked_sub(past).filter(|left| !left.is_zero())
+        {
+            Some(left) => past + left.mul_f64(factor(topic)).max(Duration::from_nanos(1)),
+            None => time,
+        };
+        match self.starts.iter().find(|(number, at)| *number == timed.number && *at <= moment) {
+            Some((_, start)) => Some(TimedFault { lasts: shift(timed.lasts, since(*start), 0), ..timed.clone() }),
+            None if factor(1) < 1.0 => None,
+            None if timed.when.is_some() => Some(timed.clone()),
+            None => Some(TimedFault { at: shift(timed.at, since(self.main_began), 2), ..timed.clone() }),
+        }
+    }
+}

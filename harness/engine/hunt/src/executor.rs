@@ -1,0 +1,310 @@
+//! The interface between the one search and the things that carry out its runs.
+//!
+//! An [`Executor`] states its [`Capabilities`], and the search uses what is offered. Simulated state machines, simulated
+//! programs and real clusters all sit behind it.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+
+use duress_checker_api::{Class, Verdict};
+use duress_core::seed::Seed;
+use duress_machine_sim::{Coverage, SimRun};
+use serde::{Deserialize, Serialize};
+use smol_str::SmolStr;
+
+use crate::guided::{Checkpoint, Feature, Moment, Recipe, Root};
+use crate::{Anomaly, Case, FailedCheck, FindingRecord, Undecided, Violation};
+
+/// The time for which a simulated run may continue after the time limit, before it is abandoned.
+pub const GRACE: Duration = Duration::from_secs(15);
+
+/// Carries out the runs of a search.
+pub trait Executor: Sync {
+    /// The executor's capabilities.
+    fn capabilities(&self) -> Capabilities;
+
+    /// Creates the state of one thread.
+    fn worker(&self) -> Box<dyn Worker + '_>;
+
+    /// Describes a failing run as it is, with the text of a repro. This must be quick, because the search waits.
+    fn describe(&self, example: &Example) -> FindingRecord;
+}
+
+/// Runs tasks on one thread.
+pub trait Worker {
+    /// Returns the task's runs in order, or none if it was not started or was interrupted.
+    ///
+    /// # Errors
+    /// If no further run can succeed. This ends the search.
+    fn execute(&mut self, task: &Task, control: &Control<'_>) -> Result<Vec<RunResult>, String>;
+}
+
+/// The capabilities of an [`Executor`], apart from running a case.
+#[derive(Clone, Copy, Debug)]
+pub struct Capabilities {
+    /// A case always yields the same run. One run then clears a regression, and the findings do not depend on the number
+    /// of threads.
+    pub is_exact: bool,
+    /// It can return to a moment of a run and try several futures. Otherwise a branch runs from the start.
+    pub has_snapshots: bool,
+    /// It can aim faults at the steps of a running case, so a guided search may start from cases without any.
+    pub aims_faults: bool,
+    /// How the case of a seed differs from the scenario. `None` if every run is the scenario as written.
+    pub variation: Option<Variation>,
+}
+
+/// The difference between the cases of seeds and the scenario as written.
+#[derive(Clone, Copy, Debug)]
+pub struct Variation {
+    /// Completes the sentence "the other runs ...".
+    pub description: &'static str,
+    /// The estimated cost of a run as written, in varied runs. At least 1.
+    pub cost: f64,
+    /// The work that runs as written may take at the start of a search, beyond their steady share, in varied runs.
+    pub head_start: f64,
+    /// After the head start, the runs as written get one part of the work for this many parts of varied runs.
+    pub varied_parts: f64,
+}
+
+/// Identifies the case of a run, relative to the scenario.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Origin {
+    /// The variation of the scenario that this seed draws. Such runs are independent of each other.
+    Seed(u64),
+    /// The scenario as `duress run` executes it with this seed.
+    Written(u64),
+    /// A case that a guided search derived from earlier runs.
+    Derived(Arc<Recipe>),
+}
+
+impl Origin {
+    /// The seed of the run. It does not determine a derived case.
+    pub fn seed(&self) -> u64 {
+        match self {
+            Origin::Seed(seed) | Origin::Written(seed) => *seed,
+            Origin::Derived(recipe) => recipe.seed(),
+        }
+    }
+
+    /// The recipe of a derived case.
+    pub fn recipe(&self) -> Option<&Arc<Recipe>> {
+        if let Origin::Derived(recipe) = self { Some(recipe) } else { None }
+    }
+}
+
+/// The work for one thread.
+#[derive(Clone, Debug)]
+pub enum Task {
+    /// Runs one case.
+    Run(Origin),
+    /// Runs cases unchanged, and reports their features.
+    Repeat(Vec<Arc<Recipe>>),
+    /// Starts from a new case, and reports features. Needs [`Capabilities::has_snapshots`].
+    Fresh(Root),
+    /// Follows a case up to a moment, and continues differently.
+    Branch(Checkpoint),
+}
+
+/// The reason for a run. Results are reused only for the same purpose, so that the runs that selected a schedule do not
+/// inflate its reproduction rate.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Purpose {
+    /// It failed in an earlier hunt.
+    Regression,
+    /// It looks for a violation.
+    Search,
+    /// It tests a smaller case.
+    Shrink,
+    /// It measures how often a finding reproduces.
+    Confirm,
+}
+
+/// A task's view of the search.
+pub struct Control<'a> {
+    /// The reason for the task.
+    pub purpose: Purpose,
+    /// The number of earlier tasks with the same case.
+    pub attempt: usize,
+    /// The source of the task's own random choices.
+    pub seed: Seed,
+    pub(crate) position: u64,
+    /// Whether the search needs this task for any verdict, so that it starts even after the time limit.
+    pub(crate) is_required: bool,
+    pub(crate) limits: &'a Limits<'a>,
+}
+
+/// Live counters and a stop flag, shared with other threads.
+#[derive(Debug, Default)]
+pub struct HuntProgress {
+    /// Completed runs.
+    pub runs: AtomicU64,
+    /// Virtual time that passed, in microseconds.
+    pub simulated_us: AtomicU64,
+    /// Runs with a finding.
+    pub findings: AtomicU64,
+    /// Situations covered.
+    pub situations: AtomicU64,
+    /// Features that a guided search has reached.
+    pub features: AtomicU64,
+    /// Set to end the hunt.
+    pub stop: AtomicBool,
+}
+
+/// The reasons for which a search ends early.
+pub(crate) struct Limits<'a> {
+    pub(crate) progress: &'a HuntProgress,
+    pub(crate) deadline: Option<Instant>,
+    pub(crate) keep_going: bool,
+    pub(crate) is_exact: bool,
+    /// Tasks from this position on are needless, because a result has ended the search.
+    pub(crate) end: AtomicU64,
+}
+
+impl Limits<'_> {
+    pub(crate) fn is_stopped(&self) -> bool {
+        self.progress.stop.load(Ordering::Relaxed)
+    }
+
+    fn is_past_deadline(&self, by: Duration) -> bool {
+        self.deadline.is_some_and(|deadline| Instant::now().checked_duration_since(deadline) >= Some(by))
+    }
+
+    pub(crate) fn is_needless(&self, position: u64) -> bool {
+        position >= self.end.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn is_out_of_time(&self) -> bool {
+        self.is_stopped() || self.is_past_deadline(Duration::ZERO)
+    }
+}
+
+impl Control<'_> {
+    /// Whether another run of this task should start.
+    pub fn is_wanted(&self) -> bool {
+        !self.limits.is_needless(self.position) && (self.is_required || !self.limits.is_out_of_time())
+    }
+
+    /// Whether a simulated run in progress should be abandoned, and reported as [`RunResult::overdue`].
+    pub fn is_overdue(&self) -> bool {
+        self.limits.is_past_deadline(GRACE)
+    }
+
+    /// Whether a run in progress can be abandoned without a result.
+    pub fn is_cancelled(&self) -> bool {
+        self.limits.is_stopped() || self.limits.is_needless(self.position)
+    }
+
+    /// Reports a violation before the task returns, so that no needless run starts in the meantime.
+    pub fn found_violation(&self) {
+        if !self.limits.keep_going {
+            // The earlier tasks of an exact executor still finish, so that the first finding is always the same.
+            let end = if self.limits.is_exact { self.position + 1 } else { 0 };
+            self.limits.end.fetch_min(end, Ordering::Relaxed);
+        }
+    }
+}
+
+/// The features of a run, each with the moment at which it first appeared.
+type Reached = Vec<(Feature, Moment)>;
+
+/// The part of a run that a search needs.
+#[derive(Debug)]
+pub struct RunResult {
+    /// The case.
+    pub origin: Origin,
+    /// The checks that found a violation.
+    pub failed: Vec<FailedCheck>,
+    /// The cause and the explanation, if the run has no verdict.
+    pub undecided: Option<Undecided>,
+    /// Whether the simulator met something that it does not model.
+    pub is_aborted: bool,
+    /// The counts that add up over a search.
+    pub measured: Measurements,
+    /// The case with its faults spelled out, and the features that the run reached.
+    pub features: Option<(Arc<Recipe>, Reached)>,
+    /// The data that is kept of the run.
+    pub kept: KeptRun,
+}
+
+/// The counts of one run.
+#[derive(Debug, Default)]
+pub struct Measurements {
+    /// The numbers of ok, fail and info operations.
+    pub operations: [u64; 3],
+    /// The events that the simulator of state machines handled.
+    pub events: u64,
+    /// Virtual time.
+    pub simulated: Duration,
+    /// The number of times that nodes reported each fact.
+    pub facts: BTreeMap<SmolStr, u64>,
+    /// The number of times that each mark was reached.
+    pub marks: BTreeMap<SmolStr, u64>,
+    /// The number of faults of each kind that were injected into processes.
+    pub faults: BTreeMap<SmolStr, u64>,
+    /// The faults by role and cluster state.
+    pub coverage: Coverage,
+}
+
+/// The data that is kept of a run that is not valid.
+#[derive(Clone, Debug, Default)]
+pub enum KeptRun {
+    /// Only its case.
+    #[default]
+    Nothing,
+    /// A run of state machines with its violations. A nondeterministic target may never produce it again.
+    InMemory(Arc<(Case, SimRun, Vec<Violation>)>),
+    /// A run directory within the hunt's.
+    Directory {
+        /// Its name.
+        name: String,
+        /// Whether it still has the nodes' data.
+        has_data: bool,
+    },
+}
+
+/// The run that stands for all runs with one anomaly.
+#[derive(Clone, Debug)]
+pub struct Example {
+    /// The checker and the signature.
+    pub anomaly: Anomaly,
+    /// The case.
+    pub origin: Origin,
+    /// The number of runs of the search before this one. `None` for a regression, and for a run of an earlier attempt.
+    pub position: Option<u64>,
+    /// The run. It is not kept when a hunt is resumed.
+    pub kept: KeptRun,
+}
+
+impl RunResult {
+    /// A valid run without any counts.
+    pub fn new(origin: Origin) -> RunResult {
+        RunResult {
+            origin,
+            failed: Vec::new(),
+            undecided: None,
+            is_aborted: false,
+            measured: Measurements::default(),
+            features: None,
+            kept: KeptRun::Nothing,
+        }
+    }
+
+    /// A run that was abandoned because it was [overdue](Control::is_overdue).
+    pub fn overdue(origin: Origin) -> RunResult {
+        let reason = "The run was abandoned, because it outlasted the time limit. Raise --time-limit, lower `duration` \
+                      or `workload.rate`, or look for a storm of messages or log lines.";
+        RunResult { undecided: Some(Undecided::new(Class::Inconclusive, reason)), ..RunResult::new(origin) }
+    }
+
+    /// The verdict and its cause.
+    pub fn verdict(&self) -> (Verdict, Option<Class>) {
+        match (self.failed.iter().map(|check| check.class).max(), &self.undecided) {
+            (Some(class), _) => (Verdict::Invalid, Some(class)),
+            (None, Some(Undecided(class, ..))) => (Verdict::Unknown, Some(*class)),
+            (None, None) => (Verdict::Valid, None),
+        }
+    }
+}

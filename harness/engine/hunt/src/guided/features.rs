@@ -1,0 +1,121 @@
+//! *Features*, the units of a guided search's coverage.
+//!
+//! Features use only what every target reports: roles, terms, commit indexes, disk writes and the types of messages.
+//! Terms and log positions count relative to the other nodes, and nodes are interchangeable, so a feature means the
+//! same in every run. Compare the abstract states of ModelFuzz (Gulcan et al., 2025) and the timelines of Mallory (Meng
+//! et al., CCS 2023).
+
+use std::hash::{Hash, Hasher};
+
+use duress_machine_sim::Digest;
+
+/// A kind of feature. Each kind gets a share of the search, so that a large one cannot crowd out the others.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) enum Family {
+    /// A node's reaction to a type of input.
+    Reaction,
+    /// A reaction, with the abstract states of the node and of the sender.
+    Transition,
+    /// The abstract states of all nodes.
+    Cluster,
+    /// The types of a node's inputs on both sides of a crash or a change of its role.
+    Sequence,
+    /// A mark in the target's code.
+    Mark,
+    /// The first of the [margins](super::margins): the age of a message that lets a leader commit or respond.
+    OldMessage,
+    /// The time for which a responding node has heard from no other.
+    Silence,
+    /// The time since a responding node was replaced as the leader.
+    Superseded,
+    /// The time between the responses of two leaders.
+    Overlap,
+    /// The time between a restart and an election.
+    Restart,
+    /// The time between a leader's response and the election of another.
+    Handover,
+    /// A leader's first commit while only a minority has durable writes from its term.
+    Support,
+    /// The copies of the latest commit when a node's log is replaced or damaged.
+    Loss,
+    /// The copies of the latest commit when one is replaced by a snapshot from before it.
+    Replacement,
+    /// The copies of the latest commit when a leader is elected.
+    Succession,
+    /// The running nodes that have not heard of an election.
+    Unaware,
+    /// The nodes that are still running, or running again, while another one fences its peers.
+    Fencing,
+    /// The leaders since the last commit, and how far the writes of each have spread.
+    Backlog,
+}
+
+impl Family {
+    /// The number of bits that identify a family.
+    pub(super) const BITS: u32 = 5;
+
+    /// Every family, with its relative share of the search. Those that are closest to a violation get the most.
+    pub(super) const SHARES: [(Family, f64); 18] = [
+        (Family::Reaction, 3.0),
+        (Family::Transition, 1.5),
+        (Family::Cluster, 1.0),
+        (Family::Sequence, 1.0),
+        (Family::Mark, 2.0),
+        (Family::OldMessage, 1.0),
+        (Family::Silence, 0.3),
+        (Family::Superseded, 3.0),
+        (Family::Overlap, 1.0),
+        (Family::Restart, 0.5),
+        (Family::Handover, 1.0),
+        (Family::Support, 3.0),
+        (Family::Loss, 1.0),
+        (Family::Replacement, 2.0),
+        (Family::Succession, 0.7),
+        (Family::Unaware, 1.5),
+        (Family::Fencing, 4.0),
+        (Family::Backlog, 1.5),
+    ];
+}
+
+/// A hash whose lowest bits name its kind.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub struct Feature(u64);
+
+impl Feature {
+    pub(super) fn new(family: Family, contents: impl Hash) -> Feature {
+        Feature(hash(contents) << Family::BITS | family as u64)
+    }
+
+    /// A combination of the roles of programs and the faults on them.
+    pub fn cluster_state(hash: u32) -> Feature {
+        Feature::new(Family::Cluster, hash)
+    }
+
+    /// A kind of line in a program's log.
+    pub fn log_line(hash: u32) -> Feature {
+        Feature::new(Family::Mark, hash)
+    }
+
+    pub(crate) fn bits(self) -> u64 {
+        self.0
+    }
+
+    pub(crate) fn from_bits(bits: u64) -> Option<Feature> {
+        Some(Feature(bits)).filter(|feature| feature.family() < Family::SHARES.len())
+    }
+
+    pub(super) fn family(self) -> usize {
+        (self.0 % (1 << Family::BITS)) as usize
+    }
+}
+
+pub(super) fn hash(contents: impl Hash) -> u64 {
+    let mut digest = Digest::default();
+    contents.hash(&mut digest);
+    digest.finish()
+}
+
+/// Appends flags to the lowest bits of a number.
+pub(super) fn pack<const N: usize>(high: u64, flags: [bool; N]) -> u64 {
+    flags.into_iter().fold(high, |all, flag| all << 1 | u64::from(flag))
+}

@@ -1,0 +1,194 @@
+//! Checks a simulated run for safety and liveness violations.
+
+use std::fmt;
+use std::time::Duration;
+
+use duress_checker_api::{Budget, Class, Decision, Examiner, Report, Run, text};
+use duress_machine_sim::{SimOutcome, SimRun};
+use duress_scenario::Scenario;
+use smol_str::SmolStr;
+
+use crate::{Anomaly, FailedCheck, Undecided};
+
+/// The budget for checking one varied run, which usually takes milliseconds.
+pub const BUDGET: Budget = Budget { time: Duration::from_secs(5), memory_bytes: 256 << 20 };
+
+/// A property that a run can violate. Findings are grouped by property.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Property {
+    /// A checker's verdict was invalid.
+    Checker(SmolStr),
+    /// The cluster never served, or a node did not serve within the recovery limit after healing.
+    Unavailable,
+    /// All nodes served after healing, but their logs did not converge within the limit.
+    Convergence,
+    /// A node's code panicked.
+    Panic,
+}
+
+impl Property {
+    /// Its short name: the checker's, `unavailable`, `convergence` or `panic`.
+    pub fn name(&self) -> &str {
+        match self {
+            Property::Checker(name) => name,
+            Property::Unavailable => "unavailable",
+            Property::Convergence => "convergence",
+            Property::Panic => "panic",
+        }
+    }
+
+    /// Whether the property is one of safety or of availability.
+    pub fn class(&self) -> Class {
+        if *self == Property::Unavailable || self.is_limit() { Class::Unavailable } else { Class::Bug }
+    }
+
+    /// Whether the property is a limit of the scenario, which says nothing about a run with other faults or load.
+    pub fn is_limit(&self) -> bool {
+        self.name() == "service-level"
+    }
+
+    /// The property with this name. Any other name is a checker's.
+    pub fn from_name(name: &str) -> Property {
+        match name {
+            "unavailable" => Property::Unavailable,
+            "convergence" => Property::Convergence,
+            "panic" => Property::Panic,
+            checker => Property::Checker(checker.into()),
+        }
+    }
+
+    /// Like [`from_name`](Property::from_name), for a name that any version may have stored with `scenario`. The checker of the
+    /// set workload was first called `set`, which is now the name of a model.
+    pub fn stored(name: &str, scenario: &Scenario) -> Property {
+        let is_renamed = name == "set" && scenario.workload.kind() == "set" && scenario.checkers.is_none();
+        Property::from_name(if is_renamed { "set-replicas" } else { name })
+    }
+}
+
+impl fmt::Display for Property {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name())
+    }
+}
+
+/// One violation in a run.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Violation {
+    /// The violated property.
+    pub property: Property,
+    /// A one-sentence description.
+    pub summary: String,
+    /// The detailed explanation.
+    pub explanation: Vec<String>,
+    /// The event indexes of the invocations that show the violation. Empty if the checker names none.
+    pub core: Vec<usize>,
+}
+
+/// The result of checking one run.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct RunCheck {
+    /// The violations, starting with those of the checkers, in order.
+    pub violations: Vec<Violation>,
+    /// The same violations, with their signatures.
+    pub failed: Vec<FailedCheck>,
+    /// The reason why the verdict is unknown, if it is.
+    pub unknown: Option<Undecided>,
+    /// The panic message, if the simulator itself failed.
+    pub harness_failure: Option<String>,
+}
+
+impl RunCheck {
+    /// The violation of this property.
+    pub fn violation_of(&self, property: &Property) -> Option<&Violation> {
+        self.violations.iter().find(|violation| violation.property == *property)
+    }
+
+    /// The violation that shows this anomaly.
+    pub fn into_violation(self, anomaly: &Anomaly) -> Option<Violation> {
+        self.violations.into_iter().zip(self.failed).find(|(_, check)| check.shows(anomaly)).map(|(found, _)| found)
+    }
+
+    /// Adds a violation that no checker can see in the history.
+    fn add(&mut self, property: Property, signature: String, summary: String, explanation: Vec<String>) {
+        let (checker, class) = (property.name().into(), property.class());
+        self.failed.push(FailedCheck { checker, signatures: vec![signature], class, summary: summary.clone() });
+        self.violations.push(Violation { property, summary, explanation, core: Vec::new() });
+    }
+
+    fn from_decision(decision: &Decision, history: &Run<'_>) -> RunCheck {
+        let violation = |report: &Report| Violation {
+            property: Property::Checker(report.checker.clone()),
+            summary: report.summary.clone(),
+            explanation: report.explanation.clone(),
+            core: report.core.iter().map(|at| history.spans[*at].invoked).collect(),
+        };
+        RunCheck {
+            violations: decision
+                .violations
+                .iter()
+                .map(|one| violation(&decision.results.reports[one.report]))
+                .collect(),
+            failed: decision.violations.iter().map(FailedCheck::from).collect(),
+            unknown: Undecided::of(decision),
+            harness_failure: None,
+        }
+    }
+}
+
+/// Decides a run, and checks how it ended. The machine cannot be the cause of a simulated crash or failure to recover,
+/// so these are violations.
+pub fn check_run(run: &SimRun, examiner: &Examiner, budget: &Budget) -> RunCheck {
+    let mut checked = match Run::new(&run.events, false) {
+        Err(malformed) => RunCheck {
+            unknown: Some(Undecided::new(Class::Inconclusive, format!("malformed history: {malformed}"))),
+            ..RunCheck::default()
+        },
+        Ok(history) => {
+            let decide = || examiner.decide(&history, &(*budget).into());
+            // Budgets use wall-clock time, which also passes while the process is stopped or starved.
+            let decision = Some(decide()).filter(|first| !first.results.reports.iter().any(Report::is_out_of_time));
+            RunCheck::from_decision(&decision.unwrap_or_else(decide), &history)
+        }
+    };
+    if !matches!(run.ended, SimOutcome::Complete { .. }) {
+        // An aborted run is expected to lack its final reads.
+        checked.unknown = None;
+    }
+    let mut violated = |property, summary, explanation| checked.add(property, String::new(), summary, explanation);
+    match &run.ended {
+        SimOutcome::Complete { converged: true, .. } => {}
+        SimOutcome::Complete { converged: false, .. } => {
+            let message = "All faults were healed and every node responds, but the logs did not converge.";
+            violated(Property::Convergence, message.into(), Vec::new());
+        }
+        SimOutcome::NeverServed => {
+            let message = "No client received a response, although no fault had been injected.";
+            violated(Property::Unavailable, message.into(), Vec::new());
+        }
+        SimOutcome::Unavailable { away, stuck } => {
+            let names: Vec<&str> = stuck.iter().map(|(host, _)| host.as_str()).collect();
+            let healed = match away.is_empty() {
+                true => "All faults were healed".to_owned(),
+                false => format!("A quorum was healed (all nodes except {})", away.join(", ")),
+            };
+            let message = format!("{healed}, but {} did not recover.", names.join(", "));
+            let why = stuck.iter().map(|(host, why)| format!("{host}: {why}"));
+            violated(Property::Unavailable, message, why.collect());
+        }
+        SimOutcome::Panicked { node: Some(node), message } => {
+            checked.add(
+                Property::Panic,
+                text::without_numbers(message),
+                format!("{node} panicked: {message}"),
+                Vec::new(),
+            );
+        }
+        SimOutcome::Panicked { node: None, message } => checked.harness_failure = Some(message.clone()),
+        SimOutcome::OutOfEvents => {
+            checked
+                .unknown
+                .get_or_insert_with(|| Undecided::new(Class::Inconclusive, "the run stopped at the event limit"));
+        }
+    }
+    checked
+}

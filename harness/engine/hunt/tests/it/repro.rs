@@ -1,0 +1,220 @@
+//! Cases round-trip through repro files, and invalid files are rejected.
+
+use duress_core::plugin::PluginCatalog;
+use duress_core::seed::Seed;
+use duress_fault::{Kind, Leeway};
+use duress_hunt::{Case, ExtraFaults, Property, Repro, draw};
+use duress_machine_sim::{Numbering, Numbers, RandomizedMessages};
+use duress_scenario::{Options, Scenario};
+
+const SCENARIOS: &[(&str, &str)] = &[
+    ("atc-split-brain", include_str!("../../../../../examples/atc-split-brain.yaml")),
+    ("lock-pause", include_str!("../../../../../examples/lock-pause.yaml")),
+    ("paxos-crashes", include_str!("../../../../../examples/paxos-crashes.yaml")),
+    ("quorum-r2w2", include_str!("../../../../../examples/quorum-r2w2.yaml")),
+    ("takeover-cut", include_str!("../../../../../examples/takeover-cut.yaml")),
+    ("triggers", TRIGGERS),
+];
+
+/// Every kind of trigger.
+const TRIGGERS: &str = "
+target: paxos
+faults:
+  - {when: {node: n2, becomes: candidate, nth: 2}, after: 40ms, lasts: 1s, pause: n2}
+  - {when: {operations: 500}, lasts: 1s, crash: one}
+  - at: 5s
+    sequence:
+      - {name: a, lasts: 2s, partition: bare-majority}
+      - parallel: [{lasts: 1s, crash: n1}, {lasts: 2s, crash: n2}]
+      - {lasts: 1s, pause: primary-and-backup}
+  - {when: {starts: a}, lasts: 1s, pause: one}
+";
+
+fn plugins() -> PluginCatalog<'static> {
+    PluginCatalog {
+        targets: duress_kv::target::TARGETS,
+        workloads: duress_standard_workloads::definitions(),
+        judges: duress_catalog::definitions(),
+    }
+}
+
+fn scenarios() -> Vec<Scenario> {
+    let mut all: Vec<Scenario> =
+        SCENARIOS.iter().map(|(name, text)| Scenario::parse(text, name, &[], &plugins()).unwrap()).collect();
+    all.push(
+        Scenario::from_options(&Options { workload: Some("set".into()), ..Options::default() }, &plugins()).unwrap(),
+    );
+    all
+}
+
+fn every_extra() -> ExtraFaults {
+    ExtraFaults {
+        kinds: Kind::ALL.iter().map(|(kind, _)| *kind).filter(|kind| *kind != Kind::Damage).collect(),
+        requested: true,
+    }
+}
+
+fn repro(case: Case) -> Repro {
+    Repro {
+        version: "0.1.0".into(),
+        property: Property::Checker("linearizable".into()),
+        summary: "A stale read.".into(),
+        trace_hash: 0x0123_4567_89ab_cdef,
+        case,
+    }
+}
+
+#[test]
+fn drawn_cases_round_trip() {
+    for scenario in scenarios() {
+        for seed in 0..100 {
+            let mut case = draw(&scenario, &every_extra(), Seed(seed));
+            case.operations.limits.insert(2, seed);
+            case.operations.skipped.insert((1, seed));
+            if seed % 2 == 1 {
+                case.operations.excluded_keys.insert("r7".into());
+                let leeways = [Leeway::Time, Leeway::TimeAndTarget].into_iter().cycle();
+                case.schedule.iter_mut().zip(leeways).for_each(|(timed, leeway)| timed.leeway = leeway);
+                let disk = (("n1".into(), "n1".into()), vec![(5, 1), (5, 2), (1_000_000_007, 0)]);
+                let link = (("n2".into(), "c1".into()), vec![(seed, seed)]);
+                case.numbering = Numbering::Replayed(Numbers::new(vec![link, disk]));
+                let left = (("n2".into(), "c1".into()), vec![0..=0, 3..=seed + 3]);
+                case.chance = RandomizedMessages::Only([left].into());
+            }
+            case.scenario.faults = duress_scenario::Faults::None;
+            let repro = repro(case);
+            let text = repro.to_yaml();
+            let read = Repro::parse(text.as_bytes(), "file", &plugins()).unwrap_or_else(|e| panic!("{e}\n{text}"));
+            assert_eq!(read, repro, "seed {seed}\n{text}");
+        }
+    }
+}
+
+#[test]
+fn a_repro_of_the_first_release_gets_todays_names() {
+    let scenario = "target: {kind: primary-backup, nodes: 2}\nworkload: set\nfaults: [{at: 1s, lasts: 1s, crash: one}]";
+    let case = Case::from_scenario(&Scenario::parse(scenario, "old", &[], &plugins()).unwrap());
+    let old = repro(case.clone()).to_yaml().replace("violates: linearizable", "violates: set");
+    assert!(old.contains("crash: one"), "{old}");
+    let read = Repro::parse(old.replace("crash: one", "crash: minority").as_bytes(), "file", &plugins()).unwrap();
+    assert_eq!((read.property.name(), read.case.schedule), ("set-replicas", case.schedule));
+}
+
+#[test]
+fn draws_stay_within_the_scenario_and_differ() {
+    for scenario in scenarios() {
+        let cases: Vec<Case> = (0..100).map(|seed| draw(&scenario, &ExtraFaults::default(), Seed(seed))).collect();
+        for case in &cases {
+            let (drawn, source) = (&case.scenario, &scenario);
+            assert!(drawn.clients >= 1 && drawn.clients <= source.clients);
+            assert!(drawn.workload.concurrency() <= source.workload.concurrency());
+            assert!(drawn.workload.concurrency() >= drawn.clients.min(source.workload.concurrency()));
+            assert!(drawn.time <= source.time && drawn.time.as_secs_f64() >= 1.0);
+            let free = |name| {
+                let mut options = source.target.options().iter();
+                options.any(|(option, value)| option.name == name && option.fixed_default().as_ref() == Some(value))
+            };
+            assert!(drawn.target.differing_options(&source.target).into_iter().all(free), "explicit options are kept");
+            assert_eq!(drawn.target.nodes(), source.target.nodes());
+            let source_kinds: Vec<&str> = match &source.faults {
+                duress_scenario::Faults::None => vec![],
+                duress_scenario::Faults::Planned(plan) => plan.kinds.iter().map(|kind| kind.name()).collect(),
+                duress_scenario::Faults::Scripted(faults) => {
+                    assert_eq!(case.schedule.len(), faults.len(), "a script is kept whole");
+                    faults.iter().map(|timed| timed.fault.kind().name()).collect()
+                }
+            };
+            assert!(case.schedule.iter().all(|timed| source_kinds.contains(&timed.fault.kind().name())));
+        }
+        assert_eq!(cases[7], draw(&scenario, &ExtraFaults::default(), Seed(7)), "a draw is a function of its seed");
+        let networks: Vec<_> = cases.iter().map(|case| format!("{:?}", case.network)).collect();
+        assert!(networks.iter().collect::<std::collections::BTreeSet<_>>().len() > 90, "networks differ");
+    }
+}
+
+#[test]
+fn errors_name_the_problem() {
+    let scenario = &scenarios()[0];
+    let good = repro(draw(scenario, &ExtraFaults::default(), Seed(1))).to_yaml();
+    for (from, to, expected) in [
+        ("format: 2", "format: 1", "unsupported repro format 1"),
+        ("format: 2", "format: 2\nextra: 3", "unknown field `extra`"),
+        ("- n2", "- n9", "unknown host `n9`"),
+        ("    partition:", "    meteorite:", "meteorite"),
+        ("failover: timeout", "failover: prayer", "prayer"),
+        ("trace_hash: 0123456789abcdef", "trace_hash: xyz", "16 hexadecimal digits"),
+        ("seed: 1", "seed: null", "no `seed`"),
+        ("spread: 1.0", "spread: .nan", "network.spread"),
+        ("max_events: 2000000", "max_events: 0", "max_events"),
+        ("disk:", "numbers: [{from: n1, to: n2, sent: '7:1 5:2'}]\ndisk:", "ascending time order"),
+        ("disk:", "numbers: [{from: n1, to: n9, sent: ''}]\ndisk:", "unknown host `n9`"),
+    ] {
+        if !good.contains(from) {
+            assert!(from.starts_with("spread"), "`{from}` is not in the file:\n{good}");
+            continue;
+        }
+        let error =
+            Repro::parse(good.replace(from, to).as_bytes(), "bad.repro.yaml", &plugins()).unwrap_err().to_string();
+        assert!(error.starts_with("bad.repro.yaml: ") && error.contains(expected), "{from} -> {to}: {error}");
+    }
+    let error = Repro::parse(&vec![b'a'; 2 << 20], "big", &plugins()).unwrap_err().to_string();
+    assert!(error.contains("limit of 1024 KiB"), "{error}");
+}
+
+#[test]
+fn detects_an_edited_file() {
+    let written = repro(draw(&scenarios()[0], &ExtraFaults::default(), Seed(1))).to_yaml();
+    assert_eq!(Repro::is_edited(&written), Some(false));
+    assert_eq!(Repro::is_edited(&format!("# a remark\n{}", written.replace('\n', "\r\n"))), Some(false));
+    assert_eq!(Repro::is_edited(&written.replace("seed: 1", "seed: 2")), Some(true));
+    assert_eq!(Repro::is_edited("format: 2\n"), None);
+    let released = written.replace(" (detects edits)", " of the lines below, by which an edited file is known");
+    assert_ne!(released, written);
+    assert_eq!(Repro::is_edited(&released), Some(false));
+}
+
+#[test]
+fn a_scheduled_fault_accepts_duration_for_lasts() {
+    let written = repro(draw(&scenarios()[0], &ExtraFaults::default(), Seed(1))).to_yaml();
+    let parse = |text: &str| Repro::parse(text.as_bytes(), "file", &plugins()).unwrap();
+    assert!(written.contains("lasts:"), "{written}");
+    assert_eq!(parse(&written.replace("lasts:", "duration:")), parse(&written));
+}
+
+#[test]
+fn rubbish_is_refused_without_a_panic() {
+    let good = repro(draw(&scenarios()[2], &every_extra(), Seed(3))).to_yaml().into_bytes();
+    let seed = Seed(99);
+    let mut refused = 0;
+    for n in 0..1_500u64 {
+        let decide = |what| seed.decide(&[n, what]);
+        let mut bytes = good.clone();
+        let at = decide(0).below(bytes.len() as u64) as usize;
+        match decide(1).below(4) {
+            0 => bytes[at] = decide(2).below(256) as u8,
+            1 => bytes.truncate(at),
+            2 => {
+                let end = (at + decide(2).below(40) as usize).min(bytes.len());
+                bytes.drain(at..end);
+            }
+            _ => {
+                let piece: Vec<u8> = (0..decide(2).below(30)).map(|i| decide(10 + i).below(256) as u8).collect();
+                bytes.splice(at..at, piece);
+            }
+        }
+        refused += usize::from(Repro::parse(&bytes, "rubbish", &plugins()).is_err());
+    }
+    assert!(refused > 700, "only {refused} of 1500 damaged files were refused");
+    for text in ["", "[]", "{", "a: &a [*a, *a]", "- - - - -", "\u{0}", "format: 1"] {
+        assert!(Repro::parse(text.as_bytes(), "rubbish", &plugins()).is_err(), "{text}");
+    }
+    let deep = "[".repeat(100_000);
+    // The depth limit applies before the full YAML parser runs.
+    assert!(
+        Repro::parse(deep.as_bytes(), "deep", &plugins()).unwrap_err().to_string().contains("nested deeper than 64")
+    );
+    let hidden = "[\"]\",".repeat(30_000);
+    assert!(
+        Repro::parse(hidden.as_bytes(), "deep", &plugins()).unwrap_err().to_string().contains("nested deeper than 64")
+    );
+}

@@ -1,0 +1,21 @@
+//! The lifecycle of a run, shared by the simulator and real runs.
+//!
+//! This crate is sans-IO: it reads no clock, never waits and sends nothing. A *driver* (`duress-machine-sim` or `duress-real-run`)
+//! reports what happened and carries out the decisions. Times are durations since an origin that the driver chooses.
+//!
+//! - [`Lifecycle`] orders the stages of a run and the phases of its history.
+//! - [`Sessions`] assigns process numbers, client hosts and nodes. A [`Session`] is one sequential client.
+//! - [`ReadBack`] schedules the final operations, and [`FinalRead`] retries and continues one of them.
+//! - [`Profile`] lists the decisions in which the two drivers differ.
+//!
+//! [`duress_scheduler`] plays the same role for faults.
+
+mod profile;
+mod read_back;
+mod session;
+mod stages;
+
+pub use profile::Profile;
+pub use read_back::{CONVERGENCE_POLL_INTERVAL, FinalRead, ReadBack, ReadStep, logs_agree};
+pub use session::{Done, MIN_SLOT_WAIT, Session, Sessions, lock_holder};
+pub use stages::{Ending, Lifecycle, Milestone, Stage, Task, Transition, header};

@@ -1,0 +1,14 @@
+//! Disks of simulated programs.
+//!
+//! A run with disk faults uses the same FUSE file system as a real run ([`duress_disk`]), served by untraced threads
+//! of the supervisor. Its requests take no virtual time. [`DiskSubsystem`] adds latency by parking calls before the
+//! kernel runs them: syncs always, and reads and writes while a disk is slow. [`VirtualDisks`] controls the disks from
+//! inside the simulation.
+
+mod protocol;
+mod stub;
+mod subsystem;
+mod worker;
+
+pub use stub::VirtualDisks;
+pub use subsystem::DiskSubsystem;

@@ -1,0 +1,78 @@
+//! The thread that owns a mounted disk.
+//!
+//! The supervisor accesses files on behalf of programs. If it also held the FUSE device, it could not be killed while
+//! it waits for a reply; see [`on_isolated_thread`]. Each disk therefore lives in a descriptor table of its own.
+
+use std::path::{Path, PathBuf};
+use std::sync::mpsc::{self, Sender};
+use std::thread;
+
+use duress_core::seed::Seed;
+use duress_deploy_api::Error;
+use duress_disk::{FuseDisk, VirtualClock, on_isolated_thread};
+use nix::sys::signal::SigSet;
+use nix::sys::statfs::statfs;
+use serde::Serialize;
+
+use crate::disk::protocol::{Operation, Reply};
+
+type Job = Box<dyn FnOnce(&FuseDisk) + Send>;
+
+/// The supervisor's handle on a disk.
+#[derive(Debug)]
+pub(crate) struct Worker {
+    directory: PathBuf,
+    jobs: Sender<Job>,
+}
+
+impl Worker {
+    pub(crate) fn mount(directory: &Path, clock: VirtualClock) -> Result<Self, Error> {
+        let ((jobs, queue), (report, mounted)) = (mpsc::channel::<Job>(), mpsc::channel());
+        let path = directory.to_owned();
+        let serve = move || {
+            let disk = FuseDisk::mount_simulated(&path, clock);
+            if let (Ok(()), Ok(disk)) = (report.send(disk.as_ref().map(drop).map_err(Error::failed)), disk) {
+                queue.into_iter().for_each(|job| job(&disk));
+            }
+        };
+        // Signals to the supervisor are meant for its main thread.
+        let start = || SigSet::all().thread_block().map(|()| on_isolated_thread(serve));
+        thread::Builder::new().name("disk control".into()).spawn(start).map_err(Error::failed)?;
+        mounted.recv().map_err(|_| ended())??;
+        Ok(Self { directory: directory.into(), jobs })
+    }
+
+    /// Runs `job` once the disk has handled all queued requests of the kernel, and waits for the result.
+    pub(crate) fn run<T: Send + 'static>(&self, job: impl FnOnce(&FuseDisk) -> T + Send + 'static) -> Result<T, Error> {
+        statfs(&self.directory).map_err(Error::failed)?;
+        let (report, result) = mpsc::channel();
+        self.jobs.send(Box::new(move |disk| drop(report.send(job(disk))))).map_err(|_| ended())?;
+        result.recv().map_err(|_| ended())
+    }
+
+    pub(crate) fn apply(&self, operation: Operation) -> Reply {
+        self.run(move |disk| match operation {
+            Operation::Mount(_) => Err(Error::failed("the host already has a disk")),
+            Operation::Set(conditions) => encode(&disk.set(|active| *active = conditions)),
+            Operation::SetModel(model) => encode(&disk.set_model(model)),
+            Operation::Counters => encode(&disk.counters()),
+            Operation::Modifications => encode(&disk.modifications()),
+            Operation::IsDamaged => encode(&disk.is_damaged()),
+            Operation::Checkpoint => encode(&disk.checkpoint().map_err(Error::failed)?),
+            Operation::CutPower(cut) => encode(&disk.cut_power(cut).map_err(Error::failed)?),
+            Operation::Flip(seed) => encode(&disk.flip(Seed(seed)).map_err(Error::failed)?),
+            Operation::RestoreBit(flip) => encode(&disk.restore_bit(&flip).map_err(Error::failed)?),
+            Operation::Durable(path) => encode(&disk.durable(&path).map_err(Error::failed)?),
+            Operation::ChangeData(path, change) => encode(&disk.change_data(&path, &change).map_err(Error::failed)?),
+            Operation::Unmount => encode(&disk.unmount().map_err(Error::failed)?),
+        })?
+    }
+}
+
+fn encode(result: &impl Serialize) -> Reply {
+    serde_json::to_value(result).map_err(Error::failed)
+}
+
+fn ended() -> Error {
+    Error::failed("the thread of a simulated disk has ended")
+}

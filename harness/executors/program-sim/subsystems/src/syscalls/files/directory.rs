@@ -1,0 +1,91 @@
+//! Lists directories in the order of their names. The real order depends on the file system and its hash seed.
+//!
+//! The descriptor's offset is an index into a sorted listing, so `rewinddir` and `seekdir` work unchanged.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{Seek, SeekFrom};
+use std::os::fd::AsRawFd;
+
+use duress_supervisor::{Call, Context, Errno, Pid};
+
+use super::inodes::Inodes;
+use crate::syscalls::identity::{self, FileId};
+
+/// The offset of `d_name` in a `linux_dirent64`.
+const NAME: usize = 19;
+
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Entry {
+    name: Vec<u8>,
+    inode: u64,
+    kind: u8,
+}
+
+/// The listings in progress, by process and descriptor. They keep indexes valid while a program deletes entries.
+#[derive(Debug, Default)]
+pub(super) struct Listings(BTreeMap<(Pid, i32), (FileId, Vec<Entry>)>);
+
+impl Listings {
+    pub(super) fn getdents64(&mut self, cx: &Context, call: &Call, inodes: &mut Inodes) -> Result<i64, Errno> {
+        let (fd, capacity) = (call.args[0] as i32, call.args[2] as u32 as usize);
+        let file = identity::of_descriptor(cx, call.tid, fd)?;
+        if file.kind != libc::S_IFDIR {
+            return Err(Errno(libc::ENOTDIR));
+        }
+        let mut directory = File::from(cx.borrow(call.tid, fd)?);
+        let mut position = directory.stream_position()?;
+        let entries = match self.0.remove(&(call.pid, fd)) {
+            Some((id, entries)) if id == file.id && position > 0 => entries,
+            _ => read_sorted(&mut directory)?,
+        };
+        let mut output = Vec::new();
+        for entry in entries.iter().skip(position as usize) {
+            let length = (NAME + entry.name.len() + 1).next_multiple_of(8);
+            let end = output.len() + length;
+            if end > capacity {
+                break;
+            }
+            position += 1;
+            output.extend_from_slice(&inodes.translate((file.id.0, entry.inode)).1.to_ne_bytes());
+            output.extend_from_slice(&position.to_ne_bytes());
+            output.extend_from_slice(&(length as u16).to_ne_bytes());
+            output.push(entry.kind);
+            output.extend_from_slice(&entry.name);
+            output.resize(end, 0);
+        }
+        directory.seek(SeekFrom::Start(position))?;
+        if output.is_empty() {
+            return if position < entries.len() as u64 { Err(Errno(libc::EINVAL)) } else { Ok(0) };
+        }
+        self.0.insert((call.pid, fd), (file.id, entries));
+        cx.write(call.tid, call.args[1], &output)?;
+        Ok(output.len() as i64)
+    }
+
+    pub(super) fn exit(&mut self, pid: Pid) {
+        self.0.retain(|(owner, _), _| *owner != pid);
+    }
+}
+
+#[expect(unsafe_code, reason = "the standard library cannot list an open descriptor")]
+fn read_sorted(directory: &mut File) -> Result<Vec<Entry>, Errno> {
+    directory.rewind()?;
+    let (mut entries, mut buffer) = (Vec::new(), vec![0_u8; 32 << 10]);
+    loop {
+        // SAFETY: the kernel writes at most `buffer.len()` bytes.
+        let length =
+            unsafe { libc::syscall(libc::SYS_getdents64, directory.as_raw_fd(), buffer.as_mut_ptr(), buffer.len()) };
+        let mut records = &buffer[..usize::try_from(length).map_err(|_| Errno::last())?];
+        if records.is_empty() {
+            entries.sort_unstable();
+            return Ok(entries);
+        }
+        while let Some(inode) = records.first_chunk() {
+            let (record, rest) = records.split_at(u16::from_ne_bytes([records[16], records[17]]).into());
+            let name = record[NAME..].iter().copied().take_while(|byte| *byte != 0).collect();
+            entries.push(Entry { name, inode: u64::from_ne_bytes(*inode), kind: record[NAME - 1] });
+            records = rest;
+        }
+    }
+}

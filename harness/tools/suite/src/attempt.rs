@@ -1,0 +1,205 @@
+//! One attempt at an entry: a run or a hunt on a thread of its own, which the suite can stop.
+
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use duress_artifacts::hunt::{rerun_command, store_pages};
+use duress_artifacts::messages::violation_diagram;
+use duress_artifacts::{counterexample, html};
+use duress_checker_api::{Class, Verdict};
+use duress_deploy_api::Backend;
+use duress_engine::hunt::{Hunt, HuntRequest};
+use duress_engine::real::{self, LaunchOptions};
+use duress_engine::scenario::duration;
+use duress_engine::simulation::{self, simulator};
+use duress_engine::{Engine, Failure, Frontend, Interrupt, Interruption, RunDir, RunResults, assemble, check, program};
+use duress_hunt::Case;
+use duress_machine_sim::SimOutcome;
+use duress_report::text::shell_path;
+use duress_scenario::Scenario;
+
+use crate::file::Entry;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// The stack of a main thread, on which the same run executes outside a suite.
+const STACK_BYTES: usize = 8 << 20;
+
+/// The folders of runs and of regression seeds.
+#[derive(Clone)]
+pub(crate) struct Folders {
+    pub(crate) out: PathBuf,
+    pub(crate) regressions: Option<PathBuf>,
+}
+
+/// The result of a run or a hunt, before it is compared with the expectation.
+pub(crate) struct Outcome {
+    pub(crate) verdict: Verdict,
+    pub(crate) class: Option<Class>,
+    /// The reason for the verdict, in one sentence.
+    pub(crate) summary: String,
+    /// The checkers that found a violation.
+    pub(crate) violated: Vec<String>,
+    pub(crate) counterexample: Vec<String>,
+    /// The command that repeats the run or the first finding.
+    pub(crate) rerun: String,
+    pub(crate) report: Option<PathBuf>,
+    /// The text of the first finding's repro.
+    pub(crate) repro: Option<String>,
+    /// A seed whose two runs differed.
+    pub(crate) nondeterministic_seed: Option<u64>,
+}
+
+/// Connects the engine of one attempt to the suite.
+struct EntryFrontend {
+    suite: Engine,
+    name: String,
+    /// The handle of the cluster or hunt, once it has started.
+    active: OnceLock<Arc<dyn Interrupt>>,
+}
+
+impl Frontend for EntryFrontend {
+    fn warn(&self, message: &str) {
+        self.suite.warn(&format!("{}: {message}", self.name));
+    }
+
+    fn run_started(&self, _: &Path, run: Arc<dyn Interrupt>) -> Result<(), Failure> {
+        let _ = self.active.set(run);
+        Ok(())
+    }
+
+    fn command_line(&self, subcommand: &str, file: &Path) -> String {
+        format!("{} {subcommand} {}", program::name(), shell_path(file))
+    }
+}
+
+/// Runs or hunts `scenario`, which has a seed, and stores the results. Each increment of `stops` interrupts it once. A
+/// simulation or a checker cannot be interrupted and has nothing to clean up, so its thread is abandoned.
+pub(crate) fn attempt(
+    engine: &Engine,
+    entry: &Entry,
+    scenario: &Scenario,
+    folders: &Folders,
+    stops: &AtomicU32,
+) -> Result<Outcome, Failure> {
+    let backend = entry.backend(engine, scenario)?;
+    // The first request ends a hunt or a cluster gracefully, and the second kills a cluster.
+    let max_forwarded = if backend.is_some() { 2 } else { u32::from(entry.hunt.is_some()) };
+    let frontend = Arc::new(EntryFrontend { suite: engine.clone(), name: entry.name.clone(), active: OnceLock::new() });
+    let (sender, receiver) = mpsc::channel();
+    let execute = {
+        let (engine, frontend) = (engine.clone().with_frontend(frontend.clone()), frontend.clone());
+        let (entry, scenario) = (entry.clone(), scenario.clone());
+        let Folders { out, regressions } = folders.clone();
+        move || {
+            let rerun = entry.run_command(&scenario);
+            let _ = sender.send(match (&entry.hunt, backend) {
+                (Some(limit), _) => hunt(&engine, &entry, &scenario, limit, out, regressions, &frontend),
+                (None, Some(backend)) => run_processes(&engine, backend, &scenario, &out, rerun),
+                (None, None) => run_machines(&engine, &scenario, &out, rerun),
+            });
+        }
+    };
+    let thread = std::thread::Builder::new().name("suite entry".into()).stack_size(STACK_BYTES).spawn(execute);
+    thread.map_err(|e| Failure::infrastructure("cannot start a thread", e))?;
+    let mut forwarded = 0;
+    loop {
+        match receiver.recv_timeout(POLL_INTERVAL) {
+            Ok(outcome) => return outcome,
+            Err(RecvTimeoutError::Disconnected) => return Err(Failure::Infrastructure("Duress panicked".into())),
+            Err(RecvTimeoutError::Timeout) if stops.load(Ordering::SeqCst) == forwarded => continue,
+            Err(RecvTimeoutError::Timeout) => {}
+        }
+        let effect = frontend.active.get().map(|active| active.interrupt());
+        if forwarded == max_forwarded || effect == Some(Interruption::Checking) && entry.hunt.is_none() {
+            return Err(Failure::Interrupted("Stopped before there was a verdict.".into()));
+        }
+        forwarded += u32::from(effect.is_some());
+    }
+}
+
+fn run_machines(engine: &Engine, scenario: &Scenario, out: &Path, rerun: String) -> Result<Outcome, Failure> {
+    assemble::require_simulatable(engine, scenario)?;
+    let case = Case { counts_bytes: true, ..Case::from_scenario(scenario) };
+    let run = simulator(engine).simulate(&case);
+    let directory = RunDir::with_scenario(engine, out, &scenario.name, scenario)?;
+    simulation::store(&run, &directory)?;
+    if let SimOutcome::Panicked { node: None, message } = &run.ended {
+        return Err(Failure::Infrastructure(format!("the simulator panicked: {message}")));
+    }
+    let checked = check::check_and_store(engine, &directory, scenario)?;
+    html::page(engine, &checked, &directory, scenario, rerun.clone(), violation_diagram(engine, &checked, &case));
+    Ok(Outcome::of_run(&checked, &directory, rerun))
+}
+
+fn run_processes(
+    engine: &Engine,
+    backend: &dyn Backend,
+    scenario: &Scenario,
+    out: &Path,
+    rerun: String,
+) -> Result<Outcome, Failure> {
+    real::check(engine, backend, scenario)?;
+    let directory = RunDir::with_scenario(engine, out, &scenario.name, scenario)?;
+    let report = |checked: &RunResults| html::page(engine, checked, &directory, scenario, rerun.clone(), String::new());
+    let checked = real::execute(engine, backend, &directory, scenario, LaunchOptions::QUIET, report)?;
+    Ok(Outcome::of_run(&checked, &directory, rerun))
+}
+
+fn hunt(
+    engine: &Engine,
+    entry: &Entry,
+    scenario: &Scenario,
+    limit: &str,
+    out: PathBuf,
+    regressions: Option<PathBuf>,
+    frontend: &EntryFrontend,
+) -> Result<Outcome, Failure> {
+    let mut request = HuntRequest::new(engine, scenario, entry.world.as_deref())?;
+    request.source = Some(entry.scenario.clone());
+    request.options.time = Some(duration("hunt:", limit)?);
+    (request.options.out, request.options.regressions) = (Some(out), regressions);
+    let hunt = Hunt::new(engine, scenario, &request, &|_| {})?;
+    let _ = frontend.active.set(hunt.interrupter());
+    let hunt = hunt.run()?;
+    store_pages(engine, &hunt);
+    let (conclusion, totals) = (hunt.conclusion(), hunt.totals());
+    let first = totals.findings.first();
+    let summary = match first {
+        Some(finding) => finding.summary.clone(),
+        None if conclusion.verdict == Verdict::Valid => totals.statistics(),
+        None if hunt.interrupted => format!("Stopped early: {}", totals.statistics()),
+        None => hunt.headline(),
+    };
+    Ok(Outcome {
+        verdict: conclusion.verdict,
+        class: conclusion.class,
+        summary,
+        violated: totals.findings.iter().map(|finding| finding.property.clone()).collect(),
+        counterexample: first.map(|finding| finding.counterexample.clone()).unwrap_or_default(),
+        rerun: first.map_or_else(|| rerun_command(&hunt), |finding| hunt.replay_command(finding)),
+        report: hunt.directory.as_ref().and_then(html::stored_report),
+        repro: first.map(|finding| finding.repro.clone()),
+        nondeterministic_seed: hunt.divergence.as_ref().map(|divergence| divergence.seed),
+    })
+}
+
+impl Outcome {
+    fn of_run(checked: &RunResults, directory: &RunDir, rerun: String) -> Outcome {
+        let results = &checked.results;
+        let with_verdict = |verdict| results.reports.iter().filter(move |report| report.verdict == verdict);
+        Outcome {
+            verdict: results.verdict,
+            class: results.class,
+            summary: with_verdict(results.verdict).next().map(|report| report.summary.clone()).unwrap_or_default(),
+            violated: with_verdict(Verdict::Invalid).map(|report| report.checker.to_string()).collect(),
+            counterexample: counterexample::steps(checked),
+            rerun,
+            report: html::stored_report(directory),
+            repro: None,
+            nondeterministic_seed: None,
+        }
+    }
+}
