@@ -22,12 +22,11 @@ fn main() {
 
 fn pages(docs: &Path) -> Vec<String> {
     let mut pages = Vec::new();
-    for folder in ["", "faults", "systems"] {
+    for folder in ["", "faults"] {
         for file in children(&docs.join(folder)) {
             let Some(stem) = file_name(&file).strip_suffix(".md") else { continue };
             let name = if stem == "README" { folder } else { stem };
-            // systems/record.md holds test results, and would hide the `record` command.
-            if !["", "SUMMARY", "record"].contains(&name) {
+            if !["", "SUMMARY"].contains(&name) {
                 pages.push(format!("({name:?}, include_str!({file:?}))"));
             }
         }

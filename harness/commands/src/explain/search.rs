@@ -26,7 +26,8 @@ const TABLE_PAGES: [&str; 11] = [
 ];
 
 /// Page names of earlier releases, and the pages that replace them.
-const ALIASES: [(&str, &str); 3] = [("worlds", "backends"), ("usage", "concepts"), ("glossary", "concepts")];
+const ALIASES: &[(&str, &str)] =
+    &[("worlds", "backends"), ("usage", "concepts"), ("glossary", "concepts"), ("published-bugs", "systems")];
 
 /// The name of the best page for a lowercase `topic`, and the text to show.
 pub(super) fn lookup(pages: Pages, topic: &str) -> Option<(&'static str, String)> {
@@ -133,7 +134,7 @@ mod tests {
     /// Reads the pages at run time, so that editing one does not rebuild these tests.
     fn read_pages() -> Pages {
         let mut pages = Vec::new();
-        for folder in ["", "faults", "systems"] {
+        for folder in ["", "faults"] {
             let entries = std::fs::read_dir(format!("{}/../../docs/{folder}", env!("CARGO_MANIFEST_DIR"))).unwrap();
             let mut files: Vec<_> = entries.map(|entry| entry.unwrap().path()).collect();
             files.sort();

@@ -55,7 +55,7 @@ fn documented(text: &str) -> Vec<DocumentedCommand> {
 }
 
 fn pages() -> Vec<PathBuf> {
-    let mut pages = vec![PathBuf::from("README.md"), "CONTRIBUTING.md".into(), "examples/README.md".into()];
+    let mut pages = vec![PathBuf::from("README.md"), "CONTRIBUTING.md".into()];
     let mut folders = vec![PathBuf::from("docs")];
     while let Some(folder) = folders.pop() {
         for entry in root().join(&folder).read_dir().unwrap().map(Result::unwrap) {
