@@ -20,7 +20,7 @@ Options override the scenario file. --set accepts any scenario key by its dotted
 HTML report are stored in duress-runs/SCENARIO/TIMESTAMP/.";
 
 // The scenario to run: a file, options, or both.
-#[derive(Clone, Debug, Args)]
+#[derive(Clone, Debug, Default, Args)]
 pub(crate) struct ScenarioArgs {
     /// A scenario file; without one, the scenario is built from the options
     pub(crate) scenario: Option<PathBuf>,
@@ -95,8 +95,8 @@ pub(crate) struct RunArgs {
     #[arg(long = "duration", alias = "time", value_name = "DURATION")]
     pub(crate) time: Option<String>,
     /// Where to run; sim is the deterministic simulator (see `list backends`)
-    #[arg(long = "backend", alias = "world", value_name = "NAME", default_value = backends::default(), value_parser = backends::worlds())]
-    pub(crate) world: String,
+    #[arg(long, alias = "world", value_name = "NAME", default_value = backends::default(), value_parser = backends::any())]
+    pub(crate) backend: String,
     /// Stop soon after a non-linearizable register operation, or after transactions that violate their isolation level
     #[arg(long)]
     pub(crate) stop_on_violation: bool,

@@ -20,11 +20,11 @@ pub(crate) fn real() -> PossibleValuesParser {
 }
 
 /// Accepts the name of a backend or the simulator.
-pub(crate) fn worlds() -> PossibleValuesParser {
+pub(crate) fn any() -> PossibleValuesParser {
     PossibleValuesParser::new(names().chain([SIM]))
 }
 
-/// Like [`worlds`], and also accepts `both` for the simulator and the default backend.
-pub(crate) fn worlds_or_both() -> PossibleValuesParser {
+/// Like [`any`], and also accepts `both` for the simulator and the default backend.
+pub(crate) fn any_or_both() -> PossibleValuesParser {
     PossibleValuesParser::new(["both"].into_iter().chain(names()).chain([SIM]))
 }

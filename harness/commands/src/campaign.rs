@@ -9,6 +9,7 @@ use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand};
 use duress_campaign::batch::{BatchEngine, Campaign, EngineKind, Kubernetes, Record, Slurm, Status};
 use duress_campaign::shards::ranges;
+use duress_checker_api::text;
 use duress_engine::{Failure, exit, program, scenario};
 use duress_hunt::statistics::grouped;
 use duress_report::text::shell_path;
@@ -163,8 +164,7 @@ fn collect(args: &CollectArgs) -> Result<ExitCode, Failure> {
     {
         eprintln!("warning: job {} is still active at the end of --wait", record.job);
     }
-    let files = campaign.result_files()?;
-    if files.is_empty() {
+    let Some(merged) = campaign.collect(&record)? else {
         let missing = (1..=record.shards).collect();
         let output = json::MergeOutput { shards: record.shards, missing, ..json::MergeOutput::unknown() };
         if args.campaign.json {
@@ -173,12 +173,7 @@ fn collect(args: &CollectArgs) -> Result<ExitCode, Failure> {
             println!("{}; see `{} campaign status {}`", output.headline, program::name(), shell_path(campaign.path()));
         }
         return Ok(ExitCode::from(exit::UNKNOWN));
-    }
-    let merged = duress_campaign::shards::merge(&files)?;
-    if merged.count != record.shards {
-        let (file, count, expected) = (files[0].display(), merged.count, record.shards);
-        return Err(Failure::Usage(format!("{file}: one of {count} shards, but the campaign has {expected}")));
-    }
+    };
     merge::report(merged, &campaign.runs(), &args.reports, args.campaign.json)
 }
 
@@ -189,7 +184,12 @@ fn cancel(args: &CampaignArgs) -> Result<(), Failure> {
     if args.json {
         console::json(None, &output(&campaign, &record));
     } else {
-        println!("Cancelled job {}, in which {active} of {} shards were active.", record.job, record.shards);
+        println!(
+            "Cancelled job {}, in which {active} of {} {} active.",
+            record.job,
+            text::count(record.shards as usize, "shard"),
+            text::pluralize(active, "was", "were")
+        );
     }
     Ok(())
 }

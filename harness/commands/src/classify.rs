@@ -3,6 +3,7 @@
 use std::process::ExitCode;
 
 use clap::Args;
+use duress_checker_api::text::{count, pluralize};
 use duress_engine::{Failure, RunDir, scenario};
 use duress_validate::classify;
 use duress_validate::classify::{Classification, RUNS};
@@ -53,7 +54,7 @@ pub(crate) fn classify(args: &ClassifyArgs) -> Result<ExitCode, Failure> {
         None if args.runs.is_some() => return Err(needs_real_runs("--runs")),
         None => None,
     };
-    let runs = real.as_ref().map_or(RUNS, |real| real.runs.into());
+    let runs = real.as_ref().map_or(RUNS, |real| real.runs);
     let Classification {
         class,
         available,
@@ -62,11 +63,11 @@ pub(crate) fn classify(args: &ClassifyArgs) -> Result<ExitCode, Failure> {
         round_trips: (read, write),
         slow_link_violations,
         scenario,
-    } = classify::classify(engine(), scenarios, real.as_ref())?;
+    } = classify::classify(args.backend.sampler(RUNS), scenarios, real.as_ref())?;
     if args.scenario_args.json {
         let result = json::ClassifyOutput {
             class: class.to_string(),
-            runs,
+            runs: runs.into(),
             cut: json::PartitionedRow {
                 reads_served: reads,
                 changes_served: writes,
@@ -82,6 +83,7 @@ pub(crate) fn classify(args: &ClassifyArgs) -> Result<ExitCode, Failure> {
         return Ok(ExitCode::SUCCESS);
     }
     println!("{}\n\nPACELC class: {class}\n", scenario::describe_with(&scenario, "partitions, then slow links"));
+    let runs = format!("{} {}", count(runs.into(), "run"), pluralize(runs.into(), "was", "were"));
     let preserved = match (available, slow_link_violations > 0) {
         (true, _) => "availability",
         (false, false) => "consistency",
@@ -91,11 +93,11 @@ pub(crate) fn classify(args: &ClassifyArgs) -> Result<ExitCode, Failure> {
     println!("During a partition, the target favours {preserved}");
     println!("  worst client host: {:.0} % of reads and {:.0} % of writes succeeded", reads * 100.0, writes * 100.0);
     println!(
-        "  {partition_violations} of {runs} runs were inconsistent\nWithout a partition, the target favours {}",
+        "  {partition_violations} of {runs} inconsistent\nWithout a partition, the target favours {}",
         if slow_link_violations > 0 { "latency" } else { "consistency" }
     );
     println!(
-        "  a read takes {read:.1} round trips, a write {write:.1}\n  {slow_link_violations} of {runs} runs were inconsistent"
+        "  a read takes {read:.1} round trips, a write {write:.1}\n  {slow_link_violations} of {runs} inconsistent"
     );
     Ok(ExitCode::SUCCESS)
 }

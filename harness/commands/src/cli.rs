@@ -242,8 +242,8 @@ pub(crate) enum Command {
         directory: PathBuf,
     },
     /// The daemon of a long-running cluster
-    #[command(hide = true)]
-    Keep(cluster::up::DaemonArgs),
+    #[command(name = "keep", hide = true)]
+    Daemon(cluster::up::DaemonArgs),
     /// One node of a cluster
     #[command(hide = true)]
     Node(internal::InternalArgs),
@@ -251,8 +251,8 @@ pub(crate) enum Command {
     #[command(hide = true)]
     Client(internal::InternalArgs),
     /// The node monitor of an external program
-    #[command(hide = true)]
-    Attend(internal::InternalArgs),
+    #[command(name = "attend", hide = true)]
+    Monitor(internal::InternalArgs),
     /// One step of an action, a membership change or a final check
     #[command(hide = true)]
     RunStep(internal::InternalArgs),
@@ -263,8 +263,8 @@ pub(crate) enum Command {
     #[command(hide = true)]
     Clients(internal::InternalArgs),
     /// Prints the time on request, for the clock check of `duress doctor`
-    #[command(hide = true)]
-    TellTime,
+    #[command(name = "tell-time", hide = true)]
+    ServeTime,
     /// Provides one host to a remote controller, over standard input and output
     #[command(hide = true)]
     Agent(internal::AgentArgs),

@@ -6,6 +6,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
+use duress_checker_api::text;
 use duress_clock::{Change, Clock, ClockState};
 use duress_core::plugin::duration;
 use duress_engine::Failure;
@@ -65,8 +66,8 @@ pub(crate) struct ClockArgs {
     #[arg(long = "for", value_name = "DURATION", value_parser = duration::read)]
     pub(crate) lasts: Option<Duration>,
     /// Hold the skew on behalf of the parent process, while the parent is alive
-    #[arg(long, hide = true, requires = "lasts")]
-    pub(crate) kept: bool,
+    #[arg(long = "kept", hide = true, requires = "lasts")]
+    pub(crate) for_parent: bool,
     /// Supervise the clock of a host for the run that started this process
     #[arg(long, hide = true, conflicts_with_all = ["change", "lasts", "tree"])]
     pub(crate) supervise: bool,
@@ -155,12 +156,12 @@ pub(crate) fn run(args: &ClockArgs) -> Result<ExitCode, Failure> {
         clock_skew::inspect(&selection)?;
         return Ok(ExitCode::SUCCESS);
     };
-    if change != Change::Reset && !args.kept {
+    if change != Change::Reset && !args.for_parent {
         // A closed stream must not prevent the change.
         let _ = writeln!(std::io::stderr(), "{DEADLINE_WARNING}");
     }
     match args.lasts.filter(|_| change != Change::Reset) {
-        Some(_) if !args.kept => {
+        Some(_) if !args.for_parent => {
             let arguments: Vec<_> = std::env::args_os().skip(1).chain(["--kept".into()]).collect();
             clock_skew::hold_in_child(&selection, &arguments).map(ExitCode::from)
         }
@@ -190,8 +191,11 @@ fn show(args: &ClockArgs, pid: i32, state: &ClockState) {
     for reading in state.clocks.iter().filter(|reading| reading.skewed || reading.reads > 0) {
         let ahead = reading.ahead_ns as f64 / 1e6;
         print_line(&format!(
-            "process {pid}: {} {:+.3} ms, {:+.1} ppm, read {} times",
-            reading.clock, ahead, reading.rate_ppm, reading.reads
+            "process {pid}: {} {:+.3} ms, {:+.1} ppm, read {}",
+            reading.clock,
+            ahead,
+            reading.rate_ppm,
+            text::count(reading.reads as usize, "time")
         ));
     }
 }

@@ -5,6 +5,7 @@ use std::process::ExitCode;
 use std::sync::{Mutex, PoisonError};
 
 use clap::Args;
+use duress_checker_api::text::count;
 use duress_engine::{Failure, RunDir, scenario};
 use duress_hunt::statistics;
 use duress_report::terminal;
@@ -121,7 +122,7 @@ pub(crate) fn compare(args: &CompareArgs) -> Result<ExitCode, Failure> {
     if seeds > runs {
         println!("Left out {} of {seeds} seeds, because a run had no verdict.", seeds - runs);
     }
-    println!("Means over {runs} runs each; ± is the 95 % confidence interval.\n");
+    println!("Means over {} each; ± is the 95 % confidence interval.\n", count(runs as usize, "run"));
     for (name, violations) in [("A", a), ("B", b)] {
         println!("{name}: {}", statistics::describe(violations, runs));
     }
@@ -137,7 +138,7 @@ fn compare_with_progress(a: &Scenario, b: &Scenario, args: &CompareArgs) -> Resu
     // With `--json`, programs expect only an error object on standard error.
     let prints_lines = bar.is_hidden() && !args.scenario_args.json;
     let finished = Mutex::new(0);
-    let comparison = compare::compare(engine(), a, b, runs, &|| {
+    let comparison = compare::compare(args.backend.sampler(runs), a, b, &|| {
         let mut finished = finished.lock().unwrap_or_else(PoisonError::into_inner);
         *finished += 1;
         bar.set_position(*finished);

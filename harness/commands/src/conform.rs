@@ -32,8 +32,8 @@ pub(crate) struct ConformArgs {
     #[arg(required = true)]
     files: Vec<PathBuf>,
     /// Run the scripts on sim, local or both
-    #[arg(long = "backend", alias = "world", value_name = "NAME", default_value = "both", value_parser = backends::worlds_or_both())]
-    world: String,
+    #[arg(long, alias = "world", value_name = "NAME", default_value = "both", value_parser = backends::any_or_both())]
+    backend: String,
     /// Directory for stored runs
     #[arg(long = "runs-dir", alias = "out", value_name = "DIR", default_value = "duress-runs")]
     out: PathBuf,
@@ -48,15 +48,15 @@ pub(crate) fn conform(args: &ConformArgs) -> Result<ExitCode, Failure> {
     let mut results = Vec::new();
     for (file, script) in args.files.iter().zip(&scripts) {
         let mut played = Vec::new();
-        if ["both", SIM].contains(&args.world.as_str()) {
+        if ["both", SIM].contains(&args.backend.as_str()) {
             played.push(run_simulated(engine(), file, script, &args.out)?);
         }
-        if args.world != SIM {
-            let backend = engine().backend(&args.world).unwrap_or(engine().backends()[0]);
+        if args.backend != SIM {
+            let backend = engine().backend(&args.backend).unwrap_or(engine().backends()[0]);
             played.push(run_on_backend(engine(), backend, file, script, &args.out)?);
         }
         let problems = mismatches(script, &played);
-        let worlds: Vec<&str> = played.iter().map(|played| played.world).collect();
+        let backends: Vec<&str> = played.iter().map(|played| played.backend).collect();
         if args.json {
             failed += usize::from(!problems.is_empty());
             let runs: Vec<_> = played.iter().map(|played| played.directory.to_string_lossy()).collect();
@@ -64,18 +64,18 @@ pub(crate) fn conform(args: &ConformArgs) -> Result<ExitCode, Failure> {
                 script: file.to_string_lossy().into_owned(),
                 as_expected: problems.is_empty(),
                 wrong: problems,
-                worlds: worlds.iter().map(ToString::to_string).collect(),
+                worlds: backends.iter().map(ToString::to_string).collect(),
                 runs: runs.iter().map(ToString::to_string).collect(),
             });
             continue;
         }
         match problems.is_empty() {
-            true => println!("{}: passed ({})", file.display(), worlds.join(", ")),
+            true => println!("{}: passed ({})", file.display(), backends.join(", ")),
             false => {
                 failed += 1;
                 println!("{}: FAILED", file.display());
                 problems.iter().for_each(|line| println!("  {line}"));
-                played.iter().for_each(|played| println!("  {}: {}", played.world, played.directory.display()));
+                played.iter().for_each(|played| println!("  {}: {}", played.backend, played.directory.display()));
             }
         }
     }

@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 
-use duress_checker_api::{Class, Verdict};
+use duress_checker_api::{Class, Tally, Verdict};
 use duress_engine::{Failure, program};
 use duress_report::ci::outcome_name;
 use duress_report::terminal;
@@ -166,11 +166,7 @@ pub(crate) fn object<O: json::CommandOutput>(scenario: Option<&Scenario>, output
 fn with_envelope(command: &str, scenario: Option<&Scenario>, output: Value) -> Value {
     let results = if output["results"].is_object() { &output["results"] } else { &output };
     let outcome = Verdict::deserialize(&results["verdict"]).ok().map(|verdict| {
-        outcome_name(Class::deserialize(&results["class"]).ok().or(match verdict {
-            Verdict::Valid => None,
-            Verdict::Unknown => Some(Class::Inconclusive),
-            Verdict::Invalid => Some(Class::Bug),
-        }))
+        outcome_name(Class::deserialize(&results["class"]).ok().or(Tally::of(verdict, None).conclusion().class))
     });
     let mut merged = json::to_value(&json::Envelope {
         schema: json::SCHEMA_VERSION,

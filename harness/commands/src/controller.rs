@@ -24,8 +24,8 @@ pub(crate) struct ControllerArgs {
     #[arg(long)]
     pub(crate) run: PathBuf,
     /// The backend that started this process
-    #[arg(long)]
-    pub(crate) world: String,
+    #[arg(long = "world")]
+    pub(crate) backend: String,
     /// Hide progress
     #[arg(long)]
     pub(crate) quiet: bool,
@@ -42,7 +42,7 @@ pub(crate) struct ControllerArgs {
 
 pub(crate) fn run_controller(args: &ControllerArgs) -> Result<ExitCode, Failure> {
     let backend =
-        engine().backend(&args.world).ok_or_else(|| Failure::Usage(format!("unknown backend {:?}", args.world)))?;
+        engine().backend(&args.backend).ok_or_else(|| Failure::Usage(format!("unknown backend {:?}", args.backend)))?;
     backend.prepare().map_err(|e| Failure::Infrastructure(e.to_string()))?;
     let directory = RunDir::open(&args.run)
         .map_err(|e| Failure::infrastructure(&format!("cannot open {}", args.run.display()), e))?;

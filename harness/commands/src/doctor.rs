@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
+use duress_checker_api::text;
 use duress_doctor::{Check, State, client, host, scenario};
 use duress_engine::Failure;
 use duress_report::terminal;
@@ -43,8 +44,8 @@ pub(crate) struct DoctorArgs {
     #[arg(long, value_name = "ADDRESS", requires = "client")]
     pub(crate) at: Option<String>,
     /// The backend on which to start nodes and test each family of faults
-    #[arg(long = "backend", alias = "world", value_name = "NAME", value_parser = backends::worlds(), conflicts_with = "client")]
-    pub(crate) world: Option<String>,
+    #[arg(long, alias = "world", value_name = "NAME", value_parser = backends::any(), conflicts_with = "client")]
+    pub(crate) backend: Option<String>,
     /// Override a scenario key, such as target.nodes=3; may be repeated
     #[arg(long = "set", value_name = "KEY=VALUE", conflicts_with = "client")]
     pub(crate) set: Vec<String>,
@@ -60,12 +61,12 @@ pub(crate) fn doctor(args: &DoctorArgs) -> Result<ExitCode, Failure> {
     let options = scenario::Options {
         file: args.scenario.as_deref(),
         set: &args.set,
-        select_backend: args.world.as_deref(),
+        select_backend: args.backend.as_deref(),
         out: &args.out,
     };
     let (checks, headline) = match &args.scenario {
         Some(file) => (scenario::diagnose(engine(), &options)?, format!("{} is not ready to run", file.display())),
-        None if args.world.is_some() => {
+        None if args.backend.is_some() => {
             (scenario::diagnose(engine(), &options)?, "the backend cannot run clusters".to_string())
         }
         None if !args.client.is_empty() => {
@@ -79,15 +80,14 @@ pub(crate) fn doctor(args: &DoctorArgs) -> Result<ExitCode, Failure> {
     } else if std::io::stdout().is_terminal() {
         println!("{}", table(&checks));
     } else {
-        print!("{}", plain(&checks));
+        print!("{}", lines(&checks));
     }
     if missing == 0 && !args.json {
         println!("\nAll required checks passed.");
     }
     match missing {
         0 => Ok(ExitCode::SUCCESS),
-        1 => Err(Failure::Infrastructure(format!("{headline}: 1 check failed"))),
-        n => Err(Failure::Infrastructure(format!("{headline}: {n} checks failed"))),
+        n => Err(Failure::Infrastructure(format!("{headline}: {} failed", text::count(n, "check")))),
     }
 }
 
@@ -104,7 +104,7 @@ fn table(checks: &[Check]) -> String {
 }
 
 /// Formats the checks for a log: one line per check, and one per fix.
-fn plain(checks: &[Check]) -> String {
+fn lines(checks: &[Check]) -> String {
     let mut text = String::new();
     for Check { name, state, needed_for, found, fix } in checks {
         let found = if found.is_empty() { String::new() } else { format!(": {found}") };
@@ -136,7 +136,7 @@ mod tests {
             check(State::Optional, ["tshark", "reading captures", "not found", "apt install tshark"]),
         ];
         assert_eq!(
-            plain(&checks),
+            lines(&checks),
             "ok       veth pairs: made one\n\
              FAILED   namespaces: refused (needed for every run)\n         Run it as root.\n\
              optional tshark: not found (needed for reading captures)\n         apt install tshark.\n"

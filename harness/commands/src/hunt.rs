@@ -9,7 +9,7 @@ use std::process::ExitCode;
 
 use clap::Args;
 use duress_artifacts::hunt::{ci_report, coverage, store_pages};
-use duress_checker_api::{Class, Verdict};
+use duress_checker_api::{Class, Verdict, text};
 use duress_engine::hunt::{FinishedHunt, Hunt, HuntEvent, HuntRequest, Resume, Search};
 use duress_engine::scenario::{duration, resolve};
 use duress_engine::{Failure, program};
@@ -62,7 +62,7 @@ pub(crate) struct HuntArgs {
     #[command(flatten)]
     pub(crate) scenario_args: ScenarioArgs,
     /// Where to run (see `list backends`) [default: sim, or local for targets that run real programs]
-    #[arg(long, alias = "world", value_name = "NAME", value_parser = backends::worlds())]
+    #[arg(long, alias = "world", value_name = "NAME", value_parser = backends::any())]
     backend: Option<String>,
     /// Duration of each run's workload; varied runs of state machines are shorter [default: the scenario's]
     #[arg(long, value_name = "DURATION")]
@@ -218,8 +218,13 @@ fn print(hunt: &FinishedHunt) {
             println!("\n{}", terminal::rendered(Builder::from(matrix), options));
         }
         coverage::untested(&output.coverage).inspect(|untested| println!("{untested}"));
-        let facts: Vec<_> =
-            totals.facts.iter().map(|(name, count)| format!("{name} {} times", grouped(*count))).collect();
+        let facts: Vec<_> = totals
+            .facts
+            .iter()
+            .map(|(name, count)| {
+                format!("{name} {} {}", grouped(*count), text::pluralize(*count as usize, "time", "times"))
+            })
+            .collect();
         if !facts.is_empty() {
             println!("Events reported by nodes: {}", facts.join(", "));
         }

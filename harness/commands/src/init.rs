@@ -9,6 +9,7 @@ use std::process::ExitCode;
 use clap::Args;
 use clap::builder::{PossibleValue, PossibleValuesParser};
 use duress_adapter::ScenarioTemplate;
+use duress_checker_api::text;
 use duress_engine::{Failure, files, program};
 use duress_report::text::shell_path;
 
@@ -94,7 +95,11 @@ pub(crate) fn init(args: &InitArgs, examples: Examples) -> Result<ExitCode, Fail
         let (name, file) = (program::name(), shell_path(&paths[0]));
         println!("\nCheck the setup: {name} doctor {file}\nRun the test:    {name} run {file}");
     } else {
-        println!("Wrote {} files to {}. Its README.md describes them.", paths.len(), directory.display());
+        println!(
+            "Wrote {} to {}. Its README.md describes them.",
+            text::count(paths.len(), "file"),
+            directory.display()
+        );
     }
     Ok(ExitCode::SUCCESS)
 }

@@ -13,7 +13,6 @@ mod backends;
 mod cli;
 mod dispatch;
 mod frontend;
-mod matrix_svg;
 mod options;
 mod report_files;
 mod reports;

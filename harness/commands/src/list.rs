@@ -34,12 +34,16 @@ const SYSTEMS: &str = "systems";
 /// The section of `--backend` values.
 const BACKENDS: &str = "backends";
 /// The released name of [`BACKENDS`], which keeps its own JSON key.
-const WORLDS: &str = "worlds";
+const BACKENDS_ALIAS: &str = "worlds";
 /// The sections that are listed only on request.
-const EXTRA_SECTIONS: [&str; 3] = [SYSTEMS, BACKENDS, WORLDS];
+const EXTRA_SECTIONS: [&str; 3] = [SYSTEMS, BACKENDS, BACKENDS_ALIAS];
 
 fn section_names() -> Vec<PossibleValue> {
-    SECTIONS.into_iter().chain(EXTRA_SECTIONS).map(|name| PossibleValue::new(name).hide(name == WORLDS)).collect()
+    SECTIONS
+        .into_iter()
+        .chain(EXTRA_SECTIONS)
+        .map(|name| PossibleValue::new(name).hide(name == BACKENDS_ALIAS))
+        .collect()
 }
 
 #[derive(Debug, Args)]
@@ -191,7 +195,7 @@ fn section(section_name: &str, plugins: &PluginCatalog<'_>) -> List {
             let title = "Targets by family (see `duress explain NAME`)";
             List::new(title, &["family", "name", "about"], all.into_iter().map(|row| row.map(str::to_owned)))
         }
-        BACKENDS | WORLDS => {
+        BACKENDS | BACKENDS_ALIAS => {
             let real = engine().backends().iter().map(|backend| {
                 let [links, frames, processes, clocks, disks] =
                     FaultFamily::ALL.map(|family| backend.takes(family).to_owned());

@@ -190,7 +190,7 @@ fn scenario(args: &ModelArgs) -> Result<Scenario, Failure> {
 fn describe_target(scenario: &Scenario) -> String {
     let bug =
         scenario.target.bug().map_or_else(String::new, |bug| format!("; planted bug: {}: {}", bug.name, bug.about));
-    format!("{} {} nodes{bug}", scenario.target.nodes(), scenario.target.kind())
+    duress_checker_api::text::count(scenario.target.nodes().into(), &format!("{} node", scenario.target.kind())) + &bug
 }
 
 /// Runs the model checker, showing progress on a terminal.

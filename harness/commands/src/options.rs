@@ -25,7 +25,7 @@ pub(crate) fn rerun_command(scenario: &Scenario, args: &RunArgs) -> String {
     arguments.extend(args.scenario.as_ref().map(|file| shell_path(file)));
     let faults = args.faults.as_ref().map(|kinds| kinds.join(","));
     let checkers = args.checkers.as_ref().map(|names| names.join(","));
-    let world = Some(run.world.clone()).filter(|world| *world != engine().default_backend());
+    let backend = Some(run.backend.clone()).filter(|backend| *backend != engine().default_backend());
     for (flag, value) in [
         ("--target", &args.target),
         ("--bug", &args.bug),
@@ -36,7 +36,7 @@ pub(crate) fn rerun_command(scenario: &Scenario, args: &RunArgs) -> String {
         ("--nodes", &args.nodes),
         ("--concurrency", &args.concurrency),
         ("--rate", &args.rate),
-        ("--backend", &world),
+        ("--backend", &backend),
     ] {
         arguments.extend(value.as_ref().map(|value| format!("{flag} {}", shell_word(value))));
     }

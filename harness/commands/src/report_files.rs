@@ -124,10 +124,9 @@ fn starts_with_any(path: &Path, marks: &[&str]) -> bool {
 
 /// A report with one test case that stands for the whole command.
 fn whole_command(verdict: Verdict, class: Option<Class>, summary: &str) -> CiRun {
-    let guarantee =
-        CiCheck { name: "finished".into(), verdict, class, summary: summary.into(), explanation: Vec::new() };
+    let check = CiCheck::new("finished", verdict, class, summary);
     let name = program::name().to_string();
-    CiRun { file: name.clone(), name, summary: summary.into(), checks: vec![guarantee], ..CiRun::default() }
+    CiRun { file: name.clone(), name, summary: summary.into(), checks: vec![check], ..CiRun::default() }
 }
 
 /// The path and the text of each CI report that was asked for.

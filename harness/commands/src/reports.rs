@@ -11,7 +11,7 @@ use duress_artifacts::html::stored_report;
 use duress_checker_api::Verdict;
 use duress_engine::{RunDir, RunResults, program_sim};
 use duress_report::ci::CiRun;
-use duress_report::{ci, perfetto, terminal};
+use duress_report::{ci, order, perfetto, terminal};
 use duress_scenario::Scenario;
 
 use crate::args::ReportArgs;
@@ -44,7 +44,7 @@ fn explanation(checked: &RunResults) -> String {
     let mut lines = steps(checked);
     for report in checked.results.reports.iter().filter(|report| !report.figures.is_empty()) {
         lines.push(format!("Metrics ({})", report.checker));
-        lines.extend(report.figures.iter().map(|(name, value)| format!("  {name:<28} {value}")));
+        lines.extend(order::metrics(report).iter().map(|(name, value)| format!("  {name:<28} {value}")));
     }
     lines.join("\n")
 }

@@ -14,7 +14,7 @@ use duress_engine::real::{LaunchOptions, online_checker};
 use duress_engine::scenario::describe;
 use duress_engine::{Failure, RunDir, RunResults, SIM, program_sim, real};
 use duress_fault::Kind;
-use duress_report::ci::CiCheck;
+use duress_report::ci::{CiCheck, CiRun};
 use duress_scenario::Scenario;
 
 use crate::args::RunArgs;
@@ -25,7 +25,7 @@ pub(crate) fn run(args: &RunArgs) -> Result<ExitCode, Failure> {
     report_files::begin(&args.reports, args.perfetto.as_deref());
     let scenario_args = &args.scenario_args;
     let scenario = options::scenario(scenario_args, args.time.as_deref())?;
-    if args.world == SIM {
+    if args.backend == SIM {
         simulated::check_options(args)?;
         if !program_sim::applies(engine(), &scenario) {
             return simulated::run(args, &scenario);
@@ -38,7 +38,7 @@ pub(crate) fn run(args: &RunArgs) -> Result<ExitCode, Failure> {
             scenario.workload.kind()
         )));
     }
-    let backend = real::backend(engine(), &args.world)?;
+    let backend = real::backend(engine(), &args.backend)?;
     real::check(engine(), backend, &scenario)?;
     if args.pcap {
         real::check_capture(backend, &scenario)?;
@@ -53,38 +53,38 @@ pub(crate) fn run(args: &RunArgs) -> Result<ExitCode, Failure> {
         pcap: args.pcap,
         control_socket: None,
     };
-    let rerun_command = options::rerun_command(&scenario, args);
-    let mut partial_report = None;
-    let show = |checked: &RunResults| {
-        if !args.reports.no_report {
-            html::page(engine(), checked, &directory, &scenario, rerun_command.clone(), String::new());
-        }
-        reports::show(checked, &directory, &scenario, &rerun_command, scenario_args.json);
-        partial_report =
-            Some(ci::summarize(checked, &directory, &scenario, scenario_args.scenario.as_deref(), &rerun_command));
-    };
-    let checked = match real::execute(engine(), backend, &directory, &scenario, run_options, show) {
+    let mut ci_report = None;
+    let report = &mut |checked: &RunResults| ci_report = Some(show(args, &scenario, &directory, checked));
+    let checked = match real::execute(engine(), backend, &directory, &scenario, run_options, report) {
         Ok(checked) => checked,
         Err(failure) => {
             // Record the failure in the CI reports too, which may be all that the user reads.
-            if let Some(mut ci_report) = partial_report {
+            if let Some(mut ci_report) = ci_report {
                 ci_report.summary = failure.to_string();
-                ci_report.checks.push(CiCheck {
-                    name: "carried out".into(),
-                    verdict: Verdict::Unknown,
-                    class: Some(Class::Infrastructure),
-                    summary: failure.to_string(),
-                    explanation: Vec::new(),
-                });
-                reports::publish_with_exit_code(&args.reports, &[ci_report], Verdict::Unknown, scenario_args.json);
+                ci_report.checks.push(CiCheck::new(
+                    "carried out",
+                    Verdict::Unknown,
+                    Some(Class::Infrastructure),
+                    &ci_report.summary,
+                ));
+                reports::publish(&args.reports, &[ci_report], scenario_args.json);
             }
             return Err(failure);
         }
     };
     let traced = reports::trace(&checked, args.perfetto.as_deref());
-    let ci_report = ci::summarize(&checked, &directory, &scenario, scenario_args.scenario.as_deref(), &rerun_command);
-    let written = reports::publish(&args.reports, &[ci_report], scenario_args.json);
+    let written = reports::publish(&args.reports, ci_report.as_slice(), scenario_args.json);
     Ok(report_files::exit_code(checked.results.verdict, written && traced))
+}
+
+/// Stores the HTML report, prints the results, and returns them for the CI reports.
+fn show(args: &RunArgs, scenario: &Scenario, directory: &RunDir, checked: &RunResults) -> CiRun {
+    let rerun_command = options::rerun_command(scenario, args);
+    if !args.reports.no_report {
+        html::page(engine(), checked, directory, scenario, &rerun_command);
+    }
+    reports::show(checked, directory, scenario, &rerun_command, args.scenario_args.json);
+    ci::summarize(checked, directory, scenario, args.scenario_args.scenario.as_deref(), &rerun_command)
 }
 
 /// Prints a run's header, with everything needed to repeat it.

@@ -9,7 +9,6 @@ use clap::Args;
 use duress_campaign::batch::USAGE_EXIT_CODE;
 use duress_campaign::shards::{Inputs, Shard, ShardFile, ShardResult};
 use duress_engine::{Failure, RunDir, exit};
-use duress_scenario::Scenario;
 
 use crate::args::ReportArgs;
 use crate::frontend::engine;
@@ -27,23 +26,6 @@ pub(crate) struct ShardArgs {
     /// Exit with 0 once the shard is finished, whatever its verdict, and with 64 after a usage error
     #[arg(long, requires = "shard")]
     defer_verdict: bool,
-}
-
-/// The facts about a command that a campaign needs before submitting its shards.
-#[derive(Default)]
-pub(crate) struct Preflight {
-    /// The scenario or suite file.
-    pub(crate) file: Option<PathBuf>,
-    /// The scenario of a hunt or a matrix.
-    pub(crate) scenario: Option<Scenario>,
-    /// Whether the shards run real processes or simulated programs.
-    pub(crate) starts_processes: bool,
-    /// Whether the shards need a common seed and have none.
-    pub(crate) needs_seed: bool,
-    /// Whether the shards run a guided search and have no common corpus.
-    pub(crate) needs_corpus: bool,
-    /// Whether the command would start one thread for each core that it can see.
-    pub(crate) needs_jobs: bool,
 }
 
 impl ShardArgs {

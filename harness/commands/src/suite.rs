@@ -2,10 +2,12 @@
 
 use std::path::PathBuf;
 use std::process::ExitCode;
+use std::sync::atomic::Ordering;
 
 use clap::Args;
-use duress_checker_api::{Class, Verdict};
-use duress_engine::{Failure, exit, scenario};
+use duress_campaign::batch::Preflight;
+use duress_checker_api::{Class, Verdict, text};
+use duress_engine::{Failure, exit, scenario, signals};
 use duress_report::ci::outcome_name;
 use duress_suite::bisect::{Bisection, TestedCommit};
 use duress_suite::{Options, Progress, Suite, SuiteResult, bisect};
@@ -14,7 +16,7 @@ use crate::args::ReportArgs;
 use crate::check::input::size;
 use crate::frontend::engine;
 use crate::json;
-use crate::shard::{Preflight, ShardArgs};
+use crate::shard::ShardArgs;
 use crate::{console, hunt, report_files, reports};
 
 pub(crate) const EXAMPLES: &str = "\
@@ -98,14 +100,15 @@ pub(crate) fn suite(args: &SuiteArgs) -> Result<ExitCode, Failure> {
         jobs: args.jobs,
         time,
         memory: args.memory,
-        partition: None,
         resume: args.resume,
-        known: Vec::new(),
         out: args.out.clone(),
         regressions: Some(PathBuf::from(hunt::REGRESSIONS)).filter(|folder| folder.is_dir()),
         html_report: !no_report,
         ci_reports: junit.is_some() || sarif.is_some() || markdown.is_some(),
+        ..Options::default()
     };
+    let stops = options.stops.clone();
+    signals::watch(move |_| _ = stops.fetch_add(1, Ordering::SeqCst))?;
     hunt::live::show_one_panic();
     let show = |progress: Progress<'_>| show_progress(args, progress);
     let (outcome, shard) = match args.shard.shard {
@@ -173,8 +176,8 @@ fn run_bisection(args: &SuiteArgs, suite: &Suite, good: &str, bad: &str) -> Resu
     };
     let show = |tested: &TestedCommit| {
         if !args.json {
-            let label = format!("{:?}", tested.came).to_lowercase();
-            println!("{label:<8} {:.10}  {}\n{:21}{}", tested.commit, tested.subject, "", tested.words);
+            let label = format!("{:?}", tested.result).to_lowercase();
+            println!("{label:<8} {:.10}  {}\n{:21}{}", tested.commit, tested.subject, "", tested.reason);
         }
     };
     let Bisection { good, bad, subject, date, unsure, tested: tried } =
@@ -196,7 +199,8 @@ fn run_bisection(args: &SuiteArgs, suite: &Suite, good: &str, bad: &str) -> Resu
     } else if unsure == 0 {
         println!("\nThe first bad commit is {bad} ({date}): {subject}");
     } else {
-        println!("\nThe first bad commit is {bad:.10} ({subject}) or one of {unsure} skipped commits before it.");
+        let skipped = text::count(unsure, "skipped commit");
+        println!("\nThe first bad commit is {bad:.10} ({subject}) or one of {skipped} before it.");
     }
     Ok(if unsure == 0 { ExitCode::SUCCESS } else { exit::code_for(Verdict::Unknown) })
 }

@@ -25,10 +25,14 @@
 //! | `model_check` | explore every state of a small cluster | `model-check` |
 //! | `check`, `check_run` | check a history from Duress or another tool, or a stored run | `formats` |
 //! | `run`, `hunt_processes`, `replay_processes` | use real processes or simulated programs | `run` |
+//! | `tools::validate` | decide whether a configuration is safe and meets its service levels | `tools` |
+//! | `tools::suite` | compare the results of many scenarios with their expectations | `tools` |
+//! | `tools::bundle`, `tools::read_bundle` | pack a finding into one file for a bug report, and read it back | `tools` |
+//! | `tools::hunt_with_reports`, `tools::run_reports` | render HTML, JUnit, SARIF and Markdown reports | `tools` |
 //! | `main` | give your binary the whole command line | `cli` |
 //!
-//! `cli` is the default, includes all other features and needs Linux. With `default-features = false`, only the
-//! simulator, the workloads and the checkers are built.
+//! `cli` is the default and includes all other features. It and `tools` need Linux. With `default-features = false`, only
+//! the simulator, the workloads and the checkers are built.
 //!
 //! Apart from `main`, these functions print nothing, never exit, and leave no files unless an option names a directory.
 //! They share no state, so tests with different targets can run in parallel. A violation is a [`Verdict`]; an [`Error`]
@@ -58,6 +62,8 @@ mod released;
 mod report;
 mod simulation;
 pub mod target;
+#[cfg(feature = "tools")]
+pub mod tools;
 
 pub use builder::{ScenarioBuilder, scenario};
 pub use duress_checker_api::{Results, Verdict};

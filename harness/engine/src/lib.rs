@@ -5,7 +5,7 @@
 //!
 //! | step | module |
 //! |---|---|
-//! | read a scenario | [`scenario`] |
+//! | read a scenario | [`scenario`], `maelstrom` (feature `run`) |
 //! | choose its generator, client policy and checkers | [`assemble`] |
 //! | execute it | [`simulation`], [`hunt`], [`replay`], `real` (feature `run`), `model_check` (feature `model-check`) |
 //! | store and check the run | [`run_dir`], [`check`], [`node_logs`], [`program_sim`] |
@@ -22,6 +22,8 @@ pub mod fingerprint;
 mod frontend;
 pub mod hunt;
 mod interrupt;
+#[cfg(feature = "run")]
+pub mod maelstrom;
 #[cfg(feature = "model-check")]
 pub mod model_check;
 pub mod node_logs;

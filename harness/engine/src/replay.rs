@@ -5,11 +5,15 @@ pub mod cluster;
 mod exact;
 mod header;
 #[cfg(feature = "run")]
+mod plan;
+#[cfg(feature = "run")]
 pub mod programs;
 mod report;
 mod source;
 
 pub use exact::{ReplayOptions, replay};
 pub use header::ReproHeader;
+#[cfg(feature = "run")]
+pub use plan::{ReplayPlan, ReplayPlanner};
 pub use report::{NearbyReport, ReplayReport};
 pub use source::{ReproSource, finding_in, parse, runs_programs, stored_simulation};

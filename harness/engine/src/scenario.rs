@@ -4,6 +4,7 @@ use std::hash::{BuildHasher, Hasher};
 use std::path::Path;
 use std::time::Duration;
 
+use duress_checker_api::text::count;
 use duress_fault::Kind;
 use duress_hunt::Repro;
 use duress_scenario::{Faults, Options, Scenario};
@@ -76,7 +77,7 @@ pub fn stored(engine: &Engine, directory: &RunDir) -> Result<Scenario, Failure> 
         .map_err(usage)
 }
 
-fn usage(error: duress_scenario::Error) -> Failure {
+pub(crate) fn usage(error: duress_scenario::Error) -> Failure {
     Failure::Usage(error.to_string())
 }
 
@@ -106,15 +107,13 @@ pub fn describe(scenario: &Scenario) -> String {
 pub fn describe_with(scenario: &Scenario, faults: &str) -> String {
     let bug = scenario.target.bug().map(|bug| format!("planted bug: {}. {}\n", bug.name, bug.about));
     format!(
-        "{}{}: {} {} {}, {} workload, {} clients on {}, {}, {}, seed {}",
+        "{}{}: {}, {} workload, {} on {}, {}, {}, seed {}",
         bug.unwrap_or_default(),
         scenario.name,
-        scenario.target.nodes(),
-        scenario.target.kind(),
-        if scenario.target.nodes() == 1 { "node" } else { "nodes" },
+        count(scenario.target.nodes().into(), &format!("{} node", scenario.target.kind())),
         scenario.workload.label(),
-        scenario.workload.concurrency(),
-        if scenario.clients == 1 { "1 host".to_owned() } else { format!("{} hosts", scenario.clients) },
+        count(scenario.workload.concurrency() as usize, "client"),
+        count(scenario.clients.into(), "host"),
         faults,
         duress_scenario::format_duration(scenario.time),
         scenario.seed.unwrap_or_default(),

@@ -73,7 +73,7 @@ pub struct ScriptLine {
 /// An operation template. Lock tokens are filled in at invocation.
 #[derive(Clone, Debug)]
 enum OpTemplate {
-    Plain(Op),
+    Fixed(Op),
     Renew { lock: SmolStr, lease_ms: u64 },
     Release { lock: SmolStr },
     Access { lock: SmolStr, work_ms: u64 },
@@ -302,17 +302,17 @@ fn value(text: &str) -> Value {
 }
 
 fn operation(tokens: &[&str]) -> Result<OpTemplate, String> {
-    let plain = |op| Ok(OpTemplate::Plain(op));
+    let fixed = |op| Ok(OpTemplate::Fixed(op));
     match tokens {
-        ["read", key] => plain(RegisterOp::Read.on(*key)),
-        ["write", key, to] => plain(RegisterOp::Write(value(to)).on(*key)),
-        ["cas", key, from, to] => plain(RegisterOp::Cas { from: value(from), to: value(to) }.on(*key)),
+        ["read", key] => fixed(RegisterOp::Read.on(*key)),
+        ["write", key, to] => fixed(RegisterOp::Write(value(to)).on(*key)),
+        ["cas", key, from, to] => fixed(RegisterOp::Cas { from: value(from), to: value(to) }.on(*key)),
         ["add", element] => match element.parse::<i64>() {
-            Ok(element) => plain(Op::new(Function::Add, element)),
+            Ok(element) => fixed(Op::new(Function::Add, element)),
             Err(_) => Err(format!("`{element}` is not an integer")),
         },
-        ["elements"] => plain(Op::new(Function::Read, Value::Nil)),
-        ["acquire", lock, lease] => plain(LockOp::Acquire { lease_ms: millis(lease)? }.on(*lock)),
+        ["elements"] => fixed(Op::new(Function::Read, Value::Nil)),
+        ["acquire", lock, lease] => fixed(LockOp::Acquire { lease_ms: millis(lease)? }.on(*lock)),
         ["renew", lock, lease] => Ok(OpTemplate::Renew { lock: lock.to_smolstr(), lease_ms: millis(lease)? }),
         ["release", lock] => Ok(OpTemplate::Release { lock: lock.to_smolstr() }),
         ["access", lock, work] => Ok(OpTemplate::Access { lock: lock.to_smolstr(), work_ms: millis(work)? }),
@@ -376,7 +376,7 @@ impl Generator for Scripted {
         }
         let token = |lock: &SmolStr| self.tokens.get(&(slot.index, lock.clone())).copied().unwrap_or_default();
         Next::Op(match &line.template {
-            OpTemplate::Plain(op) => op.clone(),
+            OpTemplate::Fixed(op) => op.clone(),
             OpTemplate::Renew { lock, lease_ms } => LockOp::Renew { token: token(lock), lease_ms: *lease_ms }.on(lock),
             OpTemplate::Release { lock } => LockOp::Release { token: token(lock) }.on(lock),
             OpTemplate::Access { lock, work_ms } => LockOp::Access { token: token(lock), work_ms: *work_ms }.on(lock),

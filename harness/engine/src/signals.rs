@@ -49,7 +49,12 @@ fn hangup_is_ignored() -> bool {
 }
 
 /// Spawns a thread that calls `on_signal` for each signal, with the number received so far.
-pub fn watch(mut on_signal: impl FnMut(u32) + Send + 'static) -> Result<(), Failure> {
+pub fn watch(on_signal: impl FnMut(u32) + Send + 'static) -> Result<(), Failure> {
+    spawn_watcher(Box::new(on_signal))
+}
+
+/// Not generic, because each instance would compile a runtime and a thread.
+fn spawn_watcher(mut on_signal: Box<dyn FnMut(u32) + Send>) -> Result<(), Failure> {
     let failure = |e| Failure::infrastructure("cannot handle signals", e);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(failure)?;
     let mut signals = {

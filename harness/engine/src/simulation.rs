@@ -5,10 +5,10 @@ pub mod trace;
 use std::collections::BTreeMap;
 
 use duress_adapter::{SimulatedTarget, TargetAdapter};
-use duress_checker_api::Examiner;
+use duress_checker_api::{Examiner, text};
 use duress_core::history::{Event, Host, Time, jsonl};
 use duress_hunt::{Case, CaseRunner, ExecutedOp, FilteredGenerator, TraceEvent, TraceStep};
-use duress_machine_sim::{Clients, ErasedNodes, Execution, SimEvent, SimPlan, SimRun, Simulator};
+use duress_machine_sim::{Clients, ErasedNodes, Execution, SimEvent, SimOutcome, SimPlan, SimRun, Simulator};
 use duress_scenario::Scenario;
 use duress_target_api::NodeId;
 use duress_workload_api::Generator;
@@ -17,12 +17,12 @@ use smol_str::ToSmolStr;
 use crate::assemble::Scope;
 use crate::files::write;
 pub use crate::registry::SIM;
-use crate::{Engine, Failure, RunDir, assemble};
+use crate::{Engine, Failure, RunDir, RunResults, assemble, check};
 
 /// A simulator, and the nodes of each target that it has run. Their allocations are reused between runs.
 struct SimRunner {
     engine: Engine,
-    world: Simulator,
+    simulator: Simulator,
     machines: BTreeMap<&'static str, Box<dyn SimulatedTarget>>,
 }
 
@@ -35,7 +35,7 @@ type Watcher<'a> = Option<&'a mut dyn FnMut(TraceStep)>;
 
 impl SimRunner {
     fn new(engine: &Engine) -> SimRunner {
-        SimRunner { engine: engine.clone(), world: Simulator::default(), machines: BTreeMap::new() }
+        SimRunner { engine: engine.clone(), simulator: Simulator::default(), machines: BTreeMap::new() }
     }
 
     /// The simulator, and the nodes and the plan of a case.
@@ -54,7 +54,7 @@ impl SimRunner {
             adapter.simulated()
         });
         let nodes = machines.fleet(target.options(), case.seed().derive("target").0, clients);
-        (&mut self.world, nodes, case.plan(clients.policy.timeout))
+        (&mut self.simulator, nodes, case.plan(clients.policy.timeout))
     }
 
     fn run_case(&mut self, case: &Case, generator: &mut dyn Generator, watch: Watcher<'_>) -> SimRun {
@@ -91,7 +91,9 @@ fn step(nodes: &[Host], at: Time, event: SimEvent<'_>) -> TraceStep {
     let name = |node: NodeId| nodes.get(usize::from(node.0)).cloned().unwrap_or_else(|| node.to_smolstr());
     let local = |node: NodeId, event: String| TraceEvent::Local { node: name(node), event };
     let event = match event {
-        SimEvent::Started { node, records } => local(node, format!("starts with {records} records on its disk")),
+        SimEvent::Started { node, records } => {
+            local(node, format!("starts with {} on its disk", text::count(records, "record")))
+        }
         SimEvent::Sent { from, to, message } => {
             TraceEvent::Sent { from: name(from), to: name(to), message: format_message(message) }
         }
@@ -132,7 +134,7 @@ impl CaseRunner for SimRunner {
     }
 
     fn recycle(&mut self, run: SimRun) {
-        self.world.recycle(run);
+        self.simulator.recycle(run);
     }
 
     fn checkers(&self, scenario: &Scenario) -> Examiner {
@@ -155,4 +157,39 @@ pub(crate) fn history_text(events: &[Event]) -> String {
 pub fn store(run: &SimRun, directory: &RunDir) -> Result<(), Failure> {
     write(&directory.history(), history_text(&run.events).as_bytes())?;
     trace::store(run, directory).map_err(|e| Failure::infrastructure("cannot write the trace hash", e))
+}
+
+/// A simulated run that has been stored and checked.
+pub struct SimulatedRun {
+    /// The directory of the history and the results.
+    pub directory: RunDir,
+    /// The results of reading that directory back.
+    pub checked: RunResults,
+    /// The simulator's statistics and trace hash.
+    pub run: SimRun,
+}
+
+impl SimulatedRun {
+    /// Simulates a scenario as written, which has passed [`assemble::require_simulatable`]. `directory` is called after
+    /// the simulation, which cannot be interrupted, and provides a run directory with the scenario.
+    pub fn new(
+        engine: &Engine,
+        scenario: &Scenario,
+        directory: &dyn Fn() -> Result<RunDir, Failure>,
+    ) -> Result<SimulatedRun, Failure> {
+        let run = simulator(engine).simulate(&Case::as_run(scenario));
+        let directory = directory()?;
+        store(&run, &directory)?;
+        Ok(SimulatedRun { checked: check::check_and_store(engine, &directory, scenario)?, directory, run })
+    }
+
+    /// Fails if the simulator itself panicked, so that the results say nothing about the target.
+    pub fn require_completed(&self) -> Result<(), Failure> {
+        match &self.run.ended {
+            SimOutcome::Panicked { node: None, message } => {
+                Err(Failure::infrastructure("the simulator panicked", message))
+            }
+            _ => Ok(()),
+        }
+    }
 }

@@ -48,7 +48,7 @@ fn a_matrix_needs_at_least_one_accepted_combination() {
         ("read_quorum=3..4", 0, "1 rejected"),
     ] {
         let out = tempfile::tempdir().unwrap();
-        let line = format!("validate --target quorum --nodes 3 --seed 1 --time-limit 500ms --matrix {matrix}");
+        let line = format!("validate --target quorum --nodes 3 --seed 1 --time-limit 500ms --jobs 1 --matrix {matrix}");
         let output = run_into(&line.split(' ').collect::<Vec<_>>(), out.path());
         assert!(output.status.code() == Some(code) && printed(&output).contains(message), "{matrix}: {output:?}");
         let stored = out.path().join("quorum-register-validate/latest");
@@ -66,6 +66,6 @@ fn compare_shows_progress_and_units() {
     let text = String::from_utf8_lossy(&output.stdout);
     let writes = text.lines().find(|line| line.contains("write, median")).unwrap();
     assert_eq!(writes.matches(" ms").count(), 3, "{text}");
-    let output = workspace.command(&format!("{line} --json")).output().unwrap();
+    let output = workspace.command(&format!("{line} --jobs 1 --json")).output().unwrap();
     assert!(output.status.success() && output.stderr.is_empty(), "{output:?}");
 }

@@ -1,16 +1,17 @@
 //! `duress campaign submit`: validates a command, and submits its shards.
 
-use std::path::{Component, Path, PathBuf};
+use std::path::PathBuf;
 
 use clap::{Args, Parser};
-use duress_campaign::batch::{BatchEngine, Campaign, EngineKind, Job, Kubernetes, PodOptions, Record, Reply, Slurm};
-use duress_campaign::shards::{Inputs, Shard};
-use duress_engine::{Failure, program, scenario};
+use duress_campaign::batch::{
+    BatchEngine, Campaign, EngineKind, Kubernetes, PodOptions, Preflight, Record, Reply, Resources, Slurm,
+};
+use duress_campaign::shards::Shard;
+use duress_engine::{Failure, program};
 use duress_report::text::shell_path;
 
 use super::{CampaignArgs, output, refuse};
 use crate::check::input::size;
-use crate::shard::Preflight;
 use crate::{console, hunt, json, suite, validate};
 
 /// The options that the campaign sets for each shard, and those that all shards would apply to the same file.
@@ -86,24 +87,13 @@ pub(super) fn submit(args: &SubmitArgs) -> Result<(), Failure> {
     let (campaign, preflight) = (Campaign::new(&args.campaign.directory)?, preflight(args)?);
     let mut record = Record::new(kind, args.pods.namespace.clone(), args.shards, args.command.clone());
     let engine = engine(args, &campaign, &record, &preflight)?;
-    let previous = campaign.record()?;
-    record.inputs = inputs(args, &preflight)?;
-    let difference = previous.as_ref().map_or_else(|| Some("another command".into()), |old| record.difference(old));
-    if let Some(difference) = &difference
-        && !campaign.result_files()?.is_empty()
-    {
-        let directory = campaign.path().display();
-        return Err(Failure::Usage(format!("{directory} has the results of {difference}; use a new directory")));
-    }
-    let resumed = previous.as_ref().filter(|_| difference.is_none());
-    record.seed = preflight.needs_seed.then(|| resumed.and_then(|old| old.seed).unwrap_or_else(scenario::fresh_seed));
-    let definition = engine.definition(&job(args, &campaign, &record, &preflight)?)?;
+    let SubmitArgs { parallelism, cpus, memory, retries, .. } = *args;
+    let resources = Resources { program: args.program.clone(), parallelism, cpus, memory, retries };
+    let definition = engine.definition(&campaign.plan(&mut record, &preflight, &resources)?)?;
     let mut reply = None;
     if !args.dry_run {
-        if let Some(old) = &previous
-            && !args.campaign.engine(old)?.queue(&old.job, old.shards)?.active.is_empty()
-        {
-            return Err(Failure::Usage(format!("job {} is still active; wait for it, or cancel it first", old.job)));
+        if let Some(previous) = campaign.record()? {
+            previous.require_ended(&*args.campaign.engine(&previous)?)?;
         }
         let Reply { output, warnings, .. } = campaign.submit(&*engine, &record, &definition)?;
         warnings.lines().for_each(|line| eprintln!("{line}"));
@@ -121,14 +111,6 @@ pub(super) fn submit(args: &SubmitArgs) -> Result<(), Failure> {
         }
     }
     Ok(())
-}
-
-/// The inputs that this machine can see. A suite has none, because its shards rerun each entry that has changed.
-fn inputs(args: &SubmitArgs, preflight: &Preflight) -> Result<Option<Inputs>, Failure> {
-    let Some(scenario) = &preflight.scenario else { return Ok(None) };
-    let runs_this_binary = args.campaign.engine == Some(EngineKind::Slurm) && args.program.is_none();
-    let inputs = if runs_this_binary { Inputs::new("campaign")? } else { Inputs::default() };
-    Ok(Some(inputs.with_optional("the seed", scenario.seed).with_programs(scenario, preflight.file.as_deref())))
 }
 
 /// Validates the command here, so that a mistake does not wait in a queue and then fail every shard.
@@ -177,15 +159,7 @@ fn engine(
     }
     refuse(&[("--sbatch-option", !args.sbatch_option.is_empty())], EngineKind::Slurm)?;
     let image = image.clone().ok_or_else(|| Failure::Usage("--engine kubernetes needs --image".into()))?;
-    let volume = normalized(volume_path.as_deref().unwrap_or(campaign.path()))?;
-    for path in [Some(campaign.path()), preflight.file.as_deref()].into_iter().flatten() {
-        if !normalized(path)?.starts_with(&volume) {
-            let (path, volume) = (path.display(), volume.display());
-            return Err(Failure::Usage(format!(
-                "pods cannot read {path}, which is outside the shared volume {volume}; move it, or set --volume-path"
-            )));
-        }
-    }
+    let mount_path = campaign.shared_volume(volume_path.as_deref(), preflight)?;
     if preflight.starts_processes && !privileged {
         eprintln!(
             "warning: real processes and simulated programs need namespaces, which most clusters deny to an ordinary \
@@ -193,57 +167,6 @@ fn engine(
         );
     }
     let user = (nix::unistd::getuid().as_raw(), nix::unistd::getgid().as_raw());
-    let (volume_claim, mount_path) = (volume_claim.clone(), text(&volume)?);
-    let pods = PodOptions { image, volume_claim, mount_path, privileged: *privileged, user };
+    let pods = PodOptions { image, volume_claim: volume_claim.clone(), mount_path, privileged: *privileged, user };
     Ok(Box::new(Kubernetes { pods, ..args.campaign.kubernetes(record) }))
-}
-
-fn job(args: &SubmitArgs, campaign: &Campaign, record: &Record, preflight: &Preflight) -> Result<Job, Failure> {
-    let failed = |e| Failure::infrastructure("cannot find the current executable or directory", e);
-    let program = match (&args.program, record.engine) {
-        (Some(program), _) => program.clone(),
-        (None, EngineKind::Slurm) => text(&std::env::current_exe().map_err(failed)?)?,
-        (None, EngineKind::Kubernetes) => "duress".into(),
-    };
-    let mut command = [&[program], &args.command[..]].concat();
-    let options = [
-        ("--seed", record.seed.map(|seed| seed.to_string())),
-        // A node may show all of its cores to a task that owns only some.
-        ("--jobs", preflight.needs_jobs.then(|| args.cpus.to_string())),
-        ("--corpus", preflight.needs_corpus.then(|| text(&campaign.path().join("corpus"))).transpose()?),
-        ("--runs-dir", Some(text(&campaign.runs())?)),
-        ("--shard-dir", Some(text(&campaign.shards())?)),
-    ];
-    command.extend(options.into_iter().filter_map(|(flag, value)| Some([flag.to_owned(), value?])).flatten());
-    command.extend(["--resume", "--defer-verdict"].map(String::from));
-    Ok(Job {
-        name: record.job.clone(),
-        command,
-        working_directory: text(&std::env::current_dir().map_err(failed)?)?,
-        log_directory: text(&campaign.logs())?,
-        shards: args.shards,
-        parallelism: args.parallelism.unwrap_or(args.shards),
-        cpus: args.cpus,
-        memory: args.memory,
-        retries: args.retries,
-    })
-}
-
-/// The absolute path without `..`, as a pod resolves it. Pods do not have this machine's symbolic links.
-fn normalized(path: &Path) -> Result<PathBuf, Failure> {
-    let absolute = std::path::absolute(path);
-    let absolute = absolute.map_err(|e| Failure::Usage(format!("cannot resolve {}: {e}", path.display())))?;
-    let mut normalized = PathBuf::new();
-    for component in absolute.components() {
-        match component {
-            Component::ParentDir => drop(normalized.pop()),
-            other => normalized.push(other),
-        }
-    }
-    Ok(normalized)
-}
-
-fn text(path: &Path) -> Result<String, Failure> {
-    let invalid = || Failure::Usage(format!("a job cannot contain the path {}, which is not UTF-8", path.display()));
-    path.to_str().map(String::from).ok_or_else(invalid)
 }

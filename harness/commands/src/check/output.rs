@@ -6,17 +6,13 @@ use std::time::Duration;
 
 use clap::Args;
 use duress_artifacts::ci;
-use duress_artifacts::html::{render_report, stored_report};
-use duress_artifacts::messages::violation_diagram;
+use duress_artifacts::html::{render_report, rerun_command, stored_report};
 use duress_check::{CheckedHistory, ModelCheck};
 use duress_checker_api::Results;
-use duress_engine::check::CheckedRun;
-use duress_engine::{check, program};
-use duress_hunt::Case;
+use duress_engine::check::{self, CheckedRun};
 use duress_report::checked::{HistoryReport, ModelSummary};
 use duress_report::ci::{CiCheck, CiRun};
 use duress_report::html;
-use duress_report::text::shell_path;
 
 use crate::args::ReportArgs;
 use crate::frontend::engine;
@@ -90,13 +86,8 @@ impl Output {
     /// scenario, and it adds the results and the page where the run lacks them.
     pub(super) fn run(&self, run: &CheckedRun, as_recorded: bool) -> ExitCode {
         let CheckedRun { directory, scenario, checked } = run;
-        let world = if directory.has_virtual_time() { " --backend sim" } else { "" };
-        let rerun_command = format!("{} run {}{world}", program::name(), shell_path(&directory.scenario()));
-        let page = || {
-            let diagram =
-                directory.is_simulated().then(|| violation_diagram(engine(), checked, &Case::from_scenario(scenario)));
-            render_report(engine(), checked, directory, scenario, rerun_command.clone(), diagram.unwrap_or_default())
-        };
+        let rerun_command = rerun_command(engine(), directory, &directory.scenario());
+        let page = || render_report(engine(), checked, directory, scenario, &rerun_command);
         let is_missing = |path: PathBuf| path.symlink_metadata().is_err();
         if as_recorded && is_missing(directory.results()) {
             check::store(engine(), directory, &checked.decision);

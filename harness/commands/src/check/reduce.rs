@@ -7,6 +7,7 @@ use std::time::Duration;
 use clap::Args;
 use duress_check::{Counterexample, MinimizeOptions, Minimized, minimize};
 use duress_checker_api::Verdict;
+use duress_checker_api::text;
 use duress_engine::{Failure, exit};
 use duress_formats::{Format, write};
 
@@ -99,11 +100,12 @@ pub(crate) fn reduce(args: &ReduceArgs) -> Result<ExitCode, Failure> {
     }
     let end = if complete { "" } else { "; stopped at --time-limit, so it may not be minimal" };
     eprintln!(
-        "{} of {} operations are still invalid for {} ({} attempts{end})",
+        "{} of {} {} still invalid for {} ({}{end})",
         small.operations.len(),
-        read.history.operations.len(),
+        text::count(read.history.operations.len(), "operation"),
+        text::pluralize(small.operations.len(), "is", "are"),
         model,
-        tries
+        text::count(tries as usize, "attempt")
     );
     Ok(exit::code_for(Verdict::Invalid))
 }

@@ -3,6 +3,7 @@
 use std::process::ExitCode;
 
 use clap::Args;
+use duress_artifacts::html::stored_report;
 use duress_checker_api::{Decision, Tally, Verdict, combine};
 use duress_engine::{Failure, exit};
 use duress_operate::registry::RegisteredCluster;
@@ -46,12 +47,14 @@ pub(crate) fn down(args: &DownArgs) -> Result<ExitCode, Failure> {
         let decision = daemon::stop(engine(), &cluster)?;
         stopped.push((cluster, decision));
     }
+    let report = |cluster: &RegisteredCluster| stored_report(&cluster.run().ok()?);
     let object = |(cluster, decision): &(RegisteredCluster, Option<Decision>)| {
         let results = decision.as_ref().map(|decision| decision.results.clone());
         let verdict = results.as_ref().map(|results| results.verdict);
         json::StoppedRow {
             name: cluster.name.to_string(),
             run: cluster.directory.to_string_lossy().into_owned(),
+            report: report(cluster).map(|file| file.display().to_string()),
             verdict,
             results,
             unmet: decision.iter().flat_map(|decision| decision.unmet.clone()).collect(),
@@ -66,6 +69,7 @@ pub(crate) fn down(args: &DownArgs) -> Result<ExitCode, Failure> {
                 println!("{}: {}", cluster.name, cluster.exit_reason());
             }
             println!("{} stopped\nRun directory: {}", cluster.name, cluster.directory.display());
+            report(cluster).inspect(|file| console::print_path("Report", file));
         }
         if stopped.is_empty() {
             println!("no cluster to stop");

@@ -36,8 +36,8 @@ pub(crate) struct UpArgs {
     #[arg(long, value_parser = registry::name)]
     name: Option<String>,
     /// The backend to run on
-    #[arg(long = "backend", alias = "world", value_name = "BACKEND", default_value = engine().default_backend(), value_parser = backends::real())]
-    world: String,
+    #[arg(long, alias = "world", value_name = "BACKEND", default_value = engine().default_backend(), value_parser = backends::real())]
+    backend: String,
     /// Run in the background, and return once the cluster is ready
     #[arg(long, short)]
     detach: bool,
@@ -72,8 +72,8 @@ pub(crate) struct DaemonArgs {
     run: PathBuf,
     #[arg(long)]
     name: String,
-    #[arg(long)]
-    world: String,
+    #[arg(long = "world")]
+    backend: String,
 }
 
 pub(crate) fn up(args: &UpArgs) -> Result<ExitCode, Failure> {
@@ -96,7 +96,7 @@ pub(crate) fn up(args: &UpArgs) -> Result<ExitCode, Failure> {
             return Ok(ExitCode::SUCCESS);
         }
     }
-    let backend = real::backend(engine(), &args.world)?;
+    let backend = real::backend(engine(), &args.backend)?;
     real::check(engine(), backend, &scenario)?;
     let description = scenario::describe_with(&scenario, "manual faults");
     if args.dry_run {
@@ -113,11 +113,11 @@ pub(crate) fn up(args: &UpArgs) -> Result<ExitCode, Failure> {
         return run_until_stopped(
             &directory,
             &name,
-            &args.world,
+            &args.backend,
             DaemonMode::Foreground { quiet: args.scenario_args.json },
         );
     }
-    daemon::start(engine(), &directory, &name, &args.world)?;
+    daemon::start(engine(), &directory, &name, &args.backend)?;
     if args.scenario_args.json {
         console::json(Some(&scenario), &output);
     } else {
@@ -131,12 +131,12 @@ pub(crate) fn run_daemon(args: &DaemonArgs) -> Result<ExitCode, Failure> {
     let directory = RunDir::open(&args.run).map_err(|e| Failure::infrastructure("cannot open the run directory", e))?;
     // Start a new session, so that the daemon survives the user's logout.
     let _ = nix::unistd::setsid();
-    run_until_stopped(&directory, &args.name, &args.world, DaemonMode::Background)
+    run_until_stopped(&directory, &args.name, &args.backend, DaemonMode::Background)
 }
 
 /// Runs the cluster until it is stopped, and prints its verdict.
-fn run_until_stopped(directory: &RunDir, name: &str, world: &str, mode: DaemonMode) -> Result<ExitCode, Failure> {
-    let checked = daemon::run_cluster(engine(), directory, name, world, mode)?;
+fn run_until_stopped(directory: &RunDir, name: &str, backend: &str, mode: DaemonMode) -> Result<ExitCode, Failure> {
+    let checked = daemon::run_cluster(engine(), directory, name, backend, mode)?;
     let facts = if console::options().verbose { &checked.facts[..] } else { checked.notable_facts() };
     print!("{}", terminal::summary(&checked.decision, facts, None, console::options()));
     Ok(exit::code_for(daemon::shutdown_verdict(&checked.decision)))

@@ -5,6 +5,7 @@ use std::sync::{Arc, OnceLock};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use duress_checker_api::text;
 use duress_engine::{Failure, Interrupt, Interruption, signals};
 use duress_hunt::{HuntProgress, statistics};
 use indicatif::{ProgressBar, ProgressStyle};
@@ -109,11 +110,12 @@ fn line(progress: &HuntProgress, elapsed: Duration) -> String {
         count => format!(" | {} features", statistics::grouped(count)),
     };
     format!(
-        "{} runs, {:.0}/s | {simulated:.0} s simulated | {} findings | {} situations{features}",
+        "{} {}, {:.0}/s | {simulated:.0} s simulated | {} | {}{features}",
         statistics::grouped(get(&progress.runs)),
+        text::pluralize(get(&progress.runs) as usize, "run", "runs"),
         get(&progress.runs) as f64 / elapsed,
-        get(&progress.findings),
-        get(&progress.situations),
+        text::count(get(&progress.findings) as usize, "finding"),
+        text::count(get(&progress.situations) as usize, "situation"),
     )
 }
 

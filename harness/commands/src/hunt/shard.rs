@@ -2,6 +2,7 @@
 
 use std::process::ExitCode;
 
+use duress_campaign::batch::Preflight;
 use duress_campaign::shards::Shard;
 use duress_campaign::shards::run::HuntShard;
 use duress_engine::fingerprint::Inputs;
@@ -12,7 +13,6 @@ use duress_scenario::Scenario;
 use super::{HuntArgs, REGRESSIONS};
 use crate::frontend::engine;
 use crate::options;
-use crate::shard::Preflight;
 
 /// Validates a shard as far as the submitting machine can.
 pub(crate) fn preflight(args: &HuntArgs, shard: Shard) -> Result<Preflight, Failure> {

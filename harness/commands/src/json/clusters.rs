@@ -26,6 +26,8 @@ pub(crate) struct StoppedRow {
     pub(crate) name: String,
     /// The run directory.
     pub(crate) run: String,
+    /// The HTML report.
+    pub(crate) report: Option<String>,
     pub(crate) verdict: Option<Verdict>,
     pub(crate) results: Option<Results>,
     /// The obligations that the run did not meet.

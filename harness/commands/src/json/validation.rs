@@ -1,7 +1,7 @@
 //! Outputs of `compare` and `classify`. Those of `validate` are in [`duress_validate::output`].
 
 pub(crate) use duress_validate::output::config_file::*;
-pub(crate) use duress_validate::output::{CostRow, RealRunRow, RuleRow, ValidateDetails, ValidateOutput};
+pub(crate) use duress_validate::output::{CostRow, RealRunRow, ValidateDetails, ValidateOutput};
 use serde::Serialize;
 
 /// The output of `compare`.

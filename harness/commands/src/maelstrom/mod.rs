@@ -1,7 +1,8 @@
 //! `duress maelstrom test`: Maelstrom's command line, translated to a scenario for the `maelstrom` target.
 
 mod args;
-mod translate;
+#[cfg(test)]
+mod tests;
 
 use std::io::{BufRead, BufReader};
 use std::path::Path;
@@ -43,7 +44,7 @@ pub(crate) fn maelstrom(args: &MaelstromArgs) -> Result<ExitCode, Failure> {
     if engine().target("maelstrom").is_none() {
         return Err(Failure::Usage("this program was built without the maelstrom target".into()));
     }
-    let (run, notes) = translate::translate(args)?;
+    let (run, notes) = args.translate()?;
     let name = options::scenario(&run.scenario_args, run.time.as_deref())?.name;
     for note in notes {
         eprintln!("duress: {note}");

@@ -1,5 +1,6 @@
 //! `duress replay --branch`: the share of futures that still fail, for each moment of a finding.
 
+use duress_checker_api::text;
 use duress_engine::Failure;
 use duress_engine::simulation::simulator;
 use duress_hunt::{BranchPoint, Branches, Repro, branch, trace};
@@ -29,7 +30,7 @@ fn label(point: &BranchPoint) -> String {
 }
 
 pub(super) fn print(Branches { futures, points, certain }: &Branches) {
-    println!("Share of {futures} random futures that fail, from each moment:\n");
+    println!("Share of {} that fail, from each moment:\n", text::count(*futures as usize, "random future"));
     for (index, point) in points.iter().enumerate() {
         let (full, percent) = (point.failed * BAR_WIDTH / futures, point.failed * 100 / futures);
         let bar = "#".repeat(full as usize) + &".".repeat((BAR_WIDTH - full) as usize);

@@ -41,7 +41,6 @@ impl DebugArgs {
 }
 
 fn options(args: &ReplayArgs, scenario: &Scenario) -> Result<SimulationOptions, Failure> {
-    args.require_stored_times()?;
     args.refuse_branch()?;
     if args.search.is_some() {
         return Err(Failure::Usage(format!(
@@ -79,7 +78,7 @@ pub(super) fn replay(repro: &ProgramRepro, args: &ReplayArgs) -> Result<ExitCode
         return Err(Failure::Usage(format!("--until {until}: the run ends at {end}")));
     }
     let rerun_command = format!("{} replay {} --allow-programs", program::name(), shell_path(&args.file));
-    html::page(engine(), checked, directory, scenario, rerun_command.clone(), String::new());
+    html::page(engine(), checked, directory, scenario, &rerun_command);
     let verdict = replay.verdict(args.times)?;
     if args.json {
         console::json(Some(scenario), &output(repro, &replay, &record, verdict, args));

@@ -2,6 +2,7 @@
 
 use std::process::ExitCode;
 
+use duress_checker_api::text;
 use duress_engine::replay::{NearbyReport, ReplayOptions, ReproSource};
 use duress_engine::scenario::duration;
 use duress_engine::{Failure, exit, replay};
@@ -16,7 +17,7 @@ use crate::json;
 const MAX_CHARTED: usize = 2_000;
 
 pub(super) fn replay(repro: &Repro, source: ReproSource, args: &ReplayArgs) -> Result<ExitCode, Failure> {
-    args.require_stored_times()?;
+    args.debug.refuse()?;
     let search = args.search.as_ref().map_or(Ok(ReplayOptions::default().search), |text| duration("--search", text))?;
     let options = ReplayOptions { times: args.times, trace: args.trace, search, out: Some(args.out.clone()) };
     let report = replay::replay(engine(), repro, source, &options)?;
@@ -67,6 +68,6 @@ fn show_trace(repro: &Repro, steps: &[TraceStep]) {
     println!();
     console::print_unwrapped(&trace::chart(&repro.case.scenario.node_names(), &steps[..steps.len().min(MAX_CHARTED)]));
     if steps.len() > MAX_CHARTED {
-        println!("… {} more steps are in the log above", steps.len() - MAX_CHARTED);
+        println!("… the log above has {}", text::count(steps.len() - MAX_CHARTED, "more step"));
     }
 }

@@ -4,18 +4,15 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use duress_artifacts::messages::violation_diagram;
-use duress_artifacts::{ci, html};
+use duress_checker_api::text;
 use duress_engine::scenario::describe;
-use duress_engine::simulation::{simulator, store};
-use duress_engine::{Failure, RunDir, assemble, check, signals};
-use duress_hunt::Case;
-use duress_machine_sim::SimOutcome;
+use duress_engine::simulation::SimulatedRun;
+use duress_engine::{Failure, RunDir, assemble, signals};
 use duress_scenario::Scenario;
 
 use crate::args::RunArgs;
 use crate::frontend::{engine, exit_interrupted};
-use crate::{console, options, report_files, reports};
+use crate::{console, report_files, reports};
 
 /// Refuses the options of real runs.
 pub(super) fn check_options(args: &RunArgs) -> Result<(), Failure> {
@@ -40,7 +37,6 @@ pub(super) fn run(args: &RunArgs, scenario: &Scenario) -> Result<ExitCode, Failu
     if !scenario_args.json {
         println!("{}, simulated", describe(scenario));
     }
-    let case = Case::as_run(scenario);
     let simulated = Arc::new(AtomicBool::new(false));
     let (finished, unfinished) = (simulated.clone(), directory.clone());
     signals::watch(move |_| {
@@ -50,40 +46,22 @@ pub(super) fn run(args: &RunArgs, scenario: &Scenario) -> Result<ExitCode, Failu
             exit_interrupted("the simulated run was interrupted before it had a verdict, and was not stored".into());
         }
     })?;
-    let run = simulator(engine()).simulate(&case);
-    simulated.store(true, Ordering::SeqCst);
-    store(&run, &directory)?;
-    if !scenario_args.json {
-        console::print_path("Run directory", directory.path());
-        println!();
-    }
-    let checked = check::check_and_store(engine(), &directory, scenario)?;
-    let rerun_command = options::rerun_command(scenario, args);
-    if !args.reports.no_report {
-        html::page(
-            engine(),
-            &checked,
-            &directory,
-            scenario,
-            rerun_command.clone(),
-            violation_diagram(engine(), &checked, &case),
-        );
-    }
-    let traced = reports::trace(&checked, args.perfetto.as_deref());
-    reports::show(&checked, &directory, scenario, &rerun_command, scenario_args.json);
-    if !scenario_args.json {
-        let simulated = run.stats.simulated.as_secs_f64();
-        println!("Simulated {simulated:.2} s in {} events; trace hash {:016x}", run.stats.events, run.trace_hash);
-    }
-    match &run.ended {
-        SimOutcome::Panicked { node: None, message } => {
-            Err(Failure::Infrastructure(format!("the simulator panicked: {message}")))
+    let outcome = SimulatedRun::new(engine(), scenario, &|| {
+        simulated.store(true, Ordering::SeqCst);
+        if !scenario_args.json {
+            console::print_path("Run directory", directory.path());
+            println!();
         }
-        _ => {
-            let ci_report =
-                ci::summarize(&checked, &directory, scenario, scenario_args.scenario.as_deref(), &rerun_command);
-            let written = reports::publish(&args.reports, &[ci_report], scenario_args.json);
-            Ok(report_files::exit_code(checked.results.verdict, written && traced))
-        }
+        Ok(directory.clone())
+    })?;
+    let SimulatedRun { checked, run, .. } = &outcome;
+    let ci_report = super::show(args, scenario, &directory, checked);
+    let traced = reports::trace(checked, args.perfetto.as_deref());
+    if !scenario_args.json {
+        let (seconds, events) = (run.stats.simulated.as_secs_f64(), text::count(run.stats.events as usize, "event"));
+        println!("Simulated {seconds:.2} s in {events}; trace hash {:016x}", run.trace_hash);
     }
+    outcome.require_completed()?;
+    let written = reports::publish(&args.reports, &[ci_report], scenario_args.json);
+    Ok(report_files::exit_code(checked.results.verdict, written && traced))
 }

@@ -14,12 +14,11 @@ use duress_report::ci::{CiCheck, CiRun};
 use duress_report::html::{self as page, HtmlReport, ListedRun};
 use duress_report::terminal;
 use duress_report::text::{shell_path, shell_word};
-use duress_validate::matrix::{name_at, settings_at};
+use duress_validate::matrix::{name_at, settings_at, svg};
 use tabled::builder::Builder;
 
 use crate::args::ReportArgs;
 use crate::frontend::engine;
-use crate::matrix_svg::svg;
 use crate::{console, json, reports};
 
 /// Results whose repro files have been written.
@@ -90,7 +89,7 @@ impl<'a> Summary<'a> {
             Payload::Suite(suite) => {
                 for SuiteEntry { result, repro, .. } in suite.entries.values_mut() {
                     if let Some(text) = repro {
-                        result.again = Extractor::replay(&extractor.write(&result.name, "repro.yaml", text)?, None);
+                        result.rerun = Extractor::replay(&extractor.write(&result.name, "repro.yaml", text)?, None);
                     }
                 }
             }
@@ -163,7 +162,7 @@ impl<'a> Summary<'a> {
             Payload::Hunt(_) => Vec::new(),
             Payload::Suite(suite) => {
                 let results = suite.entries.values().map(|entry| &entry.result);
-                results.map(|one| row(&one.name, one.verdict, &one.outcome, &one.words, one.seconds)).collect()
+                results.map(|one| row(&one.name, one.verdict, &one.outcome, &one.summary, one.seconds)).collect()
             }
             Payload::Matrix(matrix) => {
                 let (axes, cells) = (matrix.axes(), matrix.cells.iter());

@@ -2,9 +2,7 @@
 
 use std::process::ExitCode;
 
-use duress_artifacts::html::html_finding;
-use duress_engine::{Failure, scenario};
-use duress_report::html::HtmlReport;
+use duress_engine::Failure;
 use duress_validate::boundary::{Boundary, search};
 use duress_validate::{SafetyVerdict, TrialRunner};
 
@@ -25,23 +23,10 @@ pub(super) fn boundary(
         }
     };
     let boundary = search(spec, &|set| args.variant(seed, set), trials, &show)?;
-    let Boundary { key, safety, summary, tried, counterexample, scenario, .. } = &boundary;
+    let Boundary { key, tried, counterexample, scenario, .. } = &boundary;
     let counterexample = counterexample.map(|index| &tried[index]);
     if let Some((value, trial)) = counterexample.filter(|_| !args.scenario_args.json) {
         println!("\n{key}={value}:\n{}", trial_text(trial));
     }
-    let findings = counterexample.into_iter().flat_map(|(_, trial)| {
-        trial.findings.iter().map(|finding| html_finding(engine(), finding, trial.hunt_result.runs))
-    });
-    let page = HtmlReport {
-        name: &scenario.name,
-        verdict: summary.clone(),
-        outcome: Some(safety.verdict()),
-        subject: scenario::describe(scenario),
-        findings: findings.collect(),
-        facts: tried.iter().map(|(value, trial)| (value.clone(), trial.safety().label().to_owned())).collect(),
-        scenario: scenario.to_yaml(),
-        ..HtmlReport::default()
-    };
-    finish(args, scenario, trials, (&boundary).into(), page, &[])
+    finish(args, scenario, trials, (&boundary).into(), boundary.page(engine()), &[])
 }

@@ -3,21 +3,19 @@
 use std::fmt::Write;
 use std::process::ExitCode;
 
-use duress_artifacts::html::html_finding;
+use duress_checker_api::text::count;
 use duress_engine::{Failure, files, scenario};
-use duress_report::html::{HtmlReport, ListedRun};
 use duress_report::terminal;
 use duress_scenario::{Scenario, format_duration};
-use duress_validate::matrix::{Axis, Cell, Matrix, cell_count, explore, parse};
-use duress_validate::{RealRun, SafetyVerdict, Trial, TrialRunner};
+use duress_validate::matrix::{Axis, Cell, Matrix, cell_count, explore, name_at, parse, svg};
+use duress_validate::{SafetyVerdict, Trial, TrialRunner};
 use tabled::builder::Builder;
 
 use super::ValidateArgs;
 use super::output::{caveats_text, finish};
-use super::real::{counterexample_text, listed_run, rerun_command};
+use super::real::{counterexample_text, rerun_command};
 use crate::console;
 use crate::frontend::engine;
-use crate::matrix_svg::svg;
 
 pub(super) fn matrix(
     args: &ValidateArgs,
@@ -26,13 +24,13 @@ pub(super) fn matrix(
     trials: &TrialRunner,
 ) -> Result<ExitCode, Failure> {
     let axes = parse(axes).inspect_err(|_| trials.directory.discard())?;
-    let count = cell_count(&axes);
+    let combinations = count(cell_count(&axes), "combination");
     if !args.scenario_args.json {
         let each = match &trials.real {
-            Some(real) => format!("with {}", duress_checker_api::text::count(real.runs.into(), "run")),
+            Some(real) => format!("with {}", count(real.runs.into(), "run")),
             None => format!("for up to {}", format_duration(trials.time)),
         };
-        println!("{}\nTesting {count} combinations {each} each\n", scenario::describe(scenario));
+        println!("{}\nTesting {combinations} {each} each\n", scenario::describe(scenario));
     }
     let matrix = explore(axes, &|set| args.variant(scenario.seed, set), trials)?;
     let Matrix { axes, cells, .. } = &matrix;
@@ -40,7 +38,7 @@ pub(super) fn matrix(
         trials.directory.discard();
         return Err(Failure::Usage(format!(
             "--matrix: every combination was rejected, so nothing was tested\n{}: {}",
-            cell_name(axes, first),
+            name_at(axes, 0),
             first.summary()
         )));
     }
@@ -49,48 +47,15 @@ pub(super) fn matrix(
     files::write(&trials.directory.path().join("matrix.svg"), drawn.as_bytes())?;
     if !args.scenario_args.json {
         println!("{text}\n");
-        for cell in cells {
+        for (position, cell) in cells.iter().enumerate() {
             match &cell.result {
-                Err(reason) => println!("{}:\n  rejected: {reason}\n", cell_name(axes, cell)),
+                Err(reason) => println!("{}:\n  rejected: {reason}\n", name_at(axes, position)),
                 Ok((trial, _)) if findings_text(trial).is_empty() => {}
-                Ok((trial, _)) => println!("{}:\n{}", cell_name(axes, cell), findings_text(trial)),
+                Ok((trial, _)) => println!("{}:\n{}", name_at(axes, position), findings_text(trial)),
             }
         }
     }
-    let known = cells.iter().filter_map(|cell| cell.result.as_ref().ok());
-    let listed = |cell: &Cell| ListedRun {
-        name: cell_name(axes, cell),
-        verdict: cell
-            .result
-            .as_ref()
-            .map_or(duress_checker_api::Verdict::Unknown, |(trial, _)| trial.safety().verdict()),
-        outcome: cell.label().into(),
-        summary: cell.summary(),
-        seconds: cell.result.as_ref().map_or(0.0, |(trial, _)| trial.hunt_result.elapsed.as_secs_f64()),
-        page: worst_run(cell).map(|run| listed_run(run, &trials.directory).page).unwrap_or_default(),
-    };
-    let page = HtmlReport {
-        name: &scenario.name,
-        verdict: matrix.summary(),
-        outcome: Some(matrix.safety().verdict()),
-        subject: scenario::describe(scenario),
-        listed: cells.iter().map(listed).collect(),
-        findings: known
-            .flat_map(|(trial, _)| trial.findings.iter().map(|one| html_finding(engine(), one, trial.hunt_result.runs)))
-            .collect(),
-        scenario: scenario.to_yaml(),
-        ..HtmlReport::default()
-    };
-    finish(args, scenario, trials, (&matrix).into(), page, &[])
-}
-
-fn worst_run(cell: &Cell) -> Option<&RealRun> {
-    cell.result.as_ref().ok()?.0.worst_run()
-}
-
-fn cell_name(axes: &[Axis], cell: &Cell) -> String {
-    let one = |(axis, value): (&Axis, &String)| format!("{}={value}", axis.name);
-    axes.iter().zip(&cell.settings).map(one).collect::<Vec<_>>().join(" ")
+    finish(args, scenario, trials, (&matrix).into(), matrix.page(scenario, trials), &[])
 }
 
 /// A trial's findings, with their counterexamples under `--verbose`.

@@ -11,18 +11,16 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Args;
-use duress_artifacts::html::{guarantees, html_finding};
 use duress_core::plugin::Rule;
-use duress_engine::{Failure, RunDir, program, scenario};
-use duress_report::html::HtmlReport;
-use duress_report::text::shell_path;
+use duress_engine::{Failure, scenario};
 use duress_scenario::{Scenario, format_duration};
 use duress_validate::assessment::{Assessment, Progress, assess};
+use duress_validate::report::rule_label;
 use duress_validate::service_levels::ServiceLevelObjective;
-use duress_validate::{SafetyVerdict, Trial, TrialRunner, service_levels};
+use duress_validate::{TrialRunner, service_levels};
 
 use self::output::{finish, level_text, trial_text};
-use self::real::{BackendArgs, MAX_RUNS, RunPlan, listed_run, needs_real_runs};
+use self::real::{BackendArgs, MAX_RUNS, RunPlan, needs_real_runs};
 use crate::args::{ReportArgs, ScenarioArgs};
 use crate::frontend::engine;
 use crate::shard::ShardArgs;
@@ -78,11 +76,11 @@ pub(crate) struct ValidateArgs {
     #[arg(long, value_name = "KEY=FROM..TO", conflicts_with = "matrix")]
     minimize: Option<String>,
     /// Also measure a service-level objective: 'availability >= 99.9%', 'p99 < 300ms', 'recovery < 5s'; may be repeated
-    #[arg(long = "slo", alias = "promise", value_name = "OBJECTIVE", value_parser = service_levels::level, conflicts_with_all = ["matrix", "minimize"])]
-    promise: Vec<ServiceLevelObjective>,
+    #[arg(long = "slo", alias = "promise", value_name = "OBJECTIVE", conflicts_with_all = ["matrix", "minimize"])]
+    objectives: Vec<ServiceLevelObjective>,
     /// Availability of a service that the target depends on, such as 99.95%; may be repeated
-    #[arg(long = "dependency", alias = "needs", value_name = "PERCENT", value_parser = service_levels::share, requires = "promise")]
-    needs: Vec<f64>,
+    #[arg(long = "dependency", alias = "needs", value_name = "PERCENT", value_parser = service_levels::share, requires = "objectives")]
+    dependencies: Vec<f64>,
     #[command(flatten)]
     file: config_file::FileArgs,
     #[command(flatten)]
@@ -146,6 +144,7 @@ pub(crate) fn validate(args: &ValidateArgs) -> Result<ExitCode, Failure> {
     let many = args.matrix.is_some() || args.minimize.is_some();
     let time = time.unwrap_or(if many { DEFAULT_TIMES.0 } else { DEFAULT_TIMES.1 });
     let mut trials = TrialRunner::simulated(engine(), &scenario, &args.scenario_args.out, time)?;
+    trials.jobs = args.backend.jobs.map(usize::from);
     trials.real = plan.map(|plan| plan.start(&trials.directory)).transpose()?;
     if trials.real.is_none() {
         hunt::live::stop_on_signal(trials.progress.clone())?;
@@ -174,8 +173,9 @@ pub(crate) fn validate(args: &ValidateArgs) -> Result<ExitCode, Failure> {
         }
         Progress::TrialFinished(trial) => println!("{}", trial_text(trial)),
     };
-    let assessment = assess(&scenario, &workloads(args, &scenario), &args.promise, &args.needs, &trials, &show)?;
-    let Assessment { safety, summary, rules, trials: completed, model_check: model_summary, levels } = &assessment;
+    let assessment =
+        assess(&scenario, &workloads(args, &scenario), &args.objectives, &args.dependencies, &trials, &show)?;
+    let Assessment { trials: completed, model_check: model_summary, levels, .. } = &assessment;
     if !args.scenario_args.json {
         if let Some(model_summary) = &model_summary {
             println!("Model check of a small cluster:\n  {}\n", model_summary.replace('\n', "\n  "));
@@ -185,8 +185,7 @@ pub(crate) fn validate(args: &ValidateArgs) -> Result<ExitCode, Failure> {
             println!("Service-level objectives:\n{levels}");
         }
     }
-    let page = page(&scenario, &trials.directory, summary, completed, *safety, rules);
-    finish(args, &scenario, &trials, (&assessment).into(), page, completed)
+    finish(args, &scenario, &trials, (&assessment).into(), assessment.page(&scenario, &trials), completed)
 }
 
 /// The scenario, plus a variant with the lock workload if the user chose no workload and the target supports locks.
@@ -203,50 +202,8 @@ fn workloads(args: &ValidateArgs, scenario: &Scenario) -> Vec<Scenario> {
     all
 }
 
-fn rule_label(rule: &Rule) -> &'static str {
-    if rule.breaks { "unsafe" } else { "warning" }
-}
-
 fn rules_text(rules: &[Rule]) -> String {
     let rule = |rule: &Rule| format!("{:<8} {}.\n         Reason: {}.\n", rule_label(rule), rule.what, rule.why);
     let all: String = rules.iter().map(rule).collect();
     if all.is_empty() { "Static rules: no problems found.\n\n".into() } else { format!("{all}\n") }
-}
-
-fn page<'a>(
-    scenario: &'a Scenario,
-    directory: &RunDir,
-    summary: &str,
-    completed: &[Trial],
-    safety: SafetyVerdict,
-    rules: &[Rule],
-) -> HtmlReport<'a> {
-    let facts = scenario.target.facts();
-    let rule = |rule: &Rule| (rule_label(rule).to_owned(), format!("{}. Reason: {}.", rule.what, rule.why));
-    let properties = completed.iter().flat_map(|trial| {
-        trial
-            .properties()
-            .into_iter()
-            .map(move |property| (format!("{}, {}", trial.name, property.name), property.summary))
-    });
-    let caveats = completed.iter().flat_map(|trial| trial.caveats.clone());
-    HtmlReport {
-        name: &scenario.name,
-        verdict: summary.to_owned(),
-        outcome: Some(safety.verdict()),
-        subject: scenario::describe(scenario),
-        guarantees: guarantees(facts),
-        findings: completed
-            .iter()
-            .flat_map(|trial| trial.findings.iter().map(|one| html_finding(engine(), one, trial.hunt_result.runs)))
-            .collect(),
-        listed: completed.iter().flat_map(|trial| &trial.real_runs).map(|run| listed_run(run, directory)).collect(),
-        facts: rules.iter().map(rule).chain(properties).chain(caveats).collect(),
-        commands: vec![(
-            "Search longer",
-            format!("{} hunt {} --time-limit 10m", program::name(), shell_path(&directory.scenario())),
-        )],
-        scenario: scenario.to_yaml(),
-        ..HtmlReport::default()
-    }
 }

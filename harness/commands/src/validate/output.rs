@@ -2,21 +2,17 @@
 
 use std::process::ExitCode;
 
-use duress_artifacts::ci::{relative_path, target_line};
 use duress_artifacts::html;
-use duress_checker_api::{Results, Verdict};
-use duress_engine::hunt::Finding;
-use duress_engine::{Failure, exit};
+use duress_engine::Failure;
 use duress_hunt::{Property, statistics};
-use duress_report::ci::{CiCheck, CiRun};
 use duress_report::html::HtmlReport;
 use duress_scenario::Scenario;
 use duress_validate::output::ValidateOutput;
 use duress_validate::service_levels::LevelMeasurement;
-use duress_validate::{PropertyResult, SafetyVerdict, Trial, TrialRunner};
+use duress_validate::{PropertyResult, Trial, TrialRunner};
 
 use super::ValidateArgs;
-use super::real::{counterexample_text, rerun_command, unknown_runs_text};
+use super::real::{counterexample_text, unknown_runs_text};
 use crate::frontend::engine;
 use crate::{console, reports};
 
@@ -33,47 +29,19 @@ pub(super) fn finish(
     if !args.reports.no_report {
         html::store(engine(), &page, directory);
     }
-    let report = directory.report().is_file().then(|| directory.report());
+    let report = html::stored_report(directory);
     output.report = report.as_ref().map(|path| path.to_string_lossy().into_owned());
-    let (verdict, description) = (output.verdict, &output.summary);
     if args.scenario_args.json {
         console::json(Some(scenario), &output);
     } else {
-        println!("{description}");
+        println!("{}", output.summary);
         if let Some(report) = &report {
             console::print_path("\nReport", report);
         }
     }
-    let stored = directory.scenario();
-    let file = args.scenario_args.scenario.as_deref().unwrap_or(&stored);
-    let found = || trials.iter().flat_map(|trial| &trial.findings);
-    let mut guarantees: Vec<CiCheck> = found()
-        .flat_map(|violation| CiCheck::from_results(&Results::from_reports(vec![violation.report(None)])))
-        .collect();
-    let failed_run = trials.iter().filter(|trial| trial.safety() == SafetyVerdict::Unsafe).find_map(Trial::worst_run);
-    guarantees.extend(failed_run.iter().flat_map(|run| &run.results).flat_map(CiCheck::from_results));
-    let rerun = failed_run.and_then(|run| run.directory.as_ref()).map(rerun_command);
-    if guarantees.is_empty() {
-        let summary = description.to_owned();
-        guarantees.push(CiCheck { name: "safe".into(), verdict, class: None, summary, explanation: Vec::new() });
-    }
-    let ci_report = CiRun {
-        name: scenario.name.clone(),
-        line: target_line(file),
-        file: relative_path(file),
-        seed: scenario.seed,
-        summary: description.to_owned(),
-        checks: guarantees,
-        counterexample: found().next().map(Finding::counterexample).unwrap_or_default(),
-        replay: found().next().map(|finding| finding.replay(engine())).or(rerun).unwrap_or_default(),
-        attachments: report.iter().map(|file| file.display().to_string()).collect(),
-        seconds: trials.iter().map(|trial| trial.hunt_result.elapsed.as_secs_f64()).sum(),
-    };
+    let ci_report = output.ci_report(scenario, args.scenario_args.scenario.as_deref(), runner, trials);
     output.store(runner)?;
-    Ok(match reports::publish_with_exit_code(&args.reports, &[ci_report], verdict, args.scenario_args.json) {
-        code if verdict == Verdict::Valid => code,
-        _ => exit::code_for(verdict),
-    })
+    Ok(reports::publish_with_exit_code(&args.reports, &[ci_report], output.verdict, args.scenario_args.json))
 }
 
 fn result_label(passed: Option<bool>) -> &'static str {

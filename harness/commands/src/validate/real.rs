@@ -5,18 +5,14 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use clap::Args;
-use duress_artifacts::ci::relative_path;
 use duress_artifacts::html;
 use duress_checker_api::{Report, Verdict, text};
 use duress_deploy_api::Backend;
 use duress_engine::real::{self, Batch, BatchRun, Keep};
-use duress_engine::{Failure, RunDir, SIM, assemble, check, program, program_sim};
-use duress_report::ci::outcome_name;
-use duress_report::html::ListedRun;
+use duress_engine::{Failure, RunDir, SIM, assemble, check, program_sim};
 use duress_report::terminal;
-use duress_report::text::shell_word;
 use duress_scenario::Scenario;
-use duress_validate::{RealRun, RealRunner};
+use duress_validate::{RealRun, RealRunner, Sampler};
 
 use crate::frontend::engine;
 use crate::{backends, console, hunt};
@@ -29,9 +25,9 @@ pub(crate) const MAX_RUNS: u16 = 1_000;
 #[derive(Debug, Args)]
 pub(crate) struct BackendArgs {
     /// Where to run [default: sim, or local for targets that run real programs]
-    #[arg(long, alias = "world", value_name = "NAME", value_parser = backends::worlds())]
+    #[arg(long, alias = "world", value_name = "NAME", value_parser = backends::any())]
     pub(crate) backend: Option<String>,
-    /// Number of real clusters to run at a time [default: from the number of CPUs]
+    /// Number of simulations or real clusters to run at a time [default: from the number of CPUs]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=64))]
     pub(crate) jobs: Option<u16>,
 }
@@ -43,10 +39,14 @@ impl BackendArgs {
         let default = if scenarios.iter().all(is_machine) { SIM } else { backends::default() };
         match self.backend.as_deref().unwrap_or(default) {
             SIM if scenarios.iter().all(|one| program_sim::applies(engine(), one)) => Ok(engine().backend(SIM)),
-            SIM if self.jobs.is_some() => Err(needs_real_runs("--jobs")),
             SIM => scenarios.iter().try_for_each(|one| assemble::require_simulatable(engine(), one)).map(|()| None),
             name => real::backend(engine(), name).map(Some),
         }
+    }
+
+    /// The simulations of a command that measures `runs` runs of each scenario.
+    pub(crate) fn sampler(&self, runs: u16) -> Sampler<'static> {
+        Sampler { engine: engine(), runs, jobs: self.jobs.map(usize::from) }
     }
 
     /// On real processes, the default is half of a hunt's, because these commands measure times.
@@ -95,7 +95,7 @@ impl RunPlan<'_> {
         let finished = AtomicUsize::new(0);
         let on_run = move |scenario: &Scenario, run: &BatchRun| {
             if let (Ok(checked), Some(directory), true) = (&run.outcome, &run.directory, reports) {
-                html::page(engine(), checked, directory, scenario, rerun_command(directory), String::new());
+                html::page(engine(), checked, directory, scenario, &rerun_command(directory));
             }
             let number = finished.fetch_add(1, Ordering::Relaxed) + 1;
             let verdict = run.outcome.as_ref().map_or("failed".into(), |checked| checked.results.verdict.to_string());
@@ -126,10 +126,7 @@ fn rounded(time: Duration) -> String {
 
 /// The command that repeats a stored run on its backend.
 pub(super) fn rerun_command(directory: &RunDir) -> String {
-    let backend = directory.backend().unwrap_or_default();
-    let option = Some(backend.as_str()).filter(|name| !["", backends::default()].contains(name));
-    let option = option.map(|name| format!(" --backend {}", shell_word(name))).unwrap_or_default();
-    format!("{} run {}{option}", program::name(), shell_word(&relative_path(&directory.scenario())))
+    duress_validate::report::rerun_command(engine(), directory)
 }
 
 /// A violation's explanation, and the command that repeats its run.
@@ -157,17 +154,4 @@ pub(super) fn unknown_runs_text(runs: &[RealRun]) -> String {
     let unmet = decisions.flat_map(|decision| decision.unmet);
     let remedies: BTreeSet<String> = unmet.map(|one| format!("  Unmet: {}. {}\n", one.name, one.remedy)).collect();
     reasons.chain(remedies).collect()
-}
-
-/// A run's row in the HTML report of `parent`.
-pub(super) fn listed_run(run: &RealRun, parent: &RunDir) -> ListedRun {
-    let report = run.directory.as_ref().map(RunDir::report).filter(|file| file.is_file()).unwrap_or_default();
-    ListedRun {
-        name: format!("{}, seed {}", run.name, run.seed),
-        verdict: run.verdict(),
-        outcome: run.results.as_ref().map_or("failed".into(), |results| outcome_name(results.class)),
-        summary: run.summary(),
-        seconds: run.elapsed.as_secs_f64(),
-        page: report.strip_prefix(parent.path()).unwrap_or(&report).display().to_string(),
-    }
 }

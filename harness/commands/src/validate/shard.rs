@@ -2,6 +2,7 @@
 
 use std::process::ExitCode;
 
+use duress_campaign::batch::Preflight;
 use duress_campaign::shards::{Inputs, Shard, ShardFile, ShardResult};
 use duress_engine::{Failure, SIM, scenario};
 use duress_validate::TrialRunner;
@@ -10,7 +11,6 @@ use duress_validate::matrix::{Axis, parse};
 use super::ValidateArgs;
 use crate::frontend::engine;
 use crate::options;
-use crate::shard::Preflight;
 
 /// Validates a shard as far as the submitting machine can.
 pub(crate) fn preflight(args: &ValidateArgs) -> Result<Preflight, Failure> {

@@ -12,6 +12,8 @@ mod nondeterminism;
 mod register;
 #[cfg(feature = "run")]
 mod run;
+#[cfg(feature = "tools")]
+mod tools;
 
 /// Asserts that `result` is a usage error whose message contains `expected`.
 #[track_caller]

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use duress_checker_api::Verdict;
+use duress_checker_api::{Verdict, text};
 use duress_hunt::statistics::grouped;
 use duress_model_check::{Bounds, ExplorationProgress, ModelNodes, ModelWorkload, SearchLimits};
 use duress_scenario::Scenario;
@@ -32,7 +32,7 @@ impl ModelCheck {
         let machines = adapter.try_explored(target.options(), target.facts(), scenario.seed.unwrap_or_default());
         let machines = machines.map_err(|error| Failure::Usage(error.to_string()))?;
         let bounds = options.bounds(&workload, target)?;
-        let threads = options.threads.unwrap_or_else(|| std::thread::available_parallelism().map_or(1, usize::from));
+        let threads = options.threads.unwrap_or_else(cores);
         let search = SearchLimits { threads, max_states: options.max_states, time: options.time };
         Ok(ModelCheck { machines, workload, bounds, search, has_leader: target.has_leader() })
     }
@@ -56,6 +56,10 @@ impl ModelCheck {
         duress_model_check::explore(self.machines, self.workload, self.bounds, address, listening)
             .map_err(|e| Failure::Usage(format!("cannot listen on {address}: {e}")))
     }
+}
+
+fn cores() -> usize {
+    std::thread::available_parallelism().map_or(1, usize::from)
 }
 
 /// The model checker's version of the scenario's workload.
@@ -89,11 +93,16 @@ pub struct SmallClusterResult {
 
 /// Model-checks the target with at most three nodes and two operations. `None` if the target is unsupported, or the
 /// search does not finish within `time`.
-pub fn check_small_cluster(engine: &Engine, scenario: &Scenario, time: Duration) -> Option<SmallClusterResult> {
+pub fn check_small_cluster(
+    engine: &Engine,
+    scenario: &Scenario,
+    time: Duration,
+    threads: Option<usize>,
+) -> Option<SmallClusterResult> {
     let small = small(engine, scenario).ok()?;
     let adapter = engine.target_of(scenario).ok()?.machines()?;
     let started = Instant::now();
-    let threads = std::thread::available_parallelism().map_or(1, usize::from);
+    let threads = threads.unwrap_or_else(cores);
     // Start with the scenario's own size if it is small enough, then try smaller clusters.
     let own = scenario.target.nodes();
     let fewer = (2..own.min(4)).rev().filter_map(|nodes| scenario.target.with_nodes(nodes));
@@ -105,18 +114,17 @@ pub fn check_small_cluster(engine: &Engine, scenario: &Scenario, time: Duration)
         let left = time.saturating_sub(started.elapsed());
         let search = SearchLimits { threads, max_states: 1_000_000, time: left.min(time / 2) };
         let outcome = duress_model_check::check(machines, small, bounds, &search, &mut |_| ());
-        let (nodes, states) = (target.nodes(), grouped(outcome.unique_states as u64));
+        let (nodes, states) = (text::count(target.nodes().into(), "node"), grouped(outcome.unique_states as u64));
         match verdict(&outcome) {
             Verdict::Valid => {
                 let description =
-                    format!("passed for {nodes} nodes and 2 operations: {}, in all {states} states", small.promise);
+                    format!("passed for {nodes} and 2 operations: {}, in all {states} states", small.promise);
                 return Some(SmallClusterResult { violated: false, description });
             }
             Verdict::Invalid => {
                 let counterexample =
                     outcome.counterexample.map(|counterexample| counterexample.to_string()).unwrap_or_default();
-                let description =
-                    format!("violation with {nodes} nodes and 2 operations:\n{}", counterexample.trim_end());
+                let description = format!("violation with {nodes} and 2 operations:\n{}", counterexample.trim_end());
                 return Some(SmallClusterResult { violated: true, description });
             }
             Verdict::Unknown => {}

@@ -174,7 +174,9 @@ impl<'a> Batch<'a> {
             // A sandbox dies with the thread that started it, so this thread waits for it.
             files::write(&directory.scenario(), scenario.to_yaml().as_bytes())
                 .and_then(|()| options.map_or(Ok(()), |options| program_sim::configure(&directory, options)))
-                .and_then(|()| execute(&self.engine, self.backend, &directory, scenario, LaunchOptions::QUIET, |_| {}))
+                .and_then(|()| {
+                    execute(&self.engine, self.backend, &directory, scenario, LaunchOptions::QUIET, &mut |_| {})
+                })
         });
         lock(&self.active.runs).remove(directory.path());
         let simulation = program_sim::record(&directory);

@@ -42,7 +42,7 @@ pub fn execute(
     directory: &RunDir,
     scenario: &Scenario,
     options: LaunchOptions<'_>,
-    show: impl FnOnce(&RunResults),
+    show: &mut dyn FnMut(&RunResults),
 ) -> Result<RunResults, Failure> {
     // The daemon of a long-running cluster did not create its directory, so it holds no lock yet.
     let _active = crate::run_dir::lock_active(directory.path());

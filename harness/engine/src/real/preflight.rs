@@ -10,9 +10,9 @@ use super::plan;
 use crate::{Engine, Failure, SIM, assemble};
 
 /// The backend that `--backend` names.
-pub fn backend(engine: &Engine, world: &str) -> Result<&'static dyn Backend, Failure> {
-    engine.backend(world).ok_or_else(|| {
-        Failure::Usage(format!("{world} is not a backend for real processes; see `duress list backends`"))
+pub fn backend(engine: &Engine, backend: &str) -> Result<&'static dyn Backend, Failure> {
+    engine.backend(backend).ok_or_else(|| {
+        Failure::Usage(format!("{backend} is not a backend for real processes; see `duress list backends`"))
     })
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
-use duress_checker_api::{Class, Results, Tally, Verdict, combine};
+use duress_checker_api::{Class, Results, Tally, Verdict, combine, text};
 use duress_core::history::{Event, EventKind};
 use duress_deploy_api::Backend;
 use duress_fault::{Fault, Selector, TimedFault, Trigger};
@@ -15,6 +15,20 @@ use super::ReproSource;
 use crate::real::{self, LaunchOptions};
 use crate::simulation::{simulator, trace};
 use crate::{Engine, Failure, RunDir};
+
+/// A schedule to repeat on a real cluster.
+pub struct ClusterReplay {
+    /// A backend of real processes.
+    pub backend: &'static dyn Backend,
+    /// The scenario, with its seed.
+    pub scenario: Scenario,
+    /// The property whose violation counts as a reproduction.
+    pub property: Property,
+    /// The factor by which the fault times of a simulated repro were multiplied. `None` for a run of processes.
+    pub stretch: Option<u32>,
+    /// The version that wrote the bundle, if it is not this one.
+    pub other_version: Option<String>,
+}
 
 /// The number of runs with each outcome.
 #[derive(Default)]
@@ -33,39 +47,41 @@ pub struct ReplayTally {
     pub interrupted: bool,
 }
 
-/// Runs a scenario `times` times under `out`, and counts the violations of `property`. `finished` receives the number,
-/// the directory and a summary of each run.
-pub fn repeat(
-    engine: &Engine,
-    backend: &dyn Backend,
-    scenario: &Scenario,
-    property: &Property,
-    out: &Path,
-    times: u32,
-    finished: &mut dyn FnMut(u32, &RunDir, &str),
-) -> Result<ReplayTally, Failure> {
-    real::check(engine, backend, scenario)?;
-    let mut tally = ReplayTally::default();
-    for number in 1..=times {
-        let directory = RunDir::with_scenario(engine, out, &format!("{}-replay", scenario.name), scenario)?;
-        let summary = match real::execute(engine, backend, &directory, scenario, LaunchOptions::QUIET, |_| {}) {
-            Ok(checked) => {
-                tally.interrupted = checked.interrupted;
-                tally.count(property, &checked.results)
+impl ClusterReplay {
+    /// Runs the scenario `times` times under `out`, and counts the violations of the property. `finished` receives the
+    /// number, the directory and a summary of each run.
+    pub fn repeat(
+        &self,
+        engine: &Engine,
+        out: &Path,
+        times: u32,
+        finished: &mut dyn FnMut(u32, &RunDir, &str),
+    ) -> Result<ReplayTally, Failure> {
+        let &ClusterReplay { backend, ref scenario, ref property, .. } = self;
+        real::check(engine, backend, scenario)?;
+        let mut tally = ReplayTally::default();
+        for number in 1..=times {
+            let directory = RunDir::with_scenario(engine, out, &format!("{}-replay", scenario.name), scenario)?;
+            let summary = match real::execute(engine, backend, &directory, scenario, LaunchOptions::QUIET, &mut |_| {})
+            {
+                Ok(checked) => {
+                    tally.interrupted = checked.interrupted;
+                    tally.count(property, &checked.results)
+                }
+                // One failed run does not invalidate the others.
+                Err(Failure::Infrastructure(reason)) if times > 1 => {
+                    tally.failed += 1;
+                    format!("failed to run: {reason}")
+                }
+                Err(other) => return Err(other),
+            };
+            finished(number, &directory, &summary);
+            if tally.interrupted {
+                break;
             }
-            // One failed run does not invalidate the others.
-            Err(Failure::Infrastructure(reason)) if times > 1 => {
-                tally.failed += 1;
-                format!("failed to run: {reason}")
-            }
-            Err(other) => return Err(other),
-        };
-        finished(number, &directory, &summary);
-        if tally.interrupted {
-            break;
         }
+        Ok(tally)
     }
-    Ok(tally)
 }
 
 impl ReplayTally {
@@ -120,7 +136,8 @@ impl ReplayTally {
 
     /// The counts in one line.
     pub fn description(&self, property: &Property, times: u32) -> String {
-        let mut text = format!("{property} violation reproduced in {} of {times} real runs", self.reproduced);
+        let runs = text::count(times as usize, "real run");
+        let mut text = format!("{property} violation reproduced in {} of {runs}", self.reproduced);
         for (count, description) in [
             (self.valid, "valid"),
             (self.other, "with another violation"),
@@ -137,7 +154,7 @@ impl ReplayTally {
 
 /// A scenario with the repro's faults under maximum load, because the few shrunk operations would rarely hit the race
 /// on real processes. Times are multiplied by `stretch`, and leaders and lock holders are selected by role.
-pub fn stretched(engine: &Engine, repro: &Repro, source: ReproSource, stretch: u32) -> Scenario {
+pub(super) fn stretched(engine: &Engine, repro: &Repro, source: ReproSource, stretch: u32) -> Scenario {
     let run = simulator(engine).simulate(&repro.case);
     if let Some(mismatch) = trace::repro_mismatch(repro, &run).filter(|_| source != ReproSource::StoredRun) {
         engine.warn(&format!("warning: {mismatch}. Leaders and lock holders are taken from the new run."));

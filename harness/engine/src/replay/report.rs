@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use duress_checker_api::Verdict;
+use duress_checker_api::text::count;
 use duress_core::history::Event;
 use duress_hunt::{NearbySearch, TraceStep};
 
@@ -86,9 +87,10 @@ impl NearbyReport {
                 file.unwrap_or_default()
             );
         }
+        let runs = count(*runs as usize, "run");
         let seconds = self.elapsed.as_secs_f64();
         let mut text = format!(
-            "The violation no longer occurs in {runs} runs with the same schedule and nearby seeds ({seconds:.1} s)."
+            "The violation no longer occurs in {runs} with the same schedule and nearby seeds ({seconds:.1} s)."
         );
         for (count, outcome) in [(other, "violated another property"), (unknown, "had no verdict")] {
             if *count > 0 {

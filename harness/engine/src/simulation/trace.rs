@@ -46,10 +46,10 @@ fn read(directory: &RunDir) -> Option<Trace> {
     serde_json::from_reader(file.take(MAX_FILE_BYTES)).ok()
 }
 
-/// The case that `duress run --world sim` makes of a stored scenario. `None` if this version would refuse to simulate it.
+/// The case that `duress run --backend sim` makes of a stored scenario. `None` if this version would refuse to simulate it.
 pub fn case(engine: &Engine, scenario: &Scenario) -> Option<Case> {
     let runnable = assemble::require_simulatable(engine, scenario).is_ok() && scenario.can_be_written();
-    runnable.then(|| Case { counts_bytes: true, ..Case::from_scenario(scenario) })
+    runnable.then(|| Case::as_run(scenario))
 }
 
 /// Simulates the run in `directory` again, and returns it only if it is the same run. `stored` is its history. Earlier

@@ -1,37 +1,39 @@
 //! Renders and stores the HTML report of a run.
 
 use std::collections::BTreeSet;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use duress_checker_api::{Run, Verdict, text};
 use duress_core::plugin::TargetFacts;
 use duress_engine::simulation::simulator;
-use duress_engine::{Engine, RunDir, RunResults, assemble, hunt, node_logs, program, scenario};
+use duress_engine::{Engine, Failure, RunDir, RunResults, SIM, assemble, check, hunt, node_logs, program, scenario};
 use duress_fault::Kind;
+use duress_report::ci::CiRun;
 use duress_report::html::{Finding, HtmlReport, counterexample_diagrams};
-use duress_report::text::shell_path;
+use duress_report::text::{shell_path, shell_word};
 use duress_report::{logs, terminal};
 use duress_scenario::Scenario;
 
 use crate::counterexample::{steps_from_reports, window};
-use crate::messages;
+use crate::{ci, messages};
 
 /// The HTML report in a run's directory, if there is one. A full disk leaves an empty file, which does not count.
 pub fn stored_report(directory: &RunDir) -> Option<PathBuf> {
     Some(directory.report()).filter(|page| page.metadata().is_ok_and(|page| page.is_file() && page.len() > 0))
 }
 
+/// The command that repeats a stored run on its backend. `scenario` is the spelling of the run's scenario file.
+pub fn rerun_command(engine: &Engine, directory: &RunDir, scenario: &Path) -> String {
+    let backend = if directory.has_virtual_time() { Some(SIM.into()) } else { directory.backend() };
+    let backend = backend.filter(|name| !["", engine.default_backend()].contains(&name.as_str()));
+    let option = backend.map(|name| format!(" --backend {}", shell_word(&name))).unwrap_or_default();
+    format!("{} run {}{option}", program::name(), shell_path(scenario))
+}
+
 /// Writes the HTML report into the run's directory. A failure is printed and does not change the verdict.
-pub fn page(
-    engine: &Engine,
-    checked: &RunResults,
-    directory: &RunDir,
-    scenario: &Scenario,
-    rerun_command: String,
-    diagram: String,
-) {
-    store_html(engine, &render_report(engine, checked, directory, scenario, rerun_command, diagram), directory);
+pub fn page(engine: &Engine, checked: &RunResults, directory: &RunDir, scenario: &Scenario, rerun_command: &str) {
+    store_html(engine, &render_report(engine, checked, directory, scenario, rerun_command), directory);
 }
 
 /// The HTML report of a run.
@@ -40,15 +42,14 @@ pub fn render_report(
     checked: &RunResults,
     directory: &RunDir,
     scenario: &Scenario,
-    rerun_command: String,
-    diagram: String,
+    rerun_command: &str,
 ) -> String {
     let Some(run) = checked.run() else { return String::new() };
     let reports = &checked.results.reports;
     let facts = scenario.target.facts();
     let stored = shell_path(&directory.scenario());
     let is_drill = directory.manual_log().exists();
-    let mut commands = vec![("Rerun", rerun_command)];
+    let mut commands = vec![("Rerun", rerun_command.to_owned())];
     let name = program::name();
     if !is_drill
         && checked.results.verdict == Verdict::Invalid
@@ -74,12 +75,28 @@ pub fn render_report(
         facts: unmet.chain(checked.facts.clone()).collect(),
         results: Some(&checked.results),
         run: Some(&run),
-        diagram,
+        diagram: if directory.is_simulated() {
+            messages::violation_diagram(engine, checked, scenario)
+        } else {
+            String::new()
+        },
         logs: if started_ms > 0 { logs::merged(texts, started_ms, from, to) } else { Vec::new() },
         scenario: scenario.to_yaml(),
         ..HtmlReport::default()
     };
     page.html()
+}
+
+/// The HTML and CI reports of a run's stored results. Nothing is checked again, and nothing is written.
+pub fn recorded_run(engine: &Engine, directory: &RunDir) -> Result<(String, CiRun), Failure> {
+    let scenario = scenario::stored(engine, directory)?;
+    let checked = check::recorded(directory)?.ok_or_else(|| Failure::Usage("results.json is unreadable".into()))?;
+    let rerun_command = rerun_command(engine, directory, &directory.scenario());
+    let page = render_report(engine, &checked, directory, &scenario, &rerun_command);
+    if page.is_empty() {
+        return Err(Failure::Usage("history.jsonl is malformed".into()));
+    }
+    Ok((page, ci::summarize(&checked, directory, &scenario, None, &rerun_command)))
 }
 
 /// A target's guarantees and assumptions, as labelled lines.

@@ -77,7 +77,7 @@ fn finding_in_processes(engine: &Engine, hunt: &FinishedHunt, record: &FindingRe
     let directory = RunDir::open(record.local.run.as_ref()?).ok()?;
     let (checked, scenario) =
         (check::recorded(&directory).ok()??, duress_engine::scenario::stored(engine, &directory).ok()?);
-    html::page(engine, &checked, &directory, &scenario, hunt.replay_command(record), String::new());
+    html::page(engine, &checked, &directory, &scenario, &hunt.replay_command(record));
     let report = checked.results.reports.iter().find(|report| report.checker == record.property)?;
     Some(Finding { operations: counterexample_diagrams(report, &checked.run()?), ..Finding::default() })
 }

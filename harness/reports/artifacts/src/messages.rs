@@ -8,6 +8,7 @@ use duress_hunt::counterexample::describe_event;
 use duress_hunt::{Case, TraceEvent};
 use duress_machine_sim::SimRun;
 use duress_report::diagram::Diagram;
+use duress_scenario::Scenario;
 
 use crate::counterexample::window;
 
@@ -89,11 +90,11 @@ pub(crate) fn annotated_svg(mut diagram: Diagram, events: &[Event], from: Time, 
 
 /// The HTML of the messages around a stored run's violation; empty if it has none. They come from a second simulation, and
 /// are shown only if that reproduces the stored history.
-pub fn violation_diagram(engine: &Engine, checked: &RunResults, case: &Case) -> String {
+pub(crate) fn violation_diagram(engine: &Engine, checked: &RunResults, scenario: &Scenario) -> String {
     let invalid = checked.results.verdict == Verdict::Invalid;
     let Some(run) = invalid.then(|| checked.run()).flatten() else { return String::new() };
     let (from, to) = window(&run, &checked.results.reports);
-    match trace::case(engine, &case.scenario).map(|case| simulate(engine, &case, from, to)) {
+    match trace::case(engine, scenario).map(|case| simulate(engine, &case, from, to)) {
         Some((diagram, rerun)) if trace::same_history(&rerun, run.events) => {
             annotated_svg(diagram, run.events, from, to, false)
         }

@@ -123,7 +123,12 @@ impl HistoryReport<'_> {
                     lines.extend([format!("after {order}"), format!("  impossible: {impossible}")]);
                 }
             }
-            lines.extend(report.figures.iter().filter(|_| explain).map(|(name, value)| format!("{name:<28} {value}")));
+            lines.extend(
+                crate::order::metrics(report)
+                    .iter()
+                    .filter(|_| explain)
+                    .map(|(name, value)| format!("{name:<28} {value}")),
+            );
             lines
         };
         let facts = self.facts(options.verbose).into_iter();

@@ -10,6 +10,7 @@ pub mod diagram;
 pub mod html;
 pub mod logs;
 mod markup;
+pub mod order;
 pub mod perfetto;
 pub mod terminal;
 pub mod text;

@@ -105,6 +105,11 @@ pub fn markdown(text: &str) -> String {
     escaped
 }
 
+/// The sum of some quantities. `Iterator::sum` gives -0.0 for none, which prints with its sign.
+pub fn total(values: impl Iterator<Item = f64>) -> f64 {
+    values.fold(0.0, |sum, value| sum + value)
+}
+
 #[cfg(test)]
 mod tests {
     use std::ffi::OsStr;
@@ -124,6 +129,11 @@ mod tests {
         ] {
             assert_eq!(printable(text, colour), expected);
         }
+    }
+
+    #[test]
+    fn an_empty_total_has_no_sign() {
+        assert_eq!(format!("{:.1} {:.1}", total([].into_iter()), total([1.0, 0.5].into_iter())), "0.0 1.5");
     }
 
     #[test]

@@ -58,7 +58,7 @@ impl Issue<'_> {
             None => scenario::describe(scenario),
             Some(0) => scenario::describe_with(scenario, "no faults"),
             Some(1) => scenario::describe_with(scenario, "one fault"),
-            Some(count) => scenario::describe_with(scenario, &format!("{count} faults")),
+            Some(count) => scenario::describe_with(scenario, &duress_checker_api::text::count(count, "fault")),
         };
         let _ = writeln!(text, "Scenario {}.\n", self.inline(&run));
         self.block(&mut text, &details);
@@ -110,12 +110,12 @@ impl Issue<'_> {
         }
         let consent = if self.portable.is_some() { " --allow-programs" } else { "" };
         let needs_images = self.scenario.target.kind() == "compose" || self.scenario.hosts.image.is_some();
-        let world = if needs_images { " --backend docker" } else { "" };
+        let backend = if needs_images { " --backend docker" } else { "" };
         // The scenario configures both the cluster and its clients, so any value works as a password.
         let required = self.portable.into_iter().flat_map(PortableScenario::required).zip(1..);
         let variables: String =
             required.map(|(secret, number)| format!("{0}=\"${{{0}:-stand-in-{number}}}\" ", secret.variable)).collect();
-        let options = if self.simulated_programs { String::new() } else { format!("{world} --runs 10") };
+        let options = if self.simulated_programs { String::new() } else { format!("{backend} --runs 10") };
         format!("{variables}{name} replay {file}{consent}{options}")
     }
 

@@ -3,7 +3,7 @@
 //! A bundle is a zip archive: `ISSUE.md`, a bug report for readers who do not know Duress;
 //! `manifest.json`; the run's own files; and the files that its scenario refers to.
 //!
-//! The scenario and its files must run again, so `portable` masks them reversibly and [`restore()`] undoes that. The run's
+//! The scenario and its files must run again, so `portable` masks them reversibly and `restore` undoes that. The run's
 //! records are only read, and `mask` also removes details of the machine from them.
 
 mod archive;
@@ -16,6 +16,7 @@ mod open;
 mod pack;
 mod portable;
 mod relocate;
+mod replay;
 mod restore;
 mod secrets;
 #[cfg(test)]
@@ -26,4 +27,4 @@ pub use mask::credential_mask;
 pub use open::{BundleContent, is_bundle, open};
 pub use pack::{Bundle, BundleSource};
 pub use relocate::relocate;
-pub use restore::restore;
+pub use replay::plan_replay;

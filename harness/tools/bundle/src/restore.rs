@@ -20,7 +20,7 @@ const UNPACKED: &str = ".bundles";
 
 /// The scenario `yaml` of the bundle at `path`, ready to run. Nothing is written or read from the environment before the
 /// user has consented with `allow_programs`.
-pub fn restore(
+pub(crate) fn restore(
     engine: &Engine,
     path: &Path,
     yaml: &[u8],

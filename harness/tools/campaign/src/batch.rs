@@ -8,9 +8,11 @@ mod campaign;
 mod client;
 mod job;
 mod kubernetes;
+mod plan;
 mod slurm;
 
 pub use campaign::{Campaign, Record, Status};
 pub use job::{BatchEngine, EngineKind, Job, Queue, Reply, USAGE_EXIT_CODE};
 pub use kubernetes::{Kubernetes, PodOptions};
+pub use plan::{Preflight, Resources};
 pub use slurm::Slurm;

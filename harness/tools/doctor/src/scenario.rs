@@ -84,7 +84,7 @@ fn run_trial(engine: &Engine, options: &Options<'_>, changes: &[String]) -> Resu
     if backend.name() == SIM {
         program_sim::configure(&directory, &SimulationOptions { stops: true, ..SimulationOptions::default() })?;
     }
-    let run = real::execute(engine, backend, &directory, &scenario, real::LaunchOptions::QUIET, |_| ());
+    let run = real::execute(engine, backend, &directory, &scenario, real::LaunchOptions::QUIET, &mut |_| ());
     let events = File::open(directory.history()).ok().and_then(|file| jsonl::read(BufReader::new(file)).ok());
     let ended = std::fs::read_to_string(directory.run_summary()).ok().and_then(|text| serde_json::from_str(&text).ok());
     let events = events.map(|stored| stored.events).unwrap_or_default();
@@ -201,10 +201,7 @@ fn starts(trial: &TrialRun) -> Check {
     let result = match (&trial.failed, &trial.ended) {
         (None, Some(ended)) => Ok(format!(
             "{} ready after {}, first response after {}",
-            match trial.scenario.target.nodes() {
-                1 => "1 node".into(),
-                count => format!("{count} nodes"),
-            },
+            duress_checker_api::text::count(trial.scenario.target.nodes().into(), "node"),
             seconds(ended.deployed),
             seconds(ended.serving)
         )),
@@ -314,7 +311,8 @@ fn roles(trial: &TrialRun) -> Option<Check> {
             last.insert(report.node.clone(), (report.leads, format!("{} {role}{term}", report.node)));
         }
     }
-    let found: Vec<&str> = last.values().map(|(_, description)| description.as_str()).collect();
+    let in_order = trial.scenario.node_names().into_iter().filter_map(|node| last.get(&node));
+    let found: Vec<&str> = in_order.map(|(_, description)| description.as_str()).collect();
     let found = if found.is_empty() { "no node reported its role".to_string() } else { found.join(", ") };
     let result = match last.values().any(|(leads, _)| *leads) {
         true => Ok(found),

@@ -113,9 +113,10 @@ pub fn run_cluster(
     let socket = cluster.socket()?;
     let options = real::LaunchOptions { control_socket: Some(&socket), quiet, ..real::LaunchOptions::QUIET };
     let rerun_command = record_command(directory);
-    let checked = real::execute(engine, real::backend(engine, backend)?, directory, &scenario, options, |checked| {
-        html::page(engine, checked, directory, &scenario, rerun_command, String::new());
-    });
+    let checked =
+        real::execute(engine, real::backend(engine, backend)?, directory, &scenario, options, &mut |checked| {
+            html::page(engine, checked, directory, &scenario, &rerun_command);
+        });
     // A caller that waits for the shutdown reads the stored results. A failed background cluster stays registered, so
     // that a later command can report the failure.
     if checked.is_ok() || mode != DaemonMode::Background {

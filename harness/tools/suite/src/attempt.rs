@@ -7,17 +7,14 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use duress_artifacts::hunt::{rerun_command, store_pages};
-use duress_artifacts::messages::violation_diagram;
 use duress_artifacts::{counterexample, html};
 use duress_checker_api::{Class, Verdict};
 use duress_deploy_api::Backend;
 use duress_engine::hunt::{Hunt, HuntRequest};
 use duress_engine::real::{self, LaunchOptions};
 use duress_engine::scenario::duration;
-use duress_engine::simulation::{self, simulator};
-use duress_engine::{Engine, Failure, Frontend, Interrupt, Interruption, RunDir, RunResults, assemble, check, program};
-use duress_hunt::Case;
-use duress_machine_sim::SimOutcome;
+use duress_engine::simulation::SimulatedRun;
+use duress_engine::{Engine, Failure, Frontend, Interrupt, Interruption, RunDir, RunResults, assemble, program};
 use duress_report::text::shell_path;
 use duress_scenario::Scenario;
 
@@ -122,15 +119,11 @@ pub(crate) fn attempt(
 
 fn run_machines(engine: &Engine, scenario: &Scenario, out: &Path, rerun: String) -> Result<Outcome, Failure> {
     assemble::require_simulatable(engine, scenario)?;
-    let case = Case { counts_bytes: true, ..Case::from_scenario(scenario) };
-    let run = simulator(engine).simulate(&case);
-    let directory = RunDir::with_scenario(engine, out, &scenario.name, scenario)?;
-    simulation::store(&run, &directory)?;
-    if let SimOutcome::Panicked { node: None, message } = &run.ended {
-        return Err(Failure::Infrastructure(format!("the simulator panicked: {message}")));
-    }
-    let checked = check::check_and_store(engine, &directory, scenario)?;
-    html::page(engine, &checked, &directory, scenario, rerun.clone(), violation_diagram(engine, &checked, &case));
+    let simulated =
+        SimulatedRun::new(engine, scenario, &|| RunDir::with_scenario(engine, out, &scenario.name, scenario))?;
+    simulated.require_completed()?;
+    let SimulatedRun { checked, directory, .. } = simulated;
+    html::page(engine, &checked, &directory, scenario, &rerun);
     Ok(Outcome::of_run(&checked, &directory, rerun))
 }
 
@@ -143,7 +136,7 @@ fn run_processes(
 ) -> Result<Outcome, Failure> {
     real::check(engine, backend, scenario)?;
     let directory = RunDir::with_scenario(engine, out, &scenario.name, scenario)?;
-    let report = |checked: &RunResults| html::page(engine, checked, &directory, scenario, rerun.clone(), String::new());
+    let report = &mut |checked: &RunResults| html::page(engine, checked, &directory, scenario, &rerun);
     let checked = real::execute(engine, backend, &directory, scenario, LaunchOptions::QUIET, report)?;
     Ok(Outcome::of_run(&checked, &directory, rerun))
 }
@@ -157,7 +150,7 @@ fn hunt(
     regressions: Option<PathBuf>,
     frontend: &EntryFrontend,
 ) -> Result<Outcome, Failure> {
-    let mut request = HuntRequest::new(engine, scenario, entry.world.as_deref())?;
+    let mut request = HuntRequest::new(engine, scenario, entry.backend.as_deref())?;
     request.source = Some(entry.scenario.clone());
     request.options.time = Some(duration("hunt:", limit)?);
     (request.options.out, request.options.regressions) = (Some(out), regressions);

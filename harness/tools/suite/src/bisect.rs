@@ -72,9 +72,11 @@ pub struct TestedCommit {
     /// The commit's subject line.
     pub subject: String,
     /// The suite's result at this commit.
-    pub came: CommitResult,
+    #[serde(rename = "came")]
+    pub result: CommitResult,
     /// The reason for that result.
-    pub words: String,
+    #[serde(rename = "words")]
+    pub reason: String,
 }
 
 /// Finds the first commit after `good`, up to `bad`, in which the suite is not as expected.
@@ -97,7 +99,7 @@ pub fn bisect(
     let mut test = |commit: &str| -> Result<CommitResult, Failure> {
         let entry = worktree.test_commit(commit)?;
         on_commit(&entry);
-        let result = entry.came;
+        let result = entry.result;
         tested.push(entry);
         Ok(result)
     };
@@ -205,7 +207,7 @@ impl<'a> Worktree<'a> {
             return Err(Failure::Interrupted("interrupted before the first bad commit was found".into()));
         }
         let subject = git(self.root, &["show", "-s", "--format=%s", commit])?;
-        Ok(TestedCommit { commit: commit.into(), subject, came: result, words: reason })
+        Ok(TestedCommit { commit: commit.into(), subject, result, reason })
     }
 
     fn build_commit(&self) -> std::io::Result<bool> {
@@ -242,7 +244,7 @@ impl<'a> Worktree<'a> {
             Verdict::Unknown => CommitResult::Skipped,
         };
         let worst = entries.iter().find(|entry| entry.verdict == verdict);
-        Ok((result, worst.map(|entry| format!("{}: {}", entry.name, entry.words)).unwrap_or_default()))
+        Ok((result, worst.map(|entry| format!("{}: {}", entry.name, entry.summary)).unwrap_or_default()))
     }
 }
 

@@ -14,7 +14,7 @@ use duress_hunt::Case;
 /// The result of a script on one backend or in the simulator.
 pub struct ScriptRun {
     /// The name of the backend or the simulator.
-    pub world: &'static str,
+    pub backend: &'static str,
     /// The run directory.
     pub directory: PathBuf,
     /// The last completion of each script line. `None` if its operation was never invoked or never completed.
@@ -25,9 +25,9 @@ pub struct ScriptRun {
     unverified: Vec<String>,
 }
 
-fn directory(engine: &Engine, file: &Path, script: &Script, out: &Path, world: &str) -> Result<RunDir, Failure> {
+fn directory(engine: &Engine, file: &Path, script: &Script, out: &Path, backend: &str) -> Result<RunDir, Failure> {
     let name = file.file_stem().unwrap_or_default().to_string_lossy();
-    let directory = RunDir::create(engine, out, &format!("{name}-{world}"))?;
+    let directory = RunDir::create(engine, out, &format!("{name}-{backend}"))?;
     files::write(&directory.scenario(), script.scenario.to_yaml().as_bytes())?;
     Ok(directory)
 }
@@ -54,7 +54,8 @@ pub fn run_on_backend(
     let directory = directory(engine, file, script, out, backend.name())?;
     // The controller inside the sandbox reads the script from this copy.
     files::write(&directory.script(), &files::read(file)?)?;
-    let checked = real::execute(engine, backend, &directory, &script.scenario, real::LaunchOptions::QUIET, |_| {})?;
+    let checked =
+        real::execute(engine, backend, &directory, &script.scenario, real::LaunchOptions::QUIET, &mut |_| {})?;
     if checked.interrupted {
         return Err(Failure::Interrupted(format!("interrupted while running {}; no verdict", file.display())));
     }
@@ -65,7 +66,7 @@ pub fn run_on_backend(
 }
 
 fn script_run(
-    world: &'static str,
+    backend: &'static str,
     script: &Script,
     directory: &RunDir,
     events: &[Event],
@@ -73,7 +74,7 @@ fn script_run(
 ) -> ScriptRun {
     let invalid = checked.results.reports.iter().filter(|report| report.verdict == Verdict::Invalid);
     ScriptRun {
-        world,
+        backend,
         directory: directory.path().to_path_buf(),
         completions: completions(script, events),
         failed_checkers: invalid.map(|report| report.checker.to_string()).collect(),
@@ -135,7 +136,7 @@ pub fn mismatches(script: &Script, runs: &[ScriptRun]) -> Vec<String> {
         for run in runs {
             let ending = &run.completions[at];
             if !ending.as_ref().is_some_and(|ending| line.expects(ending)) {
-                mismatches.push(format!("{}   actual result on {}: {}", line.text, run.world, ended(ending)));
+                mismatches.push(format!("{}   actual result on {}: {}", line.text, run.backend, ended(ending)));
             }
         }
         if let [one, other] = runs
@@ -165,12 +166,12 @@ pub fn mismatches(script: &Script, runs: &[ScriptRun]) -> Vec<String> {
             let named = |names: &[String]| if names.is_empty() { "none".to_owned() } else { names.join(", ") };
             mismatches.push(format!(
                 "{}: failed checkers: {}; expected: {}",
-                run.world,
+                run.backend,
                 named(&failed_checkers),
                 named(&expected)
             ));
         }
-        mismatches.extend(run.unverified.iter().map(|description| format!("{}: {description}", run.world)));
+        mismatches.extend(run.unverified.iter().map(|description| format!("{}: {description}", run.backend)));
     }
     mismatches
 }

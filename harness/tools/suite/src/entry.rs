@@ -18,6 +18,7 @@ use crate::file::{Entry, Expect, today};
 /// The result of a suite entry. It is journaled, so that the suite can resume.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
+#[non_exhaustive]
 pub struct EntryResult {
     /// The entry's name.
     pub name: String,
@@ -28,7 +29,8 @@ pub struct EntryResult {
     /// The failure class, if the expectation was not met.
     pub class: Option<Class>,
     /// A one-sentence summary.
-    pub words: String,
+    #[serde(rename = "words")]
+    pub summary: String,
     /// The number of attempts. Only infrastructure failures are retried.
     pub tries: u32,
     /// The wall time of all attempts.
@@ -36,11 +38,14 @@ pub struct EntryResult {
     /// The seed of the run or hunt.
     pub seed: Option<u64>,
     /// The checkers that found a violation.
-    pub broken: Vec<String>,
+    #[serde(rename = "broken")]
+    pub violated: Vec<String>,
     /// The counterexample, one step per line.
-    pub story: Vec<String>,
+    #[serde(rename = "story")]
+    pub counterexample: Vec<String>,
     /// The command that repeats the run.
-    pub again: String,
+    #[serde(rename = "again")]
+    pub rerun: String,
     /// The path of the run's HTML report.
     pub report: Option<PathBuf>,
     /// The text of the repro file of a hunt's first finding.
@@ -77,8 +82,8 @@ pub(crate) fn run_with_retries(
 fn failed(entry: &Entry, scenario: &Scenario, failure: &Failure) -> EntryResult {
     let class =
         Some(if matches!(failure, Failure::Interrupted(_)) { Class::Inconclusive } else { Class::Infrastructure });
-    let again = if entry.hunt.is_none() { entry.run_command(scenario) } else { String::new() };
-    EntryResult { outcome: outcome_name(class), class, again, ..skipped(entry, &failure.to_string()) }
+    let rerun = if entry.hunt.is_none() { entry.run_command(scenario) } else { String::new() };
+    EntryResult { outcome: outcome_name(class), class, rerun, ..skipped(entry, &failure.to_string()) }
 }
 
 /// Compares an outcome with the entry's expectation.
@@ -93,9 +98,9 @@ fn evaluate(entry: &Entry, outcome: Outcome) -> EntryResult {
         outcome: outcome_name(own_class),
         verdict,
         class,
-        broken: outcome.violated,
-        story: outcome.counterexample,
-        again: outcome.rerun,
+        violated: outcome.violated,
+        counterexample: outcome.counterexample,
+        rerun: outcome.rerun,
         // JSON cannot hold a path that is not UTF-8.
         report: outcome.report.map(|path| path.to_string_lossy().into_owned().into()),
         repro: outcome.repro,
@@ -156,7 +161,7 @@ impl EntryResult {
             Verdict::Invalid => "FAILED",
         };
         let tries = if self.tries > 1 { format!(" ({} attempts)", self.tries) } else { String::new() };
-        format!("{label:<8} {:<24} {:>6.1} s{tries}  {}", self.name, self.seconds, self.words)
+        format!("{label:<8} {:<24} {:>6.1} s{tries}  {}", self.name, self.seconds, self.summary)
     }
 
     /// Describes the entry for CI reports.
@@ -171,18 +176,18 @@ impl EntryResult {
             name: name.into(),
             verdict: self.verdict,
             class: self.class,
-            summary: self.words.clone(),
-            explanation: self.story.clone(),
+            summary: self.summary.clone(),
+            explanation: self.counterexample.clone(),
         };
         CiRun {
             name: self.name.clone(),
             file: relative_path(&entry.scenario),
             line: target_line(&entry.scenario),
             seed: self.seed,
-            summary: self.words.clone(),
+            summary: self.summary.clone(),
             checks: vec![guarantee],
-            counterexample: self.story.clone(),
-            replay: self.again.clone(),
+            counterexample: self.counterexample.clone(),
+            replay: self.rerun.clone(),
             attachments: self.report.iter().map(|file| file.display().to_string()).collect(),
             seconds: self.seconds,
         }
@@ -196,13 +201,13 @@ pub(crate) fn skipped(entry: &Entry, reason: &str) -> EntryResult {
         outcome: outcome_name(Some(Class::Inconclusive)),
         verdict: Verdict::Unknown,
         class: Some(Class::Inconclusive),
-        words: reason.into(),
+        summary: reason.into(),
         tries: 0,
         seconds: 0.0,
         seed: entry.seed,
-        broken: Vec::new(),
-        story: Vec::new(),
-        again: String::new(),
+        violated: Vec::new(),
+        counterexample: Vec::new(),
+        rerun: String::new(),
         report: None,
         repro: None,
     }

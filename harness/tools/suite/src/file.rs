@@ -52,7 +52,7 @@ pub(crate) struct Entry {
     pub(crate) scenario: PathBuf,
     pub(crate) expect: Expect,
     /// The backend or simulator, such as `local` or `sim`. `None` selects the default.
-    pub(crate) world: Option<String>,
+    pub(crate) backend: Option<String>,
     /// The duration of a hunt. `None` means a single run.
     pub(crate) hunt: Option<String>,
     pub(crate) seed: Option<u64>,
@@ -65,8 +65,8 @@ impl Entry {
     /// The inputs of the entry with its resolved scenario, apart from Duress itself.
     fn inputs(&self, scenario: &Scenario) -> Inputs {
         // The scenario has the effects of `seed`, `time` and `set`.
-        let Entry { name: _, scenario: file, expect, world, hunt, seed: _, time: _, set: _ } = self;
-        let options = format!("{:?}", (expect, world, hunt, scenario.seed));
+        let Entry { name: _, scenario: file, expect, backend, hunt, seed: _, time: _, set: _ } = self;
+        let options = format!("{:?}", (expect, backend, hunt, scenario.seed));
         Inputs::default().with("the entry", options).with_programs(scenario, Some(file))
     }
 
@@ -85,7 +85,7 @@ impl Entry {
     ) -> Result<Option<&'static dyn Backend>, Failure> {
         let has_machines = engine.target_of(scenario)?.machines().is_some();
         let default = if has_machines && self.hunt.is_some() { SIM } else { engine.default_backend() };
-        match self.world.as_deref().unwrap_or(default) {
+        match self.backend.as_deref().unwrap_or(default) {
             SIM if has_machines => Ok(None),
             name => engine.backend(name).map(Some).ok_or_else(|| {
                 let names: Vec<&str> = engine.backends().iter().map(|backend| backend.name()).chain([SIM]).collect();
@@ -97,7 +97,7 @@ impl Entry {
     /// The command that repeats a run of the entry.
     pub(crate) fn run_command(&self, scenario: &Scenario) -> String {
         let seed = scenario.seed.map(|seed| seed.to_string());
-        let options = [("--duration", self.time.as_ref()), ("--backend", self.world.as_ref())].into_iter();
+        let options = [("--duration", self.time.as_ref()), ("--backend", self.backend.as_ref())].into_iter();
         let options = options.chain(self.set.iter().map(|one| ("--set", Some(one)))).chain([("--seed", seed.as_ref())]);
         let options: String =
             options.filter_map(|(flag, value)| Some(format!(" {flag} {}", shell_word(value?)))).collect();
@@ -195,7 +195,7 @@ pub fn read(file: &Path) -> Result<Suite, Failure> {
             set: set.collect::<Result<_, String>>().map_err(invalid)?,
             scenario,
             name,
-            world: raw.backend,
+            backend: raw.backend,
             hunt: raw.hunt,
             seed: raw.seed,
             time: raw.duration,

@@ -1,6 +1,8 @@
 //! The settings of a suite run, and the events that it emits.
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::AtomicU32;
 use std::time::Duration;
 
 use duress_report::ci::CiRun;
@@ -9,7 +11,7 @@ use crate::entry::EntryResult;
 use crate::file::Partition;
 
 /// The settings of a suite run.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Options {
     /// The number of entries that run at a time. The default is half the cores.
     pub jobs: Option<u16>,
@@ -31,6 +33,8 @@ pub struct Options {
     pub html_report: bool,
     /// Whether to emit [`Progress::CiReports`], which reads every finished entry's scenario file.
     pub ci_reports: bool,
+    /// The number of requests to stop. The first ends the running entries and skips the rest; the second kills clusters.
+    pub stops: Arc<AtomicU32>,
 }
 
 /// A progress event. Worker threads may emit events concurrently.

@@ -65,7 +65,7 @@ pub(crate) fn write_html(
         name: done.name.clone(),
         verdict: done.verdict,
         outcome: done.outcome.clone(),
-        summary: done.words.clone(),
+        summary: done.summary.clone(),
         seconds: done.seconds,
         page: link(done).unwrap_or_default(),
     };

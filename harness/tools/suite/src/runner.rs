@@ -1,11 +1,11 @@
 //! Runs a suite's entries in parallel, within limits on time and memory.
 
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use duress_checker_api::{Conclusion, Tally, Verdict, combine};
-use duress_engine::{Engine, Failure, RunDir, signals};
+use duress_engine::{Engine, Failure, RunDir};
 use duress_scenario::Scenario;
 use serde_json::json;
 
@@ -16,7 +16,7 @@ use crate::options::{Options, Progress, Recorded};
 use crate::report::{SuiteResult, write_html};
 use crate::resume::{Journal, PreviousResults};
 
-/// Runs a suite. A termination signal stops the running entries and skips the rest.
+/// Runs a suite.
 pub fn run(
     engine: &Engine,
     mut suite: Suite,
@@ -46,16 +46,13 @@ pub fn run(
         done.iter().try_for_each(|done| journal.append(done, fingerprint.as_deref())).map_err(failed)?;
     }
     directory.make_latest(engine);
-    let stops = Arc::new(AtomicU32::new(0));
-    let signalled = stops.clone();
-    signals::watch(move |_| _ = signalled.fetch_add(1, Ordering::SeqCst))?;
     let runner = SuiteRunner {
         engine,
         options,
         progress,
         suite: &suite,
         scenarios: &scenarios,
-        stops: &stops,
+        stops: &options.stops,
         running: AtomicUsize::new(0),
         began: Instant::now(),
         reached_deadline: AtomicBool::new(false),

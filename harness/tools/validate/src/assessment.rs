@@ -71,8 +71,8 @@ pub fn assess(
         (None, levels.iter().map(|level| level.evaluate(&samples, needs)).collect())
     } else {
         (
-            model_check::check_small_cluster(&trials.engine, scenario, MODEL_CHECK_BUDGET),
-            service_levels::measure(&trials.engine, scenario, levels, needs),
+            model_check::check_small_cluster(&trials.engine, scenario, MODEL_CHECK_BUDGET, trials.jobs),
+            service_levels::measure(trials, scenario, levels, needs)?,
         )
     };
     let refutations = [
@@ -114,13 +114,14 @@ pub fn assess(
 fn trial_reason(safety: SafetyVerdict, trials: &[Trial], is_real: bool) -> Option<String> {
     let sum = |count: fn(&HuntSummary) -> u64| trials.iter().map(|trial| count(&trial.hunt_result)).sum::<u64>();
     let (runs, failed, unknown) = (sum(|hunt| hunt.runs), sum(|hunt| hunt.failed), sum(|hunt| hunt.unknown));
-    let (real_runs, runs) = (text::count(runs as usize, "run"), statistics::grouped(runs));
+    let (real_runs, noun) = (text::count(runs as usize, "run"), text::pluralize(runs as usize, "run", "runs"));
+    let runs = statistics::grouped(runs);
     match safety {
         SafetyVerdict::Safe if is_real => Some(format!("no violation in {real_runs}.")),
-        SafetyVerdict::Safe => Some(format!("no violation in {runs} simulated runs.")),
+        SafetyVerdict::Safe => Some(format!("no violation in {runs} simulated {noun}.")),
         SafetyVerdict::Unknown if is_real => (unknown > 0).then(|| format!("{unknown} of {real_runs} had no verdict.")),
         SafetyVerdict::Unknown if trials.iter().any(|trial| trial.hunt_result.interrupted) => {
-            Some(format!("interrupted after {runs} runs."))
+            Some(format!("interrupted after {runs} {noun}."))
         }
         SafetyVerdict::Unknown => trials.iter().find_map(|trial| trial.doubt.clone()),
         _ if is_real => (failed > 0).then(|| format!("{failed} of {real_runs} had a violation.")),

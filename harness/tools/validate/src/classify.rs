@@ -8,24 +8,22 @@
 use std::path::Path;
 use std::time::Duration;
 
-use duress_checker_api::{Run, Verdict};
+use duress_checker_api::Run;
 use duress_core::history::Time;
-use duress_engine::simulation::simulator;
 use duress_engine::{Engine, Failure, assemble, scenario};
-use duress_hunt::{BUDGET, Case, check_run};
-use duress_machine_sim::{Latency, SimRun};
+use duress_machine_sim::SimRun;
 use duress_scenario::{Options, Scenario};
 
 use crate::RealRunner;
 use crate::metrics::{RunMetrics, mean, served_by_host};
-use crate::sample::Sample;
+use crate::sample::{Sampler, conclusive};
 
 /// The start and end of the partition, long enough for every node to detect it.
 const PARTITION_SPAN: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(14));
 /// The mean one-way latency of slow links.
 const SLOW_LINK_LATENCY: Duration = Duration::from_millis(20);
 /// The number of simulated runs in each experiment.
-pub const RUNS: u64 = 12;
+pub const RUNS: u16 = 12;
 
 /// Measurements under a partition and over slow links.
 pub struct Classification {
@@ -88,34 +86,35 @@ pub fn experiments(
     Ok([split, with(&["clients=4", "time=6s", &faults])?])
 }
 
-/// Runs the [`experiments`] with `real`, or else in the simulator.
+/// Runs the [`experiments`] with `real`, or else with `sampler`.
 pub fn classify(
-    engine: &Engine,
+    sampler: Sampler<'_>,
     scenarios: &[Scenario; 2],
     real: Option<&RealRunner>,
 ) -> Result<Classification, Failure> {
     let [split, slow] = scenarios;
-    let (mut violations, mut served, mut metrics) = ([0, 0], Vec::new(), Vec::new());
-    if let Some(runner) = real {
-        let runs = runner.run(scenarios, &mut |index, run, results| {
-            violations[index % 2] += u64::from(results.verdict == Verdict::Invalid);
+    let (served, metrics) = if let Some(runner) = real {
+        let (mut served, mut metrics) = (vec![None; runner.runs.into()], vec![None; runner.runs.into()]);
+        let runs = runner.run(scenarios, &mut |index, run, _| {
             let start = run.faults.first().and_then(|fault| fault.start).unwrap_or_default();
             match index % 2 {
-                0 => served.push(worst_host(split, run, start.duration())),
-                _ => metrics.push(RunMetrics::from_real_run(&run.filter(|one| one.invoked_at() >= start).0)),
+                0 => served[index / 2] = Some(worst_host(split, run, start.duration())),
+                _ => {
+                    metrics[index / 2] = Some(RunMetrics::from_real_run(&run.filter(|one| one.invoked_at() >= start).0))
+                }
             }
         })?;
-        if runs.iter().any(|run| run.verdict() == Verdict::Unknown) {
-            return Err(runner.failure(&runs));
-        }
+        let pairs = runs.as_chunks().0.iter().zip(served.into_iter().zip(metrics));
+        pairs.map(|([split, slow], (served, metrics))| (split.with(served), slow.with(metrics))).unzip()
     } else {
-        violations[0] = simulate(engine, split, None, &mut |run| {
-            served
-                .push(Run::new(&run.events, false).map_or((0.0, 0.0), |run| worst_host(split, &run, PARTITION_SPAN.0)));
-        })?;
-        violations[1] =
-            simulate(engine, slow, Some(SLOW_LINK_LATENCY), &mut |run| metrics.push(RunMetrics::from_run(run)))?;
-    }
+        let served = |run: &SimRun| {
+            Run::new(&run.events, false).map_or((0.0, 0.0), |run| worst_host(split, &run, PARTITION_SPAN.0))
+        };
+        (sampler.check(split, None, &served)?, sampler.check(slow, Some(SLOW_LINK_LATENCY), &RunMetrics::from_run)?)
+    };
+    let (served, split_violated): (Vec<_>, Vec<_>) = conclusive(served)?.into_iter().unzip();
+    let (metrics, slow_violated): (Vec<_>, Vec<_>) = conclusive(metrics)?.into_iter().unzip();
+    let violations = [split_violated, slow_violated].map(|runs| runs.into_iter().map(u64::from).sum::<u64>());
     let available = served.iter().all(|(reads, writes)| reads.min(*writes) > 0.5);
     let (reads, writes): (Vec<f64>, Vec<f64>) = served.into_iter().unzip();
     let (latency, round_trip_ms) = (RunMetrics::average(&metrics), SLOW_LINK_LATENCY.as_secs_f64() * 2e3);
@@ -143,30 +142,4 @@ fn worst_host(scenario: &Scenario, run: &Run<'_>, start: Duration) -> (f64, f64)
     };
     let names = scenario.client_names();
     names.iter().map(|name| measure(name)).min_by(|a, b| (a.0 + a.1).total_cmp(&(b.0 + b.1))).unwrap_or_default()
-}
-
-/// Simulates [`RUNS`] runs, optionally with this mean link latency, and returns how many had a violation.
-/// `observe` sees the runs that have a verdict.
-fn simulate(
-    engine: &Engine,
-    scenario: &Scenario,
-    latency: Option<Duration>,
-    observe: &mut dyn FnMut(&SimRun),
-) -> Result<u64, Failure> {
-    let mut simulator = simulator(engine);
-    let checkers = simulator.checkers(scenario);
-    let mut sample = Sample::default();
-    for number in 0..RUNS {
-        let seed = Some(scenario.seed.unwrap_or_default().wrapping_add(number));
-        let mut case = Case::from_scenario(&Scenario { seed, ..scenario.clone() });
-        if let Some(latency) = latency {
-            case.network.latency = Latency::between(latency / 2, latency * 3 / 2);
-        }
-        let run = simulator.simulate(&case);
-        if sample.add(check_run(&run, &checkers, &BUDGET)) {
-            observe(&run);
-        }
-        simulator.recycle(run);
-    }
-    Ok(sample.require_conclusive()?.violations)
 }

@@ -1,14 +1,11 @@
 //! Compares two configurations by running both with the same seeds.
 
-use duress_checker_api::Verdict;
-use duress_engine::simulation::simulator;
-use duress_engine::{Engine, Failure};
-use duress_hunt::{BUDGET, Case, check_run};
+use duress_engine::Failure;
+use duress_machine_sim::SimRun;
 use duress_scenario::Scenario;
-use rayon::prelude::*;
 
 use crate::metrics::{RunMetrics, mean};
-use crate::sample::Sample;
+use crate::sample::{Sampler, conclusive};
 use crate::{RealRun, RealRunner};
 
 /// The result of comparing configuration A with configuration B.
@@ -48,39 +45,38 @@ type MetricRow = (&'static str, &'static str, fn(&RunMetrics) -> f64);
 /// A run's metrics, and whether it had a violation.
 type RunSample = (RunMetrics, bool);
 
-/// Simulates each scenario `runs` times. Both must support simulation and have the same seed. A seed is left out if
+/// Simulates both scenarios, which must support simulation and have the same seed. A seed is left out if
 /// either of its runs has no verdict.
 ///
 /// `on_run` is called from worker threads after each run.
 pub fn compare(
-    engine: &Engine,
+    sampler: Sampler<'_>,
     a: &Scenario,
     b: &Scenario,
-    runs: u16,
     on_run: &(dyn Fn() + Sync),
 ) -> Result<Comparison, Failure> {
-    let (a, b) = (sample_runs(engine, a, runs, on_run)?, sample_runs(engine, b, runs, on_run)?);
-    let (a, b): (Vec<_>, Vec<_>) = a.into_iter().zip(b).filter_map(|(a, b)| a.zip(b)).unzip();
-    Ok(summarize(&a, &b))
+    let measure = |run: &SimRun| {
+        on_run();
+        RunMetrics::from_run(run)
+    };
+    let (a, b) = (sampler.check(a, None, &measure)?, sampler.check(b, None, &measure)?);
+    let pairs = a.into_iter().zip(b).map(|(a, b)| Ok((a?, b?)));
+    Ok(summarize(conclusive(pairs)?))
 }
 
 /// Runs both scenarios on real processes. A seed is left out if either of its runs has no verdict.
 pub fn compare_real(runner: &RealRunner, scenarios: &[Scenario; 2]) -> Result<Comparison, Failure> {
     let real_runs = runner.run(scenarios, &mut |_, _, _| {})?;
-    let sample = |run: &RealRun| {
-        Some((run.metrics.filter(|_| run.verdict() != Verdict::Unknown)?, run.verdict() == Verdict::Invalid))
-    };
-    let (a, b): (Vec<_>, Vec<_>) = real_runs.as_chunks().0.iter().filter_map(|[a, b]| sample(a).zip(sample(b))).unzip();
-    if a.len() < 2 {
-        return Err(runner.failure(&real_runs));
-    }
-    let mut comparison = Comparison { real_runs, ..summarize(&a, &b) };
+    let pairs = real_runs.as_chunks().0.iter().map(|[a, b]| Ok((a.with(a.metrics)?, b.with(b.metrics)?)));
+    let pairs = conclusive(pairs)?;
+    let mut comparison = Comparison { real_runs, ..summarize(pairs) };
     // Drop the metrics that were not measured: messages, and reads if the workload has none.
     comparison.metrics.retain(|metric| metric.a > 0.0 || metric.b > 0.0 || metric.name == OUTAGE);
     Ok(comparison)
 }
 
-fn summarize(a: &[RunSample], b: &[RunSample]) -> Comparison {
+fn summarize(pairs: Vec<(RunSample, RunSample)>) -> Comparison {
+    let (a, b): &(Vec<_>, Vec<_>) = &pairs.into_iter().unzip();
     let rows: [MetricRow; 4] = [
         ("read, median", "ms", |run_metrics| run_metrics.read_ms),
         ("write, median", "ms", |run_metrics| run_metrics.write_ms),
@@ -103,30 +99,4 @@ fn summarize(a: &[RunSample], b: &[RunSample]) -> Comparison {
         real_runs: Vec::new(),
         violations: [count_violations(a), count_violations(b)],
     }
-}
-
-/// Simulates a scenario once for each seed. A run without a verdict gives `None`.
-fn sample_runs(
-    engine: &Engine,
-    scenario: &Scenario,
-    runs: u16,
-    on_run: &(dyn Fn() + Sync),
-) -> Result<Vec<Option<RunSample>>, Failure> {
-    let (base, examiner) = (scenario.seed.unwrap_or_default(), simulator(engine).checkers(scenario));
-    let simulate_one = |simulator: &mut Box<dyn duress_hunt::CaseRunner>, number: u16| {
-        let scenario = Scenario { seed: Some(base.wrapping_add(number.into())), ..scenario.clone() };
-        let run = simulator.simulate(&Case::from_scenario(&scenario));
-        let measured = (RunMetrics::from_run(&run), check_run(&run, &examiner, &BUDGET));
-        simulator.recycle(run);
-        on_run();
-        measured
-    };
-    let measured: Vec<_> = (0..runs).into_par_iter().map_init(|| simulator(engine), simulate_one).collect();
-    let mut sample = Sample::default();
-    let conclusive = measured.into_iter().map(|(metrics, check)| {
-        let violated = !check.violations.is_empty();
-        sample.add(check).then_some((metrics, violated))
-    });
-    let conclusive = conclusive.collect();
-    sample.require_conclusive().map(|_| conclusive)
 }

@@ -1,10 +1,13 @@
 //! Tests every combination of some options for safety and cost.
 
+mod svg;
+
 use duress_checker_api::{Tally, Verdict, combine};
 use duress_engine::Failure;
 use duress_engine::simulation::simulator;
 use duress_hunt::{Case, statistics};
 
+pub use self::svg::svg;
 use crate::metrics::RunMetrics;
 use crate::trial::{LoadVariant, SafetyVerdict, Trial, TrialRunner};
 
@@ -44,6 +47,11 @@ pub struct Cell {
 }
 
 impl Cell {
+    /// `None` for an impossible configuration.
+    pub fn trial(&self) -> Option<&Trial> {
+        self.result.as_ref().ok().map(|(trial, _)| trial)
+    }
+
     /// The verdict's label, or `-` for an impossible configuration.
     pub fn label(&self) -> &'static str {
         self.result.as_ref().map_or("-", |(trial, _)| trial.safety().label())

@@ -4,6 +4,7 @@ use duress_checker_api::{Checker, Run, Settings};
 use duress_core::history::{Outcome, Phase, Time};
 use duress_health::stats::Stats;
 use duress_machine_sim::SimRun;
+use duress_report::text::total;
 
 /// The metrics of one run. Latencies cover successful operations only.
 #[derive(Clone, Copy, Debug, Default)]
@@ -80,7 +81,7 @@ pub(crate) fn served_by_host(run: &Run<'_>, from: Time, to: Time) -> Vec<(String
 /// The mean and the half-width of its 95 % confidence interval, from Student's t-distribution.
 pub(crate) fn mean(values: &[f64]) -> (f64, f64) {
     let count = values.len().max(1) as f64;
-    let mean = values.iter().sum::<f64>() / count;
+    let mean = total(values.iter().copied()) / count;
     let variance = values.iter().map(|value| (value - mean).powi(2)).sum::<f64>() / (count - 1.0).max(1.0);
     // Beyond the table, the approximation is within 1 % of the quantile.
     let quantiles = [12.706, 4.303, 3.182, 2.776, 2.571, 2.447, 2.365, 2.306, 2.262];

@@ -38,7 +38,7 @@ pub struct RealRun {
     /// The stored run.
     pub directory: Option<RunDir>,
     /// The checkers' results, or the reason that there are none.
-    pub results: Result<Results, String>,
+    pub results: Result<Results, Failure>,
     /// The time from deployment to verdict.
     pub elapsed: Duration,
     /// The metrics of the main phase. `None` if the run did not finish.
@@ -92,7 +92,7 @@ impl RealRunner {
                     name: scenario.name.clone(),
                     seed: scenario.seed.unwrap_or_default(),
                     directory: run.as_ref().and_then(|run| run.directory.clone()),
-                    results: Err("the run was interrupted".into()),
+                    results: Err(Failure::Interrupted("the run was interrupted".into())),
                     elapsed: run.as_ref().map_or(Duration::ZERO, |run| run.elapsed),
                     metrics: None,
                     levels: LevelSample::default(),
@@ -106,7 +106,7 @@ impl RealRunner {
                         }
                         summary.results = Ok(checked.decision.results);
                     }
-                    Some(Err(failure)) => summary.results = Err(failure.to_string()),
+                    Some(Err(failure)) => summary.results = Err(failure),
                     _ => {}
                 }
                 summaries.push(summary);
@@ -121,7 +121,7 @@ impl RealRunner {
             return Failure::Interrupted("interrupted before there was a result".into());
         }
         if let Some(reason) = runs.iter().find_map(|run| run.results.as_ref().err()) {
-            return Failure::Infrastructure(reason.clone());
+            return Failure::Infrastructure(reason.to_string());
         }
         let unknown = runs.iter().find(|run| run.verdict() == Verdict::Unknown).map(RealRun::summary);
         Failure::Interrupted(format!("too few runs were conclusive. {}", unknown.unwrap_or_default()))

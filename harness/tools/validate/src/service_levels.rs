@@ -1,18 +1,20 @@
 //! Service-level objectives such as `availability >= 99.9%`, `p99 < 300ms` and `recovery < 5s`, measured in
 //! runs under the scenario's faults.
 
+use std::str::FromStr;
 use std::time::Duration;
 
-use duress_checker_api::{Checker, Run, Settings};
+use duress_checker_api::{Checker, Run, Settings, text};
 use duress_core::history::Outcome;
-use duress_engine::Engine;
-use duress_engine::simulation::simulator;
+use duress_engine::Failure;
 use duress_health::stats::Stats;
-use duress_hunt::{Case, CaseRunner};
+use duress_machine_sim::SimRun;
 use duress_scenario::Scenario;
-use rayon::prelude::*;
 
-/// A service-level objective.
+use crate::TrialRunner;
+use crate::sample::Sampler;
+
+/// A service-level objective, parsed from text such as `availability >= 99.9%`, `p99 < 300ms` or `recovery < 5s`.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ServiceLevelObjective {
     text: String,
@@ -34,6 +36,7 @@ const RUNS: u16 = 60;
 
 /// The measurement of one service level.
 #[derive(Clone, Debug)]
+#[non_exhaustive]
 pub struct LevelMeasurement {
     /// The service level as the user wrote it.
     pub level: String,
@@ -43,34 +46,52 @@ pub struct LevelMeasurement {
     pub summary: String,
 }
 
-/// Parses a service level from the command line.
-pub fn level(text: &str) -> Result<ServiceLevelObjective, String> {
-    let invalid =
-        || "expected an objective such as 'availability >= 99.9%', 'p99 < 300ms' or 'recovery < 5s'".to_owned();
-    let at = text.find(['<', '>', '≥', '≤']).ok_or_else(invalid)?;
-    let (name, bound) = (text[..at].trim(), text[at..].trim_start_matches(['<', '>', '=', '≥', '≤']).trim());
-    let max = || duress_core::plugin::duration::read(bound).map_err(|e| format!("{bound}: {e}"));
-    let below = text[at..].starts_with(['<', '≤']);
-    let objective = match name {
-        "availability" if !below => Objective::Availability(share(bound)?),
-        "recovery" if below => Objective::Recovery(max()?),
-        _ if below => {
-            let percent: f64 = name.strip_prefix('p').and_then(|rest| rest.parse().ok()).ok_or_else(invalid)?;
-            if !(percent > 0.0 && percent < 100.0) {
-                return Err(invalid());
+/// A service-level objective or a percentage that cannot be parsed.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum ObjectiveError {
+    /// The metric or the comparison is unknown.
+    #[error("expected an objective such as 'availability >= 99.9%', 'p99 < 300ms' or 'recovery < 5s'")]
+    Syntax,
+    /// This bound is not a percentage above 0 and up to 100.
+    #[error("{0}: expected a percentage such as 99.9%")]
+    Percentage(String),
+    /// This bound is not a duration.
+    #[error("{0}: {1}")]
+    Duration(String, #[source] Box<dyn std::error::Error + Send + Sync>),
+}
+
+impl FromStr for ServiceLevelObjective {
+    type Err = ObjectiveError;
+
+    fn from_str(text: &str) -> Result<ServiceLevelObjective, ObjectiveError> {
+        let at = text.find(['<', '>', '≥', '≤']).ok_or(ObjectiveError::Syntax)?;
+        let (name, bound) = (text[..at].trim(), text[at..].trim_start_matches(['<', '>', '=', '≥', '≤']).trim());
+        let max =
+            || duress_core::plugin::duration::read(bound).map_err(|e| ObjectiveError::Duration(bound.into(), e.into()));
+        let below = text[at..].starts_with(['<', '≤']);
+        let objective = match name {
+            "availability" if !below => Objective::Availability(share(bound)?),
+            "recovery" if below => Objective::Recovery(max()?),
+            _ if below => {
+                let percent: f64 =
+                    name.strip_prefix('p').and_then(|rest| rest.parse().ok()).ok_or(ObjectiveError::Syntax)?;
+                if !(percent > 0.0 && percent < 100.0) {
+                    return Err(ObjectiveError::Syntax);
+                }
+                Objective::Latency { percent, max: max()? }
             }
-            Objective::Latency { percent, max: max()? }
-        }
-        _ => return Err(invalid()),
-    };
-    Ok(ServiceLevelObjective { text: text.to_owned(), objective })
+            _ => return Err(ObjectiveError::Syntax),
+        };
+        Ok(ServiceLevelObjective { text: text.to_owned(), objective })
+    }
 }
 
 /// Parses a percentage such as `99.95%` into a fraction.
-pub fn share(text: &str) -> Result<f64, String> {
+pub fn share(text: &str) -> Result<f64, ObjectiveError> {
     let percent: Option<f64> = text.strip_suffix('%').and_then(|number| number.trim().parse().ok());
     let percent = percent.filter(|percent| *percent > 0.0 && *percent <= 100.0);
-    percent.map(|percent| percent / 100.0).ok_or_else(|| format!("{text}: expected a percentage such as 99.9%"))
+    percent.map(|percent| percent / 100.0).ok_or_else(|| ObjectiveError::Percentage(text.into()))
 }
 
 /// The measurements from one run.
@@ -86,24 +107,17 @@ pub(crate) struct LevelSample {
 /// Measures service levels. `needs` are the availabilities of the target's dependencies; the target is available only
 /// while all of them are.
 pub(crate) fn measure(
-    engine: &Engine,
+    trials: &TrialRunner,
     scenario: &Scenario,
     levels: &[ServiceLevelObjective],
     needs: &[f64],
-) -> Vec<LevelMeasurement> {
+) -> Result<Vec<LevelMeasurement>, Failure> {
     if levels.is_empty() {
-        return Vec::new();
+        return Ok(Vec::new());
     }
-    let base = scenario.seed.unwrap_or_default();
-    let simulate_one = |simulator: &mut Box<dyn CaseRunner>, number: u16| {
-        let scenario = Scenario { seed: Some(base.wrapping_add(number.into())), ..scenario.clone() };
-        let run = simulator.simulate(&Case::from_scenario(&scenario));
-        let samples = Run::new(&run.events, false).map(|run| sample_run(&run)).unwrap_or_default();
-        simulator.recycle(run);
-        samples
-    };
-    let samples: Vec<LevelSample> = (0..RUNS).into_par_iter().map_init(|| simulator(engine), simulate_one).collect();
-    levels.iter().map(|level| level.evaluate(&samples, needs)).collect()
+    let sample = |run: &SimRun| Run::new(&run.events, false).map(|run| sample_run(&run)).unwrap_or_default();
+    let samples = Sampler { engine: &trials.engine, runs: RUNS, jobs: trials.jobs }.measure(scenario, None, &sample)?;
+    Ok(levels.iter().map(|level| level.evaluate(&samples, needs)).collect())
 }
 
 pub(crate) fn sample_run(run: &Run<'_>) -> LevelSample {
@@ -149,12 +163,19 @@ impl ServiceLevelObjective {
                 // The percentile is meaningful only if at least one sample lies above it.
                 let beyond = (all.len() as f64 * (100.0 - percent) / 100.0 + 1e-6) as usize;
                 if beyond == 0 {
-                    return measurement(None, format!("{} operations are too few for this percentile", all.len()));
+                    return measurement(
+                        None,
+                        format!(
+                            "{} {} too few for this percentile",
+                            text::count(all.len(), "operation"),
+                            text::pluralize(all.len(), "is", "are")
+                        ),
+                    );
                 }
                 let latency = all[all.len() - 1 - beyond.min(all.len() - 1)];
                 measurement(
                     Some(u128::from(latency) < max.as_nanos()),
-                    format!("{} over {} operations", ms(latency), all.len()),
+                    format!("{} over {}", ms(latency), text::count(all.len(), "operation")),
                 )
             }
             Objective::Recovery(max) => {
@@ -163,7 +184,12 @@ impl ServiceLevelObjective {
                     Some(None) => measurement(None, "not measured: no fault was healed".into()),
                     Some(Some(worst)) => measurement(
                         Some(u128::from(worst) < max.as_nanos()),
-                        format!("{} in the worst of {} recoveries", ms(worst), all.len()),
+                        format!(
+                            "{} in the worst of {} {}",
+                            ms(worst),
+                            all.len(),
+                            text::pluralize(all.len(), "recovery", "recoveries")
+                        ),
                     ),
                     None => measurement(Some(false), "no operation succeeded after a fault was healed".into()),
                 }
@@ -175,6 +201,10 @@ impl ServiceLevelObjective {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn level(text: &str) -> Result<ServiceLevelObjective, String> {
+        text.parse().map_err(|error: ObjectiveError| error.to_string())
+    }
 
     #[test]
     fn parses_service_levels() {

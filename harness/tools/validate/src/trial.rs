@@ -59,6 +59,10 @@ pub struct TrialRunner {
     pub directory: RunDir,
     /// The time limit of each hunt.
     pub time: Duration,
+    /// A number of runs for each hunt, in place of the time limit.
+    pub seeds: Option<u64>,
+    /// The number of threads that simulate. Default: one per core.
+    pub jobs: Option<usize>,
     /// The counters and the stop flag that all hunts share.
     pub progress: Arc<HuntProgress>,
     /// The start of the validation.
@@ -103,10 +107,9 @@ const SHRINK_BUDGET: Duration = Duration::from_secs(5);
 impl TrialRunner {
     /// A runner that hunts each variant for `time`. Creates the validation's directory below `out`, with the scenario.
     pub fn simulated(engine: &Engine, scenario: &Scenario, out: &Path, time: Duration) -> Result<TrialRunner, Failure> {
-        let directory = RunDir::create(engine, out, &format!("{}-validate", scenario.name))?;
-        duress_engine::files::write(&directory.scenario(), scenario.to_yaml().as_bytes())?;
+        let directory = RunDir::with_scenario(engine, out, &format!("{}-validate", scenario.name), scenario)?;
         let (engine, progress, started) = (engine.clone(), Arc::default(), Instant::now());
-        Ok(TrialRunner { engine, directory, time, progress, started, real: None })
+        Ok(TrialRunner { engine, directory, time, seeds: None, jobs: None, progress, started, real: None })
     }
 
     /// Whether a signal has stopped the validation.
@@ -122,8 +125,17 @@ impl TrialRunner {
         if let Some(real) = &self.real {
             return Trial::run_real(real, scenario, name);
         }
-        let (time, shrink) = (Some(self.time), SHRINK_BUDGET.min(self.time));
-        let options = HuntOptions { search: Some(Search::Random), time, keep_going, shrink, ..HuntOptions::default() };
+        let TrialRunner { seeds, jobs, .. } = *self;
+        let (time, shrink) = (seeds.is_none().then_some(self.time), SHRINK_BUDGET.min(self.time));
+        let options = HuntOptions {
+            search: Some(Search::Random),
+            seeds,
+            time,
+            jobs,
+            keep_going,
+            shrink,
+            ..HuntOptions::default()
+        };
         let mut request = HuntRequest::simulated(options);
         request.progress = self.progress.clone();
         let hunt = Hunt::new(&self.engine, scenario, &request, &|_| {})?.run()?;

@@ -3,6 +3,7 @@
 use axum::extract::{Path, Query, State};
 use axum::http::{StatusCode, header};
 use axum::response::{Html, IntoResponse, Response};
+use duress_engine::Failure;
 use serde::Deserialize;
 
 use crate::state::SharedState;
@@ -47,7 +48,7 @@ pub(crate) async fn file(
         }
         let rendered =
             tokio::task::spawn_blocking(move || report::render(&state.engine, &state.store, &scenario, &time)).await;
-        return match rendered.unwrap_or_else(|error| Err(error.to_string())) {
+        return match rendered.unwrap_or_else(|error| Err(Failure::infrastructure("the renderer panicked", error))) {
             Ok(page) => Html(page).into_response(),
             Err(reason) => {
                 (StatusCode::UNPROCESSABLE_ENTITY, format!("Cannot render the report: {reason}")).into_response()

@@ -4,17 +4,20 @@ use std::fs::File;
 use std::io::{Read, Seek, SeekFrom};
 use std::path::Path;
 
-use duress_checker_api::{Results, Verdict};
+use duress_checker_api::{Results, Verdict, text};
 use duress_core::history::jsonl;
 use duress_engine::RunDir;
 use duress_report::html::ListedRun;
 use duress_report::terminal::decisive;
+use duress_report::text::total;
 use serde::Deserialize;
 
 use crate::store::{RunStore, StoredRun, regular, report_headline};
 
 /// The results of a shard or a merge.
 pub(crate) const SUMMARY: &str = "summary.json";
+/// Up to version 0.2, only these beginnings of its summary identify a boundary search with a valid verdict.
+const BOUNDARY_SUMMARIES: [&str; 3] = ["SAFE from ", "The largest safe ", "The smallest safe "];
 /// A larger results file is not summarized.
 const MAX_BYTES: u64 = 16 << 20;
 /// How far from the end of a history its last event is looked for.
@@ -54,7 +57,8 @@ impl Details {
         });
         // The picture identifies a merged matrix, and one of version 0.2.
         let (is_matrix, is_shard) = (path.join("matrix.svg").exists(), run.has_scenario && path.join(SUMMARY).exists());
-        Details { is_partial: details.is_partial || is_matrix || is_shard, ..details }
+        let is_boundary = BOUNDARY_SUMMARIES.iter().any(|start| details.summary.starts_with(start));
+        Details { is_partial: details.is_partial || is_matrix || is_boundary || is_shard, ..details }
     }
 }
 
@@ -135,7 +139,7 @@ fn merged(directory: &Path) -> Option<Details> {
     let Summary { summary, hunt, entries, .. } = serde_json::from_str(&read(directory, SUMMARY)?).ok()?;
     let (seconds, only_failures) = (hunt.as_ref().and_then(|hunt| hunt.elapsed_s), hunt.is_some());
     let findings = hunt.into_iter().flat_map(|hunt| hunt.findings).map(Check::from);
-    let entry = |Entry { name, verdict, words, .. }| Check { name, verdict, summary: words };
+    let entry = |Entry { name, verdict, summary, .. }| Check { name, verdict, summary };
     let checks = findings.chain(entries.into_iter().flatten().map(entry)).collect();
     Some(Details { summary, seconds, checks, only_failures, ..Details::default() })
 }
@@ -146,7 +150,8 @@ struct Entry {
     name: String,
     verdict: Verdict,
     outcome: String,
-    words: String,
+    #[serde(rename = "words")]
+    summary: String,
     seconds: f64,
 }
 
@@ -156,11 +161,11 @@ pub(crate) fn suite_entries(journal: &str) -> Vec<ListedRun> {
         .lines()
         // A crash can cut off the last line.
         .filter_map(|line| serde_json::from_str(line).ok())
-        .map(|Entry { name, verdict, outcome, words, seconds }| ListedRun {
+        .map(|Entry { name, verdict, outcome, summary, seconds }| ListedRun {
             name,
             verdict,
             outcome,
-            summary: words,
+            summary,
             seconds,
             page: String::new(),
         })
@@ -172,8 +177,8 @@ fn suite(directory: &Path) -> Option<Details> {
     let passed = entries.iter().filter(|entry| entry.verdict == Verdict::Valid).count();
     let check = |ListedRun { name, verdict, summary, .. }| Check { name, verdict, summary };
     Some(Details {
-        summary: format!("{passed} of {} scenarios passed.", entries.len()),
-        seconds: Some(entries.iter().map(|entry| entry.seconds).sum()),
+        summary: format!("{passed} of {} passed.", text::count(entries.len(), "scenario")),
+        seconds: Some(total(entries.iter().map(|entry| entry.seconds))),
         checks: entries.into_iter().map(check).collect(),
         ..Details::default()
     })

@@ -4,10 +4,9 @@
 
 use std::path::Path;
 
-use duress_artifacts::{html, messages};
-use duress_checker_api::{Tally, Verdict, combine};
-use duress_engine::simulation::trace;
-use duress_engine::{Engine, RunDir, check, program, scenario};
+use duress_artifacts::html;
+use duress_checker_api::{Tally, Verdict, combine, text};
+use duress_engine::{Engine, Failure, RunDir, program, scenario};
 use duress_report::html::{Finding, HtmlReport};
 use duress_report::text::shell_path;
 use serde::Deserialize;
@@ -26,7 +25,7 @@ pub(crate) fn is_available(store: &RunStore, scenario: &str, time: &str) -> bool
 }
 
 /// The page, or why it cannot be rendered.
-pub(crate) fn render(engine: &Engine, store: &RunStore, scenario: &str, time: &str) -> Result<String, String> {
+pub(crate) fn render(engine: &Engine, store: &RunStore, scenario: &str, time: &str) -> Result<String, Failure> {
     // `RunStore::file` follows no links.
     let file = |name| store.file(scenario, time, name);
     if let Some(journal) = file("suite.jsonl") {
@@ -35,29 +34,23 @@ pub(crate) fn render(engine: &Engine, store: &RunStore, scenario: &str, time: &s
     if let Some(summary) = file(SUMMARY) {
         return merged(scenario, &summary);
     }
-    let folder = file("scenario.yaml").and_then(|_| store.run(scenario, time)).ok_or("scenario.yaml is missing")?;
-    let directory = RunDir::open(&folder).map_err(|error| error.to_string())?;
+    let folder = file("scenario.yaml")
+        .and_then(|_| store.run(scenario, time))
+        .ok_or_else(|| Failure::Usage("scenario.yaml is missing".into()))?;
+    let directory = RunDir::open(&folder).map_err(|error| unreadable(&folder, &error))?;
     match (file("hunt.json").or_else(|| file("validate.json")), file("history.jsonl")) {
         (Some(results), _) => hunt(engine, &directory, &results),
-        (None, Some(_)) => run(engine, &directory),
-        (None, None) => Err("history.jsonl is missing".into()),
+        (None, Some(_)) => html::recorded_run(engine, &directory).map(|(page, _)| page),
+        (None, None) => Err(Failure::Usage("history.jsonl is missing".into())),
     }
 }
 
-fn read(file: &Path) -> Result<String, String> {
-    std::fs::read_to_string(file).map_err(|error| format!("{}: {error}", file.display()))
+fn unreadable(path: &Path, error: &dyn std::error::Error) -> Failure {
+    Failure::Usage(format!("{}: {error}", path.display()))
 }
 
-fn run(engine: &Engine, directory: &RunDir) -> Result<String, String> {
-    let scenario = scenario::stored(engine, directory).map_err(|failure| failure.to_string())?;
-    let checked =
-        check::recorded(directory).map_err(|failure| failure.to_string())?.ok_or("results.json is unreadable")?;
-    let case = directory.is_simulated().then(|| trace::case(engine, &scenario)).flatten();
-    let diagram = case.map(|case| messages::violation_diagram(engine, &checked, &case)).unwrap_or_default();
-    let backend = if directory.has_virtual_time() { " --backend sim" } else { "" };
-    let rerun_command = format!("{} run {}{backend}", program::name(), shell_path(&directory.scenario()));
-    let page = html::render_report(engine, &checked, directory, &scenario, rerun_command, diagram);
-    if page.is_empty() { Err("history.jsonl is malformed".into()) } else { Ok(page) }
+fn read(file: &Path) -> Result<String, Failure> {
+    std::fs::read_to_string(file).map_err(|error| unreadable(file, &error))
 }
 
 /// The fields of `hunt.json` that every version wrote, or those of `validate.json`.
@@ -74,23 +67,23 @@ struct Hunt {
 struct HuntFinding {
     property: String,
     summary: String,
-    story: Vec<String>,
+    #[serde(rename = "story")]
+    counterexample: Vec<String>,
 }
 
-fn hunt(engine: &Engine, directory: &RunDir, results: &Path) -> Result<String, String> {
-    let scenario = scenario::stored(engine, directory).map_err(|failure| failure.to_string())?;
-    let hunt: Hunt =
-        serde_json::from_str(&read(results)?).map_err(|error| format!("{}: {error}", results.display()))?;
+fn hunt(engine: &Engine, directory: &RunDir, results: &Path) -> Result<String, Failure> {
+    let scenario = scenario::stored(engine, directory)?;
+    let hunt: Hunt = serde_json::from_str(&read(results)?).map_err(|error| unreadable(results, &error))?;
     let verdict = match (hunt.findings.first(), hunt.verdict) {
         (Some(first), _) => format!("INVALID: {}", first.summary),
         (None, Verdict::Valid) => "VALID: no violation found.".into(),
         (None, _) => "UNKNOWN: the hunt has no verdict.".into(),
     };
-    let finding = |HuntFinding { property, summary, story }| {
+    let finding = |HuntFinding { property, summary, counterexample }| {
         let repro = directory.path().join(format!("{property}.repro.yaml"));
         let replay =
             if repro.is_file() { format!("{} replay {}", program::name(), shell_path(&repro)) } else { String::new() };
-        Finding { property, summary, counterexample: story, replay, ..Finding::default() }
+        Finding { property, summary, counterexample, replay, ..Finding::default() }
     };
     let page = HtmlReport {
         name: &scenario.name,
@@ -104,13 +97,13 @@ fn hunt(engine: &Engine, directory: &RunDir, results: &Path) -> Result<String, S
     Ok(page.html())
 }
 
-fn merged(name: &str, file: &Path) -> Result<String, String> {
+fn merged(name: &str, file: &Path) -> Result<String, Failure> {
     let Summary { verdict, headline, summary, .. } =
-        serde_json::from_str(&read(file)?).map_err(|error| format!("{}: {error}", file.display()))?;
+        serde_json::from_str(&read(file)?).map_err(|error| unreadable(file, &error))?;
     Ok(HtmlReport { name, verdict: headline, outcome: Some(verdict), subject: summary, ..HtmlReport::default() }.html())
 }
 
-fn suite(name: &str, journal: &Path) -> Result<String, String> {
+fn suite(name: &str, journal: &Path) -> Result<String, Failure> {
     let listed = suite_entries(&read(journal)?);
     let expected = listed.iter().filter(|entry| entry.verdict == Verdict::Valid).count();
     // The stored verdict also covers the entries whose lines are damaged.
@@ -121,8 +114,8 @@ fn suite(name: &str, journal: &Path) -> Result<String, String> {
     let verdicts = listed.iter().map(|entry| entry.verdict).chain([stored.unwrap_or(Verdict::Unknown)]);
     let outcome = Some(combine(verdicts.map(|verdict| Tally::of(verdict, None))).verdict);
     let verdict = format!(
-        "{expected} of {} scenarios passed{}",
-        listed.len(),
+        "{expected} of {} passed{}",
+        text::count(listed.len(), "scenario"),
         if finished { "" } else { "; the suite is unfinished" }
     );
     Ok(HtmlReport { name, verdict, outcome, listed, ..HtmlReport::default() }.html())

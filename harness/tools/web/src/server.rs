@@ -83,7 +83,8 @@ async fn enforce_retention(engine: Engine, store: RunStore, limits: RetentionLim
         match tokio::task::spawn_blocking(move || limits.apply(&task_engine, &store)).await {
             Ok((0, _)) | Err(_) => {}
             Ok((runs, bytes)) => {
-                engine.warn(&format!("removed {runs} runs, {:.1} MiB", bytes as f64 / f64::from(1 << 20)))
+                let runs = duress_checker_api::text::count(runs, "run");
+                engine.warn(&format!("removed {runs}, {:.1} MiB", bytes as f64 / f64::from(1 << 20)))
             }
         }
     }

@@ -117,7 +117,7 @@ fn a_drill_becomes_a_scenario() {
     std::fs::write(operator.0.path().join("drill.yaml"), recording.stdout).unwrap();
     let down = operator.succeed(&["down", "-v"]);
     operator.assert_verdict("paxos-register", "linearizable", "valid");
-    assert!(down.contains("the end of partition"), "{down}");
+    assert!(down.contains("the end of partition") && down.trim_end().ends_with("report.html"), "{down}");
     assert!(!last.wait().unwrap().success());
     assert!(operator.succeed(&["ps"]).contains("no clusters"));
     let again = operator.succeed(&["run", "drill.yaml", "--backend", "sim", "-v"]);

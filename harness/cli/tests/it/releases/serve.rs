@@ -119,8 +119,10 @@ fn a_matrix_or_a_boundary_search_resolves_no_failure() {
     std::fs::write(store(2, "valid", "").join("matrix.svg"), "").unwrap();
     let survey = r#"{"verdict": "valid", "survey": true, "findings": []}"#;
     std::fs::write(store(3, "valid", "").join("validate.json"), survey).unwrap();
+    let old = r#"{"verdict": "valid", "summary": "The largest safe lease is 1s; 2s is unsafe.", "findings": []}"#;
+    std::fs::write(store(4, "valid", "").join("validate.json"), old).unwrap();
     let server = Server::start(&sample, "store");
     server.shows("/trends", "1 new");
-    store(4, "valid", "");
+    store(5, "valid", "");
     server.shows("/trends", "1 resolved");
 }

@@ -1,6 +1,5 @@
 //! `duress validate FILE` for a database's own configuration file. The parsers and rules are in [`duress_configs`].
 
-mod render;
 mod run;
 mod run_report;
 
@@ -12,9 +11,9 @@ use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use duress_configs::{Analysis, Guarantee, Product};
 use duress_engine::{Failure, files, program};
 use duress_report::text::shell_path;
+use duress_validate::config_file::{ConfigAssessment, printable};
 use duress_validate::guarantees::Check;
 
-use self::render::ConfigAssessment;
 use super::ValidateArgs;
 use super::real::BackendArgs;
 use crate::args::ScenarioArgs;
@@ -99,17 +98,17 @@ fn analyze(path: &Path, product: Option<Product>) -> Result<Option<Analysis>, Fa
     let contents = files::read(path)?;
     let product = product.or_else(|| duress_configs::detect(path, &contents));
     let analysis = product.map(|product| duress_configs::analyze(product, path, &contents)).transpose();
-    analysis.map_err(|error| Failure::Usage(render::printable(&error.to_string())))
+    analysis.map_err(|error| Failure::Usage(printable(&error.to_string())))
 }
 
 /// The current command with `--run`.
 fn run_command(args: &ValidateArgs) -> String {
     let FileArgs { guarantee, product, companion, .. } = &args.file;
-    let mut words = vec![format!("{} validate --run", program::name())];
-    words.extend(args.scenario_args.scenario.iter().chain(companion).map(|file| shell_path(file)));
-    words.extend(product.map(|product| format!("--product {}", product.id())));
-    words.extend((!guarantee.is_empty()).then(|| format!("--guarantee {}", guarantee.join(","))));
-    words.join(" ")
+    let mut arguments = vec![format!("{} validate --run", program::name())];
+    arguments.extend(args.scenario_args.scenario.iter().chain(companion).map(|file| shell_path(file)));
+    arguments.extend(product.map(|product| format!("--product {}", product.id())));
+    arguments.extend((!guarantee.is_empty()).then(|| format!("--guarantee {}", guarantee.join(","))));
+    arguments.join(" ")
 }
 
 /// Extends the error for a file that is neither a scenario nor a recognized configuration file.
@@ -145,8 +144,8 @@ fn refuse_scenario_options(args: &ValidateArgs, path: &Path, product: Product) -
         backend: BackendArgs { backend, jobs },
         matrix,
         minimize,
-        promise,
-        needs,
+        objectives,
+        dependencies,
         file,
         shard,
         // Requires `--shard`.
@@ -189,8 +188,8 @@ fn refuse_scenario_options(args: &ValidateArgs, path: &Path, product: Product) -
         ("--backend", backend.is_some(), backend.as_deref() == Some(run::BACKEND)),
         ("--matrix", matrix.is_some(), false),
         ("--minimize", minimize.is_some(), false),
-        ("--slo", !promise.is_empty(), false),
-        ("--dependency", !needs.is_empty(), false),
+        ("--slo", !objectives.is_empty(), false),
+        ("--dependency", !dependencies.is_empty(), false),
     ];
     let refused = options.into_iter().filter(|(_, given, accepted)| *given && !(file.run && *accepted));
     let (ignored, names): (Vec<&str>, Vec<&str>) =

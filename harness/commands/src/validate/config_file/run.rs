@@ -9,9 +9,9 @@ use duress_configs::Analysis;
 use duress_configs::sandbox::{self, DeployError, Programs};
 use duress_engine::{Failure, RunDir, real, scenario};
 use duress_scenario::Options;
+use duress_validate::config_file::{ConfigAssessment, printable};
 use duress_validate::guarantees::{Check, TestPlan};
 
-use super::render::{ConfigAssessment, printable};
 use super::run_report::{RunReport, deployment_text};
 use crate::frontend::engine;
 use crate::validate::ValidateArgs;

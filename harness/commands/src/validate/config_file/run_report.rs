@@ -4,18 +4,18 @@ use std::fmt::Write;
 use std::path::Path;
 
 use duress_artifacts::ci::relative_path;
-use duress_checker_api::{Results, Verdict, text};
+use duress_checker_api::{Results, Tally, Verdict, text};
 use duress_configs::sandbox::{Deployment, Override};
 use duress_configs::{Analysis, Finding, Impact};
 use duress_engine::RunDir;
 use duress_report::ci::{CiCheck, CiRun};
 use duress_report::html::HtmlReport;
 use duress_report::terminal;
+use duress_validate::config_file::{printable, safety_name, sentence};
 use duress_validate::guarantees::{CheckResult, Counterexample, Status, TestResults};
 use tabled::builder::Builder;
 
-use super::render::{class_of, printable, safety_name, sentence};
-use crate::validate::real::{counterexample_text, listed_run, rerun_command, unknown_runs_text};
+use crate::validate::real::{counterexample_text, rerun_command, unknown_runs_text};
 use crate::{console, json};
 
 /// The limit on the overrides that the text lists. JSON has all of them.
@@ -205,7 +205,7 @@ impl RunReport<'_> {
             verdict: self.summary(),
             outcome: Some(self.results.verdict()),
             subject: format!("{}: {}", self.path.display(), self.deployment.description),
-            listed: self.results.runs.iter().map(|run| listed_run(run, directory)).collect(),
+            listed: self.results.runs.iter().map(|run| run.listed(directory)).collect(),
             facts: results.chain(overrides).collect(),
             ..HtmlReport::default()
         }
@@ -230,7 +230,8 @@ impl RunReport<'_> {
         for result in self.results.checks.iter().filter(|result| result.required) {
             let (verdict, [name, _, summary, ..]) = (result.status.verdict(), row(result));
             let explanation = result.causes.iter().map(finding_text).chain(counterexample_lines(result)).collect();
-            let check = CiCheck { name, verdict, class: class_of(verdict), summary, explanation };
+            let check =
+                CiCheck { name, verdict, class: Tally::of(verdict, None).conclusion().class, summary, explanation };
             reports.push(report(check, result.causes.first(), result.counterexample.as_ref()));
         }
         for other in &self.results.other_violations {

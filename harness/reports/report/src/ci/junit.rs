@@ -8,6 +8,7 @@ use quick_xml::{ElementWriter, Writer};
 
 use super::{CiCheck, CiRun, outcome_name};
 use crate::markup::sanitize;
+use crate::text::total;
 
 /// Renders the runs as JUnit XML.
 pub fn junit(all: &[CiRun]) -> String {
@@ -29,7 +30,7 @@ fn element<'x>(xml: &'x mut Xml, name: &'static str, attributes: &[(&str, &str)]
 fn totals(runs: &[CiRun]) -> [String; 4] {
     let cases = || runs.iter().flat_map(|run| &run.checks);
     let count = |verdict| cases().filter(|case| case.verdict == verdict).count().to_string();
-    let seconds: f64 = runs.iter().map(|run| run.seconds).sum();
+    let seconds = total(runs.iter().map(|run| run.seconds));
     [cases().count().to_string(), count(Verdict::Invalid), count(Verdict::Unknown), format!("{seconds:.3}")]
 }
 

@@ -3,6 +3,7 @@
 use std::fmt::Write;
 
 use duress_checker_api::Verdict;
+use duress_checker_api::text::{count, pluralize};
 
 use super::{CiRun, outcome_name};
 use crate::text::markdown as escaped;
@@ -37,7 +38,12 @@ pub fn markdown(all: &[CiRun]) -> String {
         }
         let part = render_run(run);
         if text.len() + part.len() > MAX_BYTES {
-            let _ = writeln!(text, "{} more runs are omitted; see their HTML reports.", sorted.len() - at);
+            let _ = writeln!(
+                text,
+                "{} {} omitted; see the HTML reports.",
+                count(sorted.len() - at, "more run"),
+                pluralize(sorted.len() - at, "is", "are")
+            );
             break;
         }
         text.push_str(&part);

@@ -56,6 +56,11 @@ pub struct CiCheck {
 }
 
 impl CiCheck {
+    /// A check without an explanation.
+    pub fn new(name: &str, verdict: Verdict, class: Option<Class>, summary: &str) -> CiCheck {
+        CiCheck { name: name.into(), verdict, class, summary: summary.into(), explanation: Vec::new() }
+    }
+
     /// Whether code hosts show the check as an error rather than a warning.
     fn is_error(&self) -> bool {
         self.verdict == Verdict::Invalid || self.class == Some(Class::Bug)

@@ -28,7 +28,7 @@ pub(super) fn checks(results: &Results, run: Option<&Run<'_>>, featured: Option<
                     @if !report.figures.is_empty() {
                         details {
                             summary { "Metrics" }
-                            table { @for (name, value) in &report.figures { tr { th { (name) } td { (value) } } } }
+                            table { @for (name, value) in crate::order::metrics(report) { tr { th { (name) } td { (value) } } } }
                         }
                     }
                 }
@@ -47,7 +47,7 @@ pub(super) fn featured_tables(results: &Results) -> Markup {
 pub(super) fn diagrams(report: &Report, run: Option<&Run<'_>>) -> Markup {
     html! {
         (intervals::bars(&report.bars))
-        @if let Some(run) = run { (operations::figure(report, run)) }
+        @if let Some(run) = run { (operations::diagram(report, run)) }
         @if let Some(drawing) = &report.drawing { (graph::svg(drawing)) }
     }
 }
@@ -118,7 +118,7 @@ fn table(table: &Table) -> Markup {
         div.picture {
             table {
                 tr { @for column in &table.columns { th { (column) } } }
-                @for row in &table.rows { tr { @for cell in row { td { (cell) } } } }
+                @for row in crate::order::rows(table) { tr { @for cell in row { td { (cell) } } } }
             }
         }
     }

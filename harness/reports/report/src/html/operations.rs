@@ -24,7 +24,7 @@ const WIDTH: usize = 960;
 const MAX_FAULTS: usize = 4;
 
 /// The diagram of a report's counterexample. Empty if the report cites no operations.
-pub(super) fn figure(report: &Report, run: &Run<'_>) -> Markup {
+pub(super) fn diagram(report: &Report, run: &Run<'_>) -> Markup {
     let timeline = Timeline::new(&run.operations, run.conventions, &report.core);
     if timeline.rows.is_empty() {
         return Markup::default();

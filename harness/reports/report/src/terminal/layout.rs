@@ -112,7 +112,7 @@ pub(crate) fn push_table(text: &mut String, table: &Table, options: Options) {
     }
     let mut builder = Builder::default();
     builder.push_record(&table.columns);
-    for row in &table.rows {
+    for row in crate::order::rows(table) {
         builder.push_record(row);
     }
     let _ = writeln!(text, "\n{}\n{}", table.title, rendered(builder, options));

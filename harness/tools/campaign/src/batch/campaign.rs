@@ -4,11 +4,11 @@ use std::hash::{BuildHasher, RandomState};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use crate::shards::{Inputs, Shard};
 use duress_engine::{Failure, files};
 use serde::{Deserialize, Serialize};
 
 use crate::batch::job::{BatchEngine, EngineKind, Reply};
+use crate::shards::{Inputs, Merged, Shard};
 
 const RECORD: &str = "campaign.json";
 const VERSION: u32 = 1;
@@ -49,7 +49,7 @@ impl Record {
     }
 
     /// The reason why this job cannot continue from the results of an `earlier` one.
-    pub fn difference(&self, earlier: &Record) -> Option<String> {
+    pub(super) fn difference(&self, earlier: &Record) -> Option<String> {
         if (&self.command, self.shards) != (&earlier.command, earlier.shards) {
             return Some("another command or number of shards".into());
         }
@@ -133,8 +133,20 @@ impl Campaign {
     }
 
     /// The result files so far.
-    pub fn result_files(&self) -> Result<Vec<PathBuf>, Failure> {
+    pub(super) fn result_files(&self) -> Result<Vec<PathBuf>, Failure> {
         if exists(&self.shards())? { crate::shards::result_files(&self.shards()) } else { Ok(Vec::new()) }
+    }
+
+    /// Merges the results so far. `None` if there are none.
+    pub fn collect(&self, record: &Record) -> Result<Option<Merged>, Failure> {
+        let files = self.result_files()?;
+        let Some(first) = files.first() else { return Ok(None) };
+        let merged = crate::shards::merge(&files)?;
+        if merged.count != record.shards {
+            let (file, count, expected) = (first.display(), merged.count, record.shards);
+            return Err(Failure::Usage(format!("{file}: one of {count} shards, but the campaign has {expected}")));
+        }
+        Ok(Some(merged))
     }
 
     /// Records a job and submits it. Returns the engine's reply.
@@ -181,6 +193,14 @@ fn exists(path: &Path) -> Result<bool, Failure> {
 }
 
 impl Record {
+    /// Fails while the job has active tasks, which would write to the same files as those of a new job.
+    pub fn require_ended(&self, engine: &dyn BatchEngine) -> Result<(), Failure> {
+        match engine.queue(&self.job, self.shards)?.active.is_empty() {
+            true => Ok(()),
+            false => Err(Failure::Usage(format!("job {} is still active; wait for it, or cancel it first", self.job))),
+        }
+    }
+
     /// Waits until the job has no active tasks, and returns whether that happened within `limit`. A busy or restarting
     /// engine fails some queries, so `warn` receives the first failure of a series and the wait continues.
     pub fn wait(&self, engine: &dyn BatchEngine, limit: Duration, warn: &dyn Fn(&Failure)) -> Result<bool, Failure> {

@@ -36,18 +36,24 @@ pub struct SuiteEntry {
 impl SuiteEntry {
     /// Describes the entry for CI reports. CI systems upload attachments, so a result file cannot name any.
     pub fn ci_report(&self) -> CiRun {
-        let EntryResult { name, verdict, class, words, seconds, seed, story, again, .. } = self.result.clone();
-        let check =
-            CiCheck { name: self.check.clone(), verdict, class, summary: words.clone(), explanation: story.clone() };
+        let EntryResult { name, verdict, class, summary, seconds, seed, counterexample, rerun, .. } =
+            self.result.clone();
+        let check = CiCheck {
+            name: self.check.clone(),
+            verdict,
+            class,
+            summary: summary.clone(),
+            explanation: counterexample.clone(),
+        };
         CiRun {
             name,
             file: self.file.clone(),
             line: self.line,
             seed,
-            summary: words,
+            summary,
             checks: vec![check],
-            counterexample: story,
-            replay: again,
+            counterexample,
+            replay: rerun,
             attachments: Vec::new(),
             seconds,
         }

@@ -54,7 +54,7 @@ impl From<&Matrix> for ValidateOutput {
                 change_ms: costs.write_ms,
                 longest_outage_ms: costs.outage_ms,
             }),
-            trial: cell.result.as_ref().ok().map(|(trial, _)| trial.into()),
+            trial: cell.trial().map(TrialRow::from),
         };
         let details = ValidateDetails { cells: Some(matrix.cells.iter().map(row).collect()), ..Default::default() };
         ValidateOutput::new(matrix.safety(), matrix.summary(), details)

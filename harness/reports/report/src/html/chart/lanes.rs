@@ -59,7 +59,7 @@ impl Lanes {
         };
         // Group lanes by host.
         let mut order: Vec<usize> = (0..lanes.len()).collect();
-        order.sort_by_cached_key(|lane| (lanes[*lane].0, busiest(*lane)));
+        order.sort_by_cached_key(|lane| (lanes[*lane].0.map(|host| crate::order::name_key(host)), busiest(*lane)));
         let mut position = vec![0; lanes.len()];
         order.iter().enumerate().for_each(|(to, from)| position[*from] = to as u32);
         by_process.values_mut().for_each(|lane| *lane = position[*lane as usize]);

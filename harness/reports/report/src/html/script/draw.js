@@ -12,8 +12,8 @@ const makeTracks = () => {
     operationTrack(),
     throughputTrack(),
     ...data.latencies.series.map((series, index) => latencyTrack(series, index, scale)),
-    Object.keys(data.rates.nodes).length && countTrack('Successes by node', data.rates, (count) => `completed ${count} operations`),
-    data.syncs && countTrack('Disk syncs', data.syncs, (count) => `synced ${count} times`),
+    Object.keys(data.rates.nodes).length && countTrack('Successes by node', data.rates, (count) => `completed ${counted(count, 'operation')}`),
+    data.syncs && countTrack('Disk syncs', data.syncs, (count) => `synced ${counted(count, 'time')}`),
     Object.keys(data.clocks).length && clockTrack(),
   ].filter(Boolean);
   let top = 34;

@@ -107,7 +107,7 @@ const latencyTrack = ({ name, p50, p99, slowest }, index, scale) => {
 
 const clockTrack = () => {
   const COLOURS = ['lead', 'ok', 'info', 'bad', 'ink'];
-  const clocks = Object.entries(data.clocks).map(([label, points], i) => (
+  const clocks = byName(Object.entries(data.clocks)).map(([label, points], i) => (
     { label, points, colour: COLOURS[i % COLOURS.length], dash: i < COLOURS.length ? [] : [4, 3] }
   ));
   const offsets = clocks.flatMap(({ points }) => points.map(([, ms]) => ms));

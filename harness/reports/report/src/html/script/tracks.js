@@ -52,7 +52,7 @@ for (const item of data.faults) {
     pairs.get(name).push({ item, back });
   }
 }
-const links = [...pairs].sort(([a], [b]) => a.localeCompare(b, undefined, { numeric: true }));
+const links = byName(pairs);
 const LINKS = 36;
 if (links.length > LINKS) data.omitted.push(`${links.splice(LINKS).length} more affected links`);
 const linkTrack = () => ({
@@ -79,7 +79,7 @@ const linkTrack = () => ({
 });
 
 const roleTrack = () => {
-  const nodes = Object.entries(data.roles);
+  const nodes = byName(Object.entries(data.roles));
   return {
     legend: [{ label: 'acts as leader', colour: 'lead', shape: 'box' }, { label: 'other role', colour: 'line' }],
     name: 'Node roles', height: nodes.length * 18, labels: nodes.map(([node]) => node),
@@ -106,7 +106,7 @@ const roleTrack = () => {
 
 // Event rates per node.
 const countTrack = (name, { width: step, nodes: byNode }, label) => {
-  const nodes = Object.entries(byNode);
+  const nodes = byName(Object.entries(byNode));
   const max = nodes.reduce((all, [, counts]) => counts.reduce((max, count) => Math.max(max, count), all), 1);
   return {
     name, height: nodes.length * 16, labels: nodes.map(([node]) => node), step: 16,

@@ -7,6 +7,9 @@ const hint = document.getElementById('hint');
 const selection = document.getElementById('selection');
 const ops = data.operations;
 const OUTCOMES = ['ok', 'fail', 'info'];
+const counted = (n, noun) => `${n} ${noun}${n === 1 ? '' : 's'}`;
+// Sorts pairs by their names, with n2 before n10.
+const byName = (pairs) => [...pairs].sort(([a], [b]) => a.localeCompare(b, 'en', { numeric: true }));
 
 // The visible time range in µs, and the selection.
 const view = { from: 0, to: data.end, found: [], at: -1, anomaly: -1, marked: new Set(), query: '' };

@@ -42,7 +42,7 @@ pub fn matrix(
 }
 
 fn stored(cell: &Cell) -> CellResult {
-    let trial = cell.result.as_ref().ok().map(|(trial, _)| trial);
+    let trial = cell.trial();
     CellResult {
         label: cell.label().to_owned(),
         summary: cell.summary(),

@@ -24,7 +24,10 @@ pub fn suite(
     if options.resume
         && let Some(Payload::Suite(earlier)) = file.stored()?.map(|state| state.result)
     {
-        let known = |entry: SuiteEntry| (EntryResult { repro: entry.repro, ..entry.result }, entry.fingerprint);
+        let known = |mut entry: SuiteEntry| {
+            entry.result.repro = entry.repro;
+            (entry.result, entry.fingerprint)
+        };
         options.known = earlier.entries.into_values().map(known).collect();
     }
     let names: Vec<String> = suite.names().map(String::from).collect();

@@ -1,31 +1,56 @@
-//! Translates the options of `maelstrom test` to those of `duress run`.
+//! Translates the options of Maelstrom's `test` command to a scenario for the `maelstrom` target.
 
 use std::fmt::Display;
 use std::os::unix::fs::PermissionsExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use duress_checker_api::isolation::{Level, Levels};
-use duress_engine::{Failure, files};
 use duress_fault::{Grudge, Kind, On};
 use duress_health::maelstrom::has_final_reads;
+use duress_scenario::Options;
 use serde_json::json;
 
-use super::args::{JepsenArgs, TestArgs};
-use crate::args::{RunArgs, ScenarioArgs};
+use crate::{Failure, files};
 
 /// The shapes of Jepsen's partition nemesis. All of them separate nodes, and none affects clients or services.
 const GRUDGES: [Grudge; 4] = [Grudge::IsolateOne, Grudge::Halves, Grudge::MajorityMinority, Grudge::MajoritiesRing];
 
-/// Returns the equivalent `duress run`, and a note on each option that Maelstrom accepts but that has no effect.
-pub(super) fn translate(args: &TestArgs) -> Result<(RunArgs, Vec<String>), Failure> {
+/// The options of a test. Latencies are in milliseconds, and all other times in seconds.
+#[expect(missing_docs, reason = "each field is the Maelstrom option of the same name")]
+pub struct TestOptions {
+    pub workload: String,
+    pub bin: String,
+    pub args: Vec<String>,
+    pub node_count: Option<u16>,
+    pub nodes: Vec<String>,
+    pub node: Vec<String>,
+    pub nodes_file: Option<PathBuf>,
+    pub time_limit: f64,
+    pub rate: f64,
+    pub concurrency: String,
+    pub latency: f64,
+    pub latency_dist: String,
+    pub nemesis: Vec<String>,
+    pub nemesis_interval: f64,
+    pub topology: Option<String>,
+    pub consistency_models: Vec<String>,
+    pub availability: Option<f64>,
+    pub key_count: Option<u64>,
+    pub max_txn_length: Option<u64>,
+    pub max_writes_per_key: Option<u64>,
+    pub log_net_send: bool,
+    pub log_net_recv: bool,
+    pub final_wait: Option<f64>,
+}
+
+/// Returns the equivalent scenario, and a note on each option that Maelstrom accepts but that has no effect.
+pub fn translate(args: &TestOptions) -> Result<(Options, Vec<String>), Failure> {
     let mut translation = Translation { args, set: Vec::new(), notes: Vec::new() };
-    translation.jepsen_options()?;
     let nodes = translation.nodes()?;
     let faults = translation.faults(nodes)?;
     translation.target(&faults)?;
     let workload = translation.workload()?;
-    let Translation { mut set, notes, .. } = translation;
-    set.extend(args.set.iter().cloned());
+    let Translation { set, notes, .. } = translation;
     let clients = match args.concurrency.strip_suffix('n') {
         Some(each) => each.parse::<usize>().map(|each| each.saturating_mul(nodes)),
         None => args.concurrency.parse(),
@@ -33,34 +58,22 @@ pub(super) fn translate(args: &TestArgs) -> Result<(RunArgs, Vec<String>), Failu
     let clients = clients.map_err(|_| {
         Failure::Usage(format!("--concurrency {}: expected a number, or one per node such as 4n", args.concurrency))
     })?;
-    let run = RunArgs {
-        scenario_args: ScenarioArgs {
-            scenario: None,
-            target: Some("maelstrom".into()),
-            bug: None,
-            set,
-            workload: Some(workload.into()),
-            faults: faults.is_empty().then(|| vec!["none".into()]),
-            checkers: None,
-            nodes: Some(nodes.to_string()),
-            concurrency: Some(clients.to_string()),
-            rate: (args.rate > 0.0).then(|| args.rate.to_string()),
-            seed: args.seed,
-            out: args.out.clone(),
-            json: args.json,
-        },
+    let options = Options {
+        target: Some("maelstrom".into()),
+        workload: Some(workload.into()),
+        faults: faults.is_empty().then(|| "none".into()),
         time: Some(format!("{}s", args.time_limit)),
-        world: args.backend.clone(),
-        stop_on_violation: false,
-        pcap: args.pcap,
-        perfetto: None,
-        reports: args.reports.clone(),
+        nodes: Some(nodes.to_string()),
+        concurrency: Some(clients.to_string()),
+        rate: (args.rate > 0.0).then(|| args.rate.to_string()),
+        set,
+        ..Options::default()
     };
-    Ok((run, notes))
+    Ok((options, notes))
 }
 
 struct Translation<'a> {
-    args: &'a TestArgs,
+    args: &'a TestOptions,
     /// `--set` assignments.
     set: Vec<String>,
     notes: Vec<String>,
@@ -77,30 +90,9 @@ impl Translation<'_> {
         self.notes.extend(given.map(|(flag, _)| format!("{flag} has no effect {reason}")));
     }
 
-    fn jepsen_options(&mut self) -> Result<(), Failure> {
-        let JepsenArgs { username, password, ssh_private_key, .. } = &self.args.jepsen;
-        if self.args.jepsen.leave_db_running {
-            return Err(Failure::Usage(
-                "--leave-db-running is not supported; `duress up` keeps a cluster running".into(),
-            ));
-        }
-        if self.args.jepsen.logging_json {
-            return Err(Failure::Usage("--logging-json is not supported; --json prints the results as JSON".into()));
-        }
-        let ssh = [
-            ("--username", username.is_some()),
-            ("--password", password.is_some()),
-            ("--ssh-private-key", ssh_private_key.is_some()),
-            ("--strict-host-key-checking", self.args.jepsen.strict_host_key_checking),
-            ("--no-ssh", self.args.jepsen.no_ssh),
-        ];
-        self.no_effect(&ssh, "because nodes run locally");
-        Ok(())
-    }
-
     /// Sets the node ids, and returns the number of nodes.
     fn nodes(&mut self) -> Result<usize, Failure> {
-        let TestArgs { node_count, nodes, node, nodes_file, .. } = self.args;
+        let TestOptions { node_count, nodes, node, nodes_file, .. } = self.args;
         if let Some(count) = node_count {
             let flags =
                 [("--nodes", !nodes.is_empty()), ("--node", !node.is_empty()), ("--nodes-file", nodes_file.is_some())];
@@ -294,6 +286,3 @@ fn command(bin: &str, args: &[String]) -> Result<Vec<String>, Failure> {
     };
     std::iter::once(Ok(program)).chain(args.iter().enumerate().map(argument)).collect()
 }
-
-#[cfg(test)]
-mod tests;

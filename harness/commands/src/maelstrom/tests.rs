@@ -2,7 +2,8 @@
 
 use clap::Parser;
 
-use super::*;
+use super::args::TestArgs;
+use crate::args::RunArgs;
 
 #[derive(Parser)]
 struct Line {
@@ -12,7 +13,7 @@ struct Line {
 
 fn translated(options: &str) -> Option<(RunArgs, Vec<String>)> {
     let line = Line::try_parse_from(["test", "--bin", "sh"].into_iter().chain(options.split_whitespace())).ok()?;
-    translate(&line.args).ok()
+    line.args.translate().ok()
 }
 
 #[test]

@@ -1,28 +1,30 @@
-//! Renders the analysis of a configuration file as text, as JSON and for CI reports.
+//! The verdict of the static rules on a configuration file, as text, as JSON and for CI reports.
 
 use std::path::Path;
 
 use duress_artifacts::ci::relative_path;
-use duress_checker_api::{Class, Verdict};
+use duress_checker_api::{Tally, Verdict, text};
 use duress_configs::{Analysis, Finding, Guarantee, Impact, Setting, Status};
 use duress_report::ci::{CiCheck, CiRun};
 
-use crate::json;
+use crate::output::config_file::{GuaranteeRow, SettingRow};
+use crate::output::{RuleRow, ValidateDetails, ValidateOutput};
 
 /// The limit on the unexamined settings that the text lists. JSON has all of them.
 const MAX_LISTED_SETTINGS: usize = 200;
 
 /// An analysis together with the guarantees that decide its verdict.
-pub(super) struct ConfigAssessment<'a> {
+pub struct ConfigAssessment<'a> {
     path: &'a Path,
     analysis: &'a Analysis,
     required: Vec<Guarantee>,
-    pub(super) verdict: Verdict,
+    /// Invalid if the product rejects the file, and otherwise the worst verdict on a required guarantee.
+    pub verdict: Verdict,
 }
 
 impl<'a> ConfigAssessment<'a> {
     /// An empty `selected` stands for the default guarantees.
-    pub(super) fn new(path: &'a Path, analysis: &'a Analysis, selected: &[Guarantee]) -> ConfigAssessment<'a> {
+    pub fn new(path: &'a Path, analysis: &'a Analysis, selected: &[Guarantee]) -> ConfigAssessment<'a> {
         let selected = if selected.is_empty() { &analysis.default_guarantees } else { selected };
         let required: Vec<_> = Guarantee::ALL.into_iter().filter(|guarantee| selected.contains(guarantee)).collect();
         let worst = required.iter().map(|guarantee| analysis.status(*guarantee)).max().unwrap_or(Status::Undetermined);
@@ -88,7 +90,8 @@ impl<'a> ConfigAssessment<'a> {
     /// The limits of the verdict's coverage. Values are left out, because they can be passwords.
     fn coverage(&self) -> Vec<String> {
         let (unexamined, total) = (self.unexamined(), self.analysis.settings.len());
-        let mut lines = vec![format!("Rules examined {} of {total} settings.", total - unexamined.len())];
+        let mut lines =
+            vec![format!("Rules examined {} of {}.", total - unexamined.len(), text::count(total, "setting"))];
         if !unexamined.is_empty() {
             let names: Vec<_> = unexamined.iter().take(MAX_LISTED_SETTINGS).map(|setting| &*setting.name).collect();
             let more = if unexamined.len() > names.len() { ", and more (see --json)" } else { "" };
@@ -98,7 +101,8 @@ impl<'a> ConfigAssessment<'a> {
         lines
     }
 
-    pub(super) fn text(&self) -> String {
+    /// The findings, the coverage and the verdict, for a terminal.
+    pub fn text(&self) -> String {
         let analysis = self.analysis;
         let mut lines = vec![format!("{}: {}", self.path.display(), analysis.product.name())];
         lines.extend(analysis.files.iter().skip(1).map(|file| format!("  also read {}", file.display())));
@@ -113,7 +117,10 @@ impl<'a> ConfigAssessment<'a> {
             lines.extend([&finding.message, &finding.advice].map(|text| format!("  {}", sentence(text))));
         }
         if analysis.omitted_findings > 0 {
-            lines.extend([String::new(), format!("{} more findings are omitted.", analysis.omitted_findings)]);
+            lines.extend([
+                String::new(),
+                format!("Omitted: {}.", text::count(analysis.omitted_findings, "more finding")),
+            ]);
         }
         lines.push(String::new());
         lines.extend(self.coverage());
@@ -127,7 +134,8 @@ impl<'a> ConfigAssessment<'a> {
         lines.iter().map(|line| printable(line) + "\n").collect()
     }
 
-    pub(super) fn json(&self) -> json::ValidateOutput {
+    /// The output of `--json`.
+    pub fn json(&self) -> ValidateOutput {
         let analysis = self.analysis;
         let rule = |finding: &Finding| {
             let (impact, guarantee) = match finding.impact {
@@ -136,7 +144,7 @@ impl<'a> ConfigAssessment<'a> {
                 Impact::Undetermined(guarantee) => ("undetermined", Some(guarantee.id())),
                 Impact::Warning => ("warning", None),
             };
-            json::RuleRow {
+            RuleRow {
                 breaks: self.breaks_verdict(finding),
                 what: finding.message.to_string(),
                 why: finding.advice.to_string(),
@@ -146,22 +154,20 @@ impl<'a> ConfigAssessment<'a> {
                 setting: Some(finding.setting.to_string()),
             }
         };
-        let guarantee = |guarantee: Guarantee| json::GuaranteeRow {
+        let guarantee = |guarantee: Guarantee| GuaranteeRow {
             name: guarantee.id().to_string(),
             statement: guarantee.statement().to_string(),
             status: status_name(analysis.status(guarantee)).to_string(),
             required: self.required.contains(&guarantee),
         };
-        let setting = |setting: &Setting| json::SettingRow {
-            setting: setting.name.to_string(),
-            place: setting.location.to_string(),
-        };
-        json::ValidateOutput {
+        let setting =
+            |setting: &Setting| SettingRow { setting: setting.name.to_string(), place: setting.location.to_string() };
+        ValidateOutput {
             verdict: self.verdict,
             came: safety_name(self.verdict).into(),
             summary: self.summary().to_string(),
             report: None,
-            details: json::ValidateDetails {
+            details: ValidateDetails {
                 product: Some(analysis.product.id().to_string()),
                 files: Some(analysis.files.iter().map(|file| file.to_string_lossy().into_owned()).collect()),
                 guarantees: Some(Guarantee::ALL.map(guarantee).into()),
@@ -176,7 +182,7 @@ impl<'a> ConfigAssessment<'a> {
     }
 
     /// One report for startup and one for each required guarantee, so that each can point at its own line.
-    pub(super) fn ci_reports(&self) -> Vec<CiRun> {
+    pub fn ci_reports(&self) -> Vec<CiRun> {
         let accepted = if self.analysis.rejected() { Verdict::Invalid } else { Verdict::Valid };
         let statement = format!("{} accepts the settings that were checked", self.analysis.product.name());
         let mut reports = vec![self.ci_report("startup", &statement, accepted, &[Impact::Rejected])];
@@ -205,7 +211,7 @@ impl<'a> ConfigAssessment<'a> {
         let steps: Vec<String> = findings.iter().map(describe).collect();
         let summary = printable(&sentence(findings.first().map_or(statement, |finding| &finding.message)));
         let location = findings.first().and_then(|finding| finding.location.as_ref());
-        let class = class_of(verdict);
+        let class = Tally::of(verdict, None).conclusion().class;
         let explanation = steps.iter().cloned().chain(self.coverage().iter().map(|line| printable(line))).collect();
         CiRun {
             name: format!("{} ({name})", relative_path(self.path)),
@@ -219,19 +225,12 @@ impl<'a> ConfigAssessment<'a> {
     }
 }
 
-pub(super) fn safety_name(verdict: Verdict) -> &'static str {
+/// The label of a verdict in JSON.
+pub fn safety_name(verdict: Verdict) -> &'static str {
     match verdict {
         Verdict::Valid => "safe",
         Verdict::Unknown => "unknown",
         Verdict::Invalid => "unsafe",
-    }
-}
-
-pub(super) fn class_of(verdict: Verdict) -> Option<Class> {
-    match verdict {
-        Verdict::Valid => None,
-        Verdict::Unknown => Some(Class::Inconclusive),
-        Verdict::Invalid => Some(Class::Bug),
     }
 }
 
@@ -251,11 +250,12 @@ fn status_name(status: Status) -> &'static str {
     }
 }
 
-pub(super) fn sentence(text: &str) -> String {
+/// Adds a full stop, unless the text is a question.
+pub fn sentence(text: &str) -> String {
     if text.ends_with('?') { text.into() } else { format!("{text}.") }
 }
 
 /// Escapes control characters, so that names and paths from a file cannot control the terminal.
-pub(super) fn printable(text: &str) -> String {
+pub fn printable(text: &str) -> String {
     text.chars().map(|c| if c.is_control() { c.escape_default().to_string() } else { c.to_string() }).collect()
 }

@@ -1,13 +1,14 @@
-//! The picture of a matrix, for `validate` and `merge`.
+//! The picture of a matrix.
 
 use std::fmt::Write;
 
 use duress_report::html::escape;
-use duress_validate::matrix::{Axis, settings_at};
+
+use super::{Axis, settings_at};
 
 /// Draws the matrix as a grid, with the last axis as columns and the others as rows. `labels` has the
 /// result of each combination.
-pub(crate) fn svg(axes: &[Axis], labels: &[&str]) -> String {
+pub fn svg(axes: &[Axis], labels: &[&str]) -> String {
     const CELL_WIDTH: usize = 120;
     const CELL_HEIGHT: usize = 34;
     const LABEL_WIDTH: usize = 260;
