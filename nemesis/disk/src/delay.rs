@@ -1,8 +1,9 @@
 //! The replies that a slow disk holds back.
 
 use std::fmt;
-use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
+
+use parking_lot::{Condvar, Mutex};
 
 /// A queue of delayed replies. Each has a blocked caller, which bounds their number.
 #[derive(Default)]
@@ -30,31 +31,27 @@ impl fmt::Debug for Delays {
 }
 
 impl Delays {
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Calls `send` after `delay`.
     pub(crate) fn hold(&self, delay: Duration, send: impl FnOnce() + Send + 'static) {
-        self.lock().held.push(DelayedReply { since: Instant::now(), delay, send: Box::new(send) });
+        self.state.lock().held.push(DelayedReply { since: Instant::now(), delay, send: Box::new(send) });
         self.changed.notify_one();
     }
 
     /// Shortens the delay of every held reply to at most `limit`: a stall ends when its fault is healed.
     pub(crate) fn shorten(&self, limit: Duration) {
-        self.lock().held.iter_mut().for_each(|held| held.delay = held.delay.min(limit));
+        self.state.lock().held.iter_mut().for_each(|held| held.delay = held.delay.min(limit));
         self.changed.notify_one();
     }
 
     /// Makes [`run`](Self::run) send all held replies and return.
     pub(crate) fn close(&self) {
-        self.lock().closed = true;
+        self.state.lock().closed = true;
         self.changed.notify_one();
     }
 
     /// Sends replies as they become due, until the queue is closed.
     pub(crate) fn run(&self) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         loop {
             let (now, closed) = (Instant::now(), state.closed);
             let due: Vec<DelayedReply> =
@@ -62,13 +59,13 @@ impl Delays {
             if !due.is_empty() {
                 drop(state);
                 due.into_iter().for_each(|held| (held.send)());
-                state = self.lock();
+                state = self.state.lock();
             } else if closed {
                 return;
             } else if let Some(next) = state.held.iter().map(|held| held.since + held.delay).min() {
-                state = self.changed.wait_timeout(state, next - now).unwrap_or_else(PoisonError::into_inner).0;
+                self.changed.wait_until(&mut state, next);
             } else {
-                state = self.changed.wait(state).unwrap_or_else(PoisonError::into_inner);
+                self.changed.wait(&mut state);
             }
         }
     }

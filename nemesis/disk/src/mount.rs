@@ -5,13 +5,14 @@ use std::io;
 use std::os::fd::{AsRawFd, OwnedFd};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError, mpsc};
+use std::sync::{Arc, mpsc};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use duress_core::seed::Seed;
 use nix::errno::Errno;
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
+use parking_lot::Mutex;
 
 use crate::delay::Delays;
 use crate::server::{Server, Shared};
@@ -106,7 +107,7 @@ impl FuseDisk {
     fn spawn(&self, name: &str, work: impl FnOnce() + Send + 'static) -> Result<(), DiskError> {
         let thread = thread::Builder::new().name(name.into()).spawn(work);
         let thread = thread.map_err(|error| self.error("serve a disk over", error))?;
-        self.threads.lock().unwrap_or_else(PoisonError::into_inner).push(thread);
+        self.threads.lock().push(thread);
         Ok(())
     }
 
@@ -291,7 +292,7 @@ impl FuseDisk {
         let Some(volume) = self.shared.lock().take() else { return Ok(()) };
         let unmounted = umount2(&self.directory, MntFlags::MNT_DETACH);
         self.shared.delays.close();
-        let threads = std::mem::take(&mut *self.threads.lock().unwrap_or_else(PoisonError::into_inner));
+        let threads = std::mem::take(&mut *self.threads.lock());
         // The server ends once the last user of the mount is gone. Simulated users are stopped and cannot leave.
         let deadline = Instant::now() + UNMOUNT_TIMEOUT;
         while !volume.is_simulated() && !threads.iter().all(JoinHandle::is_finished) && Instant::now() < deadline {

@@ -4,12 +4,13 @@ use std::fs::{self, File, OpenOptions};
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{LazyLock, Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use duress_deploy_api::Error;
 use duress_deploy_api::disks::DiskProbe;
+use parking_lot::Mutex;
 
 use crate::{PROBE_PREFIX, on_isolated_thread};
 
@@ -74,7 +75,7 @@ impl Prober {
     /// # Errors
     /// If `durable` fails.
     pub fn plant(&self, durable: ReadDurable<'_>) -> Result<Vec<u8>, Error> {
-        let _guard = self.busy.lock().unwrap_or_else(PoisonError::into_inner);
+        let _guard = self.busy.lock();
         self.access(|| {
             let Ok(file) = OpenOptions::new().write(true).open(self.path()) else { return };
             // Errors here come from active faults, and are not what the canary tests.
@@ -105,7 +106,7 @@ impl Prober {
 
     /// Overwrites, syncs, extends and reads the probe file.
     pub fn probe(&self, durable: ReadDurable<'_>) -> DiskProbe {
-        let _guard = self.busy.lock().unwrap_or_else(PoisonError::into_inner);
+        let _guard = self.busy.lock();
         let (path, written) = (self.path(), unique_bytes());
         let mut timer = MinLatency(Duration::MAX);
         let (write, sync, grow) = self.access(|| match OpenOptions::new().write(true).open(&path) {

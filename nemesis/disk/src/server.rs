@@ -6,10 +6,11 @@ use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
 use std::fs::File;
 use std::os::unix::ffi::OsStringExt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use nix::errno::Errno;
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::content::FileContent;
 use crate::delay::Delays;
@@ -29,7 +30,7 @@ pub(crate) struct Shared {
 impl Shared {
     /// Locks the volume. No holder of the lock panics in the middle of a change.
     pub(crate) fn lock(&self) -> MutexGuard<'_, Option<Volume>> {
-        self.volume.lock().unwrap_or_else(PoisonError::into_inner)
+        self.volume.lock()
     }
 }
 

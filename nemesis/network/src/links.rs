@@ -3,8 +3,10 @@
 //! The forwarding thread uses its own copy of the rules, and takes their mutex only when the generation has changed. It
 //! is the only writer of the counters.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use parking_lot::{Mutex, MutexGuard};
 
 pub use duress_deploy_api::flows::FlowRule;
 pub use duress_deploy_api::links::LinkCounters;
@@ -110,7 +112,7 @@ impl Shared {
 
     /// The flow rules, by link.
     pub(crate) fn flows(&self) -> MutexGuard<'_, Vec<Vec<ActiveFlow>>> {
-        self.flows.lock().unwrap_or_else(PoisonError::into_inner)
+        self.flows.lock()
     }
 
     /// Brings `copy` up to date with the rules. Returns whether any rule has changed since generation `seen`.
@@ -118,7 +120,7 @@ impl Shared {
         if self.generation.load(Ordering::Acquire) == *seen {
             return false;
         }
-        let rules = self.rules.lock().unwrap_or_else(PoisonError::into_inner);
+        let rules = self.rules.lock();
         copy.copy_from_slice(&rules);
         *seen = self.generation.load(Ordering::Acquire);
         true
@@ -127,7 +129,7 @@ impl Shared {
     fn change(&self, changes: impl IntoIterator<Item = (Link, Rule)>) {
         let now = monotonic();
         let mut notes = Vec::new();
-        let mut rules = self.rules.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut rules = self.rules.lock();
         for (link, rule) in changes {
             let active = &mut rules[self.link_index(link)];
             if self.tap.is_some() && active.rule != rule {
@@ -197,7 +199,7 @@ impl FabricLinks {
     /// The rule of one directed link.
     pub fn rule(&self, from: PortId, to: PortId) -> Rule {
         let link_index = self.shared.link_index(Link { from, to });
-        self.shared.rules.lock().unwrap_or_else(PoisonError::into_inner)[link_index].rule
+        self.shared.rules.lock()[link_index].rule
     }
 
     /// Replaces the flow rules of several links atomically. A rule that stays keeps its flap phase and byte counts.

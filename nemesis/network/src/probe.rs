@@ -6,13 +6,14 @@
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 use std::os::fd::{AsFd, AsRawFd};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, ppoll};
 use nix::sys::socket::{ControlMessageOwned, MsgFlags, recvmsg, setsockopt, sockopt::ReceiveTimestampns};
 use nix::sys::time::TimeSpec;
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::matrix::ConnectivityMatrix;
 use crate::source_port::SourcePort;
@@ -59,7 +60,7 @@ impl ProbedHost {
 
     /// The address of the host's probe socket.
     pub(crate) fn address(&self) -> SocketAddr {
-        *self.address.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.address.lock()
     }
 }
 
@@ -108,7 +109,7 @@ impl Prober {
     /// Updates the address of the host with the given index.
     pub fn set_address(&self, host: usize, address: Ipv4Addr) {
         if let Some(host) = self.hosts.get(host) {
-            host.address.lock().unwrap_or_else(PoisonError::into_inner).set_ip(address.into());
+            host.address.lock().set_ip(address.into());
         }
     }
 
@@ -147,7 +148,7 @@ impl Prober {
 
     /// Starts a new round. The guard holds its number and excludes other rounds.
     pub(crate) fn next_round(&self) -> MutexGuard<'_, u64> {
-        let mut number = self.round.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut number = self.round.lock();
         *number = number.wrapping_add(1);
         number
     }

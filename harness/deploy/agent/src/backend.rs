@@ -2,7 +2,7 @@
 
 use std::ffi::OsString;
 use std::process::ExitStatus;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use duress_deploy_api::clocks::{Change, Clock, ClockScope};
 use duress_deploy_api::{
@@ -10,12 +10,12 @@ use duress_deploy_api::{
     UnsupportedFamily,
 };
 use duress_local::BACKEND as LOCAL;
+use parking_lot::Mutex;
 
 use crate::broker::Broker;
 use crate::deployment::RemoteDeployment;
 use crate::launcher::{AgentLauncher, LaunchRequest};
 use crate::server::kernel_clocks;
-use crate::sync::lock;
 use crate::time::now;
 
 /// A backend whose nodes run under agents started by the given launcher.
@@ -106,7 +106,7 @@ impl SandboxHandle for BrokeredSandbox {
     fn wait(&self) -> Result<ExitStatus, Error> {
         let status = self.sandbox.wait();
         // The harness has exited. Dropping the last reference to the broker waits for the agents to exit.
-        drop(lock(&self.broker).take());
+        drop(self.broker.lock().take());
         status
     }
 }

@@ -14,15 +14,15 @@ use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Weak};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use duress_local::{CONTROLLER_VARIABLE, ProcessIdentity, ProcessLiveness};
+use parking_lot::Mutex;
 
 use crate::launcher::{AgentLauncher, LaunchRequest};
 use crate::protocol::stream::FAILED;
-use crate::sync::lock;
 
 /// How long a launch command may take to exit after its agent is disconnected.
 const GRACE: Duration = Duration::from_secs(5);
@@ -53,7 +53,7 @@ impl Broker {
     /// # Errors
     /// If its directory or socket cannot be created.
     pub(crate) fn get() -> io::Result<Arc<Broker>> {
-        let mut current = lock(&BROKER);
+        let mut current = BROKER.lock();
         if let Some(broker) = current.upgrade() {
             return Ok(broker);
         }
@@ -91,7 +91,7 @@ impl Broker {
 
     /// Lets the sandbox request agents from `launcher`.
     pub(crate) fn register(&self, launcher: &'static dyn AgentLauncher) {
-        lock(&self.launchers).insert(launcher.name(), launcher);
+        self.launchers.lock().insert(launcher.name(), launcher);
     }
 }
 
@@ -230,7 +230,7 @@ fn start(
     directory: &Path,
     launchers: &Launchers,
 ) -> Result<(Child, Duration), String> {
-    let launcher = lock(launchers).get(request.backend.as_str()).copied();
+    let launcher = launchers.lock().get(request.backend.as_str()).copied();
     let launcher = launcher.ok_or_else(|| format!("unknown backend {:?}", request.backend))?;
     let mut command = launcher.command(request)?;
     let stdio = || stream.try_clone().map(|stream| Stdio::from(OwnedFd::from(stream))).map_err(|e| e.to_string());

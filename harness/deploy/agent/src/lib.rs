@@ -30,7 +30,6 @@ pub mod executable;
 mod launcher;
 mod protocol;
 mod server;
-mod sync;
 mod time;
 
 pub use backend::RemoteBackend;
@@ -39,5 +38,4 @@ pub use launcher::{AgentLauncher, LaunchRequest};
 pub use server::host_network::filter::packet_filter_error;
 pub use server::kernel_clocks::{KERNEL_CLOCKS_PARAMETER, KernelClocks};
 pub use server::{AGENT_DIR_VARIABLE, HOST_NETWORK_FLAG, reattach, run_agent};
-pub use sync::lock;
 pub use time::now;

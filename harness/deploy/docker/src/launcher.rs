@@ -1,13 +1,13 @@
 //! Launches agents in containers of Docker or a CLI-compatible engine.
 
 use std::process::Command;
-use std::sync::Mutex;
 
 use duress_agent::command::{capture_output, env_setting, is_installed, run_with_input};
 use duress_agent::executable::{ExecutableBundle, PROGRAM};
-use duress_agent::{AgentLauncher, LaunchRequest, lock};
+use duress_agent::{AgentLauncher, LaunchRequest};
 use duress_deploy_api::{FaultFamily, HostSpec, Placement};
 use duress_local::{ProcessIdentity, ProcessLiveness};
+use parking_lot::Mutex;
 
 use crate::services::{self, ImageReference};
 
@@ -124,7 +124,7 @@ impl AgentLauncher for Docker {
 fn image(engine: &str, base: Option<&str>) -> Result<String, String> {
     static BUNDLE: Mutex<Option<(String, ExecutableBundle)>> = Mutex::new(None);
     // Build under the lock, so that other threads reuse the result.
-    let mut cached = lock(&BUNDLE);
+    let mut cached = BUNDLE.lock();
     let (hash, bundle) = match &mut *cached {
         Some(cached) => cached,
         none => {

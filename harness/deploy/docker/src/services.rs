@@ -6,11 +6,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
 use std::process::Command;
-use std::sync::{Mutex, OnceLock};
+use std::sync::OnceLock;
 
 use duress_agent::command::{capture_output, run_with_input};
-use duress_agent::lock;
 use duress_deploy_api::HostImage;
+use parking_lot::Mutex;
 
 /// Where the shared volume is mounted.
 const SHARED: &str = "/.duress/shared";
@@ -99,7 +99,7 @@ fn build_image(engine: &str, tag: &str, arguments: &[String]) -> Result<String, 
 /// its arguments.
 pub(crate) fn create(engine: &str, project: &str, mut create: Command, rest: &[&str]) -> Result<Command, String> {
     static FIRST_CONTAINERS: Mutex<BTreeMap<String, String>> = Mutex::new(BTreeMap::new());
-    let mut first_containers = lock(&FIRST_CONTAINERS);
+    let mut first_containers = FIRST_CONTAINERS.lock();
     match first_containers.get(project) {
         Some(first) => create.args(["--volumes-from", first]),
         None => create.args(["--volume", SHARED]),

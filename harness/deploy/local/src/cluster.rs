@@ -16,13 +16,13 @@ mod spawn;
 mod tmp;
 
 use std::net::{Ipv4Addr, TcpStream, UdpSocket};
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use duress_core::seed::Seed;
 use duress_deploy_api::clocks::Clocks;
 use duress_deploy_api::{HostSpec, ProcessSpec};
 use duress_network::{Fabric, FabricLinks, FabricOptions, PROBE_PORT, PortSpec, Prober, Tunnel};
+use parking_lot::Mutex;
 
 use crate::DeployError;
 
@@ -181,7 +181,7 @@ impl LocalCluster {
         let index = self.index(name)?;
         let address = hosts::renumber(&self.hosts, index)?;
         self.prober.set_address(index, self.hosts[index].probe_address());
-        if let Some(names) = &mut *self.names.lock().unwrap_or_else(PoisonError::into_inner) {
+        if let Some(names) = &mut *self.names.lock() {
             names.write(host_entries(&self.hosts)).map_err(|e| DeployError::kernel("write the hosts file", e))?;
         }
         tracing::debug!(host = name, %address, "host has a new address");

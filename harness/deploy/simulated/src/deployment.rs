@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use std::path::Path;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use std::{fmt, fs};
 
@@ -17,6 +17,7 @@ use duress_subsystems::disk::VirtualDisks;
 use duress_subsystems::network::VirtualLinks;
 use duress_subsystems::syscalls::VirtualClocks;
 use duress_supervisor::Host;
+use parking_lot::Mutex;
 
 use crate::process::SimulatedProcess;
 use crate::process_control::Request;
@@ -55,7 +56,7 @@ impl SimulatedDeployment {
     fn publish_addresses(&self) -> Result<(), Error> {
         let Some(file) = &self.etc_hosts else { return Ok(()) };
         let entries = self.hosts.keys().filter_map(|name| Some((self.address(name)?, name.as_str())));
-        let written = file.lock().unwrap_or_else(PoisonError::into_inner).write(entries);
+        let written = file.lock().write(entries);
         written.map_err(|e| Error::failed(format!("cannot write /etc/hosts: {e}")))
     }
 }

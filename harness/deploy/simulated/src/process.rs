@@ -2,8 +2,8 @@
 
 use std::os::unix::net::UnixStream;
 use std::process::Child;
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
 use duress_deploy_api::{
@@ -11,6 +11,7 @@ use duress_deploy_api::{
 };
 use duress_local::PidFd;
 use duress_supervisor::Pid;
+use parking_lot::Mutex;
 
 use crate::process_control::{Operation, Request};
 
@@ -64,7 +65,7 @@ impl Process for SimulatedProcess {
     }
 
     fn take_control(&self) -> Option<UnixStream> {
-        self.control.lock().unwrap_or_else(PoisonError::into_inner).take()
+        self.control.lock().take()
     }
 
     fn kill(&self) -> Result<(), Error> {
@@ -83,7 +84,7 @@ impl Process for SimulatedProcess {
     fn wait(&self, timeout: Duration) -> Result<Option<Exit>, Error> {
         let failed = |e| Error::failed(format!("cannot wait for process {}: {e}", self.pid));
         if self.exit.get().is_none() && self.handle.wait_for_exit(timeout).map_err(failed)? {
-            let mut child = self.child.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut child = self.child.lock();
             if self.exit.get().is_none() {
                 // Descendants would keep ports and file locks from the next incarnation.
                 Request::Kill(self.pid).send()?;

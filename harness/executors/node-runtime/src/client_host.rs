@@ -11,12 +11,13 @@ use std::fmt;
 use std::io;
 use std::net::SocketAddr;
 use std::os::unix::net::UnixStream;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use duress_core::history::Op;
 use duress_target_api::client::{self as machine, RetryPolicy};
 use duress_target_api::{CallCompletion, NodeId, Reply, RequestOrigin};
 use duress_workload_api::client::{ClientAction, ClientMachine, Leases, ResourceWrite};
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 use thiserror::Error;
@@ -284,10 +285,6 @@ struct ClientHostState<C> {
     completions: mpsc::Sender<Completion>,
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl<C: TargetClient> ClientHostState<C> {
     async fn send(&self, completion: Completion) {
         // If the writer has stopped, the process is about to exit.
@@ -295,7 +292,7 @@ impl<C: TargetClient> ClientHostState<C> {
     }
 
     async fn on_resource_response(&self, call: u64, refused: Option<SmolStr>) {
-        if lock(&self.writes).remove(&call) {
+        if self.writes.lock().remove(&call) {
             self.send(Completion::Written { call, refused }).await;
         }
     }
@@ -310,23 +307,23 @@ impl<C: TargetClient> ClientHostState<C> {
 
     async fn perform(&self, call: u64, origin: RequestOrigin, op: &Op, first: NodeId) {
         let sent = clock::monotonic();
-        let begin = lock(&self.machine).begin(op, sent);
+        let begin = self.machine.lock().begin(op, sent);
         match begin {
             ClientAction::Refuse(error) => self.send(Completion::Refused { call, error: error.into() }).await,
             ClientAction::Ask => {
                 let outcome = CallOutcome::from(self.client.invoke(origin, op, first).await);
                 let CallCompletion { outcome: ended, result, .. } = outcome.clone().into();
-                lock(&self.machine).learn(op, ended, &result, sent);
+                self.machine.lock().learn(op, ended, &result, sent);
                 self.send(Completion::Called { call, outcome }).await;
             }
             ClientAction::Work(work) => {
                 tokio::time::sleep(work).await;
                 // The lease is deliberately not checked again: fencing tokens exist to protect against this mistake.
-                let write = lock(&self.machine).worked(op);
+                let write = self.machine.lock().worked(op);
                 let Some(ResourceWrite { lock: name, token }) = write else {
                     return self.send(Completion::Refused { call, error: "nothing-to-write".into() }).await;
                 };
-                lock(&self.writes).insert(call);
+                self.writes.lock().insert(call);
                 self.send(Completion::Write { call, lock: name, token }).await;
             }
         }

@@ -5,11 +5,12 @@
 //! the slower the disk, the larger the groups (group commit).
 
 use std::mem;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, JoinHandle};
 
 use duress_target_api::wal::Encode;
+use parking_lot::{Condvar, Mutex};
 use tokio::sync::watch;
 
 use crate::log::{Log, LogError};
@@ -57,13 +58,6 @@ struct DiskQueue {
     closed: bool,
 }
 
-impl DiskThreadState {
-    fn queue(&self) -> MutexGuard<'_, DiskQueue> {
-        // Nothing that holds the lock can panic half-way through a change.
-        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
 impl DiskThread {
     /// Starts the thread. The receiver reports durable progress and failures.
     pub(crate) fn start(log: Log) -> std::io::Result<(DiskThread, watch::Receiver<DiskProgress>)> {
@@ -90,7 +84,7 @@ impl DiskThread {
             return;
         }
         self.shared.backlog.fetch_add(self.buffered.len(), Ordering::Relaxed);
-        let mut queue = self.shared.queue();
+        let mut queue = self.shared.queue.lock();
         if queue.tasks.is_empty() {
             mem::swap(&mut queue.tasks, &mut self.buffered);
         } else {
@@ -109,7 +103,7 @@ impl DiskThread {
 impl Drop for DiskThread {
     /// Waits for the thread to finish the submitted tasks and exit.
     fn drop(&mut self) {
-        self.shared.queue().closed = true;
+        self.shared.queue.lock().closed = true;
         self.shared.wake.notify_one();
         if let Some(thread) = self.thread.take() {
             // A panic of the thread has been printed by its hook, and the driver sees its channel close.
@@ -122,10 +116,8 @@ fn run(mut log: Log, shared: &DiskThreadState, progress: &watch::Sender<DiskProg
     let mut tasks: Vec<DiskTask> = Vec::new();
     let mut position = 0;
     loop {
-        let mut queue = shared.queue();
-        while queue.tasks.is_empty() && !queue.closed {
-            queue = shared.wake.wait(queue).unwrap_or_else(PoisonError::into_inner);
-        }
+        let mut queue = shared.queue.lock();
+        shared.wake.wait_while(&mut queue, |queue| queue.tasks.is_empty() && !queue.closed);
         mem::swap(&mut queue.tasks, &mut tasks);
         drop(queue);
         if tasks.is_empty() {

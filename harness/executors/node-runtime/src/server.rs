@@ -4,7 +4,6 @@
 //! the latter.
 
 use std::net::SocketAddr;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use axum::body::Bytes;
@@ -14,6 +13,7 @@ use hyper::client::conn::http1::SendRequest;
 use hyper::header::{HOST, HeaderValue};
 use hyper::http::response::Parts;
 use hyper_util::rt::TokioIo;
+use parking_lot::Mutex;
 use tokio::net::TcpStream;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout, timeout_at};
@@ -42,7 +42,7 @@ pub struct HttpPool {
 #[derive(Clone, Debug)]
 struct ServerAddress {
     address: SocketAddr,
-    /// The `ClientHostState` header.
+    /// The `Host` header.
     host: HeaderValue,
 }
 
@@ -53,10 +53,6 @@ impl ServerAddress {
     }
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl HttpPool {
     /// Creates an empty pool. Connections are opened on demand.
     pub fn new(address: SocketAddr) -> HttpPool {
@@ -65,11 +61,11 @@ impl HttpPool {
 
     /// Updates the server's address. Requests in flight to the old address are not redirected.
     pub fn set_address(&self, address: SocketAddr) {
-        *lock(&self.server) = ServerAddress::new(address);
-        lock(&self.idle).clear();
+        *self.server.lock() = ServerAddress::new(address);
+        self.idle.lock().clear();
     }
 
-    /// Sends one request, adding its `ClientHostState` header, and decodes the response with `read`. If decoding fails, the
+    /// Sends one request, adding its `Host` header, and decodes the response with `read`. If decoding fails, the
     /// outcome is indeterminate.
     pub async fn send<T>(
         &self,
@@ -79,9 +75,9 @@ impl HttpPool {
     ) -> Event<T> {
         let deadline = Instant::now() + time_limit;
         loop {
-            let ServerAddress { address, host } = lock(&self.server).clone();
+            let ServerAddress { address, host } = self.server.lock().clone();
             // The most recently used connection is the most likely to be alive.
-            let idle = lock(&self.idle).pop();
+            let idle = self.idle.lock().pop();
             let reused = idle.is_some();
             let mut connection = match idle {
                 Some(connection) => connection,
@@ -95,7 +91,7 @@ impl HttpPool {
             match timeout_at(deadline, connection.exchange(request)).await {
                 Ok(Exchange::Answered(head, body)) => {
                     let Some(answer) = read(&head, &body) else { return Event::Lost };
-                    let mut idle = lock(&self.idle);
+                    let mut idle = self.idle.lock();
                     if idle.len() < MAX_IDLE {
                         idle.push(connection);
                     }

@@ -6,13 +6,14 @@
 
 use std::mem;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use duress_core::seed::Seed;
 use duress_target_api::NodeId;
 use duress_target_api::wal::Encode;
 use nix::sys::socket::{setsockopt, sockopt};
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -125,13 +126,9 @@ struct SendQueue {
 }
 
 impl Outbox {
-    fn queue(&self) -> MutexGuard<'_, SendQueue> {
-        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Marks the peer connected or not; returns how many messages were dropped before.
     fn connected(&self, connected: bool) -> u64 {
-        let mut queue = self.queue();
+        let mut queue = self.queue.lock();
         queue.connected = connected;
         mem::take(&mut queue.dropped)
     }
@@ -158,7 +155,7 @@ impl PeerLinks {
             debug!("dropped a message to unknown peer {to}");
             return;
         };
-        let mut queue = outbox.queue();
+        let mut queue = outbox.queue.lock();
         if !queue.connected && queue.frames.len() > MAX_QUEUED_BYTES_DISCONNECTED {
             queue.frames.clear();
         }
@@ -261,7 +258,7 @@ async fn deliver(mut stream: TcpStream, hello: Hello, outbox: &Outbox) -> FrameE
                 frames = Vec::new();
             }
             loop {
-                mem::swap(&mut outbox.queue().frames, &mut frames);
+                mem::swap(&mut outbox.queue.lock().frames, &mut frames);
                 if !frames.is_empty() {
                     break;
                 }
@@ -321,7 +318,7 @@ pub(crate) async fn accept(
                 return warn!("rejected a handshake with an unexpected identity: {hello:?}");
             }
             if let Ok(handle) = handle_receiver.await {
-                let mut current = current.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut current = current.lock();
                 if let Some(old) = current[from].replace(handle) {
                     // The peer has reconnected, so the old connection is dead.
                     old.abort();

@@ -1,14 +1,15 @@
 //! Client slots, which take operations from the generator, send them to client hosts and record their outcomes.
 
 use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use duress_core::history::{Completion, EventKind, Fact, Function, Op, Value, reply_fields};
 use duress_lifecycle::{Done, MIN_SLOT_WAIT, Session, Sessions, lock_holder};
 use duress_workload_api::client::{Resource, ResourceWrite};
 use duress_workload_api::{GENERATOR_FAILED, Generator, Next, Slot};
+use parking_lot::{Mutex, MutexGuard};
 use smol_str::SmolStr;
 use tokio::sync::{mpsc, oneshot, watch};
 
@@ -17,10 +18,6 @@ use crate::{ClientReport, Progress, Recorder, RunPlan};
 
 /// The generator that all slots of a run share.
 pub(crate) type SharedGenerator = Arc<Mutex<Box<dyn Generator>>>;
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
 
 /// The calls in progress, and the resource that locks protect.
 pub(crate) struct Clients {
@@ -64,20 +61,20 @@ impl Clients {
 
     /// The source of new sessions. The guard must not be held across an await.
     pub(crate) fn sessions(&self) -> MutexGuard<'_, Sessions> {
-        lock(&self.sessions)
+        self.sessions.lock()
     }
 
     /// Performs a manual operation, and remembers the key that it writes for the final reads.
     pub(crate) async fn perform_manually(&self, session: &mut Session, op: Op) -> Completion {
         if matches!(op.f, Function::Write | Function::Cas) && !op.is_probe() {
-            lock(&self.manual_keys).extend(op.key.clone());
+            self.manual_keys.lock().extend(op.key.clone());
         }
         self.perform(session, op).await
     }
 
     /// The keys that manual operations wrote, in order.
     pub(crate) fn manual_keys(&self) -> BTreeSet<Value> {
-        lock(&self.manual_keys).clone()
+        self.manual_keys.lock().clone()
     }
 
     /// Performs one operation and records its invocation and completion. After an indeterminate outcome the session
@@ -94,7 +91,7 @@ impl Clients {
         self.recorder.record(EventKind::Invoke(invocation));
         let (completion, fields) = self.call_with_fields(session, op).await;
         if let Some(error) = &completion.error {
-            *lock(&self.last_error) = Some(error.clone());
+            *self.last_error.lock() = Some(error.clone());
         }
         let node = completion.node.as_ref().unwrap_or(&self.cluster.node_names[session.node]);
         let fact = fields.clone().map(|fields| reply_fields::event(node.clone(), fields));
@@ -106,7 +103,7 @@ impl Clients {
 
     /// Records the generator's failure, if it has failed.
     pub(crate) fn record_generator_failure(&self, generator: &SharedGenerator) {
-        if let Some(reason) = lock(generator).failure() {
+        if let Some(reason) = generator.lock().failure() {
             let (node, value) = (self.cluster.client_names[0].clone(), reason.as_str().into());
             self.recorder.record(EventKind::Fact(Fact { node, what: GENERATOR_FAILED.into(), value }));
         }
@@ -122,21 +119,22 @@ impl Clients {
         let (done, end) = oneshot::channel();
         session.begin();
         let frame = self.cluster.target.invoke(call, session.process, session.sequence, &op, session.contact);
-        lock(&self.calls)
+        self.calls
+            .lock()
             .insert(call, PendingCall { op: op.clone(), since: Instant::now(), client: session.client, done });
         self.cluster.send_to_client(session.client, frame);
         let mut done = match tokio::time::timeout(self.call_timeout, end).await {
             Ok(Ok(done)) => done,
             _ => Done::client_timeout(),
         };
-        lock(&self.calls).remove(&call);
+        self.calls.lock().remove(&call);
         let fields = reply_fields::detach(&mut done.result);
         (session.complete(op, done, self.cluster.target.sticky(), &self.cluster.node_names), fields)
     }
 
     /// The error of the most recent unsuccessful operation.
     pub(crate) fn last_error(&self) -> Option<SmolStr> {
-        lock(&self.last_error).clone()
+        self.last_error.lock().clone()
     }
 
     /// Handles reports from the client hosts until their channels close.
@@ -144,15 +142,15 @@ impl Clients {
         while let Some(frame) = frames.recv().await {
             match self.cluster.target.client_report(&frame) {
                 Ok(ClientReport::Done { call, outcome, result, error, node, term }) => {
-                    if let Some(waiting) = lock(&self.calls).remove(&call) {
+                    if let Some(waiting) = self.calls.lock().remove(&call) {
                         // A slot that timed out has already recorded the operation as indeterminate.
                         let _ = waiting.done.send(Done { outcome, result, error, node, term });
                     }
                 }
                 Ok(ClientReport::ResourceWrite { call, lock: name, token }) => {
-                    let client = lock(&self.calls).get(&call).map(|waiting| waiting.client);
+                    let client = self.calls.lock().get(&call).map(|waiting| waiting.client);
                     if let Some(client) = client {
-                        let refused = lock(&self.resource).write(ResourceWrite { lock: name, token }).err();
+                        let refused = self.resource.lock().write(ResourceWrite { lock: name, token }).err();
                         self.cluster.send_to_client(client, self.cluster.target.resource_answer(call, refused));
                     }
                 }
@@ -163,7 +161,7 @@ impl Clients {
 
     /// The index of the client host that is inside a critical section, if any.
     pub(crate) fn holder(&self) -> Option<usize> {
-        lock_holder(lock(&self.calls).values().map(|call| (call.client, &call.op, call.since.elapsed())))
+        lock_holder(self.calls.lock().values().map(|call| (call.client, &call.op, call.since.elapsed())))
     }
 }
 
@@ -189,7 +187,7 @@ pub(crate) async fn run_slot(
             return;
         }
         let caller = Slot { index: slot, process: session.process };
-        let next = lock(&generator).next(caller, began.elapsed());
+        let next = generator.lock().next(caller, began.elapsed());
         match next {
             Next::Done => return,
             Next::Wait(until) => {
@@ -200,13 +198,13 @@ pub(crate) async fn run_slot(
                 }
             }
             Next::Op(op) => {
-                if let Some((client, node)) = lock(&generator).route(caller) {
+                if let Some((client, node)) = generator.lock().route(caller) {
                     session.client = client;
                     session.assign(node);
                 }
                 let (completion, fields) = clients.perform_with_fields(&mut session, op).await;
                 clients.cluster.scheduler.operation();
-                let mut generator = lock(&generator);
+                let mut generator = generator.lock();
                 if let Some(fields) = &fields {
                     generator.reply_fields(caller, fields);
                 }

@@ -4,12 +4,12 @@
 //! latest strobe wins.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use duress_core::history::Host;
 use duress_deploy_api::clocks::{Change, Clock, ClockScope, ClockState};
 use duress_deploy_api::{Deployment, ProcessId};
 use duress_fault::{ClockChange, Clocks};
+use parking_lot::Mutex;
 
 /// A group of clocks that are always skewed together.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -80,10 +80,6 @@ impl Skews {
         Skews { by_host: Mutex::default(), enabled }
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<Host, Vec<ActiveSkew>>> {
-        self.by_host.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Sets the clocks of a host without a main process to the sum of its active faults. Returns false if
     /// the next process must be skewed after its start instead.
     pub(crate) fn prepare(&self, site: &dyn Deployment, host: &str) -> bool {
@@ -97,16 +93,16 @@ impl Skews {
 
     /// The active skews of a host, oldest first.
     pub(crate) fn active_on(&self, host: &str) -> Vec<ActiveSkew> {
-        self.lock().get(host).cloned().unwrap_or_default()
+        self.by_host.lock().get(host).cloned().unwrap_or_default()
     }
 
     pub(crate) fn add(&self, host: &Host, skew: ActiveSkew) {
-        self.lock().entry(host.clone()).or_default().push(skew);
+        self.by_host.lock().entry(host.clone()).or_default().push(skew);
     }
 
     /// Removes the oldest matching skew.
     pub(crate) fn remove(&self, host: &str, clocks: Clocks, change: ClockChange) -> Option<ActiveSkew> {
-        let mut all = self.lock();
+        let mut all = self.by_host.lock();
         let skews = all.get_mut(host)?;
         let at = skews.iter().position(|skew| skew.clocks == clocks && skew.change == change)?;
         Some(skews.remove(at))

@@ -1,11 +1,12 @@
 //! Live statistics of a run.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use duress_core::history::{Outcome, Phase};
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 /// Counters shared between a run and its progress display.
@@ -51,7 +52,7 @@ pub struct Snapshot {
 impl Progress {
     /// Returns the current progress.
     pub fn snapshot(&self) -> Snapshot {
-        let state = self.0.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let state = self.0.state.lock();
         Snapshot {
             ok: self.0.ok.load(Ordering::Relaxed),
             fail: self.0.fail.load(Ordering::Relaxed),
@@ -88,11 +89,11 @@ impl Progress {
     }
 
     pub(crate) fn phase(&self, phase: Phase) {
-        self.0.state.lock().unwrap_or_else(PoisonError::into_inner).phase = Some(phase);
+        self.0.state.lock().phase = Some(phase);
     }
 
     pub(crate) fn fault(&self, fault: u64, description: Option<String>) {
-        let mut state = self.0.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.0.state.lock();
         match description {
             Some(description) => state.faults.insert(fault, description),
             None => state.faults.remove(&fault),

@@ -1,6 +1,6 @@
 //! Executes the final phase: waits for the replicas and performs the final operations.
 
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use duress_core::history::{Function, Op, Outcome, Value};
@@ -26,7 +26,7 @@ pub(crate) async fn read_back(
         let op = Op::on(Function::Read, key, Value::Nil);
         (0..nodes.min(2)).map(move |replica| FinalOp { node: (index + replica) % nodes, op: op.clone() })
     });
-    let operations = manual.chain(generator.lock().unwrap_or_else(PoisonError::into_inner).finale());
+    let operations = manual.chain(generator.lock().finale());
     clients.record_generator_failure(generator);
     let mut queue = lifecycle.read_back(operations.collect(), origin.elapsed());
     let mut running = JoinSet::new();
@@ -55,8 +55,7 @@ async fn read(
     let mut op = first.op;
     loop {
         let completion = clients.perform(&mut session, op.clone()).await;
-        let step =
-            read.completed(&completion, &mut session, &mut **generator.lock().unwrap_or_else(PoisonError::into_inner));
+        let step = read.completed(&completion, &mut session, &mut **generator.lock());
         match step {
             ReadStep::Retry(pause) => sleep(pause).await,
             ReadStep::Perform(next) => op = next,

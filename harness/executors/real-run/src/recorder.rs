@@ -3,13 +3,14 @@
 use std::fs::File;
 use std::io::{self, Write};
 use std::path::Path;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
 use std::time::Instant;
 
 use duress_core::history::{Event, EventKind, Time, jsonl};
+use parking_lot::Mutex;
 use tokio::sync::watch;
 
 /// Receives every recorded event, and returns true to end the main phase. Runs on the writer thread.
@@ -132,7 +133,7 @@ impl Recorder {
     /// Records an event and optionally a second one, which directly follows it and has the same time.
     pub(crate) fn record_pair(&self, kind: EventKind, second: Option<EventKind>) -> Time {
         let count = 1 + usize::from(second.is_some());
-        let mut queue = self.shared.queue.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut queue = self.shared.queue.lock();
         let time = self.now();
         if queue.is_some() && self.shared.queued.fetch_add(count, Ordering::Relaxed) >= self.shared.max_queued {
             // Closing the queue leaves a history without gaps, which only ends early.
@@ -161,10 +162,10 @@ impl Recorder {
     /// # Errors
     /// When some of it could not be written.
     pub fn finish(&self) -> io::Result<()> {
-        if let Some(Sink::File(file)) = self.shared.queue.lock().unwrap_or_else(PoisonError::into_inner).take() {
+        if let Some(Sink::File(file)) = self.shared.queue.lock().take() {
             return file.map(drop);
         }
-        let writer = self.shared.writer.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let writer = self.shared.writer.lock().take();
         match writer.map(JoinHandle::join) {
             Some(Ok(Ok(()))) if *self.shared.broken.borrow() => {
                 Err(io::Error::other(format!("the disk fell more than {} events behind", self.shared.max_queued)))

@@ -4,11 +4,11 @@
 //! executes the rest.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use duress_core::history::{EventKind, Evidence, NodeReport, Stage};
 use duress_scheduler::{FaultCommand, FaultScheduler, FaultTimer};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
@@ -50,13 +50,13 @@ impl SchedulerHandle {
 
     /// The evidence for one stage of a fault, if it has been recorded.
     pub(crate) fn evidence(&self, fault: u64, stage: Stage) -> Option<Evidence> {
-        let all = self.evidence.lock().unwrap_or_else(PoisonError::into_inner);
+        let all = self.evidence.lock();
         all.iter().find(|one| one.fault == fault && one.stage == stage).cloned()
     }
 
     /// Locks the scheduler. The holder must not wait or lock a node.
     pub(crate) fn lock(&self) -> MutexGuard<'_, FaultScheduler> {
-        self.scheduler.lock().unwrap_or_else(PoisonError::into_inner)
+        self.scheduler.lock()
     }
 
     /// The current time on the scheduler's clock.
@@ -119,7 +119,7 @@ impl SchedulerHandle {
             }
             FaultCommand::Evidence(evidence) => {
                 self.recorder.record(EventKind::Evidence(evidence.clone()));
-                self.evidence.lock().unwrap_or_else(PoisonError::into_inner).push(evidence.clone());
+                self.evidence.lock().push(evidence.clone());
             }
             FaultCommand::Wait { at, timer: wake } => {
                 let (at, wake, wakeups) = (self.instant_at(*at), *wake, self.wakeups.clone());

@@ -1,13 +1,14 @@
 //! The entry point of a run: creates the history, deploys the cluster and watches for harness failures.
 
 use std::pin::Pin;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use duress_core::history::EventKind;
 use duress_deploy_api::{Backend, DeployOptions, HostSpec};
 use duress_lifecycle::{Lifecycle, Profile, header};
 use duress_workload_api::Generator;
+use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 

@@ -27,10 +27,10 @@ use std::io;
 use std::os::fd::OwnedFd;
 use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, Stdio};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use nix::sys::signal::{SigSet, Signal};
+use parking_lot::Mutex;
 
 use self::protocol::{Channel, Reply, Request};
 pub use self::supervisor::supervise;
@@ -75,8 +75,8 @@ impl HostClock {
     /// # Errors
     /// If the program can't be executed or the supervisor is gone.
     pub fn spawn(&self, mut command: Command, configure: impl FnOnce(&mut Command)) -> io::Result<Child> {
-        let supervisor = lock(&self.supervisor).id();
-        let mut channel = lock(&self.channel);
+        let supervisor = self.supervisor.lock().id();
+        let mut channel = self.channel.lock();
         let mut borrowed = channel.lend()?;
         let program = filter::program();
         let join = move || {
@@ -169,11 +169,11 @@ impl HostClock {
 
     /// Whether the supervisor has exited, which kills all processes that use the clock.
     pub fn has_failed(&self) -> bool {
-        matches!(lock(&self.supervisor).try_wait(), Ok(Some(_)))
+        matches!(self.supervisor.lock().try_wait(), Ok(Some(_)))
     }
 
     fn call(&self, request: &Request) -> Result<Reply, ClockError> {
-        match lock(&self.channel).call(request) {
+        match self.channel.lock().call(request) {
             Ok(Reply::Error(message)) => Err(ClockError::Supervisor(message)),
             Ok(reply) => Ok(reply),
             Err(e) => Err(ClockError::Supervisor(format!("the clock supervisor is not responding: {e}"))),
@@ -183,13 +183,9 @@ impl HostClock {
 
 impl Drop for HostClock {
     fn drop(&mut self) {
-        let mut supervisor = lock(&self.supervisor);
+        let mut supervisor = self.supervisor.lock();
         // Both fail only if it has already been reaped.
         let _ = supervisor.kill();
         let _ = supervisor.wait();
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

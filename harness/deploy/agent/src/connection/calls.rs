@@ -4,14 +4,14 @@
 //! stopped reading blocks. A watchdog therefore polls [`PendingCalls::overdue`] and gives up the host.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, mpsc};
+use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 use duress_deploy_api::Error;
+use parking_lot::Mutex;
 
 use crate::command::env_setting;
 use crate::protocol::{AgentRequest, DiskRequest, ProcessRequest};
-use crate::sync::lock;
 
 /// The environment variable that overrides the base timeout, in seconds.
 pub(crate) const TIMEOUT_VARIABLE: &str = "DURESS_AGENT_TIMEOUT";
@@ -90,7 +90,7 @@ impl PendingCalls {
     /// Registers a call and starts its timeout. The channel disconnects if the connection is closed, now or later.
     pub(crate) fn register(&self, number: u64, request: &EncodedCall) -> mpsc::Receiver<CallResult> {
         let (reply_to, reply) = mpsc::channel();
-        if let Ok(waiting) = &mut *lock(&self.0) {
+        if let Ok(waiting) = &mut *self.0.lock() {
             let EncodedCall { action, timeout, .. } = *request;
             waiting.insert(number, PendingCall { reply_to, action, sent: Instant::now(), timeout });
         }
@@ -99,7 +99,7 @@ impl PendingCalls {
 
     /// Delivers the reply to a call.
     pub(crate) fn complete(&self, number: u64, result: CallResult) {
-        if let Some(call) = lock(&self.0).as_mut().ok().and_then(|waiting| waiting.remove(&number)) {
+        if let Some(call) = self.0.lock().as_mut().ok().and_then(|waiting| waiting.remove(&number)) {
             // The caller may have stopped waiting.
             let _ = call.reply_to.send(result);
         }
@@ -107,14 +107,14 @@ impl PendingCalls {
 
     /// Fails all waiting calls, and keeps accepting new ones.
     pub(crate) fn fail_all(&self, error: impl Fn() -> Error) {
-        for call in lock(&self.0).as_mut().map(std::mem::take).unwrap_or_default().into_values() {
+        for call in self.0.lock().as_mut().map(std::mem::take).unwrap_or_default().into_values() {
             let _ = call.reply_to.send(Err(error()));
         }
     }
 
     /// Fails all waiting and future calls. Returns `false`, and keeps the first reason, if that has happened before.
     pub(crate) fn close(&self, reason: String) -> bool {
-        let mut calls = lock(&self.0);
+        let mut calls = self.0.lock();
         let was_open = calls.is_ok();
         if was_open {
             *calls = Err(reason);
@@ -124,12 +124,12 @@ impl PendingCalls {
 
     /// Why the connection was closed, if it was.
     pub(crate) fn closed(&self) -> Option<String> {
-        lock(&self.0).as_ref().err().cloned()
+        self.0.lock().as_ref().err().cloned()
     }
 
     /// Describes the oldest call that is past its deadline at `now`, if there is one.
     pub(crate) fn overdue(&self, now: Instant) -> Option<String> {
-        let calls = lock(&self.0);
+        let calls = self.0.lock();
         let late = calls.as_ref().ok()?.values().find(|call| now.duration_since(call.sent) > call.timeout)?;
         Some(format!(
             "the agent did not {} within {} s (set {TIMEOUT_VARIABLE} to allow more seconds)",

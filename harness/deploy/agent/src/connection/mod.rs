@@ -16,13 +16,14 @@ use std::net::Shutdown;
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, mpsc};
+use std::sync::{Arc, OnceLock, mpsc};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use duress_deploy_api::clocks::ClockScope;
 use duress_deploy_api::{Error, ErrorKind, HostSize};
 use duress_local::{PeerHost, Tunnel, destination_address, is_proxy_address};
+use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 
 use self::calls::{CallResult, EncodedCall, PendingCalls};
@@ -33,7 +34,6 @@ use crate::broker;
 use crate::launcher::LaunchRequest;
 use crate::protocol::AgentRequest;
 use crate::protocol::stream::{HEARTBEAT_INTERVAL, LEASE, MessageKind, MessageReader, MessageWriter};
-use crate::sync::lock;
 use crate::time::now;
 
 /// The handshake timeout. It covers booting a VM or pulling an image.
@@ -230,7 +230,7 @@ impl AgentConnection {
     /// Shuts the socket down, which also releases a thread that is blocked writing to it and holds the writer's lock.
     fn disconnect(&self) {
         // The socket may be closed already.
-        let _ = lock(&self.stream).shutdown(Shutdown::Both);
+        let _ = self.stream.lock().shutdown(Shutdown::Both);
     }
 
     /// Verifies that the requested memory and CPU limits apply to the host.
@@ -284,12 +284,12 @@ impl AgentConnection {
     /// processes does not affect it. VMs are skipped, because they use the controller's clock.
     fn record_clock_drift(&self) -> bool {
         let (None, Some(first)) = (&self.machine, self.clock_offset.get()) else { return false };
-        self.clock_offset().map(|now| lock(&self.incidents).record_offset(*first, now)).is_ok()
+        self.clock_offset().map(|now| self.incidents.lock().record_offset(*first, now)).is_ok()
     }
 
     /// Describes the unplanned events on this host.
     pub(crate) fn incidents(&self) -> Vec<String> {
-        lock(&self.incidents).messages(&self.host)
+        self.incidents.lock().messages(&self.host)
     }
 
     /// Whether clock faults on this host affect processes or the whole machine.
@@ -349,7 +349,7 @@ impl AgentConnection {
     pub(crate) fn call_persistent<T: DeserializeOwned>(&self, call: &AgentRequest) -> Result<T, Error> {
         let reply = self.call(call)?;
         if self.machine.is_some() {
-            lock(&self.replay_on_boot).push(EncodedCall::new(call, self.call_timeout)?);
+            self.replay_on_boot.lock().push(EncodedCall::new(call, self.call_timeout)?);
         }
         Ok(reply)
     }

@@ -16,7 +16,6 @@ use duress_deploy_api::{Error, ProcessSpec};
 use super::{AgentConnection, ProcessOutputs};
 use crate::protocol::AgentRequest;
 use crate::protocol::stream::MessageKind;
-use crate::sync::lock;
 
 impl AgentConnection {
     /// Starts a process. Returns its ID and the local end of its control channel.
@@ -31,10 +30,10 @@ impl AgentConnection {
         let pair = spec.control.then(UnixStream::pair).transpose().map_err(Error::failed)?;
         let (ours, theirs) = pair.unzip();
         let listening = theirs.as_ref().map(UnixStream::try_clone).transpose().map_err(Error::failed)?;
-        lock(&self.processes).insert(number, ProcessOutputs { log, log_dir: folder, control: theirs });
+        self.processes.lock().insert(number, ProcessOutputs { log, log_dir: folder, control: theirs });
         let started = self.call::<()>(&AgentRequest::Spawn { number, spec: self.translate_spec(spec) });
         if let Err(error) = started {
-            lock(&self.processes).remove(&number);
+            self.processes.lock().remove(&number);
             return Err(error);
         }
         if let Some(mut control) = listening {
@@ -76,12 +75,12 @@ impl AgentConnection {
     /// Releases a process whose last handle was dropped.
     pub(crate) fn forget(&self, number: u64) {
         self.notify(&AgentRequest::Forget { number });
-        lock(&self.processes).remove(&number);
+        self.processes.lock().remove(&number);
     }
 
     /// Forgets all processes and closes their control channels.
     pub(super) fn end_processes(&self) {
-        for outputs in std::mem::take(&mut *lock(&self.processes)).into_values() {
+        for outputs in std::mem::take(&mut *self.processes.lock()).into_values() {
             if let Some(control) = outputs.control {
                 let _ = control.shutdown(Shutdown::Both);
             }

@@ -4,14 +4,13 @@
 use std::io::{self, BufRead, BufReader, Write};
 use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
-use std::sync::{Condvar, Mutex};
 use std::time::{Duration, Instant};
 
 use duress_deploy_api::{Error, ErrorKind};
+use parking_lot::{Condvar, Mutex};
 use serde_json::{Value, json};
 
 use crate::protocol::stream::LEASE;
-use crate::sync::lock;
 
 /// How long QEMU may take to reply.
 const QMP_TIMEOUT: Duration = Duration::from_secs(10);
@@ -66,10 +65,8 @@ impl VirtualMachine {
     /// # Errors
     /// If the VM fails to boot or resume.
     pub(crate) fn keep_awake(&self) -> Result<AwakeGuard<'_>, Error> {
-        let booted = self
-            .changed
-            .wait_timeout_while(lock(&self.state), self.boot_timeout, |state| state.power == PowerState::Off);
-        let (mut state, _) = booted.unwrap_or_else(std::sync::PoisonError::into_inner);
+        let mut state = self.state.lock();
+        self.changed.wait_while_for(&mut state, |state| state.power == PowerState::Off, self.boot_timeout);
         if state.power != PowerState::On {
             return Err(Error { kind: ErrorKind::Lost, words: "the virtual machine did not reboot".into() });
         }
@@ -85,7 +82,7 @@ impl VirtualMachine {
     /// # Errors
     /// If the QMP command fails.
     pub(crate) fn set_suspended(&self, suspended: bool) -> Result<(), Error> {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         if state.suspended != suspended && state.power == PowerState::On && state.guards == 0 {
             self.set_running(&mut state, !suspended)?;
         }
@@ -98,19 +95,19 @@ impl VirtualMachine {
     /// # Errors
     /// If the QMP query fails.
     pub(crate) fn is_suspended(&self) -> Result<bool, Error> {
-        let _state = lock(&self.state);
+        let _state = self.state.lock();
         Ok(self.execute("query-status")?["status"] == "paused")
     }
 
     /// Whether QEMU emulates the CPU. If the query fails, longer timeouts are the safe assumption.
     pub(crate) fn is_emulated(&self) -> bool {
-        let _state = lock(&self.state);
+        let _state = self.state.lock();
         !self.execute("query-kvm").is_ok_and(|kvm| kvm["enabled"] == true)
     }
 
     /// Whether missing heartbeats are expected: the VM is suspended, off, or has only just resumed.
     pub(crate) fn is_silence_expected(&self) -> bool {
-        let state = lock(&self.state);
+        let state = self.state.lock();
         state.suspended
             || state.power == PowerState::Off
             || state.resumed_at.is_some_and(|resumed_at| resumed_at.elapsed() < LEASE)
@@ -118,12 +115,12 @@ impl VirtualMachine {
 
     /// Whether a call can be made without resuming the VM or waiting for it to boot.
     pub(crate) fn is_running(&self) -> bool {
-        let state = lock(&self.state);
+        let state = self.state.lock();
         state.power == PowerState::On && (!state.suspended || state.guards > 0)
     }
 
     pub(crate) fn is_off(&self) -> bool {
-        lock(&self.state).power == PowerState::Off
+        self.state.lock().power == PowerState::Off
     }
 
     /// Cuts the power: QEMU exits, and the guest's memory is lost.
@@ -131,7 +128,7 @@ impl VirtualMachine {
     /// # Errors
     /// If the QMP command fails.
     pub(crate) fn cut_power(&self) -> Result<(), Error> {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         state.power = PowerState::Off;
         state.suspended = false;
         // The rebooted guest takes its time from the host.
@@ -141,7 +138,7 @@ impl VirtualMachine {
 
     /// Records whether the reboot succeeded, and wakes all waiters.
     pub(crate) fn finish_boot(&self, up: bool) {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         state.power = if up { PowerState::On } else { PowerState::Lost };
         state.resumed_at = Some(Instant::now());
         drop(state);
@@ -163,7 +160,7 @@ impl VirtualMachine {
 
     /// The total time spent suspended, which is how far the guest's clocks lag.
     pub(crate) fn suspended_time(&self) -> Duration {
-        let state = lock(&self.state);
+        let state = self.state.lock();
         state.total_suspended + state.suspended_since.map_or(Duration::ZERO, |since| since.elapsed())
     }
 
@@ -209,7 +206,7 @@ pub(crate) struct AwakeGuard<'a>(&'a VirtualMachine);
 
 impl Drop for AwakeGuard<'_> {
     fn drop(&mut self) {
-        let mut state = lock(&self.0.state);
+        let mut state = self.0.state.lock();
         state.guards -= 1;
         if state.suspended
             && state.guards == 0

@@ -14,7 +14,6 @@ use crate::broker;
 use crate::launcher::LaunchRequest;
 use crate::protocol::sidecar_logs;
 use crate::protocol::stream::{LEASE, MessageKind, MessageReader, resume};
-use crate::sync::lock;
 
 impl AgentConnection {
     pub(super) fn receive_loop(self: &Arc<Self>, mut reader: MessageReader) {
@@ -41,7 +40,7 @@ impl AgentConnection {
                     self.calls.complete(number, reply);
                 }
                 MessageKind::Control => {
-                    let mut processes = lock(&self.processes);
+                    let mut processes = self.processes.lock();
                     let Some(outputs) = processes.get_mut(&number) else { continue };
                     // Treat a channel without a reader as closed.
                     let closed = body.is_empty()
@@ -51,14 +50,14 @@ impl AgentConnection {
                     }
                 }
                 MessageKind::Log => {
-                    if let Some(outputs) = lock(&self.processes).get_mut(&number)
+                    if let Some(outputs) = self.processes.lock().get_mut(&number)
                         && let Err(error) = outputs.log.write_all(body)
                     {
                         tracing::warn!(host = self.host, %error, "a node log is incomplete");
                     }
                 }
                 MessageKind::SidecarLog => {
-                    if let Some(outputs) = lock(&self.processes).get(&number)
+                    if let Some(outputs) = self.processes.lock().get(&number)
                         && let Err(error) = sidecar_logs::append(&outputs.log_dir, body)
                     {
                         tracing::warn!(host = self.host, %error, "a sidecar log is incomplete");
@@ -93,12 +92,12 @@ impl AgentConnection {
                 stream.set_read_timeout(Some(LEASE))?;
                 reader.switch_to(stream.try_clone()?);
                 reader.read_handshake().map_err(|reason| io::Error::other(reason.unwrap_or_default()))?;
-                *lock(&self.stream) = stream.try_clone()?;
+                *self.stream.lock() = stream.try_clone()?;
                 resume(&self.writer, reader, stream)
             });
             match attempt {
                 Ok(()) => {
-                    lock(&self.incidents).downtime += started.elapsed();
+                    self.incidents.lock().downtime += started.elapsed();
                     let gone = started.elapsed().as_millis();
                     tracing::warn!("{} was disconnected from the controller and the network for {gone} ms", self.host);
                     return Ok(());
@@ -123,10 +122,10 @@ impl AgentConnection {
             .map_err(|reason| io::Error::other(reason.unwrap_or_else(|| broker::stderr_head(&self.host))))?;
         stream.set_read_timeout(Some(LEASE))?;
         self.writer.restart(stream.try_clone()?);
-        *lock(&self.stream) = stream;
+        *self.stream.lock() = stream;
         let connection = self.clone();
         thread::spawn(move || {
-            let requests = lock(&connection.replay_on_boot).clone();
+            let requests = connection.replay_on_boot.lock().clone();
             let replayed = requests.iter().try_for_each(|request| connection.call_encoded(request).map(drop));
             match &replayed {
                 Ok(()) => tracing::info!("{} rebooted in {} ms", connection.host, started.elapsed().as_millis()),

@@ -1,7 +1,7 @@
 //! A handle to a fault-injecting disk on a remote host.
 
 use std::path::Path;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use duress_core::seed::Seed;
@@ -9,12 +9,12 @@ use duress_deploy_api::Error;
 use duress_deploy_api::disks::{
     Disk, DiskConditions, DiskCounters, DiskProbe, FlippedBit, LossReport, LossTotals, Model, PowerCut,
 };
+use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 
 use crate::connection::AgentConnection;
 use crate::connection::VirtualMachine;
 use crate::protocol::{AgentRequest, DiskRequest};
-use crate::sync::lock;
 
 /// A disk that is accessed through an agent.
 #[derive(Debug)]
@@ -54,12 +54,12 @@ impl Disk for RemoteDisk {
     }
 
     fn counters(&self) -> DiskCounters {
-        let mut latest = lock(&self.latest);
+        let mut latest = self.latest.lock();
         // Do not resume a suspended VM just to read counters.
         if self.connection.machine().is_none_or(VirtualMachine::is_running)
             && let Ok(now) = self.call(DiskRequest::Counters)
         {
-            *latest = lock(&self.before_reboot).plus(now);
+            *latest = self.before_reboot.lock().plus(now);
         }
         *latest
     }
@@ -83,7 +83,7 @@ impl Disk for RemoteDisk {
     }
 
     fn modifications(&self) -> u64 {
-        let (earlier_boots, this_boot) = &mut *lock(&self.modifications);
+        let (earlier_boots, this_boot) = &mut *self.modifications.lock();
         if self.connection.machine().is_none_or(VirtualMachine::is_running)
             && let Ok(now) = self.call(DiskRequest::Modifications)
         {
@@ -98,9 +98,9 @@ impl Disk for RemoteDisk {
             // The durable state is now in the backing files. Flush them to the VM's disk.
             self.connection.call::<()>(&AgentRequest::Sync)?;
             let done = self.counters();
-            *lock(&self.before_reboot) = done;
+            *self.before_reboot.lock() = done;
             let modifications = self.modifications();
-            *lock(&self.modifications) = (modifications, 0);
+            *self.modifications.lock() = (modifications, 0);
             machine.cut_power()?;
         }
         Ok(loss)

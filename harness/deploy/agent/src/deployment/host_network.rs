@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -15,11 +15,11 @@ use duress_deploy_api::disks::Disks;
 use duress_deploy_api::links::{BurstResult, BurstSpec, Link, LinkCounters, LinkProbe, Links, ProbeConnection, Rule};
 use duress_deploy_api::{Deployment, Error, FaultFamily, HostSpec, Process, ProcessSpec, UnsupportedFamily};
 use duress_local::{DISKS, PROBE_PORT, cpu_time_self};
+use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 
 use crate::connection::AgentConnection;
 use crate::protocol::{AgentRequest, NetworkRequest, PeerFlow, ProbeArrival};
-use crate::sync::lock;
 use crate::time::now;
 
 /// The probe burst sent over each link.
@@ -144,7 +144,7 @@ impl Underlay {
 
     /// Sends a probe burst over each link, given as host indices. Returns the arrivals at each host.
     fn send_probes(&self, links: &[(usize, usize)], spec: &BurstSpec) -> Result<Vec<Vec<ProbeArrival>>, Error> {
-        let _turn = lock(&self.probe_lock);
+        let _turn = self.probe_lock.lock();
         let burst_id = now() as u64;
         let collect = |_| Some(AgentRequest::Network(NetworkRequest::CollectProbes { burst_id }));
         let began = Instant::now();
@@ -191,7 +191,7 @@ fn burst(spec: &BurstSpec, arrived: &[ProbeArrival], from: usize, ahead: i64) ->
 
 impl Links for Underlay {
     fn set(&self, rules: &[(Link, Rule)]) -> Result<(), Error> {
-        let mut all = lock(&self.rules);
+        let mut all = self.rules.lock();
         let mut affected = BTreeSet::new();
         for (link, rule) in rules {
             if *rule != (Rule { drop: rule.drop, loss: rule.loss, ..Rule::OPEN }) {

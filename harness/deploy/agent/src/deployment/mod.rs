@@ -6,7 +6,7 @@ mod process;
 
 use std::net::Ipv4Addr;
 use std::path::Path;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use duress_deploy_api::clocks::{Change, Clock, ClockSamples, ClockScope, ClockState, Clocks, SamplingGoal};
@@ -17,6 +17,7 @@ use duress_deploy_api::{
     CaptureStats, DeployOptions, Deployment, Error, HostSpec, Network, Process, ProcessId, ProcessSpec,
     SuspendableHosts, UnsupportedFamily,
 };
+use parking_lot::Mutex;
 
 use duress_local::PeerHost;
 

@@ -2,17 +2,17 @@
 
 use std::fmt;
 use std::os::unix::net::UnixStream;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use duress_deploy_api::{
     AcceptProbe, DutyCycle, Error, Exit, Process, ProcessActivity, ProcessId, ProcessState, Resource,
 };
+use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 
 use crate::connection::AgentConnection;
 use crate::protocol::{AgentRequest, ProcessRequest};
-use crate::sync::lock;
 
 /// A process that is controlled through an agent.
 pub(super) struct RemoteProcess {
@@ -45,7 +45,7 @@ impl Process for RemoteProcess {
     }
 
     fn take_control(&self) -> Option<UnixStream> {
-        lock(&self.control).take()
+        self.control.lock().take()
     }
 
     fn kill(&self) -> Result<(), Error> {

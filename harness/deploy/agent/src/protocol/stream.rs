@@ -9,11 +9,11 @@
 
 use std::collections::VecDeque;
 use std::io::{self, BufRead, BufReader, BufWriter, Read, Write};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use crate::sync::lock;
+use parking_lot::Mutex;
 
 /// The agent's handshake line. Its version changes with the protocol.
 pub(crate) const HELLO: &str = "duress-agent 4";
@@ -100,7 +100,7 @@ impl MessageWriter {
     /// # Errors
     /// If the stream is broken and the session cannot resume.
     pub(crate) fn send(&self, kind: MessageKind, number: u64, body: &[u8]) -> io::Result<()> {
-        let mut state = lock(&self.0);
+        let mut state = self.0.lock();
         if state.resumable && kind.is_reliable() {
             let mut message = Vec::with_capacity(body.len() + HEADER_BYTES);
             write_message(&mut message, kind, number, body)?;
@@ -114,7 +114,7 @@ impl MessageWriter {
 
     /// Sends a batch of frames and flushes it.
     pub(crate) fn frames(&self, frames: &mut dyn Iterator<Item = &[u8]>) -> io::Result<()> {
-        lock(&self.0).write(|stream| {
+        self.0.lock().write(|stream| {
             for frame in frames {
                 write_message(stream, MessageKind::Frame, 0, frame)?;
             }
@@ -124,7 +124,7 @@ impl MessageWriter {
 
     /// Records that the peer has received `messages` messages in total.
     pub(crate) fn acknowledge(&self, messages: u64) {
-        let mut state = lock(&self.0);
+        let mut state = self.0.lock();
         while state.acked < messages
             && let Some(message) = state.unacked.pop_front()
         {
@@ -135,7 +135,7 @@ impl MessageWriter {
 
     /// Starts a new session on `stream`, discarding unacknowledged messages.
     pub(crate) fn restart(&self, stream: impl Write + Send + 'static) {
-        let mut state = lock(&self.0);
+        let mut state = self.0.lock();
         state.unacked.clear();
         (state.unacked_bytes, state.acked) = (0, 0);
         drop(state.stream.replace(buffered(stream)).map(BufWriter::into_parts));
@@ -143,7 +143,7 @@ impl MessageWriter {
 
     /// Makes the next stream failure final.
     pub(crate) fn disable_resume(&self) {
-        lock(&self.0).resumable = false;
+        self.0.lock().resumable = false;
     }
 }
 
@@ -179,7 +179,7 @@ pub(crate) fn resume(
     output.flush()?;
     let (MessageKind::Heartbeat, received, _) = reader.next()? else { return Err(io::ErrorKind::InvalidData.into()) };
     writer.acknowledge(received);
-    let mut state = lock(&writer.0);
+    let mut state = writer.0.lock();
     let mut stream = buffered(output);
     state.unacked.iter().try_for_each(|message| stream.write_all(message))?;
     stream.flush()?;
@@ -318,7 +318,7 @@ mod tests {
         assert_eq!(answering.join().unwrap(), (received + 1..=4).collect::<Vec<_>>());
         writer.disable_resume();
         writer.acknowledge(4);
-        assert!(lock(&writer.0).unacked.is_empty());
+        assert!(writer.0.lock().unacked.is_empty());
     }
 
     #[test]

@@ -8,7 +8,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::os::unix::net::UnixListener;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, mpsc};
+use std::sync::{Arc, OnceLock, mpsc};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -17,6 +17,7 @@ use duress_deploy_api::clocks::Clocks;
 use duress_deploy_api::disks::Disk;
 use duress_deploy_api::{Error, Network, Process as _, ProcessSpec, ProcessState};
 use duress_local::{AgentHost, DISKS};
+use parking_lot::Mutex;
 
 use super::cgroup;
 use super::host_network::HostNetwork;
@@ -24,7 +25,6 @@ use super::kernel_clocks::KernelClocks;
 use crate::protocol::sidecar_logs::SidecarLogs;
 use crate::protocol::stream::{HEARTBEAT_INTERVAL, HELLO, LEASE, MessageKind, MessageReader, MessageWriter, resume};
 use crate::protocol::{AgentRequest, DiskRequest, ProcessRequest, encode_reply};
-use crate::sync::lock;
 use crate::time::now;
 
 /// How often logs are checked for new output.
@@ -35,7 +35,7 @@ pub(super) const RECONNECT_SOCKET: &str = "door";
 
 /// Exits, and thereby tears down the sandbox, when the controller's lease expires.
 fn enforce_lease(last_message: &Mutex<Instant>) {
-    while lock(last_message).elapsed() <= LEASE {
+    while last_message.lock().elapsed() <= LEASE {
         thread::sleep(HEARTBEAT_INTERVAL);
     }
     // Standard error may be disconnected too.
@@ -119,7 +119,7 @@ impl Agent {
                 (Err(error), None) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(()),
                 (Err(error), None) => return Err(error),
             };
-            *lock(&last_message) = Instant::now();
+            *last_message.lock() = Instant::now();
             match kind {
                 MessageKind::Frame => {
                     if let Some(tunnel) = agent.host.get().and_then(AgentHost::tunnel) {
@@ -137,7 +137,7 @@ impl Agent {
                     });
                 }
                 MessageKind::Control => {
-                    if let Some(running) = lock(&agent.processes).get(&number) {
+                    if let Some(running) = agent.processes.lock().get(&number) {
                         let _ = running.control_tx.send(body.to_vec());
                     }
                 }
@@ -164,7 +164,8 @@ impl Agent {
     }
 
     fn running(&self, number: u64) -> Result<Arc<ManagedProcess>, Error> {
-        lock(&self.processes)
+        self.processes
+            .lock()
             .get(&number)
             .cloned()
             .ok_or_else(|| Error::gone("the process handle was already released"))
@@ -197,7 +198,7 @@ impl Agent {
             }
             AgentRequest::Spawn { number, spec } => encode_reply(&self.spawn(number, spec)?),
             AgentRequest::Forget { number } => {
-                let forgotten = lock(&self.processes).remove(&number);
+                let forgotten = self.processes.lock().remove(&number);
                 encode_reply(&drop(forgotten))
             }
             AgentRequest::Process { number, operation } => self.handle_process(number, operation),
@@ -214,7 +215,7 @@ impl Agent {
             }
             AgentRequest::Mount { directory } => {
                 let disk = DISKS.mount("", &directory)?;
-                let mut disks = lock(&self.disks);
+                let mut disks = self.disks.lock();
                 disks.push(disk);
                 encode_reply(&(disks.len() - 1))
             }
@@ -224,7 +225,7 @@ impl Agent {
             AgentRequest::Sync => encode_reply(&nix::unistd::sync()),
             AgentRequest::Network(operation) => self.host_network.handle(operation, &self.folder),
             AgentRequest::Disk { number, operation } => {
-                let disk = lock(&self.disks).get(number).cloned();
+                let disk = self.disks.lock().get(number).cloned();
                 handle_disk(&*disk.ok_or_else(|| Error::failed("unknown disk"))?, operation)
             }
         }
@@ -243,14 +244,14 @@ impl Agent {
 
     fn spawn(self: &Arc<Self>, number: u64, spec: ProcessSpec) -> Result<(), Error> {
         if let Some(clocks) = &self.kernel_clocks {
-            let all = lock(&self.processes);
+            let all = self.processes.lock();
             let living =
                 || all.values().map(|entry| &entry.process).filter(|entry| entry.state() != ProcessState::Gone);
             clocks.reset_if_owner_exited(|id| living().any(|process| process.id() == id))?;
         }
         let path = spec.log.clone();
         let node_folder = path.parent().filter(|_| spec.data_dir.is_some()).map(Path::to_owned);
-        lock(&self.sidecar_logs).starting(&path);
+        self.sidecar_logs.lock().starting(&path);
         // Earlier incarnations wrote to the same file.
         let before = std::fs::metadata(&path).map_or(0, |log| log.len());
         let process = self.host().map(|host| duress_local::with_disk_of("", || host.spawn(spec)))??;
@@ -276,7 +277,7 @@ impl Agent {
         }
         let running = Arc::new(ManagedProcess { process, log: Mutex::new(log), node_folder, control_tx });
         let (agent, followed) = (self.clone(), Arc::downgrade(&running));
-        lock(&self.processes).insert(number, running);
+        self.processes.lock().insert(number, running);
         thread::spawn(move || {
             while let Some(running) = followed.upgrade() {
                 let exited = running.process.state() == ProcessState::Gone;
@@ -293,7 +294,7 @@ impl Agent {
 
     /// Sends a process's new log output to the controller.
     fn forward_log(&self, number: u64, running: &ManagedProcess) {
-        let mut log = lock(&running.log);
+        let mut log = running.log.lock();
         let mut buffer = vec![0; 1 << 16];
         while let Ok(read @ 1..) = log.read(&mut buffer) {
             if self.writer.send(MessageKind::Log, number, &buffer[..read]).is_err() {
@@ -302,7 +303,9 @@ impl Agent {
         }
         if let Some(folder) = &running.node_folder {
             // After an error, the next call resumes at the same byte.
-            let _ = lock(&self.sidecar_logs)
+            let _ = self
+                .sidecar_logs
+                .lock()
                 .forward(folder, |chunk| self.writer.send(MessageKind::SidecarLog, number, chunk));
         }
     }

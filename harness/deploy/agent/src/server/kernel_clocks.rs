@@ -3,7 +3,6 @@
 //! This affects every program in the VM, as well as timers and file timestamps. Skew is measured against
 //! `CLOCK_MONOTONIC_RAW`, which cannot be adjusted. Only a kernel booted for this purpose is ever modified.
 
-use std::sync::Mutex;
 use std::time::Duration;
 
 use duress_deploy_api::clocks::{Change, Clock, ClockSamples, ClockState, Clocks, Reading, SamplingGoal};
@@ -11,8 +10,7 @@ use duress_deploy_api::{Error, FaultFamily, ProcessId, UnsupportedFamily};
 use nix::libc;
 use nix::sys::time::TimeValLike;
 use nix::time::ClockId;
-
-use crate::sync::lock;
+use parking_lot::Mutex;
 
 /// The kernel parameter that allows the agent to adjust the clocks.
 pub const KERNEL_CLOCKS_PARAMETER: &str = "duress.clocks=machine";
@@ -70,7 +68,7 @@ impl KernelClocks {
     /// Resets the clocks if the process for which they were skewed has exited, as per-process clocks would be. Active
     /// faults are reapplied to its successor.
     pub(crate) fn reset_if_owner_exited(&self, is_alive: impl Fn(ProcessId) -> bool) -> Result<(), Error> {
-        let mut state = lock(&self.0);
+        let mut state = self.0.lock();
         if state.skewed.is_none_or(is_alive) { Ok(()) } else { state.reset() }
     }
 }
@@ -128,7 +126,7 @@ impl Clocks for KernelClocks {
         if let Some(refusal) = unsupported(changes) {
             return Err(refusal.into());
         }
-        let mut state = lock(&self.0);
+        let mut state = self.0.lock();
         state.skewed = Some(process);
         // The other clocks follow the wall clock's rate, and cannot be set.
         changes.iter().filter(|(clock, _)| *clock == Clock::Realtime).try_for_each(|(_, change)| match *change {
@@ -139,7 +137,7 @@ impl Clocks for KernelClocks {
     }
 
     fn read(&self, _: &str, _: ProcessId) -> Result<ClockState, Error> {
-        let mut state = lock(&self.0);
+        let mut state = self.0.lock();
         let (skewed, rate_ppm) = (state.skewed.is_some(), state.ppm);
         let clocks = Clock::ALL.map(|clock| {
             let ((at_ns, ahead), baseline) = (offset_from_raw(clock), &mut state.baseline[clock as usize]);

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 
 use duress_core::seed::Seed;
 use duress_deploy_api::Error;
@@ -12,6 +12,7 @@ use duress_deploy_api::disks::{
     Disk, DiskConditions, DiskCounters, DiskProbe, Disks, FlippedBit, LossReport, LossTotals, Model, PowerCut,
 };
 use duress_disk::{FuseDisk, Prober};
+use parking_lot::Mutex;
 
 /// The disk of each host. Like the mounts themselves, this belongs to the whole process.
 static MOUNTED: Mutex<BTreeMap<String, Weak<FuseDisk>>> = Mutex::new(BTreeMap::new());
@@ -28,7 +29,7 @@ pub fn with_disk_of<T: Send>(host: &str, spawn: impl FnOnce() -> T + Send) -> T 
 }
 
 fn disk_of(host: &str) -> Option<Arc<FuseDisk>> {
-    MOUNTED.lock().unwrap_or_else(PoisonError::into_inner).get(host).and_then(Weak::upgrade)
+    MOUNTED.lock().get(host).and_then(Weak::upgrade)
 }
 
 /// Implements [`Deployment::change_data`](duress_deploy_api::Deployment::change_data) on this machine.
@@ -51,7 +52,7 @@ impl Disks for LocalDisks {
         fs::create_dir_all(directory).map_err(Error::failed)?;
         let disk = Arc::new(FuseDisk::mount(directory).map_err(Error::failed)?);
         let prober = Prober::in_server(directory)?;
-        MOUNTED.lock().unwrap_or_else(PoisonError::into_inner).insert(host.into(), Arc::downgrade(&disk));
+        MOUNTED.lock().insert(host.into(), Arc::downgrade(&disk));
         Ok(Arc::new(MountedDisk { disk, prober }))
     }
 }

@@ -1,11 +1,11 @@
 //! The single host that an agent manages. It either tunnels its frames to the fabric or uses its machine's network.
 
 use std::net::Ipv4Addr;
-use std::sync::{Mutex, PoisonError};
 
 use duress_deploy_api::clocks::Clocks;
 use duress_deploy_api::{Network, ProcessSpec};
 use duress_network::Tunnel;
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use super::etc_hosts::EtcHosts;
@@ -88,7 +88,7 @@ impl AgentHost {
     /// # Errors
     /// If the kernel refuses the change.
     pub fn set_address(&self, index: usize, address: Ipv4Addr) -> Result<(), DeployError> {
-        let mut all = self.all.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.all.lock();
         let Some(entry) = all.get_mut(index) else { return Ok(()) };
         let old = std::mem::replace(&mut entry.1, address);
         if self.tunnel.is_some() {
@@ -99,7 +99,7 @@ impl AgentHost {
                 false => hosts::add_arp_entry(index, address),
             })??;
         }
-        if let Some(names) = &mut *self.names.lock().unwrap_or_else(PoisonError::into_inner) {
+        if let Some(names) = &mut *self.names.lock() {
             names.write(host_entries(&all)).map_err(|e| DeployError::kernel("write the hosts file", e))?;
         }
         Ok(())

@@ -5,11 +5,12 @@ use std::io;
 use std::net::Ipv4Addr;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::panic::resume_unwind;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::thread;
 
 use duress_deploy_api::HostSpec;
 use nix::sched::{CloneFlags, setns, unshare};
+use parking_lot::Mutex;
 
 use crate::netlink::{FIRST_INDEX, Mac, NetlinkBatch, VethEnd};
 use crate::{DeployError, advice};
@@ -91,7 +92,7 @@ pub(super) struct NamespaceHost {
 impl NamespaceHost {
     /// The host's address on the fabric.
     pub(super) fn address(&self) -> Ipv4Addr {
-        *self.address.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.address.lock()
     }
 
     /// The address at which sockets in its namespace are reached.
@@ -115,7 +116,7 @@ pub(super) fn renumber(hosts: &[NamespaceHost], index: usize) -> Result<Ipv4Addr
         super::run_in(host, || readdress(old, new, neighbours))??;
     }
     others().try_for_each(|other| super::run_in(other, || add_arp_entry(index, new))?)?;
-    *host.address.lock().unwrap_or_else(PoisonError::into_inner) = new;
+    *host.address.lock() = new;
     Ok(new)
 }
 

@@ -7,7 +7,7 @@ use std::io;
 use std::net::SocketAddrV4;
 use std::os::unix::net::UnixStream;
 use std::process::{Child, ExitStatus};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -16,6 +16,7 @@ use duress_deploy_api::{ProcessState, Resource};
 use nix::errno::Errno;
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
+use parking_lot::Mutex;
 
 use self::throttle::Throttler;
 use super::hosts::HostNamespace;
@@ -121,7 +122,7 @@ impl SignalTarget {
 
     /// Stops or resumes the process for throttling, without waiting. A [paused](LocalProcess::pause) process stays paused.
     pub(super) fn set_stopped(&self, stopped: bool) -> Result<(), DeployError> {
-        let paused = lock(&self.paused);
+        let paused = self.paused.lock();
         if *paused {
             return Ok(());
         }
@@ -147,7 +148,7 @@ impl LocalProcess {
 
     /// Takes the local end of the control channel, a blocking stream.
     pub fn take_control(&self) -> Option<UnixStream> {
-        lock(&self.control).take()
+        self.control.lock().take()
     }
 
     /// Sends SIGKILL and waits for all threads to exit. Does nothing if the process has already exited.
@@ -155,7 +156,7 @@ impl LocalProcess {
     /// # Errors
     /// If the process is still alive after 10 s, or the kernel refuses.
     pub fn kill(&self) -> Result<(), DeployError> {
-        if lock(&self.state).ended.is_some() {
+        if self.state.lock().ended.is_some() {
             return Ok(());
         }
         self.target.signal(Signal::SIGKILL)?;
@@ -198,7 +199,7 @@ impl LocalProcess {
             false => (Signal::SIGCONT, ProcessState::Running),
         };
         // Hold the lock so that the throttling thread cannot interfere before the state is confirmed.
-        let mut paused = lock(&self.target.paused);
+        let mut paused = self.target.paused.lock();
         *paused = pause;
         self.target.signal(signal)?;
         self.wait_for_state(wanted)
@@ -265,13 +266,13 @@ impl LocalProcess {
 
     /// Calls `f` while the process is unreaped, so that its PID cannot be reused.
     fn with_pid<T>(&self, f: impl FnOnce(&mut ChildState, u32) -> io::Result<T>) -> io::Result<T> {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         if state.ended.is_some() { Err(io::ErrorKind::NotFound.into()) } else { f(&mut state, self.pid()) }
     }
 
     /// The current state according to /proc.
     pub fn state(&self) -> ProcessState {
-        let state = lock(&self.state);
+        let state = self.state.lock();
         if state.ended.is_some() {
             return ProcessState::Gone;
         }
@@ -295,14 +296,14 @@ impl LocalProcess {
     /// # Errors
     /// If waiting fails.
     pub fn wait(&self, timeout: Duration) -> Result<Option<ExitStatus>, DeployError> {
-        if let Some(ended) = lock(&self.state).ended {
+        if let Some(ended) = self.state.lock().ended {
             return Ok(Some(ended.status));
         }
         let failed = |e| DeployError::kernel("wait for a process", e);
         if !self.target.handle.wait_for_exit(timeout).map_err(failed)? {
             return Ok(None);
         }
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         // Another thread may have reaped it meanwhile.
         if let Some(ended) = state.ended {
             return Ok(Some(ended.status));
@@ -318,7 +319,7 @@ impl LocalProcess {
     /// The user and system CPU time of all threads so far, or the final total after exit. Excludes children. Zero if it
     /// cannot be read.
     pub fn cpu_time(&self) -> Duration {
-        match lock(&self.state).ended {
+        match self.state.lock().ended {
             Some(ended) => ended.cpu_time,
             None => procfs::cpu_time(self.pid()).unwrap_or_default(),
         }
@@ -354,8 +355,4 @@ impl Drop for LocalProcess {
             tracing::warn!(host = self.host(), pid = self.pid(), error = %e, "a process is still running after its handle was dropped");
         }
     }
-}
-
-pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

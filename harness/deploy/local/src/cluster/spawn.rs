@@ -11,17 +11,17 @@ use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use duress_clock::HostClock;
 use duress_deploy_api::{HostSpec, ProcessSpec};
 use nix::errno::Errno;
+use parking_lot::Mutex;
 
 use super::clocks::HostClocks;
 use super::executable::{THIS_PROGRAM, program_name};
 use super::hosts::HostNamespace;
-use super::process::{LocalProcess, lock};
+use super::process::LocalProcess;
 use super::tmp::{Mounts, PrivateTmp};
 use crate::{DeployError, advice};
 
@@ -139,7 +139,7 @@ impl HostLauncher {
         if self.shares_tmp {
             return Ok(None);
         }
-        let mut tmp = lock(&self.tmp);
+        let mut tmp = self.tmp.lock();
         if let (None, Some(_), Some(data_dir)) = (&*tmp, &spec.program, &spec.data_dir) {
             *tmp = PrivateTmp::create(data_dir)?;
         }

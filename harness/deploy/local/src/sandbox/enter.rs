@@ -8,12 +8,12 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
-use std::sync::{Mutex, PoisonError};
 
 use duress_deploy_api::Network;
 use nix::errno::Errno;
 use nix::fcntl::{FcntlArg, fcntl};
 use nix::sys::signal::{SigSet, Signal};
+use parking_lot::Mutex;
 
 use super::{INFRASTRUCTURE, LIFELINE, namespaces};
 use crate::pidfd::PidFd;
@@ -120,7 +120,7 @@ impl SandboxProcess {
     /// # Errors
     /// If other code in this program has already reaped init.
     pub fn wait(&self) -> Result<ExitStatus, DeployError> {
-        let mut ended = self.ended.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut ended = self.ended.lock();
         if let Some(status) = *ended {
             return Ok(status);
         }
@@ -138,7 +138,7 @@ impl SandboxProcess {
 
 impl Drop for SandboxProcess {
     fn drop(&mut self) {
-        let ended = self.ended.get_mut().unwrap_or_else(PoisonError::into_inner);
+        let ended = self.ended.get_mut();
         if ended.is_none() && self.kill().is_ok() {
             // A destructor cannot report the error.
             let _ = self.wait();

@@ -4,11 +4,11 @@ use std::fs;
 use std::io;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::sync::Mutex;
 
+use duress_agent::broker;
 use duress_agent::command::env_setting;
 use duress_agent::executable::ExecutableBundle;
-use duress_agent::{broker, lock};
+use parking_lot::Mutex;
 
 use super::{BASE_MODULES, INSTALL_DIR, KERNEL_VARIABLE, MODULES, make_disk};
 
@@ -90,7 +90,7 @@ impl RootFileSystem {
     /// of this process.
     pub(super) fn build(kernel: &Kernel, disk_modules: &[&str]) -> Result<RootFileSystem, String> {
         static MAKING: Mutex<()> = Mutex::new(());
-        let _making = lock(&MAKING);
+        let _making = MAKING.lock();
         let tree = broker::own_directory().map_err(|e| e.to_string())?.join(format!("root-{}", disk_modules.len()));
         let (disk, archive) = (tree.with_extension("ext4"), tree.with_extension("cpio"));
         if !disk.is_file() && !archive.is_file() {

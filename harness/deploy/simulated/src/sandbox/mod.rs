@@ -15,7 +15,6 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::Path;
 use std::process::ExitStatus;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use duress_deploy_api::{Error, SandboxHandle};
@@ -28,6 +27,7 @@ use nix::sys::stat::{Mode, umask};
 use nix::sys::time::TimeValLike;
 use nix::sys::wait::{WaitStatus, waitpid};
 use nix::unistd::{ForkResult, Pid, dup2_stderr, dup2_stdin, dup2_stdout, fork};
+use parking_lot::Mutex;
 
 pub(crate) use root::BASE;
 pub use root::{EXECUTABLE, RUN_DIRECTORY};
@@ -73,7 +73,7 @@ impl SandboxHandle for PinnedSandbox {
 
     fn wait(&self) -> Result<ExitStatus, Error> {
         let status = self.sandbox.wait();
-        self.claim.lock().unwrap_or_else(PoisonError::into_inner).take();
+        self.claim.lock().take();
         status
     }
 }

@@ -4,11 +4,12 @@
 
 use std::collections::BTreeMap;
 use std::process::Command;
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
 
 use duress_agent::command::{capture_output, run_with_input};
 use duress_agent::executable::{ExecutableBundle, PROGRAM, THIS_PROGRAM};
-use duress_agent::{lock, now};
+use duress_agent::now;
+use parking_lot::Mutex;
 
 use super::{client, in_sh};
 
@@ -24,8 +25,8 @@ fn once<K: Ord + Clone, T: Clone>(
     key: K,
     make: impl FnOnce() -> Result<T, String>,
 ) -> Result<T, String> {
-    let cell = lock(all).entry(key.clone()).or_default().clone();
-    cell.get_or_init(|| make().inspect_err(|_| drop(lock(all).remove(&key)))).clone()
+    let cell = all.lock().entry(key.clone()).or_default().clone();
+    cell.get_or_init(|| make().inspect_err(|_| drop(all.lock().remove(&key)))).clone()
 }
 
 /// Ensures that the program is on a host, and returns its directory. With `run`, the copy is private to that run.

@@ -10,7 +10,7 @@ use duress_core::history::EventKind;
 use duress_core::history::admin::LogPosition;
 use duress_deploy_api::Exit;
 
-use super::{Cluster, Node, lock};
+use super::{Cluster, Node};
 
 /// A node that has been ready for this long in total, while no fault was active, has coped with its data and its disk.
 /// Time under faults does not count, because a node may learn only from its peers that its data is unusable.
@@ -148,16 +148,16 @@ impl Cluster {
 
     /// Sets or clears the change to a node's data. Returns the previous one.
     pub(crate) fn set_data_change(&self, node: usize, change: Option<DataChange>) -> Option<DataChange> {
-        std::mem::replace(&mut lock(&self.nodes[node]).data_change, change)
+        std::mem::replace(&mut self.nodes[node].lock().data_change, change)
     }
 
     /// Withdraws a node's excuses whenever its ready incarnation has run for [`RECOVERY_TIME`], until that ends.
     pub(super) async fn expire_excuses(self: Arc<Self>, node: usize, incarnation: u64) {
         let is_replaced = |state: &Node| matches!(state.data_change, Some(DataChange::Wiped | DataChange::Restored));
         let (mut undisturbed, mut failed) = (Duration::ZERO, 0);
-        while self.disk(node).is_some() || is_replaced(&lock(&self.nodes[node])) {
+        while self.disk(node).is_some() || is_replaced(&self.nodes[node].lock()) {
             tokio::time::sleep(POLL_INTERVAL).await;
-            if !lock(&self.nodes[node]).is_running(incarnation) {
+            if !self.nodes[node].lock().is_running(incarnation) {
                 return;
             }
             let earlier = std::mem::replace(&mut failed, self.failed_calls(node));
@@ -166,7 +166,7 @@ impl Cluster {
             } else if self.scheduler.lock().active_faults().is_empty() {
                 undisturbed += POLL_INTERVAL;
             }
-            let mut state = lock(&self.nodes[node]);
+            let mut state = self.nodes[node].lock();
             let has_excuse = is_replaced(&state) || state.failed_before < failed;
             if has_excuse && state.is_running(incarnation) && undisturbed >= self.scaled(RECOVERY_TIME) {
                 state.failed_before = failed;

@@ -9,7 +9,7 @@ use duress_deploy_api::{Exit, Process, ProcessState, Resource};
 use tokio::sync::oneshot;
 
 use super::excuses::ExitKind;
-use super::{Cluster, Hazard, MemberStatus, SetupState, control, data_directory, lock, spawn};
+use super::{Cluster, Hazard, MemberStatus, SetupState, control, data_directory, spawn};
 use crate::error::LogTail;
 use crate::{GracefulStop, ProcessPlan, RunError, clock_skew, frames};
 
@@ -48,15 +48,15 @@ impl Cluster {
         let name = &self.node_names[node];
         let directory = self.directory.join("nodes").join(name.as_str());
         let data = data_directory(&self.directory, name);
-        let _power = lock(&self.power);
-        let mut state = lock(&self.nodes[node]);
+        let _power = self.power.lock();
+        let mut state = self.nodes[node].lock();
         let is_blocked =
             state.holds > 0 || state.stopping.is_some() || self.member_status(node) == MemberStatus::Absent;
         if is_blocked || state.process.is_some().then_some(state.incarnation) != exited {
             return Ok(());
         }
         let node_state = self.node_state(node);
-        let plan = self.target.incarnation(node, &lock(&self.addresses), &data, &node_state)?;
+        let plan = self.target.incarnation(node, &self.addresses.lock(), &data, &node_state)?;
         let failed_before = self.failed_calls(node);
         let (monitor, stop) = (plan.monitor.clone(), plan.stop);
         let prepared = self.skews.prepare(&*self.site, name);
@@ -112,13 +112,13 @@ impl Cluster {
 
     /// Whether a node may come back under another address.
     pub(crate) fn can_move(&self, node: usize) -> bool {
-        self.target.moved(node, &lock(&self.addresses)).is_some()
+        self.target.moved(node, &self.addresses.lock()).is_some()
     }
 
     /// Gives a node's host a new address and notifies all running processes. Returns the old and the new address.
     pub(crate) fn renumber(&self, node: usize) -> Result<(Ipv4Addr, Ipv4Addr), RunError> {
         let new = self.site.renumber(&self.node_names[node])?;
-        let mut addresses = lock(&self.addresses);
+        let mut addresses = self.addresses.lock();
         let old = std::mem::replace(&mut addresses[node], new);
         let moved = self.target.moved(node, &addresses);
         // A starting node holds its own lock and needs this one. By the time we lock that node, it has either read the
@@ -126,12 +126,12 @@ impl Cluster {
         drop(addresses);
         if let Some(moved) = moved {
             for (_, other) in self.nodes.iter().enumerate().filter(|(other, _)| *other != node) {
-                if let Some(control) = &lock(other).control {
+                if let Some(control) = &other.lock().control {
                     control.send(moved.for_nodes.clone());
                 }
             }
             for client in &self.clients {
-                lock(client).control.send(moved.for_clients.clone());
+                client.lock().control.send(moved.for_clients.clone());
             }
         }
         Ok((old, new))
@@ -140,13 +140,13 @@ impl Cluster {
     /// Waits until the current incarnation of a node is ready. Fails if the node exits, a setup command fails, or
     /// `within` passes. A setup command that is running then still gets its own time limit.
     pub(crate) async fn wait_ready(&self, node: usize, timeout: Duration) -> Result<(), RunError> {
-        let incarnation = lock(&self.nodes[node]).incarnation;
+        let incarnation = self.nodes[node].lock().incarnation;
         let mut ready = self.ready[node].subscribe();
         let deadline = Instant::now() + timeout;
         let (name, log) = (self.node_names[node].clone(), self.log(node));
         let fails = async {
             while self.is_up(node) {
-                let setup = lock(&self.nodes[node]).setup.clone();
+                let setup = self.nodes[node].lock().setup.clone();
                 match setup {
                     SetupState::Failed(why) => return RunError::Setup { node: name, why },
                     SetupState::Running(until) if Instant::now() < until + self.scaled(SETUP_GRACE) => {}
@@ -170,7 +170,7 @@ impl Cluster {
 
     /// The first node whose setup has failed, as an error.
     fn failed_setup(&self) -> Option<RunError> {
-        self.nodes.iter().zip(&self.node_names).find_map(|(node, name)| match &lock(node).setup {
+        self.nodes.iter().zip(&self.node_names).find_map(|(node, name)| match &node.lock().setup {
             SetupState::Failed(why) => Some(RunError::Setup { node: name.clone(), why: why.clone() }),
             _ => None,
         })
@@ -183,7 +183,7 @@ impl Cluster {
 
     /// Kills a node with SIGKILL and waits until it is gone.
     pub(crate) fn kill_node(&self, node: usize) -> Result<(), RunError> {
-        let mut state = lock(&self.nodes[node]);
+        let mut state = self.nodes[node].lock();
         self.end_leadership(node, &state);
         // The monitor must outlive the node: a program whose input closes may run its shutdown code.
         let _held = (state.control.take(), state.monitor.take());
@@ -198,7 +198,7 @@ impl Cluster {
     pub(crate) fn stop_node(&self, node: usize) -> Result<String, RunError> {
         let name = &self.node_names[node];
         let (process, stop, _held) = {
-            let mut state = lock(&self.nodes[node]);
+            let mut state = self.nodes[node].lock();
             self.end_leadership(node, &state);
             // The monitor must outlive the node.
             let held = (state.control.take(), state.monitor.take());
@@ -208,7 +208,7 @@ impl Cluster {
             (process, state.stop, held)
         };
         let stopped = Self::shut_down(name, &*process, stop);
-        let mut state = lock(&self.nodes[node]);
+        let mut state = self.nodes[node].lock();
         state.stopping = None;
         let (outcome, exit) = stopped?;
         if let Some(exit) = exit.filter(|exit| self.crashed_while_stopping(node, &state, ExitKind::of(*exit))) {
@@ -240,35 +240,35 @@ impl Cluster {
 
     /// Whether a node has a process, running or paused.
     pub(crate) fn is_up(&self, node: usize) -> bool {
-        lock(&self.nodes[node]).process.is_some()
+        self.nodes[node].lock().process.is_some()
     }
 
     /// Whether a node has a process that has become ready.
     pub(crate) fn is_ready(&self, node: usize) -> bool {
         let ready = *self.ready[node].borrow();
-        lock(&self.nodes[node]).is_running(ready)
+        self.nodes[node].lock().is_running(ready)
     }
 
     /// Whether a node has ever had a process.
     pub(crate) fn has_started(&self, node: usize) -> bool {
-        lock(&self.nodes[node]).incarnation > 0
+        self.nodes[node].lock().incarnation > 0
     }
 
     /// How often a node has exited on its own, for any reason.
     pub(crate) fn exits(&self, node: usize) -> u64 {
-        lock(&self.nodes[node]).exits
+        self.nodes[node].lock().exits
     }
 
     /// Registers or unregisters a fault that keeps a node from starting.
     pub(crate) fn set_held(&self, node: usize, held: bool) {
-        let holds = &mut lock(&self.nodes[node]).holds;
+        let holds = &mut self.nodes[node].lock().holds;
         *holds = if held { *holds + 1 } else { holds.saturating_sub(1) };
     }
 
     /// Registers or unregisters a fault that may end the node's process. After an exit that it explains, the node stays
     /// down until it is explicitly restarted.
     pub(crate) fn set_hazard(&self, node: usize, hazard: Hazard, active: bool) {
-        let mut state = lock(&self.nodes[node]);
+        let mut state = self.nodes[node].lock();
         if active {
             return state.hazards.push(hazard);
         }
@@ -277,7 +277,7 @@ impl Cluster {
             let incarnation = state.incarnation;
             drop(state);
             self.handle_channel_closed(node, incarnation);
-            state = lock(&self.nodes[node]);
+            state = self.nodes[node].lock();
         }
         if let Some(at) = state.hazards.iter().position(|other| *other == hazard) {
             state.hazards.swap_remove(at);
@@ -286,12 +286,12 @@ impl Cluster {
 
     /// The number of exits attributed to faults so far.
     pub(crate) fn deaths(&self, node: usize) -> u64 {
-        lock(&self.nodes[node]).deaths
+        self.nodes[node].lock().deaths
     }
 
     /// Sets or removes a resource limit for the current and future incarnations of a node.
     pub(crate) fn set_limit(&self, node: usize, resource: Resource, limit: Option<u64>) -> Result<(), RunError> {
-        let mut state = lock(&self.nodes[node]);
+        let mut state = self.nodes[node].lock();
         match limit {
             Some(limit) => state.limits.insert(resource, limit),
             None => state.limits.remove(&resource),

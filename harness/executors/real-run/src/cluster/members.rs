@@ -8,7 +8,7 @@ use duress_core::plugin::admin::NodeState;
 use duress_lifecycle::Session;
 use smol_str::SmolStr;
 
-use super::{Cluster, Hazard, lock};
+use super::{Cluster, Hazard};
 
 /// Whether a node belongs to the cluster.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -34,7 +34,7 @@ pub(super) struct Member {
 
 impl Cluster {
     pub(crate) fn member_status(&self, node: usize) -> MemberStatus {
-        lock(&self.members)[node].status
+        self.members.lock()[node].status
     }
 
     pub(crate) fn is_member(&self, node: usize) -> bool {
@@ -43,7 +43,7 @@ impl Cluster {
 
     /// Changes a node's status, and records whether it is a member.
     pub(crate) fn set_member_status(&self, node: usize, status: MemberStatus) {
-        let was_member = std::mem::replace(&mut lock(&self.members)[node].status, status) == MemberStatus::Member;
+        let was_member = std::mem::replace(&mut self.members.lock()[node].status, status) == MemberStatus::Member;
         if was_member != (status == MemberStatus::Member) {
             self.recorder.record(EventKind::Fact(membership_fact(self.node_names[node].clone(), !was_member)));
         }
@@ -51,17 +51,17 @@ impl Cluster {
 
     /// Marks an absent node as joining.
     pub(crate) fn begin_join(&self, node: usize) {
-        lock(&self.members)[node].joins += 1;
+        self.members.lock()[node].joins += 1;
         self.set_member_status(node, MemberStatus::Unconfirmed);
     }
 
     /// Selects the variant of a node's future incarnations, and returns the previous one.
     pub(crate) fn set_variant(&self, node: usize, variant: Option<SmolStr>) -> Option<SmolStr> {
-        std::mem::replace(&mut lock(&self.members)[node].variant, variant)
+        std::mem::replace(&mut self.members.lock()[node].variant, variant)
     }
 
     pub(crate) fn node_state(&self, node: usize) -> NodeState {
-        let all = lock(&self.members);
+        let all = self.members.lock();
         let members = (0..all.len()).filter(|other| all[*other].status != MemberStatus::Absent).collect();
         NodeState { members, joins: all[node].joins, variant: all[node].variant.clone() }
     }
@@ -85,13 +85,13 @@ impl Cluster {
     /// Begins or ends an operation during which the node may exit, and may be stopped and started at any time.
     pub(crate) fn set_maintenance(&self, node: usize, active: bool) {
         self.set_hazard(node, Hazard::Reconfiguration, active);
-        let count = &mut lock(&self.members)[node].maintenance;
+        let count = &mut self.members.lock()[node].maintenance;
         *count = if active { *count + 1 } else { *count - 1 };
     }
 
     /// The administrative reason why the node may have no process, if there is one.
     pub(crate) fn maintenance_reason(&self, node: usize) -> Option<&'static str> {
-        match lock(&self.members)[node] {
+        match self.members.lock()[node] {
             Member { status: MemberStatus::Member, maintenance: 0, .. } => None,
             Member { status: MemberStatus::Member, .. } => Some("an action, an upgrade or its removal stopped it"),
             _ => Some("it is not a member"),

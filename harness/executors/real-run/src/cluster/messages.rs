@@ -1,16 +1,17 @@
 //! Handles and records the messages that processes send over their control channels.
 
 use std::io;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use duress_core::history::observed::{ROLE_POLLS, SidecarExit};
 use duress_core::history::{EventKind, Host, NodeReport, Sample};
 use duress_scheduler::NodeSnapshot;
+use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 
 use super::excuses::ExitKind;
-use super::{Cluster, Node, SetupState, data_directory, lock};
+use super::{Cluster, Node, SetupState, data_directory};
 use crate::error::LogTail;
 use crate::frames::Receiver;
 use crate::{NodeMessage, RunError};
@@ -18,19 +19,19 @@ use crate::{NodeMessage, RunError};
 impl Cluster {
     /// The latest report of each node; `None` if the node is down or has not reported.
     pub(crate) fn reports(&self) -> Vec<Option<NodeReport>> {
-        self.nodes.iter().map(|node| lock(node).report.clone()).collect()
+        self.nodes.iter().map(|node| node.lock().report.clone()).collect()
     }
 
     /// A node's latest report, if it arrived after `since`.
     pub(crate) fn report_after(&self, node: usize, since: std::time::Instant) -> Option<NodeReport> {
-        let node = lock(&self.nodes[node]);
+        let node = self.nodes[node].lock();
         node.report.clone().filter(|_| node.reported_at > Some(since))
     }
 
     /// The state of each node, for the fault scheduler.
     pub(crate) fn node_views(&self) -> Vec<NodeSnapshot> {
         let node_views = |node: &Mutex<Node>| {
-            let node = lock(node);
+            let node = node.lock();
             let leader = node.report.as_ref().filter(|report| report.leads);
             NodeSnapshot {
                 is_up: node.process.is_some(),
@@ -42,7 +43,7 @@ impl Cluster {
 
     /// Stores and records a node's report.
     fn handle_report(&self, node: usize, incarnation: u64, report: NodeReport) {
-        let mut state = lock(&self.nodes[node]);
+        let mut state = self.nodes[node].lock();
         if state.incarnation != incarnation || state.process.is_none() {
             return;
         }
@@ -83,7 +84,7 @@ impl Cluster {
 
     /// Handles the end of an incarnation: restarts the node if the target asks for that, and records the exit otherwise.
     fn exited(self: &Arc<Self>, node: usize, incarnation: u64) {
-        let process = Some(lock(&self.nodes[node]))
+        let process = Some(self.nodes[node].lock())
             .filter(|state| state.incarnation == incarnation)
             .and_then(|s| s.process.clone());
         let name = &self.node_names[node];
@@ -118,7 +119,7 @@ impl Cluster {
     }
 
     fn setup_progressed(&self, node: usize, incarnation: u64, setup: SetupState) {
-        let mut state = lock(&self.nodes[node]);
+        let mut state = self.nodes[node].lock();
         if state.is_running(incarnation) {
             state.setup = setup;
         }
@@ -126,7 +127,7 @@ impl Cluster {
 
     /// Records that a poll found the node still in the role that was last recorded.
     fn role_confirmed(&self, node: usize, incarnation: u64, count: u64) {
-        if lock(&self.nodes[node]).is_running(incarnation) {
+        if self.nodes[node].lock().is_running(incarnation) {
             let (host, value) = (self.node_names[node].clone(), count as f64);
             self.recorder.record(EventKind::Sample(Sample { host, what: ROLE_POLLS.into(), value }));
         }
@@ -135,7 +136,7 @@ impl Cluster {
     /// Records the exit of a sidecar, unless its node is being stopped. The exit is expected under the same
     /// conditions as the exit of the node itself, and when the sidecar finished successfully.
     fn sidecar_exited(&self, node: usize, incarnation: u64, name: &str, status: i32) {
-        let state = lock(&self.nodes[node]);
+        let state = self.nodes[node].lock();
         if !state.is_running(incarnation) {
             return;
         }
@@ -216,7 +217,7 @@ async fn receive_messages(cluster: &Arc<Cluster>, node: usize, incarnation: u64,
             Ok(Some(NodeMessage::SidecarExited { name, status })) => {
                 cluster.sidecar_exited(node, incarnation, &name, status)
             }
-            Ok(Some(NodeMessage::Tampered(tampered))) => lock(&cluster.nodes[node]).tampered = tampered,
+            Ok(Some(NodeMessage::Tampered(tampered))) => cluster.nodes[node].lock().tampered = tampered,
             Ok(Some(NodeMessage::Fence(victim))) => {
                 let cluster = cluster.clone();
                 tokio::task::spawn_blocking(move || {

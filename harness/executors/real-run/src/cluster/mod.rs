@@ -24,7 +24,7 @@ use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use duress_core::history::{EventKind, Host, NodeReport, Sample};
@@ -34,6 +34,7 @@ use duress_deploy_api::{Deployment, DutyCycle, Process, ProcessId, ProcessSpec, 
 use duress_fault::DiskModel;
 use duress_fault::HostFault;
 use duress_scheduler::{FaultScheduler, FaultTimer};
+use parking_lot::Mutex;
 use tokio::sync::{mpsc, watch};
 
 use crate::clock_skew::Skews;
@@ -160,10 +161,6 @@ struct ClientHost {
     control: Sender,
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 /// Mounts a disk over the data directory of every node, or of none.
 fn mount_disks(site: &dyn Deployment, plan: &RunPlan) -> Result<Vec<Arc<dyn Disk>>, duress_deploy_api::Error> {
     let (disks, mut mounted) = (site.disks()?, Vec::new());
@@ -268,7 +265,7 @@ impl Cluster {
     /// Stops or continues a host's process, and returns when the kernel shows it.
     pub(crate) fn set_paused(&self, host: &str, paused: bool) -> Result<(), RunError> {
         if let Some(node) = self.node_index(host) {
-            lock(&self.nodes[node]).paused = paused;
+            self.nodes[node].lock().paused = paused;
         }
         self.with_process(host, |process| match (process, paused) {
             (Some(process), true) => process.pause().map_err(RunError::from),
@@ -288,10 +285,10 @@ impl Cluster {
     /// A host's process, if it has one.
     pub(crate) fn process(&self, host: &str) -> Option<Arc<dyn Process>> {
         if let Some(node) = self.node_index(host) {
-            return lock(&self.nodes[node]).process.clone();
+            return self.nodes[node].lock().process.clone();
         }
         let client = self.client_names.iter().position(|name| name == host)?;
-        Some(lock(&self.clients[client]).process.clone())
+        Some(self.clients[client].lock().process.clone())
     }
 
     /// The site's ID for a host's process, if it has one.
@@ -302,7 +299,7 @@ impl Cluster {
     /// Sets or removes the CPU throttle for the current and future incarnations on a host.
     pub(crate) fn set_slowness(&self, host: &str, slowness: Option<DutyCycle>) -> Result<(), RunError> {
         if let Some(node) = self.node_index(host) {
-            lock(&self.nodes[node]).slowness = slowness;
+            self.nodes[node].lock().slowness = slowness;
         }
         // This can be slow, so the host's lock is not held.
         self.process(host).map_or(Ok(()), |process| Ok(process.slow(slowness)?))
@@ -311,7 +308,7 @@ impl Cluster {
     /// Makes the current and future incarnations of a node tamper with their messages. Returns the command's sequence
     /// number, or `None` if the target does not support tampering.
     pub(crate) fn tamper(&self, node: usize, faults: &[HostFault], seed: Seed) -> Option<u64> {
-        let mut state = lock(&self.nodes[node]);
+        let mut state = self.nodes[node].lock();
         let order = state.tamper_orders + 1;
         let frame = self.target.tamper(order, faults, seed.derive(&self.node_names[node]))?;
         state.tamper_orders = order;
@@ -324,7 +321,7 @@ impl Cluster {
 
     /// The tampering statistics that a node last reported.
     pub(crate) fn tampered(&self, node: usize) -> Tampered {
-        lock(&self.nodes[node]).tampered
+        self.nodes[node].lock().tampered
     }
 
     /// A host's process as the kernel shows it.
@@ -335,10 +332,10 @@ impl Cluster {
     /// Calls `f` with a host's process, if any, under the host's lock.
     pub(crate) fn with_process<R>(&self, host: &str, f: impl FnOnce(Option<&dyn Process>) -> R) -> R {
         if let Some(node) = self.node_index(host) {
-            return f(lock(&self.nodes[node]).process.as_deref());
+            return f(self.nodes[node].lock().process.as_deref());
         }
         match self.client_names.iter().position(|name| name == host) {
-            Some(client) => f(Some(&*lock(&self.clients[client]).process)),
+            Some(client) => f(Some(&*self.clients[client].lock().process)),
             None => f(None),
         }
     }
@@ -350,14 +347,14 @@ impl Cluster {
 
     /// Sends a frame to a client host.
     pub(crate) fn send_to_client(&self, client: usize, frame: Vec<u8>) {
-        lock(&self.clients[client]).control.send(frame);
+        self.clients[client].lock().control.send(frame);
     }
 
     /// CPU time of the nodes that run, and of the client hosts.
     pub(crate) fn cpu_times(&self) -> (Duration, Duration) {
         let nodes =
-            self.nodes.iter().filter_map(|node| lock(node).process.as_ref().map(|process| process.cpu_time())).sum();
-        let clients = self.clients.iter().map(|client| lock(client).process.cpu_time()).sum();
+            self.nodes.iter().filter_map(|node| node.lock().process.as_ref().map(|process| process.cpu_time())).sum();
+        let clients = self.clients.iter().map(|client| client.lock().process.cpu_time()).sum();
         (nodes, clients)
     }
 
@@ -398,7 +395,7 @@ impl Cluster {
             self.kill_node(node)?;
         }
         for client in &self.clients {
-            lock(client).process.kill()?;
+            client.lock().process.kill()?;
         }
         self.unmount();
         Ok(())

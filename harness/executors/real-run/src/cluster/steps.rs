@@ -6,7 +6,7 @@ use std::time::Duration;
 use duress_core::plugin::admin::{Step, StepRequest, StepResult, StepStatus};
 use tokio::task::spawn_blocking;
 
-use super::{Cluster, control, lock, spawn};
+use super::{Cluster, control, spawn};
 use crate::{ProcessPlan, RunError, frames};
 
 /// How long after a step's time limit its result may arrive.
@@ -21,7 +21,7 @@ impl Cluster {
     /// Executes a step once. The processes that it leaves behind are killed.
     pub(crate) async fn run_step(self: &Arc<Self>, request: &StepRequest) -> StepResult {
         let data = self.data_path(&self.node_names[request.node]);
-        let addresses = lock(&self.addresses).clone();
+        let addresses = self.addresses.lock().clone();
         let result = match self.target.step(request, &addresses, &data) {
             Err(error) => StepResult::new(StepStatus::NotStarted, error.0),
             // A fault may have switched the host off.

@@ -8,7 +8,7 @@ use duress_deploy_api::ProcessState;
 use duress_scheduler::{FenceDecision, OutageCause};
 
 use super::excuses::{Excuse, ExitKind};
-use super::{Cluster, DataChange, lock};
+use super::{Cluster, DataChange};
 use crate::RunError;
 
 impl Cluster {
@@ -30,7 +30,7 @@ impl Cluster {
 
     /// Handles an incarnation becoming ready. This ends the node's unscheduled outage, regardless of what restarted it.
     pub(super) fn handle_ready(self: &Arc<Self>, node: usize, incarnation: u64) {
-        let state = lock(&self.nodes[node]);
+        let state = self.nodes[node].lock();
         if state.incarnation == incarnation && state.process.is_some() {
             tokio::spawn(self.clone().expire_excuses(node, incarnation));
             // A halted node becomes ready even on a broken disk, until it uses the disk.
@@ -43,9 +43,9 @@ impl Cluster {
 
     /// Handles a fencing request: kills the victim and notifies the requester, unless the request is stale or invalid.
     pub(super) fn fence(&self, requester: usize, incarnation: u64, victim: usize) -> Result<(), RunError> {
-        let _power = lock(&self.power);
+        let _power = self.power.lock();
         let requester_alive = {
-            let state = lock(&self.nodes[requester]);
+            let state = self.nodes[requester].lock();
             state.incarnation == incarnation && state.process.is_some()
         };
         let victim_running = victim < self.nodes.len() && self.is_up(victim);
@@ -66,7 +66,7 @@ impl Cluster {
             }
             FenceDecision::AlreadyDown => {}
         }
-        if let Some(control) = &lock(&self.nodes[requester]).control {
+        if let Some(control) = &self.nodes[requester].lock().control {
             control.send(self.target.fenced(victim));
         }
         Ok(())
@@ -74,7 +74,7 @@ impl Cluster {
 
     /// Handles a closed control channel. Unless the harness stopped that incarnation, the node died.
     pub(super) fn handle_channel_closed(&self, node: usize, incarnation: u64) {
-        let mut state = lock(&self.nodes[node]);
+        let mut state = self.nodes[node].lock();
         if state.incarnation != incarnation || state.process.is_none() {
             return;
         }
@@ -117,7 +117,7 @@ impl Cluster {
 
     /// Whether a node is down because its disk failed.
     pub(crate) fn is_halted(&self, node: usize) -> bool {
-        let state = lock(&self.nodes[node]);
+        let state = self.nodes[node].lock();
         state.process.is_none() && self.scheduler.lock().is_halted(node)
     }
 
@@ -125,8 +125,8 @@ impl Cluster {
     /// resource limit. An unexpected exit does not count.
     pub(crate) fn down_reason(&self, node: usize) -> Option<&'static str> {
         // Fencing in progress has taken the process but is not recorded yet.
-        let _power = lock(&self.power);
-        let state = lock(&self.nodes[node]);
+        let _power = self.power.lock();
+        let state = self.nodes[node].lock();
         let maintenance = self.maintenance_reason(node);
         let scheduler = self.scheduler.lock();
         if maintenance.is_some() {

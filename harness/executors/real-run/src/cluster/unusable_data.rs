@@ -6,7 +6,7 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
-use super::{Cluster, DataChange, MemberStatus, lock};
+use super::{Cluster, DataChange, MemberStatus};
 
 /// How often to look for nodes that have exited.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -14,12 +14,12 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 impl Cluster {
     /// Whether a fault has changed a node's data for good.
     pub(crate) fn has_data_fault(&self, node: usize) -> bool {
-        lock(&self.nodes[node]).data_change.is_some()
+        self.nodes[node].lock().data_change.is_some()
     }
 
     /// Whether a node is down because it exited on changed data.
     pub(super) fn refuses_data(&self, node: usize) -> bool {
-        let may_refuse = lock(&self.nodes[node]).data_change.and_then(DataChange::reason).is_some();
+        let may_refuse = self.nodes[node].lock().data_change.and_then(DataChange::reason).is_some();
         may_refuse && self.is_halted(node)
     }
 

@@ -9,7 +9,7 @@ mod membership;
 mod upgrade;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use duress_core::history::Stage;
@@ -92,18 +92,14 @@ fn record(findings: &mut FaultFindings, outcome: Outcome) {
 }
 
 impl Nemesis {
-    fn tasks(&self) -> MutexGuard<'_, AdminTasks> {
-        self.admin_tasks.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Starts the task that performs a fault, waits for its heal and undoes it.
     pub(super) fn spawn_task(self: &Arc<Self>, fault: Arc<InjectedFault>) {
         let nemesis = self.clone();
-        let mut tasks = self.tasks();
+        let mut tasks = self.admin_tasks.lock();
         while tasks.running.try_join_next().is_some() {}
         tasks.running.spawn(async move {
             let findings = nemesis.run_task(&fault).await;
-            nemesis.tasks().heal_findings.insert(fault.number, findings);
+            nemesis.admin_tasks.lock().heal_findings.insert(fault.number, findings);
             let mut state = nemesis.state.lock().await;
             nemesis.note(&state, fault.number, Stage::End);
             let unconfirmed = nemesis.unconfirmed_nodes(&fault);
@@ -145,7 +141,7 @@ impl Nemesis {
     /// Records the evidence of the injection, and waits until the fault is due to be healed.
     async fn report_and_wait_for_heal(self: &Arc<Self>, fault: &InjectedFault, findings: FaultFindings) {
         let (signal, heal) = oneshot::channel();
-        self.tasks().heal_signals.insert(fault.number, signal);
+        self.admin_tasks.lock().heal_signals.insert(fault.number, signal);
         let mut state = self.state.lock().await;
         self.dispatch(&mut state, |scheduler, now| scheduler.measured(fault.number, Stage::Start, findings, now)).await;
         drop(state);
@@ -155,17 +151,17 @@ impl Nemesis {
 
     /// Tells a fault's task to undo it.
     pub(super) fn signal_heal(&self, number: u64) {
-        self.tasks().heal_signals.remove(&number);
+        self.admin_tasks.lock().heal_signals.remove(&number);
     }
 
     pub(super) fn take_heal_findings(&self, number: u64) -> FaultFindings {
-        self.tasks().heal_findings.remove(&number).unwrap_or_default()
+        self.admin_tasks.lock().heal_findings.remove(&number).unwrap_or_default()
     }
 
     /// Whether a fault's task is still injecting or healing it.
     pub(crate) fn is_task_busy(&self, number: u64) -> bool {
         let has_task = self.cluster.scheduler.lock().fault(number).is_some_and(|fault| runs_as_task(&fault.resolved));
-        has_task && !self.tasks().heal_signals.contains_key(&number)
+        has_task && !self.admin_tasks.lock().heal_signals.contains_key(&number)
     }
 
     pub(crate) fn has_tasks(&self) -> bool {
@@ -183,7 +179,7 @@ impl Nemesis {
     pub(crate) async fn cancel_tasks(&self) {
         // Don't cancel a task while it executes the scheduler's commands.
         let _state = self.state.lock().await;
-        self.tasks().running.abort_all();
+        self.admin_tasks.lock().running.abort_all();
     }
 
     /// Waits until no fault is active. Returns at once after a harness error, which may have left one half injected.

@@ -1,12 +1,13 @@
 //! Crash loops: a node is repeatedly killed shortly after it starts, so that some kills hit it during startup.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use duress_core::history::Host;
 use duress_deploy_api::ProcessState;
 use duress_scheduler::FaultCommand;
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -68,7 +69,7 @@ impl CrashLoop {
 
     /// Registers or unregisters another fault that keeps the node down and so prevents restarts.
     pub(super) fn hold(&self, down: bool) {
-        let mut held = self.shared.held.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut held = self.shared.held.lock();
         *held = if down { *held + 1 } else { held.saturating_sub(1) };
     }
 
@@ -94,7 +95,7 @@ async fn kill_and_restart(
     if alive && cluster.process_state(host) == ProcessState::Gone {
         shared.kills.fetch_add(1, Ordering::Relaxed);
     }
-    let held = shared.held.lock().unwrap_or_else(PoisonError::into_inner);
+    let held = shared.held.lock();
     if *held == 0 && !*shared.stopping.borrow() { cluster.start_node(node) } else { Ok(()) }
 }
 

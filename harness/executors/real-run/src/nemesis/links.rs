@@ -10,7 +10,7 @@ mod flows;
 mod state;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use duress_core::history::Stage;
@@ -45,7 +45,7 @@ impl Nemesis {
         if fault == LinkFault::Reset && resolved.port.is_none() {
             let links = connectable(resolved, &state.links);
             let connections = self.connect(links).await?.into_iter().flatten().collect();
-            *state.links.connections.lock().unwrap_or_else(PoisonError::into_inner) = connections;
+            *state.links.connections.lock() = connections;
         }
         for link in &resolved.links {
             state.links.add(link, fault, resolved.port);
@@ -244,7 +244,7 @@ impl Nemesis {
         findings: &mut FaultFindings,
     ) -> Result<bool, RunError> {
         findings.problems.extend(self.rule_problems(resolved, state).await?);
-        let connections = std::mem::take(&mut *state.connections.lock().unwrap_or_else(PoisonError::into_inner));
+        let connections = std::mem::take(&mut *state.connections.lock());
         let count = connections.len();
         if count == 0 {
             findings
@@ -308,7 +308,7 @@ impl Nemesis {
     ) -> Result<Vec<Vec<BurstResult>>, RunError> {
         let nemesis = self.clone();
         blocking(move || {
-            let _guard = nemesis.probing.lock().unwrap_or_else(PoisonError::into_inner);
+            let _guard = nemesis.probing.lock();
             let send = |spec| match port {
                 Some(port) => Ok(nemesis.flows()?.burst_on_port(port, &links, spec)?),
                 None => Ok(nemesis.links()?.volley(&links, spec)?),
@@ -351,7 +351,7 @@ impl Nemesis {
         port: Option<u16>,
         timeout: Duration,
     ) -> Result<ProbeSummary, RunError> {
-        let _guard = self.probing.lock().unwrap_or_else(PoisonError::into_inner);
+        let _guard = self.probing.lock();
         let longest = rules.values().map(latency_upper_bound).max().unwrap_or_default();
         let mut measured = ProbeSummary::default();
         let probes = match port {

@@ -47,8 +47,8 @@ pub(crate) struct Nemesis {
     state: Mutex<FaultState>,
     /// Held while links are probed. Probes that a heal has interrupted run to their end in the background, and
     /// must not mix with the next ones.
-    probing: std::sync::Mutex<()>,
-    admin_tasks: std::sync::Mutex<admin::AdminTasks>,
+    probing: parking_lot::Mutex<()>,
+    admin_tasks: parking_lot::Mutex<admin::AdminTasks>,
     /// Held during a membership change or a rolling upgrade, so that they happen one at a time.
     reconfiguring: Mutex<()>,
     /// Whether any fault has been injected. Receivers are notified of each injection.

@@ -6,15 +6,15 @@ mod probes;
 use std::net::{IpAddr, Ipv4Addr, SocketAddrV4, UdpSocket};
 use std::path::Path;
 use std::process::Command;
-use std::sync::{Mutex, OnceLock};
+use std::sync::OnceLock;
 
 use duress_deploy_api::Error;
 use duress_local::PROBE_PORT;
+use parking_lot::Mutex;
 
 use self::filter::PacketFilter;
 use self::probes::ProbeSocket;
 use crate::protocol::{NetworkRequest, encode_reply};
-use crate::sync::lock;
 
 /// One host's packet filter and probe socket.
 #[derive(Debug, Default)]
@@ -55,7 +55,7 @@ impl HostNetwork {
     }
 
     fn filter<T>(&self, folder: &Path, f: impl FnOnce(&mut PacketFilter) -> Result<T, Error>) -> Result<T, Error> {
-        let mut slot = lock(&self.filter);
+        let mut slot = self.filter.lock();
         let mut filter = match slot.take() {
             Some(filter) => filter,
             None => {

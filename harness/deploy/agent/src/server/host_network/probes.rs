@@ -2,16 +2,16 @@
 
 use std::io;
 use std::net::{Ipv4Addr, UdpSocket};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
 use duress_deploy_api::links::BurstSpec;
 use duress_local::PROBE_PORT;
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use crate::protocol::ProbeArrival;
-use crate::sync::lock;
 use crate::time::now;
 
 /// The number of probes sent between pauses. They must fit in a socket buffer.
@@ -79,7 +79,7 @@ impl ProbeSocket {
 
     /// Returns the arrivals of the previous burst, and starts recording the given one.
     pub(crate) fn take_arrivals(&self, burst_id: u64) -> Vec<ProbeArrival> {
-        std::mem::replace(&mut *lock(&self.arrivals), (burst_id, Vec::new())).1
+        std::mem::replace(&mut *self.arrivals.lock(), (burst_id, Vec::new())).1
     }
 }
 
@@ -90,7 +90,7 @@ fn listen(socket: &UdpSocket, arrivals: &BurstArrivals) {
         let Ok((length, _)) = socket.recv_from(&mut buffer) else { continue };
         let Ok((datagram, _)) = postcard::take_from_bytes::<ProbeHeader>(&buffer[..length]) else { continue };
         let ProbeHeader { magic, burst_id, from, sequence, sent_at } = datagram;
-        let mut arrivals = lock(arrivals);
+        let mut arrivals = arrivals.lock();
         if magic == MAGIC && burst_id == arrivals.0 && arrivals.1.len() < MAX_ARRIVALS {
             arrivals.1.push(ProbeArrival { from, sequence, latency_nanos: now() - sent_at });
         }

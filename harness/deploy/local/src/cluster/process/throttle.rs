@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use duress_deploy_api::{DutyCycle, ProcessActivity, ProcessState};
 
-use super::{LocalProcess, SignalTarget, lock};
+use super::{LocalProcess, SignalTarget};
 use crate::DeployError;
 
 /// How often a process's state is sampled.
@@ -81,7 +81,7 @@ impl LocalProcess {
     /// # Errors
     /// If the throttling thread cannot be spawned.
     pub fn slow(&self, duty_cycle: Option<DutyCycle>) -> Result<(), DeployError> {
-        let mut slow = lock(&self.throttler);
+        let mut slow = self.throttler.lock();
         match (slow.as_ref(), duty_cycle) {
             (Some(slow), Some(DutyCycle { share, slice })) if slow.slice == slice => {
                 slow.share.store(share, Ordering::Relaxed);

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use duress_core::seed::Seed;
 use duress_deploy_api::Error;
@@ -13,6 +13,7 @@ use duress_deploy_api::disks::{
 };
 use duress_disk::Prober;
 use duress_supervisor::{Host, control};
+use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 
 use crate::disk::protocol::{Operation, Reply, Request, SUBSYSTEM};
@@ -36,7 +37,7 @@ impl VirtualDisks {
     /// If the host is unknown or the operation fails.
     pub fn change_data(&self, host: &str, directory: &Path, operation: &DataOperation) -> Result<DataReport, Error> {
         let host = self.number(host)?;
-        if self.mounted.lock().unwrap_or_else(PoisonError::into_inner).contains(&host) {
+        if self.mounted.lock().contains(&host) {
             return call(host, Operation::ChangeData(directory.into(), operation.clone()));
         }
         duress_disk::change_data(directory, operation).map_err(Error::failed)
@@ -52,7 +53,7 @@ impl Disks for VirtualDisks {
         let host = self.number(host)?;
         fs::create_dir_all(directory).map_err(Error::failed)?;
         call::<()>(host, Operation::Mount(std::path::absolute(directory).map_err(Error::failed)?))?;
-        self.mounted.lock().unwrap_or_else(PoisonError::into_inner).insert(host);
+        self.mounted.lock().insert(host);
         Ok(Arc::new(VirtualDisk { host, prober: Prober::in_client(directory)? }))
     }
 }

@@ -4,7 +4,7 @@
 //! that continues.
 
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use crate::sys::{self, Status};
@@ -22,8 +22,9 @@ pub(crate) struct Watchdog {
     ticks: Arc<Mutex<Option<u32>>>,
 }
 
+// A contended `parking_lot` mutex reads the real clock, which would undo `switching::trap_rdtsc`.
 fn lock(ticks: &Mutex<Option<u32>>) -> MutexGuard<'_, Option<u32>> {
-    ticks.lock().unwrap_or_else(PoisonError::into_inner)
+    ticks.lock().expect("no holder panics")
 }
 
 impl Watchdog {

@@ -1,12 +1,12 @@
 //! Combines the active link faults into the rules that each link should have.
 
 use std::collections::BTreeMap;
-use std::sync::Mutex;
 
 use duress_core::history::Host;
 use duress_deploy_api::flows::FlowRule;
 use duress_deploy_api::links::{Link, ProbeConnection, Rule};
 use duress_fault::LinkFault;
+use parking_lot::Mutex;
 
 use super::evidence::rule_of;
 
