@@ -38,6 +38,12 @@ pub enum ClockError {
     /// The supervisor of a host's clocks failed, or reported an error.
     #[error("{0}")]
     Supervisor(String),
+    /// The kernel cannot report filtered system calls to a tracer.
+    #[error("clock faults need seccomp filters: {0}")]
+    Seccomp(#[source] Errno),
+    /// The memory that a host's processes share cannot be created.
+    #[error("cannot create System V shared memory for a host's clock: {0}")]
+    SharedMemory(#[source] Errno),
     /// The kernel refused a step.
     #[error("cannot {step} of process {pid}: {source}")]
     Kernel {

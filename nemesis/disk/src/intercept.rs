@@ -10,16 +10,12 @@ use std::panic::resume_unwind;
 use std::sync::{Arc, Weak};
 use std::{fs, io, thread};
 
-use libc::{BPF_ABS, BPF_JEQ, BPF_JMP, BPF_K, BPF_LD, BPF_RET, BPF_W, seccomp_notif, seccomp_notif_resp, sock_filter};
+use duress_linux::seccomp::{self, ALLOW};
+use libc::{seccomp_notif, seccomp_notif_resp};
 use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 
 use crate::{FuseDisk, on_isolated_thread};
-
-#[cfg(target_arch = "x86_64")]
-const AUDIT_ARCH: u32 = 0xc000_003e;
-#[cfg(target_arch = "aarch64")]
-const AUDIT_ARCH: u32 = 0xc000_00b7;
 
 /// Calls `spawn`, and routes the `sync` and `syncfs` calls of the processes that it starts, and of their
 /// descendants, to `disk`. Needs `CAP_SYS_ADMIN` in the current user namespace, as mounting does.
@@ -41,26 +37,11 @@ pub fn intercept_syncs<T: Send>(disk: &Arc<FuseDisk>, spawn: impl FnOnce() -> T 
 
 /// Installs the filter on the calling thread and returns its listener.
 fn install_filter() -> io::Result<OwnedFd> {
-    let instruction = |code: u32, k: u32, jt: u8, jf: u8| sock_filter { code: code as u16, jt, jf, k };
-    let load = |offset: usize| instruction(BPF_LD | BPF_W | BPF_ABS, offset as u32, 0, 0);
-    let if_equal = |value: u32, skip: u8, else_skip: u8| instruction(BPF_JMP | BPF_JEQ | BPF_K, value, skip, else_skip);
-    let mut filter = [
-        load(std::mem::offset_of!(libc::seccomp_data, arch)),
-        if_equal(AUDIT_ARCH, 0, 4),
-        load(std::mem::offset_of!(libc::seccomp_data, nr)),
-        if_equal(libc::SYS_sync as u32, 1, 0),
-        if_equal(libc::SYS_syncfs as u32, 0, 1),
-        instruction(BPF_RET | BPF_K, libc::SECCOMP_RET_USER_NOTIF, 0, 0),
-        instruction(BPF_RET | BPF_K, libc::SECCOMP_RET_ALLOW, 0, 0),
-    ];
-    let program = libc::sock_fprog { len: filter.len() as u16, filter: filter.as_mut_ptr() };
-    let install = |extra: libc::c_ulong| {
-        let flags = libc::SECCOMP_FILTER_FLAG_NEW_LISTENER | libc::SECCOMP_FILTER_FLAG_SPEC_ALLOW | extra;
-        // SAFETY: `program` and the instructions that it points to outlive the call.
-        Errno::result(unsafe {
-            libc::syscall(libc::SYS_seccomp, libc::SECCOMP_SET_MODE_FILTER, flags, &raw const program)
-        })
-    };
+    let notify =
+        [libc::SYS_sync, libc::SYS_syncfs].map(|call| (call, vec![seccomp::action(libc::SECCOMP_RET_USER_NOTIF)]));
+    let filter = seccomp::filter(ALLOW, notify, ALLOW);
+    let flags = libc::SECCOMP_FILTER_FLAG_NEW_LISTENER | libc::SECCOMP_FILTER_FLAG_SPEC_ALLOW;
+    let install = |extra| seccomp::install(&filter, flags | extra);
     // A real sync is not interrupted by signals. The flag for that exists since Linux 5.19.
     let listener = install(libc::SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV).or_else(|_| install(0))?;
     // SAFETY: the kernel has just returned this descriptor, and nothing else owns it.

@@ -49,6 +49,7 @@ const RULES: &[Rule] = &[
             "harness/executors/program-sim",
             "nemesis/clock",
             "nemesis/disk",
+            "nemesis/linux",
             "nemesis/network",
         ],
         except: &[],

@@ -3,10 +3,11 @@
 //!
 //! This happens at the program's first system call, which every runtime makes before it reads a clock.
 
+use duress_linux::ptrace;
 use nix::errno::Errno;
 
-use super::ptrace;
 use super::segment::Segment;
+use super::syscall::read_words;
 use crate::patch::VdsoLayout;
 use crate::{ClockError, stub};
 
@@ -48,14 +49,14 @@ impl Install {
         let failed = |e| ClockError::kernel("patch the vDSO", pid, e);
         let code = result as u64 + Segment::code_offset();
         // In another IPC namespace the id may belong to a different segment.
-        if ptrace::read_words(pid, code).map_err(failed)? != [i64::from_ne_bytes(*stub::MAGIC)] {
+        if read_words(pid, code).map_err(failed)? != [i64::from_ne_bytes(*stub::MAGIC)] {
             return Err(ClockError::Vdso { pid, reason: "the process is in another IPC namespace".into() });
         }
         for (entry, offset) in self.entries.into_iter().zip(stub::entries()) {
             let Some(entry) = entry else { continue };
-            let [original] = ptrace::read_words(pid, entry).map_err(failed)?;
+            let [original] = read_words(pid, entry).map_err(failed)?;
             let jump = stub::jump(entry, code + offset, original.to_ne_bytes());
-            ptrace::poke(pid, entry, u64::from_ne_bytes(jump)).map_err(failed)?;
+            ptrace::poke(pid, entry, jump).map_err(failed)?;
         }
         Ok(None)
     }

@@ -81,7 +81,7 @@ impl Registers {
         let mut number = number as i32;
         let buffer = libc::iovec { iov_base: (&raw mut number).cast(), iov_len: size_of::<i32>() };
         // SAFETY: the kernel reads one int through the iovec, and both outlive the call.
-        unsafe { super::ptrace::request(libc::PTRACE_SETREGSET, thread, NT_ARM_SYSTEM_CALL, &raw const buffer as u64) }
+        unsafe { duress_linux::ptrace::transfer(libc::PTRACE_SETREGSET, thread, NT_ARM_SYSTEM_CALL, buffer) }.map(drop)
     }
 
     fn rewound(mut self) -> Registers {

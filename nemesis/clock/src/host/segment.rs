@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering, fence};
 use nix::errno::Errno;
 
 use crate::data::{self, ClockSetting, DataPage};
-use crate::{Clock, ClockState, patch, stub};
+use crate::{Clock, ClockError, ClockState, patch, stub};
 
 pub(super) struct Segment {
     id: i32,
@@ -28,18 +28,17 @@ impl Segment {
         Segment::length() / 2 - stub::PAGE
     }
 
-    pub(super) fn create() -> Result<Segment, String> {
-        let failed = |e: Errno| format!("cannot create System V shared memory for a host's clock: {e}");
+    pub(super) fn create() -> Result<Segment, ClockError> {
         // Processes of the host may run as any user. The sandbox has its own IPC namespace.
         let flags = libc::IPC_CREAT | 0o777;
         // SAFETY: a system call without pointers.
         let id = unsafe { libc::shmget(libc::IPC_PRIVATE, Segment::length() as usize, flags) };
-        let id = Errno::result(id).map_err(failed)?;
+        let id = Errno::result(id).map_err(ClockError::SharedMemory)?;
         // SAFETY: the kernel picks an unused address.
         let base = Errno::result(unsafe { libc::shmat(id, std::ptr::null(), 0) });
         // SAFETY: IPC_RMID takes no buffer.
         unsafe { libc::shmctl(id, libc::IPC_RMID, std::ptr::null_mut()) };
-        let base = base.map_err(failed)?.cast::<u8>();
+        let base = base.map_err(ClockError::SharedMemory)?.cast::<u8>();
         // SAFETY: both pages lie inside the mapping, which is page-aligned, not yet shared and never detached.
         let words = unsafe {
             let code = base.add(Segment::code_offset() as usize);

@@ -4,15 +4,16 @@ use std::io;
 use std::os::fd::AsFd;
 use std::os::unix::net::UnixStream;
 
+use duress_linux::ptrace;
 use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::signal::{SigSet, Signal};
 use nix::sys::signalfd::{SfdFlags, SignalFd};
 
+use super::filter;
 use super::protocol::{self, Reply, Request};
 use super::segment::Segment;
 use super::tracer::Tracer;
-use super::{filter, ptrace};
 use crate::ClockError;
 
 /// Serves the [`HostClock`](super::HostClock) that started this process, until that is dropped.
@@ -32,7 +33,7 @@ fn serve() -> io::Result<()> {
     let socket = UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);
     let mut tracer = match filter::check_support().and_then(|()| Segment::create()) {
         Ok(segment) => Tracer::new(segment),
-        Err(reason) => return protocol::serve_one(&socket, |_| Reply::Error(reason)),
+        Err(error) => return protocol::serve_one(&socket, |_| Reply::Error(error.to_string())),
     };
     let flags = SfdFlags::SFD_CLOEXEC | SfdFlags::SFD_NONBLOCK;
     let children = SignalFd::with_flags(&SigSet::from(Signal::SIGCHLD), flags)?;
@@ -46,7 +47,7 @@ fn serve() -> io::Result<()> {
         children.read_signal()?;
         // A thread stays stopped until it is handled. Collecting first therefore ends, and a busy thread
         // can't starve the others or the controller.
-        events.extend(std::iter::from_fn(ptrace::next_event));
+        events.extend(std::iter::from_fn(|| ptrace::wait(-1, libc::WNOHANG).ok()));
         for (thread, event) in events.drain(..) {
             tracer.handle(thread, event);
         }

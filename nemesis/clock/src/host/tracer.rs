@@ -6,11 +6,13 @@
 use std::collections::HashMap;
 use std::fs;
 
+use duress_linux::ptrace::{self, Resume, Status};
+
 use super::deadline::{StepBack, lead};
 use super::install::{self, Install};
-use super::ptrace::{self, Event};
 use super::registers::{self, Registers};
 use super::segment::Segment;
+use super::syscall::Syscall;
 use super::timers::{Timers, field};
 use super::translate::{self, Translator};
 use crate::{Change, Clock, ClockError, ClockState, patch};
@@ -92,8 +94,7 @@ impl Tracer {
                     thread.translator.step_back(step);
                 }
                 if !thread.group_stopped {
-                    // This fails only for a thread that is exiting.
-                    let _ = ptrace::interrupt(*id);
+                    ptrace::interrupt(*id);
                 }
             }
         }
@@ -131,44 +132,45 @@ impl Tracer {
     }
 
     /// Handles an event and resumes the thread.
-    pub(super) fn handle(&mut self, id: i32, event: Event) {
+    pub(super) fn handle(&mut self, id: i32, event: Status) {
         match event {
-            Event::Exited => {
+            Status::Dead(_) => {
                 self.threads.remove(&id);
                 self.processes.remove(&id);
                 return;
             }
-            Event::Exec => self.executed(id),
-            // A new thread's first stop may be reported before the `Clone` of its parent.
+            Status::Executed => self.executed(id),
+            // A new thread's first stop may be reported before the `Cloned` of its parent.
             _ if !self.threads.contains_key(&id) => self.discover(id),
             _ => {}
         }
         let thread = self.threads.entry(id).or_default();
         let process = self.processes.entry(thread.pid).or_default();
-        thread.group_stopped = matches!(event, Event::GroupStop);
+        thread.group_stopped = matches!(event, Status::GroupStop);
         let is_patched = matches!(process.program, Program::Patched);
         // These steps fail if the thread was killed, or passed a bad pointer that the kernel will reject too.
         let _ = match event {
-            Event::Syscall => syscall_stop(id, thread, process, &self.segment),
-            Event::Seccomp if is_patched && thread.injected.is_none() => {
+            Status::Syscall => syscall_stop(id, thread, process, &self.segment),
+            Status::Seccomp if is_patched && thread.injected.is_none() => {
                 thread.translator.enter(id, &self.segment, &mut process.timers)
             }
-            Event::Interrupt | Event::Signal(_) => registers::hide_interruption(id),
+            Status::Interrupted | Status::Signal(_) => registers::hide_interruption(id),
             _ => Ok(()),
         };
         let stop_at_syscall = thread.injected.is_some()
             || thread.translator.needs_syscall_stop()
             || process.timers.has_outdated()
             || matches!(process.program, Program::Installing(_));
-        let _ = match event {
-            Event::GroupStop => ptrace::listen(id),
-            Event::Signal(signal) => ptrace::resume(id, stop_at_syscall, signal),
-            _ => ptrace::resume(id, stop_at_syscall, 0),
-        };
+        let how = if stop_at_syscall { Resume::UntilSyscall } else { Resume::Continue };
+        match event {
+            Status::GroupStop => ptrace::resume(id, Resume::Listen, 0),
+            Status::Signal(signal) => ptrace::resume(id, how, signal),
+            _ => ptrace::resume(id, how, 0),
+        }
     }
 
     fn executed(&mut self, pid: i32) {
-        if let Ok(former) = ptrace::former_id(pid) {
+        if let Ok(former) = ptrace::event_thread(pid) {
             self.threads.remove(&former);
         }
         self.threads.insert(pid, Thread { pid, ..Thread::default() });
@@ -195,7 +197,7 @@ impl Tracer {
 
 /// Injects a system call where one is due, and completes injected and translated calls.
 fn syscall_stop(id: i32, thread: &mut Thread, process: &mut Process, segment: &Segment) -> nix::Result<()> {
-    let call = ptrace::syscall(id)?;
+    let call = Syscall::of(id)?;
     if call.is_entry() {
         if let Program::Installing(install) = &process.program {
             thread.injected = Some(registers::inject(id, libc::SYS_shmat, &install.shmat_args(segment))?);

@@ -3,11 +3,13 @@
 //! The program's own `timespec` is never changed, because it may be shared or used again. The call
 //! gets a translated copy below the thread's stack pointer, and its argument is restored on exit.
 
+use duress_linux::ptrace;
+
 use super::calls::{self, ClockSyscall, TimeFormat, TimerId};
 use super::deadline::{Deadline, StepBack, nanos, timespec};
-use super::ptrace::{self, Syscall};
 use super::registers::{self, RESTART, RESTART_WITH_SAVED_DEADLINE, Registers};
 use super::segment::Segment;
+use super::syscall::{Syscall, read_words, write_words};
 use super::timers::{Timer, Timers};
 use crate::{Clock, data};
 
@@ -72,10 +74,10 @@ impl Translator {
 
     /// Handles a call that the filter reported. Invalid arguments are left for the kernel to reject.
     pub(super) fn enter(&mut self, thread: i32, segment: &Segment, timers: &mut Timers) -> nix::Result<()> {
-        let call = ptrace::syscall(thread)?;
+        let call = Syscall::of(thread)?;
         match calls::decode(call.number(), call.args) {
             Some(ClockSyscall::Wait { clock, arg }) => {
-                let Some(requested) = nanos(ptrace::read_words(thread, call.args[arg])?) else { return Ok(()) };
+                let Some(requested) = nanos(read_words(thread, call.args[arg])?) else { return Ok(()) };
                 let fresh = self.new_deadline(clock, requested, segment);
                 let same = |last: &Deadline| (last.clock, last.requested) == (clock, requested);
                 let deadline = self.deadline.filter(same).unwrap_or(fresh);
@@ -89,7 +91,7 @@ impl Translator {
             }
             Some(ClockSyscall::SetTimer { timer: id, absolute }) => {
                 timers.disarm(id);
-                let [interval @ .., seconds, nanoseconds] = ptrace::read_words::<4>(thread, call.args[2])?;
+                let [interval @ .., seconds, nanoseconds] = read_words::<4>(thread, call.args[2])?;
                 let requested = nanos([seconds, nanoseconds]).filter(|requested| absolute && *requested != 0);
                 let Some(requested) = requested else { return Ok(()) };
                 let Some(clock) = timers.clock(thread, id) else { return Ok(()) };
@@ -174,7 +176,7 @@ fn redirect(thread: i32, call: &Syscall, arg: usize, words: &[i64]) -> nix::Resu
 fn copy_to_stack(thread: i32, call: &Syscall, words: &[i64]) -> nix::Result<u64> {
     let start = call.stack.wrapping_sub(RED_ZONE + size_of_val(words) as u64) & !7;
     for (index, word) in words.iter().enumerate() {
-        ptrace::poke(thread, start.wrapping_add(8 * index as u64), *word as u64)?;
+        ptrace::poke(thread, start.wrapping_add(8 * index as u64), word.to_ne_bytes())?;
     }
     Ok(start)
 }
@@ -183,12 +185,12 @@ fn copy_to_stack(thread: i32, call: &Syscall, words: &[i64]) -> nix::Result<u64>
 fn return_time(thread: i32, format: TimeFormat, address: u64, time: i64) -> nix::Result<()> {
     let [seconds, nanos] = timespec(time);
     match format {
-        TimeFormat::Timespec => ptrace::write_words(thread, address, [seconds, nanos]),
-        TimeFormat::Timeval => ptrace::write_words(thread, address, [seconds, nanos / 1_000]),
+        TimeFormat::Timespec => write_words(thread, address, [seconds, nanos]),
+        TimeFormat::Timeval => write_words(thread, address, [seconds, nanos / 1_000]),
         #[cfg(target_arch = "x86_64")]
         TimeFormat::Seconds => {
             registers::edit(thread, |registers| registers.set_result(seconds))?;
-            if address == 0 { Ok(()) } else { ptrace::write_words(thread, address, [seconds]) }
+            if address == 0 { Ok(()) } else { write_words(thread, address, [seconds]) }
         }
     }
 }

@@ -29,6 +29,12 @@ impl From<std::io::Error> for Errno {
     }
 }
 
+impl From<duress_linux::Errno> for Errno {
+    fn from(errno: duress_linux::Errno) -> Self {
+        Self(errno as i32)
+    }
+}
+
 impl std::fmt::Display for Errno {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         std::io::Error::from_raw_os_error(self.0).fmt(f)

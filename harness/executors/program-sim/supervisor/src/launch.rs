@@ -7,6 +7,8 @@ use std::os::fd::AsRawFd;
 use std::os::unix::ffi::OsStrExt;
 use std::ptr::null;
 
+use duress_linux::seccomp::{self, Instruction};
+
 use crate::sys::{self, Status};
 use crate::{Config, Errno, Pid};
 
@@ -15,7 +17,7 @@ fn pointers(strings: &[CString]) -> Vec<*const c_char> {
 }
 
 /// Forks a traced child under `filter`, and leaves it stopped at the entry of its `execve`.
-pub(crate) fn launch(config: &Config, filter: &mut [libc::sock_filter]) -> io::Result<Pid> {
+pub(crate) fn launch(config: &Config, filter: &[Instruction]) -> io::Result<Pid> {
     let mut args = vec![CString::new(config.program.as_os_str().as_bytes())?];
     for arg in &config.args {
         args.push(CString::new(arg.as_bytes())?);
@@ -25,7 +27,6 @@ pub(crate) fn launch(config: &Config, filter: &mut [libc::sock_filter]) -> io::R
         env.push(CString::new([name.as_bytes(), b"=", value.as_bytes()].concat())?);
     }
     let (argv, envp) = (pointers(&args), pointers(&env));
-    let filter = libc::sock_fprog { len: filter.len() as u16, filter: filter.as_mut_ptr() };
     let (gate, mut open_gate) = io::pipe()?;
 
     // SAFETY: the child makes only system calls, on buffers that were built before the fork, and never returns.
@@ -40,7 +41,7 @@ pub(crate) fn launch(config: &Config, filter: &mut [libc::sock_filter]) -> io::R
             if libc::read(gate.as_raw_fd(), [0u8].as_mut_ptr().cast(), 1) == 1
                 && libc::personality(libc::ADDR_NO_RANDOMIZE as _) >= 0
                 && libc::prctl(libc::PR_SET_NO_NEW_PRIVS, 1usize, 0usize, 0usize, 0usize) == 0
-                && libc::syscall(libc::SYS_seccomp, libc::SECCOMP_SET_MODE_FILTER, 0, &filter) == 0
+                && seccomp::install(filter, 0).is_ok()
             {
                 libc::execve(argv[0], argv.as_ptr(), envp.as_ptr());
             }
@@ -51,14 +52,14 @@ pub(crate) fn launch(config: &Config, filter: &mut [libc::sock_filter]) -> io::R
     if pid < 0 {
         return Err(io::Error::last_os_error());
     }
-    if let Err(errno) = sys::seize(pid) {
+    if let Err(errno) = sys::seize(pid).map_err(Errno::from) {
         sys::kill(pid, libc::SIGKILL);
         let _ = sys::wait(pid, 0);
         return Err(io::Error::other(format!("cannot trace a child process with ptrace: {errno}")));
     }
     open_gate.write_all(&[0])?;
     let errno = match sys::wait(pid, 0) {
-        Ok((_, Status::CallEntry)) => return Ok(pid),
+        Ok((_, Status::Seccomp)) => return Ok(pid),
         Ok((_, Status::Dead(status))) => Errno(libc::WEXITSTATUS(status)),
         Ok(_) => Errno(libc::EINTR),
         Err(errno) => errno,

@@ -41,7 +41,7 @@ pub fn run(mut config: Config, mut subsystems: Vec<Box<dyn Subsystem>>) -> io::R
         rules.add(index, subsystem.rules());
     }
     switching::prepare();
-    let pid = launch::launch(&config, &mut rules.compile())?;
+    let pid = launch::launch(&config, &rules.compile())?;
     let mut supervisor = Supervisor { cx, subsystems, rules, settled: 0, unsettled: false };
     if let Err(errno) = supervisor.adopt(pid) {
         supervisor.cx.kill(pid);

@@ -7,7 +7,10 @@
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
 use std::time::Duration;
 
-use crate::plain::{Plain, bytes_of_mut, zeroed};
+use duress_linux::ptrace;
+pub(crate) use duress_linux::ptrace::{Resume, Status, event_thread, interrupt, poke, resume, seize};
+
+use crate::plain::{Plain, zeroed};
 use crate::{Errno, Pid, Tid};
 
 pub(crate) type Registers = libc::user_regs_struct;
@@ -17,75 +20,18 @@ pub(crate) type SignalInfo = [i32; 32];
 /// The encoding of the `syscall` instruction.
 pub(crate) const SYSCALL: [u8; 2] = [0x0f, 0x05];
 
-/// A state change of a traced thread.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Status {
-    /// The filter stopped a call before it ran.
-    CallEntry,
-    CallExit,
-    /// The thread created a thread or a process.
-    Cloned,
-    Executed,
-    /// The thread is new, was interrupted by the supervisor, or was sent `SIGCONT`.
-    Interrupted,
-    /// A signal is about to be delivered.
-    Signal(i32),
-    /// The thread is gone, with this `wait` status.
-    Dead(i32),
-}
-
-/// The next stop of a resumed thread, besides those that always occur.
-#[derive(Clone, Copy)]
-pub(crate) enum Resume {
-    Continue = libc::PTRACE_CONT as isize,
-    UntilCallExit = libc::PTRACE_SYSCALL as isize,
-    Step = libc::PTRACE_SINGLESTEP as isize,
-}
-
 pub(crate) fn check(result: i64) -> Result<i64, Errno> {
     if result < 0 { Err(Errno::last()) } else { Ok(result) }
 }
 
-/// Makes a ptrace request whose data is a plain value.
-fn request(request: i64, tid: Tid, address: u64, data: u64) -> Result<i64, Errno> {
-    // SAFETY: this module passes only requests that do not access the supervisor's memory.
-    check(unsafe { libc::syscall(libc::SYS_ptrace, request, i64::from(tid), address, data) })
-}
-
 /// Makes a ptrace request that reads or overwrites `value`.
-fn transfer<T: Plain>(request: i64, tid: Tid, address: u64, mut value: T) -> Result<T, Errno> {
-    let data = bytes_of_mut(&mut value).as_mut_ptr();
+fn transfer<T: Plain>(request: i64, tid: Tid, address: u64, value: T) -> Result<T, Errno> {
     // SAFETY: this module pairs each request with the type that the kernel copies for it.
-    check(unsafe { libc::syscall(libc::SYS_ptrace, request, i64::from(tid), address, data) })?;
-    Ok(value)
-}
-
-pub(crate) fn seize(pid: Pid) -> Result<(), Errno> {
-    let options = libc::PTRACE_O_TRACESYSGOOD
-        | libc::PTRACE_O_TRACESECCOMP
-        | libc::PTRACE_O_TRACECLONE
-        | libc::PTRACE_O_TRACEFORK
-        | libc::PTRACE_O_TRACEVFORK
-        | libc::PTRACE_O_TRACEEXEC
-        | libc::PTRACE_O_EXITKILL;
-    request(libc::PTRACE_SEIZE.into(), pid, 0, options as u64).map(drop)
-}
-
-pub(crate) fn resume(tid: Tid, how: Resume, signal: i32) {
-    let _ = request(how as i64, tid, 0, signal as u64);
-}
-
-pub(crate) fn interrupt(tid: Tid) {
-    let _ = request(libc::PTRACE_INTERRUPT.into(), tid, 0, 0);
+    Ok(unsafe { ptrace::transfer(request, tid, address, value) }?)
 }
 
 pub(crate) fn peek(tid: Tid, address: u64) -> Result<[u8; 8], Errno> {
     transfer(libc::PTRACE_PEEKTEXT.into(), tid, address, [0; 8])
-}
-
-/// Writes a word, even to read-only code.
-pub(crate) fn poke(tid: Tid, address: u64, word: [u8; 8]) -> Result<(), Errno> {
-    request(libc::PTRACE_POKETEXT.into(), tid, address, u64::from_ne_bytes(word)).map(drop)
 }
 
 pub(crate) fn registers(tid: Tid) -> Registers {
@@ -119,27 +65,10 @@ pub(crate) fn set_signal_info(tid: Tid, info: SignalInfo) {
     let _ = transfer(libc::PTRACE_SETSIGINFO.into(), tid, 0, info);
 }
 
-/// The new thread of a [`Status::Cloned`] stop.
-pub(crate) fn cloned_thread(tid: Tid) -> Result<Tid, Errno> {
-    transfer(libc::PTRACE_GETEVENTMSG.into(), tid, 0, 0u64).map(|child| child as Tid)
-}
-
-/// Waits for a state change of `tid`, or of any thread if it is -1. With `WNOHANG`, no change is `EAGAIN`.
+/// Like [`ptrace::wait`], for the children of this thread. Job control is simulated, so a group stop is an interrupt.
 pub(crate) fn wait(tid: Tid, flags: i32) -> Result<(Tid, Status), Errno> {
-    let mut status = 0;
-    // SAFETY: `status` is valid for writes.
-    let tid = check(unsafe { libc::waitpid(tid, &mut status, flags | libc::__WALL | libc::__WNOTHREAD) }.into())?;
-    let status = match (status >> 16, libc::WSTOPSIG(status)) {
-        _ if tid == 0 => return Err(Errno(libc::EAGAIN)),
-        _ if !libc::WIFSTOPPED(status) => Status::Dead(status),
-        (0, signal) if signal == libc::SIGTRAP | 0x80 => Status::CallExit,
-        (0, signal) => Status::Signal(signal),
-        (libc::PTRACE_EVENT_SECCOMP, _) => Status::CallEntry,
-        (libc::PTRACE_EVENT_EXEC, _) => Status::Executed,
-        (libc::PTRACE_EVENT_CLONE | libc::PTRACE_EVENT_FORK | libc::PTRACE_EVENT_VFORK, _) => Status::Cloned,
-        _ => Status::Interrupted,
-    };
-    Ok((tid as Tid, status))
+    let (tid, status) = ptrace::wait(tid, flags | libc::__WNOTHREAD)?;
+    Ok((tid, if status == Status::GroupStop { Status::Interrupted } else { status }))
 }
 
 pub(crate) fn kill(pid: Pid, signal: i32) {

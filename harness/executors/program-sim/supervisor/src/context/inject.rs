@@ -45,20 +45,20 @@ impl Context {
         }
         thread.dirty = true;
         thread.at_entry = false;
-        sys::resume(tid, Resume::UntilCallExit, 0);
+        sys::resume(tid, Resume::UntilSyscall, 0);
         Ok(())
     }
 
     /// Lets a thread run from a ptrace event to the exit of its call.
     pub(crate) fn finish_call(&mut self, tid: Tid) -> Result<i64, Errno> {
-        sys::resume(tid, Resume::UntilCallExit, 0);
+        sys::resume(tid, Resume::UntilSyscall, 0);
         self.await_result(tid)
     }
 
     /// Waits for the exit of the call that a thread is running.
     fn await_result(&mut self, tid: Tid) -> Result<i64, Errno> {
         match self.wait_in_kernel(tid, tid)?.1 {
-            Status::CallExit => Ok(sys::registers(tid).rax as i64),
+            Status::Syscall => Ok(sys::registers(tid).rax as i64),
             _ => Err(self.lost(tid)),
         }
     }
@@ -82,7 +82,7 @@ impl Context {
             let original = sys::peek(tid, rip)?;
             sys::poke(tid, rip, [SYSCALL[0], SYSCALL[1], 0, 0, 0, 0, 0, 0])?;
             self.enter_at(tid, Registers { rip, ..registers })?;
-            sys::poke(tid, rip, original)
+            Ok(sys::poke(tid, rip, original)?)
         }
     }
 
@@ -94,7 +94,7 @@ impl Context {
         loop {
             sys::resume(tid, Resume::Continue, 0);
             match self.wait_in_kernel(tid, tid)?.1 {
-                Status::CallEntry => break,
+                Status::Seccomp => break,
                 Status::Interrupted => {}
                 _ => return Err(self.lost(tid)),
             }

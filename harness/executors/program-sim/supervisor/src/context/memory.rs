@@ -1,34 +1,23 @@
 //! Access to the memory of traced processes. A bad address gives `EFAULT`, as it does in the kernel.
-#![expect(unsafe_code, reason = "raw system calls")]
+
+use duress_linux::ptrace;
 
 use crate::plain::{Plain, bytes_of, bytes_of_mut, zeroed};
-use crate::{Context, Errno, Tid, sys};
+use crate::{Context, Errno, Tid};
 
 pub(crate) const PAGE: u64 = 4096;
 /// The bytes below the stack pointer that the ABI reserves for leaf functions.
 const RED_ZONE: u64 = 128;
 
-fn span(address: u64, length: usize) -> libc::iovec {
-    libc::iovec { iov_base: address as *mut _, iov_len: length }
-}
-
-fn complete(copied: isize, length: usize) -> Result<(), Errno> {
-    if sys::check(copied as i64)? as usize == length { Ok(()) } else { Err(Errno(libc::EFAULT)) }
-}
-
 impl Context {
     /// Fills `buffer` from a thread's memory.
     pub fn read(&self, tid: Tid, address: u64, buffer: &mut [u8]) -> Result<(), Errno> {
-        let (local, remote) = (span(buffer.as_mut_ptr() as u64, buffer.len()), span(address, buffer.len()));
-        // SAFETY: `local` describes `buffer`, and the kernel checks `remote`.
-        complete(unsafe { libc::process_vm_readv(tid, &local, 1, &remote, 1, 0) }, buffer.len())
+        Ok(ptrace::read(tid, address, buffer)?)
     }
 
     /// Copies `bytes` to a thread's memory.
     pub fn write(&self, tid: Tid, address: u64, bytes: &[u8]) -> Result<(), Errno> {
-        let (local, remote) = (span(bytes.as_ptr() as u64, bytes.len()), span(address, bytes.len()));
-        // SAFETY: `local` describes `bytes`, which are only read, and the kernel checks `remote`.
-        complete(unsafe { libc::process_vm_writev(tid, &local, 1, &remote, 1, 0) }, bytes.len())
+        Ok(ptrace::write(tid, address, bytes)?)
     }
 
     /// Reads `length` bytes. The vector grows in steps, so that a bogus length fails before it exhausts memory.

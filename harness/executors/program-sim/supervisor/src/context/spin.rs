@@ -83,7 +83,7 @@ impl Context {
         let thread = self.thread_mut(tid)?;
         thread.registers = sys::registers(tid);
         match status {
-            Status::CallEntry => {
+            Status::Seccomp => {
                 thread.at_entry = true;
                 if interrupting {
                     // The interruption came too late, and could make the call fail with EINTR. Any stop clears it.

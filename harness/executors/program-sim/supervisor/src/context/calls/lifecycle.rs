@@ -19,8 +19,8 @@ pub(super) fn clone(cx: &mut Context, call: &Call, flags: i32) -> Result<Outcome
     }
     cx.begin_call(call.tid, call.number, call.args)?;
     let child = match cx.wait_in_kernel(call.tid, call.tid)?.1 {
-        Status::Cloned => sys::cloned_thread(call.tid)?,
-        Status::CallExit => return Ok(Outcome::Return(sys::registers(call.tid).rax as i64)),
+        Status::Cloned => sys::event_thread(call.tid)?,
+        Status::Syscall => return Ok(Outcome::Return(sys::registers(call.tid).rax as i64)),
         _ => return Err(cx.lost(call.tid)),
     };
     if cx.wait_in_kernel(child, child)?.1 != Status::Interrupted {
@@ -63,7 +63,7 @@ pub(crate) fn exec(cx: &mut Context, call: &Call) -> Result<Outcome, Errno> {
     loop {
         match cx.wait_in_kernel(-1, tid)? {
             (_, Status::Executed) => break,
-            (_, Status::CallExit) => return result(sys::registers(tid).rax as i64).map(Outcome::Return),
+            (_, Status::Syscall) => return result(sys::registers(tid).rax as i64).map(Outcome::Return),
             (other, Status::Dead(_)) if other != tid && cx.pid(other).is_none_or(|owner| owner == pid) => {}
             (other, _) => return Err(cx.lost(other)),
         }
