@@ -182,6 +182,7 @@ impl FaultScheduler {
 
     /// The main phase begins: the schedule's times are counted from now.
     pub fn begin(&mut self, now: u64) -> Vec<FaultCommand> {
+        assert_ne!(self.phase, Phase::Main, "the main phase begins twice");
         self.phase = Phase::Main;
         self.triggers.begin();
         let untriggered = (0..self.planned.len()).filter(|index| self.planned[*index].timed.when.is_none());
@@ -273,6 +274,7 @@ impl FaultScheduler {
     /// Resolves a due fault against a snapshot of the cluster.
     pub fn choose(&mut self, number: u64, snapshot: &ClusterSnapshot, now: u64) -> Vec<FaultCommand> {
         let Some((index, until)) = self.pending(number) else { return Vec::new() };
+        assert!(self.fault(number).is_none(), "fault {number} is both pending and active");
         let hosts = self.nodes.iter().chain(&self.clients);
         let held = hosts.filter(|host| self.active_faults.iter().any(|active| active.holds_down(host)));
         let down: BTreeSet<Host> = held.cloned().collect();
@@ -342,6 +344,7 @@ impl FaultScheduler {
     /// Abandons a fault that can't be injected, and records it as unverified.
     fn abandon(&mut self, index: usize, why: &str, now: u64) -> Vec<FaultCommand> {
         let ScheduledFault { timed, state, .. } = &mut self.planned[index];
+        assert_ne!(*state, ScheduleState::Abandoned, "fault {} is abandoned twice", timed.number);
         *state = ScheduleState::Abandoned;
         let (fault, kind) = (timed.number, timed.fault.kind().name());
         let description = format!("{kind}: not injected: {why}");
@@ -456,6 +459,7 @@ impl FaultScheduler {
 
     /// Adds a fault that is injected now and healed after `lasts`.
     pub fn add(&mut self, number: u64, fault: Fault, lasts: Duration, now: u64) -> Vec<FaultCommand> {
+        assert!(self.index(number).is_none(), "fault {number} is already scheduled");
         let timed = TimedFault::new(number, Duration::ZERO, lasts, fault);
         let state = ScheduleState::Due { at: now, until: now.saturating_add(nanos(MIN_TARGET_WAIT)) };
         self.planned.push(ScheduledFault { timed, state, last_error: None });
@@ -550,7 +554,8 @@ impl FaultScheduler {
                     commands.extend(self.never_due(index));
                     continue;
                 }
-                _ => continue,
+                (ScheduleState::Waiting, None, _) => unreachable!("the main phase schedules all untriggered faults"),
+                (ScheduleState::Applied | ScheduleState::Abandoned, ..) => continue,
             };
             commands.extend(self.abandon(index, &why, now));
         }

@@ -73,7 +73,7 @@ impl ReadBack {
 
     /// Reports the end of an operation that [`start_next`](Self::start_next) returned.
     pub fn finished(&mut self, outcome: Outcome, now: Duration) {
-        self.running -= 1;
+        self.running = self.running.checked_sub(1).expect("only a running operation finishes");
         if let (Some(budget), Outcome::Ok) = (&mut self.budget, outcome) {
             budget.last_success = now;
         }

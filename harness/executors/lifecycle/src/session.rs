@@ -105,12 +105,12 @@ pub struct Sessions {
 
 impl Sessions {
     /// The state at the start of a run.
-    pub fn new(course: &RunConfig) -> Sessions {
+    pub fn new(config: &RunConfig) -> Sessions {
         Sessions {
-            clients: course.clients.len(),
-            nodes: course.serving_nodes,
-            next_process: course.concurrency as u64,
-            probe_function: course.probe,
+            clients: config.clients.len(),
+            nodes: config.serving_nodes,
+            next_process: config.concurrency as u64,
+            probe_function: config.probe,
             next_probe: 0,
         }
     }

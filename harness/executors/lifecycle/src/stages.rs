@@ -123,7 +123,7 @@ pub struct Transition {
 /// The progress of one run through its [`Stage`]s.
 #[derive(Clone, Debug)]
 pub struct Lifecycle<'a> {
-    course: &'a RunConfig,
+    config: &'a RunConfig,
     profile: Profile,
     stage: Stage,
     stage_began: Duration,
@@ -138,9 +138,9 @@ pub struct Lifecycle<'a> {
 
 impl<'a> Lifecycle<'a> {
     /// A run in [`Stage::Boot`] at time zero.
-    pub fn new(course: &'a RunConfig, profile: Profile) -> Lifecycle<'a> {
+    pub fn new(config: &'a RunConfig, profile: Profile) -> Lifecycle<'a> {
         Lifecycle {
-            course,
+            config,
             profile,
             stage: Stage::Boot,
             stage_began: Duration::ZERO,
@@ -154,31 +154,8 @@ impl<'a> Lifecycle<'a> {
     }
 
     /// The same state, borrowing an equal configuration with another lifetime.
-    pub fn with_config(self, course: &RunConfig) -> Lifecycle<'_> {
-        let Lifecycle {
-            course: _,
-            profile,
-            stage,
-            stage_began,
-            main_duration,
-            healed_at,
-            recovery,
-            held_back,
-            quorum_failed,
-            interrupted,
-        } = self;
-        Lifecycle {
-            course,
-            profile,
-            stage,
-            stage_began,
-            main_duration,
-            healed_at,
-            recovery,
-            held_back,
-            quorum_failed,
-            interrupted,
-        }
+    pub fn with_config(self, config: &RunConfig) -> Lifecycle<'_> {
+        Lifecycle { config, ..self }
     }
 
     /// The current stage.
@@ -189,7 +166,8 @@ impl<'a> Lifecycle<'a> {
 
     /// Reports a milestone. Returns `None` if it does not apply to the current stage, as with a stale timeout.
     pub fn advance(&mut self, milestone: Milestone, now: Duration) -> Option<Transition> {
-        let timeout = self.course.recovery;
+        assert!(now >= self.stage_began, "time runs backwards in {:?}", self.stage);
+        let timeout = self.config.recovery;
         let (stage, task) = match (self.stage, milestone) {
             (current, Milestone::TimedOut(stage)) if stage != current => return None,
 
@@ -204,7 +182,7 @@ impl<'a> Lifecycle<'a> {
 
             (Stage::Healing, Milestone::QuorumHealed(held)) => {
                 let nodes =
-                    (0..self.course.serving_nodes).filter(|node| held.healed.contains(&self.course.nodes[*node]));
+                    (0..self.config.serving_nodes).filter(|node| held.healed.contains(&self.config.nodes[*node]));
                 let task = Task::Probe { nodes: nodes.collect(), timeout };
                 self.held_back = held.unavailable;
                 (Stage::Quorum, task)
@@ -227,7 +205,7 @@ impl<'a> Lifecycle<'a> {
             (Stage::Draining, Milestone::Drained) if self.interrupted => return Some(finish(Ending::Interrupted)),
             (Stage::Draining, Milestone::Drained) if self.quorum_failed => return Some(finish(Ending::Unavailable)),
             (Stage::Draining, Milestone::Drained) => {
-                (Stage::Recovery, Task::Probe { nodes: (0..self.course.serving_nodes).collect(), timeout })
+                (Stage::Recovery, Task::Probe { nodes: (0..self.config.serving_nodes).collect(), timeout })
             }
 
             (Stage::Recovery, Milestone::Serving) => {
@@ -246,6 +224,7 @@ impl<'a> Lifecycle<'a> {
             (_, Milestone::Interrupted) => return Some(finish(Ending::Interrupted)),
             _ => return None,
         };
+        assert!(stage as u8 > self.stage as u8 || self.stage == Stage::Quorum, "{stage:?} follows {:?}", self.stage);
         (self.stage, self.stage_began) = (stage, now);
         let phase = match stage {
             Stage::Main => Some(Phase::Main),
@@ -264,12 +243,12 @@ impl<'a> Lifecycle<'a> {
     /// Whether this many completed operations end the main phase.
     #[inline]
     pub fn is_history_full(&self, operations: u64) -> bool {
-        self.stage == Stage::Main && operations >= self.course.max_operations
+        self.stage == Stage::Main && operations >= self.config.max_operations
     }
 
     /// How much longer the main phase lasts if its last slot finishes at `now`. `None` means its full time.
     pub fn remaining_when_idle(&self, now: Duration) -> Option<Duration> {
-        let remaining = self.course.min_time.saturating_sub(self.elapsed(now));
+        let remaining = self.config.min_time.saturating_sub(self.elapsed(now));
         (remaining.is_zero() || self.profile.end_at_min_time).then_some(remaining)
     }
 
@@ -280,9 +259,9 @@ impl<'a> Lifecycle<'a> {
 
     /// Schedules the final operations, as many at a time as in the main phase.
     pub fn read_back(&self, operations: Vec<FinalOp>, now: Duration) -> ReadBack {
-        let read_back = ReadBack::new(operations, self.course.concurrency.max(1));
+        let read_back = ReadBack::new(operations, self.config.concurrency.max(1));
         if self.profile.limit_read_back {
-            read_back.with_budget(self.main_duration, self.course.recovery, now)
+            read_back.with_budget(self.main_duration, self.config.recovery, now)
         } else {
             read_back
         }
@@ -295,13 +274,13 @@ fn finish(ending: Ending) -> Transition {
 }
 
 /// The first event of a run's history.
-pub fn header(course: &RunConfig, started_unix_ms: u64) -> Header {
+pub fn header(config: &RunConfig, started_unix_ms: u64) -> Header {
     Header {
         version: Header::VERSION,
-        scenario: course.scenario.clone(),
-        seed: course.seed.0,
-        nodes: course.nodes.clone(),
-        clients: course.clients.clone(),
+        scenario: config.scenario.clone(),
+        seed: config.seed.0,
+        nodes: config.nodes.clone(),
+        clients: config.clients.clone(),
         started_unix_ms,
     }
 }

@@ -137,6 +137,7 @@ impl Supervisor {
 
     /// Advances time to the next deadline, when all threads wait.
     fn jump(&mut self) {
+        assert!(self.cx.queues.is_idle(), "time jumps past a runnable thread");
         let Some(next) = self.subsystem_deadline().into_iter().chain(self.cx.queues.next_deadline()).min() else {
             let call = self.cx.threads.values().find_map(|thread| thread.call);
             let example = call.map(|call| format!("; thread {} waits in {}", call.tid, syscall_name(call.number)));

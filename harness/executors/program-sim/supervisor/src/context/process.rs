@@ -222,6 +222,7 @@ impl Context {
         for tid in threads {
             self.forget_thread(tid);
         }
+        assert!(self.threads.values().all(|thread| thread.pid != pid), "a thread outlives process {pid}");
         // As PID 1, the supervisor inherits the process's zombie children.
         while let Ok((tid, _)) = sys::wait(-1, libc::WNOHANG) {
             if self.threads.contains_key(&tid) {

@@ -40,7 +40,7 @@ impl Queues {
     fn insert(&mut self, tid: Tid, state: &State) {
         self.deadlines.extend(deadline(state).map(|deadline| (deadline, tid)));
         match state {
-            State::Ready(rank) => _ = self.ready.insert((*rank, tid)),
+            State::Ready(rank) => assert!(self.ready.insert((*rank, tid)), "thread {tid} is queued twice"),
             State::Parked(wait) => {
                 for (fd, events) in &wait.descriptors {
                     self.descriptors.push(libc::pollfd { fd: fd.as_raw_fd(), events: *events, revents: 0 });
@@ -59,8 +59,10 @@ impl Queues {
             State::Ready(rank) => _ = self.ready.remove(&(*rank, tid)),
             State::Parked(wait) => {
                 if let Some(first) = self.pollers.iter().position(|&poller| poller == tid) {
-                    self.pollers.drain(first..first + wait.descriptors.len());
-                    self.descriptors.drain(first..first + wait.descriptors.len());
+                    let own = first..first + wait.descriptors.len();
+                    self.descriptors.drain(own.clone());
+                    let is_contiguous = self.pollers.drain(own).all(|poller| poller == tid);
+                    assert!(is_contiguous, "the descriptors of thread {tid} are not contiguous");
                 }
             }
             _ => {}
@@ -86,8 +88,9 @@ fn deadline(state: &State) -> Option<Nanos> {
 impl Context {
     pub(crate) fn set_state(&mut self, tid: Tid, state: State) {
         let Some(thread) = self.threads.get_mut(&tid) else { return };
-        if !matches!(state, State::Parked(_)) {
-            self.futexes.leave(thread);
+        match state {
+            State::Parked(_) => assert!(thread.call.is_some(), "thread {tid} is parked outside a call"),
+            _ => self.futexes.leave(thread),
         }
         self.queues.remove(tid, &thread.state);
         self.queues.insert(tid, &state);
@@ -132,8 +135,9 @@ impl Context {
 
     pub(crate) fn expire_deadlines(&mut self) {
         while self.queues.next_deadline().is_some_and(|deadline| deadline <= self.now)
-            && let Some((_, tid)) = self.queues.deadlines.pop_first()
+            && let Some((at, tid)) = self.queues.deadlines.pop_first()
         {
+            assert_eq!(deadline(&self.threads[&tid].state), Some(at), "thread {tid} has a stale deadline");
             self.unpark(tid, Wake::Deadline);
             self.release(tid);
         }
@@ -166,7 +170,9 @@ impl Context {
     /// Picks the next thread, and the number of stops after which it is preempted.
     pub(crate) fn next_turn(&mut self) -> Option<(Tid, u64)> {
         loop {
-            let (_, tid) = self.queues.ready.pop_first()?;
+            let (rank, tid) = self.queues.ready.pop_first()?;
+            let is_ready = matches!(self.threads[&tid].state, State::Ready(own) if own == rank);
+            assert!(is_ready, "thread {tid} is queued but not ready");
             if let Some(held) = self.process(tid).ok().and_then(|process| process.hold(self.now)) {
                 self.set_state(tid, held);
             } else {
