@@ -142,20 +142,6 @@ pub enum ClockChange {
     Freeze,
 }
 
-impl ClockChange {
-    /// The drift of a clock under all of these changes, in parts per million. Rates multiply, up to about 1000x, and a
-    /// freeze is the rate 0.
-    pub fn combined_ppm(changes: impl IntoIterator<Item = ClockChange>) -> i32 {
-        const MILLION: i64 = 1_000_000;
-        let rate = changes.into_iter().fold(MILLION, |rate, change| match change {
-            ClockChange::Rate(ppm) => (rate * (MILLION + i64::from(ppm)) / MILLION).clamp(0, 1001 * MILLION),
-            ClockChange::Freeze => 0,
-            ClockChange::Jump(_) | ClockChange::Strobe { .. } => rate,
-        });
-        (rate - MILLION) as i32
-    }
-}
-
 /// A fault on hosts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum HostFault {

@@ -18,6 +18,7 @@ mod plan;
 mod resolve;
 mod schedule;
 mod selector;
+mod skew;
 mod spelling;
 mod trigger;
 
@@ -34,6 +35,7 @@ pub use plan::Plan;
 pub use resolve::{ClusterView, ResolvedFault, Unresolvable};
 pub use schedule::{Leeway, Schedule, TimedFault};
 pub use selector::Selector;
+pub use skew::{ClockKind, Skew};
 pub use spelling::{RENAMED, standard_description};
 pub use trigger::{FaultTransition, Trigger, TriggerRole, TriggerWatcher};
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use duress_fault::{ClockChange, Clocks};
+use duress_fault::{ClockChange, ClockKind, Clocks};
 use duress_target_api::ClockReading;
 
 /// The approximate wall time at the start of a run, in seconds since the Unix epoch.
@@ -56,19 +56,9 @@ struct Skew {
     since: u64,
 }
 
-impl Skew {
-    fn wall(&self) -> bool {
-        self.clocks != Clocks::Monotonic
-    }
-
-    fn monotonic(&self) -> bool {
-        self.clocks != Clocks::Wall
-    }
-}
-
 /// A host's clocks, with their natural error and the active faults.
 ///
-/// Overlapping faults combine: jumps add up, rates multiply, any freeze stops the clock, and the latest strobe wins.
+/// [`ClockKind::skew`] combines overlapping faults.
 /// Healing one of several faults on a clock removes its jump or rate, but the accumulated drift remains until the last
 /// fault heals. The wall clock then returns to its fault-free value. The monotonic clock never runs backwards, so it
 /// keeps any lead.
@@ -80,6 +70,8 @@ pub(crate) struct Clock {
     wall: LinearClock,
     monotonic: LinearClock,
     skews: Vec<Skew>,
+    /// The amplitude, flip interval and start time of the wall clock's strobe.
+    strobe: Option<(i64, u64, u64)>,
     /// While the host is suspended: both readings at the suspension, and the number of suspending faults.
     suspended: Option<(u64, u64, u32)>,
     /// The time that both clocks lost to suspensions in this incarnation.
@@ -104,7 +96,8 @@ impl Clock {
     pub(crate) fn new(ahead: i64, ppm: i32) -> Clock {
         let linear = |value| LinearClock { value, since: 0, ppm };
         let wall = linear((EPOCH * SECOND).saturating_add_signed(ahead));
-        Clock { ahead, ppm, wall, monotonic: linear(BOOTED), skews: Vec::new(), suspended: None, missed: (0, 0) }
+        let monotonic = linear(BOOTED);
+        Clock { ahead, ppm, wall, monotonic, skews: Vec::new(), strobe: None, suspended: None, missed: (0, 0) }
     }
 
     fn natural_wall(&self) -> LinearClock {
@@ -122,18 +115,10 @@ impl Clock {
 
     fn wall(&self, now: u64) -> u64 {
         let value = self.wall.value_at(now);
-        match self.strobe() {
+        match self.strobe {
             Some((by, every, since)) if (now - since) / every % 2 == 1 => value.saturating_add_signed(by),
             _ => value,
         }
-    }
-
-    /// The amplitude, flip interval and start time of the active strobe.
-    fn strobe(&self) -> Option<(i64, u64, u64)> {
-        self.skews.iter().rev().find_map(|skew| match skew.change {
-            ClockChange::Strobe { by, every } if skew.wall() => Some((by, nanos(every).max(1), skew.since)),
-            _ => None,
-        })
     }
 
     #[inline]
@@ -227,42 +212,36 @@ impl Clock {
 
     fn jump(&mut self, skew: &Skew, back: bool) {
         let ClockChange::Jump(by) = skew.change else { return };
-        if skew.wall() {
+        if skew.clocks != Clocks::Monotonic {
             self.wall.value = self.wall.value.saturating_add_signed(if back { by.saturating_neg() } else { by });
         }
-        if skew.monotonic() && !back {
+        if skew.clocks != Clocks::Wall && !back {
             self.monotonic.value = self.monotonic.value.saturating_add(u64::try_from(by).unwrap_or(0));
         }
     }
 
     /// Sets each clock to the rate of its active faults, or to its natural rate if there are none.
     fn update_rates(&mut self, now: u64) {
-        let own = self.natural_wall();
-        match self.rate(Skew::wall) {
-            Some(ppm) => self.wall.set_rate(ppm, now),
-            None => self.wall = own,
+        let [wall, monotonic] = [ClockKind::Wall, ClockKind::Monotonic]
+            .map(|kind| kind.skew(self.skews.iter().map(|skew| (skew.clocks, skew.change))));
+        let strobe = wall.and_then(|skew| skew.strobe);
+        self.strobe = strobe.map(|(index, by, every)| (by, nanos(every).max(1), self.skews[index].since));
+        match wall {
+            Some(skew) => self.wall.set_rate(self.drift_under(skew.ppm), now),
+            None => self.wall = self.natural_wall(),
         }
         let own = self.natural_monotonic();
-        match self.rate(Skew::monotonic) {
-            Some(ppm) => self.monotonic.set_rate(ppm, now),
+        match monotonic {
+            Some(skew) => self.monotonic.set_rate(self.drift_under(skew.ppm), now),
             None if self.monotonic.value_at(now) <= own.value_at(now) => self.monotonic = own,
             None => self.monotonic.set_rate(own.ppm, now),
         }
     }
 
-    /// A clock's rate under the active faults; `None` if no fault affects it.
-    fn rate(&self, concerns: impl Fn(&Skew) -> bool) -> Option<i32> {
-        let mut changes = self.skews.iter().filter(|skew| concerns(skew)).map(|skew| skew.change).peekable();
-        changes.peek().is_some().then(|| self.drift_under(changes))
-    }
-
-    /// The drift of a clock under these changes, including its natural drift, in parts per million.
-    pub(crate) fn drift_under(&self, changes: impl IntoIterator<Item = ClockChange>) -> i32 {
+    /// Adds the natural drift to that of the faults, in parts per million.
+    pub(crate) fn drift_under(&self, ppm: i32) -> i32 {
         const STOPPED: i32 = -MILLION as i32;
-        match ClockChange::combined_ppm(changes) {
-            STOPPED => STOPPED,
-            ppm => ppm.saturating_add(self.ppm).max(STOPPED),
-        }
+        if ppm == STOPPED { STOPPED } else { ppm.saturating_add(self.ppm).max(STOPPED) }
     }
 
     /// The offsets from the fault-free readings.

@@ -1,56 +1,18 @@
 //! Tracks the active clock faults of each host and computes the clock changes that inject and heal them.
-//!
-//! Overlapping faults combine as in the simulator: jumps add up, rates multiply, any freeze stops the clock, and the
-//! latest strobe wins.
 
 use std::collections::BTreeMap;
 
 use duress_core::history::Host;
 use duress_deploy_api::clocks::{Change, Clock, ClockScope, ClockState};
-use duress_deploy_api::{Deployment, ProcessId};
-use duress_fault::{ClockChange, Clocks};
+use duress_deploy_api::{Deployment, Error, ProcessId};
+use duress_fault::{ClockChange, ClockKind, Clocks, Skew};
 use parking_lot::Mutex;
 
-/// A group of clocks that are always skewed together.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ClockGroup {
-    /// `CLOCK_REALTIME`.
-    Wall,
-    /// `CLOCK_MONOTONIC` and `CLOCK_BOOTTIME`.
-    Monotonic,
-}
-
-impl ClockGroup {
-    /// The groups that `clocks` selects.
-    pub(crate) fn selected_by(clocks: Clocks) -> &'static [ClockGroup] {
-        match clocks {
-            Clocks::Wall => &[ClockGroup::Wall],
-            Clocks::Monotonic => &[ClockGroup::Monotonic],
-            Clocks::All => &[ClockGroup::Wall, ClockGroup::Monotonic],
-        }
-    }
-
-    /// The clock of this group that programs normally read.
-    pub(crate) fn clock(self) -> Clock {
-        match self {
-            ClockGroup::Wall => Clock::Realtime,
-            ClockGroup::Monotonic => Clock::Monotonic,
-        }
-    }
-
-    pub(crate) fn name(self) -> &'static str {
-        match self {
-            ClockGroup::Wall => "wall",
-            ClockGroup::Monotonic => "monotonic",
-        }
-    }
-
-    /// All clocks in this group.
-    fn clocks(self) -> &'static [Clock] {
-        match self {
-            ClockGroup::Wall => &[Clock::Realtime],
-            ClockGroup::Monotonic => &[Clock::Monotonic, Clock::Boottime],
-        }
+/// The kernel's clocks of one kind. Programs normally read the first.
+pub(crate) fn kernel_clocks(kind: ClockKind) -> &'static [Clock] {
+    match kind {
+        ClockKind::Wall => &[Clock::Realtime],
+        ClockKind::Monotonic => &[Clock::Monotonic, Clock::Boottime],
     }
 }
 
@@ -62,7 +24,7 @@ pub(crate) struct ActiveSkew {
     /// The clock state of the process before the fault, if it could be read.
     pub(crate) before: Option<ClockState>,
     /// The error, if injection failed.
-    pub(crate) error: Option<String>,
+    pub(crate) error: Option<Error>,
     /// The fault is recorded but not injected, to test that verification notices.
     pub(crate) sabotaged: bool,
 }
@@ -109,66 +71,45 @@ impl Skews {
     }
 }
 
-fn changes_on(skews: &[ActiveSkew], group: ClockGroup) -> impl DoubleEndedIterator<Item = ClockChange> + '_ {
-    skews.iter().filter(move |skew| ClockGroup::selected_by(skew.clocks).contains(&group)).map(|skew| skew.change)
+/// The combined effect of these faults on a clock, if any of them selects it.
+pub(crate) fn combined(skews: &[ActiveSkew], kind: ClockKind) -> Option<Skew> {
+    kind.skew(skews.iter().map(|skew| (skew.clocks, skew.change)))
 }
 
-/// The combined drift of a clock under these skews, in parts per million.
-pub(crate) fn ppm(skews: &[ActiveSkew], group: ClockGroup) -> f64 {
-    ClockChange::combined_ppm(changes_on(skews, group)).into()
-}
-
-/// The strobe amplitude of a clock under these skews.
-pub(crate) fn strobe(skews: &[ActiveSkew], group: ClockGroup) -> Option<i64> {
-    changes_on(skews, group).rev().find_map(|change| match change {
-        ClockChange::Strobe { by, .. } => Some(by),
-        _ => None,
-    })
-}
-
-/// Whether any of these skews affects a clock.
-pub(crate) fn is_skewed(skews: &[ActiveSkew], group: ClockGroup) -> bool {
-    changes_on(skews, group).next().is_some()
+/// The combined drift of a clock under these faults, in parts per million.
+pub(crate) fn ppm(skews: &[ActiveSkew], kind: ClockKind) -> f64 {
+    combined(skews, kind).unwrap_or_default().ppm.into()
 }
 
 /// The clock change that injects `change` on top of the other skews in `all`.
-fn change_to_inject(change: ClockChange, group: ClockGroup, all: &[ActiveSkew]) -> Change {
+fn change_to_inject(change: ClockChange, kind: ClockKind, all: &[ActiveSkew]) -> Change {
     match change {
         ClockChange::Jump(by) => Change::Jump(by),
-        ClockChange::Rate(_) | ClockChange::Freeze => Change::Rate(ppm(all, group)),
+        ClockChange::Rate(_) | ClockChange::Freeze => Change::Rate(ppm(all, kind)),
         ClockChange::Strobe { by, every } => Change::Strobe { by, every },
     }
 }
 
 /// The clock change that heals `change` while the skews in `rest` stay active.
-fn change_to_heal(change: ClockChange, group: ClockGroup, rest: &[ActiveSkew]) -> Option<Change> {
-    if !is_skewed(rest, group) {
-        return Some(Change::Reset);
-    }
-    match change {
-        ClockChange::Jump(by) => (group == ClockGroup::Wall).then_some(Change::Jump(by.saturating_neg())),
-        ClockChange::Rate(_) | ClockChange::Freeze => Some(Change::Rate(ppm(rest, group))),
-        ClockChange::Strobe { every, .. } => {
-            let other = changes_on(rest, group).rev().find_map(|change| match change {
-                ClockChange::Strobe { by, every } => Some(Change::Strobe { by, every }),
-                _ => None,
-            });
-            Some(other.unwrap_or(Change::Strobe { by: 0, every }))
-        }
+fn change_to_heal(change: ClockChange, kind: ClockKind, rest: &[ActiveSkew]) -> Option<Change> {
+    let Some(rest) = combined(rest, kind) else { return Some(Change::Reset) };
+    match (change, rest.strobe) {
+        (ClockChange::Jump(by), _) => (kind == ClockKind::Wall).then_some(Change::Jump(by.saturating_neg())),
+        (ClockChange::Rate(_) | ClockChange::Freeze, _) => Some(Change::Rate(rest.ppm.into())),
+        (ClockChange::Strobe { .. }, Some((_, by, every))) => Some(Change::Strobe { by, every }),
+        (ClockChange::Strobe { every, .. }, None) => Some(Change::Strobe { by: 0, every }),
     }
 }
 
 /// Injects the last skew into a process that already has the others.
-pub(crate) fn apply(site: &dyn Deployment, host: &str, process: ProcessId, all: &[ActiveSkew]) -> Result<(), String> {
+pub(crate) fn apply(site: &dyn Deployment, host: &str, process: ProcessId, all: &[ActiveSkew]) -> Result<(), Error> {
     apply_changes(site, host, process, &changes_for_last(all))
 }
 
 /// The changes that add the last of these faults to clocks that already have the others.
 fn changes_for_last(all: &[ActiveSkew]) -> Vec<(Clock, Change)> {
     let Some(last) = all.last().filter(|skew| !skew.sabotaged) else { return Vec::new() };
-    expand_groups(
-        ClockGroup::selected_by(last.clocks).iter().map(|group| (*group, change_to_inject(last.change, *group, all))),
-    )
+    expand_kinds(last.clocks.kinds().iter().map(|kind| (*kind, change_to_inject(last.change, *kind, all))))
 }
 
 /// Injects all skews into a new process.
@@ -177,7 +118,7 @@ pub(crate) fn apply_all(
     host: &str,
     process: ProcessId,
     all: &[ActiveSkew],
-) -> Result<(), String> {
+) -> Result<(), Error> {
     (1..=all.len()).try_for_each(|count| apply(site, host, process, &all[..count]))
 }
 
@@ -188,14 +129,12 @@ pub(crate) fn heal(
     process: ProcessId,
     skew: &ActiveSkew,
     rest: &[ActiveSkew],
-) -> Result<(), String> {
+) -> Result<(), Error> {
     if skew.sabotaged {
         return Ok(());
     }
-    let steps = ClockGroup::selected_by(skew.clocks)
-        .iter()
-        .filter_map(|group| Some((*group, change_to_heal(skew.change, *group, rest)?)));
-    apply_changes(site, host, process, &expand_groups(steps))
+    let steps = skew.clocks.kinds().iter().filter_map(|kind| Some((*kind, change_to_heal(skew.change, *kind, rest)?)));
+    apply_changes(site, host, process, &expand_kinds(steps))
 }
 
 /// The clock changes that inject `change` into unskewed clocks.
@@ -208,8 +147,8 @@ pub(crate) fn is_machine_wide(site: &dyn Deployment, host: &str) -> bool {
     site.clocks().is_ok_and(|clocks| clocks.whose(host) == ClockScope::Machine)
 }
 
-fn expand_groups(steps: impl Iterator<Item = (ClockGroup, Change)>) -> Vec<(Clock, Change)> {
-    steps.flat_map(|(group, change)| group.clocks().iter().map(move |clock| (*clock, change))).collect()
+fn expand_kinds(steps: impl Iterator<Item = (ClockKind, Change)>) -> Vec<(Clock, Change)> {
+    steps.flat_map(|(kind, change)| kernel_clocks(kind).iter().map(move |clock| (*clock, change))).collect()
 }
 
 fn apply_changes(
@@ -217,12 +156,11 @@ fn apply_changes(
     host: &str,
     process: ProcessId,
     changes: &[(Clock, Change)],
-) -> Result<(), String> {
+) -> Result<(), Error> {
     if changes.is_empty() {
         return Ok(());
     }
-    let clocks = site.clocks().map_err(|e| e.to_string())?;
-    clocks.skew(host, process, changes).map_err(|e| e.to_string())
+    site.clocks()?.skew(host, process, changes)
 }
 
 #[cfg(test)]
@@ -240,32 +178,32 @@ mod tests {
         let jump = skew(Clocks::All, ClockChange::Jump(7));
         let freeze = skew(Clocks::Monotonic, ClockChange::Freeze);
         let all = [rate.clone(), jump.clone(), rate.clone(), freeze];
-        assert_eq!((ppm(&all, ClockGroup::Wall), ppm(&all, ClockGroup::Monotonic)), (-750_000.0, -1e6));
-        assert_eq!(change_to_inject(jump.change, ClockGroup::Wall, &all[..2]), Change::Jump(7));
-        assert_eq!(change_to_inject(rate.change, ClockGroup::Wall, &all[..3]), Change::Rate(-750_000.0));
+        assert_eq!((ppm(&all, ClockKind::Wall), ppm(&all, ClockKind::Monotonic)), (-750_000.0, -1e6));
+        assert_eq!(change_to_inject(jump.change, ClockKind::Wall, &all[..2]), Change::Jump(7));
+        assert_eq!(change_to_inject(rate.change, ClockKind::Wall, &all[..3]), Change::Rate(-750_000.0));
         assert_eq!(
-            change_to_heal(ClockChange::Freeze, ClockGroup::Monotonic, &all[..3]),
+            change_to_heal(ClockChange::Freeze, ClockKind::Monotonic, &all[..3]),
             Some(Change::Rate(-750_000.0))
         );
-        assert_eq!(change_to_heal(jump.change, ClockGroup::Wall, &all[..1]), Some(Change::Jump(-7)));
+        assert_eq!(change_to_heal(jump.change, ClockKind::Wall, &all[..1]), Some(Change::Jump(-7)));
         assert_eq!(
-            change_to_heal(jump.change, ClockGroup::Monotonic, &all[..1]),
+            change_to_heal(jump.change, ClockKind::Monotonic, &all[..1]),
             None,
             "a monotonic clock cannot go back"
         );
-        assert_eq!(change_to_heal(rate.change, ClockGroup::Wall, &[]), Some(Change::Reset));
+        assert_eq!(change_to_heal(rate.change, ClockKind::Wall, &[]), Some(Change::Reset));
     }
 
     #[test]
     fn latest_strobe_wins() {
         let strobe = |by| ClockChange::Strobe { by, every: Duration::from_millis(1) };
         let all = [skew(Clocks::Wall, strobe(5)), skew(Clocks::Wall, strobe(9))];
-        assert_eq!(self::strobe(&all, ClockGroup::Wall), Some(9));
-        assert_eq!(self::strobe(&all, ClockGroup::Monotonic), None);
-        let left = change_to_heal(strobe(9), ClockGroup::Wall, &all[..1]);
+        assert_eq!(combined(&all, ClockKind::Wall).unwrap().strobe, Some((1, 9, Duration::from_millis(1))));
+        assert_eq!(combined(&all, ClockKind::Monotonic), None);
+        let left = change_to_heal(strobe(9), ClockKind::Wall, &all[..1]);
         assert_eq!(left, Some(Change::Strobe { by: 5, every: Duration::from_millis(1) }));
         let jumped = [skew(Clocks::Wall, ClockChange::Jump(1))];
-        let left = change_to_heal(strobe(9), ClockGroup::Wall, &jumped);
+        let left = change_to_heal(strobe(9), ClockKind::Wall, &jumped);
         assert_eq!(left, Some(Change::Strobe { by: 0, every: Duration::from_millis(1) }));
     }
 }

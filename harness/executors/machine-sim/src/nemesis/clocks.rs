@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use duress_core::history::{Host, Stage};
-use duress_fault::{ClockChange, Clocks, HostFault};
+use duress_fault::{ClockChange, ClockKind, Clocks, HostFault};
 
 use super::EvidenceMetrics;
 use crate::clock::Clock;
@@ -12,33 +12,9 @@ use crate::state::ActiveRun;
 /// The interval over which rates are measured, in nanoseconds.
 const SECOND: u64 = 1_000_000_000;
 
-/// One of a host's two clocks.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum ClockKind {
-    Wall,
-    Monotonic,
-}
-
-impl ClockKind {
-    fn selected_by(clocks: Clocks) -> &'static [ClockKind] {
-        match clocks {
-            Clocks::Wall => &[ClockKind::Wall],
-            Clocks::Monotonic => &[ClockKind::Monotonic],
-            Clocks::All => &[ClockKind::Wall, ClockKind::Monotonic],
-        }
-    }
-
-    fn name(self) -> &'static str {
-        match self {
-            ClockKind::Wall => "wall",
-            ClockKind::Monotonic => "monotonic",
-        }
-    }
-
-    fn ahead(self, clock: &Clock, now: u64) -> i64 {
-        let ahead = clock.ahead(now);
-        if self == ClockKind::Wall { ahead.wall } else { ahead.monotonic }
-    }
+fn offset(kind: ClockKind, clock: &Clock, now: u64) -> i64 {
+    let ahead = clock.ahead(now);
+    if kind == ClockKind::Wall { ahead.wall } else { ahead.monotonic }
 }
 
 impl ActiveRun<'_> {
@@ -87,29 +63,24 @@ impl ActiveRun<'_> {
         let (name, clock) = self.host_and_clock(host);
         let active = self.changes_of(name);
         let (mut descriptions, mut ok) = (Vec::new(), true);
-        for kind in ClockKind::selected_by(clocks) {
-            let changes: Vec<ClockChange> = active
-                .iter()
-                .filter(|(clocks, _)| ClockKind::selected_by(*clocks).contains(kind))
-                .map(|(_, c)| *c)
-                .collect();
-            let ahead = kind.ahead(clock, now);
+        for kind in clocks.kinds() {
+            let changes: Vec<ClockChange> =
+                active.iter().filter(|(clocks, _)| clocks.kinds().contains(kind)).map(|(_, c)| *c).collect();
+            let ahead = offset(*kind, clock, now);
+            let skew = kind.skew(active.iter().copied()).unwrap_or_default();
+            let strobe = skew.strobe.map(|(_, by, every)| (by, nanos(every).max(1)));
             // A strobe cancels out over two flips.
-            let strobe = changes.iter().rev().find_map(|change| match change {
-                ClockChange::Strobe { by, every } => Some((*by, nanos(*every).max(1))),
-                _ => None,
-            });
             let span = strobe.map_or(SECOND, |(_, every)| 2 * every);
-            let gained = kind.ahead(clock, now + span) - ahead;
+            let gained = offset(*kind, clock, now + span) - ahead;
             let ppm = gained as f64 / span as f64 * 1e6;
-            let expected = f64::from(clock.drift_under(changes.iter().copied()) - clock.drift_under([]));
+            let expected = f64::from(clock.drift_under(skew.ppm) - clock.drift_under(0));
             // Drift accumulated under an already healed rate fault remains.
             let as_expected = match (&changes[..], strobe) {
                 ([], _) => ppm.abs() <= 1.0 && (ahead == 0 || *kind == ClockKind::Monotonic && ahead > 0),
                 ([ClockChange::Jump(by)], _) if stage == Stage::Start => {
                     ahead == *by || *kind == ClockKind::Monotonic && ahead > *by
                 }
-                (_, Some((by, every))) => (kind.ahead(clock, now + every) - ahead).abs() >= by.abs() / 2,
+                (_, Some((by, every))) => (offset(*kind, clock, now + every) - ahead).abs() >= by.abs() / 2,
                 _ => (ppm - expected).abs() <= 50.0,
             };
             ok &= as_expected;
@@ -119,7 +90,7 @@ impl ActiveRun<'_> {
             metrics.insert(format!("{name}_{}_ahead_ms", kind.name()).into(), milliseconds);
             metrics.insert(format!("{name}_{}_ppm", kind.name()).into(), ppm);
             if let Some((_, every)) = strobe {
-                let amplitude = (kind.ahead(clock, now + every) - ahead).abs() as f64 / 1e6;
+                let amplitude = (offset(*kind, clock, now + every) - ahead).abs() as f64 / 1e6;
                 metrics.insert(format!("{name}_{}_strobe_ms", kind.name()).into(), amplitude);
             }
         }

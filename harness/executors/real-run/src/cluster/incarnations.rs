@@ -101,9 +101,8 @@ impl Cluster {
         if skews.is_empty() {
             return;
         }
-        let stopped = process.pause().map_err(|e| e.to_string());
-        let skewed = stopped.and_then(|()| clock_skew::apply_all(&*self.site, host, process.id(), &skews));
-        let resumed = process.resume().map_err(|e| e.to_string());
+        let skewed = process.pause().and_then(|()| clock_skew::apply_all(&*self.site, host, process.id(), &skews));
+        let resumed = process.resume();
         // If the process has already exited, its control channel reports that.
         if let Err(error) = skewed.and(resumed) {
             tracing::warn!(host, "cannot skew the clocks at start-up: {error}");

@@ -5,15 +5,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use duress_core::history::{Host, Stage};
-use duress_deploy_api::clocks::{ClockSamples, SamplingGoal};
+use duress_deploy_api::clocks::{Clock, ClockSamples, SamplingGoal};
 use duress_deploy_api::{ErrorKind, Process, ProcessState};
-use duress_fault::{ClockChange, Clocks, ResolvedFault};
+use duress_fault::{ClockChange, ClockKind, Clocks, ResolvedFault};
 use smol_str::{SmolStr, format_smolstr};
 use tokio::time::Instant;
 
 use super::{FaultFindings, InjectedFault, Nemesis, blocking};
 use crate::RunError;
-use crate::clock_skew::{self, ActiveSkew, ClockGroup};
+use crate::clock_skew::{self, ActiveSkew, combined, kernel_clocks};
 
 /// Within this time a process must read the skewed clock, and a strobe must flip.
 const WATCH_TIMEOUT: Duration = Duration::from_millis(700);
@@ -128,21 +128,21 @@ impl Nemesis {
         let expects_reads = changed.is_some()
             && state != ProcessState::Stopped
             && !clock_skew::is_machine_wide(&*self.cluster.site, host);
-        let groups = ClockGroup::selected_by(clocks);
-        let strobes: Vec<Option<i64>> = groups.iter().map(|group| clock_skew::strobe(&all, *group)).collect();
-        let threshold = |(group, strobe): (&ClockGroup, &Option<i64>)| SamplingGoal {
-            clock: group.clock(),
+        let kinds = clocks.kinds();
+        let strobes: Vec<Option<i64>> = kinds.iter().map(|kind| Some(combined(&all, *kind)?.strobe?.1)).collect();
+        let threshold = |(kind, strobe): (&ClockKind, &Option<i64>)| SamplingGoal {
+            clock: kernel_clocks(*kind)[0],
             span_ns: MIN_SPAN_NS,
             range_ns: strobe.map_or(0, |by| by.abs() / 2),
             reads: u64::from(expects_reads),
         };
-        let enough: Vec<SamplingGoal> = groups.iter().zip(&strobes).map(threshold).collect();
+        let enough: Vec<SamplingGoal> = kinds.iter().zip(&strobes).map(threshold).collect();
         let seen = match self.watch_clocks(host, &enough).await {
             Ok(Some(seen)) => seen,
             // Without a process there is nothing to heal.
             Ok(None) if changed.is_none() => return findings.confirmed.push(format!("{host} has no process")),
             Ok(None) => return findings.problems.push(format!("{host} has no process")),
-            Err(message) => return findings.problems.push(format!("{host}: {message}")),
+            Err(error) => return findings.problems.push(format!("{host}: {error}")),
         };
         let processes = match self.verify_clock_use(host).await {
             Ok(processes) => processes,
@@ -151,20 +151,21 @@ impl Nemesis {
         if let Some(processes) = processes {
             findings.add_metric("processes", host, processes as f64);
         }
-        for (group, strobe) in groups.iter().zip(strobes) {
+        for (kind, strobe) in kinds.iter().zip(strobes) {
+            let clock = kernel_clocks(*kind)[0];
             let measurement =
-                ClockMeasurement { host, group: *group, seen: &seen, strobe, ppm: clock_skew::ppm(&all, *group) };
-            let before = all.last().and_then(|skew| skew.before.as_ref()).map(|state| state.reading(group.clock()));
+                ClockMeasurement { host, kind: *kind, clock, seen: &seen, strobe, ppm: clock_skew::ppm(&all, *kind) };
+            let before = all.last().and_then(|skew| skew.before.as_ref()).map(|state| state.reading(clock));
             let (by, before) = match changed {
                 Some(ClockChange::Jump(by)) => (by, before),
                 Some(_) => (0, before),
                 None => (0, None),
             };
-            let mut problems = measurement.problems(clock_skew::is_skewed(&all, *group));
-            let earlier_ppm = clock_skew::ppm(&all[..all.len().saturating_sub(1)], *group);
+            let mut problems = measurement.problems(combined(&all, *kind).is_some());
+            let earlier_ppm = clock_skew::ppm(&all[..all.len().saturating_sub(1)], *kind);
             problems.extend(before.and_then(|at| measurement.jump_problem(by, at.ahead_ns, at.at_ns, earlier_ppm)));
-            if expects_reads && seen.reads(group.clock()) == 0 {
-                let (clock, timeout_ms) = (group.name(), self.cluster.scaled(WATCH_TIMEOUT).as_millis());
+            if expects_reads && seen.reads(clock) == 0 {
+                let (clock, timeout_ms) = (kind.name(), self.cluster.scaled(WATCH_TIMEOUT).as_millis());
                 problems.push(format!("no process of {host} read the {clock} clock within {timeout_ms} ms"));
             }
             measurement.metrics(&mut findings.metrics);
@@ -175,9 +176,7 @@ impl Nemesis {
             }
         }
     }
-}
 
-impl Nemesis {
     /// Checks that all processes of a host use its clock, and counts them where the backend can.
     async fn verify_clock_use(&self, host: &Host) -> Result<Option<usize>, RunError> {
         let (cluster, host) = (self.cluster.clone(), host.clone());
@@ -186,7 +185,7 @@ impl Nemesis {
 
     /// Watches a host's process until the thresholds in `enough` are met. If the process exits, watches its successor
     /// if that starts in time. Retries while the program is still loading.
-    async fn watch_clocks(&self, host: &Host, enough: &[SamplingGoal]) -> Result<Option<ClockSamples>, String> {
+    async fn watch_clocks(&self, host: &Host, enough: &[SamplingGoal]) -> Result<Option<ClockSamples>, RunError> {
         let deadline = Instant::now() + self.cluster.scaled(WATCH_TIMEOUT);
         loop {
             let last = Instant::now() >= deadline;
@@ -194,16 +193,15 @@ impl Nemesis {
                 let (cluster, name, enough) = (self.cluster.clone(), host.clone(), enough.to_vec());
                 let watch =
                     move || cluster.site.clocks()?.watch(&name, process, cluster.scaled(WATCH_TIMEOUT), &enough);
-                match blocking(watch).await {
-                    Ok(Ok(seen)) => return Ok(Some(seen)),
-                    Ok(Err(e)) => {
+                match blocking(watch).await? {
+                    Ok(seen) => return Ok(Some(seen)),
+                    Err(e) => {
                         let ended = e.kind == ErrorKind::Gone || self.cluster.process_id(host) != Some(process);
                         let alive = !ended && self.cluster.process_state(host) != ProcessState::Gone;
                         if alive && last {
-                            return Err(e.to_string());
+                            return Err(e.into());
                         }
                     }
-                    Err(e) => return Err(e.to_string()),
                 }
             }
             if last {
@@ -217,7 +215,8 @@ impl Nemesis {
 /// The measurement of one clock.
 struct ClockMeasurement<'a> {
     host: &'a Host,
-    group: ClockGroup,
+    kind: ClockKind,
+    clock: Clock,
     seen: &'a ClockSamples,
     /// The expected strobe amplitude.
     strobe: Option<i64>,
@@ -228,12 +227,12 @@ struct ClockMeasurement<'a> {
 impl ClockMeasurement<'_> {
     /// The clock's name: "the wall clock of n1".
     fn name(&self) -> String {
-        format!("the {} clock of {}", self.group.name(), self.host)
+        format!("the {} clock of {}", self.kind.name(), self.host)
     }
 
     /// Lists deviations in rate and strobe amplitude, and any offset of a clock that is not `skewed`.
     fn problems(&self, skewed: bool) -> Vec<String> {
-        let clock = self.group.clock();
+        let clock = self.clock;
         let ((min, max), ppm) = (self.seen.range(clock), self.seen.ppm(clock));
         let mut problems = Vec::new();
         if !skewed && !clock.is_monotonic() && (min, max) != (0, 0) {
@@ -265,7 +264,7 @@ impl ClockMeasurement<'_> {
 
     /// Checks that the clock jumped by `by`, given its offset `ahead` and its drift `earlier_ppm` at time `at`.
     fn jump_problem(&self, by: i64, ahead: i64, at: i64, earlier_ppm: f64) -> Option<String> {
-        let first = self.seen.first.reading(self.group.clock());
+        let first = self.seen.first.reading(self.clock);
         let gained = self.ppm.abs().max(earlier_ppm.abs()) / 1e6 * (first.at_ns - at) as f64;
         let moved = (first.ahead_ns - ahead) as f64;
         // Between `at` and the change, the clock drifted at a different rate.
@@ -276,11 +275,11 @@ impl ClockMeasurement<'_> {
     }
 
     fn tolerance(&self) -> f64 {
-        OFFSET_TOLERANCE_NS + (self.ppm / 1e6 * self.seen.elapsed(self.group.clock()) as f64).abs()
+        OFFSET_TOLERANCE_NS + (self.ppm / 1e6 * self.seen.elapsed(self.clock) as f64).abs()
     }
 
     fn description(&self, expects_reads: bool, processes: Option<usize>) -> String {
-        let clock = self.group.clock();
+        let clock = self.clock;
         let (ahead, ppm) = (self.seen.last.reading(clock).ahead_ns, self.seen.ppm(clock));
         let mut description = match self.strobe {
             Some(_) => {
@@ -305,9 +304,9 @@ impl ClockMeasurement<'_> {
     }
 
     fn metrics(&self, metrics: &mut BTreeMap<SmolStr, f64>) {
-        let clock = self.group.clock();
+        let clock = self.clock;
         let mut put = |name: &str, value: f64| {
-            metrics.insert(format_smolstr!("{}_{}_{name}", self.host, self.group.name()), value);
+            metrics.insert(format_smolstr!("{}_{}_{name}", self.host, self.kind.name()), value);
         };
         put("ahead_ms", self.seen.last.reading(clock).ahead_ns as f64 / 1e6);
         // A strobing clock has no meaningful rate.
