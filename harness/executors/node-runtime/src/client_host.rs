@@ -6,7 +6,7 @@
 //! The control channel carries [`Command`]s in and [`Completion`]s out, framed as in [`control`]. Commands run
 //! concurrently.
 
-use std::collections::BTreeSet;
+use std::collections::HashSet;
 use std::fmt;
 use std::io;
 use std::net::SocketAddr;
@@ -28,6 +28,7 @@ use tracing::warn;
 use crate::client::Client;
 use crate::clock;
 use crate::control::{self, FrameError};
+use crate::tasks::{self, BoxFuture};
 
 /// Maximum number of concurrent commands. Further commands wait in the channel.
 const MAX_IN_PROGRESS: usize = 4096;
@@ -208,6 +209,36 @@ pub fn run_client_host_with<C: TargetClient>(
     client: impl FnOnce() -> C,
     control: UnixStream,
 ) -> Result<(), ClientHostError> {
+    run_erased(Box::new(|| Box::new(client())), control)
+}
+
+/// An object-safe [`TargetClient`], so that the client host is compiled once.
+trait DynClient: Send + Sync {
+    fn invoke<'a>(&'a self, origin: RequestOrigin, op: &'a Op, first: NodeId)
+    -> BoxFuture<'a, machine::Outcome<Reply>>;
+
+    fn set_address(&self, node: NodeId, address: SocketAddr);
+}
+
+impl<C: TargetClient> DynClient for C {
+    fn invoke<'a>(
+        &'a self,
+        origin: RequestOrigin,
+        op: &'a Op,
+        first: NodeId,
+    ) -> BoxFuture<'a, machine::Outcome<Reply>> {
+        Box::pin(TargetClient::invoke(self, origin, op, first))
+    }
+
+    fn set_address(&self, node: NodeId, address: SocketAddr) {
+        TargetClient::set_address(self, node, address);
+    }
+}
+
+fn run_erased(
+    client: Box<dyn FnOnce() -> Box<dyn DynClient> + '_>,
+    control: UnixStream,
+) -> Result<(), ClientHostError> {
     let system = |action| move |source| ClientHostError::System { action, source };
     let runtime =
         tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(system("start a runtime"))?;
@@ -218,7 +249,7 @@ pub fn run_client_host_with<C: TargetClient>(
     })
 }
 
-async fn run<C: TargetClient>(client: C, stream: tokio::net::UnixStream) -> Result<(), ClientHostError> {
+async fn run(client: Box<dyn DynClient>, stream: tokio::net::UnixStream) -> Result<(), ClientHostError> {
     let (reading, mut writing) = stream.into_split();
     let (completions, mut queue) = mpsc::channel::<Completion>(QUEUE_CAPACITY);
     let writer = async move {
@@ -238,21 +269,19 @@ async fn run<C: TargetClient>(client: C, stream: tokio::net::UnixStream) -> Resu
     let reader = async move {
         let mut commands = control::reader(reading);
         while let Some(command) = commands.next::<Command>().await? {
-            // This response completes an access, so it must never wait for a permit that an access holds.
-            if let Command::ResourceAnswer { call, refused } = command {
-                host.on_resource_response(call, refused).await;
-                continue;
+            match command {
+                // This response completes an access, so it must never wait for a permit that an access holds.
+                Command::ResourceAnswer { call, refused } => host.on_resource_response(call, refused).await,
+                Command::Moved { node, address } => host.client.set_address(node, address),
+                Command::Perform { call, origin, op, first } => {
+                    let Ok(permit) = Arc::clone(&permits).acquire_owned().await else { break };
+                    let host = Arc::clone(&host);
+                    tasks::spawn(async move {
+                        host.perform(call, origin, &op, first).await;
+                        drop(permit);
+                    });
+                }
             }
-            if let Command::Moved { node, address } = command {
-                host.client.set_address(node, address);
-                continue;
-            }
-            let Ok(permit) = Arc::clone(&permits).acquire_owned().await else { break };
-            let host = Arc::clone(&host);
-            tokio::spawn(async move {
-                host.execute(command).await;
-                drop(permit);
-            });
         }
         Ok(())
     };
@@ -276,16 +305,15 @@ fn encode(completion: Completion, frames: &mut Vec<u8>) -> Result<(), FrameError
     }
 }
 
-#[derive(Debug)]
-struct ClientHostState<C> {
-    client: C,
+struct ClientHostState {
+    client: Box<dyn DynClient>,
     machine: Mutex<Leases>,
     /// The IDs of the calls that are waiting for the resource.
-    writes: Mutex<BTreeSet<u64>>,
+    writes: Mutex<HashSet<u64>>,
     completions: mpsc::Sender<Completion>,
 }
 
-impl<C: TargetClient> ClientHostState<C> {
+impl ClientHostState {
     async fn send(&self, completion: Completion) {
         // If the writer has stopped, the process is about to exit.
         let _ = self.completions.send(completion).await;
@@ -294,14 +322,6 @@ impl<C: TargetClient> ClientHostState<C> {
     async fn on_resource_response(&self, call: u64, refused: Option<SmolStr>) {
         if self.writes.lock().remove(&call) {
             self.send(Completion::Written { call, refused }).await;
-        }
-    }
-
-    async fn execute(&self, command: Command) {
-        match command {
-            Command::Perform { call, origin, op, first } => self.perform(call, origin, &op, first).await,
-            Command::ResourceAnswer { call, refused } => self.on_resource_response(call, refused).await,
-            Command::Moved { node, address } => self.client.set_address(node, address),
         }
     }
 

@@ -16,14 +16,24 @@ use tokio::sync::watch;
 use crate::log::{Log, LogError};
 
 /// An operation for the disk thread. Tasks run in order.
-#[derive(Debug)]
 pub(crate) enum DiskTask {
     /// Append a record.
     Append(Box<dyn Encode>),
     /// Replace the log.
-    Rewrite(Vec<Box<dyn Encode>>),
+    Rewrite(Box<dyn Records>),
     /// Make all earlier writes durable and report the progress.
     Sync,
+}
+
+/// A type-erased list of records.
+pub(crate) trait Records: Send {
+    fn record(&self, index: usize) -> Option<&dyn Encode>;
+}
+
+impl<R: Encode> Records for Vec<R> {
+    fn record(&self, index: usize) -> Option<&dyn Encode> {
+        Some(self.get(index)?)
+    }
 }
 
 /// The progress of the disk thread.
@@ -36,7 +46,6 @@ pub(crate) enum DiskProgress {
 }
 
 /// A handle to the disk thread.
-#[derive(Debug)]
 pub(crate) struct DiskThread {
     shared: Arc<DiskThreadState>,
     /// Tasks buffered since the last [`submit`](Self::submit).
@@ -44,7 +53,6 @@ pub(crate) struct DiskThread {
     thread: Option<JoinHandle<()>>,
 }
 
-#[derive(Debug)]
 struct DiskThreadState {
     queue: Mutex<DiskQueue>,
     wake: Condvar,
@@ -52,7 +60,6 @@ struct DiskThreadState {
     backlog: AtomicUsize,
 }
 
-#[derive(Debug)]
 struct DiskQueue {
     tasks: Vec<DiskTask>,
     closed: bool,
@@ -132,7 +139,7 @@ fn run(mut log: Log, shared: &DiskThreadState, progress: &watch::Sender<DiskProg
                     position += 1;
                 }
                 DiskTask::Rewrite(records) => {
-                    log.rewrite(&records.iter().map(|record| &**record).collect::<Vec<_>>())?;
+                    log.rewrite(&(0..).map_while(|index| records.record(index)).collect::<Vec<_>>())?;
                     position += 1;
                 }
                 DiskTask::Sync => sync = true,

@@ -104,8 +104,8 @@ impl Driver {
         tokio::pin!(alarm);
         let mut alarm_at = None;
         while !self.shutdown {
-            if self.machine.next_timer() != alarm_at {
-                alarm_at = self.machine.next_timer();
+            if self.out.next_deadline() != alarm_at {
+                alarm_at = self.out.next_deadline();
                 if let Some(deadline) = alarm_at {
                     alarm.as_mut().reset(Instant::now() + deadline.saturating_sub(clock::monotonic()));
                 }
@@ -154,7 +154,12 @@ impl Driver {
             self.call(call);
         }
         for _ in 0..MAX_BATCH {
-            if !self.step(ErasedInput::Time) {
+            let now = clock::monotonic();
+            if let Some(slot) = self.out.timers.pop(now) {
+                self.step(ErasedInput::Timer { slot });
+            } else if let Some((_, from, bytes)) = self.out.delayed.pop_front_if(|(due, ..)| *due <= now) {
+                self.step(ErasedInput::Message { from, bytes: &bytes, waited: true });
+            } else {
                 break;
             }
         }
@@ -180,7 +185,7 @@ impl Driver {
         let ReceivedBatch { from, messages } = received;
         let mut undecodable = 0;
         for bytes in messages.iter() {
-            undecodable += u32::from(!self.step(ErasedInput::Message { from, bytes }));
+            undecodable += u32::from(!self.step(ErasedInput::Message { from, bytes, waited: false }));
         }
         if undecodable > 0 {
             warn!("dropped {undecodable} undecodable messages from {from}");
@@ -210,7 +215,7 @@ impl Driver {
                 let _ = reply.send(self.snapshot());
             }
             DriverCommand::Tamper { order, tamper, seed } => {
-                let tampering = self.machine.tampering();
+                let tampering = &mut self.out.tampering;
                 tampering.set(tamper, seed);
                 let (forged, stalled) = (tampering.forged, tampering.stalled);
                 self.out.report(RuntimeMessage::Tampered { order, forged, stalled });

@@ -43,6 +43,7 @@ use crate::addresses::AddressTable;
 use crate::checksum;
 use crate::clock;
 use crate::driver::{DriverCommand, IncomingCall, StatusSnapshot};
+use crate::tasks;
 
 const JSON: HeaderValue = HeaderValue::from_static("application/json");
 
@@ -289,7 +290,7 @@ pub(crate) async fn serve(listener: TcpListener, router: Router) {
             continue;
         }
         let connection = protocol.serve_connection(TokioIo::new(stream), service.clone());
-        tokio::spawn(async move {
+        tasks::spawn(async move {
             if let Err(error) = connection.await {
                 debug!("client connection closed: {error}");
             }

@@ -24,6 +24,7 @@ pub mod log;
 mod node;
 mod outputs;
 pub mod server;
+mod tasks;
 mod timers;
 mod transport;
 

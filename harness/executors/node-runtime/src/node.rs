@@ -23,6 +23,7 @@ use crate::error::NodeError;
 use crate::http::{self, Api};
 use crate::log::Log;
 use crate::outputs::EffectSinks;
+use crate::tasks;
 use crate::transport::{self, PeerLinks};
 
 /// The capacity of each of the driver's input channels.
@@ -96,14 +97,13 @@ pub fn run_node<P: Protocol>(
     control: Option<UnixStream>,
     clone: CloneFn<P>,
 ) -> Result<(), NodeError> {
-    let generation = config.generation;
-    run_configured(config, control, P::target().name(), &move |config, id| {
+    run_configured(config, control, P::target().name(), &move |config, id, generation| {
         Ok(Box::new(HostedMachine::<P>::new(P::Config::deserialize(config)?, id, generation, clone)))
     })
 }
 
-/// Builds a node's machine from its JSON configuration.
-type Factory = dyn Fn(&serde_json::Value, NodeId) -> serde_json::Result<Box<dyn DynMachine>>;
+/// Builds a node's machine from its JSON configuration and its generation.
+type Factory = dyn Fn(&serde_json::Value, NodeId, u32) -> serde_json::Result<Box<dyn DynMachine>>;
 
 fn run_configured(
     config: NodeConfig,
@@ -111,8 +111,8 @@ fn run_configured(
     mode: &'static str,
     factory: &Factory,
 ) -> Result<(), NodeError> {
-    let NodeConfig { id, cluster, peers, http, http_peers, data_dir, target, config, generation: _ } = config;
-    let machine = factory(&config, id).map_err(|e| NodeError::Config(format!("{target}: {e}")))?;
+    let NodeConfig { id, cluster, peers, http, http_peers, data_dir, target, config, generation } = config;
+    let machine = factory(&config, id, generation).map_err(|e| NodeError::Config(format!("{target}: {e}")))?;
     run_erased(NodeSettings { id, cluster, peers, http, http_peers, data_dir, mode }, machine, control)
 }
 
@@ -198,10 +198,10 @@ async fn run(
         (Arc::new(AddressTable::new(&settings.peers)), Arc::new(AddressTable::new(&settings.http_peers)));
     let address_tables = (Arc::clone(&peer_addresses), Arc::clone(&http_addresses));
     let reports = control.map(|stream| start_control(stream, commands_in.clone(), address_tables)).transpose()?;
-    tokio::spawn(transport::accept(settings.id, cluster, nodes, peers, received_in));
+    tasks::spawn(transport::accept(settings.id, cluster, nodes, peers, received_in));
     let links = PeerLinks::start(settings.id, cluster, nodes, &peer_addresses);
     let api = Api::new(settings.id, settings.mode, http_addresses, calls_in, commands_in, Arc::clone(&term));
-    tokio::spawn(http::serve(clients, http::router(api)));
+    tasks::spawn(http::serve(clients, http::router(api)));
     let driver = Driver::start(machine, EffectSinks::new(links, disk, reports, term));
     driver.run(DriverInputs { received, calls, commands, progress }).await
 }
@@ -221,7 +221,7 @@ fn start_control(
     let stream = tokio::net::UnixStream::from_std(stream).map_err(channel_error)?;
     let (reading, mut writing) = stream.into_split();
     let (sender, mut reports) = mpsc::channel::<RuntimeMessage>(REPORT_QUEUE_CAPACITY);
-    tokio::spawn(async move {
+    tasks::spawn(async move {
         let mut frames = Vec::new();
         let mut batch = Vec::new();
         while reports.recv_many(&mut batch, 256).await > 0 {
@@ -236,7 +236,7 @@ fn start_control(
             }
         }
     });
-    tokio::spawn(async move {
+    tasks::spawn(async move {
         let mut orders = control::reader(reading);
         loop {
             let command = match orders.next::<NodeCommand>().await {

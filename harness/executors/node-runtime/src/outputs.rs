@@ -1,16 +1,18 @@
-//! The destinations of a machine's effects: peers, the disk, waiting clients and the controller.
+//! The destinations of a machine's effects: peers, the disk, timers, waiting clients and the controller.
 
-use std::collections::BTreeMap;
+use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use duress_core::history::Op;
-use duress_target_api::{NodeId, Observation, Reply, RequestId};
+use duress_target_api::{ClockReading, NodeId, Observation, Reply, RequestId, Tampering};
 use tokio::sync::{mpsc, oneshot};
 use tracing::info;
 
 use crate::control::RuntimeMessage;
 use crate::disk::DiskThread;
+use crate::timers::Timers;
 use crate::transport::PeerLinks;
 
 /// A request that the machine is processing, and its reply channel.
@@ -28,15 +30,18 @@ impl PendingReply {
 }
 
 /// The destinations of a machine's effects.
-#[derive(Debug)]
 pub(crate) struct EffectSinks {
     pub(crate) links: PeerLinks,
     pub(crate) disk: DiskThread,
+    pub(crate) timers: Timers,
+    pub(crate) tampering: Tampering,
+    /// The received messages that tampering holds back, each with the time of its next delivery attempt.
+    pub(crate) delayed: VecDeque<(Duration, NodeId, Vec<u8>)>,
     reports: Option<mpsc::Sender<RuntimeMessage>>,
     pub(crate) reports_dropped: u64,
     /// The last observed term, for replies that bypass the machine.
     pub(crate) term: Arc<AtomicU64>,
-    pub(crate) waiting: BTreeMap<RequestId, PendingReply>,
+    pub(crate) waiting: HashMap<RequestId, PendingReply>,
     /// Whether the machine has reported a status change.
     pub(crate) status_changed: bool,
 }
@@ -48,7 +53,28 @@ impl EffectSinks {
         reports: Option<mpsc::Sender<RuntimeMessage>>,
         term: Arc<AtomicU64>,
     ) -> EffectSinks {
-        EffectSinks { links, disk, reports, reports_dropped: 0, term, waiting: BTreeMap::new(), status_changed: false }
+        EffectSinks {
+            links,
+            disk,
+            timers: Timers::default(),
+            tampering: Tampering::default(),
+            delayed: VecDeque::new(),
+            reports,
+            reports_dropped: 0,
+            term,
+            waiting: HashMap::new(),
+            status_changed: false,
+        }
+    }
+
+    pub(crate) fn delay(&mut self, from: NodeId, message: &[u8], now: ClockReading) {
+        self.delayed.push_back((now.monotonic + self.tampering.stalls(), from, message.to_vec()));
+    }
+
+    /// The monotonic time at which the next timer or delayed message is due.
+    pub(crate) fn next_deadline(&self) -> Option<Duration> {
+        let timer = self.timers.first().map(|(deadline, _)| deadline);
+        timer.into_iter().chain(self.delayed.front().map(|(due, ..)| *due)).min()
     }
 
     /// Removes and returns a request, if it is still pending.

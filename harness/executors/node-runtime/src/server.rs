@@ -18,6 +18,8 @@ use tokio::net::TcpStream;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout, timeout_at};
 
+use crate::tasks;
+
 /// The time limit for establishing a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 
@@ -131,7 +133,7 @@ impl Connection {
         let stream = TcpStream::connect(address).await?;
         stream.set_nodelay(true)?;
         let (sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
-        let task = tokio::spawn(async move {
+        let task = tasks::spawn(async move {
             // The request in flight reports any connection error.
             let _ = connection.await;
         });

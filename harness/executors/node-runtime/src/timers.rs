@@ -2,55 +2,44 @@
 
 use std::time::Duration;
 
-/// Named timers, each set at most once. A machine has few, so a vector suffices.
-#[derive(Debug)]
-pub(crate) struct Timers<T> {
-    /// Each timer's name, deadline and sequence number.
-    set: Vec<(T, Duration, u64)>,
+/// The deadlines of a machine's timers. The caller keeps the name of the timer in each slot, so that this code is
+/// compiled once. A machine has few timers, so a vector suffices.
+#[derive(Debug, Default)]
+pub(crate) struct Timers {
+    /// Each slot's deadline and sequence number, or `None` if it is free.
+    slots: Vec<Option<(Duration, u64)>>,
     count: u64,
 }
 
-impl<T> Default for Timers<T> {
-    fn default() -> Self {
-        Timers { set: Vec::new(), count: 0 }
-    }
-}
-
-impl<T: Copy + Eq> Timers<T> {
-    /// Sets or reschedules a timer.
-    pub(crate) fn set(&mut self, timer: T, deadline: Duration) {
-        self.cancel(timer);
+impl Timers {
+    /// Sets or reschedules a timer, which `holds` recognizes by its slot. Returns the new slot: a free or the next one.
+    pub(crate) fn set(&mut self, holds: &dyn Fn(usize) -> bool, deadline: Duration) -> usize {
+        self.cancel(holds);
         self.count += 1;
-        self.set.push((timer, deadline, self.count));
+        let slot = self.slots.iter().position(Option::is_none).unwrap_or(self.slots.len());
+        self.slots.resize(self.slots.len().max(slot + 1), None);
+        self.slots[slot] = Some((deadline, self.count));
+        slot
     }
 
     /// Cancels a timer, if it is set.
-    pub(crate) fn cancel(&mut self, timer: T) {
-        if let Some(at) = self.set.iter().position(|(name, ..)| *name == timer) {
-            self.set.swap_remove(at);
+    pub(crate) fn cancel(&mut self, holds: &dyn Fn(usize) -> bool) {
+        if let Some(slot) = (0..self.slots.len()).find(|slot| self.slots[*slot].is_some() && holds(*slot)) {
+            self.slots[slot] = None;
         }
     }
 
-    /// The index and deadline of the earliest timer. Ties go to the timer that was set first.
-    fn first(&self) -> Option<(usize, Duration)> {
-        let mut first: Option<(usize, (Duration, u64))> = None;
-        for (at, (_, deadline, count)) in self.set.iter().enumerate() {
-            if first.is_none_or(|(_, earliest)| (*deadline, *count) < earliest) {
-                first = Some((at, (*deadline, *count)));
-            }
-        }
-        first.map(|(at, (deadline, _))| (at, deadline))
+    /// The deadline and slot of the earliest timer. Ties go to the timer that was set first.
+    pub(crate) fn first(&self) -> Option<(Duration, usize)> {
+        let set = self.slots.iter().enumerate().filter_map(|(slot, timer)| Some(((*timer)?, slot)));
+        set.min().map(|((deadline, _), slot)| (deadline, slot))
     }
 
-    /// The earliest deadline.
-    pub(crate) fn next(&self) -> Option<Duration> {
-        self.first().map(|(_, deadline)| deadline)
-    }
-
-    /// Removes the earliest timer if it has expired by `now`.
-    pub(crate) fn pop(&mut self, now: Duration) -> Option<T> {
-        let (at, deadline) = self.first()?;
-        (deadline <= now).then(|| self.set.swap_remove(at).0)
+    /// Frees and returns the slot of the earliest timer if it has expired by `now`.
+    pub(crate) fn pop(&mut self, now: Duration) -> Option<usize> {
+        let (_, slot) = self.first().filter(|(deadline, _)| *deadline <= now)?;
+        self.slots[slot] = None;
+        Some(slot)
     }
 }
 
@@ -62,17 +51,17 @@ mod tests {
     fn timers_fire_once_in_order_and_can_be_moved_and_cancelled() {
         let at = Duration::from_millis;
         let mut timers = Timers::default();
-        timers.set('a', at(30));
-        timers.set('b', at(10));
-        timers.set('c', at(20));
-        timers.set('a', at(10));
-        timers.cancel('c');
-        timers.cancel('d');
-        assert_eq!(timers.next(), Some(at(10)));
-        assert_eq!(timers.pop(at(9)), None);
-        assert_eq!(timers.pop(at(10)), Some('b'));
-        assert_eq!(timers.pop(at(10)), Some('a'));
-        assert_eq!(timers.pop(at(100)), None);
-        assert_eq!(timers.next(), None);
+        let mut names = ['-'; 3];
+        for (name, deadline) in [('a', 30), ('b', 10), ('c', 20), ('a', 10)] {
+            let slot = timers.set(&|slot| names[slot] == name, at(deadline));
+            names[slot] = name;
+        }
+        for name in ['c', 'd'] {
+            timers.cancel(&|slot| names[slot] == name);
+        }
+        assert_eq!(timers.first(), Some((at(10), 1)));
+        let fired = [9, 10, 10, 100].map(|now| timers.pop(at(now)).map(|slot| names[slot]));
+        assert_eq!(fired, [None, Some('b'), Some('a'), None]);
+        assert_eq!(timers.first(), None);
     }
 }

@@ -24,6 +24,7 @@ use tracing::{debug, info, warn};
 
 use crate::addresses::AddressTable;
 use crate::frame::{self, FrameError, FrameReader};
+use crate::tasks;
 
 /// The version of the peer protocol.
 const VERSION: u32 = 1;
@@ -142,7 +143,7 @@ impl PeerLinks {
             let address = peers.subscribe(to).filter(|_| to != me)?;
             let outbox = Arc::new(Outbox::default());
             let hello = Hello { version: VERSION, cluster, from: me, to };
-            tokio::spawn(keep_connected(hello, address, Arc::clone(&outbox)));
+            tasks::spawn(keep_connected(hello, address, Arc::clone(&outbox)));
             Some(outbox)
         };
         PeerLinks { peers: (0..nodes).map(connect).collect(), dirty: Vec::new(), sent: (0, 0) }
@@ -304,7 +305,7 @@ pub(crate) async fn accept(
         let current = Arc::clone(&current);
         // The task learns its own abort handle only after it was spawned.
         let (handle_sender, handle_receiver) = tokio::sync::oneshot::channel();
-        let task = tokio::spawn(async move {
+        let task = tasks::spawn(async move {
             let _permit = permit;
             let mut reader = FrameReader::checksummed(stream, MAX_FRAME);
             let hello = match timeout(HANDSHAKE_TIMEOUT, reader.next::<Hello>()).await {
