@@ -1,7 +1,5 @@
 //! Checks that a backend supports every fault in a schedule.
 
-use std::collections::BTreeSet;
-
 use duress_deploy_api::{Backend, FaultFamily, Placement, UnsupportedFamily};
 use duress_fault::{Effect, Fault, HostFault, Kind, LinkFault, Selector, TimedFault};
 use thiserror::Error;
@@ -35,15 +33,17 @@ pub fn check(
     for family in FaultFamily::ALL {
         let faults = schedule.iter().map(|timed| &timed.fault);
         let needing = faults.filter(|fault| families(fault).contains(&family));
-        let mut kinds: BTreeSet<&'static str> = needing.map(|fault| fault.kind().name()).collect();
+        let mut kinds: Vec<&'static str> = needing.map(|fault| fault.kind().name()).collect();
         if heal_first && family == FaultFamily::Links {
-            kinds.insert("healing a quorum first");
+            kinds.push("healing a quorum first");
         }
         if kinds.is_empty() {
             continue;
         }
         if let Some(unsupported) = backend.lacks(family, places) {
-            return Err(UnsupportedFaults { backend: backend.name(), kinds: kinds.into_iter().collect(), unsupported });
+            kinds.sort_unstable();
+            kinds.dedup();
+            return Err(UnsupportedFaults { backend: backend.name(), kinds, unsupported });
         }
     }
     for fault in schedule.iter().map(|timed| &timed.fault) {

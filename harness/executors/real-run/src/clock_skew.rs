@@ -1,6 +1,6 @@
 //! Tracks the active clock faults of each host and computes the clock changes that inject and heal them.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 
 use duress_core::history::Host;
 use duress_deploy_api::clocks::{Change, Clock, ClockScope, ClockState};
@@ -32,7 +32,7 @@ pub(crate) struct ActiveSkew {
 /// The active clock faults of a run.
 #[derive(Debug)]
 pub(crate) struct Skews {
-    by_host: Mutex<BTreeMap<Host, Vec<ActiveSkew>>>,
+    by_host: Mutex<HashMap<Host, Vec<ActiveSkew>>>,
     /// Whether the run may skew clocks. Otherwise its hosts are not prepared, and pay nothing for it.
     enabled: bool,
 }

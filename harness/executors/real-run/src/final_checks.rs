@@ -41,7 +41,7 @@ async fn last_round(cluster: &Arc<Cluster>, check: &FinalCheckPlan) -> Vec<(usiz
             running.spawn(async move { (node, cluster.run_step(&request).await) });
         }
         let mut round = running.join_all().await;
-        round.sort_by_key(|(node, _)| *node);
+        round.sort_unstable_by_key(|(node, _)| *node);
         let results = || round.iter().map(|(_, result)| result);
         let passed =
             results().all(|result| result.is_success() && (!check.compares || result.value == round[0].1.value));

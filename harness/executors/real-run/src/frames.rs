@@ -7,6 +7,8 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader, ReadHalf, WriteHalf};
 use tokio::net::UnixStream;
 use tokio::sync::mpsc;
 
+use crate::tasks;
+
 /// The maximum frame length, in bytes.
 const MAX_FRAME: usize = 16 << 20;
 
@@ -55,7 +57,7 @@ pub(crate) fn open(socket: StdStream) -> io::Result<(Sender, Receiver)> {
     socket.set_nonblocking(true)?;
     let (read, write) = tokio::io::split(UnixStream::from_std(socket)?);
     let (sender, queue) = mpsc::unbounded_channel();
-    tokio::spawn(write_frames(queue, write));
+    tasks::spawn(write_frames(queue, write));
     Ok((Sender(sender), Receiver(BufReader::with_capacity(64 << 10, read))))
 }
 

@@ -3,7 +3,7 @@
 //! Manual requests go through the same clients, fault scheduler and nemesis as a scenario does, so they are measured,
 //! recorded and checked in the same way.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{HashMap, VecDeque};
 use std::ffi::OsString;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -25,6 +25,7 @@ use crate::clients::{Clients, SharedGenerator, run_slot};
 use crate::cluster::{Cluster, MemberStatus};
 use crate::control::{ControlChannel, ControlRequest, FaultEvidence, FaultStatus, LiveNodeStatus, RunStatus};
 use crate::nemesis::Nemesis;
+use crate::tasks;
 use crate::{Progress, RunPlan};
 
 /// A running workload.
@@ -60,7 +61,7 @@ impl ControlHandler {
     pub(crate) async fn serve(self, plan: &RunPlan, backend: &dyn Backend, channel: &mut ControlChannel) {
         let handler = Arc::new(self);
         let mut load: Option<RunningWorkload> = None;
-        let mut sessions: BTreeMap<String, Arc<tokio::sync::Mutex<Session>>> = BTreeMap::new();
+        let mut sessions: HashMap<String, Arc<tokio::sync::Mutex<Session>>> = HashMap::new();
         while let Some(request) = channel.recv().await {
             // Slow requests are spawned so that they don't block the next one. The requester may be gone, so send
             // errors are ignored.
@@ -71,7 +72,7 @@ impl ControlHandler {
                 }
                 ControlRequest::Status(reply) => {
                     let (handler, load) = (handler.clone(), load.as_ref().map(|load| load.rate));
-                    tokio::task::spawn_blocking(move || reply.send(handler.status(load)));
+                    tasks::blocking(move || reply.send(handler.status(load)));
                 }
                 ControlRequest::Elapsed(reply) => {
                     let _ = reply.send(handler.main.elapsed());
@@ -83,7 +84,7 @@ impl ControlHandler {
                     let new = || Arc::new(tokio::sync::Mutex::new(handler.clients.sessions().open(0, 0)));
                     let (session, handler) =
                         (sessions.entry(session_name).or_insert_with(new).clone(), handler.clone());
-                    tokio::spawn(async move {
+                    tasks::spawn(async move {
                         let mut session = session.lock().await;
                         session.client = client;
                         session.assign(node);
@@ -98,7 +99,7 @@ impl ControlHandler {
                         continue;
                     }
                     let handler = handler.clone();
-                    tokio::spawn(async move {
+                    tasks::spawn(async move {
                         let number = handler.nemesis.inject(fault, duration).await;
                         let mut evidence = handler.evidence(number, Stage::Start).await;
                         // Without a duration the heal is part of the step, such as the second half of a replacement.
@@ -111,7 +112,7 @@ impl ControlHandler {
                 }
                 ControlRequest::Heal { faults, reply } => {
                     let handler = handler.clone();
-                    tokio::spawn(async move {
+                    tasks::spawn(async move {
                         let healed = handler.nemesis.heal_selected(&faults).await;
                         let mut evidence = Vec::new();
                         for number in healed {
@@ -129,7 +130,7 @@ impl ControlHandler {
                 }
                 ControlRequest::Execute { host, command, reply } => {
                     let (handler, folder) = (handler.clone(), plan.directory.join("by-hand"));
-                    tokio::task::spawn_blocking(move || {
+                    tasks::blocking(move || {
                         let done = handler.execute(&host, command, &folder, &|| reply.is_closed());
                         reply.send(done)
                     });
@@ -156,7 +157,7 @@ impl ControlHandler {
                 pace.set_missed_tick_behavior(MissedTickBehavior::Skip);
                 pace
             });
-            slots.spawn(run_slot(
+            slots.spawn(tasks::boxed(run_slot(
                 self.clients.clone(),
                 self.generator.clone(),
                 slot,
@@ -164,7 +165,7 @@ impl ControlHandler {
                 pace,
                 self.main,
                 halted.clone(),
-            ));
+            )));
         }
         RunningWorkload { rate, halt, slots }
     }

@@ -30,6 +30,7 @@ mod scheduler;
 mod self_test;
 mod setup;
 mod target;
+mod tasks;
 
 pub use capabilities::{UnsupportedFaults, check, evidence_description, families_of};
 pub use control::{ControlChannel, ControlRequest, FaultEvidence, FaultStatus, LiveNodeStatus, RunStatus};

@@ -21,6 +21,7 @@ use crate::nemesis::Nemesis;
 use crate::probes::RequiredReplies::{All, Any};
 use crate::probes::wait_until_serving;
 use crate::read_back::{read_back, wait_for_replicas};
+use crate::tasks;
 use crate::{ControlChannel, Progress, RealRunSummary, RunError, RunPlan, StopSignal};
 
 /// How long actions and membership changes may continue after the stop signal.
@@ -75,7 +76,7 @@ impl Driver<'_> {
         mut self,
         wakeups: mpsc::UnboundedReceiver<FaultTimer>,
     ) -> Result<RealRunSummary, RunError> {
-        let timer_task = tokio::spawn(self.nemesis.clone().handle_timers(wakeups));
+        let timer_task = tasks::spawn(self.nemesis.clone().handle_timers(wakeups));
         let booted = self.boot_under_faults().await?;
         let mut next = self.advance(booted);
         if let Task::Finish(_) = next.task {
@@ -88,7 +89,7 @@ impl Driver<'_> {
         self.nemesis.schedule_copies(&self.plan.config.schedule).await;
         self.record(next.phase);
         let mut main = MainPhase::begin(&self.cluster);
-        let samples = tokio::spawn(self.cluster.clone().sample_disks());
+        let samples = tasks::spawn(self.cluster.clone().sample_disks());
         let ending = loop {
             let milestone = self.execute(next.task, &mut main).await?;
             next = self.advance(milestone);
@@ -179,8 +180,11 @@ impl Driver<'_> {
             Some(true) => summary.serving = began.elapsed(),
         }
         if let Some(self_test) = plan.self_test {
-            let Some(tested) =
-                unless_stopped(stop, self_test.run(clients, cluster.serving_nodes, cluster.ready_timeout)).await
+            let Some(tested) = unless_stopped(
+                stop,
+                tasks::boxed(self_test.run(clients, cluster.serving_nodes, cluster.ready_timeout)),
+            )
+            .await
             else {
                 return Ok(Milestone::Interrupted);
             };
@@ -221,7 +225,7 @@ impl Driver<'_> {
                 let nodes = self.plan.config.serving_nodes;
                 let reads = async {
                     read_back(&self.lifecycle, self.began, &self.clients, &self.generator, nodes).await;
-                    run_final_checks(&self.cluster).await;
+                    tasks::boxed(run_final_checks(&self.cluster)).await;
                 };
                 unless_stopped(&mut self.stop, reads).await.map(|()| Milestone::ReadBackOver)
             }
@@ -238,7 +242,8 @@ impl Driver<'_> {
         for slot in 0..self.plan.config.concurrency {
             let session = self.clients.sessions().slot(slot);
             let (clients, generator) = (self.clients.clone(), self.generator.clone());
-            main.slots.spawn(run_slot(clients, generator, slot, session, None, main.began, main.halt.subscribe()));
+            let slot = run_slot(clients, generator, slot, session, None, main.began, main.halt.subscribe());
+            main.slots.spawn(tasks::boxed(slot));
         }
         let idle = async {
             main.join_slots().await;

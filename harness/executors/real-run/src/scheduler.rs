@@ -14,6 +14,7 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use crate::Recorder;
+use crate::tasks::boxed;
 
 /// The fault scheduler with its clock and recorder.
 #[derive(Debug)]
@@ -123,11 +124,11 @@ impl SchedulerHandle {
             }
             FaultCommand::Wait { at, timer: wake } => {
                 let (at, wake, wakeups) = (self.instant_at(*at), *wake, self.wakeups.clone());
-                self.runtime.spawn(async move {
+                self.runtime.spawn(boxed(async move {
                     tokio::time::sleep_until(at).await;
                     // The receiver is dropped once all faults are healed.
                     let _ = wakeups.send(wake);
-                });
+                }));
             }
             FaultCommand::Abandoned { .. } => {}
             _ => return false,

@@ -16,6 +16,7 @@ use crate::clients::Clients;
 use crate::cluster::Cluster;
 use crate::nemesis::Nemesis;
 use crate::phases::Driver;
+use crate::tasks;
 use crate::{Progress, RealRunSummary, Recorder, RunError, RunPlan, StopSignal, Target, capabilities, panics};
 
 /// How many replies of client hosts may wait for the controller. When the queue is full, the hosts' control
@@ -92,7 +93,7 @@ async fn deploy_and_run(
     let (waker, wakeups) = mpsc::unbounded_channel();
     let cluster = Cluster::start(site, target, recorder.clone(), plan, client_frames, waker)?;
     let clients = Clients::new(cluster.clone(), progress.clone(), plan);
-    tokio::spawn(clients.clone().listen(frames));
+    tasks::spawn(clients.clone().listen(frames));
     let seed = plan.config.seed.derive("nemesis");
     let driver = Driver {
         control: plan.control.take(),

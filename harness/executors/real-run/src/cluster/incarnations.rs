@@ -11,6 +11,7 @@ use tokio::sync::oneshot;
 use super::excuses::ExitKind;
 use super::{Cluster, Hazard, MemberStatus, SetupState, control, data_directory, spawn};
 use crate::error::LogTail;
+use crate::tasks;
 use crate::{GracefulStop, ProcessPlan, RunError, clock_skew, frames};
 
 /// How often to check that a starting node is still running.
@@ -91,7 +92,7 @@ impl Cluster {
         state.stop = stop;
         state.failed_before = failed_before;
         drop(state);
-        tokio::spawn(super::messages::listen(self.clone(), node, incarnation, receiver, exit_signal));
+        tasks::spawn(super::messages::listen(self.clone(), node, incarnation, receiver, exit_signal));
         Ok(())
     }
 
@@ -180,9 +181,10 @@ impl Cluster {
         self.directory.join("nodes").join(self.node_names[node].as_str()).join("log")
     }
 
-    /// Kills a node with SIGKILL and waits until it is gone.
-    pub(crate) fn kill_node(&self, node: usize) -> Result<(), RunError> {
+    /// Kills a node with SIGKILL and waits until it is gone. Returns whether it [was up](Self::is_up).
+    pub(crate) fn kill_node(&self, node: usize) -> Result<bool, RunError> {
         let mut state = self.nodes[node].lock();
+        let was_up = state.process.is_some();
         self.end_leadership(node, &state);
         // The monitor must outlive the node: a program whose input closes may run its shutdown code.
         let _held = (state.control.take(), state.monitor.take());
@@ -190,7 +192,7 @@ impl Cluster {
             process.kill()?;
             self.scheduler.down(node);
         }
-        Ok(())
+        Ok(was_up)
     }
 
     /// Stops a node gracefully, killing it after a timeout. Returns a description of the outcome.
@@ -291,10 +293,8 @@ impl Cluster {
     /// Sets or removes a resource limit for the current and future incarnations of a node.
     pub(crate) fn set_limit(&self, node: usize, resource: Resource, limit: Option<u64>) -> Result<(), RunError> {
         let mut state = self.nodes[node].lock();
-        match limit {
-            Some(limit) => state.limits.insert(resource, limit),
-            None => state.limits.remove(&resource),
-        };
+        state.limits.retain(|(other, _)| *other != resource);
+        state.limits.extend(limit.map(|limit| (resource, limit)));
         match &state.process {
             // A process that has just exited needs no limits.
             Some(process) if process.state() != ProcessState::Gone => Ok(process.set_limit(resource, limit)?),

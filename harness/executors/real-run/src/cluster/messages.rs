@@ -14,6 +14,7 @@ use super::excuses::ExitKind;
 use super::{Cluster, Node, SetupState, data_directory};
 use crate::error::LogTail;
 use crate::frames::Receiver;
+use crate::tasks;
 use crate::{NodeMessage, RunError};
 
 impl Cluster {
@@ -176,7 +177,7 @@ pub(super) async fn listen(
             }
         }
     }
-    let _ = tokio::task::spawn_blocking(move || cluster.exited(node, incarnation)).await;
+    let _ = tasks::blocking(move || cluster.exited(node, incarnation)).await;
 }
 
 async fn receive_messages(cluster: &Arc<Cluster>, node: usize, incarnation: u64, from: &mut Receiver) {
@@ -220,7 +221,7 @@ async fn receive_messages(cluster: &Arc<Cluster>, node: usize, incarnation: u64,
             Ok(Some(NodeMessage::Tampered(tampered))) => cluster.nodes[node].lock().tampered = tampered,
             Ok(Some(NodeMessage::Fence(victim))) => {
                 let cluster = cluster.clone();
-                tokio::task::spawn_blocking(move || {
+                tasks::blocking(move || {
                     if let Err(e) = cluster.fence(node, incarnation, victim) {
                         tracing::error!("fencing failed: {e}");
                     }

@@ -20,7 +20,6 @@ mod steps;
 mod unscheduled;
 mod unusable_data;
 
-use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
@@ -40,6 +39,7 @@ use tokio::sync::{mpsc, watch};
 use crate::clock_skew::Skews;
 use crate::frames::{self, Sender};
 use crate::scheduler::SchedulerHandle;
+use crate::tasks;
 use crate::{GracefulStop, ProcessPlan, Recorder, RunError, RunPlan, Tampered, Target};
 pub(crate) use excuses::{DataChange, Hazard};
 use members::Member;
@@ -116,7 +116,7 @@ struct Node {
     /// The number of exits attributed to such faults.
     deaths: u64,
     /// The active resource limits, applied to every incarnation.
-    limits: BTreeMap<Resource, u64>,
+    limits: Vec<(Resource, u64)>,
     /// The active CPU throttle, applied to every incarnation.
     slowness: Option<DutyCycle>,
     /// Whether the node is paused. An incarnation that starts meanwhile is paused too.
@@ -213,7 +213,7 @@ impl Cluster {
             let process = spawn(&*site, name, started, &log, None)?;
             let control = control(name, &*process)?;
             let (sender, receiver) = frames::open(control)?;
-            tokio::spawn(messages::forward(name.clone(), receiver, client_frames.clone()));
+            tasks::spawn(messages::forward(name.clone(), receiver, client_frames.clone()));
             clients.push(Mutex::new(ClientHost { process, control: sender }));
         }
         let fault_scheduler = FaultScheduler::new(&plan.config);

@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use duress_core::plugin::admin::{Step, StepRequest, StepResult, StepStatus};
-use tokio::task::spawn_blocking;
 
 use super::{Cluster, control, spawn};
+use crate::tasks;
 use crate::{ProcessPlan, RunError, frames};
 
 /// How long after a step's time limit its result may arrive.
@@ -25,8 +25,7 @@ impl Cluster {
         let result = match self.target.step(request, &addresses, &data) {
             Err(error) => StepResult::new(StepStatus::NotStarted, error.0),
             // A fault may have switched the host off.
-            Ok(plan) => self
-                .run_step_process(plan, request)
+            Ok(plan) => tasks::boxed(self.run_step_process(plan, request))
                 .await
                 .unwrap_or_else(|error| StepResult::new(StepStatus::NoReply, error.to_string())),
         };
@@ -45,12 +44,12 @@ impl Cluster {
         let log = directory.join("runner.log");
         let no_result = RunError::Harness(format!("the step reported no result; see {}", log.display()));
         let (cluster, host, plan) = (self.clone(), name.clone(), ProcessPlan { working_dir: Some(directory), ..plan });
-        let started = spawn_blocking(move || spawn(&*cluster.site, &host, plan, &log, None));
-        let process = started.await.map_err(std::io::Error::from)??;
+        let started = tasks::blocking(move || spawn(&*cluster.site, &host, plan, &log, None));
+        let process = started.await??;
         let (_sender, mut receiver) = frames::open(control(name, &*process)?)?;
         let frame = tokio::time::timeout(request.timeout + self.scaled(RESULT_GRACE), receiver.next()).await;
         // Dropping the handle kills the process and waits for it.
-        spawn_blocking(move || drop(process));
+        tasks::blocking(move || drop(process));
         match frame {
             Ok(Ok(Some(frame))) => Ok(self.target.step_result(&frame)?),
             _ => Err(no_result),

@@ -10,6 +10,7 @@ use duress_scheduler::{FenceDecision, OutageCause};
 use super::excuses::{Excuse, ExitKind};
 use super::{Cluster, DataChange};
 use crate::RunError;
+use crate::tasks;
 
 impl Cluster {
     /// Starts a node again if it was fenced off or died by itself.
@@ -32,7 +33,7 @@ impl Cluster {
     pub(super) fn handle_ready(self: &Arc<Self>, node: usize, incarnation: u64) {
         let state = self.nodes[node].lock();
         if state.incarnation == incarnation && state.process.is_some() {
-            tokio::spawn(self.clone().expire_excuses(node, incarnation));
+            tasks::spawn(self.clone().expire_excuses(node, incarnation));
             // A halted node becomes ready even on a broken disk, until it uses the disk.
             self.scheduler.notify(|scheduler, _| match scheduler.is_halted(node) {
                 true => Vec::new(),

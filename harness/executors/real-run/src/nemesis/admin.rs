@@ -8,7 +8,7 @@ mod actions;
 mod membership;
 mod upgrade;
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,7 +19,7 @@ use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
-use super::{InjectedFault, Nemesis, blocking};
+use super::{InjectedFault, Nemesis, blocking, boxed};
 use crate::RunError;
 use crate::cluster::{Cluster, MemberStatus};
 
@@ -38,9 +38,9 @@ type Outcome = Result<String, String>;
 pub(super) struct AdminTasks {
     running: JoinSet<()>,
     /// By fault number, the signal that makes a task undo its operation.
-    heal_signals: BTreeMap<u64, oneshot::Sender<()>>,
+    heal_signals: HashMap<u64, oneshot::Sender<()>>,
     /// By fault number, the evidence of a finished heal until the scheduler asks for it.
-    heal_findings: BTreeMap<u64, FaultFindings>,
+    heal_findings: HashMap<u64, FaultFindings>,
 }
 
 /// Whether a fault runs as a task.
@@ -97,7 +97,7 @@ impl Nemesis {
         let nemesis = self.clone();
         let mut tasks = self.admin_tasks.lock();
         while tasks.running.try_join_next().is_some() {}
-        tasks.running.spawn(async move {
+        tasks.running.spawn(boxed(async move {
             let findings = nemesis.run_task(&fault).await;
             nemesis.admin_tasks.lock().heal_findings.insert(fault.number, findings);
             let mut state = nemesis.state.lock().await;
@@ -110,7 +110,7 @@ impl Nemesis {
                     commands
                 })
                 .await;
-        });
+        }));
     }
 
     /// The nodes that a finished membership change has left outside the cluster.
@@ -127,11 +127,15 @@ impl Nemesis {
     async fn run_task(self: &Arc<Self>, fault: &InjectedFault) -> FaultFindings {
         let findings = match &fault.resolved.effect {
             _ if self.sabotage.iter().any(|kind| kind == fault.resolved.kind) => FaultFindings::default(),
-            Effect::Admin(AdminFault::Action(name)) => return self.run_action(fault, name).await,
-            Effect::Admin(AdminFault::Run(command)) => return self.run_inline(fault, command).await,
-            Effect::Admin(AdminFault::RemoveNode | AdminFault::ReplaceNode) => return self.run_removal(fault).await,
-            Effect::Admin(AdminFault::AddNode) => self.add_nodes(&self.nodes_of(fault)).await,
-            Effect::Admin(AdminFault::Upgrade(variant)) => self.upgrade_nodes(&self.nodes_of(fault), variant).await,
+            Effect::Admin(AdminFault::Action(name)) => return boxed(self.run_action(fault, name)).await,
+            Effect::Admin(AdminFault::Run(command)) => return boxed(self.run_inline(fault, command)).await,
+            Effect::Admin(AdminFault::RemoveNode | AdminFault::ReplaceNode) => {
+                return boxed(self.run_removal(fault)).await;
+            }
+            Effect::Admin(AdminFault::AddNode) => boxed(self.add_nodes(&self.nodes_of(fault))).await,
+            Effect::Admin(AdminFault::Upgrade(variant)) => {
+                boxed(self.upgrade_nodes(&self.nodes_of(fault), variant)).await
+            }
             _ => FaultFindings::default(),
         };
         self.report_and_wait_for_heal(fault, findings).await;
@@ -222,6 +226,9 @@ impl Nemesis {
 
     async fn kill(&self, node: usize) -> Result<(), String> {
         let cluster = self.cluster.clone();
-        blocking(move || cluster.kill_node(node)).await.and_then(|killed| killed).map_err(|error| error.to_string())
+        blocking(move || cluster.kill_node(node))
+            .await
+            .and_then(|killed| killed.map(drop))
+            .map_err(|error| error.to_string())
     }
 }

@@ -2,7 +2,7 @@
 
 mod copies;
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 use std::sync::Arc;
 
 use duress_core::history::{Host, Stage};
@@ -24,7 +24,7 @@ type Outcome<T> = Result<Result<T, String>, RunError>;
 #[derive(Default)]
 pub(super) struct DataFaultState {
     /// The measurements taken during each injection, before the node could change its files again.
-    evidence: BTreeMap<u64, FaultFindings>,
+    evidence: HashMap<u64, FaultFindings>,
     pub(super) copies: copies::Copies,
 }
 

@@ -11,6 +11,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use super::{FaultState, InjectedFault, Nemesis};
 use crate::RunError;
+use crate::tasks::BoxFuture;
 
 /// A fault that is due but has no evidence yet stays for at most this much longer. Healing it at once would make
 /// every fault that is shorter than its probes unverifiable.
@@ -34,10 +35,7 @@ impl From<RunError> for Interrupted {
 
 impl Nemesis {
     /// Runs `work` unless a heal becomes due first. `work` must be safe to drop and to repeat.
-    pub(super) async fn until_heal<T>(
-        &self,
-        work: impl Future<Output = Result<T, RunError>>,
-    ) -> Result<T, Interrupted> {
+    pub(super) async fn until_heal<T>(&self, work: BoxFuture<'_, Result<T, RunError>>) -> Result<T, Interrupted> {
         let scheduler = &self.cluster.scheduler;
         let next = scheduler.lock().next_heal();
         let Some((due, number)) = next else { return Ok(work.await?) };
@@ -56,7 +54,7 @@ impl Nemesis {
         self: &Arc<Self>,
         active: &InjectedFault,
         state: &FaultState,
-        probes: impl Future<Output = Result<FaultFindings, RunError>>,
+        probes: BoxFuture<'_, Result<FaultFindings, RunError>>,
     ) -> Result<FaultFindings, RunError> {
         let scheduler = &self.cluster.scheduler;
         let due = scheduler.lock().fault(active.number).and_then(duress_scheduler::ActiveFault::due);

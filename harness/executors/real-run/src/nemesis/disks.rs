@@ -2,7 +2,7 @@
 
 mod usage;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{HashMap, HashSet};
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,17 +28,17 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 #[derive(Default)]
 pub(super) struct DiskFaultState {
     /// The active faults of each node's disk, with their numbers.
-    faults: BTreeMap<Host, Vec<(u64, DiskFault)>>,
+    faults: HashMap<Host, Vec<(u64, DiskFault)>>,
     /// The bits that each fault has flipped.
-    flips: BTreeMap<(u64, Host), FlippedBit>,
+    flips: HashMap<(u64, Host), FlippedBit>,
     /// The data that each power loss destroyed.
-    losses: BTreeMap<(u64, Host), LossReport>,
+    losses: HashMap<(u64, Host), LossReport>,
     /// Power losses that switched a machine off. Their effect is visible only after the reboot.
-    off: BTreeSet<(u64, Host)>,
+    off: HashSet<(u64, Host)>,
     /// The probe data synced just before the latest power loss.
-    planted: BTreeMap<Host, Vec<u8>>,
+    planted: HashMap<Host, Vec<u8>>,
     /// The disk counters before each fault.
-    before: BTreeMap<(u64, Host), DiskCounters>,
+    before: HashMap<(u64, Host), DiskCounters>,
     /// The modifications of all disks when the workload started.
     at_start: u64,
 }
@@ -358,8 +358,7 @@ impl Nemesis {
     ) -> Result<Result<String, String>, RunError> {
         let node = self.node(host)?;
         let deadline = Instant::now() + self.cluster.ready_timeout;
-        if state.processes.down().any(|down| down == host) || state.disks.conditions(host) != DiskConditions::default()
-        {
+        if state.processes.is_down(host) || state.disks.conditions(host) != DiskConditions::default() {
             return Ok(Ok(format!("{host} still has another active fault")));
         }
         loop {

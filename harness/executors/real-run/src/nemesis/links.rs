@@ -9,7 +9,7 @@ mod evidence;
 mod flows;
 mod state;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -215,8 +215,10 @@ impl Nemesis {
         let links = resolved.links.len();
         let verb = if resolved.effect == Effect::Links(LinkFault::Cut) { "dropped" } else { "affected" };
         let seen = format!("{links} links have the rule and applied it to {frames} frames; the probes were cut short");
-        let metrics = [("links".into(), links as f64), (format!("frames_{verb}").into(), frames as f64)].into();
-        Ok(Some(FaultFindings { confirmed: vec![seen], metrics, ..FaultFindings::default() }))
+        let mut findings = FaultFindings { confirmed: vec![seen], ..FaultFindings::default() };
+        findings.metrics.insert("links".into(), links as f64);
+        findings.metrics.insert(format!("frames_{verb}").into(), frames as f64);
+        Ok(Some(findings))
     }
 
     /// Lists a fault's links whose installed rule differs from the expected one.
@@ -347,16 +349,16 @@ impl Nemesis {
 
     fn probe_links(
         &self,
-        rules: &BTreeMap<Link, Rule>,
+        rules: &HashMap<Link, Rule>,
         port: Option<u16>,
         timeout: Duration,
     ) -> Result<ProbeSummary, RunError> {
         let _guard = self.probing.lock();
-        let longest = rules.values().map(latency_upper_bound).max().unwrap_or_default();
+        let max_latency = rules.values().map(latency_upper_bound).max().unwrap_or_default();
         let mut measured = ProbeSummary::default();
         let probes = match port {
-            Some(port) => self.flows()?.probe_port(port, timeout + longest)?,
-            None => self.links()?.probe(timeout + longest)?,
+            Some(port) => self.flows()?.probe_port(port, timeout + max_latency)?,
+            None => self.links()?.probe(timeout + max_latency)?,
         };
         for LinkProbe { link, latency } in probes {
             let reached = latency.is_some();

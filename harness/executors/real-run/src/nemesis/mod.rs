@@ -12,7 +12,8 @@ mod processes;
 mod suspend;
 mod throttle;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{HashMap, VecDeque};
+use std::future::ready;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,6 +30,7 @@ use tokio::task::JoinHandle;
 
 use crate::clients::Clients;
 use crate::cluster::Cluster;
+use crate::tasks::{BoxFuture, blocking, boxed};
 use crate::{Progress, RunError};
 use deadline::Interrupted;
 
@@ -62,16 +64,15 @@ struct FaultState {
     processes: processes::ProcessFaultState,
     disks: disks::DiskFaultState,
     data: data::DataFaultState,
-    /// The processes that were suspended last, by host.
-    /// The number is the lead of its monotonic clock at that time, in nanoseconds.
-    suspended: BTreeMap<Host, (ProcessId, i64)>,
+    /// The process of each host that was suspended last, and the lead of its monotonic clock then, in nanoseconds.
+    suspended: HashMap<Host, (ProcessId, i64)>,
     /// The number of faults that keep each node's machine suspended.
-    suspended_machines: BTreeMap<Host, usize>,
+    suspended_machines: HashMap<Host, usize>,
     /// The old and the new address of nodes that have come back under another one.
-    moved: BTreeMap<Host, (Ipv4Addr, Ipv4Addr)>,
-    /// The fault that is being applied.
-    applying: u64,
-    faults: BTreeMap<u64, Arc<InjectedFault>>,
+    moved: HashMap<Host, (Ipv4Addr, Ipv4Addr)>,
+    /// The number of the fault that is being injected or healed.
+    current: u64,
+    faults: HashMap<u64, Arc<InjectedFault>>,
     /// The first harness error.
     error: Option<RunError>,
 }
@@ -185,33 +186,42 @@ impl Nemesis {
 
     /// Passes an event to the fault scheduler and executes the resulting commands. A failed command does not stop the
     /// rest, so that other faults are still healed.
-    async fn dispatch(
-        self: &Arc<Self>,
-        state: &mut FaultState,
-        event: impl FnOnce(&mut FaultScheduler, u64) -> Vec<FaultCommand> + Send,
-    ) {
-        let mut commands = VecDeque::from(self.cluster.scheduler.step(event));
-        while let Some(command) = commands.pop_front() {
-            let more = match self.execute(command.clone(), state).await {
-                Ok(more) => more,
-                Err(Interrupted::HealDue(number)) => {
-                    commands.push_front(command);
-                    self.cluster.scheduler.step(|scheduler, _| scheduler.heal(number))
-                }
-                Err(Interrupted::Failed(error)) => {
-                    state.error.get_or_insert(error);
-                    continue;
-                }
-            };
-            // Follow-up commands run before the next command, except for the verification of a heal, which may wait for
-            // a node to start and must not delay other heals.
-            for command in more.into_iter().rev() {
-                match command {
-                    FaultCommand::Measure { stage: Stage::End, .. } => commands.push_back(command),
-                    _ => commands.push_front(command),
+    fn dispatch<'a>(
+        self: &'a Arc<Self>,
+        state: &'a mut FaultState,
+        event: impl FnOnce(&mut FaultScheduler, u64) -> Vec<FaultCommand>,
+    ) -> BoxFuture<'a, ()> {
+        self.execute_all(self.cluster.scheduler.step(event).into(), state)
+    }
+
+    fn execute_all<'a>(
+        self: &'a Arc<Self>,
+        mut commands: VecDeque<FaultCommand>,
+        state: &'a mut FaultState,
+    ) -> BoxFuture<'a, ()> {
+        boxed(async move {
+            while let Some(command) = commands.pop_front() {
+                let more = match self.execute(command.clone(), state).await {
+                    Ok(more) => more,
+                    Err(Interrupted::HealDue(number)) => {
+                        commands.push_front(command);
+                        self.cluster.scheduler.step(|scheduler, _| scheduler.heal(number))
+                    }
+                    Err(Interrupted::Failed(error)) => {
+                        state.error.get_or_insert(error);
+                        continue;
+                    }
+                };
+                // Follow-up commands run before the next command, except for the verification of a heal, which may wait for
+                // a node to start and must not delay other heals.
+                for command in more.into_iter().rev() {
+                    match command {
+                        FaultCommand::Measure { stage: Stage::End, .. } => commands.push_back(command),
+                        _ => commands.push_front(command),
+                    }
                 }
             }
-        }
+        })
     }
 
     /// Executes one command and returns its follow-up commands.
@@ -232,8 +242,8 @@ impl Nemesis {
                 }
                 self.injected.send_replace(true);
                 // The state that the fault is to cause must not exist already.
-                let before = self.until_heal(self.measure_before(&resolved, state)).await?;
-                self.apply(number, resolved, state).await?;
+                let before = self.until_heal(boxed(self.measure_before(&resolved, state))).await?;
+                boxed(self.apply(number, resolved, state)).await?;
                 let commands = handle.step(|scheduler, now| scheduler.applied(number, before, now));
                 self.note(state, number, Stage::Start);
                 Ok(commands)
@@ -251,7 +261,7 @@ impl Nemesis {
                 }
                 let probes = self.measure(&active, state, stage);
                 let findings = match stage {
-                    Stage::Start => self.until_heal(self.verify_in_time(&active, state, probes)).await?,
+                    Stage::Start => self.until_heal(boxed(self.verify_in_time(&active, state, probes))).await?,
                     Stage::End => self.until_heal(probes).await?,
                 };
                 if stage == Stage::End {
@@ -268,7 +278,7 @@ impl Nemesis {
                 let booting = self.machines_off(&active.resolved);
                 if !booting.is_empty() {
                     let boot = move || booting.iter().try_for_each(|disk| disk.wait_until_up());
-                    self.until_heal(async { Ok(blocking(boot).await??) }).await?;
+                    self.until_heal(boxed(async { Ok(blocking(boot).await??) })).await?;
                 }
                 self.undo(&active, state).await?;
                 // The following measurement waits for starting nodes.
@@ -277,7 +287,7 @@ impl Nemesis {
                 Ok(commands)
             }
             FaultCommand::Start { node } => {
-                self.until_heal(self.cluster.repair_node(node, self.cluster.ready_timeout)).await?;
+                self.until_heal(boxed(self.cluster.repair_node(node, self.cluster.ready_timeout))).await?;
                 Ok(Vec::new())
             }
             // Crash loops run their own timers.
@@ -321,7 +331,7 @@ impl Nemesis {
         let affected_before = self.affected_frames(&resolved).await?;
         let active = Arc::new(InjectedFault { number, resolved, affected_before });
         state.faults.insert(number, active.clone());
-        state.applying = number;
+        state.current = number;
         let resolved = &active.resolved;
         let real = !self.sabotage.iter().any(|kind| kind == resolved.kind);
         if let Effect::Hosts(HostFault::Disk(_) | HostFault::Memory { .. } | HostFault::Descriptors { .. })
@@ -333,35 +343,41 @@ impl Nemesis {
             }
         }
         let unstalled = self.lift_stalls(resolved, state).await?;
-        match resolved.effect {
-            Effect::Links(fault) => self.inject_link_fault(resolved, fault, state, real).await?,
+        let injection = match resolved.effect {
+            Effect::Links(fault) => boxed(self.inject_link_fault(resolved, fault, state, real)),
             Effect::Hosts(HostFault::Clock { clocks, change }) => {
-                self.skew_clocks(resolved, (clocks, change), real).await?;
+                boxed(self.skew_clocks(resolved, (clocks, change), real))
             }
-            Effect::Hosts(HostFault::Suspend) => self.suspend(resolved, state, real).await?,
-            Effect::Hosts(fault) if fault.needs_disk() => self.inject_disk_fault(&active, fault, state, real).await?,
+            Effect::Hosts(HostFault::Suspend) => boxed(self.suspend(resolved, state, real)),
+            Effect::Hosts(fault) if fault.needs_disk() => boxed(self.inject_disk_fault(&active, fault, state, real)),
             Effect::Hosts(HostFault::NewAddress) => {
-                self.inject_process_fault(resolved, HostFault::Kill, state, real).await?
+                boxed(self.inject_process_fault(resolved, HostFault::Kill, state, real))
             }
-            Effect::Hosts(fault) => self.inject_process_fault(resolved, fault, state, real).await?,
-            Effect::Admin(AdminFault::Data(ref fault)) => self.inject_data_fault(&active, fault, state, real).await?,
+            Effect::Hosts(fault) => boxed(self.inject_process_fault(resolved, fault, state, real)),
+            Effect::Admin(AdminFault::Data(ref fault)) => boxed(self.inject_data_fault(&active, fault, state, real)),
             // A task does the work once the start is recorded.
-            Effect::Admin(_) => {}
-        }
+            Effect::Admin(_) => infallible(ready(())),
+        };
+        injection.await?;
         self.restore_stalls(unstalled, state).await
     }
 
-    async fn undo(self: &Arc<Self>, active: &InjectedFault, state: &mut FaultState) -> Result<(), RunError> {
+    fn undo<'a>(
+        self: &'a Arc<Self>,
+        active: &'a InjectedFault,
+        state: &'a mut FaultState,
+    ) -> BoxFuture<'a, Result<(), RunError>> {
+        state.current = active.number;
         let resolved = &active.resolved;
         match resolved.effect {
-            Effect::Links(fault) => self.heal_link_fault(resolved, fault, state).await,
-            Effect::Hosts(HostFault::Clock { clocks, change }) => self.heal_clocks(resolved, (clocks, change)).await,
-            Effect::Hosts(HostFault::Suspend) => self.resume(resolved, state).await,
-            Effect::Hosts(fault) if fault.needs_disk() => self.heal_disk_fault(active, fault, state).await,
-            Effect::Hosts(HostFault::NewAddress) => self.move_nodes(resolved, state).await,
-            Effect::Hosts(fault) => self.heal_process_fault(resolved, fault, state).await,
-            Effect::Admin(AdminFault::Data(ref fault)) => self.heal_data_fault(active, fault, state).await,
-            Effect::Admin(_) => Ok(()),
+            Effect::Links(fault) => boxed(self.heal_link_fault(resolved, fault, state)),
+            Effect::Hosts(HostFault::Clock { clocks, change }) => boxed(self.heal_clocks(resolved, (clocks, change))),
+            Effect::Hosts(HostFault::Suspend) => boxed(self.resume(resolved, state)),
+            Effect::Hosts(fault) if fault.needs_disk() => boxed(self.heal_disk_fault(active, fault, state)),
+            Effect::Hosts(HostFault::NewAddress) => boxed(self.move_nodes(resolved, state)),
+            Effect::Hosts(fault) => boxed(self.heal_process_fault(resolved, fault, state)),
+            Effect::Admin(AdminFault::Data(ref fault)) => boxed(self.heal_data_fault(active, fault, state)),
+            Effect::Admin(_) => infallible(ready(())),
         }
     }
 
@@ -390,25 +406,29 @@ impl Nemesis {
     }
 
     /// Verifies one stage of a fault.
-    async fn measure(
-        self: &Arc<Self>,
-        active: &InjectedFault,
-        state: &FaultState,
+    fn measure<'a>(
+        self: &'a Arc<Self>,
+        active: &'a InjectedFault,
+        state: &'a FaultState,
         stage: Stage,
-    ) -> Result<FaultFindings, RunError> {
+    ) -> BoxFuture<'a, Result<FaultFindings, RunError>> {
         match active.resolved.effect {
-            Effect::Links(fault) => self.measure_links(active, fault, state, stage).await,
+            Effect::Links(fault) => boxed(self.measure_links(active, fault, state, stage)),
             Effect::Hosts(HostFault::Clock { clocks, change }) => {
-                Ok(self.measure_clocks(active, (clocks, change), stage).await)
+                infallible(self.measure_clocks(active, (clocks, change), stage))
             }
-            Effect::Hosts(HostFault::Suspend) => Ok(self.measure_suspended(active, state, stage).await),
-            Effect::Hosts(fault) if fault.needs_disk() => self.measure_disks(active, fault, state, stage).await,
-            Effect::Hosts(HostFault::NewAddress) => self.measure_moves(active, state, stage).await,
-            Effect::Hosts(fault) => Ok(self.measure_processes(active, fault, state, stage).await),
-            Effect::Admin(AdminFault::Data(ref fault)) => Ok(self.measure_data(active, fault, state, stage).await),
-            Effect::Admin(_) => Ok(FaultFindings::default()),
+            Effect::Hosts(HostFault::Suspend) => infallible(self.measure_suspended(active, state, stage)),
+            Effect::Hosts(fault) if fault.needs_disk() => boxed(self.measure_disks(active, fault, state, stage)),
+            Effect::Hosts(HostFault::NewAddress) => boxed(self.measure_moves(active, state, stage)),
+            Effect::Hosts(fault) => infallible(self.measure_processes(active, fault, state, stage)),
+            Effect::Admin(AdminFault::Data(ref fault)) => infallible(self.measure_data(active, fault, state, stage)),
+            Effect::Admin(_) => infallible(ready(FaultFindings::default())),
         }
     }
+}
+
+fn infallible<'a, T>(future: impl Future<Output = T> + Send + 'a) -> BoxFuture<'a, Result<T, RunError>> {
+    boxed(async { Ok(future.await) })
 }
 
 /// Looks up an active fault.
@@ -417,15 +437,11 @@ fn active_fault(state: &FaultState, number: u64) -> Result<Arc<InjectedFault>, R
     known.ok_or_else(|| RunError::Harness(format!("fault {number} is not active")))
 }
 
-fn release<K: Ord + Clone>(counted: &mut BTreeMap<K, usize>, key: &K) {
+fn release(counted: &mut HashMap<Host, usize>, key: &Host) {
     if let Some(count) = counted.get_mut(key) {
         *count -= 1;
         if *count == 0 {
             counted.remove(key);
         }
     }
-}
-
-async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, RunError> {
-    tokio::task::spawn_blocking(work).await.map_err(|e| RunError::Harness(format!("a background task failed: {e}")))
 }

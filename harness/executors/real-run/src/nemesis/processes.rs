@@ -2,7 +2,7 @@
 
 mod evidence;
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -22,17 +22,18 @@ const EXIT_GRACE: Duration = Duration::from_millis(100);
 /// The state of the active process faults.
 #[derive(Default)]
 pub(super) struct ProcessFaultState {
-    paused: BTreeMap<Host, usize>,
-    crashed: BTreeMap<Host, usize>,
-    slowed: BTreeMap<Host, Throttle>,
-    looping: BTreeMap<Host, CrashLoop>,
-    limited: BTreeMap<(Host, Resource), Vec<ActiveLimit>>,
+    paused: HashMap<Host, usize>,
+    crashed: HashMap<Host, usize>,
+    slowed: HashMap<Host, Throttle>,
+    /// Invariant: no list is empty.
+    looping: HashMap<Host, Vec<CrashLoop>>,
+    limited: HashMap<(Host, Resource), Vec<ActiveLimit>>,
     /// The active message faults of each node, and the sequence number of its last tamper command.
-    tampered: BTreeMap<Host, (Vec<HostFault>, u64)>,
+    tampered: HashMap<Host, (Vec<HostFault>, u64)>,
     /// The outcome of each host's graceful shutdown.
-    stopped: BTreeMap<Host, String>,
-    /// The effects of the last healed fault on each host.
-    ended: BTreeMap<Host, HealedFault>,
+    stopped: HashMap<Host, String>,
+    /// The effects of each healed fault on each of its hosts.
+    ended: HashMap<(u64, Host), HealedFault>,
 }
 
 /// The CPU shares that active faults allow a host.
@@ -61,13 +62,22 @@ struct ActiveLimit {
 }
 
 impl ProcessFaultState {
-    /// The hosts whose processes don't run.
-    pub(super) fn down(&self) -> impl Iterator<Item = &Host> {
-        self.paused.keys().chain(self.crashed.keys()).chain(self.looping.keys())
+    /// Whether a fault keeps a host's process from running.
+    pub(super) fn is_down(&self, host: &Host) -> bool {
+        self.is_paused(host) || self.crashed.contains_key(host) || self.looping.contains_key(host)
     }
 
     pub(super) fn is_paused(&self, host: &Host) -> bool {
         self.paused.contains_key(host)
+    }
+
+    fn take_loop(&mut self, host: &Host, fault: u64) -> Option<CrashLoop> {
+        let loops = self.looping.get_mut(host)?;
+        let taken = loops.remove(loops.iter().position(|one| one.fault == fault)?);
+        if loops.is_empty() {
+            self.looping.remove(host);
+        }
+        Some(taken)
     }
 
     /// The effective limit: the lowest of all active ones.
@@ -98,17 +108,15 @@ impl Nemesis {
         state: &mut super::FaultState,
         real: bool,
     ) -> Result<(), RunError> {
-        let applying = state.applying;
-        let state = &mut state.processes;
+        let (number, state) = (state.current, &mut state.processes);
         for host in &resolved.hosts {
             match fault {
                 HostFault::Slow(share) => self.slow(host, share, state, real).await?,
                 HostFault::CrashLoop { .. } => {
                     let node = self.node(host)?;
-                    let held = state.crashed.get(host).copied().unwrap_or_default();
-                    if real && !state.looping.contains_key(host) {
-                        let crash_loop = CrashLoop::start(self.cluster.clone(), applying, host.clone(), node, held);
-                        state.looping.insert(host.clone(), crash_loop);
+                    if real {
+                        let loops = state.looping.entry(host.clone()).or_default();
+                        loops.push(CrashLoop::start(self.cluster.clone(), number, node, loops));
                     }
                 }
                 HostFault::Memory { .. } | HostFault::Descriptors { .. } => {
@@ -151,19 +159,19 @@ impl Nemesis {
         fault: HostFault,
         state: &mut super::FaultState,
     ) -> Result<(), RunError> {
-        let state = &mut state.processes;
+        let (number, state) = (state.current, &mut state.processes);
         if let Some((resource, spare)) = spare(fault) {
-            return self.unlimit(&resolved.hosts, resource, spare, state).await;
+            return self.unlimit(number, &resolved.hosts, resource, spare, state).await;
         }
         for host in &resolved.hosts {
             match fault {
                 HostFault::Slow(share) => self.unthrottle(host, share, state).await?,
                 HostFault::CrashLoop { .. } => {
-                    let ended = match state.looping.remove(host) {
+                    let kills = match state.take_loop(host, number) {
                         Some(crash_loop) => crash_loop.stop().await?,
                         None => 0,
                     };
-                    state.ended.insert(host.clone(), HealedFault { kills: ended, limit: 0 });
+                    state.ended.insert((number, host.clone()), HealedFault { kills, limit: 0 });
                     self.bring_up(host, state)?;
                 }
                 HostFault::Lie(_) | HostFault::Stall(_) => {
@@ -197,9 +205,6 @@ impl Nemesis {
         let node = self.node(host)?;
         *state.crashed.entry(host.clone()).or_default() += 1;
         self.cluster.set_held(node, true);
-        if let Some(crash_loop) = state.looping.get(host) {
-            crash_loop.hold(true);
-        }
         let cluster = self.cluster.clone();
         if real {
             blocking(move || cluster.kill_node(node)).await??;
@@ -211,11 +216,8 @@ impl Nemesis {
     pub(super) fn release_hold(&self, host: &Host, state: &mut ProcessFaultState) -> Result<(), RunError> {
         release(&mut state.crashed, host);
         self.cluster.set_held(self.node(host)?, false);
-        match state.looping.get(host) {
-            Some(crash_loop) => crash_loop.hold(false),
-            None => self.bring_up(host, state)?,
-        }
-        Ok(())
+        // A crash loop restarts the node at its next kill.
+        if state.looping.contains_key(host) { Ok(()) } else { self.bring_up(host, state) }
     }
 
     fn bring_up(&self, host: &Host, state: &ProcessFaultState) -> Result<(), RunError> {
@@ -277,6 +279,7 @@ impl Nemesis {
     /// Lifts all limits before restarting any node, because a returning node raises the others' usage.
     async fn unlimit(
         &self,
+        number: u64,
         hosts: &[Host],
         resource: Resource,
         spare: u64,
@@ -298,7 +301,7 @@ impl Nemesis {
         for (host, node, limited) in lifted {
             self.cluster.set_hazard(node, Hazard::Limit, false);
             let died = self.cluster.deaths(node) - limited.deaths;
-            state.ended.insert(host.clone(), HealedFault { kills: died, limit: limited.limit });
+            state.ended.insert((number, host.clone()), HealedFault { kills: died, limit: limited.limit });
             // Restart a node that the limit killed, unless another fault keeps it down.
             if died > 0 && !state.looping.contains_key(host) {
                 self.bring_up(host, state)?;

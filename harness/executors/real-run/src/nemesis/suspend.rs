@@ -94,7 +94,7 @@ impl Nemesis {
     ) -> FaultFindings {
         let mut findings = self.measure_processes(active, HostFault::Stop, faults, stage).await;
         if stage == Stage::Start {
-            for host in faults.suspended_machines.keys().filter(|host| active.resolved.hosts.contains(host)) {
+            for host in active.resolved.hosts.iter().filter(|host| faults.suspended_machines.contains_key(*host)) {
                 let (cluster, name) = (self.cluster.clone(), host.clone());
                 let query = move || cluster.site.machines().map(|machines| machines.stands_still(&name)).transpose();
                 match blocking(query).await.and_then(|suspended| Ok(suspended?)) {

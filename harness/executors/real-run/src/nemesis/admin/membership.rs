@@ -3,7 +3,6 @@
 //! A failed request may still take effect later. Its node then stays [unconfirmed](MemberStatus::Unconfirmed), so that
 //! neither its exit nor its silence is blamed on the target.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use duress_core::history::Outcome as OpOutcome;
@@ -13,7 +12,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{Deadline, Outcome, RETRY_DELAY, StartFailure, record};
 use crate::cluster::MemberStatus;
-use crate::nemesis::{InjectedFault, Nemesis};
+use crate::nemesis::{InjectedFault, Nemesis, boxed};
 
 /// The progress of one step of a membership change, over all its attempts.
 struct Change {
@@ -22,7 +21,7 @@ struct Change {
     acknowledged: Option<String>,
     /// The peers whose member list has shown the state before the change. Only their lists can confirm an attempt that
     /// was not acknowledged, because another peer's list may be stale.
-    witnesses: BTreeSet<usize>,
+    witnesses: Vec<usize>,
 }
 
 impl Nemesis {
@@ -126,13 +125,13 @@ impl Nemesis {
             request.state.members.retain(|member| *member != node);
         }
         let mut deadline = Deadline::after(cluster, request.timeout);
-        let mut change = Change { request, acknowledged: None, witnesses: BTreeSet::new() };
+        let mut change = Change { request, acknowledged: None, witnesses: Vec::new() };
         let (mut attempts, mut last) = (0, "no other member is running".to_owned());
         loop {
             if let Some(peer) = self.peers(node).into_iter().cycle().nth(attempts) {
                 attempts += 1;
                 change.request.host = peer;
-                let result = self.attempt(&mut change, plan).await;
+                let result = boxed(self.attempt(&mut change, plan)).await;
                 last = format!("on {}, {}", cluster.node_names[peer], result.description);
                 match result.status {
                     StepStatus::Succeeded => return Ok(last),
@@ -173,7 +172,7 @@ impl Nemesis {
             None => {
                 let listed = self.cluster.run_step(&list).await;
                 if listed.status == before {
-                    witnesses.insert(request.host);
+                    witnesses.push(request.host);
                 } else if listed.status == after && witnesses.contains(&request.host) {
                     return StepResult::new(
                         StepStatus::Succeeded,

@@ -15,6 +15,7 @@ use tokio::time::{Instant, sleep};
 use super::{Outcome, UNUSED};
 use crate::cluster::DataChange;
 use crate::nemesis::{FaultFindings, FaultState, Nemesis};
+use crate::tasks;
 
 /// The minimum time between two rounds of copies for a triggered fault.
 const MIN_INTERVAL: Duration = Duration::from_secs(1);
@@ -77,7 +78,7 @@ impl Nemesis {
             tasks.extend((triggered || !now).then(|| copy_later(Arc::downgrade(self), timed.clone())));
         }
         for task in tasks {
-            tokio::spawn(task);
+            tasks::spawn(task);
         }
     }
 

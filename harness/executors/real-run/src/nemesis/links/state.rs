@@ -1,6 +1,6 @@
 //! Combines the active link faults into the rules that each link should have.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 
 use duress_core::history::Host;
 use duress_deploy_api::flows::FlowRule;
@@ -14,7 +14,7 @@ use super::evidence::rule_of;
 #[derive(Default)]
 pub(in crate::nemesis) struct LinkFaultState {
     /// The faults of each link, with the port that they are limited to.
-    faults: BTreeMap<Link, Vec<(LinkFault, Option<u16>)>>,
+    faults: HashMap<Link, Vec<(LinkFault, Option<u16>)>>,
     /// Connections opened before a reset fault, to observe the reset.
     pub(super) connections: Mutex<Vec<Box<dyn ProbeConnection>>>,
 }
@@ -32,7 +32,7 @@ impl LinkFaultState {
         faults.map(|(fault, _)| rule_of(fault)).fold(Rule::OPEN, Rule::combine)
     }
 
-    pub(super) fn rules(&self, port: Option<u16>) -> BTreeMap<Link, Rule> {
+    pub(super) fn rules(&self, port: Option<u16>) -> HashMap<Link, Rule> {
         self.faults.keys().map(|link| (link.clone(), self.rule(link, port))).collect()
     }
 

@@ -54,9 +54,11 @@ impl Nemesis {
         let mut findings = FaultFindings::default();
         for host in &active.resolved.hosts {
             let claim = match (fault, stage) {
-                (HostFault::CrashLoop { .. }, _) => self.measure_crash_loop(host, faults, stage, &mut findings).await,
+                (HostFault::CrashLoop { .. }, _) => {
+                    self.measure_crash_loop(active.number, host, faults, stage, &mut findings).await
+                }
                 (HostFault::Memory { .. } | HostFault::Descriptors { .. }, _) => {
-                    self.measure_limit(host, fault, faults, stage, &mut findings).await
+                    self.measure_limit(active.number, host, fault, faults, stage, &mut findings).await
                 }
                 (HostFault::Lie(_) | HostFault::Stall(_), _) => {
                     self.measure_tampering(host, fault, faults, stage, &mut findings).await
@@ -110,7 +112,7 @@ impl Nemesis {
 
     /// Verifies that a healed node becomes ready.
     async fn measure_return(&self, host: &Host, faults: &ProcessFaultState) -> (String, bool) {
-        if faults.down().any(|down| down == host) {
+        if faults.is_down(host) {
             return self.or_excused(host, self.measure_state(host, faults));
         }
         let began = Instant::now();
@@ -138,7 +140,7 @@ impl Nemesis {
         };
         let (began, mut reported) = (Instant::now(), self.cluster.tampered(node));
         while reported.order < *sequence && began.elapsed() < self.cluster.scaled(ACK_TIMEOUT) {
-            if faults.down().any(|down| down == host) {
+            if faults.is_down(host) {
                 return self.measure_state(host, faults);
             }
             tokio::time::sleep(ACK_TIMEOUT / 100).await;
@@ -178,7 +180,7 @@ impl Nemesis {
             };
             findings = FaultFindings::default();
             for (host, seen) in hosts.iter().zip(watched) {
-                if faults.down().any(|down| down == host) {
+                if faults.is_down(host) {
                     findings.record(excuse(host, self.measure_state(host, faults)));
                     continue;
                 }
@@ -199,19 +201,20 @@ impl Nemesis {
     /// Verifies a crash loop by its number of kills.
     async fn measure_crash_loop(
         &self,
+        number: u64,
         host: &Host,
         faults: &ProcessFaultState,
         stage: Stage,
         findings: &mut FaultFindings,
     ) -> (String, bool) {
         if stage == Stage::Start {
-            let ended = match faults.looping.get(host) {
+            let ended = match faults.looping.get(host).into_iter().flatten().find(|one| one.fault == number) {
                 Some(crash_loop) => crash_loop.wait_for_first_kill(&self.cluster).await,
                 None => 0,
             };
             return (format!("{host} was killed {} so far", times(ended)), ended >= 1);
         }
-        let ended = faults.ended.get(host).copied().unwrap_or_default().kills;
+        let ended = faults.ended.get(&(number, host.clone())).copied().unwrap_or_default().kills;
         findings.add_metric("lives", host, ended as f64);
         let (recovery, recovered) = self.measure_return(host, faults).await;
         // A node whose disk prevents it from starting can be killed only once.
@@ -223,6 +226,7 @@ impl Nemesis {
     /// Compares the limit that the kernel reports with the expected one.
     async fn measure_limit(
         self: &Arc<Self>,
+        number: u64,
         host: &Host,
         fault: HostFault,
         faults: &ProcessFaultState,
@@ -231,7 +235,8 @@ impl Nemesis {
     ) -> (String, bool) {
         let Some((resource, spare)) = spare(fault) else { return (format!("{host} was not limited"), false) };
         if stage == Stage::End {
-            let HealedFault { kills: died, limit: before } = faults.ended.get(host).copied().unwrap_or_default();
+            let HealedFault { kills: died, limit: before } =
+                faults.ended.get(&(number, host.clone())).copied().unwrap_or_default();
             findings.add_metric("deaths", host, died as f64);
             let (recovery, recovered) = self.measure_return(host, faults).await;
             let description = if died > 0 {
