@@ -171,7 +171,7 @@ fn facts(directory: &RunDir) -> Vec<(String, String)> {
         let left_out = if missed > 0 { format!(", {missed} dropped") } else { String::new() };
         facts.push(("frames captured".to_string(), format!("{frames}{left_out}")));
     }
-    facts.extend(ended.mishaps.iter().map(|description| ("unplanned event".to_string(), description.clone())));
+    facts.extend(ended.incidents.iter().map(|description| ("unplanned event".to_string(), description.clone())));
     if ended.interrupted {
         facts.push(("interrupted after".to_string(), seconds(ended.main)));
     }

@@ -41,9 +41,12 @@ impl PacketSocket {
         // that the peer is up.
         socket.set(libc::SOL_PACKET, libc::PACKET_QDISC_BYPASS, 1).map_err(|e| ("PACKET_QDISC_BYPASS", e))?;
         // Root may exceed the system's limit; other users are capped at it.
-        for (force, plain) in [(libc::SO_RCVBUFFORCE, libc::SO_RCVBUF), (libc::SO_SNDBUFFORCE, libc::SO_SNDBUF)] {
+        for (force, unprivileged) in [(libc::SO_RCVBUFFORCE, libc::SO_RCVBUF), (libc::SO_SNDBUFFORCE, libc::SO_SNDBUF)]
+        {
             if socket.set(libc::SOL_SOCKET, force, SOCKET_BUFFER).is_err() {
-                socket.set(libc::SOL_SOCKET, plain, SOCKET_BUFFER).map_err(|e| ("size the socket's buffers", e))?;
+                socket
+                    .set(libc::SOL_SOCKET, unprivileged, SOCKET_BUFFER)
+                    .map_err(|e| ("size the socket's buffers", e))?;
             }
         }
 

@@ -133,7 +133,8 @@ pub struct LiveNodeStatus {
     /// The wall clock's offset from true time, in nanoseconds.
     pub ahead_ns: i64,
     /// The hosts whose links to this node have an active fault.
-    pub harmed_from: Vec<Host>,
+    #[serde(rename = "harmed_from")]
+    pub faulty_from: Vec<Host>,
 }
 
 /// The status of an active fault.

@@ -216,9 +216,9 @@ impl ControlHandler {
         drop(scheduler);
         let node = |(name, report): (&Host, &Option<duress_core::history::NodeReport>)| {
             let from = active.iter().flat_map(|(_, resolved)| &resolved.links).filter(|(_, to)| to == name);
-            let mut harmed_from: Vec<Host> = from.map(|(from, _)| from.clone()).collect();
-            harmed_from.sort_unstable();
-            harmed_from.dedup();
+            let mut faulty_from: Vec<Host> = from.map(|(from, _)| from.clone()).collect();
+            faulty_from.sort_unstable();
+            faulty_from.dedup();
             let clocks = self.cluster.site.clocks().ok().filter(|_| !self.cluster.skews.active_on(name).is_empty());
             let clock_state = clocks.and_then(|clocks| clocks.read(name, self.cluster.process_id(name)?).ok());
             let report = report.as_ref();
@@ -236,7 +236,7 @@ impl ControlHandler {
                 index,
                 behind: furthest.zip(index).map(|(furthest, index)| furthest - index),
                 ahead_ns: clock_state.map_or(0, |state| state.reading(Clock::Realtime).ahead_ns),
-                harmed_from,
+                faulty_from,
             }
         };
         let fault = |(number, resolved): &(u64, duress_fault::ResolvedFault)| FaultStatus {

@@ -313,7 +313,7 @@ impl Driver<'_> {
         }
         cluster.write_statuses()?;
         cluster.stop()?;
-        summary.mishaps = cluster.site.mishaps();
+        summary.incidents = cluster.site.mishaps();
         summary.captured = cluster.site.captured().map(|captured| (captured.frames, captured.missed));
         cluster.site.down()?;
         Ok(summary)

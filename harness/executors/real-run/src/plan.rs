@@ -104,8 +104,8 @@ pub struct RealRunSummary {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub captured: Option<(u64, u64)>,
     /// Unplanned infrastructure incidents, such as broken connections or drifting real clocks.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub mishaps: Vec<String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty", rename = "mishaps")]
+    pub incidents: Vec<String>,
 }
 
 /// Signals a run to stop early. The run still heals, stops the target and completes its history.

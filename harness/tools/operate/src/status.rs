@@ -23,7 +23,7 @@ pub fn cells(node: &LiveNodeStatus, wide: bool) -> Vec<String> {
     };
     let lead = if node.leads { " *" } else { "" };
     let links =
-        if node.harmed_from.is_empty() { "ok".into() } else { format!("faulty from {}", node.harmed_from.join(",")) };
+        if node.faulty_from.is_empty() { "ok".into() } else { format!("faulty from {}", node.faulty_from.join(",")) };
     let mut cells = vec![
         node.name.to_string(),
         node.state.clone(),

@@ -217,7 +217,7 @@ impl Screen {
                 Style::new().add_modifier(Modifier::DIM)
             } else if node.state != "running" {
                 Style::new().fg(Color::Red)
-            } else if !node.harmed_from.is_empty() || node.ahead_ns != 0 {
+            } else if !node.faulty_from.is_empty() || node.ahead_ns != 0 {
                 Style::new().fg(Color::Yellow)
             } else {
                 Style::new()

@@ -82,8 +82,8 @@ impl duress_deploy_api::Process for LocalProcess {
             return Err(Error::failed(format!("{} has no listening socket", self.host())));
         };
         let connect = || TcpStream::connect_timeout(&address.into(), ACCEPT_TIMEOUT);
-        let knock = || (0..attempts).map(|_| connect()).collect::<std::io::Result<Vec<_>>>();
-        let connections = self.namespace().run(knock)?.map_err(Error::failed)?;
+        let connect_all = || (0..attempts).map(|_| connect()).collect::<std::io::Result<Vec<_>>>();
+        let connections = self.namespace().run(connect_all)?.map_err(Error::failed)?;
         // A connection is accepted either promptly or not until others are closed.
         let deadline = Instant::now() + ACCEPT_TIMEOUT;
         let mut accepted = 0;

@@ -26,7 +26,7 @@ pub(crate) const ALL: &[Case] = &[
     Case { name: "preflight_passes", run: preflight_passes },
     Case { name: "reports_missing_prerequisites", run: || succeeds("missing", &[]) },
     Case { name: "root_does_without_a_user_namespace", run: || succeeds("without_user_namespace", &[]) },
-    Case { name: "sandbox_is_isolated", run: || succeeds("own_world", &[]) },
+    Case { name: "sandbox_is_isolated", run: || succeeds("isolation", &[]) },
     Case { name: "orphans_are_reaped_and_children_are_not_stolen", run: || succeeds("orphans", &[]) },
     Case { name: "exit_codes_propagate", run: exit_codes_propagate },
     Case { name: "an_interrupt_is_never_lost", run: an_interrupt_is_never_lost },

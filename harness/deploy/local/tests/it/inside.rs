@@ -26,7 +26,7 @@ pub(crate) fn main(name: &str, rest: &[&str]) -> ExitCode {
     match (name, rest) {
         ("missing", []) => missing(),
         ("without_user_namespace", []) => without_user_namespace(),
-        ("own_world", []) => isolation(),
+        ("isolation", []) => isolation(),
         ("orphans", []) => orphans(),
         ("exit", ["killed"]) => kill(getpid(), Signal::SIGKILL).expect("a process may kill itself"),
         ("exit", [code]) => return ExitCode::from(code.parse::<u8>().expect("a code")),
