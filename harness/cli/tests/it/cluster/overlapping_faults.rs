@@ -44,3 +44,18 @@ fn one_fault_does_not_spoil_the_proof_of_another() {
          {at: 200ms, lasts: 300ms, reset: {links: [[n2, n3]], one_way: true}}",
     );
 }
+
+#[requires("userns")]
+#[test]
+fn a_crash_loop_outlasts_the_heal_of_another() {
+    let _machine = share_machine();
+    let history = valid(
+        "3s",
+        "20",
+        "{at: 0s, lasts: 800ms, crash-loop: {who: n2, every: 100ms}},
+         {at: 200ms, lasts: 2600ms, crash-loop: {who: n2, every: 100ms}}",
+    );
+    let events = history.lines().map(|line| serde_json::from_str::<serde_json::Value>(line).unwrap());
+    let kills: Vec<f64> = events.filter_map(|event| event["measured"]["lives_n2"].as_f64()).collect();
+    assert!(matches!(kills[..], [short, long] if short >= 2.0 && long > short), "{kills:?}");
+}
