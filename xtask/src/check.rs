@@ -42,7 +42,7 @@ pub(crate) fn run(root: &Path, steps: &[Step]) -> Result<(), String> {
 
 /// Tests with real clusters mostly wait, so the other steps run next to them, at the lowest priority.
 fn run_with_tests(root: &Path, others: &[Step]) -> Result<(), String> {
-    execute(&mut cargo(root, &["test", "--workspace", "--no-run", "--quiet"]))?;
+    execute(&mut test::cargo_tests(root, &["test", "--no-run", "--quiet"]))?;
     let names = others.iter().filter_map(Step::to_possible_value).map(|step| step.get_name().to_owned());
     let mut background = tool(root, "nice", &["-n", "19"]);
     // The build may have replaced the file of this executable.

@@ -4,7 +4,8 @@
 
 use std::path::Path;
 
-use crate::command::{cargo, execute};
+use crate::command::execute;
+use crate::test::cargo_tests;
 
 const WRITE: &str = "DURESS_WRITE_DOCS";
 
@@ -13,11 +14,11 @@ const WRITE: &str = "DURESS_WRITE_DOCS";
 const GENERATORS: &[(&str, &str)] = &[("harness/cli", "generated_docs"), ("targets/textbook/consensus", "adversary")];
 
 pub(crate) fn run(root: &Path, check: bool) -> Result<(), String> {
-    // `--workspace` reuses the build of the test suite. One thread, because some tests write to the same page.
+    // One thread, because some tests write to the same page.
     // One filter per command, because the main-thread harness accepts only one.
     GENERATORS.iter().try_for_each(|(_, module)| {
-        let mut command = cargo(root, &["test", "--quiet", "--workspace", "--tests", "--", "--test-threads=1"]);
-        command.arg(format!("{module}::"));
+        let mut command = cargo_tests(root, &["test", "--quiet", "--tests"]);
+        command.args(["--", "--test-threads=1"]).arg(format!("{module}::"));
         execute(if check { command.env_remove(WRITE) } else { command.env(WRITE, "1") })
     })
 }

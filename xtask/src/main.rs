@@ -7,6 +7,8 @@ mod command;
 mod dist;
 mod docs;
 mod new;
+#[path = "../../harness/testkit/macros/src/probe.rs"]
+mod probe;
 mod scripts;
 mod test;
 
@@ -32,6 +34,8 @@ enum Task {
         /// Run only the tests whose names contain one of these
         filters: Vec<String>,
     },
+    /// Print the Debian packages that the tests need and this machine lacks
+    MissingPackages,
     /// Run everything that CI checks: formatting, lints, documentation and tests
     Check {
         /// Run only these steps, in this order
@@ -67,6 +71,10 @@ fn main() -> ExitCode {
     let root = command::root();
     let done = match Arguments::parse().task {
         Task::Test { filters } => test::run(&root, &filters),
+        Task::MissingPackages => {
+            println!("{}", test::missing_packages());
+            Ok(())
+        }
         Task::Check { only } => check::run(&root, &only),
         Task::Docs { check } => docs::run(&root, check),
         Task::Dist { architectures, binary } => dist::run(&root, &architectures, binary.as_deref()),

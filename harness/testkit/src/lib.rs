@@ -73,7 +73,7 @@ fn conclude(mut arguments: Arguments, required: bool, cases: Vec<Case>) -> Concl
     }
     if !required && !arguments.list {
         for (reason, count) in lacking {
-            eprintln!("SKIPPED: {count} tests cannot run on this machine: {reason}");
+            eprintln!("Ignoring {count} tests: {reason}");
         }
     }
     libtest_mimic::run(&arguments, trials)

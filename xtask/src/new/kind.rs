@@ -32,10 +32,12 @@ const TARGET_LIST: &str = "&[&const { duress::target::Machines::<CRATE::Node>::n
 impl Kind {
     pub(crate) fn template(self) -> Template {
         let (name, parent, list, usage) = match self {
-            Kind::Target => ("target", "targets", TARGET_LIST, "hunt --seeds 100 --target"),
-            Kind::Workload => ("workload", "workloads", "CRATE::WORKLOADS", "run --time 5s --workload"),
+            Kind::Target => ("target", "targets", TARGET_LIST, "hunt --runs 100 --target"),
+            Kind::Workload => ("workload", "workloads", "CRATE::WORKLOADS", "run --duration 5s --workload"),
             Kind::Checker => ("checker", "checkers", "CRATE::CHECKERS", "check RUN --model"),
-            Kind::Backend => ("backend", "harness/deploy", "CRATE::BACKENDS", "run --time 5s --faults kill --backend"),
+            Kind::Backend => {
+                ("backend", "harness/deploy", "CRATE::BACKENDS", "run --duration 5s --faults kill --backend")
+            }
         };
         Template { name, parent, list, usage }
     }

@@ -4,6 +4,7 @@
 
 mod probe;
 
+use probe::{MISSING_VARIABLE, OTHERS, PACKAGED};
 use proc_macro::{TokenStream, TokenTree};
 
 /// Adds `#[ignore = "requires ..."]` to a test if one of the listed requirements is missing.
@@ -11,21 +12,28 @@ use proc_macro::{TokenStream, TokenTree};
 /// | requirement | met when |
 /// |---|---|
 /// | `"etcd"` | the program is on `PATH`, or in `/usr/sbin` or `/sbin` |
-/// | `"/usr/lib/postgresql/*/bin/initdb"` | the path exists; a component may end in `*` |
+/// | `"/usr/lib/postgresql/*/bin/initdb"` | the file is readable; a component may end in `*` |
 /// | `"$MYSQLD"` | the environment variable is set |
 /// | `"a\|b"` | either requirement is met |
 /// | `"root"` | the effective user is root |
 /// | `"userns"` | local clusters can run: namespaces can be created |
 /// | `"fuse"` | `/dev/fuse` opens |
 /// | `"ptrace"` | processes other than descendants can be traced |
+/// | `"static-libc"` | `cc -static` can link |
+/// | `"x86_64"` | the machine has this architecture |
 ///
-/// No test is ignored when `CI` is set. Cargo rebuilds the tests when `CI` or a required variable
-/// changes, but not when a program is installed: touch the test file or pass `--include-ignored`.
+/// Each requirement needs a row in `probe.rs`, which says how to meet it. A C compiler, a shell and the tools of a
+/// minimal Linux system (coreutils, findutils, util-linux, grep, sed, tar and gzip) need not be declared.
+///
+/// No test is ignored when `CI` is set. `cargo xtask test` rebuilds the tests when a requirement has come or gone.
+/// Plain Cargo does not notice that: pass `--include-ignored`.
 #[proc_macro_attribute]
 pub fn requires(arguments: TokenStream, test: TokenStream) -> TokenStream {
-    let prefix = match parse(arguments) {
+    let is_known = |name: &String| PACKAGED.iter().chain(OTHERS).any(|(known, _)| known == name);
+    let prefix = match parse(arguments).filter(|requirements| requirements.iter().all(is_known)) {
         Some(requirements) => expand(&requirements, std::env::var_os("CI").is_some()),
-        None => r#"compile_error!("`requires` takes one or more string literals");"#.to_owned(),
+        None => r#"compile_error!("`requires` takes strings from the tables in harness/testkit/macros/src/probe.rs");"#
+            .to_owned(),
     };
     let mut output: TokenStream = prefix.parse().expect("the generated code is valid Rust");
     output.extend(test);
@@ -43,11 +51,7 @@ fn parse(arguments: TokenStream) -> Option<Vec<String>> {
 /// Returns the code that precedes the test.
 fn expand(requirements: &[String], in_ci: bool) -> String {
     // `option_env!` makes Cargo track a variable; reading it inside the macro does not.
-    let variables = requirements.iter().flat_map(|any| any.split('|')).filter_map(|name| name.strip_prefix('$'));
-    let mut code = String::new();
-    for variable in variables.chain(["CI"]) {
-        code += &format!("const _: Option<&str> = option_env!({variable:?});");
-    }
+    let mut code = format!("const _: [Option<&str>; 2] = [option_env!(\"CI\"), option_env!({MISSING_VARIABLE:?})];");
     let missing: Vec<&str> =
         requirements.iter().map(String::as_str).filter(|name| !in_ci && !probe::is_met(name)).collect();
     if !missing.is_empty() {
@@ -59,6 +63,17 @@ fn expand(requirements: &[String], in_ci: bool) -> String {
 #[cfg(test)]
 mod tests {
     use super::expand;
+    use super::probe::is_met;
+
+    #[test]
+    fn probes_programs_paths_and_variables() {
+        for present in ["sh", "/bin/sh", "/b*/sh", "$PATH", "no-such-program|sh"] {
+            assert!(is_met(present), "{present}");
+        }
+        for missing in ["no-such-program", "/bin/no-such-*", "/no-such/*/sh", "$NO_SUCH_VARIABLE"] {
+            assert!(!is_met(missing), "{missing}");
+        }
+    }
 
     #[test]
     fn missing_requirements_ignore_the_test_except_in_ci() {

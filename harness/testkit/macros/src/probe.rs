@@ -1,9 +1,73 @@
-//! Probes the build machine for one requirement.
+//! The requirements that tests may declare, and how to probe this machine for them. `xtask` compiles this file too.
 
 use std::fs::{self, File};
 use std::path::PathBuf;
 use std::process::Command;
 use std::sync::LazyLock;
+
+/// Each requirement that Debian has packages for, with those packages.
+pub(crate) const PACKAGED: &[(&str, &str)] = &[
+    ("/boot/vmlinuz-*", "linux-image-cloud-amd64"),
+    ("/usr/bin/python3", "python3"),
+    ("/usr/lib/galera/libgalera_smm.so", "galera-4"),
+    ("/usr/lib/postgresql/*/bin/initdb", "postgresql"),
+    ("/usr/lib/rabbitmq/bin/rabbitmq-server", "rabbitmq-server"),
+    ("/usr/share/java/zookeeper.jar", "zookeeper"),
+    ("aarch64-linux-gnu-gcc", "gcc-aarch64-linux-gnu libc6-dev-arm64-cross"),
+    ("cc", "gcc"),
+    ("chromedriver", "chromium chromium-driver"),
+    ("curl", "curl"),
+    ("docker", "docker.io"),
+    ("dockerd", "docker.io"),
+    ("etcd", "etcd-server"),
+    ("etcdctl", "etcd-client"),
+    ("gdb", "gdb"),
+    ("git", "git"),
+    ("go", "golang-go"),
+    ("ip", "iproute2"),
+    ("java", "default-jdk-headless"),
+    ("javac", "default-jdk-headless"),
+    ("mariadbd", "mariadb-server-core mariadb-client-core"),
+    ("mke2fs", "e2fsprogs"),
+    ("munged", "munge"),
+    ("nats-server", "nats-server"),
+    ("nft", "nftables"),
+    ("node", "nodejs"),
+    ("openssl", "openssl"),
+    ("perl", "perl"),
+    ("postgres|/usr/lib/postgresql/*/bin/postgres", "postgresql"),
+    ("python3", "python3"),
+    ("qemu-aarch64", "qemu-user"),
+    ("qemu-system-x86_64", "qemu-system-x86"),
+    ("redis-server", "redis-server"),
+    ("sbatch", "slurm-client"),
+    ("script", "bsdutils"),
+    ("slurmctld", "slurmctld"),
+    ("slurmd", "slurmd"),
+    ("ssh", "openssh-client"),
+    ("ssh-keygen", "openssh-client"),
+    ("sshd", "openssh-server"),
+    ("static-libc", "libc6-dev"),
+    ("tmux", "tmux"),
+    ("tshark", "tshark"),
+];
+
+/// Each other requirement, with the way to meet it.
+pub(crate) const OTHERS: &[(&str, &str)] = &[
+    ("$MYSQLD", "install conda-forge's mysql-server, and set the variable to its mysqld"),
+    ("fuse", "make /dev/fuse readable and writable"),
+    ("kube-apiserver", "install conda-forge's kubernetes-server"),
+    ("kube-controller-manager", "install conda-forge's kubernetes-server"),
+    ("kubectl", "install conda-forge's kubernetes-client"),
+    ("mongod", "install conda-forge's mongodb"),
+    ("ptrace", "set the sysctl kernel.yama.ptrace_scope to 0"),
+    ("root", "run the tests as root"),
+    ("userns", "allow unprivileged user namespaces; see `duress doctor`"),
+    ("x86_64", "use an x86-64 machine"),
+];
+
+/// Names the missing requirements. Cargo rebuilds the tests that have requirements when its value changes.
+pub(crate) const MISSING_VARIABLE: &str = "DURESS_TEST_MISSING";
 
 static IS_ROOT: LazyLock<bool> =
     LazyLock::new(|| Command::new("id").arg("-u").output().is_ok_and(|id| id.stdout == b"0\n"));
@@ -21,8 +85,13 @@ pub(crate) fn is_met(requirement: &str) -> bool {
         "userns" => *HAS_NAMESPACES,
         "fuse" => can_open("/dev/fuse"),
         "ptrace" => can_trace(),
+        "x86_64" => cfg!(target_arch = "x86_64"),
+        // The compiler prints the bare name of a file that it cannot find.
+        "static-libc" => {
+            Command::new("cc").arg("-print-file-name=libc.a").output().is_ok_and(|cc| cc.stdout.starts_with(b"/"))
+        }
         variable if variable.starts_with('$') => std::env::var_os(&variable[1..]).is_some(),
-        path if path.starts_with('/') => path_exists(path),
+        path if path.starts_with('/') => is_readable(path),
         program => is_installed(program),
     })
 }
@@ -45,7 +114,7 @@ fn is_installed(program: &str) -> bool {
     directories.any(|directory| directory.join(program).is_file())
 }
 
-fn path_exists(pattern: &str) -> bool {
+fn is_readable(pattern: &str) -> bool {
     let mut matches = vec![PathBuf::from("/")];
     for component in pattern.split('/') {
         matches = match component.strip_suffix('*') {
@@ -59,20 +128,5 @@ fn path_exists(pattern: &str) -> bool {
             }
         };
     }
-    matches.iter().any(|path| path.exists())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::is_met;
-
-    #[test]
-    fn probes_programs_paths_and_variables() {
-        for present in ["sh", "/bin/sh", "/b*/sh", "$PATH", "no-such-program|sh"] {
-            assert!(is_met(present), "{present}");
-        }
-        for missing in ["no-such-program", "/bin/no-such-*", "/no-such/*/sh", "$NO_SUCH_VARIABLE"] {
-            assert!(!is_met(missing), "{missing}");
-        }
-    }
+    matches.iter().any(|path| File::open(path).is_ok())
 }

@@ -254,6 +254,7 @@ fn direct_system_calls_are_skewed_and_counted() {
     host.assert_ahead("", SECOND, 4, 0);
 }
 
+#[duress_testkit::requires("static-libc")]
 #[test]
 fn programs_that_start_during_a_fault_are_skewed_and_healed() {
     let folder = tempfile::tempdir().expect("a folder");

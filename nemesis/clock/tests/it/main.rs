@@ -132,6 +132,7 @@ fn compiled(folder: &Path, flags: &[&str]) -> PathBuf {
     out
 }
 
+#[duress_testkit::requires("static-libc")]
 #[test]
 fn a_static_c_program() {
     let folder = tempfile::tempdir().expect("a folder");

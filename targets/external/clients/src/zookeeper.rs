@@ -267,7 +267,7 @@ mod tests {
         })
     }
 
-    #[duress_testkit::requires("/usr/share/java/zookeeper.jar")]
+    #[duress_testkit::requires("java", "/usr/share/java/zookeeper.jar")]
     #[test]
     fn works_against_real_zookeeper() {
         let folder = tempfile::tempdir().unwrap();

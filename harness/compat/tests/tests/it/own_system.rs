@@ -24,7 +24,7 @@ fn the_model_checker_finds_the_stale_read() {
 #[test]
 fn a_hunt_finds_the_stale_read_and_replays_it() {
     let program = TestProgram::new(BINARY);
-    assert_eq!(program.json("hunt --seed 1 --seeds 200", 0)["verdict"], "valid");
+    assert_eq!(program.json("hunt --seed 1 --seeds 200 --rate 100", 0)["verdict"], "valid");
     let output = program.expect("hunt --set target.reads=anywhere --seed 1", 1, &[]);
     let replay = output.lines().find_map(|line| line.trim().strip_prefix("Replay: frozen-own-system "));
     let replayed = program.json(replay.expect(&output), 1);

@@ -52,7 +52,7 @@ fn post(body: &str, rules: ResponseRules) -> Request {
     Request { method: "POST".into(), path: "/{key}".into(), body: Some(body.into()), rules, ..Request::default() }
 }
 
-#[duress_testkit::requires("python3")]
+#[duress_testkit::requires("python3", "openssl")]
 #[test]
 fn values_survive_json_tls_and_redirects() {
     let folder = tempfile::tempdir().unwrap();

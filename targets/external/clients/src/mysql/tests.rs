@@ -28,6 +28,7 @@ fn server(folder: &Path) -> Server {
     Server::start(|port| {
         let group = free_address();
         let mut command = Command::new("mariadbd");
+        command.env("PATH", format!("{}:/usr/sbin", std::env::var("PATH").unwrap()));
         command.args([
             "--no-defaults",
             "--user=root",
@@ -52,10 +53,9 @@ fn server(folder: &Path) -> Server {
     })
 }
 
-#[duress_testkit::requires("mariadbd")]
+#[duress_testkit::requires("mariadbd", "/usr/lib/galera/libgalera_smm.so", "openssl")]
 #[test]
 fn a_real_mariadb_is_read_correctly() {
-    assert!(Path::new(GALERA).exists(), "apt-get install galera-4");
     let folder = tempfile::tempdir().unwrap();
     let tls = certificates(folder.path());
     let server = server(folder.path());
@@ -73,7 +73,7 @@ fn a_real_mariadb_is_read_correctly() {
 }
 
 /// MariaDB has no `caching_sha2_password`. Debian has no MySQL, so `MYSQLD` names the `mysqld` of MySQL 8 or newer.
-#[duress_testkit::requires("$MYSQLD")]
+#[duress_testkit::requires("$MYSQLD", "openssl")]
 #[test]
 fn a_real_mysql_is_read_correctly() {
     let program = std::env::var_os("MYSQLD").expect("MYSQLD is set");

@@ -29,7 +29,7 @@ fn server(folder: &Path) -> Server {
     Server::start_at(([127, 0, 0, 2], port).into(), command)
 }
 
-#[duress_testkit::requires("psql")]
+#[duress_testkit::requires("userns", "/usr/lib/postgresql/*/bin/initdb", "openssl")]
 #[test]
 fn a_real_server_is_read_correctly() {
     let folder = tempfile::tempdir().unwrap();

@@ -222,7 +222,7 @@ fn the_master_is_found_through_a_sentinel() {
     });
 }
 
-#[duress_testkit::requires("redis-server")]
+#[duress_testkit::requires("redis-server", "openssl")]
 #[test]
 fn tls_verifies_the_server_and_presents_a_certificate() {
     with_redis(async |folder| {
