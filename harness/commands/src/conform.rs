@@ -47,19 +47,19 @@ pub(crate) fn conform(args: &ConformArgs) -> Result<ExitCode, Failure> {
     let mut failed = 0;
     let mut results = Vec::new();
     for (file, script) in args.files.iter().zip(&scripts) {
-        let mut played = Vec::new();
+        let mut executed = Vec::new();
         if ["both", SIM].contains(&args.backend.as_str()) {
-            played.push(run_simulated(engine(), file, script, &args.out)?);
+            executed.push(run_simulated(engine(), file, script, &args.out)?);
         }
         if args.backend != SIM {
             let backend = engine().backend(&args.backend).unwrap_or(engine().backends()[0]);
-            played.push(run_on_backend(engine(), backend, file, script, &args.out)?);
+            executed.push(run_on_backend(engine(), backend, file, script, &args.out)?);
         }
-        let problems = mismatches(script, &played);
-        let backends: Vec<&str> = played.iter().map(|played| played.backend).collect();
+        let problems = mismatches(script, &executed);
+        let backends: Vec<&str> = executed.iter().map(|run| run.backend).collect();
         if args.json {
             failed += usize::from(!problems.is_empty());
-            let runs: Vec<_> = played.iter().map(|played| played.directory.to_string_lossy()).collect();
+            let runs: Vec<_> = executed.iter().map(|run| run.directory.to_string_lossy()).collect();
             results.push(json::ScriptRow {
                 script: file.to_string_lossy().into_owned(),
                 as_expected: problems.is_empty(),
@@ -75,7 +75,7 @@ pub(crate) fn conform(args: &ConformArgs) -> Result<ExitCode, Failure> {
                 failed += 1;
                 println!("{}: FAILED", file.display());
                 problems.iter().for_each(|line| println!("  {line}"));
-                played.iter().for_each(|played| println!("  {}: {}", played.backend, played.directory.display()));
+                executed.iter().for_each(|run| println!("  {}: {}", run.backend, run.directory.display()));
             }
         }
     }

@@ -5,6 +5,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::process::ExitCode;
 
 use clap::Args;
+use duress_checker_api::text::count;
 use duress_engine::model_check::{ModelCheck, ModelCheckOptions, ModelCheckReport};
 use duress_engine::scenario::{duration, resolve};
 use duress_engine::{Failure, exit};
@@ -190,7 +191,7 @@ fn scenario(args: &ModelArgs) -> Result<Scenario, Failure> {
 fn describe_target(scenario: &Scenario) -> String {
     let bug =
         scenario.target.bug().map_or_else(String::new, |bug| format!("; planted bug: {}: {}", bug.name, bug.about));
-    duress_checker_api::text::count(scenario.target.nodes().into(), &format!("{} node", scenario.target.kind())) + &bug
+    count(scenario.target.nodes().into(), &format!("{} node", scenario.target.kind())) + &bug
 }
 
 /// Runs the model checker, showing progress on a terminal.

@@ -65,7 +65,7 @@ fn require_plugins(engine: &Engine, scenario: &Scenario) -> Result<(), Failure> 
 }
 
 /// Refuses faults that would have no effect on the scenario's target. The adversary looks ahead on a clone of a node.
-pub fn require_supported(engine: &Engine, scenario: &Scenario, kinds: &[Kind]) -> Result<(), Failure> {
+pub(crate) fn require_supported(engine: &Engine, scenario: &Scenario, kinds: &[Kind]) -> Result<(), Failure> {
     let machines = engine.target_of(scenario)?.machines();
     if kinds.contains(&Kind::Adversary) && machines.is_some_and(|machines| !machines.is_cloneable()) {
         return Err(Failure::Usage(format!(

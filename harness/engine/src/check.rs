@@ -137,8 +137,8 @@ pub fn stored_decision(directory: &RunDir) -> Option<Decision> {
 /// The measurements of a real run. Empty if the run was killed.
 #[cfg(feature = "run")]
 fn facts(directory: &RunDir) -> Vec<(String, String)> {
-    let Ok(text) = std::fs::read_to_string(directory.run_summary()) else { return Vec::new() };
-    let Ok(ended) = serde_json::from_str::<duress_real_run::RealRunSummary>(&text) else { return Vec::new() };
+    let Ok(json) = std::fs::read(directory.run_summary()) else { return Vec::new() };
+    let Ok(ended) = serde_json::from_slice::<duress_real_run::RealRunSummary>(&json) else { return Vec::new() };
     let seconds = |d: std::time::Duration| format!("{:.2} s", d.as_secs_f64());
     let cores = |d: std::time::Duration| d.as_secs_f64() / ended.main.as_secs_f64().max(0.001);
     let routine: [_; ROUTINE_FACTS] = [

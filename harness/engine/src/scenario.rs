@@ -112,7 +112,7 @@ pub fn describe_with(scenario: &Scenario, faults: &str) -> String {
         scenario.name,
         count(scenario.target.nodes().into(), &format!("{} node", scenario.target.kind())),
         scenario.workload.label(),
-        count(scenario.workload.concurrency() as usize, "client"),
+        count(scenario.workload.concurrency().into(), "client"),
         count(scenario.clients.into(), "host"),
         faults,
         duress_scenario::format_duration(scenario.time),

@@ -20,7 +20,7 @@
 //!
 //! Only the faults that the scenario lists are injected.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 use std::fmt;
 use std::path::Path;
 use std::time::Duration;
@@ -273,7 +273,7 @@ impl Script {
             lines: self.lines.clone(),
             ended: vec![false; self.lines.len()],
             not_before: Duration::ZERO,
-            tokens: BTreeMap::new(),
+            tokens: HashMap::new(),
         })
     }
 }
@@ -352,7 +352,7 @@ struct Scripted {
     /// The earliest time of the next retry.
     not_before: Duration,
     /// The token that a slot was last granted for a lock.
-    tokens: BTreeMap<(usize, SmolStr), u64>,
+    tokens: HashMap<(usize, SmolStr), u64>,
 }
 
 impl Scripted {

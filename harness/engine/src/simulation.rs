@@ -156,7 +156,7 @@ pub(crate) fn history_text(events: &[Event]) -> String {
 /// Writes a run's history and trace hash into its directory.
 pub fn store(run: &SimRun, directory: &RunDir) -> Result<(), Failure> {
     write(&directory.history(), history_text(&run.events).as_bytes())?;
-    trace::store(run, directory).map_err(|e| Failure::infrastructure("cannot write the trace hash", e))
+    trace::store(run, directory)
 }
 
 /// A simulated run that has been stored and checked.

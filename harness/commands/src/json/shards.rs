@@ -110,7 +110,8 @@ pub(crate) struct MergedFindingRow {
     pub(crate) summary: String,
     pub(crate) explanation: Vec<String>,
     /// The counterexample, step by step.
-    pub(crate) story: Vec<String>,
+    #[serde(rename = "story")]
+    pub(crate) counterexample: Vec<String>,
     /// The number of runs that showed the violation.
     pub(crate) runs: u64,
     /// The lowest seed of those runs.
@@ -245,7 +246,7 @@ impl MergedFindingRow {
             class: finding.class,
             summary: finding.summary.clone(),
             explanation: finding.explanation.clone(),
-            story: finding.counterexample.clone(),
+            counterexample: finding.counterexample.clone(),
             runs: finding.runs,
             seed: finding.seed,
             repro_seed: finding.repro_seed,

@@ -178,7 +178,7 @@ impl<'a> Summary<'a> {
             property: title.clone(),
             summary: row.summary.clone(),
             remarks: remarks.clone(),
-            counterexample: row.story.clone(),
+            counterexample: row.counterexample.clone(),
             replay: row.replay.clone(),
             ..page::Finding::default()
         };
@@ -203,7 +203,7 @@ impl<'a> Summary<'a> {
         for StoredFinding { cell, title, remarks, row } in &self.findings {
             let mut lines = vec![format!("FOUND {title}: {}", row.summary)];
             if cell.is_none() || console::options().verbose {
-                lines.extend(remarks.iter().chain(&row.story).cloned());
+                lines.extend(remarks.iter().chain(&row.counterexample).cloned());
             }
             lines.extend(row.history.iter().map(|file| format!("History: {file}")));
             println!("{}\n  Replay: {}\n", lines.join("\n  "), row.replay);
@@ -232,30 +232,25 @@ impl<'a> Summary<'a> {
             checks: vec![check],
             ..CiRun::default()
         };
-        let check = |name: &str, verdict, class, summary| CiCheck {
-            name: name.into(),
-            verdict,
-            class,
-            summary,
-            explanation: Vec::new(),
-        };
         let finding = |StoredFinding { row, .. }: &StoredFinding| CiRun {
             name: format!("{} {}", merged.name, row.signature).trim_end().into(),
-            counterexample: row.story.clone(),
+            counterexample: row.counterexample.clone(),
             replay: row.replay.clone(),
             attachments: vec![row.repro.clone()],
             ..run(CiCheck {
                 explanation: row.explanation.clone(),
-                ..check(&row.property, Verdict::Invalid, Some(row.class), row.summary.clone())
+                ..CiCheck::new(&row.property, Verdict::Invalid, Some(row.class), &row.summary)
             })
         };
         let mut runs: Vec<CiRun> = match &merged.result {
             Payload::Suite(suite) => suite.entries.values().map(SuiteEntry::ci_report).collect(),
             Payload::Hunt(hunt) if !hunt.findings.is_empty() => self.findings.iter().map(finding).collect(),
-            Payload::Hunt(_) => vec![run(check("hunt", verdict, class, merged.summary()))],
-            Payload::Matrix(_) => vec![run(check("safe", verdict, class, merged.summary()))],
+            Payload::Hunt(_) => vec![run(CiCheck::new("hunt", verdict, class, &merged.summary()))],
+            Payload::Matrix(_) => vec![run(CiCheck::new("safe", verdict, class, &merged.summary()))],
         };
-        runs.extend(merged.gap().map(|gap| run(check("shards", Verdict::Unknown, Some(Class::Inconclusive), gap))));
+        runs.extend(
+            merged.gap().map(|gap| run(CiCheck::new("shards", Verdict::Unknown, Some(Class::Inconclusive), &gap))),
+        );
         let code = reports::publish_with_exit_code(args, &runs, verdict, as_json);
         let is_harness_failure = (verdict, class) == (Verdict::Unknown, Some(Class::Infrastructure));
         if is_harness_failure { Failure::Infrastructure(String::new()).code() } else { code }

@@ -115,7 +115,8 @@ impl Target for ExternalTarget {
     fn step_result(&self, frame: &[u8]) -> Result<StepResult, TargetError> {
         let text: String =
             control::decode(frame).map_err(|e| TargetError(format!("malformed frame from a step: {e}")))?;
-        serde_json::from_str(&text).map_err(|e| TargetError(format!("malformed result of a step, {text:?}: {e}")))
+        serde_json::from_slice(text.as_bytes())
+            .map_err(|e| TargetError(format!("malformed result of a step, {text:?}: {e}")))
     }
 
     fn client_host(&self, addresses: &[Ipv4Addr]) -> Result<ProcessPlan, TargetError> {
@@ -129,7 +130,7 @@ impl Target for ExternalTarget {
     fn node_message(&self, _node: usize, frame: &[u8]) -> Result<Option<NodeMessage>, TargetError> {
         let text: String =
             control::decode(frame).map_err(|e| TargetError(format!("malformed frame from a node monitor: {e}")))?;
-        if let Ok(notice) = serde_json::from_str(&text) {
+        if let Ok(notice) = serde_json::from_slice(text.as_bytes()) {
             return Ok(match notice {
                 MonitorNotice::SetupStarted(within) => Some(NodeMessage::SetupStarted(within)),
                 MonitorNotice::SetupFailed(reason) => Some(NodeMessage::SetupFailed(reason)),
@@ -138,7 +139,7 @@ impl Target for ExternalTarget {
                 _ => None,
             });
         }
-        let message = serde_json::from_str(&text)
+        let message = serde_json::from_slice(text.as_bytes())
             .map_err(|e| TargetError(format!("malformed message from a node monitor, {text:?}: {e}")))?;
         Ok(Some(match message {
             MonitorReport::Ready => NodeMessage::Ready,

@@ -1,6 +1,6 @@
 //! Replays a finding on a real cluster. The schedule is fixed but the outcome is not, so the run is repeated.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 use std::path::Path;
 use std::time::Duration;
 
@@ -162,7 +162,7 @@ pub(super) fn stretched(engine: &Engine, repro: &Repro, source: ReproSource, str
     let mut scenario = repro.case.scenario.clone();
     let mut faults = Vec::new();
     // Shrinking leaves gaps in the numbers, which triggers refer to.
-    let mut renumbered = BTreeMap::new();
+    let mut renumbered = HashMap::new();
     for timed in &repro.case.schedule {
         let fault = by_role(&timed.fault, timed.number, &run.events);
         let number = faults.len() as u64 + 1;
@@ -195,7 +195,7 @@ fn by_role(fault: &Fault, number: u64, events: &[Event]) -> Fault {
     let Fault::Hosts { selector: Selector::Names(names), effect } = fault else { return fault.clone() };
     let [name] = &names[..] else { return fault.clone() };
     let mut leads = false;
-    let mut accessing = BTreeMap::new();
+    let mut accessing = HashMap::new();
     for event in events {
         match &event.kind {
             EventKind::Observation(report) if report.node == *name && report.role.is_some() => leads = report.leads,

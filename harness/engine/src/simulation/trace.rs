@@ -3,9 +3,6 @@
 //! A simulation is deterministic for one version of the code only. Anything that is derived from a second simulation, such
 //! as a message diagram or a repro file, describes the stored run only if the two match.
 
-use std::io::Read;
-use std::path::PathBuf;
-
 use duress_core::history::{Event, jsonl};
 use duress_hunt::{Case, Repro};
 use duress_machine_sim::SimRun;
@@ -13,11 +10,10 @@ use duress_scenario::Scenario;
 use serde::{Deserialize, Serialize};
 
 use super::simulator;
-use crate::{Engine, RunDir, assemble, program};
+use crate::{Engine, Failure, RunDir, assemble, files, program};
 
 /// The file in a simulated run's directory that holds its trace hash.
 pub const FILE: &str = "trace.json";
-const MAX_FILE_BYTES: u64 = 4096;
 
 /// The identity of a simulated run.
 #[derive(Deserialize, Serialize)]
@@ -27,23 +23,13 @@ struct Trace {
     trace_hash: String,
 }
 
-fn path(directory: &RunDir) -> PathBuf {
-    directory.path().join(FILE)
-}
-
 fn hash(run: &SimRun) -> String {
     format!("{:016x}", run.trace_hash)
 }
 
 /// Stores a run's trace hash in its directory.
-pub(super) fn store(run: &SimRun, directory: &RunDir) -> std::io::Result<()> {
-    let trace = Trace { duress: program::version(), trace_hash: hash(run) };
-    std::fs::write(path(directory), serde_json::to_string_pretty(&trace)? + "\n")
-}
-
-fn read(directory: &RunDir) -> Option<Trace> {
-    let file = std::fs::File::open(Some(path(directory)).filter(|path| path.is_file())?).ok()?;
-    serde_json::from_reader(file.take(MAX_FILE_BYTES)).ok()
+pub(super) fn store(run: &SimRun, directory: &RunDir) -> Result<(), Failure> {
+    files::write_json(&directory.path().join(FILE), &Trace { duress: program::version(), trace_hash: hash(run) })
 }
 
 /// The case that `duress run --backend sim` makes of a stored scenario. `None` if this version would refuse to simulate it.
@@ -57,7 +43,8 @@ pub fn case(engine: &Engine, scenario: &Scenario) -> Option<Case> {
 pub fn repeat(engine: &Engine, directory: &RunDir, scenario: &Scenario, stored: &[Event]) -> Option<(Case, SimRun)> {
     let case = case(engine, scenario)?;
     let run = simulator(engine).simulate(&case);
-    let same = read(directory).is_none_or(|trace| trace.trace_hash == hash(&run)) && same_history(&run, stored);
+    let trace: Option<Trace> = files::read_json(&directory.path().join(FILE));
+    let same = trace.is_none_or(|trace| trace.trace_hash == hash(&run)) && same_history(&run, stored);
     same.then_some((case, run))
 }
 

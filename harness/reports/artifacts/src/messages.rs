@@ -14,7 +14,7 @@ use crate::counterexample::window;
 
 /// The interval from shortly before the first invocation in `core` until all those operations complete. Covers the
 /// whole run if `core` is empty.
-pub fn window_around(events: &[Event], core: &[usize]) -> (Time, Time) {
+pub(crate) fn window_around(events: &[Event], core: &[usize]) -> (Time, Time) {
     let end = events.last().map_or(Time(0), |event| event.time);
     let completion_time = |at: &usize| {
         let Some(EventKind::Invoke(invocation)) = events.get(*at).map(|event| &event.kind) else { return end };

@@ -24,7 +24,7 @@ mod tests;
 
 pub use archive::BundleEntry;
 pub use mask::credential_mask;
-pub use open::{BundleContent, is_bundle, open};
+pub use open::{BundleContent, open};
 pub use pack::{Bundle, BundleSource};
 pub use relocate::relocate;
 pub use replay::plan_replay;

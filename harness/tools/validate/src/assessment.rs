@@ -72,7 +72,7 @@ pub fn assess(
     } else {
         (
             model_check::check_small_cluster(&trials.engine, scenario, MODEL_CHECK_BUDGET, trials.jobs),
-            service_levels::measure(trials, scenario, levels, needs)?,
+            service_levels::measure(&trials.engine, trials.jobs, scenario, levels, needs)?,
         )
     };
     let refutations = [

@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
-use duress_checker_api::{Results, Run, Verdict};
+use duress_checker_api::{Class, Results, Run, Tally, Verdict};
 use duress_engine::real::{Batch, BatchEvent, BatchRun, estimate};
 use duress_engine::{Failure, RunDir};
 use duress_report::terminal::headline;
 use duress_scenario::Scenario;
 
 use crate::RunMetrics;
+use crate::sample::{Checked, Undecided};
 use crate::service_levels::{LevelSample, sample_run};
 
 /// The number of histories per job that are in memory at a time.
@@ -55,6 +56,20 @@ impl RealRun {
     /// The verdict and its reason, in one line.
     pub fn summary(&self) -> String {
         self.results.as_ref().map_or_else(|reason| format!("UNKNOWN: {reason}"), headline)
+    }
+
+    /// Pairs the run's measurement, which an unfinished run lacks, with its verdict.
+    pub(crate) fn with<T>(&self, measured: Option<T>) -> Checked<T> {
+        if let Some(measured) = measured.filter(|_| self.verdict() != Verdict::Unknown) {
+            return Ok((measured, self.verdict() == Verdict::Invalid));
+        }
+        let mut tally = Tally::default();
+        match &self.results {
+            Ok(results) => tally.count(Verdict::Unknown, results.class, 1),
+            Err(Failure::Interrupted(_)) => tally.mark_gap(Class::Inconclusive),
+            Err(_) => tally.count(Verdict::Unknown, Some(Class::Infrastructure), 1),
+        }
+        Err(Undecided { tally, reason: self.results.as_ref().map_or_else(Failure::to_string, headline) })
     }
 }
 
@@ -125,5 +140,36 @@ impl RealRunner {
         }
         let unknown = runs.iter().find(|run| run.verdict() == Verdict::Unknown).map(RealRun::summary);
         Failure::Interrupted(format!("too few runs were conclusive. {}", unknown.unwrap_or_default()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use duress_checker_api::Report;
+
+    use super::*;
+    use crate::sample::conclusive;
+
+    #[test]
+    fn real_runs_are_combined_like_those_of_a_hunt() {
+        let run = |sign: char| {
+            let report = |report: Report| Ok(Results::from_reports(vec![report]));
+            let results = match sign {
+                'v' => report(Report::valid("test", "")),
+                'x' => report(Report::invalid("test", "")),
+                '?' => report(Report::unknown("test", Class::Inconclusive, "")),
+                'u' => report(Report::unknown("test", Class::Unavailable, "")),
+                'i' => Err(Failure::Interrupted(String::new())),
+                _ => Err(Failure::Infrastructure(String::new())),
+            };
+            let (name, seed, directory, elapsed, metrics, levels) = Default::default();
+            RealRun { name, seed, directory, results, elapsed, metrics, levels }.with(Some(()))
+        };
+        for (signs, expected) in
+            [("vx?", Ok(2)), ("vvf", Ok(2)), ("vx???", Err(2)), ("vvvu", Err(2)), ("vvvi", Err(2)), ("ff", Err(254))]
+        {
+            let result = conclusive(signs.chars().map(run));
+            assert_eq!(result.map(|runs| runs.len()).map_err(|failure| failure.number()), expected, "{signs}");
+        }
     }
 }

@@ -7,17 +7,17 @@ use duress_engine::simulation::simulator;
 use duress_engine::{Engine, Failure};
 use duress_hunt::{BUDGET, Case, CaseRunner, check_run};
 use duress_machine_sim::{Latency, SimRun};
-use duress_report::terminal::headline;
 use duress_scenario::Scenario;
 use rayon::prelude::*;
 
-use crate::RealRun;
-
 /// A run without a verdict. It measures nothing, whereas a violation is part of the measurement.
 pub(crate) struct Undecided {
-    tally: Tally,
-    reason: String,
+    pub(crate) tally: Tally,
+    pub(crate) reason: String,
 }
+
+/// A run's measurement, and whether the run had a violation.
+pub(crate) type Checked<T> = Result<(T, bool), Undecided>;
 
 /// Simulates a scenario with consecutive seeds.
 #[derive(Clone, Copy)]
@@ -54,13 +54,13 @@ impl Sampler<'_> {
         Ok(pool.install(|| (0..self.runs).into_par_iter().map_init(|| simulator(self.engine), simulate).collect()))
     }
 
-    /// Like [`Sampler::measure`], and pairs each measurement with whether its run had a violation.
+    /// Like [`Sampler::measure`], and checks each run.
     pub(crate) fn check<T: Send>(
         self,
         scenario: &Scenario,
         latency: Option<Duration>,
         measure: &(dyn Fn(&SimRun) -> T + Sync),
-    ) -> Result<Vec<Result<(T, bool), Undecided>>, Failure> {
+    ) -> Result<Vec<Checked<T>>, Failure> {
         let examiner = simulator(self.engine).checkers(scenario);
         self.measure(scenario, latency, &|run| {
             let (check, measured) = (check_run(run, &examiner, &BUDGET), measure(run));
@@ -70,22 +70,6 @@ impl Sampler<'_> {
                 _ => Ok((measured, violated)),
             }
         })
-    }
-}
-
-impl RealRun {
-    /// Pairs the run's measurement, which an unfinished run lacks, with its verdict.
-    pub(crate) fn with<T>(&self, measured: Option<T>) -> Result<(T, bool), Undecided> {
-        if let Some(measured) = measured.filter(|_| self.verdict() != Verdict::Unknown) {
-            return Ok((measured, self.verdict() == Verdict::Invalid));
-        }
-        let mut tally = Tally::default();
-        match &self.results {
-            Ok(results) => tally.count(Verdict::Unknown, results.class, 1),
-            Err(Failure::Interrupted(_)) => tally.mark_gap(Class::Inconclusive),
-            Err(_) => tally.count(Verdict::Unknown, Some(Class::Infrastructure), 1),
-        }
-        Err(Undecided { tally, reason: self.results.as_ref().map_or_else(Failure::to_string, headline) })
     }
 }
 
@@ -107,34 +91,4 @@ pub(crate) fn conclusive<T>(runs: impl IntoIterator<Item = Result<T, Undecided>>
     let message = format!("{doubt}. {}", first_reason.unwrap_or_default());
     let is_broken = conclusion.class == Some(Class::Infrastructure);
     Err(if is_broken { Failure::Infrastructure(message) } else { Failure::Interrupted(message) })
-}
-
-#[cfg(test)]
-mod tests {
-    use duress_checker_api::{Report, Results};
-
-    use super::*;
-
-    #[test]
-    fn real_runs_are_combined_like_those_of_a_hunt() {
-        let run = |sign: char| {
-            let report = |report: Report| Ok(Results::from_reports(vec![report]));
-            let results = match sign {
-                'v' => report(Report::valid("test", "")),
-                'x' => report(Report::invalid("test", "")),
-                '?' => report(Report::unknown("test", Class::Inconclusive, "")),
-                'u' => report(Report::unknown("test", Class::Unavailable, "")),
-                'i' => Err(Failure::Interrupted(String::new())),
-                _ => Err(Failure::Infrastructure(String::new())),
-            };
-            let (name, seed, directory, elapsed, metrics, levels) = Default::default();
-            RealRun { name, seed, directory, results, elapsed, metrics, levels }.with(Some(()))
-        };
-        for (signs, expected) in
-            [("vx?", Ok(2)), ("vvf", Ok(2)), ("vx???", Err(2)), ("vvvu", Err(2)), ("vvvi", Err(2)), ("ff", Err(254))]
-        {
-            let result = conclusive(signs.chars().map(run));
-            assert_eq!(result.map(|runs| runs.len()).map_err(|failure| failure.number()), expected, "{signs}");
-        }
-    }
 }

@@ -6,12 +6,11 @@ use std::time::Duration;
 
 use duress_checker_api::{Checker, Run, Settings, text};
 use duress_core::history::Outcome;
-use duress_engine::Failure;
+use duress_engine::{Engine, Failure};
 use duress_health::stats::Stats;
 use duress_machine_sim::SimRun;
 use duress_scenario::Scenario;
 
-use crate::TrialRunner;
 use crate::sample::Sampler;
 
 /// A service-level objective, parsed from text such as `availability >= 99.9%`, `p99 < 300ms` or `recovery < 5s`.
@@ -107,7 +106,8 @@ pub(crate) struct LevelSample {
 /// Measures service levels. `needs` are the availabilities of the target's dependencies; the target is available only
 /// while all of them are.
 pub(crate) fn measure(
-    trials: &TrialRunner,
+    engine: &Engine,
+    jobs: Option<usize>,
     scenario: &Scenario,
     levels: &[ServiceLevelObjective],
     needs: &[f64],
@@ -116,7 +116,7 @@ pub(crate) fn measure(
         return Ok(Vec::new());
     }
     let sample = |run: &SimRun| Run::new(&run.events, false).map(|run| sample_run(&run)).unwrap_or_default();
-    let samples = Sampler { engine: &trials.engine, runs: RUNS, jobs: trials.jobs }.measure(scenario, None, &sample)?;
+    let samples = Sampler { engine, runs: RUNS, jobs }.measure(scenario, None, &sample)?;
     Ok(levels.iter().map(|level| level.evaluate(&samples, needs)).collect())
 }
 
