@@ -7,7 +7,7 @@ use std::process::Command;
 use duress_testkit::requires;
 use serde_json::Value;
 
-use crate::support::{BINARY, Workspace, finish, printed, root};
+use crate::support::{Workspace, binary_path, finish, printed, root};
 
 /// Creates a release whose binary wraps the real one, and a `cargo` that logs its arguments and installs that wrapper.
 const SETUP: &str = r#"
@@ -55,7 +55,10 @@ impl Job {
         let mut command = Command::new("bash");
         command.args(["-eo", "pipefail", "-c", script]).current_dir(self.here.path("")).env_clear();
         command.env("PATH", format!("{}:{}", self.here.path("tools").display(), std::env::var("PATH").unwrap()));
-        command.env("ROOT", root()).env("BINARY", BINARY).env("RELEASE", format!("releases/download/v{version}"));
+        command
+            .env("ROOT", root())
+            .env("BINARY", binary_path())
+            .env("RELEASE", format!("releases/download/v{version}"));
         command.envs([("FROM_SOURCE", "false"), ("SHARD", "1/1"), ("RUNS_DIR", "."), ("DURESS_VERSION", version)]);
         for (name, value) in [("REPOSITORY", &*self.url), ("SUITE", "suite.yaml"), ("TIME_LIMIT", "5m")] {
             command.env(name, value).env(format!("DURESS_{name}"), value);

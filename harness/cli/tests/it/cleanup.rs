@@ -2,7 +2,7 @@
 
 use std::os::unix::process::CommandExt;
 use std::path::Path;
-use std::process::{Child, Command, Output, Stdio};
+use std::process::{Command, Stdio};
 
 use duress_local::{CONTROLLER_VARIABLE, ProcessIdentity};
 use duress_testkit::requires;
@@ -10,7 +10,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::json;
 
-use crate::support::{binary, finish, printed, wait_until};
+use crate::support::{Running, binary, finish, printed, start, transcript, wait_until};
 
 /// Runs the calling test again in a new PID namespace, and executes `body` there.
 ///
@@ -30,22 +30,6 @@ fn in_pid_namespace<F: FnOnce()>(body: F) {
     assert!(output.status.success() && printed(&output).contains(" 1 passed"), "{}", printed(&output));
 }
 
-/// A process that is killed at the end.
-struct Killed(Child);
-
-impl Drop for Killed {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
-
-impl Killed {
-    fn pid(&self) -> String {
-        self.0.id().to_string()
-    }
-}
-
 /// A command with a private undo journal and no container engine.
 fn with_journal(args: &[&str], journal: &Path) -> Command {
     let mut command = binary();
@@ -54,20 +38,19 @@ fn with_journal(args: &[&str], journal: &Path) -> Command {
 }
 
 fn run_command(args: &[&str], journal: &Path) -> (Option<i32>, String) {
-    let Output { status, stdout, stderr } = with_journal(args, journal).output().unwrap();
-    (status.code(), String::from_utf8_lossy(&stdout).into_owned() + &String::from_utf8_lossy(&stderr))
+    transcript(with_journal(args, journal))
 }
 
-fn sleeper(mark: Option<&str>) -> Killed {
+fn sleeper(mark: Option<&str>) -> Running {
     let mut command = Command::new("sleep");
     command.arg("60").env_remove(CONTROLLER_VARIABLE).process_group(0);
     if let Some(mark) = mark {
         command.env(CONTROLLER_VARIABLE, mark);
     }
-    Killed(command.spawn().unwrap())
+    start(&mut command)
 }
 
-fn skewed(process: &Killed, journal: &Path) -> bool {
+fn skewed(process: &Running, journal: &Path) -> bool {
     let (_, text) = run_command(&["clock", &process.pid(), "--json"], journal);
     text.contains("\"replaced\":true")
 }
@@ -79,9 +62,9 @@ fn a_skew_whose_holders_are_both_killed_is_undone() {
         let journal = tempfile::tempdir().unwrap();
         let journal = journal.path();
         let (victim, other) = (sleeper(None), sleeper(None));
-        let hold = |process: &Killed| {
+        let hold = |process: &Running| {
             let mut command = with_journal(&["clock", &process.pid(), "--jump", "1h", "--for", "60s"], journal);
-            Killed(command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap())
+            start(command.stdout(Stdio::null()).stderr(Stdio::null()))
         };
         let (doomed, healthy) = (hold(&victim), hold(&other));
         for process in [&victim, &other] {
@@ -97,7 +80,7 @@ fn a_skew_whose_holders_are_both_killed_is_undone() {
             both.iter().for_each(|pid| kill(*pid, signal).unwrap());
         }
         drop(doomed);
-        wait_until("the keeper is gone", || {
+        wait_until("the watchdog is gone", || {
             std::fs::read_to_string(format!("/proc/{}/stat", both[0])).is_ok_and(|stat| stat.contains(") Z"))
                 || kill(both[0], None).is_err()
         });

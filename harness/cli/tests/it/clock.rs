@@ -7,32 +7,16 @@ use duress_testkit::requires;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
-use crate::support::{duress, wait_until};
+use crate::support::{Running, Workspace, duress, start, wait_until};
 
-/// A process with clocks; killed at the end.
-struct Sleeper(Child);
-
-impl Sleeper {
-    fn start() -> Sleeper {
-        Sleeper(Command::new("sleep").arg("60").spawn().expect("sleep"))
-    }
-
-    fn pid(&self) -> String {
-        self.0.id().to_string()
-    }
-
-    fn skewed(&self) -> bool {
-        let output = finished(&["clock", &self.pid(), "--json"]);
-        let state: serde_json::Value = serde_json::from_slice(&output.stdout).expect("JSON");
-        state["replaced"].as_bool().expect("read the patch state")
-    }
+fn sleeper() -> Running {
+    start(Command::new("sleep").arg("60"))
 }
 
-impl Drop for Sleeper {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
+fn skewed(process: &Running) -> bool {
+    let output = finished(&["clock", &process.pid(), "--json"]);
+    let state: serde_json::Value = serde_json::from_slice(&output.stdout).expect("JSON");
+    state["replaced"].as_bool().expect("read the patch state")
 }
 
 fn finished(args: &[&str]) -> Output {
@@ -40,10 +24,10 @@ fn finished(args: &[&str]) -> Output {
 }
 
 /// Starts a one-minute skew and waits until it is active. Returns the command's process and its watchdog.
-fn held(sleeper: &Sleeper) -> (Child, Pid) {
+fn held(sleeper: &Running) -> (Child, Pid) {
     let mut holding = duress(&["clock", &sleeper.pid(), "--jump", "1h", "--for", "60s"]);
     let holding = holding.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("duress clock");
-    wait_until("the clock is skewed", || sleeper.skewed());
+    wait_until("the clock is skewed", || skewed(sleeper));
     let children = format!("/proc/{0}/task/{0}/children", holding.id());
     let watchdog = std::fs::read_to_string(children).expect("list the child processes");
     (holding, Pid::from_raw(watchdog.trim().parse().expect("one child")))
@@ -52,13 +36,13 @@ fn held(sleeper: &Sleeper) -> (Child, Pid) {
 #[requires("ptrace")]
 #[test]
 fn a_skew_ends_with_its_time() {
-    let sleeper = Sleeper::start();
+    let sleeper = sleeper();
     let output = finished(&["clock", &sleeper.pid(), "--jump=-1h", "--for", "50ms"]);
     assert!(output.status.success(), "{output:?}");
     let text = String::from_utf8_lossy(&output.stdout);
     assert_eq!(String::from_utf8_lossy(&output.stderr).matches("timed waits may hang").count(), 1, "{output:?}");
     assert!(text.contains("-3600000.0") && text.ends_with("true time\n"), "{text}");
-    assert!(!sleeper.skewed());
+    assert_eq!(Workspace::new().json(&format!("clock {}", sleeper.pid()), 0)["replaced"], false);
 }
 
 #[requires("ptrace")]
@@ -67,10 +51,10 @@ fn a_child_that_is_forked_during_a_skew_has_it_once_and_is_reset() {
     // After the first line of input, a forked subshell prints its process id and waits for more.
     let mut shell = Command::new("sh");
     shell.args(["-c", "read _; (read pid _ </proc/self/stat; echo $pid; read _); :"]);
-    let mut parent = Sleeper(shell.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("sh"));
+    let mut parent = Running(shell.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("sh"));
     let mut holder = duress(&["clock", &parent.pid(), "--tree", "--jump", "1h", "--for", "60s"]);
-    let holder = Sleeper(holder.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("duress clock"));
-    wait_until("the parent is skewed", || parent.skewed());
+    let holder = Running(holder.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("duress clock"));
+    wait_until("the parent is skewed", || skewed(&parent));
     writeln!(parent.0.stdin.as_mut().expect("stdin")).expect("the shell reads");
     let mut child = String::new();
     BufReader::new(parent.0.stdout.as_mut().expect("stdout")).read_line(&mut child).expect("a process id");
@@ -87,21 +71,21 @@ fn a_child_that_is_forked_during_a_skew_has_it_once_and_is_reset() {
 #[requires("ptrace")]
 #[test]
 fn a_skew_ends_when_its_controller_is_killed() {
-    let sleeper = Sleeper::start();
+    let sleeper = sleeper();
     let (mut holding, watchdog) = held(&sleeper);
     holding.kill().expect("SIGKILL");
     holding.wait().expect("the process exits");
-    wait_until("the clock is true again", || !sleeper.skewed());
+    wait_until("the clock is true again", || !skewed(&sleeper));
     wait_until("the watchdog exits", || kill(watchdog, None).is_err());
 }
 
 #[requires("ptrace")]
 #[test]
 fn a_skew_ends_when_its_watchdog_is_killed() {
-    let sleeper = Sleeper::start();
+    let sleeper = sleeper();
     let (mut holding, watchdog) = held(&sleeper);
     kill(watchdog, Signal::SIGKILL).expect("SIGKILL");
     let status = holding.wait().expect("the process exits");
     assert_eq!(status.code(), Some(254));
-    assert!(!sleeper.skewed());
+    assert!(!skewed(&sleeper));
 }

@@ -17,8 +17,8 @@ fn reports_checks_as_text_and_json() {
     assert_eq!(output.status.code(), Some(if found["ok"] == true { 0 } else { 254 }), "{found}");
     let checks = found["checks"].as_array().unwrap();
     for what in ["namespaces", "PACKET_VNET_HDR", "veth", "FUSE", "clock patching", "tshark"] {
-        let about = |check: &&serde_json::Value| check["name"].as_str().unwrap().contains(what);
-        assert!(found["ok"] == false || checks.iter().any(|check| about(&check)), "no check of {what} in {found}");
+        let matches = |check: &serde_json::Value| check["name"].as_str().unwrap().contains(what);
+        assert!(found["ok"] == false || checks.iter().any(matches), "no check of {what} in {found}");
     }
     for check in checks.iter().filter(|check| check["state"] != "ok") {
         assert!(

@@ -33,7 +33,44 @@ fn quorums_of_one_read_stale_values() {
 
 #[test]
 fn reads_go_backwards_without_write_back() {
-    simulated("examples/quorum-no-write-back.yaml").invalid("linearizable");
+    simulated("examples/quorum-no-write-back.yaml --duration 3s --set faults.0.duration=2s").invalid("linearizable");
+}
+
+#[test]
+fn paxos_and_overlapping_quorums_are_linearizable() {
+    for example in ["paxos-partitions", "paxos-crashes", "paxos-rough-network", "quorum-r2w2"] {
+        simulated(&format!("examples/{example}.yaml --rate 100")).valid("linearizable");
+    }
+}
+
+/// Reads are stale, but each client stays on one node and therefore sees its own writes.
+#[test]
+fn a_run_uses_the_checkers_that_are_named() {
+    simulated("examples/quorum-r1w1.yaml --checkers session,staleness --rate 300")
+        .valid("session")
+        .and("staleness", "valid")
+        .and("faults-proven", "valid")
+        .and("stats", "valid");
+}
+
+#[test]
+fn only_failover_by_timeout_causes_a_split_brain() {
+    simulated("examples/atc-split-brain.yaml").invalid("split-brain");
+    for failover in ["fenced", "oracle", "vote"] {
+        simulated("examples/atc-split-brain.yaml").set(&format!("target.failover={failover}")).valid("split-brain");
+    }
+}
+
+#[test]
+fn a_paused_holder_writes_past_its_lease_unless_it_is_fenced() {
+    simulated("examples/lock-pause.yaml").invalid("mutual-exclusion");
+    simulated("examples/lock-pause.yaml").set("workload.fencing=true").valid("mutual-exclusion");
+}
+
+#[test]
+fn only_ignored_syncs_lose_acknowledged_writes() {
+    simulated("examples/power-loss.yaml --rate 300").valid("linearizable");
+    simulated("examples/sync-lies.yaml --rate 300").invalid("linearizable");
 }
 
 #[test]
@@ -62,6 +99,7 @@ fn a_quorum_that_is_healed_first_serves_alone() {
 #[test]
 fn paxos_passes_every_workload() {
     for (workload, checker) in [
+        ("set", "set-replicas"),
         ("counter", "counter"),
         ("queue", "queue"),
         ("append-log", "append-log"),
@@ -70,9 +108,10 @@ fn paxos_passes_every_workload() {
         ("unique-ids", "unique-ids"),
         ("multi-register", "multi-register"),
     ] {
-        simulated(&format!("--workload {workload} --faults partition,crash,pause --duration 5s --nodes 3"))
+        simulated(&format!("--workload {workload} --faults partition,crash,pause --duration 5s --nodes 3 --rate 200"))
             .valid(checker);
     }
+    simulated("--workload lock --faults partition,crash,pause --duration 5s --nodes 3").valid("mutual-exclusion");
 }
 
 #[test]
@@ -122,7 +161,7 @@ fn synod_needs_durable_acceptors() {
 
 #[test]
 fn ben_or_needs_a_coin() {
-    simulated("examples/ben-or.yaml").valid("consensus");
+    simulated("examples/ben-or.yaml --rate 100").valid("consensus");
     simulated("examples/ben-or.yaml").set("target.coin=false").invalid("service-level");
 }
 
@@ -134,13 +173,16 @@ fn proposers_duel_without_backoff() {
 
 #[test]
 fn pbft_tolerates_one_traitor_of_four_but_not_two() {
-    simulated("examples/pbft.yaml").valid("consensus");
-    simulated("examples/pbft.yaml").set("target.traitors=2").invalid("consensus").prints("Conflicting decisions");
+    simulated("examples/pbft.yaml --rate 100").valid("consensus");
+    simulated("examples/pbft.yaml --rate 100")
+        .set("target.traitors=2")
+        .invalid("consensus")
+        .prints("Conflicting decisions");
 }
 
 #[test]
 fn a_short_timeout_suspects_live_nodes() {
-    simulated("examples/detector.yaml").valid("detection");
+    simulated("examples/detector.yaml").valid("detection").prints("3 failures were detected");
     simulated("examples/detector.yaml")
         .set("target.timeout=300ms")
         .invalid("detection")
@@ -149,14 +191,53 @@ fn a_short_timeout_suspects_live_nodes() {
 
 #[test]
 fn at_most_once_calls_need_a_durable_reply_cache() {
-    simulated("examples/calls.yaml").valid("counter");
-    simulated("examples/calls.yaml").set("target.deduplication=memory").invalid("counter");
+    simulated("examples/calls.yaml --rate 300").valid("counter");
+    simulated("examples/calls.yaml --rate 300").set("target.deduplication=memory").invalid("counter");
 }
 
 #[test]
 fn a_ring_needs_fencing_under_pauses() {
     simulated("examples/ring-pause.yaml").invalid("mutual-exclusion");
     simulated("examples/ring-pause.yaml").set("workload.fencing=true").valid("mutual-exclusion");
+}
+
+#[test]
+fn ricart_agrawala_is_mutually_exclusive() {
+    simulated("examples/ricart-agrawala.yaml").valid("mutual-exclusion");
+}
+
+#[test]
+fn commit_protocols_are_atomic() {
+    for example in ["commit-in-doubt", "commit-three-phases", "paxos-commit"] {
+        simulated(&format!("examples/{example}.yaml --rate 100")).valid("bank-bounds");
+    }
+}
+
+#[test]
+fn an_adversary_stalls_ben_or_only_without_a_coin() {
+    simulated("examples/adversary.yaml --rate 100").valid("consensus");
+    simulated("examples/adversary.yaml").set("target.coin=false").invalid("service-level");
+}
+
+#[test]
+fn pbft_tolerates_a_byzantine_fault() {
+    simulated("examples/liar.yaml --rate 100").valid("consensus").prints("2 faults verified");
+}
+
+#[test]
+fn two_generals_disagree_only_when_messages_are_lost() {
+    simulated("examples/two-generals.yaml --rate 300")
+        .invalid("consensus")
+        .prints("Conflicting decisions")
+        .prints("The target assumes that no message is lost");
+    simulated("examples/two-generals.yaml --rate 100 --faults none").valid("consensus");
+}
+
+#[test]
+fn three_generals_tolerate_a_traitor_only_with_signatures() {
+    simulated("examples/generals.yaml").valid("consensus");
+    simulated("examples/generals.yaml --nodes 3").invalid("consensus").prints("Conflicting decisions");
+    simulated("examples/generals.yaml --nodes 3").set("target.signed=true").valid("consensus");
 }
 
 #[test]

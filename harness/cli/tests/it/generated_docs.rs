@@ -114,7 +114,7 @@ fn charts_of_systems_are_drawn_by_the_program() {
         let alone = ["--set", "clients=1", "--set", "workload.concurrency=1", "--set", "faults=none"];
         let run =
             ["run", "--target", target, "--workload", workload, "--backend", "sim", "--seed", "1", "--duration", "2s"];
-        duress(&[&run[..], &alone].concat());
+        duress(&[&run[..], &alone, &["--no-report"]].concat());
         let fresh = duress(&["diagram", &format!("duress-runs/{target}-{workload}/latest")]);
         let file = root.join(format!("docs/charts/{target}.svg"));
         let written = std::fs::read_to_string(&file).unwrap_or_default();
@@ -135,7 +135,8 @@ fn the_table_of_suspicions_is_measured() {
     {
         let out = tempfile::tempdir().unwrap();
         let output = binary()
-            .args(["run", "examples/detector.yaml", "--backend", "sim", "--seed", "1", "--json", "--runs-dir"])
+            .args(["run", "examples/detector.yaml", "--backend", "sim", "--seed", "1", "--no-report", "--json"])
+            .arg("--runs-dir")
             .arg(out.path())
             .args(["--set", &format!("target.timeout={timeout}"), "--set", &format!("target.adaptive={adaptive}")])
             .current_dir(root())
@@ -143,11 +144,11 @@ fn the_table_of_suspicions_is_measured() {
             .unwrap();
         let text: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
         let reports = text["results"]["reports"].as_array().unwrap();
-        let figures = &reports.iter().find(|report| report["checker"] == "detection").unwrap()["figures"];
-        let figure = |name: &str| figures[name].as_f64().unwrap();
-        assert_eq!((figure("detections"), figure("misses")), (3.0, 0.0), "{timeout}: {figures}");
+        let metrics = &reports.iter().find(|report| report["checker"] == "detection").unwrap()["figures"];
+        let metric = |name: &str| metrics[name].as_f64().unwrap();
+        assert_eq!((metric("detections"), metric("misses")), (3.0, 0.0), "{timeout}: {metrics}");
         let adaptive = if adaptive { ", `adaptive`" } else { "" };
-        table += &format!("| {timeout}{adaptive} | {:.0} ms | {} |\n", figure("detection-ms"), figure("mistakes"));
+        table += &format!("| {timeout}{adaptive} | {:.0} ms | {} |\n", metric("detection-ms"), metric("mistakes"));
     }
     let file = root().join("docs/targets.md");
     let written = std::fs::read_to_string(&file).unwrap();

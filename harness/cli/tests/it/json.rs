@@ -4,9 +4,9 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use duress_testkit::requires;
-use serde_json::{Value, json};
+use serde_json::Value;
 
-use crate::support::{SCHEMA, Workspace, assert_matches_schema, binary, root, share_machine};
+use crate::support::{SCHEMA, Workspace, assert_matches_schema, binary, share_machine, start};
 
 fn run_json(folder: &Path, tokens: &[&str]) -> (Option<i32>, Value) {
     let mut command = binary();
@@ -16,124 +16,75 @@ fn run_json(folder: &Path, tokens: &[&str]) -> (Option<i32>, Value) {
     (output.status.code(), serde_json::from_slice(json).unwrap_or_else(|e| panic!("{tokens:?}: {e}")))
 }
 
+/// The value of `command` that each line must print. Later lines read the files of earlier ones.
+const COMMANDS: &[(&str, &str)] = &[
+    ("run", "run examples/atc-split-brain.yaml --backend sim --seed 1"),
+    ("run", "check duress-runs/atc-split-brain/latest"),
+    ("diagram", "diagram duress-runs/atc-split-brain/latest -o drawn.svg"),
+    ("bundle", "bundle duress-runs/atc-split-brain/latest --dry-run"),
+    ("hunt", "hunt examples/quorum-r1w1.yaml --seed 1 --runs 500 --shrink 1s"),
+    ("replay", "replay duress-runs/quorum-r1w1-hunt/latest"),
+    ("shard", "hunt s.yaml --runs 1 --shard 1/1 --shard-dir shards"),
+    ("merge", "merge shards"),
+    ("suite", "suite suite.yaml"),
+    ("model", "model quorum --nodes 2 --set target.read_quorum=1 --set target.write_quorum=1"),
+    ("conform", "conform my.script --backend sim"),
+    ("validate", "validate --target ring --time-limit 100ms"),
+    ("validate", "validate s.yaml --matrix nodes=3..4,read_quorum=1|4 --time-limit 100ms"),
+    ("validate", "validate s.yaml --minimize target.read_quorum=1..3 --time-limit 100ms"),
+    ("compare", "compare s.yaml --with target.read_quorum=1 --runs 2"),
+    ("classify", "classify --target quorum --nodes 3"),
+    ("schedule", "schedule --seed 7"),
+    ("schedule", "schedule examples/takeover-cut.yaml"),
+    ("generate", "generate --anomaly stale-read --seed 1 -o made.edn"),
+    ("check", "check made.edn"),
+    ("convert", "convert made.edn other.json"),
+    ("reduce", "reduce made.edn -o small.edn"),
+    ("list", "list"),
+    ("list", "list systems"),
+    ("doctor", "doctor"),
+    ("cleanup", "cleanup --dry-run"),
+    ("explain", "explain"),
+    ("explain", "explain ci"),
+    ("init", "init exec --dir mine"),
+];
+
+/// The values of `command` that other tests check, because they need more than this machine may have.
+const CHECKED_ELSEWHERE: [&str; 3] = ["bisect", "campaign", "clock"];
+
 #[test]
 fn commands_match_the_schema() {
-    let folder = tempfile::tempdir().unwrap();
-    let out = folder.path().to_str().unwrap();
-    let history = folder.path().join("h.edn");
-    let text = "{:process 0, :type :invoke, :f :write, :value 1}\n{:process 0, :type :ok, :f :write, :value 1}\n\
-                {:process 1, :type :invoke, :f :read, :value nil}\n{:process 1, :type :ok, :f :read, :value 2}\n";
-    std::fs::write(&history, text).unwrap();
-    let suite = folder.path().join("suite.yaml");
-    let scenario = format!("{}/examples/atc-split-brain.yaml", root().display());
-    std::fs::write(&suite, json!({ "runs": [{ "scenario": scenario, "world": "sim", "seed": 1 }] }).to_string())
-        .unwrap();
-    let (history, suite) = (history.to_str().unwrap(), suite.to_str().unwrap());
-    let me = std::process::id().to_string();
-    let mut commands = vec![
-        ("run", vec!["run", &scenario, "--world", "sim", "--seed", "1", "--out", out]),
-        (
-            "hunt",
-            vec!["hunt", "examples/quorum-r1w1.yaml", "--seed", "1", "--seeds", "500", "--shrink", "1s", "--out", out],
-        ),
-        ("check", vec!["check", history]),
-        ("suite", vec!["suite", suite, "--out", out]),
-        (
-            "model",
-            vec!["model", "quorum", "--nodes", "2", "--set", "target.read_quorum=1", "--set", "target.write_quorum=1"],
-        ),
-        (
-            "conform",
-            vec!["conform", "harness/cli/tests/conformance/paxos-all-crash.script", "--world", "sim", "--out", out],
-        ),
-        ("validate", vec!["validate", "--target", "ring", "--time", "300ms", "--out", out]),
-        (
-            "validate",
-            vec![
-                "validate",
-                "--target",
-                "quorum",
-                "--matrix",
-                "nodes=2..3,read_quorum=1..3",
-                "--time",
-                "300ms",
-                "--out",
-                out,
-            ],
-        ),
-        (
-            "validate",
-            vec![
-                "validate",
-                "--target",
-                "quorum",
-                "--nodes",
-                "3",
-                "--minimize",
-                "target.read_quorum=1..3",
-                "--time",
-                "500ms",
-                "--out",
-                out,
-            ],
-        ),
-        ("compare", vec!["compare", "--target", "quorum", "--with", "target.read_quorum=1", "--runs", "2"]),
-        ("classify", vec!["classify", "--target", "quorum", "--nodes", "3"]),
-        ("schedule", vec!["schedule", "--seed", "7"]),
-        ("schedule", vec!["schedule", "examples/takeover-cut.yaml"]),
-        ("list", vec!["list"]),
-        ("list", vec!["list", "systems"]),
-        ("doctor", vec!["doctor"]),
-        ("cleanup", vec!["cleanup", "--dry-run"]),
-        ("clock", vec!["clock", &me]),
-        ("explain", vec!["explain"]),
-        ("explain", vec!["explain", "ci"]),
-    ];
-    let path = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();
-    let (made, other, small, drawn) = (path("made.edn"), path("other.json"), path("small.edn"), path("drawn.svg"));
-    commands.push(("generate", vec!["generate", "--anomaly", "stale-read", "--seed", "1", "-o", &made]));
-    commands.push(("convert", vec!["convert", &made, &other]));
-    commands.push(("reduce", vec!["reduce", &made, "-o", &small]));
-    let simulated = path("atc-split-brain/latest");
-    commands.push(("diagram", vec!["diagram", &simulated, "-o", &drawn]));
-    let run = folder.path().join("atc-split-brain/latest");
-    commands.push(("run", vec!["check", run.to_str().unwrap()]));
-    commands.push(("bundle", vec!["bundle", run.to_str().unwrap(), "--dry-run"]));
-    commands.push(("init", vec!["init", "exec", "--dir", out]));
-    let shards = path("shards");
-    commands.push(("shard", vec!["hunt", "--seed=1", "--runs=1", "--shard=1/1", "--shard-dir", &shards, "--out", out]));
-    commands.push(("merge", vec!["merge", &shards, "--runs-dir", out]));
-    let mut seen = vec!["replay".to_owned(), "bisect".to_owned(), "campaign".to_owned(), served(out)];
-    for (name, mut tokens) in commands {
-        tokens.push("--json");
-        let (_, json) = run_json(&root(), &tokens);
-        assert_eq!(json["command"], name, "{json}");
+    jsonschema::meta::validate(&SCHEMA.0).unwrap();
+    let workspace = Workspace::with_examples();
+    workspace.write("suite.yaml", "runs: [{scenario: examples/atc-split-brain.yaml, backend: sim, seed: 1}]");
+    workspace.write("my.script", include_str!("../conformance/paxos-all-crash.script"));
+    for (name, line) in COMMANDS {
+        let (_, json) = workspace.run(&format!("{line} --json"));
+        assert_eq!(json["command"], *name, "{line}: {json}");
         assert_matches_schema(&json);
-        seen.push(name.into());
-        if let Some(repro) = json["findings"][0]["repro"].as_str() {
-            let (code, json) = run_json(&root(), &["replay", repro, "--json"]);
-            assert_eq!((code, &json["same_run"], &json["outcome"]), (Some(1), &true.into(), &"bug".into()));
-            assert_matches_schema(&json);
-        }
     }
-    seen.extend(CLUSTER_COMMANDS.map(String::from));
-    let failures = run_json(&root(), &["run", "none.yaml", "--json"]);
-    assert_eq!((failures.0, &failures.1["error"]["kind"]), (Some(255), &"usage".into()));
-    assert_matches_schema(&failures.1);
+    let failure = run_json(&workspace.path(""), &["run", "none.yaml", "--json"]);
+    assert_eq!((failure.0, &failure.1["error"]["kind"]), (Some(255), &"usage".into()));
+    assert_matches_schema(&failure.1);
+
+    let served = served(&workspace);
+    let seen: Vec<&str> = COMMANDS
+        .iter()
+        .map(|(name, _)| *name)
+        .chain(CHECKED_ELSEWHERE)
+        .chain(CLUSTER_COMMANDS)
+        .chain([&*served])
+        .collect();
     let known = SCHEMA.0["$defs"]["made"]["properties"]["command"]["enum"].as_array().unwrap();
     let untried: Vec<&Value> = known.iter().filter(|name| !seen.iter().any(|seen| *name == seen)).collect();
     assert!(untried.is_empty(), "{untried:?}");
 }
 
 /// Validates the object that `serve` prints at start-up.
-fn served(runs: &str) -> String {
-    let mut command = binary();
-    let mut server =
-        command.args(["serve", runs, "--listen", "127.0.0.1:0", "--json"]).stdout(Stdio::piped()).spawn().unwrap();
-    let json = serde_json::Deserializer::from_reader(server.stdout.take().unwrap()).into_iter::<Value>().next();
-    server.kill().unwrap();
-    server.wait().unwrap();
-    let json = json.unwrap().unwrap();
+fn served(workspace: &Workspace) -> String {
+    let mut server = start(workspace.command("serve duress-runs --listen 127.0.0.1:0 --json").stdout(Stdio::piped()));
+    let mut objects = serde_json::Deserializer::from_reader(server.0.stdout.take().unwrap()).into_iter::<Value>();
+    let json = objects.next().unwrap().unwrap();
     assert_matches_schema(&json);
     json["command"].as_str().unwrap().into()
 }

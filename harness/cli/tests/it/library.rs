@@ -5,7 +5,7 @@ use std::time::Duration;
 use duress::{CheckOptions, Error, HuntOptions, RunOptions, ScenarioBuilder, Verdict};
 use duress_bundled::TARGETS;
 
-use crate::support::{BINARY, Workspace};
+use crate::support::{Workspace, binary_path};
 
 fn scenario() -> ScenarioBuilder {
     duress::scenario(TARGETS)
@@ -19,28 +19,30 @@ fn scenario() -> ScenarioBuilder {
 #[duress_testkit::requires("userns")]
 #[test]
 fn a_real_run_is_stored_only_on_request() {
-    let run = duress::run(&scenario(), &RunOptions::new(BINARY)).unwrap();
+    let run = duress::run(&scenario(), &RunOptions::new(binary_path())).unwrap();
     assert_eq!((run.verdict, &run.directory), (Verdict::Valid, &None), "{run}");
 
     let out = tempfile::tempdir().unwrap();
-    let run =
-        duress::run(&scenario(), &RunOptions { out: Some(out.path().into()), ..RunOptions::new(BINARY) }).unwrap();
+    let run = duress::run(&scenario(), &RunOptions { out: Some(out.path().into()), ..RunOptions::new(binary_path()) })
+        .unwrap();
     let checked = duress::check_run(TARGETS, run.directory.unwrap(), &CheckOptions::default()).unwrap();
     assert_eq!(checked.verdict, Verdict::Valid, "{checked}");
 }
 
 #[test]
 fn an_unknown_backend_is_a_usage_error() {
-    let result = duress::run(&scenario(), &RunOptions { backend: Some("typo".into()), ..RunOptions::new(BINARY) });
+    let result =
+        duress::run(&scenario(), &RunOptions { backend: Some("typo".into()), ..RunOptions::new(binary_path()) });
     assert!(matches!(&result, Err(Error::Usage(message)) if message.contains("typo")), "{result:?}");
 }
 
-#[duress_testkit::requires("userns", "redis-server")]
+#[duress_testkit::requires("x86_64", "userns", "redis-server")]
 #[test]
 fn a_program_is_hunted_replayed_and_bundled() {
     let workspace = Workspace::new();
     let scenario = duress::scenario(duress_process::TARGETS).yaml(VOLATILE_REDIS);
-    let run = RunOptions { backend: Some("sim".into()), out: Some(workspace.path("runs")), ..RunOptions::new(BINARY) };
+    let run =
+        RunOptions { backend: Some("sim".into()), out: Some(workspace.path("runs")), ..RunOptions::new(binary_path()) };
     let hunt =
         duress::hunt_processes(&scenario, &HuntOptions { shrink: Duration::ZERO, ..HuntOptions::seeds(1) }, &run)
             .unwrap();

@@ -9,7 +9,7 @@ use std::process::{Command, Output, Stdio};
 
 use serde_json::Value;
 
-use crate::support::{BINARY, duress, finish, root};
+use crate::support::{binary_path, duress, finish, root};
 
 fn lossy_text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
@@ -43,8 +43,8 @@ fn reports_write_errors() {
     let out = folder.path().to_str().unwrap();
     for args in [
         &["list"][..],
-        &["run", "--backend", "sim", "--seed", "1", "--json", "--runs-dir", out],
-        &["run", "--backend", "sim", "--seed", "1", "--runs-dir", out],
+        &["run", "--backend", "sim", "--duration", "1s", "--seed", "1", "--json", "--runs-dir", out],
+        &["run", "--backend", "sim", "--duration", "1s", "--seed", "1", "--runs-dir", out],
     ] {
         let output = to_full_disk(args);
         let text = lossy_text(&output.stderr);
@@ -61,8 +61,8 @@ fn json_names_the_command_and_version() {
         (&["list", "--json"][..], false),
         (&["cleanup", "--dry-run", "--json"], false),
         (&["schedule", "--seed", "7", "--json"], true),
-        (&["run", "--backend", "sim", "--seed", "7", "--json", "--runs-dir", out], true),
-        (&["hunt", "--seed", "7", "--runs", "5", "--json", "--runs-dir", out], true),
+        (&["run", "--backend", "sim", "--duration", "1s", "--seed", "7", "--json", "--runs-dir", out], true),
+        (&["hunt", "--duration", "1s", "--seed", "7", "--runs", "5", "--json", "--runs-dir", out], true),
         (&["check", "examples/../checkers/tests/none.edn", "--json"], false),
     ] {
         let output = duress(args).output().unwrap();
@@ -161,7 +161,7 @@ fn commands_work_in_a_directory_whose_name_is_not_utf8() {
     std::fs::create_dir(&directory).unwrap();
     let scenario = "{name: s, seed: 1, target: {kind: quorum, read_quorum: 1, write_quorum: 1}, time: 1s}";
     std::fs::write(directory.join("s.yaml"), scenario).unwrap();
-    std::fs::write(directory.join("suite.yaml"), "runs: [{scenario: s.yaml, world: sim}]").unwrap();
+    std::fs::write(directory.join("suite.yaml"), "runs: [{scenario: s.yaml, backend: sim}]").unwrap();
     // `@` stands for the directory.
     let run = |line: &str| {
         let argument = |word: &str| word.strip_prefix("@/").map_or(word.into(), |name| directory.join(name));
@@ -189,7 +189,7 @@ fn commands_work_in_a_directory_whose_name_is_not_utf8() {
     let printed = lossy_text(&run("bundle @/runs/s/latest -o @/s.zip").stdout);
     let arguments = printed.lines().find_map(|line| line.strip_prefix("Replay: duress ")).unwrap();
     let mut shell = Command::new("sh");
-    shell.args(["-c", &format!("\"$0\" {arguments}"), BINARY]).current_dir(folder.path());
+    shell.args(["-c", &format!("\"$0\" {arguments}"), binary_path()]).current_dir(folder.path());
     assert_eq!(shell.output().unwrap().status.code(), Some(1), "{arguments}");
 }
 

@@ -13,7 +13,7 @@ fn no_combination_of_output_options_changes_the_results() {
     let here = Workspace::new();
     // Only the scenario's own checkers find this violation. A model guessed from the operations does not.
     let (code, original) =
-        here.run("run s.yaml --world sim --time 1s --faults none --set limits.max_latency=1ms --json");
+        here.run("run s.yaml --backend sim --time 1s --faults none --set limits.max_latency=1ms --json");
     assert_eq!((code, &report(&original["results"], "service-level")["verdict"]), (1, &json!("invalid")));
     let options = ["--json", "--explain", "--html p.html", "--no-report", "--junit j --sarif s --markdown m"];
     for (input, code) in [(RUN.to_owned(), 1), (format!("{RUN}/history.jsonl"), 0)] {
@@ -37,7 +37,7 @@ fn no_combination_of_output_options_changes_the_results() {
 #[test]
 fn options_are_obeyed_or_refused_and_leave_the_stored_run_alone() {
     let here = Workspace::new();
-    assert_eq!(here.run("run s.yaml --world sim").0, 0);
+    assert_eq!(here.run("run s.yaml --backend sim").0, 0);
     let stored = || ["results.json", "report.html"].map(|file| here.read(&format!("{RUN}/{file}")));
     let before = stored();
     let history = format!("{RUN}/history.jsonl");
@@ -62,7 +62,10 @@ fn options_are_obeyed_or_refused_and_leave_the_stored_run_alone() {
     assert!(stored() == before, "checking changed the stored run");
 
     // `--level` replaces the level of the scenario's checker and keeps the other checkers.
-    assert_eq!(here.run("run --world sim --workload list-append --time 1s --rate 50 --faults none --set name=s").0, 0);
+    assert_eq!(
+        here.run("run --backend sim --workload list-append --time 1s --rate 50 --faults none --set name=s").0,
+        0
+    );
     let (_, output) = here.run(&format!("check {RUN} --level read-committed --json"));
     assert!(
         report(&output["results"], "list-append")["summary"].as_str().unwrap().ends_with("read-committed."),
@@ -74,7 +77,7 @@ fn options_are_obeyed_or_refused_and_leave_the_stored_run_alone() {
 #[test]
 fn a_killed_run_is_unknown_by_its_directory_and_by_its_history() {
     let here = Workspace::new();
-    assert_eq!(here.run("run s.yaml --world sim --no-report").0, 0);
+    assert_eq!(here.run("run s.yaml --backend sim --no-report").0, 0);
     let history = format!("{RUN}/history.jsonl");
     let whole = here.read(&history);
     let line_end = whole[..whole.len() / 2].rfind('\n').unwrap() + 1;
@@ -92,7 +95,7 @@ fn a_killed_run_is_unknown_by_its_directory_and_by_its_history() {
 fn a_command_that_fails_or_is_killed_leaves_no_passing_report() {
     const FILES: &str = "--junit j --sarif s --markdown m";
     let here = Workspace::new();
-    assert_eq!(here.run("run s.yaml --world sim --no-report --perfetto t").0, 0);
+    assert_eq!(here.run("run s.yaml --backend sim --no-report --perfetto t").0, 0);
     assert_eq!(here.run(&format!("check {RUN} {FILES} --html h")).0, 0);
     let passing = ["j", "s", "m", "h", "t"].map(|file| (file, here.read(file)));
     let restore = || passing.iter().for_each(|(file, text)| here.write(file, text));
@@ -100,7 +103,7 @@ fn a_command_that_fails_or_is_killed_leaves_no_passing_report() {
         || passing.iter().filter(|(file, text)| here.read(file) == *text).map(|(file, _)| *file).collect::<String>();
     for (line, untouched) in [
         ("run missing.yaml --perfetto t", "h"),
-        ("run missing.yaml --world sim --perfetto t", "h"),
+        ("run missing.yaml --backend sim --perfetto t", "h"),
         ("run --no-such-flag --perfetto=t", "h"),
         ("check missing.edn --html h", "t"),
         ("check --no-such-flag --html h", "t"),
@@ -131,7 +134,7 @@ fn a_resumed_suite_reuses_only_results_whose_inputs_are_unchanged() {
     let resume = |entry: &str| {
         let runs = || fs::read_dir(here.path("duress-runs/s")).map_or(0, Iterator::count);
         let before = runs();
-        here.write("suite.yaml", &format!("runs: [{{scenario: s.yaml, world: sim, {entry}}}]"));
+        here.write("suite.yaml", &format!("runs: [{{scenario: s.yaml, backend: sim, {entry}}}]"));
         (here.run("suite suite.yaml --resume").0, runs() > before)
     };
     assert_eq!(resume("expect: valid"), (0, true));
@@ -154,7 +157,7 @@ fn a_resumed_suite_reuses_only_results_whose_inputs_are_unchanged() {
 #[test]
 fn commands_do_not_write_through_symbolic_links() {
     let here = Workspace::new();
-    assert_eq!(here.run("run s.yaml --world sim --no-report").0, 0);
+    assert_eq!(here.run("run s.yaml --backend sim --no-report").0, 0);
     fs::remove_file(here.path(&format!("{RUN}/results.json"))).unwrap();
     fs::create_dir(here.path("duress-seeds")).unwrap();
     here.write("mine", "mine");

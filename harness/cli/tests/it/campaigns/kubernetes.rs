@@ -10,7 +10,7 @@ use duress_testkit::requires;
 use serde_json::{Value, json};
 
 use super::{AWKWARD, attempts, isolate_network, program, server, succeed, wrapper};
-use crate::shards::{expect, stale_workspace, totals};
+use crate::shards::{stale_workspace, totals};
 use crate::support::{Running, TIMEOUT, Workspace, assert_matches_schema, eventually, finish, printed};
 
 const KUBECONFIG: &str = "
@@ -110,7 +110,7 @@ fn execute(pod: &Value) {
     assert_eq!(reply["kind"], "Pod", "{reply}");
 }
 
-#[requires("root", "kube-apiserver", "kube-controller-manager", "kubectl", "etcd", "curl", "openssl")]
+#[requires("root", "userns", "ip", "kube-apiserver", "kube-controller-manager", "kubectl", "etcd", "curl", "openssl")]
 #[test]
 fn an_indexed_job_retries_only_infrastructure_failures() {
     let workspace = stale_workspace();
@@ -135,7 +135,7 @@ exec "$duress" "$@""#,
     assert_eq!(status(AWKWARD)["waiting"], 3);
     assert_eq!(run_pods(&job)["completedIndexes"], "0-2");
     let merged = campaign(&workspace, "collect", &format!("{AWKWARD} --wait 1m"), 1);
-    assert_eq!(totals(&merged["hunt"]), totals(&expect(&workspace, hunt, 1)));
+    assert_eq!(totals(&merged["hunt"]), totals(&workspace.json(hunt, 1)));
     assert_eq!(["0+1/3", "1+1/3", "2+1/3"].map(|shard| attempts(&workspace, shard)), [1, 2, 1]);
 
     assert_eq!(run_pods(&submit("broken", "--shards 2"))["failedIndexes"], "0");

@@ -8,7 +8,7 @@ use std::fs::{File, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::process::{Command, Stdio};
 
-use crate::support::{BINARY, Running, Workspace, finish, printed, start};
+use crate::support::{Running, Workspace, binary_path, finish, printed, start};
 
 /// A path component that a shell, sbatch or the kubelet would alter if it were not quoted.
 const AWKWARD: &str = "it's_$(JOB_COMPLETION_INDEX)_$$_%a_`id`";
@@ -51,7 +51,8 @@ fn server(workspace: &Workspace, name: &str, command_line: &str) -> Running {
 /// Writes a script for `--program` that runs the shell code `body`, and returns its path. In that code, `$shard` is the
 /// shard's name and `$duress` the binary. Each attempt adds the shard's name to the file `attempts`.
 fn wrapper(workspace: &Workspace, body: &str) -> String {
-    let text = format!("#!/bin/sh\nduress='{BINARY}'\nfor shard; do :; done\necho \"$shard\" >>attempts\n{body}\n");
+    let binary = binary_path();
+    let text = format!("#!/bin/sh\nduress='{binary}'\nfor shard; do :; done\necho \"$shard\" >>attempts\n{body}\n");
     workspace.write("wrapper", &text);
     std::fs::set_permissions(workspace.path("wrapper"), Permissions::from_mode(0o755)).unwrap();
     workspace.path("wrapper").display().to_string()

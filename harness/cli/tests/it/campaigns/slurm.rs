@@ -4,7 +4,7 @@ use duress_testkit::requires;
 use serde_json::{Value, json};
 
 use super::{AWKWARD, attempts, isolate_network, program, server, succeed, wrapper};
-use crate::shards::{expect, stale_workspace, stored, totals};
+use crate::shards::{stale_workspace, stored, totals};
 use crate::support::{Running, TIMEOUT, Workspace, assert_matches_schema, eventually, finish, printed};
 
 /// The short timeouts detect a dead node and restart a requeued task within seconds.
@@ -63,7 +63,7 @@ fn campaign(workspace: &Workspace, subcommand: &str, rest: &str, code: i32) -> V
     json
 }
 
-#[requires("root", "slurmctld", "slurmd", "sbatch", "munged")]
+#[requires("root", "userns", "ip", "slurmctld", "slurmd", "sbatch", "munged")]
 #[test]
 fn twenty_shards_survive_a_killed_slurmd() {
     let workspace = stale_workspace();
@@ -93,7 +93,7 @@ wait"#,
 
     let merged = campaign(&workspace, "collect", &format!("{AWKWARD} --wait 4m"), 1);
     assert_eq!((&merged["missing"], &merged["unfinished"]), (&json!([]), &json!([])));
-    assert_eq!(totals(&merged["hunt"]), totals(&expect(&workspace, hunt, 1)));
+    assert_eq!(totals(&merged["hunt"]), totals(&workspace.json(hunt, 1)));
     let log = workspace.read(&format!("{AWKWARD}/logs/shard-{victim}-of-20.log"));
     assert!(log.contains("Attempt 2 on n1") && log.contains(&format!("Resuming after {saved} runs")), "{log}");
     // Shards with findings ran once.
@@ -101,7 +101,7 @@ wait"#,
     assert_eq!(campaign(&workspace, "status", AWKWARD, 0)["status"]["finished"], 20);
 }
 
-#[requires("root", "slurmctld", "slurmd", "sbatch", "munged")]
+#[requires("root", "userns", "ip", "slurmctld", "slurmd", "sbatch", "munged")]
 #[test]
 fn retries_are_bounded_and_a_cancelled_campaign_resumes() {
     let workspace = Workspace::new();
@@ -136,7 +136,7 @@ exec "$duress" "$@""#,
     assert_eq!(campaign(&workspace, "collect", "c --wait 2m", 0)["hunt"]["clean"], 5);
 }
 
-#[requires("root", "slurmctld", "slurmd", "sbatch", "munged")]
+#[requires("root", "userns", "ip", "slurmctld", "slurmd", "sbatch", "munged")]
 #[test]
 fn options_beat_variables_and_only_confirmed_results_count() {
     let workspace = Workspace::new();

@@ -20,7 +20,7 @@ fn scripts() -> Vec<PathBuf> {
 }
 
 /// Runs scripts and returns the failures.
-fn play(files: Vec<PathBuf>, world: &str) -> Vec<String> {
+fn play(files: Vec<PathBuf>, backend: &str) -> Vec<String> {
     let out = tempfile::tempdir().unwrap();
     let queue = Mutex::new(files);
     let failures = Mutex::new(Vec::new());
@@ -30,7 +30,7 @@ fn play(files: Vec<PathBuf>, world: &str) -> Vec<String> {
                 loop {
                     let Some(file) = queue.lock().unwrap().pop() else { return };
                     let (out, file) = (out.path().to_str().unwrap(), file.to_str().unwrap());
-                    let command = duress(&["conform", "--backend", world, "--runs-dir", out, file]);
+                    let command = duress(&["conform", "--backend", backend, "--runs-dir", out, file]);
                     let output = finish(command);
                     if !output.status.success() {
                         let text = String::from_utf8_lossy(&output.stdout).into_owned();

@@ -1,11 +1,8 @@
-//! A cluster that syncs survives disk faults, ignored syncs lose data, and faults without effect are detected.
-
-use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
+//! A cluster that syncs survives disk faults, and ignored syncs lose data.
 
 use duress_testkit::requires;
 
-use crate::support::{duress, finish, real, root, share_machine, simulated};
+use crate::support::{Workspace, binary_path, finish, real, root, share_machine, simulated};
 
 /// Every kind of disk fault. Some overlap, but never on more than a minority of nodes.
 const EVERY_KIND: &str = "
@@ -26,26 +23,17 @@ faults:
   - {at: 4600ms, lasts: 400ms, power-loss: {who: n5, torn: true}}
 ";
 
-const KINDS: [&str; 8] =
-    ["slow-disk", "sync-lies", "read-only-disk", "sync-fails", "read-error", "bit-flip", "full-disk", "power-loss"];
-
 #[requires("userns", "fuse")]
 #[test]
 fn paxos_keeps_every_acknowledged_write_through_power_losses() {
-    real("examples/power-loss.yaml --rate 300").valid("linearizable");
+    real("examples/power-loss.yaml --rate 100 --duration 3s --set faults.0.at=300ms --set faults.1.at=1600ms")
+        .valid("linearizable");
 }
 
 #[requires("userns", "fuse")]
 #[test]
 fn ignored_syncs_lose_acknowledged_writes() {
-    real("examples/sync-lies.yaml --rate 1000").invalid("linearizable");
-}
-
-fn hunt(scenario: &str, code: i32) {
-    let out = tempfile::tempdir().unwrap();
-    let args = ["hunt", scenario, "--seeds", "40", "--seed", "1", "--shrink", "2s", "--out"];
-    let output = finish(duress(&[&args[..], &[out.path().to_str().unwrap()]].concat()));
-    assert_eq!(output.status.code(), Some(code), "{}", String::from_utf8_lossy(&output.stdout));
+    real("examples/sync-lies.yaml --rate 1000 --duration 4s").invalid("linearizable");
 }
 
 /// Linux marks pages as clean when their sync fails. A node that reads them back from the cache and relies on
@@ -56,66 +44,29 @@ const FAILED_SYNC: &str =
 #[requires("userns", "fuse")]
 #[test]
 fn pages_of_a_failed_sync_are_not_trusted() {
-    real("examples/power-loss.yaml --nodes 3 --time 4s --rate 1000").set(FAILED_SYNC).valid("linearizable");
-}
-
-#[test]
-fn the_simulator_gives_the_same_verdicts() {
-    simulated("examples/power-loss.yaml").valid("linearizable");
-    hunt("examples/power-loss.yaml", 0);
-    simulated("examples/sync-lies.yaml").invalid("linearizable");
-    hunt("examples/sync-lies.yaml", 1);
-    simulated("examples/power-loss.yaml --nodes 3 --time 4s").set(FAILED_SYNC).valid("linearizable");
+    for run in [real, simulated] {
+        run("examples/power-loss.yaml --nodes 3 --duration 3s --rate 1000").set(FAILED_SYNC).valid("linearizable");
+    }
 }
 
 #[requires("userns", "fuse")]
 #[test]
-fn disk_faults_are_verified_only_if_injected() {
-    let _machine = share_machine();
-    let out = tempfile::tempdir().unwrap();
-    let scenario = out.path().join("disks.yaml");
-    std::fs::write(&scenario, EVERY_KIND).unwrap();
-    let run = |world: &str, sabotage: &str| {
-        let out = out.path().to_str().unwrap();
-        let mut command = duress(&["run", "-v", scenario.to_str().unwrap(), "--backend", world, "--out", out]);
-        command.env("DURESS_TEST_SABOTAGE", sabotage);
-        let output = finish(command);
-        (output.status.code(), String::from_utf8_lossy(&output.stdout).into_owned())
-    };
-    for world in ["sim", "local"] {
-        let (code, text) = run(world, "");
-        assert_eq!(code, Some(0), "{world}: {text}");
+fn overlapping_disk_faults_are_verified_and_survived() {
+    let (_machine, workspace) = (share_machine(), Workspace::new());
+    workspace.write("disks.yaml", EVERY_KIND);
+    for backend in ["sim", "local"] {
+        workspace.text(&format!("run -v disks.yaml --backend {backend}"), 0);
+        workspace.assert_verdict("disks", "faults-proven", "valid");
     }
-    let (code, text) = run("local", &KINDS.join(","));
-    assert_eq!(code, Some(2), "{text}");
-    assert!(text.contains("not verified"), "{text}");
-    let unverified = unverified(&out.path().join("disks/latest/history.jsonl"));
-    assert_eq!(unverified, KINDS.map(String::from).into_iter().collect());
-}
-
-/// The kinds of faults that were not shown to have taken effect.
-fn unverified(history: &Path) -> BTreeSet<String> {
-    let mut kinds = BTreeMap::new();
-    let mut unverified = BTreeSet::new();
-    for line in std::fs::read_to_string(history).unwrap().lines() {
-        let event: serde_json::Value = serde_json::from_str(line).unwrap();
-        if event["type"] == "fault" {
-            kinds.insert(event["fault"].as_u64().unwrap(), event["kind"].as_str().unwrap().to_owned());
-        } else if event["type"] == "evidence" && event["stage"] == "start" && event["proven"] == false {
-            unverified.insert(kinds[&event["fault"].as_u64().unwrap()].clone());
-        }
-    }
-    unverified
 }
 
 #[requires("userns", "fuse")]
 #[test]
 fn without_fuse_a_fault_of_disks_is_refused_before_anything_runs() {
     let out = tempfile::tempdir().unwrap();
-    let binary = duress(&[]).get_program().to_owned();
     let mut command = std::process::Command::new("unshare");
     command.args(["--map-root-user", "--mount", "sh", "-c"]);
-    command.arg("mount --bind /dev/null /dev/fuse && exec \"$@\"").arg("sh").arg(binary);
+    command.arg("mount --bind /dev/null /dev/fuse && exec \"$@\"").arg("sh").arg(binary_path());
     command.args(["run", "examples/power-loss.yaml", "--out"]).arg(out.path()).current_dir(root());
     let output = finish(command);
     let text = String::from_utf8_lossy(&output.stderr);

@@ -58,12 +58,12 @@ struct Run {
 }
 
 impl Run {
-    fn of(scenario: &str, world: &str) -> Run {
+    fn of(scenario: &str, backend: &str) -> Run {
         let directory = tempfile::tempdir().unwrap();
         let path = |name: &str| directory.path().join(name);
         std::fs::write(path("store.py"), STORE).unwrap();
         std::fs::write(path("test.yaml"), scenario).unwrap();
-        let mut command = duress(&["run", "--world", world]);
+        let mut command = duress(&["run", "--backend", backend]);
         command.arg(path("test.yaml")).arg("--out").arg(path("runs"));
         let output = finish(command);
         let read = |name| {

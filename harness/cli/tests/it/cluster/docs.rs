@@ -11,14 +11,17 @@ use std::time::Instant;
 
 use duress_testkit::requires;
 
-use crate::support::{BINARY, NO_DOCKER, Workspace, printed, retry, root, share_machine};
+use crate::support::{NO_DOCKER, Workspace, binary_path, printed, retry, root, share_machine};
 
 /// Commands that build or test the project, which this test does not run.
 const BUILD: &[&str] = &["cargo ", ".ci/run", "duress suite suite.yaml --bisect"];
 
-/// An unthrottled cluster saturates every core, which would starve the tests that run next to it.
-const SUBSTITUTIONS: &[(&str, &str)] =
-    &[("duress run --duration 10s", "duress run --duration 10s --rate 100 --seed 1")];
+/// A run without a rate saturates every core, which would starve the tests that run next to it.
+const SUBSTITUTIONS: &[(&str, &str)] = &[
+    ("duress run --duration 10s", "duress run --duration 10s --rate 100 --seed 1"),
+    ("duress validate --target quorum", "duress validate --rate 100 --target quorum"),
+    ("duress hunt --target paxos", "duress hunt --rate 100 --target paxos"),
+];
 
 /// Creates the input files that a page shows or assumes.
 fn create_inputs(page: &str, workspace: &Workspace) {
@@ -99,7 +102,7 @@ fn check_page(page: &str) {
     let _machine = share_machine();
     let workspace = Workspace::new();
     create_inputs(page, &workspace);
-    let path = format!("{}:{}", Path::new(BINARY).parent().unwrap().display(), std::env::var("PATH").unwrap());
+    let path = format!("{}:{}", Path::new(binary_path()).parent().unwrap().display(), std::env::var("PATH").unwrap());
     let shell = |script: &str| {
         let mut command = Command::new("timeout");
         command.args(["240", "sh", "-c", script]).current_dir(workspace.path("")).stdin(Stdio::null());
@@ -129,7 +132,7 @@ fn check_page(page: &str) {
     assert!(failures.is_empty(), "{page}:\n{}", failures.join("\n"));
 }
 
-/// Defines a test for each page with requirements, and one test for all other pages.
+/// Defines a test for each page with requirements.
 macro_rules! page_tests {
     ($($name:ident: $page:literal, $requirements:tt;)*) => {
         $(
@@ -140,13 +143,34 @@ macro_rules! page_tests {
             }
         )*
 
-        #[test]
-        fn other_pages() {
-            let pages = pages();
-            let pages = pages.iter().map(|page| page.to_str().unwrap());
-            pages.filter(|page| ![$($page),*].contains(page)).for_each(check_page);
-        }
+        const LISTED: &[&str] = &[$($page),*];
     };
+}
+
+/// The pages without requirements, in parts that can run at the same time.
+mod other_pages {
+    use super::{LISTED, check_page, pages};
+
+    fn check_part(part: usize) {
+        let pages = pages();
+        let others = pages.iter().map(|page| page.to_str().unwrap()).filter(|page| !LISTED.contains(page));
+        others.skip(part).step_by(3).for_each(check_page);
+    }
+
+    #[test]
+    fn first() {
+        check_part(0);
+    }
+
+    #[test]
+    fn second() {
+        check_part(1);
+    }
+
+    #[test]
+    fn third() {
+        check_part(2);
+    }
 }
 
 page_tests! {
@@ -156,7 +180,7 @@ page_tests! {
     maelstrom: "docs/maelstrom.md", ("userns", "python3");
     operators: "docs/operators.md", ("userns", "ptrace", "curl");
     own_system: "docs/own-system.md", ("userns", "python3");
-    simulation: "docs/simulation.md", ("userns", "ptrace", "python3", "redis-server");
+    simulation: "docs/simulation.md", ("x86_64", "userns", "ptrace", "python3", "redis-server");
     troubleshooting: "docs/troubleshooting.md", ("userns");
     tutorial: "docs/tutorial.md", ("userns");
 }

@@ -1,29 +1,80 @@
-//! The example scenarios on real clusters.
+//! What the example scenarios need from real clusters: each machine's process, and the faults and phases that act on it.
 //!
-//! Every target runs here, and so does every violation that shows a real fault taking effect. Variants that
-//! differ only in protocol logic are in the top-level `examples` module, which uses the simulator. Request rates are
-//! low where the verdict allows it, because requests account for most of the processor time of a real run.
+//! The runs are brief. The top-level `examples` module simulates the examples as written, with their variants. Request
+//! rates are low, because requests account for most of the processor time of a real run.
 
 use duress_testkit::requires;
 
 use crate::support::real;
 
-#[requires("userns")]
-#[test]
-fn paxos_survives_partitions() {
-    real("examples/paxos-partitions.yaml --rate 100").valid("linearizable");
+/// A restart makes a node read its own log records.
+const RESTART: &str = "[{at: 300ms, duration: 200ms, kill: n1}]";
+
+/// The messages, records and options of each machine cross real sockets and disks.
+fn check_machines(machines: &[(&str, &str, &str)]) {
+    for (example, faults, checker) in machines {
+        real(&format!("examples/{example} --duration 1500ms --seed 1")).set(&format!("faults={faults}")).valid(checker);
+    }
 }
 
 #[requires("userns")]
 #[test]
-fn paxos_survives_crashes() {
-    real("examples/paxos-crashes.yaml --rate 100").valid("linearizable");
+fn lock_and_election_machines_run_as_processes() {
+    check_machines(&[
+        ("ring-witness.yaml --set limits={}", RESTART, "mutual-exclusion"),
+        ("coordinator-restart.yaml", RESTART, "mutual-exclusion"),
+        ("maekawa.yaml --set limits={}", "none", "mutual-exclusion"),
+        ("ricart-agrawala.yaml", "none", "mutual-exclusion"),
+        ("election.yaml --rate 100", RESTART, "unique-ids"),
+        ("detector.yaml", "none", "detection"),
+    ]);
 }
 
 #[requires("userns")]
 #[test]
-fn overlapping_quorums_with_write_back_are_linearizable() {
-    real("examples/quorum-r2w2.yaml --rate 100").valid("linearizable");
+fn consensus_machines_run_as_processes() {
+    check_machines(&[
+        ("synod.yaml", "[{at: 300ms, duration: 200ms, kill: all}]", "consensus"),
+        (
+            "ben-or.yaml --rate 100 --set limits={}",
+            "[{at: 0s, duration: 1s, adversary: {hosts: all, by: 30ms}}]",
+            "consensus",
+        ),
+        ("pbft.yaml --rate 100", RESTART, "consensus"),
+        ("liar.yaml --rate 100", "[{at: 0s, duration: 1s, byzantine: {hosts: n4, share: 50%}}]", "consensus"),
+        ("generals.yaml --set target.signed=true", "none", "consensus"),
+        // A late message counts as lost, and a busy machine can delay a process by hundreds of milliseconds.
+        ("two-generals.yaml --rate 100 --set target.timeout=2s --set target.attempt_timeout=5s", "none", "consensus"),
+    ]);
+}
+
+#[requires("userns")]
+#[test]
+fn replication_and_commit_machines_run_as_processes() {
+    check_machines(&[
+        ("quorum-r2w2.yaml --rate 100", RESTART, "linearizable"),
+        ("broadcast.yaml --rate 100", RESTART, "append-log"),
+        ("calls.yaml --rate 100", RESTART, "counter"),
+        ("commit-three-phases.yaml --rate 100", RESTART, "bank-bounds"),
+        ("paxos-commit.yaml --rate 100", "[{at: 300ms, duration: 200ms, kill: all}]", "bank-bounds"),
+    ]);
+}
+
+#[requires("userns")]
+#[test]
+fn the_operations_of_each_workload_reach_real_nodes() {
+    for (arguments, checker) in [
+        ("--workload set --rate 100", "set-replicas"),
+        ("--workload set --rate 100 --target quorum", "set-replicas"),
+        ("--workload set --rate 100 --target primary-backup", "set-replicas"),
+        ("--workload bank --rate 100 --target primary-backup", "bank-bounds"),
+        ("--workload set-removes --rate 100 --target quorum", "set"),
+        ("--workload queue --rate 100", "queue"),
+        ("--workload multi-register --rate 100", "multi-register"),
+        ("--workload lock", "mutual-exclusion"),
+    ] {
+        real(&format!("{arguments} --faults none --duration 1s --nodes 3 --seed 1")).valid(checker);
+    }
 }
 
 /// The run would exceed the time limit of the test if the violation did not stop it.
@@ -36,69 +87,47 @@ fn quorums_of_one_read_stale_values_and_stop_the_run() {
         .prints("because of a violation");
 }
 
+/// Fencing kills a real process, and the oracle is a process of its own.
 #[requires("userns")]
 #[test]
-fn failover_by_timeout_causes_a_split_brain() {
-    real("examples/atc-split-brain.yaml").invalid("split-brain");
-}
-
-#[requires("userns")]
-#[test]
-fn failover_with_fencing_is_safe() {
-    real("examples/atc-split-brain.yaml").set("target.failover=fenced").valid("split-brain");
-}
-
-#[requires("userns")]
-#[test]
-fn failover_with_an_oracle_is_safe() {
-    real("examples/atc-split-brain.yaml").set("target.failover=oracle").valid("split-brain");
-}
-
-#[requires("userns")]
-#[test]
-fn failover_with_a_vote_is_safe() {
-    real("examples/atc-split-brain.yaml").set("target.failover=vote").valid("split-brain");
+fn only_failover_by_timeout_causes_a_split_brain() {
+    let example = "examples/atc-split-brain.yaml --duration 3s --set faults.0.at=300ms --set faults.0.duration=2s";
+    real(example).invalid("split-brain");
+    for failover in ["fenced", "oracle"] {
+        real(&format!("{example} --rate 100 --set target.failover={failover}")).valid("split-brain");
+    }
 }
 
 #[requires("userns")]
 #[test]
 fn a_paused_primary_that_is_fenced_need_not_resume() {
-    real("--target primary-backup --rate 50 --duration 5s")
+    real("--target primary-backup --rate 50 --duration 4s")
         .set("target.failover=fenced")
-        .set("faults=[{at: 500ms, lasts: 3s, pause: primary}]")
+        .set("faults=[{at: 500ms, duration: 3s, pause: leader}]")
         .valid("faults-proven");
 }
 
 #[requires("userns")]
 #[test]
-fn a_paused_holder_writes_past_its_lease() {
-    real("examples/lock-pause.yaml").invalid("mutual-exclusion");
+fn a_paused_holder_writes_past_its_lease_unless_it_is_fenced() {
+    let example = "examples/lock-pause.yaml --duration 3s --set 'faults=[{at: 300ms, duration: 2s, pause: holder}]'";
+    real(example).invalid("mutual-exclusion");
+    real(example).set("workload.fencing=true").valid("mutual-exclusion");
 }
 
 #[requires("userns")]
 #[test]
-fn fencing_refuses_a_paused_holder() {
-    real("examples/lock-pause.yaml").set("workload.fencing=true").valid("mutual-exclusion");
-}
-
-#[requires("userns")]
-#[test]
-fn a_primary_that_is_isolated_after_its_takeover_loses_nothing() {
-    real("examples/takeover-cut.yaml").valid("linearizable");
-}
-
-#[requires("userns")]
-#[test]
-fn asynchronous_replication_loses_writes_after_a_takeover() {
-    // A write must be in flight at the moment of the crash.
-    real("examples/takeover-cut.yaml").set("target.replication=async").max_attempts(5).invalid("linearizable");
+fn a_takeover_triggers_a_fault() {
+    real("examples/takeover-cut.yaml --rate 100 --duration 4s --set faults.0.at=300ms --set faults.1.duration=500ms")
+        .valid("linearizable")
+        .prints("2 faults verified");
 }
 
 #[requires("userns")]
 #[test]
 fn a_trigger_that_never_fires_makes_the_verdict_unknown() {
-    real("examples/takeover-cut.yaml --duration 6s")
-        .set("faults.1.when={node: any, becomes: primary, nth: 9}")
+    real("--nodes 3 --rate 100 --duration 1s")
+        .set("faults=[{when: {becomes: leader, nth: 99}, duration: 100ms, kill: n1}]")
         .unknown("faults-proven")
         .prints("the trigger never fired");
 }
@@ -106,175 +135,5 @@ fn a_trigger_that_never_fires_makes_the_verdict_unknown() {
 #[requires("userns")]
 #[test]
 fn a_quorum_that_is_healed_first_serves_alone() {
-    real("examples/paxos-crashes.yaml --duration 8s --rate 100").set("limits.heal=quorum").valid("linearizable");
-}
-
-#[requires("userns")]
-#[test]
-fn targets_and_workloads_can_be_chosen_on_the_command_line() {
-    for (arguments, checker) in [
-        ("--target paxos --workload set --duration 8s --rate 100", "set-replicas"),
-        ("--target quorum --workload set --duration 8s --rate 100", "set-replicas"),
-        ("--target primary-backup --workload set --duration 8s --rate 100", "set-replicas"),
-        ("--workload lock --duration 8s", "mutual-exclusion"),
-        ("--workload queue --duration 5s --rate 100", "queue"),
-        ("--workload multi-register --duration 5s --rate 100", "multi-register"),
-        ("--target quorum --workload set-removes --duration 5s --rate 100", "set"),
-    ] {
-        real(&format!("{arguments} --faults partition,crash,pause --nodes 3 --seed 1")).valid(checker);
-    }
-}
-
-#[requires("userns")]
-#[test]
-fn a_vote_preserves_bank_transfers() {
-    real("examples/bank-split-brain.yaml").set("target.failover=vote").valid("bank-bounds");
-}
-
-/// Reads are stale, but each client stays on one node and therefore sees its own writes.
-#[requires("userns")]
-#[test]
-fn a_run_uses_the_checkers_that_are_named() {
-    real("examples/quorum-r1w1.yaml --checkers session,staleness --rate 300")
-        .valid("session")
-        .and("staleness", "valid")
-        .and("faults-proven", "valid")
-        .and("stats", "valid");
-}
-
-#[requires("userns")]
-#[test]
-fn a_ring_with_a_witness_stays_available() {
-    real("examples/ring-witness.yaml").valid("mutual-exclusion");
-}
-
-#[requires("userns")]
-#[test]
-fn a_lock_coordinator_survives_a_restart() {
-    real("examples/coordinator-restart.yaml").valid("mutual-exclusion");
-}
-
-#[requires("userns")]
-#[test]
-fn an_election_has_one_winner() {
-    real("examples/election.yaml --rate 100").valid("unique-ids");
-}
-
-#[requires("userns")]
-#[test]
-fn maekawa_is_mutually_exclusive() {
-    real("examples/maekawa.yaml").valid("mutual-exclusion");
-}
-
-#[requires("userns")]
-#[test]
-fn total_order_broadcast_replicates_a_log() {
-    real("examples/broadcast.yaml --rate 100").valid("append-log");
-}
-
-#[requires("userns")]
-#[test]
-fn synod_reaches_consensus() {
-    real("examples/synod.yaml").valid("consensus");
-}
-
-#[requires("userns")]
-#[test]
-fn ben_or_reaches_consensus() {
-    real("examples/ben-or.yaml --rate 100").valid("consensus");
-}
-
-#[requires("userns")]
-#[test]
-fn backoff_ends_a_duel_of_proposers() {
-    real("examples/duel.yaml --rate 100").valid("consensus");
-}
-
-#[requires("userns")]
-#[test]
-fn pbft_tolerates_one_traitor() {
-    real("examples/pbft.yaml --rate 100").valid("consensus");
-}
-
-#[requires("userns")]
-#[test]
-fn a_failure_detector_notices_crashes() {
-    real("examples/detector.yaml").valid("detection").prints("3 failures were detected");
-}
-
-#[requires("userns")]
-#[test]
-fn calls_execute_at_most_once() {
-    real("examples/calls.yaml --rate 100").valid("counter");
-}
-
-#[requires("userns")]
-#[test]
-fn a_paused_ring_node_becomes_a_second_holder() {
-    real("examples/ring-pause.yaml").invalid("mutual-exclusion");
-}
-
-#[requires("userns")]
-#[test]
-fn ricart_agrawala_is_mutually_exclusive() {
-    real("examples/ricart-agrawala.yaml").valid("mutual-exclusion");
-}
-
-#[requires("userns")]
-#[test]
-fn an_adversary_stalls_ben_or_only_without_a_coin() {
-    real("examples/adversary.yaml --rate 100").valid("consensus");
-    real("examples/adversary.yaml").set("target.coin=false").invalid("service-level");
-}
-
-#[requires("userns")]
-#[test]
-fn four_generals_tolerate_a_traitor_and_three_do_not() {
-    real("examples/generals.yaml").valid("consensus");
-    real("examples/generals.yaml").set("target.nodes=3").invalid("consensus").prints("Conflicting decisions");
-}
-
-#[requires("userns")]
-#[test]
-fn three_generals_with_signatures_tolerate_a_traitor() {
-    real("examples/generals.yaml").set("target.nodes=3").set("target.signed=true").valid("consensus");
-}
-
-#[requires("userns")]
-#[test]
-fn byzantine_faults_are_verified() {
-    real("examples/liar.yaml --rate 100").valid("consensus").prints("2 faults verified");
-}
-
-#[requires("userns")]
-#[test]
-fn two_generals_disagree_only_when_messages_are_lost() {
-    real("examples/two-generals.yaml")
-        .invalid("consensus")
-        .prints("Conflicting decisions")
-        .prints("The target assumes that no message is lost");
-    // A late message counts as lost, and a busy machine can delay a process by hundreds of milliseconds.
-    real("examples/two-generals.yaml --duration 3s --rate 300")
-        .set("faults=none")
-        .set("target.timeout=2s")
-        .set("target.attempt_timeout=5s")
-        .valid("consensus");
-}
-
-#[requires("userns")]
-#[test]
-fn three_phase_commit_survives_its_coordinator() {
-    real("examples/commit-three-phases.yaml --rate 100").valid("bank-bounds");
-}
-
-#[requires("userns")]
-#[test]
-fn paxos_commit_survives_its_coordinator() {
-    real("examples/paxos-commit.yaml --rate 100").valid("bank-bounds");
-}
-
-#[requires("userns")]
-#[test]
-fn two_phase_commit_is_atomic() {
-    real("examples/commit-in-doubt.yaml --rate 100").valid("bank-bounds");
+    real("--rate 100 --duration 1s --set limits.heal=quorum").set(&format!("faults={RESTART}")).valid("linearizable");
 }

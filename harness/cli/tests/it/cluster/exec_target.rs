@@ -4,22 +4,17 @@ use std::path::{Path, PathBuf};
 
 use duress_testkit::requires;
 
-use crate::support::{assert_verdict, duress, finish, printed, real, share_machine, stored_results};
+use crate::support::{assert_verdict, duress, finish, printed, real, share_machine, stored_results, transcript};
 
 const KV: &str = "examples/own-program/kv.yaml";
 
 #[requires("userns", "python3")]
 #[test]
-fn the_python_store_is_linearizable() {
-    real("examples/own-program/kv.yaml --time 10s --seed 1").valid("linearizable").and("node-ends", "valid");
-}
-
-#[requires("userns", "python3")]
-#[test]
-fn local_reads_of_the_python_store_are_stale() {
-    real("examples/own-program/kv.yaml --time 8s --seed 1")
-        .set("target.environment.READS=local")
-        .invalid("linearizable");
+fn the_python_store_is_linearizable_unless_its_reads_are_local() {
+    let partition = "faults=[{at: 500ms, duration: 1500ms, partition: {links: [[n1, n2]]}}]";
+    let example = || real(&format!("{KV} --duration 3s --rate 100 --seed 1")).set(partition);
+    example().valid("linearizable").and("node-ends", "valid");
+    example().set("target.environment.READS=local").invalid("linearizable");
 }
 
 /// A scenario of shell nodes, with a client that acknowledges every operation.
@@ -36,9 +31,7 @@ fn scenario(folder: &Path, node: &str, more: &str) -> PathBuf {
 /// Returns the run's exit code and output.
 fn run(scenario: &Path, out: &Path) -> (Option<i32>, String) {
     let args = ["run", "-v", scenario.to_str().unwrap(), "--seed", "1", "--out", out.to_str().unwrap()];
-    let output = finish(duress(&args));
-    let text = printed(&output);
-    (output.status.code(), text)
+    transcript(duress(&args))
 }
 
 #[requires("userns")]

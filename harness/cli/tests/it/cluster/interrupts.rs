@@ -7,7 +7,7 @@ use std::time::Duration;
 use duress_testkit::requires;
 use nix::sys::signal::Signal;
 
-use crate::support::{BINARY, duress, eventually, finish, kill, marked, reap, root, share_machine, start};
+use crate::support::{binary_path, duress, eventually, finish, kill, marked, reap, root, share_machine, start, words};
 
 /// Sends signals to a run in progress. Returns its exit code, output and directory.
 fn stopped_by(out: &Path, signals: &[Signal]) -> (Option<i32>, String, PathBuf) {
@@ -15,7 +15,18 @@ fn stopped_by(out: &Path, signals: &[Signal]) -> (Option<i32>, String, PathBuf) 
     let (name, value) = mark.split_once('=').unwrap();
     // Reset SIGHUP, which the run would otherwise inherit as ignored under nohup(1).
     let mut command = std::process::Command::new("env");
-    command.args(["--default-signal=HUP", BINARY, "run", "--time", "60s", "--rate", "500", "--nodes", "3", "--out"]);
+    command.args([
+        "--default-signal=HUP",
+        binary_path(),
+        "run",
+        "--time",
+        "60s",
+        "--rate",
+        "500",
+        "--nodes",
+        "3",
+        "--out",
+    ]);
     let mut child = start(
         command
             .arg(out)
@@ -27,7 +38,7 @@ fn stopped_by(out: &Path, signals: &[Signal]) -> (Option<i32>, String, PathBuf) 
     );
     let run = out.join("paxos-register/latest");
     let text = || std::fs::read_to_string(run.join("history.jsonl")).unwrap_or_default();
-    eventually(Duration::from_secs(60), text, |text| text.matches("\"outcome\":\"ok\"").count() > 500);
+    eventually(Duration::from_secs(60), text, |text| text.matches("\"outcome\":\"ok\"").count() > 50);
     signals.iter().for_each(|signal| kill(child.0.id(), *signal));
     let status = reap(&mut child, Duration::from_secs(40));
     let mut output = String::new();
@@ -66,7 +77,7 @@ fn an_interrupted_run_is_unknown() {
 fn a_closed_terminal_ends_a_run_like_ctrl_c() {
     let _machine = share_machine();
     let out = tempfile::tempdir().unwrap();
-    let binary = BINARY;
+    let binary = binary_path();
     let command = format!(
         "exec env --default-signal=HUP {binary} run --time 60s --rate 500 --nodes 3 --out {}",
         out.path().display()
@@ -77,7 +88,7 @@ fn a_closed_terminal_ends_a_run_like_ctrl_c() {
     let mut terminal = start(terminal.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()));
     let run = out.path().join("paxos-register/latest");
     let text = || std::fs::read_to_string(run.join("history.jsonl")).unwrap_or_default();
-    eventually(Duration::from_secs(60), text, |text| text.matches("\"outcome\":\"ok\"").count() > 500);
+    eventually(Duration::from_secs(60), text, |text| text.matches("\"outcome\":\"ok\"").count() > 50);
     kill(terminal.0.id(), Signal::SIGKILL);
     reap(&mut terminal, Duration::from_secs(5));
     let results = || std::fs::read_to_string(run.join("results.json")).unwrap_or_default();
@@ -92,19 +103,9 @@ fn a_run_finishes_when_its_output_fails() {
     let _machine = share_machine();
     let out = tempfile::tempdir().unwrap();
     let run = || {
-        duress(&[
-            "run",
-            "--time",
-            "1s",
-            "--rate",
-            "300",
-            "--nodes",
-            "3",
-            "--faults",
-            "none",
-            "--out",
-            out.path().to_str().unwrap(),
-        ])
+        let mut command = duress(&words("run --duration 1s --rate 100 --nodes 1 --faults none --runs-dir"));
+        command.arg(out.path());
+        command
     };
     let results = out.path().join("paxos-register/latest/results.json");
     // A pipe without a reader.

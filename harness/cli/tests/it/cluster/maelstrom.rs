@@ -4,7 +4,7 @@ use duress_testkit::requires;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::support::{duress, finish, real, report, root, share_machine};
+use crate::support::{Workspace, duress, finish, real, report, root, share_machine};
 
 /// A finished run.
 struct Test {
@@ -95,44 +95,39 @@ fn a_short_partition_loses_one_run_of_messages() {
     assert!(gaps[0] <= (times[1] - times[0]) / 10_000_000 + 40, "{gaps:?} lost between {times:?}");
 }
 
+/// Runs a node of `examples/maelstrom` with these arguments, checks the exit code, and returns the output.
+fn run_example(node: &str, workload: &str, nodes: u32, mode: &str, code: i32) -> String {
+    let _machine = share_machine();
+    // Nodes run in directories of their own.
+    let node = root().join("examples/maelstrom").join(node);
+    let options = format!("-w {workload} --node-count {nodes} --time-limit 1 --rate 100 --final-wait 1 --verbose");
+    let line = format!("maelstrom test {options} --bin python3 -- '{}' {workload} {mode}", node.display());
+    Workspace::new().text(&line, code)
+}
+
 /// One node program implements each workload, with a correct and a broken mode.
 #[requires("userns", "python3")]
 #[test]
-fn maelstrom_s_command_line_works_for_all_its_workloads() {
-    let _machine = share_machine();
-    let out = tempfile::tempdir().unwrap();
-    let test = |workload: &str, node: &str, alone: &[&str]| {
-        let out = out.path().to_str().unwrap();
-        // Each final read of seq-kv may be fresh by chance, but not twelve of them.
-        let nodes = if alone == ["hasty"] { "12" } else { "3" };
-        let args = ["maelstrom", "test", "-w", workload, "--bin", "python3", "--node-count", nodes, "--out", out];
-        let mut command = duress(&args);
-        command.args(["--time-limit", "2", "--rate", "60", "--final-wait", "1", "--verbose"]);
-        // Nodes run in directories of their own.
-        command.arg("--").arg(root().join("examples/maelstrom").join(node)).arg(workload).args(alone);
-        finish(command)
-    };
+fn the_command_line_works_for_every_workload() {
     for workload in ["echo", "broadcast", "g-counter", "kafka", "txn-list-append"] {
-        for (alone, code) in [(&[][..], 0), (&["alone"][..], 1)] {
-            let output = test(workload, "any.py", alone);
-            let text = String::from_utf8_lossy(&output.stdout);
-            assert_eq!(output.status.code(), Some(code), "{workload} {alone:?}: {text}");
-        }
-    }
-    // The sequentially consistent service really returns stale values.
-    for (hasty, code) in [(&[][..], 0), (&["hasty"][..], 1)] {
-        let output = test("g-counter", "counter.py", hasty);
-        let text = String::from_utf8_lossy(&output.stdout);
-        assert_eq!(output.status.code(), Some(code), "{hasty:?}: {text}");
-        assert!(text.contains("messages each"), "{text}");
+        run_example("any.py", workload, 2, "", 0);
+        run_example("any.py", workload, 2, "alone", 1);
     }
 }
 
 #[requires("userns", "python3")]
 #[test]
+fn the_sequentially_consistent_service_returns_stale_values() {
+    assert!(run_example("counter.py", "g-counter", 3, "", 0).contains("messages each"));
+    // Each final read may be fresh by chance, but not twelve of them.
+    run_example("counter.py", "g-counter", 12, "hasty", 1);
+}
+
+#[requires("userns", "python3")]
+#[test]
 fn a_node_written_for_maelstrom_runs_unchanged() {
-    real("examples/maelstrom/broadcast.yaml --time 9s --seed 1").valid("set-replicas");
-    real("examples/maelstrom/broadcast.yaml --time 9s --seed 1")
-        .set("target.environment.GOSSIP=once")
-        .invalid("set-replicas");
+    let partition = "faults=[{at: 200ms, duration: 1s, partition: halves}]";
+    let example = || real("examples/maelstrom/broadcast.yaml --nodes 3 --duration 1500ms --seed 1").set(partition);
+    example().valid("set-replicas");
+    example().set("target.environment.GOSSIP=once").invalid("set-replicas");
 }

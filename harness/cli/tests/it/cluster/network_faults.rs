@@ -9,7 +9,7 @@ use nix::sys::ptrace;
 use nix::sys::wait::{WaitPidFlag, waitpid};
 use nix::unistd::Pid;
 
-use crate::support::{duress, eventually, family, finish, printed, real, reap, share_machine, start};
+use crate::support::{Workspace, duress, eventually, family, finish, real, reap, share_machine, start};
 
 /// Every kind, on both directions of one link.
 const KINDS: &[(&str, &str)] = &[
@@ -42,7 +42,9 @@ fn faults_in_sequence() -> (String, String) {
 #[requires("userns")]
 #[test]
 fn paxos_survives_a_rough_network() {
-    real("examples/paxos-rough-network.yaml --rate 300").valid("linearizable").prints("5 faults verified and healed");
+    let run = real("examples/paxos-rough-network.yaml --rate 300 --duration 3s");
+    let run = (0..5).fold(run, |run, fault| run.set(&format!("faults.{fault}.duration=1500ms")));
+    run.valid("linearizable").prints("5 faults verified and healed");
 }
 
 /// One run with every kind of fault, and a capture of it.
@@ -51,30 +53,10 @@ fn paxos_survives_a_rough_network() {
 fn network_faults_are_verified_and_captured() {
     let _machine = share_machine();
     let (faults, time) = faults_in_sequence();
-    let out = tempfile::tempdir().unwrap();
-    let path = out.path().to_str().unwrap();
-    let command = duress(&[
-        "run",
-        "-v",
-        "--duration",
-        &time,
-        "--nodes",
-        "3",
-        "--rate",
-        "500",
-        "--pcap",
-        "--set",
-        &faults,
-        "--out",
-        path,
-    ]);
-    let output = finish(command);
-    let text = printed(&output);
-    assert_eq!(output.status.code(), Some(0), "{text}");
-    let verified = format!("{} faults verified and healed", KINDS.len() + 1);
-    assert!(text.contains(&verified), "{text}");
-    let run = std::fs::read_dir(out.path()).unwrap().next().unwrap().unwrap().path().join("latest");
-    read_capture(&run.join("capture.pcapng"));
+    let workspace = Workspace::new();
+    let text = workspace.text(&format!("run -v --duration {time} --nodes 3 --rate 200 --pcap --set '{faults}'"), 0);
+    assert!(text.contains(&format!("{} faults verified and healed", KINDS.len() + 1)), "{text}");
+    read_capture(&workspace.latest("paxos-register").join("capture.pcapng"));
 }
 
 /// Asserts that the capture's comments show the faults and their effects on frames.
@@ -122,7 +104,7 @@ fn stall_fabric(run: u32, time: Duration) {
 fn healed_on_a_busy_machine(fault: &str, held_up: Duration) {
     let out = tempfile::tempdir().unwrap();
     let faults = format!("faults=[{{at: 0s, lasts: 700ms, {fault}}}]");
-    let mut command = duress(&["run", "--nodes", "3", "--rate", "50", "--time", "5s", "--set", &faults]);
+    let mut command = duress(&["run", "--nodes", "3", "--rate", "50", "--time", "4s", "--set", &faults]);
     let mut run = start(command.arg("--out").arg(out.path()).stdout(Stdio::null()).stderr(Stdio::null()));
     let evidence = || {
         let history = std::fs::read_to_string(out.path().join("paxos-register/latest/history.jsonl"));
@@ -135,7 +117,7 @@ fn healed_on_a_busy_machine(fault: &str, held_up: Duration) {
     assert_eq!(status.code(), Some(0), "{:#?}", evidence());
 }
 
-#[requires("userns")]
+#[requires("userns", "ptrace")]
 #[test]
 fn probes_that_are_late_are_not_taken_for_lost() {
     let _machine = share_machine();

@@ -13,89 +13,50 @@ use nix::sys::signal::Signal;
 use serde_json::Value;
 
 use crate::support::{
-    BINARY, assert_verdict, binary, eventually, finish, kill, marked, retry, root, share_machine, stored_results,
+    Workspace, binary_path, eventually, finish, kill, marked, retry, root, share_machine, stored_history, transcript,
 };
 
-/// A working directory with a private registry of clusters.
-struct Operator(tempfile::TempDir);
-
-impl Operator {
-    fn new() -> Operator {
-        Operator(tempfile::tempdir().unwrap())
-    }
-
-    fn command(&self, tokens: &[&str]) -> Command {
-        let mut command = binary();
-        command.args(tokens).current_dir(self.0.path()).env("XDG_RUNTIME_DIR", self.0.path()).stdin(Stdio::null());
-        command
-    }
-
-    fn run(&self, tokens: &[&str]) -> (Option<i32>, String) {
-        let output = finish(self.command(tokens));
-        let text = [output.stdout, output.stderr].concat();
-        (output.status.code(), String::from_utf8(text).unwrap())
-    }
-
-    #[track_caller]
-    fn succeed(&self, tokens: &[&str]) -> String {
-        let (code, output) = self.run(tokens);
-        assert_eq!(code, Some(0), "{tokens:?}: {output}");
-        output
-    }
-
-    #[track_caller]
-    fn assert_verdict(&self, scenario: &str, checker: &str, verdict: &str) {
-        let run = self.0.path().join("duress-runs").join(scenario).join("latest");
-        assert_verdict(&stored_results(&run), checker, verdict);
-    }
-
-    #[track_caller]
-    fn json(&self, tokens: &[&str]) -> Value {
-        serde_json::from_str(&self.succeed(&[tokens, &["--format", "json"]].concat())).unwrap()
-    }
-}
-
-impl Drop for Operator {
-    /// Stops any cluster that a failed test left running.
-    fn drop(&mut self) {
-        let _ = self.command(&["down", "--all"]).stdout(Stdio::null()).stderr(Stdio::null()).status();
-    }
+/// The `look` object of `duress status`.
+fn status(operator: &Workspace) -> Value {
+    operator.json("status", 0)["look"].take()
 }
 
 #[requires("userns")]
 #[test]
 fn a_drill_becomes_a_scenario() {
     let _machine = share_machine();
-    let operator = Operator::new();
-    operator.succeed(&["up", "-d", "--nodes", "3", "--name", "drill"]);
-    assert!(operator.succeed(&["up", "-d", "--nodes", "3", "--name", "drill"]).contains("is already running"));
-    assert!(operator.succeed(&["kv", "put", "x", "7"]).starts_with("ok"));
-    assert!(operator.succeed(&["kv", "get", "x"]).starts_with('7'));
-    assert_eq!(operator.run(&["kv", "cas", "x", "1", "2"]).0, Some(1), "x is 7");
-    operator.succeed(&["load", "start", "--rate", "100"]);
-    let cut = operator.json(&["fault", "add", "partition", "n1 | n2,n3"]);
+    let operator = Workspace::new();
+    operator.text("up -d --nodes 3 --name drill", 0);
+    assert!(operator.text("up -d --nodes 3 --name drill", 0).contains("is already running"));
+    assert!(operator.text("kv put x 7", 0).starts_with("ok"));
+    assert!(operator.text("kv get x", 0).starts_with('7'));
+    // x is 7.
+    operator.text("kv cas x 1 2", 1);
+    operator.text("load start --rate 100", 0);
+    let cut = operator.json("fault add partition 'n1 | n2,n3'", 0);
     assert_eq!(cut["faults"][0]["proven"], true, "{cut}");
-    let look = &operator.json(&["status"])["look"];
+    let look = status(&operator);
     assert_eq!(
         (&look["nodes"][0]["harmed_from"][1], &look["faults"][0]["number"]),
         (&"n3".into(), &1.into()),
         "{look}"
     );
-    assert!(operator.succeed(&["heal", "--all"]).contains("is serving"));
-    operator.succeed(&["kill", "n2"]);
-    assert_eq!(operator.json(&["status"])["look"]["nodes"][1]["state"], "gone");
+    assert!(operator.text("heal --all", 0).contains("is serving"));
+    operator.text("kill n2", 0);
+    assert_eq!(status(&operator)["nodes"][1]["state"], "gone");
     // The verdict needs at least one operation during a fault, whatever its outcome.
-    operator.run(&["kv", "get", "x"]);
-    operator.succeed(&["restart", "n2"]);
-    assert_eq!(operator.json(&["status"])["look"]["nodes"][1]["state"], "running");
-    let token = operator.json(&["lock", "acquire", "l"])["completion"]["result"].to_string();
-    assert_eq!(operator.run(&["lock", "acquire", "l", "--as", "another"]).0, Some(1), "the lock is held");
-    operator.succeed(&["lock", "release", "l", &token]);
-    assert_eq!(operator.run(&["exec", "n1", "--", "sh", "-c", "exit 3"]).0, Some(3));
+    operator.run("kv get x");
+    operator.text("restart n2", 0);
+    assert_eq!(status(&operator)["nodes"][1]["state"], "running");
+    let token = operator.json("lock acquire l", 0)["completion"]["result"].to_string();
+    // The lock is held.
+    operator.text("lock acquire l --as another", 1);
+    operator.text(&format!("lock release l {token}"), 0);
+    operator.text("exec n1 -- sh -c 'exit 3'", 3);
     // A program from `exec` ends with its caller or with the cluster.
-    let clock = operator.0.path().join("clock");
+    let clock = operator.path("clock");
     let ticks = format!("while sleep 0.1; do date +%N > {}; done", clock.display());
-    let mut caller = operator.command(&["exec", "n1", "--", "sh", "-c", &ticks]).stdout(Stdio::null()).spawn().unwrap();
+    let mut caller = operator.command("exec n1 -- sh -c").arg(ticks).stdout(Stdio::null()).spawn().unwrap();
     eventually(Duration::from_secs(10), || clock.exists(), |there| *there);
     kill(caller.id(), Signal::SIGKILL);
     caller.wait().unwrap();
@@ -105,22 +66,22 @@ fn a_drill_becomes_a_scenario() {
         std::fs::read(&clock).unwrap() == last
     };
     eventually(Duration::from_secs(10), stands, |stands| *stands);
-    let mut last = operator.command(&["exec", "n1", "--", "sleep", "500"]).stderr(Stdio::null()).spawn().unwrap();
-    assert!(operator.succeed(&["events"]).contains("fault 1 healed: partition"));
-    assert!(operator.succeed(&["logs"]).contains("leader in term"), "nodes log their role changes");
-    operator.succeed(&["leave", "n3"]);
-    assert!(operator.succeed(&["join", "n3"]).contains("n3 is running again"));
-    let (code, refused) = operator.run(&["fault", "add", "crash", "n9"]);
-    assert!(code == Some(255) && refused.contains("nodes are n1 to n3"), "{refused}");
-    let recording = finish(operator.command(&["record"]));
+    let mut last = operator.command("exec n1 -- sleep 500").stderr(Stdio::null()).spawn().unwrap();
+    assert!(operator.text("events", 0).contains("fault 1 healed: partition"));
+    assert!(operator.text("logs", 0).contains("leader in term"), "nodes log their role changes");
+    operator.text("leave n3", 0);
+    assert!(operator.text("join n3", 0).contains("n3 is running again"));
+    let refused = operator.text("fault add crash n9", 255);
+    assert!(refused.contains("nodes are n1 to n3"), "{refused}");
+    let recording = finish(operator.command("record"));
     assert!(String::from_utf8_lossy(&recording.stderr).contains("lock operations (3) are omitted"), "{recording:?}");
-    std::fs::write(operator.0.path().join("drill.yaml"), recording.stdout).unwrap();
-    let down = operator.succeed(&["down", "-v"]);
+    operator.write("drill.yaml", &String::from_utf8(recording.stdout).unwrap());
+    let down = operator.text("down -v", 0);
     operator.assert_verdict("paxos-register", "linearizable", "valid");
     assert!(down.contains("the end of partition") && down.trim_end().ends_with("report.html"), "{down}");
     assert!(!last.wait().unwrap().success());
-    assert!(operator.succeed(&["ps"]).contains("no clusters"));
-    let again = operator.succeed(&["run", "drill.yaml", "--backend", "sim", "-v"]);
+    assert!(operator.text("ps", 0).contains("no clusters"));
+    let again = operator.text("run drill.yaml --backend sim -v", 0);
     assert!(again.contains("3 faults verified"), "{again}");
 }
 
@@ -128,42 +89,40 @@ fn a_drill_becomes_a_scenario() {
 #[test]
 fn every_process_of_a_load_works_though_there_are_more_than_nodes() {
     let _machine = share_machine();
-    let operator = Operator::new();
-    operator.succeed(&["up", "-d", "--nodes", "3", "--set", "workload.concurrency=10"]);
-    let history = operator.0.path().join("duress-runs/paxos-register/latest/history.jsonl");
+    let operator = Workspace::new();
+    operator.text("up -d --nodes 3 --set workload.concurrency=10", 0);
     // Processes are assigned to client hosts and nodes round-robin, so ten cover all six pairs.
     let pairs = || {
-        let text = std::fs::read_to_string(&history).unwrap();
-        let events = text.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
+        let events = stored_history(&operator.latest("paxos-register")).into_iter();
         let requested = events.filter(|event| event["type"] == "invoke");
         requested.map(|event| format!("{} asks {}", event["host"], event["node"])).collect::<BTreeSet<_>>()
     };
-    operator.succeed(&["load", "start", "--rate", "100"]);
+    operator.text("load start --rate 100", 0);
     eventually(Duration::from_secs(20), pairs, |pairs| pairs.len() == 6);
-    operator.succeed(&["down"]);
+    operator.text("down", 0);
 }
 
 #[requires("userns")]
 #[test]
 fn manual_operations_are_checked_with_the_workload() {
     let _machine = share_machine();
-    let operator = Operator::new();
+    let operator = Workspace::new();
     // Register operations are refused under the counter workload.
-    operator.succeed(&["up", "-d", "--nodes", "1", "--workload", "counter"]);
-    operator.succeed(&["load", "start", "--rate", "200"]);
-    let (code, refused) = operator.run(&["kv", "get", "x"]);
-    assert!(code == Some(255) && refused.contains("up --workload register"), "{refused}");
-    operator.succeed(&["lock", "acquire", "l"]);
-    eventually(Duration::from_secs(20), || operator.json(&["status"])["look"]["ok"].as_u64(), |ok| *ok > Some(50));
-    let down = operator.succeed(&["down", "-v"]);
+    operator.text("up -d --nodes 1 --workload counter", 0);
+    operator.text("load start --rate 200", 0);
+    let refused = operator.text("kv get x", 255);
+    assert!(refused.contains("up --workload register"), "{refused}");
+    operator.text("lock acquire l", 0);
+    eventually(Duration::from_secs(20), || status(&operator)["ok"].as_u64(), |ok| *ok > Some(50));
+    let down = operator.text("down -v", 0);
     operator.assert_verdict("paxos-counter", "counter", "valid");
     operator.assert_verdict("paxos-counter", "mutual-exclusion", "valid");
     assert!(down.contains("1 grant of 1 lock") && !down.contains("register"), "{down}");
     // A write counts, though the workload has none.
-    operator.succeed(&["up", "-d", "--nodes", "1", "--set", "workload.mix={read: 1, write: 0, cas: 0}"]);
-    operator.succeed(&["kv", "put", "x", "7"]);
-    assert!(operator.succeed(&["kv", "get", "x"]).starts_with('7'));
-    operator.succeed(&["down"]);
+    operator.text("up -d --nodes 1 --set 'workload.mix={read: 1, write: 0, cas: 0}'", 0);
+    operator.text("kv put x 7", 0);
+    assert!(operator.text("kv get x", 0).starts_with('7'));
+    operator.text("down", 0);
     operator.assert_verdict("paxos-register", "linearizable", "valid");
 }
 
@@ -171,10 +130,10 @@ fn manual_operations_are_checked_with_the_workload() {
 const FAILED: &str = "the run failed";
 
 /// Starts a detached cluster, calls `used`, and then kills the cluster.
-fn fails(operator: &Operator, options: &[&str], used: impl FnOnce()) {
-    let mark = format!("DURESS_TEST_FAILS={}", operator.0.path().display());
+fn fails(operator: &Workspace, options: &str, used: impl FnOnce()) {
+    let mark = format!("DURESS_TEST_FAILS={}", operator.path("").display());
     let (name, value) = mark.split_once('=').unwrap();
-    let mut up = operator.command(&[&["up", "-d"], options].concat());
+    let mut up = operator.command(&format!("up -d {options}"));
     up.env(name, value);
     assert!(finish(up).status.success());
     used();
@@ -185,46 +144,45 @@ fn fails(operator: &Operator, options: &[&str], used: impl FnOnce()) {
             let _ = nix::sys::signal::kill(nix::unistd::Pid::from_raw(id), Signal::SIGKILL);
         }
     }
-    eventually(Duration::from_secs(60), || operator.succeed(&["ps"]), |ps| ps.contains(FAILED));
+    eventually(Duration::from_secs(60), || operator.text("ps", 0), |ps| ps.contains(FAILED));
 }
 
 #[requires("userns")]
 #[test]
 fn a_cluster_that_fails_in_the_background_does_not_just_vanish() {
     let _machine = share_machine();
-    let operator = Operator::new();
-    fails(&operator, &["--nodes", "1"], || {});
-    let (code, refused) = operator.run(&["kv", "get", "x"]);
-    assert!(code == Some(255) && refused.contains(FAILED), "{refused}");
-    let (code, down) = operator.run(&["down"]);
-    assert!(code == Some(2) && down.contains(FAILED), "{down}");
-    assert!(operator.succeed(&["down"]).contains("no cluster to stop"));
+    let operator = Workspace::new();
+    fails(&operator, "--nodes 1", || {});
+    let refused = operator.text("kv get x", 255);
+    assert!(refused.contains(FAILED), "{refused}");
+    let down = operator.text("down", 2);
+    assert!(down.contains(FAILED), "{down}");
+    assert!(operator.text("down", 0).contains("no cluster to stop"));
 }
 
 #[requires("userns")]
 #[test]
 fn reports_a_violation_from_before_a_cluster_failed() {
     let _machine = share_machine();
-    let operator = Operator::new();
-    let options =
-        ["--nodes", "2", "--target", "quorum", "--set", "target.read_quorum=1", "--set", "target.write_quorum=1"];
-    fails(&operator, &options, || {
-        operator.succeed(&["fault", "add", "partition", "n1 | n2"]);
+    let operator = Workspace::new();
+    let options = "--nodes 2 --target quorum --set target.read_quorum=1 --set target.write_quorum=1";
+    fails(&operator, options, || {
+        operator.text("fault add partition 'n1 | n2'", 0);
         // On a busy machine a client may turn to the other node; then the next value is tried.
         let writes = retry("a stale read across a partition", 20, |writes| {
             let value = writes.to_string();
-            let (put, _) = operator.run(&["kv", "put", "x", &value, "--node", "n1"]);
-            let (get, read) = operator.run(&["kv", "get", "x", "--node", "n2"]);
+            let (put, _) = transcript(operator.command(&format!("kv put x {value} --node n1")));
+            let (get, read) = transcript(operator.command("kv get x --node n2"));
             (put == Some(0) && get == Some(0) && !read.starts_with(&value)).then_some(writes as usize)
         });
         // The history is written a moment later.
-        let history = operator.0.path().join("duress-runs/quorum-register/latest/history.jsonl");
+        let history = operator.path("duress-runs/quorum-register/latest/history.jsonl");
         let answer = |line: &&str| line.contains(r#""type":"complete""#) && line.contains(r#""key":"x""#);
         let answers = || std::fs::read_to_string(&history).unwrap().lines().filter(answer).count();
         eventually(Duration::from_secs(20), answers, |answers| *answers >= 2 * writes);
     });
-    let (code, down) = operator.run(&["down"]);
-    assert!(code == Some(1) && down.contains("INVALID") && down.contains(FAILED), "{down}");
+    let down = operator.text("down", 1);
+    assert!(down.contains("INVALID") && down.contains(FAILED), "{down}");
 }
 
 /// The number of times that the daemon is killed.
@@ -234,25 +192,24 @@ const KILLS: u64 = 12;
 #[test]
 fn killing_the_daemon_leaves_nothing_behind() {
     let _machine = share_machine();
-    let operator = Operator::new();
+    let operator = Workspace::new();
     let mark = format!("DURESS_TEST_KEPT={}", std::process::id());
     let (name, value) = mark.split_once('=').unwrap();
     for round in 0..KILLS {
-        let mut up = operator.command(&["up", "--nodes", "3", "--name", "k"]);
+        let mut up = operator.command("up --nodes 3 --name k");
         let mut daemon = up.env(name, value).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
         // The kills cover start-up, normal operation and active faults.
         std::thread::sleep(Duration::from_millis(round * 37));
         if round % 3 == 2 {
-            let _ = operator.run(&["fault", "add", "pause", "n1"]);
+            let _ = operator.run("fault add pause n1");
         }
         kill(daemon.id(), Signal::SIGKILL);
         daemon.wait().unwrap();
         eventually(Duration::from_secs(20), || marked(&mark), Vec::is_empty);
-        let (code, ps) = operator.run(&["ps"]);
-        let early = ps.contains("no clusters");
-        assert!(code == Some(0) && (early || ps.contains("was killed")), "{ps}");
-        let (code, refused) = operator.run(&["kv", "get", "x"]);
-        assert!(code == Some(255) && !refused.contains("panicked"), "{refused}");
+        let ps = operator.text("ps", 0);
+        assert!(ps.contains("no clusters") || ps.contains("was killed"), "{ps}");
+        let refused = operator.text("kv get x", 255);
+        assert!(!refused.contains("panicked"), "{refused}");
     }
 }
 
@@ -260,11 +217,11 @@ fn killing_the_daemon_leaves_nothing_behind() {
 #[test]
 fn other_users_cannot_reach_a_cluster() {
     let _machine = share_machine();
-    let operator = Operator::new();
+    let operator = Workspace::new();
     // The registry must be private even if its parent directory is not.
-    std::fs::set_permissions(operator.0.path(), std::os::unix::fs::PermissionsExt::from_mode(0o755)).unwrap();
-    operator.succeed(&["up", "-d", "--nodes", "1"]);
-    let socket = operator.0.path().join("duress/clusters/paxos-register.sock");
+    std::fs::set_permissions(operator.path(""), std::os::unix::fs::PermissionsExt::from_mode(0o755)).unwrap();
+    operator.text("up -d --nodes 1", 0);
+    let socket = operator.path("duress/clusters/paxos-register.sock");
     assert!(socket.exists());
     let reach = |user: u32, folder: &Path| {
         let mut command = Command::new("ls");
@@ -274,25 +231,25 @@ fn other_users_cannot_reach_a_cluster() {
     let folder = socket.parent().unwrap();
     assert!(reach(0, folder) && !reach(65_534, folder) && !reach(65_534, &socket));
     // The run directory is private too.
-    let (runs, run) = (operator.0.path().join("duress-runs"), "duress-runs/paxos-register/latest/");
-    assert!(reach(65_534, &runs) && !reach(65_534, &operator.0.path().join(run)));
-    operator.succeed(&["down"]);
+    let (runs, run) = (operator.path("duress-runs"), "duress-runs/paxos-register/latest/");
+    assert!(reach(65_534, &runs) && !reach(65_534, &operator.path(run)));
+    operator.text("down", 0);
 }
 
 #[requires("userns", "tmux")]
 #[test]
 fn top_shows_the_cluster_and_handles_keys() {
     let _machine = share_machine();
-    let operator = Operator::new();
-    operator.succeed(&["up", "-d", "--nodes", "3"]);
-    let socket = operator.0.path().join("tmux");
+    let operator = Workspace::new();
+    operator.text("up -d --nodes 3", 0);
+    let socket = operator.path("tmux");
     let tmux = |tokens: &[&str]| {
         let output = Command::new("tmux").arg("-S").arg(&socket).args(tokens).output().unwrap();
         assert!(output.status.success(), "{tokens:?}: {}", String::from_utf8_lossy(&output.stderr));
         String::from_utf8(output.stdout).unwrap()
     };
-    let folder = operator.0.path().display().to_string();
-    let top = format!("XDG_RUNTIME_DIR={folder} {} top", BINARY);
+    let folder = operator.path("").display().to_string();
+    let top = format!("XDG_RUNTIME_DIR={folder} {} top", binary_path());
     tmux(&["new-session", "-d", "-x", "80", "-y", "24", "-c", root().to_str().unwrap(), &top]);
     let shows = |tokens: &str| {
         eventually(Duration::from_secs(20), || tmux(&["capture-pane", "-p"]), |screen| screen.contains(tokens));
@@ -319,5 +276,5 @@ fn top_shows_the_cluster_and_handles_keys() {
         || Command::new("tmux").arg("-S").arg(&socket).arg("ls").output().unwrap(),
         |ls| !ls.status.success(),
     );
-    operator.succeed(&["down"]);
+    operator.text("down", 0);
 }

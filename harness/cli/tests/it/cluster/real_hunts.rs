@@ -3,7 +3,6 @@
 use duress_testkit::requires;
 use serde_json::json;
 
-use crate::shards::expect;
 use crate::support::{Workspace, assert_matches_schema, share_machine};
 
 /// A Redis without persistence: the kill loses writes, and the pause is harmless.
@@ -73,17 +72,17 @@ fn shards_run_their_own_seeds_and_merge() {
     workspace.write("kv.yaml", VOLATILE);
     let hunt = "hunt kv.yaml --seed 7 --runs 2 --shrink 0s --confirm 0 --shard-dir out --resume --no-report";
     for shard in [2, 1] {
-        let output = expect(&workspace, &format!("{hunt} --shard {shard}/2"), 1);
+        let output = workspace.json(&format!("{hunt} --shard {shard}/2"), 1);
         assert_eq!(output["hunt"]["findings"][0]["seed"], 6 + shard);
     }
     // An unfinished shard finds its run in its own journal.
     let (file, journal) = ("out/shard-2-of-2.json", "duress-runs/shard-2-of-2/kv-hunt/latest/runs.jsonl");
     let runs = workspace.read(journal);
     workspace.write(file, &workspace.read(file).replace("\"finished\":true", "\"finished\":false"));
-    expect(&workspace, &format!("{hunt} --shard 2/2"), 1);
+    workspace.json(&format!("{hunt} --shard 2/2"), 1);
     assert_eq!((runs.lines().count(), workspace.read(journal)), (1, runs.clone()));
 
-    let merged = expect(&workspace, "merge out", 1);
+    let merged = workspace.json("merge out", 1);
     let finding = &merged["hunt"]["findings"][0];
     assert_eq!(
         json!([merged["unfinished"], merged["hunt"]["runs"], finding["signature"], finding["runs"], finding["seed"]]),

@@ -8,13 +8,14 @@ use duress_testkit::requires;
 use serde_json::json;
 
 use crate::support::{
-    BINARY, RUN, TIMEOUT, Workspace, duress, eventually, family, finish, reap, report, share_machine, start, started,
+    RUN, TIMEOUT, Workspace, binary_path, duress, eventually, family, finish, reap, report, share_machine, start,
+    started,
 };
 
 /// Runs the command of a bundle's `ISSUE.md` in a shell, and returns its exit code and the issue's text.
 fn follow_issue(workspace: &Workspace, bundle: &str) -> (Option<i32>, String) {
     let shell = |script: &str| {
-        let binaries = Path::new(BINARY).parent().unwrap();
+        let binaries = Path::new(binary_path()).parent().unwrap();
         let path = format!("{}:{}", binaries.display(), std::env::var("PATH").unwrap());
         let mut command = Command::new("sh");
         command.args(["-c", script]).current_dir(workspace.path("")).env("PATH", path).stdin(Stdio::null());
@@ -58,7 +59,7 @@ fn a_killed_suite_ends_its_cluster_and_keeps_finished_entries() {
         "long.yaml",
         "target: {kind: paxos, nodes: 1}\nworkload: {kind: register, rate: 10}\ntime: 10m\nfaults: none",
     );
-    here.write("suite.yaml", "runs: [{scenario: s.yaml, world: sim}, {scenario: long.yaml}]");
+    here.write("suite.yaml", "runs: [{scenario: s.yaml, backend: sim}, {scenario: long.yaml}]");
     let mut suite = start(here.command("suite suite.yaml --jobs 1 --junit junit.xml").stdout(Stdio::null()));
     eventually(TIMEOUT, || here.path("duress-runs/long/latest/nodes/n1/log").exists(), |exists| *exists);
     let processes = family(suite.0.id());
@@ -73,7 +74,7 @@ fn a_killed_suite_ends_its_cluster_and_keeps_finished_entries() {
     let junit = here.read("junit.xml");
     assert!(junit.contains("<testsuite name=\"s\"") && junit.contains("errors=\"1\""), "{junit}");
 
-    here.write("suite.yaml", "runs: [{scenario: s.yaml, world: sim}]");
+    here.write("suite.yaml", "runs: [{scenario: s.yaml, backend: sim}]");
     let before = here.path(RUN).canonicalize().unwrap();
     assert_eq!(here.run("suite suite.yaml --resume").0, 0);
     assert_eq!(here.path(RUN).canonicalize().unwrap(), before, "the finished entry ran again");

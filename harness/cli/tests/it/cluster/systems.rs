@@ -7,7 +7,7 @@ use crate::support::{real, retry};
 #[requires("userns", "etcd")]
 #[test]
 fn etcd_is_linearizable() {
-    real("examples/systems/etcd.yaml --time 12s --seed 1").valid("linearizable");
+    real("examples/systems/etcd.yaml --duration 6s --rate 100 --seed 1").valid("linearizable");
 }
 
 #[requires("userns", "etcd")]
@@ -26,22 +26,22 @@ fn a_redis_failover_loses_acknowledged_writes() {
     });
 }
 
-#[requires("userns", "/usr/share/java/zookeeper.jar")]
+#[requires("userns", "java", "/usr/share/java/zookeeper.jar")]
 #[test]
 fn zookeeper_reads_are_fresh_only_after_a_sync() {
-    let delay = "faults=[{at: 1s, lasts: 5s, delay: {links: [[n1, n2], [n1, n3]], by: 200ms}}]";
-    real("examples/systems/zookeeper.yaml --time 9s --seed 1").set(delay).valid("linearizable");
-    real("examples/systems/zookeeper.yaml --time 9s --seed 1")
-        .set(delay)
-        .set("target.client.zookeeper.read=get /{key}")
-        .invalid("linearizable");
+    let delay = "faults=[{at: 500ms, duration: 2s, delay: {links: [[n1, n2], [n1, n3]], by: 200ms}}]";
+    let example = || real("examples/systems/zookeeper.yaml --duration 3s --seed 1").set(delay);
+    example().valid("linearizable");
+    example().set("target.client.zookeeper.read=get /{key}").invalid("linearizable");
 }
 
 #[requires("userns", "fuse", "/usr/lib/postgresql/*/bin/initdb")]
 #[test]
 fn postgres_loses_commits_only_without_synchronous_commit() {
-    real("examples/systems/postgres.yaml --time 12s --seed 1 --faults power-loss").valid("list-append");
-    real("examples/systems/postgres.yaml --time 12s --seed 1 --faults power-loss")
+    let power_loss = "faults=[{at: 1s, duration: 200ms, power-loss: all}]";
+    let example = || real("examples/systems/postgres.yaml --duration 3s --rate 100 --seed 1").set(power_loss);
+    example().valid("list-append");
+    example()
         .set("target.environment.WAIT=off")
         .max_attempts(5)
         .invalid("list-append")

@@ -5,26 +5,40 @@ use duress_testkit::requires;
 use crate::support::real;
 use crate::textbook::{EXAMPLES, commands};
 
-/// Runs a system's example, and if `also_broken` is set its first failing variant.
-fn run(system: &str, also_broken: bool) {
-    let (_, checker) = EXAMPLES.iter().find(|(name, _)| *name == system).unwrap();
-    let example = || real(&format!("examples/textbook/{system}.yaml"));
-    example().valid(checker);
-    if let Some((settings, _)) = commands(system).iter().find(|(_, fails)| *fails && also_broken) {
-        settings.split_whitespace().fold(example(), |run, setting| run.set(setting)).invalid(checker);
+fn checker(system: &str) -> &'static str {
+    EXAMPLES.iter().find(|(name, _)| *name == system).unwrap().1
+}
+
+/// Runs every second system briefly, so that its messages and options cross real sockets.
+fn check_half(first: usize) {
+    for (system, checker) in EXAMPLES.into_iter().skip(first).step_by(2) {
+        real(&format!("examples/textbook/{system}.yaml --duration 1s --faults none --seed 1")).valid(checker);
     }
 }
 
 #[requires("userns")]
 #[test]
-fn naming() {
-    ["directory", "chord", "kademlia", "can"].into_iter().for_each(|system| run(system, false));
+fn even_systems_run_as_processes() {
+    check_half(0);
 }
 
 #[requires("userns")]
 #[test]
-fn dissemination_and_file_sharing() {
-    ["gossip", "swim", "pubsub", "file-sharing", "swarm"].into_iter().for_each(|system| run(system, false));
+fn odd_systems_run_as_processes() {
+    check_half(1);
+}
+
+/// Real disks are wiped, a real delay is asymmetric, and a restarted node reads its log.
+#[requires("userns")]
+#[test]
+fn examples_have_their_verdicts_under_real_faults() {
+    for (system, also_broken) in [("erasure", true), ("clock-sync", true), ("pubsub", false), ("hash-ring", false)] {
+        let example = || real(&format!("examples/textbook/{system}.yaml"));
+        example().valid(checker(system));
+        if let Some((settings, _)) = commands(system).iter().find(|(_, fails)| *fails && also_broken) {
+            settings.split_whitespace().fold(example(), |run, setting| run.set(setting)).invalid(checker(system));
+        }
+    }
 }
 
 /// The run ends before any node has reported the update, so their latest reports agree.
@@ -36,28 +50,4 @@ fn final_reads_wait_for_an_update_from_the_last_moment() {
         .set("workload={concurrency: 1, ops: 1, rate: 1000}")
         .set("limits.min_ok=1")
         .valid("dissemination");
-}
-
-/// Real disks are wiped.
-#[requires("userns")]
-#[test]
-fn storage_and_computation() {
-    ["hash-ring", "dynamo", "gfs", "erasure", "mapreduce"]
-        .into_iter()
-        .for_each(|system| run(system, system == "erasure"));
-}
-
-#[requires("userns")]
-#[test]
-fn ledgers() {
-    ["proof-of-work", "proof-of-stake", "escrow"].into_iter().for_each(|system| run(system, false));
-}
-
-/// A real delay is asymmetric.
-#[requires("userns")]
-#[test]
-fn time_and_transfer() {
-    ["clock-sync", "logical-clocks", "snapshot", "file-transfer"]
-        .into_iter()
-        .for_each(|system| run(system, system == "clock-sync"));
 }

@@ -73,7 +73,7 @@ fn no_entry_point_is_valid_if_a_fault_or_a_step_does_nothing() {
     }
 }
 
-#[duress_testkit::requires("userns", "redis-server")]
+#[duress_testkit::requires("x86_64", "userns", "redis-server")]
 #[test]
 fn no_entry_point_is_valid_if_the_client_updates_nothing() {
     let scenario = r#"

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::shards::{expect, stale_workspace, totals};
+use crate::shards::{stale_workspace, totals};
 use crate::support::{Workspace, printed};
 
 const QUICK: &str = "--seed 1 --jobs 1 --shrink 0s --no-report";
@@ -27,25 +27,24 @@ fn long_faults_are_tested_and_their_seed_repeats_the_finding() {
     let workspace = Workspace::new();
     workspace.write("lease.yaml", SLOW_LEADER);
     std::fs::create_dir(workspace.path("seeds")).unwrap();
-    let hunt = expect(&workspace, &format!("hunt lease.yaml --runs 100 --regressions seeds {QUICK}"), 1);
+    let hunt = workspace.json(&format!("hunt lease.yaml --runs 100 --regressions seeds {QUICK}"), 1);
     let seed = &hunt["findings"][0]["seed"];
     assert_eq!((&hunt["as_written"]["failed"], &hunt["failed"]), (&json!(1), &json!(1)), "{hunt:#}");
-    expect(&workspace, &format!("run lease.yaml --backend sim --seed {seed} --no-report"), 1);
+    workspace.json(&format!("run lease.yaml --backend sim --seed {seed} --no-report"), 1);
     let replay = format!("replay {}", hunt["findings"][0]["repro"].as_str().unwrap());
-    assert_eq!(expect(&workspace, &replay, 1)["same_run"], true);
+    assert_eq!(workspace.json(&replay, 1)["same_run"], true);
     for again in [format!("--seed {seed}"), "--seed 2 --regressions seeds".into()] {
-        let hunt = expect(&workspace, &format!("hunt lease.yaml --runs 1 --shrink 0s --no-report {again}"), 1);
+        let hunt = workspace.json(&format!("hunt lease.yaml --runs 1 --shrink 0s --no-report {again}"), 1);
         assert_eq!(&hunt["findings"][0]["seed"], seed);
     }
 }
 
 #[test]
 fn a_varied_run_is_shrunk_in_place_of_a_long_one() {
-    let workspace = Workspace::new();
-    let scenario = crate::support::root().join("examples/lease-clock-jump.yaml");
-    workspace.write("jump.yaml", &std::fs::read_to_string(scenario).unwrap());
+    let workspace = Workspace::with_examples();
     let [unshrunk, shrunk] = ["0s", "1m"].map(|time| {
-        let hunt = expect(&workspace, &format!("hunt jump.yaml --seed 1 --runs 1 --shrink {time} --no-report"), 1);
+        let hunt = workspace
+            .json(&format!("hunt examples/lease-clock-jump.yaml --seed 1 --runs 1 --shrink {time} --no-report"), 1);
         assert_eq!((&hunt["as_written"]["failed"], &hunt["findings"][0]["seed"]), (&json!(1), &json!(1)));
         hunt["findings"][0]["before"]["operations"].as_u64().unwrap()
     });
@@ -57,9 +56,9 @@ fn a_violated_limit_is_a_finding_that_replays() {
     let workspace = Workspace::new();
     let hunt =
         "hunt --nodes 3 --rate 50 --duration 2s --faults partition --set limits.max_latency=1ms --runs 3 --seed 1";
-    let finding = &expect(&workspace, hunt, 1)["findings"][0];
+    let finding = &workspace.json(hunt, 1)["findings"][0];
     assert_eq!((&finding["property"], &finding["before"]), (&json!("service-level"), &finding["after"]));
-    let replay = expect(&workspace, &format!("replay {}", finding["repro"].as_str().unwrap()), 1);
+    let replay = workspace.json(&format!("replay {}", finding["repro"].as_str().unwrap()), 1);
     assert_eq!((&replay["same_run"], &replay["still_occurs"]), (&json!(true), &json!(true)));
 }
 
@@ -70,7 +69,7 @@ fn an_unmet_obligation_is_named_and_leaves_no_bound() {
     workspace
         .write("t.yaml", &format!("target: {{kind: paxos, nodes: 3}}\nworkload: {{rate: 50}}\nduration: 2s\n{faults}"));
     let line = format!("hunt t.yaml --runs 10 {QUICK}");
-    assert_eq!(expect(&workspace, &line, 2)["failure_rate_at_most"], 1.0);
+    assert_eq!(workspace.json(&line, 2)["failure_rate_at_most"], 1.0);
     let text = printed(&workspace.command(&line).output().unwrap());
     let text = Vec::from_iter(text.split_whitespace()).join(" ");
     assert!(text.contains("the trigger never fired") && text.contains("Unmet obligation"), "{text}");
@@ -81,14 +80,14 @@ fn an_unmet_obligation_is_named_and_leaves_no_bound() {
 fn state_machines_resume_unless_the_scenario_has_changed() {
     let workspace = stale_workspace();
     let hunt = |runs| format!("hunt stale.yaml --keep-going --runs {runs} {QUICK}");
-    let whole = expect(&workspace, &hunt(120), 1);
-    expect(&workspace, &hunt(60), 1);
-    let resumed = expect(&workspace, &format!("{} --resume", hunt(120)), 1);
+    let whole = workspace.json(&hunt(120), 1);
+    workspace.json(&hunt(60), 1);
+    let resumed = workspace.json(&format!("{} --resume", hunt(120)), 1);
     assert_eq!(totals(&resumed), totals(&whole));
     assert_eq!(resumed["findings"][0]["trace_hash"], whole["findings"][0]["trace_hash"]);
-    expect(&workspace, &format!("{} --resume --rate 21", hunt(120)), 255);
+    workspace.json(&format!("{} --resume --rate 21", hunt(120)), 255);
     workspace.write("duress-runs/stale-hunt/latest/checkpoint.json", "{\"runs\": ");
-    expect(&workspace, &format!("{} --resume", hunt(120)), 255);
+    workspace.json(&format!("{} --resume", hunt(120)), 255);
 }
 
 #[test]
@@ -97,7 +96,7 @@ fn a_seed_store_keeps_the_lines_that_it_does_not_understand() {
     let file = workspace.path("duress-seeds/stale.txt");
     std::fs::create_dir(file.parent().unwrap()).unwrap();
     std::fs::write(&file, before).unwrap();
-    let seed = expect(&workspace, &format!("hunt stale.yaml --runs 200 {QUICK}"), 1)["findings"][0]["seed"].to_string();
+    let seed = workspace.json(&format!("hunt stale.yaml --runs 200 {QUICK}"), 1)["findings"][0]["seed"].to_string();
     let after = std::fs::read(&file).unwrap();
     let kept =
         after.split_inclusive(|byte| *byte == b'\n').filter(|line| !line.starts_with(format!("{seed} ").as_bytes()));
@@ -108,15 +107,15 @@ fn a_seed_store_keeps_the_lines_that_it_does_not_understand() {
     );
 
     std::fs::write(&file, b"\xff\xfe1\0\n\0").unwrap();
-    expect(&workspace, &format!("hunt stale.yaml --runs 200 {QUICK}"), 255);
+    workspace.json(&format!("hunt stale.yaml --runs 200 {QUICK}"), 255);
 }
 
 #[test]
 fn a_corpus_above_a_mebibyte_opens() {
     let workspace = stale_workspace();
     let hunt = format!("hunt stale.yaml --set target.read_quorum=2 --search guided --corpus c --runs 20 {QUICK}");
-    expect(&workspace, &hunt, 0);
+    workspace.json(&hunt, 0);
     let cases = workspace.read("c/stale-1.jsonl");
     workspace.write("c/other.jsonl", &cases.repeat((1 << 20) / cases.len() + 1));
-    expect(&workspace, &hunt, 0);
+    workspace.json(&hunt, 0);
 }

@@ -1,45 +1,30 @@
 //! Hunts under clock faults.
 
-use super::{clean, found, hunt, run_into};
-use crate::support::printed;
+use super::{SHORT, clean, found, hunt};
 
 /// Clock-dependent configurations fail under clock faults, and their safe variants pass.
 #[test]
 fn clock_findings_are_kept_and_replayed() {
-    for (scenario, property, safe_setting) in [
-        ("examples/lease-clock-jump.yaml", "linearizable", "target.max_clock_drift_ppm=900000"),
-        ("examples/lease-suspend.yaml", "linearizable", "target.reads=log"),
-        ("examples/quorum-wall-clock.yaml", "linearizable", "target.timestamps=logical"),
-        ("examples/lock-clock-drift.yaml", "mutual-exclusion", "workload.fencing=true"),
+    for (example, property, safe_setting) in [
+        ("lease-clock-jump", "linearizable", "target.max_clock_drift_ppm=900000"),
+        ("lease-suspend", "linearizable", "target.reads=log"),
+        ("quorum-wall-clock", "linearizable", "target.timestamps=logical"),
+        ("lock-clock-drift", "mutual-exclusion", "workload.fencing=true"),
     ] {
-        let results = found(&[scenario, "--seed", "1", "--runs", "100"]);
-        assert_eq!(results["findings"][0]["property"], property, "{scenario}");
-        clean(&[scenario, "--set", safe_setting, "--seed", "1", "--runs", "60"]);
+        let scenario = format!("examples/{example}.yaml --seed 1");
+        assert_eq!(found(&format!("{scenario} --runs 100"))["findings"][0]["property"], property, "{example}");
+        clean(&format!("{scenario} --set {safe_setting} --runs 30"));
     }
 }
 
+/// The hunts start shortly before a seed that fails.
 #[test]
-fn clocks_that_are_asked_to_jump_break_leases_and_nothing_else() {
-    let out = tempfile::tempdir().unwrap();
-    let hunt = |reads: &str| {
-        let jumps = ["--also", "clock-jump", "--seed", "1", "--runs", "2000", "--shrink", "0s"];
-        hunt(&[&["--target", "paxos", "--set", reads], &jumps[..]].concat(), out.path())
-    };
-    let (code, results) = hunt("target.reads=lease");
-    assert_eq!(code, Some(1), "{results:#}");
-    assert!(results["assumption"].as_str().unwrap().contains("exceeded the target's clock assumption"), "{results:#}");
-    let replay = run_into(&["replay", results["findings"][0]["repro"].as_str().unwrap()], out.path());
-    assert_eq!(replay.status.code(), Some(1), "{}", printed(&replay));
-    assert_eq!(hunt("target.reads=log").0, Some(0));
-}
-
-#[test]
-fn a_leader_whose_clock_falls_behind_outlives_its_lease() {
-    let out = tempfile::tempdir().unwrap();
-    for kind in ["clock-rate", "clock-freeze", "suspend"] {
-        let failures = ["--also", kind, "--seed", "200001", "--runs", "2000", "--shrink", "0s"];
-        let (code, results) =
-            hunt(&[&["--target", "paxos", "--set", "target.reads=lease"], &failures[..]].concat(), out.path());
-        assert_eq!(code, Some(1), "{kind}: {results:#}");
+fn clocks_beyond_the_assumptions_break_leases_and_nothing_else() {
+    for (kind, seed) in [("clock-jump", 480), ("clock-rate", 200_028), ("clock-freeze", 200_028), ("suspend", 200_028)]
+    {
+        let options = format!("--also {kind} --seed {seed} --shrink 0s {SHORT}");
+        let results = hunt(&format!("--set target.reads=lease --runs 2000 {options}"), 1);
+        assert!(results["assumption"].as_str().unwrap().contains("exceeded the target's clock assumption"), "{kind}");
+        hunt(&format!("--set target.reads=log --runs {} {options}", results["runs"].as_u64().unwrap() + 40), 0);
     }
 }

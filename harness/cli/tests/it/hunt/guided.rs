@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::shards::expect;
+use super::SHORT;
 use crate::support::{Workspace, printed};
 
 const GUIDED: &str = "--search guided --seed 1 --shrink 0s --no-report";
@@ -10,15 +10,16 @@ const GUIDED: &str = "--search guided --seed 1 --shrink 0s --no-report";
 #[test]
 fn the_search_follows_from_the_limits_and_the_faults() {
     let workspace = Workspace::new();
+    workspace.write("plan.yaml", "{target: paxos, workload: {rate: 100}, duration: 6s}");
     workspace.write("script.yaml", "{target: paxos, duration: 1s, faults: [{at: 200ms, duration: 100ms, kill: n1}]}");
     for (arguments, search) in [
-        ("--time-limit 1ms", "guided"),
-        ("--runs 2", "random"),
-        ("--runs 2 --search guided", "guided"),
-        ("--time-limit 1ms --search random", "random"),
+        ("plan.yaml --time-limit 1ms", "guided"),
+        ("plan.yaml --runs 2", "random"),
+        ("plan.yaml --runs 2 --search guided", "guided"),
+        ("plan.yaml --time-limit 1ms --search random", "random"),
         ("script.yaml --time-limit 1ms", "random"),
     ] {
-        let hunt = expect(&workspace, &format!("hunt {arguments} --seed 1 --no-report"), 0);
+        let hunt = workspace.json(&format!("hunt {arguments} --seed 1 --no-report"), 0);
         assert_eq!(hunt["search"], search, "{arguments}");
         let is_bounded = hunt["failure_rate_at_most"].as_f64() < Some(1.0);
         assert_eq!([is_bounded, hunt["statistics"].as_str().unwrap().contains("95 %")], [true; 2]);
@@ -34,42 +35,37 @@ fn a_deep_bug_is_found_without_hints_on_any_number_of_threads() {
     let workspace = Workspace::new();
     // This seed finds it early, which keeps the test short.
     let options = "--search guided --seed 8 --shrink 0s --no-report";
-    let hunt =
-        |jobs| expect(&workspace, &format!("hunt --bug commit-index-regresses --runs 1500 --jobs {jobs} {options}"), 1);
+    let hunt = |jobs| {
+        workspace.json(&format!("hunt --bug commit-index-regresses --runs 1500 --jobs {jobs} {options} {SHORT}"), 1)
+    };
     let [one, two] = [1, 2].map(hunt);
     let summary =
         |hunt: &Value| json!([hunt["runs"], hunt["events"], hunt["features"], hunt["findings"][0]["trace_hash"]]);
     assert_eq!(summary(&one), summary(&two));
     let by_seed =
-        format!("hunt --bug commit-index-regresses --seed {} --runs 1 --shrink 0s", one["findings"][0]["seed"]);
-    assert_eq!(summary(&expect(&workspace, &by_seed, 1)), summary(&one));
+        format!("hunt --bug commit-index-regresses --seed {} --runs 1 --shrink 0s {SHORT}", one["findings"][0]["seed"]);
+    assert_eq!(summary(&workspace.json(&by_seed, 1)), summary(&one));
     let repro = one["findings"][0]["repro"].as_str().unwrap();
-    assert_eq!(expect(&workspace, &format!("replay {repro}"), 1)["same_run"], true);
+    assert_eq!(workspace.json(&format!("replay {repro}"), 1)["same_run"], true);
     workspace.write("fixed.yaml", &workspace.read(repro).replace("commit-index-regresses", "none"));
-    assert_eq!(expect(&workspace, "replay fixed.yaml --search 0s", 2)["still_occurs"], false);
+    assert_eq!(workspace.json("replay fixed.yaml --search 0s", 2)["still_occurs"], false);
 }
 
 #[test]
 fn safe_configurations_are_clean() {
     let workspace = Workspace::new();
     for target in ["paxos --set target.reads=lease", "primary-backup --set target.failover=fenced", "quorum"] {
-        let hunt = expect(&workspace, &format!("hunt --target {target} --runs 100 {GUIDED}"), 0);
+        let hunt = workspace.json(&format!("hunt --target {target} --runs 100 {GUIDED} {SHORT}"), 0);
         // In a few short runs, faults leave no time for an update.
         assert!(hunt["clean"].as_u64() >= Some(90), "{target}: {}", hunt["reasons"]);
     }
-}
-
-#[test]
-fn a_short_renewal_does_not_shorten_a_lease() {
-    let hunt = "hunt --workload lock --set workload.renewal=100ms --runs 5 --seed 1 --shrink 0s --no-report";
-    assert_eq!(expect(&Workspace::new(), hunt, 0)["failed"], 0);
 }
 
 /// Healing a slow clock makes it jump, which breaks a correct lease.
 #[test]
 fn drift_lasts_until_the_end_of_every_run() {
     let workspace = Workspace::new();
-    expect(&workspace, &format!("hunt --set target.reads=lease --runs 300 --corpus c {GUIDED}"), 0);
+    workspace.json(&format!("hunt --set target.reads=lease --runs 300 --corpus c {GUIDED} {SHORT}"), 0);
     let mut drifts = 0;
     for line in workspace.read("c/paxos-register-1.jsonl").lines() {
         let case: Value = serde_json::from_str(line).unwrap();
@@ -85,13 +81,13 @@ fn drift_lasts_until_the_end_of_every_run() {
 #[test]
 fn a_corpus_is_shared_and_validated() {
     let workspace = Workspace::new();
-    let hunt = format!("hunt --target quorum --corpus corpus {GUIDED}");
-    let first = expect(&workspace, &format!("{hunt} --runs 60"), 0);
+    let hunt = format!("hunt --target quorum --corpus corpus {GUIDED} {SHORT}");
+    let first = workspace.json(&format!("{hunt} --runs 60"), 0);
     let stored = workspace.read("corpus/quorum-register-1.jsonl");
     let cases = stored.lines().count();
     assert!(cases > 10, "{stored}");
     // After the first seed, the stored cases alone reach the features again.
-    let second = expect(&workspace, &format!("{hunt} --runs {}", cases + 1), 0);
+    let second = workspace.json(&format!("{hunt} --runs {}", cases + 1), 0);
     assert!(second["features"].as_u64() >= first["features"].as_u64(), "{second:#}");
 
     let line = stored.lines().find(|line| line.contains("\"partition\"")).unwrap();
@@ -113,10 +109,10 @@ fn a_guided_finding_becomes_a_regression_case() {
     let workspace = Workspace::new();
     std::fs::create_dir(workspace.path("duress-seeds")).unwrap();
     // The seeds that open the search miss this bug.
-    let hunt = "hunt --bug commit-index-regresses --shrink 0s --no-report";
-    let found = expect(&workspace, &format!("{hunt} --search guided --seed 8 --runs 1500"), 1);
+    let hunt = format!("hunt --bug commit-index-regresses --shrink 0s --no-report {SHORT}");
+    let found = workspace.json(&format!("{hunt} --search guided --seed 8 --runs 1500"), 1);
     assert_eq!(workspace.read("duress-seeds/paxos-register.cases.jsonl").lines().count(), 1);
-    let again = expect(&workspace, &format!("{hunt} --runs 1 --seed 99"), 1);
+    let again = workspace.json(&format!("{hunt} --runs 1 --seed 99"), 1);
     assert_eq!((&again["runs"], &again["findings"][0]["trace_hash"]), (&json!(1), &found["findings"][0]["trace_hash"]));
 }
 
@@ -124,14 +120,13 @@ fn a_guided_finding_becomes_a_regression_case() {
 fn guided_shards_share_a_corpus_and_merge_with_the_bound_of_their_seeds() {
     let workspace = Workspace::new();
     for shard in ["1/2", "2/2"] {
-        expect(
-            &workspace,
-            &format!("hunt --target quorum --runs 20 --corpus c --shard {shard} --shard-dir out {GUIDED}"),
+        workspace.json(
+            &format!("hunt --target quorum --runs 20 --corpus c --shard {shard} --shard-dir out {GUIDED} {SHORT}"),
             0,
         );
     }
     assert_eq!(std::fs::read_dir(workspace.path("c")).unwrap().count(), 2);
-    let merged = &expect(&workspace, "merge out --no-report", 0)["hunt"];
+    let merged = &workspace.json("merge out --no-report", 0)["hunt"];
     assert_eq!(merged["runs"], 20);
     let bound = merged["failure_rate_at_most"].as_f64().unwrap();
     assert!(bound > duress_hunt::statistics::upper_bound(0, 20) && bound < 1.0, "{merged:#}");
@@ -148,9 +143,9 @@ duration: 2s
 faults: [{at: 500ms, duration: 1400ms, partition: {links: [[n1, n2], [n1, c2], [n2, c1]]}}]
 ";
     workspace.write("split.yaml", scenario);
-    let hunt = expect(&workspace, "hunt split.yaml --runs 50 --seed 1 --shrink 0s --no-report", 1);
+    let hunt = workspace.json("hunt split.yaml --runs 50 --seed 1 --shrink 0s --no-report", 1);
     let repro = hunt["findings"][0]["repro"].as_str().unwrap();
-    let branches = &expect(&workspace, &format!("replay {repro} --branch=12"), 1)["branches"];
+    let branches = &workspace.json(&format!("replay {repro} --branch=12"), 1)["branches"];
     let (moments, certain) = (branches["moments"].as_array().unwrap(), &branches["certain_after"]);
     let position =
         |found: &dyn Fn(&Value) -> bool| moments.iter().position(found).unwrap_or_else(|| panic!("{branches:#}"));

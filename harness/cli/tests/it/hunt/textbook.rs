@@ -1,84 +1,80 @@
 //! Hunts of the textbook protocols: each is clean, and fails once a safeguard is removed.
 
-use super::{clean, found};
+use super::{SHORT, clean, found, properties};
+
+/// Hunts an example with these options, and expects no finding.
+#[track_caller]
+fn safe(example: &str, options: &str) {
+    clean(&format!("examples/{example}.yaml {options} --seed 1 --runs 60"));
+}
+
+/// Hunts an example with these options, and expects a finding whose property starts with `property`.
+#[track_caller]
+fn broken(example: &str, options: &str, property: &str) {
+    let results = found(&format!("examples/{example}.yaml {options} --seed 1 --runs 3000"));
+    assert!(properties(&results).iter().any(|found| found.starts_with(property)), "{results:#}");
+}
 
 #[test]
-fn a_ring_with_two_holders_is_found_shrunk_and_replayed() {
-    let results = found(&["examples/ring-pause.yaml", "--seed", "1", "--runs", "100"]);
-    assert_eq!(results["findings"][0]["property"], "mutual-exclusion");
-    clean(&["examples/ring-pause.yaml", "--set", "workload.fencing=true", "--seed", "1", "--runs", "60"]);
-    let everybody = ["examples/ricart-agrawala.yaml", "--seed", "1", "--runs", "200"];
-    clean(&everybody);
-    let unmerged = found(&[&everybody[..], &["--set", "target.merge_clocks=false"]].concat());
-    assert_eq!(unmerged["findings"][0]["property"], "mutual-exclusion", "{unmerged}");
-    let restart = ["examples/coordinator-restart.yaml", "--seed", "1", "--runs", "200"];
-    clean(&restart);
-    let forgets = found(&[&restart[..], &["--set", "target.durable=false"]].concat());
-    assert_eq!(forgets["findings"][0]["property"], "mutual-exclusion", "{forgets}");
+fn locks_without_their_safeguards_have_two_holders() {
+    safe("ring-pause", "--set workload.fencing=true");
+    broken("ring-pause", "", "mutual-exclusion");
+    safe("ricart-agrawala", "");
+    broken("ricart-agrawala", "--set target.merge_clocks=false", "mutual-exclusion");
+    safe("coordinator-restart", "");
+    broken("coordinator-restart", "--set target.durable=false", "mutual-exclusion");
+    safe("maekawa", "");
 }
 
 /// Both the bully and the ring algorithm need a majority.
 #[test]
 fn elections_without_a_majority_have_two_winners() {
-    for by in ["target.by=bully", "target.by=ring"] {
-        let requested = ["examples/election.yaml", "--set", by, "--seed", "1", "--runs", "300"];
-        clean(&requested);
-        let results = found(&[&requested[..], &["--set", "target.votes=false"]].concat());
-        let findings = results["findings"].as_array().unwrap().iter();
-        let found: Vec<&str> = findings.map(|finding| finding["property"].as_str().unwrap()).collect();
-        assert!(found.contains(&"split-brain"), "{by}: {found:?}");
+    for by in ["bully", "ring"] {
+        safe("election", &format!("--rate 100 --set target.by={by}"));
+        broken("election", &format!("--rate 100 --set target.by={by} --set target.votes=false"), "split-brain");
     }
 }
 
 #[test]
 fn consensus_fails_only_without_its_assumptions() {
-    let seeds = ["--seed", "1", "--runs", "300"];
-    for (file, without, property) in [
-        ("examples/synod.yaml", "target.durable=false", "consensus"),
-        ("examples/generals.yaml", "target.nodes=3", "consensus"),
-        ("examples/pbft.yaml", "target.traitors=2", "consensus"),
-        ("examples/broadcast.yaml", "target.order=fifo", "append-log"),
-        ("examples/calls.yaml", "target.deduplication=memory", "counter"),
+    for (example, without, property) in [
+        ("synod", "target.durable=false", "consensus"),
+        ("generals", "target.nodes=3", "consensus"),
+        ("pbft", "target.traitors=2", "consensus"),
+        ("broadcast", "target.order=fifo", "append-log"),
+        ("calls", "target.deduplication=memory", "counter"),
     ] {
-        clean(&[&[file][..], &seeds].concat());
-        let results = found(&[&[file][..], &seeds, &["--set", without]].concat());
-        assert_eq!(results["findings"][0]["property"], property, "{file}: {results}");
+        safe(example, "--rate 100");
+        broken(example, &format!("--rate 100 --set {without}"), property);
     }
-    let early = [&["examples/pbft.yaml"][..], &seeds, &["--set", "target.commit=false"]].concat();
-    found(&[&early[..], &["--set", "faults=[partition,crash,pause]"]].concat());
-    clean(&[&["examples/ben-or.yaml"][..], &seeds].concat());
-    // One Byzantine node breaks a protocol that tolerates only crashes.
-    clean(&[&["examples/liar.yaml"][..], &seeds].concat());
-    let trusting = ["--target", "synod", "--faults", "byzantine"];
-    let results = found(&[&trusting[..], &seeds].concat());
+    broken("pbft", "--rate 100 --set target.commit=false --faults partition,kill,pause", "consensus");
+    safe("ben-or", "--rate 100");
+}
+
+#[test]
+fn one_byzantine_node_breaks_a_protocol_that_tolerates_only_crashes() {
+    safe("liar", "--rate 100");
+    let results = found(&format!("--target synod --faults byzantine --seed 1 --runs 300 {SHORT}"));
     assert!(results["assumption"].as_str().unwrap().contains("no node is Byzantine"), "{results}");
-    clean(&[&["examples/maekawa.yaml"][..], &seeds].concat());
-    // However many acknowledgements there are, the last one can be lost.
-    for acknowledgements in ["target.acknowledgements=0", "target.acknowledgements=5", "target.acknowledgements=10"] {
-        found(&["examples/two-generals.yaml", "--set", acknowledgements, "--seed", "1", "--runs", "3000"]);
+}
+
+#[test]
+fn the_last_acknowledgement_of_two_generals_can_be_lost() {
+    for count in [0, 5, 10] {
+        broken("two-generals", &format!("--rate 100 --set target.acknowledgements={count}"), "consensus");
     }
 }
 
-/// A participant must not abort after voting to commit.
 #[test]
 fn finds_a_partially_committed_transfer() {
-    let requested = ["examples/commit-in-doubt.yaml", "--seed", "1", "--runs", "300"];
-    clean(&requested);
-    let results = found(&[&requested[..], &["--set", "target.unilateral=true"]].concat());
-    let property = results["findings"][0]["property"].as_str().unwrap();
-    assert!(property.starts_with("bank"), "{property}");
+    // A participant must not abort after voting to commit.
+    safe("commit-in-doubt", "--rate 100");
+    broken("commit-in-doubt", "--rate 100 --set target.unilateral=true", "bank");
     // Three-phase commit survives crashes, but partitioned nodes decide inconsistently.
-    let third = ["examples/commit-three-phases.yaml", "--seed", "1", "--runs", "300"];
-    clean(&third);
-    let cut = [&third[..], &["--set", "faults=[partition]"]].concat();
-    let results = found(&cut);
-    let property = results["findings"][0]["property"].as_str().unwrap();
-    assert!(property.starts_with("bank"), "{property}");
-    clean(&[&cut[..], &["--set", "target.three_phases=false"]].concat());
+    safe("commit-three-phases", "--rate 100");
+    broken("commit-three-phases", "--rate 100 --faults partition", "bank");
+    safe("commit-three-phases", "--rate 100 --faults partition --set target.three_phases=false");
     // Paxos Commit survives both, provided that its state is durable.
-    let paxos = ["examples/paxos-commit.yaml", "--seed", "1", "--runs", "300"];
-    clean(&paxos);
-    let results = found(&[&paxos[..], &["--set", "target.durable=false"]].concat());
-    let property = results["findings"][0]["property"].as_str().unwrap();
-    assert!(property.starts_with("bank"), "{property}");
+    safe("paxos-commit", "--rate 100");
+    broken("paxos-commit", "--rate 100 --set target.durable=false", "bank");
 }

@@ -25,7 +25,7 @@ fn output_fits_80_columns_except_commands_and_paths() {
         (0, "check --list-models"),
         (0, "schedule --seed 1"),
         (0, "run --backend sim --seed 1 --duration 5s"),
-        (0, "compare --with target.nodes=3 --set duration=5s --runs 2 --seed 1"),
+        (0, "compare --with target.nodes=3 --set duration=5s --rate 100 --runs 2 --seed 1"),
         (1, "model primary-backup --set target.failover=timeout"),
         (1, &format!("hunt {UNSAFE} --shrink 200ms")),
         (1, "replay duress-runs/quorum-register-hunt/latest"),
@@ -41,7 +41,7 @@ fn output_fits_80_columns_except_commands_and_paths() {
 #[test]
 fn verbose_adds_tables() {
     let workspace = Workspace::new();
-    for line in ["hunt --seed 1 --runs 5", "run --backend sim --seed 1 --duration 5s"] {
+    for line in ["hunt s.yaml --runs 5", "run --backend sim --seed 1 --duration 5s"] {
         let tables = |line: &str| stdout(&workspace, 0, line).matches('┌').count();
         assert!(tables(&format!("-v {line}")) > tables(line), "{line}");
     }

@@ -60,7 +60,6 @@ const PROCESSES: &[Row] = &[
 ];
 
 /// Commands that run Redis in the simulator.
-#[cfg(target_arch = "x86_64")]
 const SIMULATED_PROGRAMS: &[Row] = &[
     (1, ".", "replay runs/simulated-program --allow-programs"),
     (1, ".", "replay repros/simulated-program.repro.yaml --allow-programs"),
@@ -118,8 +117,7 @@ fn stored_files_run_on_real_processes() {
     check(PROCESSES);
 }
 
-#[cfg(target_arch = "x86_64")]
-#[requires("userns", "redis-server")]
+#[requires("x86_64", "userns", "redis-server")]
 #[test]
 fn stored_files_run_as_simulated_programs() {
     check(SIMULATED_PROGRAMS);

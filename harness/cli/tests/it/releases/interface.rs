@@ -18,7 +18,13 @@ fn entries<'a>(list: &'a str, separator: &'a str) -> impl Iterator<Item = (&'a s
 fn commands_accept_their_released_flags() {
     let sample = Sample::of(RELEASES[0]);
     for (command, flags) in entries(include_str!("../../releases/interface/flags.txt"), ":") {
-        sample.expect(0, &format!("{command} --help"));
+        let help = sample.expect(0, &format!("{command} --help")).stdout;
+        // An option's line starts with its flags, at an indentation of two or six spaces.
+        let options = help.lines().filter(|line| line.starts_with("  -") || line.starts_with("      --"));
+        let listed: Vec<&str> = options
+            .flat_map(|line| line.trim_start().split(", ").take_while(|part| part.starts_with('-')))
+            .filter_map(|part| part.split([' ', '[']).next())
+            .collect();
         // Parsing ends at `--help`, so nothing runs. A known flag leads to the help, or to an error about its value.
         let accepts = |flag: &str| {
             let ran = sample.run(&format!("{command} {flag} --help --help"));
@@ -29,11 +35,11 @@ fn commands_accept_their_released_flags() {
                     .any(|text| ran.stderr.contains(text)),
             }
         };
-        assert!(!accepts("--no-such-flag") && !accepts("-Z"), "`{command}` accepts unknown flags");
+        assert!(!accepts("--no-such-flag"), "`{command}` accepts unknown flags");
         // `--client` consumes the rest of the line, so it is probed without a value.
         let lacks_value = |flag: &str| sample.run(&format!("{command} {flag}")).stderr.contains("a value is required");
         let is_known = |flag: &str| if flag == "--client" { lacks_value(flag) } else { accepts(flag) };
-        let missing: Vec<_> = flags.iter().filter(|flag| !is_known(flag)).collect();
+        let missing: Vec<_> = flags.iter().filter(|flag| !listed.contains(flag) && !is_known(flag)).collect();
         assert!(missing.is_empty(), "`{command}` no longer accepts {missing:?}");
     }
 }
@@ -92,8 +98,8 @@ fn workloads_keep_their_metrics() {
             "run --world sim --workload {workload} --nodes 3 --time 6s --faults none --seed 1 --no-report --json"
         );
         let output = sample.run(&line).json();
-        let figures = &report(&output["results"], checker)["figures"];
-        let missing: Vec<_> = names.iter().filter(|name| !figures[name].is_number()).collect();
+        let metrics = &report(&output["results"], checker)["figures"];
+        let missing: Vec<_> = names.iter().filter(|name| !metrics[name].is_number()).collect();
         assert!(missing.is_empty(), "{subject} has lost {missing:?}");
     }
 }

@@ -2,28 +2,28 @@
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
-use std::process::{Child, Stdio};
+use std::process::Stdio;
 
 use serde_json::Value;
 
 use super::{RELEASES, Sample, copy};
+use crate::support::{Running, start};
 
 const TIME: &str = "20261227T093028Z";
 
 struct Server {
-    process: Child,
+    _process: Running,
     address: String,
 }
 
 impl Server {
     fn start(sample: &Sample, store: &str) -> Server {
         let mut command = sample.command(&format!("serve {store} --listen 127.0.0.1:0 --json"));
-        let mut server = Server { process: command.stdout(Stdio::piped()).spawn().unwrap(), address: String::new() };
-        let mut objects =
-            serde_json::Deserializer::from_reader(server.process.stdout.take().unwrap()).into_iter::<Value>();
+        let mut process = start(command.stdout(Stdio::piped()));
+        let mut objects = serde_json::Deserializer::from_reader(process.0.stdout.take().unwrap()).into_iter::<Value>();
         let started = objects.next().unwrap().unwrap();
-        server.address = started["url"].as_str().unwrap().trim_start_matches("http://").trim_end_matches('/').into();
-        server
+        let address = started["url"].as_str().unwrap().trim_start_matches("http://").trim_end_matches('/').into();
+        Server { _process: process, address }
     }
 
     /// The status and the whole response. `request` is a method and a path.
@@ -40,13 +40,6 @@ impl Server {
     fn shows(&self, path: &str, text: &str) {
         let (status, response) = self.send(&format!("GET {path}"));
         assert!(status == 200 && response.contains(text), "{path}: {response:.2000}");
-    }
-}
-
-impl Drop for Server {
-    fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
     }
 }
 

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-use super::{expect, stale_workspace, stored};
+use super::{stale_workspace, stored};
 use crate::support::{Workspace, finish, printed};
 
 /// Merges a good first shard with `second`, and checks the exit code and a part of the message.
@@ -21,12 +21,12 @@ fn check(workspace: &Workspace, second: &str, code: i32, message: &str) {
 fn only_a_complete_set_of_matching_shards_is_valid() {
     let workspace = Workspace::new();
     let run = |options: &str, shard: &str| {
-        let output = expect(&workspace, &format!("hunt s.yaml --no-report {options} --shard {shard}"), 0);
+        let output = workspace.json(&format!("hunt s.yaml --no-report {options} --shard {shard}"), 0);
         workspace.read(output["file"].as_str().unwrap())
     };
     let (first, second) = (run("--runs 4 --shard-dir out", "1/2"), run("--runs 4", "2/2"));
     check(&workspace, &second, 0, "4 runs clean");
-    assert_eq!(expect(&workspace, "merge out --junit junit.xml", 2)["missing"], json!([2]));
+    assert_eq!(workspace.json("merge out --junit junit.xml", 2)["missing"], json!([2]));
     assert!(workspace.read("junit.xml").contains("shard 2 of 2 is missing"));
     check(&workspace, &first, 255, "shard 1/2 is also in");
     check(&workspace, &run("--runs 4 --seed 2", "2/2"), 255, "--seed is 2 instead of 1");
@@ -56,13 +56,13 @@ fn only_a_complete_set_of_matching_shards_is_valid() {
         check(&workspace, &state.to_string(), code, message);
     }
     nix::unistd::mkfifo(&workspace.path("out/shard-2-of-2.json"), nix::sys::stat::Mode::S_IRWXU).unwrap();
-    expect(&workspace, "merge out", 255);
+    workspace.json("merge out", 255);
 }
 
 #[test]
 fn names_in_a_result_file_stay_inside_the_run_directory() {
     let workspace = stale_workspace();
-    expect(&workspace, "hunt stale.yaml --seed 5 --runs 200 --shrink 0s --shard 1/2 --shard-dir out --no-report", 1);
+    workspace.json("hunt stale.yaml --seed 5 --runs 200 --shrink 0s --shard 1/2 --shard-dir out --no-report", 1);
     let mut state = stored(&workspace, "out/shard-1-of-2.json");
     state["name"] = "../../name".into();
     let findings = &mut state["result"]["hunt"]["findings"];
@@ -74,7 +74,7 @@ fn names_in_a_result_file_stay_inside_the_run_directory() {
     *findings = json!([named("../../escape"), named("/escape"), named("")]);
     workspace.write("out/shard-1-of-2.json", &state.to_string());
     // A violation counts although the other shard is missing.
-    let merged = expect(&workspace, "merge out", 1);
+    let merged = workspace.json("merge out", 1);
     let directory = workspace.path("duress-runs/name-merge/latest").canonicalize().unwrap();
     let repros = [0, 1, 2].map(|at| Path::new(merged["hunt"]["findings"][at]["repro"].as_str().unwrap()));
     assert!(repros.iter().all(|repro| repro.is_file() && repro.parent() == Some(&directory)), "{repros:?}");

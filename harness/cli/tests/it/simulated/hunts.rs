@@ -32,39 +32,32 @@ fn broadcast(prelude: &str, faults: &str) -> Workspace {
     workspace
 }
 
-#[track_caller]
-fn expect(workspace: &Workspace, line: &str, code: i32) -> Value {
-    let (actual, output) = workspace.run(&format!("{line} --json"));
-    assert_eq!(actual, code, "{line}: {output:#}");
-    output
-}
-
 #[requires("userns", "python3")]
 #[test]
 fn a_finding_is_shrunk_and_replays_exactly_until_its_program_changes() {
     let workspace = broadcast("", FAULTS);
-    let hunt = expect(&workspace, "hunt lossy.yaml --backend sim --runs 1 --tries 1 --confirm 0 --jobs 1", 1);
+    let hunt = workspace.json("hunt lossy.yaml --backend sim --runs 1 --tries 1 --confirm 0 --jobs 1", 1);
     let finding = &hunt["findings"][0];
     assert_eq!((&hunt["nondeterminism"], &finding["faults"]), (&Value::Null, &json!(1)), "{hunt:#}");
     let repro = finding["repro"].as_str().unwrap();
-    expect(&workspace, &format!("diagram {repro} --output lossy.svg"), 0);
+    workspace.json(&format!("diagram {repro} --output lossy.svg"), 0);
 
     let recipient = Workspace::new();
-    expect(&workspace, &format!("bundle {repro} --output {}", recipient.path("bug.zip").display()), 0);
+    workspace.json(&format!("bundle {repro} --output {}", recipient.path("bug.zip").display()), 0);
     for input in ["bug.zip", repro, finding["real"]["run"].as_str().unwrap()] {
-        expect(&recipient, &format!("replay {input}"), 255);
+        recipient.json(&format!("replay {input}"), 255);
     }
-    let replay = expect(&recipient, "replay bug.zip --allow-programs --trace", 1);
+    let replay = recipient.json("replay bug.zip --allow-programs --trace", 1);
     assert_eq!((&replay["same_run"], &replay["trace_hash"]), (&json!(true), &finding["trace_hash"]), "{replay:#}");
     assert_eq!((&replay["counts"]["shown"], &replay["simulation"]["differences"]), (&json!(1), &json!([])));
-    expect(&recipient, "diagram duress-runs/lossy-replay --from 0s --to 1s --output lossy.svg", 0);
+    recipient.json("diagram duress-runs/lossy-replay --from 0s --to 1s --output lossy.svg", 0);
     assert!(recipient.read("lossy.svg").contains("gossip"));
 
     workspace.write(
         "broadcast.py",
         &format!("import os; os.environ['GOSSIP'] = 'repeated'{}", workspace.read("broadcast.py")),
     );
-    let fixed = expect(&workspace, &format!("replay {repro} --allow-programs"), 2);
+    let fixed = workspace.json(&format!("replay {repro} --allow-programs"), 2);
     assert_eq!((&fixed["same_run"], &fixed["counts"]["valid"]), (&json!(false), &json!(1)), "{fixed:#}");
     assert_eq!(fixed["simulation"]["differences"], json!(["changed files: /duress/files/project/broadcast.py"]));
 }
@@ -76,7 +69,7 @@ fn a_hunt_shows_where_state_from_outside_makes_two_runs_differ() {
     let workspace = broadcast("import os; os.makedirs(os.environ['STATE'] + '/started', exist_ok=True)", "none");
     let line =
         format!("hunt lossy.yaml --backend sim --runs 1 --set target.environment.STATE={}", outside.path("").display());
-    let divergence = &expect(&workspace, &format!("{line} --jobs 1 --duration 1s"), 0)["nondeterminism"];
+    let divergence = &workspace.json(&format!("{line} --jobs 1 --duration 1s"), 0)["nondeterminism"];
     assert!(divergence["event"].is_u64() && divergence["first"] != divergence["second"], "{divergence:#}");
 }
 
@@ -85,13 +78,13 @@ fn a_hunt_shows_where_state_from_outside_makes_two_runs_differ() {
 fn an_unsupported_call_is_unknown_in_every_command() {
     let workspace = broadcast("import ctypes; ctypes.CDLL(None).mq_notify(0, None)", "none");
     for line in ["run lossy.yaml --backend sim", "check duress-runs/lossy/latest"] {
-        let results = &expect(&workspace, line, 2)["results"];
+        let results = &workspace.json(line, 2)["results"];
         assert_verdict(results, "simulation", "unknown");
         assert!(report(results, "simulation")["summary"].as_str().unwrap().contains("mq_notify"), "{results:#}");
     }
-    let hunt = expect(&workspace, "hunt lossy.yaml --backend sim --runs 1", 2);
+    let hunt = workspace.json("hunt lossy.yaml --backend sim --runs 1", 2);
     assert!(hunt["real"]["undecided"][0]["reason"].as_str().unwrap().contains("mq_notify"), "{hunt:#}");
-    let check = &expect(&workspace, "doctor lossy.yaml --backend sim", 254)["checks"][0];
+    let check = &workspace.json("doctor lossy.yaml --backend sim", 254)["checks"][0];
     assert_eq!((&check["name"], &check["state"]), (&json!("simulation"), &json!("lacking")));
 }
 
@@ -99,15 +92,15 @@ fn an_unsupported_call_is_unknown_in_every_command() {
 #[test]
 fn a_merged_repro_replays_exactly() {
     let workspace = broadcast("", FAULTS);
-    expect(&workspace, "hunt lossy.yaml --backend sim --runs 2 --shard 2/2 --shrink 0s --confirm 0 --no-report", 1);
-    let merged = expect(&workspace, "merge duress-runs/lossy-hunt-shards", 1);
+    workspace.json("hunt lossy.yaml --backend sim --runs 2 --shard 2/2 --shrink 0s --confirm 0 --no-report", 1);
+    let merged = workspace.json("merge duress-runs/lossy-hunt-shards", 1);
     let finding = &merged["hunt"]["findings"][0];
     assert_eq!((&finding["seed"], &merged["missing"]), (&json!(2), &json!([1])));
     let replay = format!("replay {}", finding["repro"].as_str().unwrap());
     assert_eq!(workspace.run(&replay).0, 255);
-    assert_eq!(expect(&workspace, &format!("{replay} --allow-programs"), 1)["same_run"], true);
-    expect(&workspace, &format!("bundle {} -o merged.zip", merged["directory"].as_str().unwrap()), 0);
-    let bundled = expect(&workspace, "replay merged.zip --allow-programs", 1);
+    assert_eq!(workspace.json(&format!("{replay} --allow-programs"), 1)["same_run"], true);
+    workspace.json(&format!("bundle {} -o merged.zip", merged["directory"].as_str().unwrap()), 0);
+    let bundled = workspace.json("replay merged.zip --allow-programs", 1);
     assert_eq!((&bundled["same_run"], &bundled["property"]), (&json!(true), &finding["property"]));
 }
 
@@ -117,7 +110,7 @@ fn log_marks_are_counted_and_missed_ones_are_listed() {
     let workspace = broadcast("import sys; print('cache warmed in 3 ms', file=sys.stderr, flush=True)", "none");
     let marks = "log_patterns: {marks: {warm: 'cache warmed', cold: 'cache dropped'}}";
     workspace.write("marked.yaml", &format!("{}{marks}\n", workspace.read("lossy.yaml")));
-    let hunt = expect(&workspace, "hunt marked.yaml --backend sim --runs 1 --duration 1s --no-report", 0);
+    let hunt = workspace.json("hunt marked.yaml --backend sim --runs 1 --duration 1s --no-report", 0);
     assert_eq!(hunt["marks"], json!({"cold": 0, "warm": 1}));
 }
 
@@ -125,6 +118,6 @@ fn log_marks_are_counted_and_missed_ones_are_listed() {
 #[test]
 fn a_program_that_logs_without_end_stops_the_run() {
     let workspace = broadcast("import os\nwhile True: os.write(2, b'retrying ' * 20_000 + b'\\n')", "none");
-    let results = &expect(&workspace, "run lossy.yaml --backend sim --no-report", 2)["results"];
+    let results = &workspace.json("run lossy.yaml --backend sim --no-report", 2)["results"];
     assert!(report(results, "simulation")["summary"].as_str().unwrap().contains("exceeds 256 MiB"), "{results:#}");
 }

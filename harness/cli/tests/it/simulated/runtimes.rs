@@ -7,7 +7,7 @@ use std::process::Command;
 use duress_testkit::requires;
 use serde_json::Value;
 
-use crate::support::{BINARY, Workspace, assert_verdict, finish, printed, report, root};
+use crate::support::{Workspace, assert_verdict, finish, printed, report, root};
 
 /// The kill is last, because a slow restart would delay any later fault.
 const FAULTS: &str = "[{at: 100ms, duration: 400ms, partition: {links: [[n1, n2]]}}, \
@@ -28,7 +28,7 @@ fn test_node(files: &[&str]) -> Workspace {
 
 pub(super) fn tokio_node() -> Workspace {
     let workspace = test_node(&["tokio.yaml"]);
-    let built = Path::new(BINARY).with_file_name("examples/tokio-node");
+    let built = Path::new(env!("CARGO_BIN_EXE_duress")).with_file_name("examples/tokio-node");
     fs::copy(built, workspace.path("tokio-node")).expect("`cargo build --example tokio-node` has run");
     workspace
 }

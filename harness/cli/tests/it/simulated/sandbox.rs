@@ -11,7 +11,7 @@ use nix::sys::signal::Signal;
 use serde_json::Value;
 
 use crate::support::{
-    BINARY, RUN, Workspace, assert_verdict, family, finish, kill, printed, reap, start, started, wait_until,
+    RUN, Workspace, assert_verdict, binary_path, family, finish, kill, printed, reap, start, started, wait_until,
 };
 
 const NOBODY: u32 = 65_534;
@@ -54,15 +54,15 @@ fn valid(command: Command) -> Value {
     serde_json::from_slice(&output.stdout).unwrap()
 }
 
-#[requires("userns", "python3")]
+#[requires("userns", "/usr/bin/python3")]
 #[test]
 fn a_run_does_not_depend_on_the_directory_the_environment_or_the_user() {
     let (here, elsewhere) = (project(), project());
-    let first = valid(simulation(&here, BINARY, "1s", "none"));
+    let first = valid(simulation(&here, binary_path(), "1s", "none"));
 
     elsewhere.write("unrelated.txt", "");
     let copy = elsewhere.path("renamed");
-    fs::hard_link(BINARY, &copy).or_else(|_| fs::copy(BINARY, &copy).map(drop)).unwrap();
+    fs::hard_link(binary_path(), &copy).or_else(|_| fs::copy(binary_path(), &copy).map(drop)).unwrap();
     let mut command = simulation(&elsewhere, copy, "1s", "none");
     command.env("UNRELATED", "variable").env("HOME", elsewhere.path(""));
     if nix::unistd::geteuid().is_root() {
@@ -77,24 +77,24 @@ fn a_run_does_not_depend_on_the_directory_the_environment_or_the_user() {
     assert_eq!(first["simulation"]["trace_hash"].as_str().unwrap(), second["simulation"]["trace_hash"]);
 }
 
-#[requires("userns", "python3")]
+#[requires("userns", "/usr/bin/python3")]
 #[test]
 fn process_faults_are_verified() {
     let workspace = project();
     let faults = "[{at: 100ms, duration: 300ms, kill: n1}, {at: 1s, duration: 300ms, pause: n2}, \
                    {at: 2s, duration: 1s, slow: {hosts: n1, share: 10%}}]";
-    assert_verdict(&valid(simulation(&workspace, BINARY, "4s", faults))["results"], "faults-proven", "valid");
-    let mut sabotaged = simulation(&workspace, BINARY, "4s", faults);
+    assert_verdict(&valid(simulation(&workspace, binary_path(), "4s", faults))["results"], "faults-proven", "valid");
+    let mut sabotaged = simulation(&workspace, binary_path(), "4s", faults);
     sabotaged.env("DURESS_TEST_SABOTAGE", "pause");
     let run: Value = serde_json::from_slice(&finish(sabotaged).stdout).unwrap();
     assert_verdict(&run["results"], "faults-proven", "unknown");
 }
 
-#[requires("userns", "python3")]
+#[requires("userns", "/usr/bin/python3")]
 #[test]
 fn an_interrupt_keeps_the_logs_and_leaves_no_process() {
     let workspace = project();
-    let mut run = start(simulation(&workspace, BINARY, "1h", "none").stdout(Stdio::null()));
+    let mut run = start(simulation(&workspace, binary_path(), "1h", "none").stdout(Stdio::null()));
     let is_node = |pid: u32| fs::read_to_string(format!("/proc/{pid}/comm")).is_ok_and(|name| name == "python3\n");
     wait_until("both nodes have started", || family(run.0.id()).iter().filter(|(pid, _)| is_node(*pid)).count() == 2);
     let processes = family(run.0.id());

@@ -11,11 +11,12 @@ mod wait;
 mod workspace;
 
 pub(crate) use command::{
-    BINARY, NO_DOCKER, Running, TIMEOUT, binary, duress, finish, kill, printed, reap, root, start,
+    NO_DOCKER, Running, TIMEOUT, binary, binary_path, duress, finish, kill, printed, reap, root, start, transcript,
+    words,
 };
 pub(crate) use plugins::with_plugins;
 pub(crate) use procfs::{family, machine, marked, started};
-pub(crate) use results::{assert_verdict, report, stored_results};
+pub(crate) use results::{assert_verdict, report, stored_history, stored_results};
 pub(crate) use run::{real, simulated};
 pub(crate) use scheduling::{reserve_machine, share_machine};
 pub(crate) use schema::{SCHEMA, assert_matches_schema};

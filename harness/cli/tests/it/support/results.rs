@@ -12,6 +12,12 @@ pub(crate) fn stored_results(run: &Path) -> Value {
     serde_json::from_slice(&text).unwrap()
 }
 
+/// The events in the `history.jsonl` of a run directory. A run in progress may have written half of its last line.
+pub(crate) fn stored_history(run: &Path) -> Vec<Value> {
+    let text = fs::read_to_string(run.join("history.jsonl")).unwrap_or_default();
+    text.split_inclusive('\n').filter(|line| line.ends_with('\n')).map(|line| line.parse().unwrap()).collect()
+}
+
 /// The report of one checker in a `results` object.
 #[track_caller]
 pub(crate) fn report<'a>(results: &'a Value, checker: &str) -> &'a Value {

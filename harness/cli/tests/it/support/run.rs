@@ -4,8 +4,8 @@ use std::fs;
 
 use serde_json::Value;
 
-use super::command::{duress, finish, printed};
-use super::results::{assert_verdict, report, stored_results};
+use super::command::{duress, finish, printed, words};
+use super::results::{assert_verdict, report, stored_history, stored_results};
 use super::scheduling::share_machine;
 use super::wait::retry;
 
@@ -20,14 +20,14 @@ pub(crate) struct TestRun {
     max_attempts: u32,
 }
 
-/// A run on a local cluster. `line` is split at spaces.
+/// A run on a local cluster. `line` is split by [`words`].
 ///
 /// Pass `--rate` if the scenario sets none. An unthrottled cluster saturates every core.
 pub(crate) fn real(line: &str) -> TestRun {
-    TestRun { args: line.split_whitespace().map(String::from).collect(), max_attempts: MAX_ATTEMPTS }
+    TestRun { args: words(line).into_iter().map(String::from).collect(), max_attempts: MAX_ATTEMPTS }
 }
 
-/// A simulated run with a fixed seed. `line` is split at spaces.
+/// A simulated run with a fixed seed. `line` is split by [`words`].
 pub(crate) fn simulated(line: &str) -> TestRun {
     real(&format!("{line} --backend sim --seed 1")).max_attempts(1)
 }
@@ -63,16 +63,16 @@ impl TestRun {
     pub(crate) fn execute(&self) -> FinishedRun {
         let _machine = share_machine();
         let out = tempfile::tempdir().unwrap();
-        let mut command = duress(&["run", "-v", "--runs-dir", out.path().to_str().unwrap()]);
+        let mut command = duress(&["run", "-v", "--no-report", "--runs-dir", out.path().to_str().unwrap()]);
         command.args(&self.args);
         let output = finish(command);
         let (code, output) = (output.status.code(), printed(&output));
         eprintln!("$ duress run {}\n{output}", self.args.join(" "));
         assert!(matches!(code, Some(0..=2)), "the run has no verdict: exit code {code:?}");
         let run = fs::read_dir(out.path()).unwrap().next().unwrap().unwrap().path().join("latest");
-        let checked = finish(duress(&["check", run.to_str().unwrap()]));
+        let checked = finish(duress(&["check", "--no-report", run.to_str().unwrap()]));
         assert_eq!(checked.status.code(), code, "duress check: {}", printed(&checked));
-        FinishedRun { code, output, results: stored_results(&run) }
+        FinishedRun { code, output, results: stored_results(&run), history: stored_history(&run) }
     }
 }
 
@@ -80,6 +80,7 @@ pub(crate) struct FinishedRun {
     code: Option<i32>,
     output: String,
     results: Value,
+    pub(crate) history: Vec<Value>,
 }
 
 impl FinishedRun {

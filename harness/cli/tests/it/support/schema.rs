@@ -7,7 +7,6 @@ use serde_json::Value;
 
 pub(crate) static SCHEMA: LazyLock<(Value, Validator)> = LazyLock::new(|| {
     let mut schema: Value = serde_json::from_str(include_str!("../../../../../docs/schema/output.json")).unwrap();
-    jsonschema::meta::validate(&schema).unwrap();
     // The published schema allows extra fields, but the tests do not. The top-level fields come from several
     // subschemas, so they are closed together.
     close(&mut schema["$defs"]);

@@ -3,10 +3,13 @@
 use std::fs;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
+use std::time::Instant;
 
 use serde_json::Value;
 
-use super::command::{duress, finish};
+use super::command::{duress, finish, root, transcript, words};
+use super::results::{assert_verdict, stored_results};
+use super::schema::assert_matches_schema;
 
 /// A scenario for the simulator that is valid as it stands.
 pub(crate) const QUORUM: &str = "
@@ -30,6 +33,13 @@ impl Workspace {
         workspace
     }
 
+    /// A workspace with a link to the repository's `examples`, which the test must not write to.
+    pub(crate) fn with_examples() -> Workspace {
+        let workspace = Workspace::new();
+        std::os::unix::fs::symlink(root().join("examples"), workspace.path("examples")).unwrap();
+        workspace
+    }
+
     pub(crate) fn path(&self, file: &str) -> PathBuf {
         self.0.path().join(file)
     }
@@ -42,23 +52,57 @@ impl Workspace {
         fs::write(self.path(file), text).unwrap();
     }
 
-    /// A command whose arguments are separated by spaces.
+    /// A command that runs in this directory. `line` is split by [`words`].
     pub(crate) fn command(&self, line: &str) -> Command {
-        let mut command = duress(&line.split(' ').filter(|word| !word.is_empty()).collect::<Vec<_>>());
+        let mut command = duress(&words(line));
         command.current_dir(self.0.path()).env("XDG_RUNTIME_DIR", self.0.path()).env_remove("GITHUB_ACTIONS");
         command
     }
 
     /// The exit code of a command, and the JSON that it printed, if any.
     pub(crate) fn run(&self, line: &str) -> (i32, Value) {
+        let began = Instant::now();
         let output = finish(self.command(line));
-        eprint!("{line}: {}\n{}", output.status, String::from_utf8_lossy(&output.stderr));
+        eprint!("{line}: {} after {:.1?}\n{}", output.status, began.elapsed(), String::from_utf8_lossy(&output.stderr));
         (output.status.code().unwrap(), serde_json::from_slice(&output.stdout).unwrap_or_default())
+    }
+
+    /// Runs a command with `--json`, and checks its exit code and its schema.
+    #[track_caller]
+    pub(crate) fn json(&self, line: &str, code: i32) -> Value {
+        let (actual, output) = self.run(&format!("{line} --json"));
+        assert_eq!(actual, code, "{line}: {output:#}");
+        if !output.is_null() {
+            assert_matches_schema(&output);
+        }
+        output
+    }
+
+    /// Runs a command, checks its exit code, and returns its standard output and standard error.
+    #[track_caller]
+    pub(crate) fn text(&self, line: &str, code: i32) -> String {
+        let (actual, output) = transcript(self.command(line));
+        assert_eq!(actual, Some(code), "{line}: {output}");
+        output
+    }
+
+    /// The directory of a scenario's latest run.
+    pub(crate) fn latest(&self, scenario: &str) -> PathBuf {
+        self.path(&format!("duress-runs/{scenario}/latest"))
+    }
+
+    /// Asserts the verdict of a checker in a scenario's latest run.
+    #[track_caller]
+    pub(crate) fn assert_verdict(&self, scenario: &str, checker: &str, verdict: &str) {
+        assert_verdict(&stored_results(&self.latest(scenario)), checker, verdict);
     }
 }
 
 impl Drop for Workspace {
+    /// Stops any cluster that a failed test left running.
     fn drop(&mut self) {
-        let _ = self.command("down --all").stdout(Stdio::null()).stderr(Stdio::null()).status();
+        if self.path("duress/clusters").exists() {
+            let _ = self.command("down --all").stdout(Stdio::null()).stderr(Stdio::null()).status();
+        }
     }
 }

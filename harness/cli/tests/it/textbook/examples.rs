@@ -1,5 +1,7 @@
 //! Every command in the comments of an example has the stated verdict, and the defaults survive a short hunt.
 
+use std::time::Duration;
+
 use duress::{HuntOptions, Verdict};
 
 use super::{engine, report, simulate};
@@ -125,7 +127,9 @@ fn dynamo_is_inspected_only_after_delayed_messages_have_arrived() {
 fn default_configurations_survive_a_hunt() {
     for (system, _) in EXAMPLES {
         let options = HuntOptions { seeds: Some(30), jobs: Some(1), ..HuntOptions::default() };
-        let hunted = duress::hunt(&duress::scenario(engine()).target(system).seed(1), &options).unwrap();
+        // The runs as written are long enough for one fault of the default plan.
+        let scenario = duress::scenario(engine()).target(system).time(Duration::from_secs(6)).seed(1);
+        let hunted = duress::hunt(&scenario, &options).unwrap();
         assert_eq!(hunted.verdict, Verdict::Valid, "{system}: {hunted}");
     }
 }

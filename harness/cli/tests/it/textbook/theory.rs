@@ -89,18 +89,18 @@ const ASYMMETRY: &str = "target.nodes=2 workload.concurrency=2 duration=2s
     faults=[{at: 0s, duration: 2s, delay: {links: [[n1, n2]], one_way: true, by: 40ms}}]";
 
 /// The `parts` of a run's measurement, or for each part the plain metric of that name.
-fn figures<const N: usize>(experiment: &Experiment, seed: u64, parts: [&str; N]) -> [f64; N] {
+fn measure<const N: usize>(experiment: &Experiment, seed: u64, parts: [&str; N]) -> [f64; N] {
     let (system, _, metric, settings, ..) = *experiment;
     let faults = if settings.contains("faults=") { "" } else { "faults=none" };
     let results = simulate(system, &format!("{settings} {faults}"), seed).check();
-    let figures: BTreeMap<_, _> = results.reports.into_iter().flat_map(|report| report.figures).collect();
-    let figure = |part| figures.get(metric).or_else(|| figures.get(&*format!("measured.{metric}.{part}")));
-    parts.map(|part| *figure(part).unwrap_or_else(|| panic!("{system} did not measure {metric}: {figures:?}")))
+    let metrics: BTreeMap<_, _> = results.reports.into_iter().flat_map(|report| report.figures).collect();
+    let find = |part| metrics.get(metric).or_else(|| metrics.get(&*format!("measured.{metric}.{part}")));
+    parts.map(|part| *find(part).unwrap_or_else(|| panic!("{system} did not measure {metric}: {metrics:?}")))
 }
 
 /// The mean of several runs' means, and the half-width of its 99 % interval.
 fn over_runs(experiment: &Experiment) -> (f64, f64) {
-    let means: Vec<f64> = (1..=RUNS).map(|seed| figures(experiment, seed, ["mean"])[0]).collect();
+    let means: Vec<f64> = (1..=RUNS).map(|seed| measure(experiment, seed, ["mean"])[0]).collect();
     let mean = means.iter().sum::<f64>() / RUNS as f64;
     let variance = means.iter().map(|one| (one - mean).powi(2)).sum::<f64>() / (RUNS - 1) as f64;
     (mean, T_99 * (variance / RUNS as f64).sqrt())
@@ -122,7 +122,7 @@ pub(crate) fn table() -> String {
             Theory::Mean(expected) | Theory::MeanOfRuns(expected) => {
                 let is_one_run = matches!(theory, Theory::Mean(_));
                 let (mean, margin) = if is_one_run {
-                    figures(&experiment, 1, ["mean", "margin"]).into()
+                    measure(&experiment, 1, ["mean", "margin"]).into()
                 } else {
                     over_runs(&experiment)
                 };
@@ -133,11 +133,11 @@ pub(crate) fn table() -> String {
                 )
             }
             Theory::Exactly(expected) => {
-                let [mean, max] = figures(&experiment, 1, ["mean", "max"]).map(|figure| (figure * 1e6).round() / 1e6);
+                let [mean, max] = measure(&experiment, 1, ["mean", "max"]).map(|value| (value * 1e6).round() / 1e6);
                 (format!("{formula}: {expected}"), mean.to_string(), [mean, max] == [expected; 2])
             }
             Theory::Between(low, high) => {
-                let [mean, max] = figures(&experiment, 1, ["mean", "max"]);
+                let [mean, max] = measure(&experiment, 1, ["mean", "max"]);
                 (
                     format!("{formula}: {low} to {high}"),
                     format!("{}, at most {max}", rounded(mean, mean)),

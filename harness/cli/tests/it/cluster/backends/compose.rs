@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use super::docker::Engine;
 use super::minimal_root;
-use crate::support::{assert_verdict, duress, eventually, finish, printed, share_machine};
+use crate::support::{assert_verdict, duress, eventually, share_machine, transcript};
 
 /// `setup` writes to a shared volume and completes. `db` starts after it. `seed` starts once `db` is healthy, and succeeds
 /// only when its restart policy gives it a second attempt.
@@ -104,8 +104,7 @@ fn a_project_starts_in_order_and_survives_faults() {
     let duress = |args: &[&str]| {
         let mut command = duress(args);
         command.current_dir(folder.path()).env("DOCKER_HOST", &engine.socket);
-        let output = finish(command);
-        (output.status.code(), printed(&output))
+        transcript(command)
     };
     let run = |more: &[&str]| duress(&[&["run", "-v", "project.yaml", "--backend", "docker"], more].concat());
 

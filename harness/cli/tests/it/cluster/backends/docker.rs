@@ -1,14 +1,13 @@
 //! The Docker backend, against a daemon that the test starts.
 
-use std::fs;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use duress_testkit::requires;
 
-use super::{Server, check_backend, minimal_root, server, transcript};
-use crate::support::{duress, eventually, finish, root, share_machine};
+use super::{NATIVE_STEP, Remote, Server, minimal_root, server};
+use crate::support::{eventually, share_machine, start, transcript};
 
 /// A Docker daemon that ends with its test.
 pub(super) struct Engine {
@@ -45,38 +44,28 @@ fn passes_the_backend_checks() {
     let _machine = share_machine();
     let folder = tempfile::tempdir().unwrap();
     let engine = Engine::start(folder.path());
-    let (socket, docker) = (engine.socket.clone(), |args: &[&str]| engine.docker(args));
-    check_backend("docker", &[("DOCKER_HOST", &socket)], &["--set", "hosts.memory_mb=256", "--set", "hosts.cpus=1.5"]);
+    let docker = |args: &[&str]| engine.docker(args);
+    let remote = Remote::new("docker", &[("DOCKER_HOST", engine.socket.clone())]);
+    let workspace = &remote.workspace;
+    remote.check_faults_without_effect();
+    remote.check_each_family(NATIVE_STEP, "--set hosts.memory_mb=256 --set hosts.cpus=1.5");
 
     // A Compose file is taken as it is, and its image is built.
-    let example = root().join("examples/compose");
-    let root = folder.path().join("root");
-    minimal_root(&root, &["etcd"]);
-    fs::write(root.join("Recipe"), "FROM scratch\nADD . /\nENV PATH=/usr/bin\n").unwrap();
-    let scenario = folder.path().join("etcd.yaml");
-    fs::copy(example.join("etcd.yaml"), &scenario).unwrap();
-    let services = fs::read_to_string(example.join("compose.yaml")).unwrap();
-    let built = services.replacen("\n  image:", "\n  build: {context: ./root, dockerfile: Recipe}\n  image:", 1);
-    fs::write(folder.path().join("compose.yaml"), built).unwrap();
-    let out = tempfile::tempdir().unwrap();
-    let run = |backend: &str| {
-        let out = out.path().to_str().unwrap();
-        let mut command = duress(&["run", "-v", scenario.to_str().unwrap(), "--backend", backend, "--out", out]);
-        command.env("DOCKER_HOST", &socket);
-        transcript(finish(command))
-    };
-    let (code, output) = run("local");
-    assert!(code == Some(254) && output.contains("--backend docker"), "{output}");
-    let (code, output) = run("docker");
-    assert!(code == Some(0) && output.contains("faults verified and healed"), "{output}");
+    minimal_root(&workspace.path("root"), &["etcd"]);
+    workspace.write("root/Recipe", "FROM scratch\nADD . /\nENV PATH=/usr/bin\n");
+    workspace.write("etcd.yaml", &workspace.read("examples/compose/etcd.yaml"));
+    let build = "\n  build: {context: ./root, dockerfile: Recipe}\n  image:";
+    workspace.write("compose.yaml", &workspace.read("examples/compose/compose.yaml").replacen("\n  image:", build, 1));
+    assert!(workspace.text("run etcd.yaml --backend local", 254).contains("--backend docker"));
+    let line = "run etcd.yaml --duration 3s --rate 100 --set 'faults=[{at: 500ms, duration: 500ms, kill: n1}]'";
+    let output = remote.expect(line, 0, "1 fault verified and healed");
     assert!(output.contains("building the image quay.io/coreos/etcd"), "{output}");
 
     // A lost host ends the run, and is not blamed on the target.
-    let mut command =
-        duress(&["run", "-v", "--backend", "docker", "--nodes", "1", "--time", "600s", "--faults", "none"]);
-    command.args(["--set", "limits.max_latency=1ms", "--out"]).arg(out.path()).env("DOCKER_HOST", &socket);
-    let run = std::thread::spawn(move || transcript(finish(command)));
-    let history = || fs::read_to_string(out.path().join("paxos-register/latest/history.jsonl")).unwrap_or_default();
+    let endless = "run --nodes 1 --duration 600s --rate 50 --faults none --set limits.max_latency=1ms";
+    let command = remote.command(&format!("{endless} --set name=lost"));
+    let run = std::thread::spawn(move || transcript(command));
+    let history = || workspace.read("duress-runs/lost/latest/history.jsonl");
     eventually(Duration::from_secs(60), || history().contains("\"main\""), |serves| *serves);
     assert!(docker(&["kill", &docker(&["ps", "--quiet"]).1]).0);
     let (code, output) = run.join().unwrap();
@@ -86,14 +75,10 @@ fn passes_the_backend_checks() {
     );
 
     // Killing the controller leaves no container behind.
-    let out = tempfile::tempdir().unwrap();
-    let mut command =
-        duress(&["run", "-v", "--backend", "docker", "--time", "60s", "--out", out.path().to_str().unwrap()]);
-    let mut run = command.env("DOCKER_HOST", &socket).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
+    let run =
+        start(remote.command("run --nodes 3 --duration 60s --rate 50").stdout(Stdio::null()).stderr(Stdio::null()));
     let running = || docker(&["ps", "--quiet"]).1.lines().count();
     eventually(Duration::from_secs(60), running, |containers| *containers > 2);
-    run.kill().unwrap();
-    run.wait().unwrap();
+    drop(run);
     eventually(Duration::from_secs(20), || docker(&["ps", "--quiet", "--all"]).1, |left| left.is_empty());
-    drop(engine);
 }

@@ -1,31 +1,41 @@
-//! Checks that every remote backend must pass. `exclusive::qemu` runs them on virtual machines.
+//! Checks that every remote backend must pass. `exclusive::qemu` has the test with several virtual machines.
 
 mod compose;
 mod docker;
+mod qemu;
 mod ssh;
 
 use std::fs;
 use std::path::Path;
-use std::process::{Child, Command, Output, Stdio};
+use std::process::{Child, Command, Stdio};
+use std::time::Duration;
 
 use nix::sys::signal::Signal;
 
-use crate::support::{assert_verdict, duress, finish, kill, stored_results};
+use crate::support::{Workspace, kill, transcript};
 
-/// One fault of each family. An emulated machine can take half a second per operation, so the timeouts are long and the
-/// load is low. The power loss comes last, because booting is slow.
-const EACH_FAMILY: &str = "
-target: {kind: paxos, nodes: 3, heartbeat: 250ms, election_timeout: 1500ms, attempt_timeout: 2s}
-workload: {kind: register, concurrency: 2, rate: 100}
-time: 16s
+/// One fault of each family, on a timeline of 16 steps. An emulated machine can take half a second per operation, so the
+/// timeouts are long and the load is low. The power loss comes last, because booting is slow.
+fn each_family(step: Duration) -> String {
+    let [one, two, four, six, twelve, end] = [1, 2, 4, 6, 12, 16].map(|steps| (step * steps).as_millis());
+    format!(
+        "
+target: {{kind: paxos, nodes: 3, heartbeat: 250ms, election_timeout: 1500ms, attempt_timeout: 2s}}
+workload: {{kind: register, concurrency: 2, rate: 100}}
+duration: {end}ms
 seed: 3
 faults:
-  - {at: 1s, lasts: 2s, partition: {links: [[n1, n2]]}}
-  - {at: 1s, lasts: 2s, clock-jump: {who: n3, by: 1m}}
-  - {at: 4s, lasts: 1s, suspend: n1}
-  - {at: 6s, lasts: 1s, new-address: n3}
-  - {at: 12s, lasts: 2s, power-loss: n2}
-";
+  - {{at: {one}ms, duration: {two}ms, partition: {{links: [[n1, n2]]}}}}
+  - {{at: {one}ms, duration: {two}ms, clock-jump: {{hosts: n3, by: 1m}}}}
+  - {{at: {four}ms, duration: {one}ms, suspend: n1}}
+  - {{at: {six}ms, duration: {one}ms, new-address: n3}}
+  - {{at: {twelve}ms, duration: {two}ms, power-loss: n2}}
+"
+    )
+}
+
+/// A step of [`each_family`] on hosts that are not emulated.
+const NATIVE_STEP: Duration = Duration::from_millis(500);
 
 /// A server that is ended with its test.
 struct Server(Child);
@@ -43,44 +53,53 @@ fn server(command: &mut Command, log: &Path) -> Server {
     Server(command.stdin(Stdio::null()).stdout(log).stderr(errors).spawn().unwrap())
 }
 
-/// A command's exit code and combined output.
-pub(super) fn transcript(output: Output) -> (Option<i32>, String) {
-    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-    (output.status.code(), text(&output.stdout) + &text(&output.stderr))
+/// A backend, the variables that point to its servers, and a directory to run in.
+pub(super) struct Remote {
+    name: &'static str,
+    variables: Vec<(&'static str, String)>,
+    workspace: Workspace,
 }
 
-/// Checks a backend: the split-brain example fails, a safe cluster survives a verified fault of each family, faults
-/// without effect are detected, and a conformance script passes.
-pub(super) fn check_backend(backend: &str, settings: &[(&str, &str)], hosts: &[&str]) {
-    let out = tempfile::tempdir().unwrap();
-    let there = |what: &str, args: &[&str], sabotage: &str| {
-        let mut command = duress(&[what, "-v", "--backend", backend, "--out", out.path().to_str().unwrap()]);
-        command.args(args).envs(settings.iter().copied()).env("DURESS_TEST_SABOTAGE", sabotage);
-        transcript(finish(command))
-    };
-    let run = |args: &[&str]| there("run", &[args, hosts].concat(), "");
-    let (code, transcript) = there("conform", &["harness/cli/tests/conformance/primary-backup-serves.script"], "");
-    assert!(code == Some(0), "{backend}: {code:?} {transcript}");
-    let claimed = "faults=[{at: 0s, lasts: 1s, partition: {links: [[c1, n1]]}}, {at: 0s, lasts: 1s, pause: n1}, \
-                   {at: 0s, lasts: 1s, clock-jump: {who: n1, by: 1s}}, {at: 0s, lasts: 1s, read-only-disk: n1}]";
-    let args = ["--nodes", "1", "--time", "3s", "--rate", "50", "--set", claimed];
-    let (code, transcript) = there("run", &args, "partition,pause,clock-jump,read-only-disk");
-    assert!(
-        transcript.starts_with(&format!("Backend {backend}: supports all faults of this scenario (partition, ")),
-        "{transcript}"
-    );
-    assert!(code == Some(2) && transcript.contains("4 of 4 faults not verified"), "{backend}: {code:?} {transcript}");
-    let (code, transcript) = run(&["examples/atc-split-brain.yaml"]);
-    assert_eq!(code, Some(1), "{backend}: {transcript}");
-    assert_verdict(&stored_results(&out.path().join("atc-split-brain/latest")), "split-brain", "invalid");
-    let scenario = out.path().join("each-sort.yaml");
-    fs::write(&scenario, EACH_FAMILY).unwrap();
-    let (code, transcript) = run(&[scenario.to_str().unwrap()]);
-    assert!(code == Some(0) && transcript.contains("5 faults verified and healed"), "{backend}: {code:?} {transcript}");
+impl Remote {
+    pub(super) fn new(name: &'static str, variables: &[(&'static str, String)]) -> Remote {
+        Remote { name, variables: variables.to_vec(), workspace: Workspace::with_examples() }
+    }
+
+    fn command(&self, line: &str) -> Command {
+        let mut command = self.workspace.command(&format!("{line} -v --backend {}", self.name));
+        command.envs(self.variables.iter().cloned());
+        command
+    }
+
+    /// Runs a command that must exit with `code` and print `text`, and returns its output.
+    #[track_caller]
+    fn expect(&self, line: &str, code: i32, text: &str) -> String {
+        let (actual, output) = transcript(self.command(line));
+        assert!(actual == Some(code) && output.contains(text), "{line}: {actual:?} {output}");
+        output
+    }
+
+    /// A safe cluster survives a verified fault of each family.
+    pub(super) fn check_each_family(&self, step: Duration, options: &str) {
+        self.workspace.write("families.yaml", &each_family(step));
+        self.expect(&format!("run families.yaml {options}"), 0, "5 faults verified and healed");
+    }
+
+    /// Faults whose injectors do nothing are not verified.
+    fn check_faults_without_effect(&self) {
+        let faults = "[{at: 0s, duration: 1s, partition: {links: [[c1, n1]]}}, {at: 0s, duration: 1s, pause: n1}, \
+            {at: 0s, duration: 1s, clock-jump: {hosts: n1, by: 1s}}, {at: 0s, duration: 1s, read-only-disk: n1}]";
+        let mut command = self.command(&format!("run --nodes 1 --duration 3s --rate 50 --set 'faults={faults}'"));
+        command.env("DURESS_TEST_SABOTAGE", "partition,pause,clock-jump,read-only-disk");
+        let (code, output) = transcript(command);
+        let supported = format!("Backend {}: supports all faults of this scenario (partition, ", self.name);
+        assert!(output.starts_with(&supported), "{output}");
+        assert!(code == Some(2) && output.contains("4 of 4 faults not verified"), "{code:?} {output}");
+    }
 }
 
 /// Fills `folder` with a minimal root file system: these programs from `/usr/bin`, and their libraries.
-pub(super) fn minimal_root(folder: &Path, programs: &[&str]) {
+fn minimal_root(folder: &Path, programs: &[&str]) {
     let mut files: Vec<String> = programs.iter().map(|program| format!("/usr/bin/{program}")).collect();
     let needs = Command::new("ldd").args(&files).output().unwrap();
     let needs = String::from_utf8_lossy(&needs.stdout).into_owned();

@@ -1,16 +1,18 @@
 //! The SSH backend, against servers that the tests start.
 
 use std::fs;
+use std::net::TcpStream;
 use std::os::unix::fs::PermissionsExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::Duration;
 
 use duress_testkit::requires;
 use nix::sys::signal::Signal;
 
-use super::{check_backend, server, transcript};
-use crate::support::{BINARY, TIMEOUT, duress, eventually, finish, kill, share_machine, start};
+use super::{NATIVE_STEP, Remote, Server, server};
+use crate::support::{TIMEOUT, binary_path, eventually, kill, share_machine, start, transcript};
 
 /// Writes keys and settings for a server, and a client wrapper that records its PID so that tests can break
 /// connections.
@@ -32,76 +34,87 @@ fn prepare_ssh(folder: &Path, settings: &str) {
     fs::set_permissions(at("client"), fs::Permissions::from_mode(0o755)).unwrap();
 }
 
-#[requires("userns", "fuse", "sshd", "ssh", "ssh-keygen")]
-#[test]
-fn passes_the_backend_checks() {
-    let _machine = share_machine();
-    let folder = tempfile::tempdir().unwrap();
-    let at = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();
-    // Stay below the ephemeral range, where another socket could take the port first.
-    let mut ports = 30_000 + (std::process::id() % 2_000) as u16..32_768;
-    let port = ports.find(|port| std::net::TcpStream::connect(("127.0.0.1", *port)).is_err()).unwrap();
-    fs::create_dir(at("tmp")).unwrap();
-    prepare_ssh(folder.path(), &format!("Port {port}\nListenAddress 127.0.0.1\nSetEnv TMPDIR={}", at("tmp")));
-    // The privilege separation directory is needed only when sshd runs as root.
-    let _ = fs::create_dir("/run/sshd");
-    let sshd = if Path::new("/usr/sbin/sshd").exists() { "/usr/sbin/sshd" } else { "sshd" };
-    let _server = server(Command::new(sshd).args(["-D", "-e", "-f", &at("settings")]), Path::new(&at("log")));
-    eventually(Duration::from_secs(20), || std::net::TcpStream::connect(("127.0.0.1", port)).is_ok(), |up| *up);
-    let hosts = format!("hosts.ssh=['127.0.0.1:{port}']");
-    fs::write(at("hosts"), format!("# The only one.\n127.0.0.1:{port}\n")).unwrap();
-    check_backend("ssh", &[("DURESS_SSH", &at("client")), ("DURESS_HOSTS", &format!("@{}", at("hosts")))], &[]);
-    let left = || fs::read_dir(at("tmp")).unwrap().map(|entry| entry.unwrap().path()).collect::<Vec<_>>();
-    eventually(Duration::from_secs(20), left, Vec::is_empty);
-
-    // The copied binary is kept on request, and a tampered copy is not executed.
-    let keeping = || {
-        let mut command =
-            duress(&["run", "-v", "--backend", "ssh", "--nodes", "1", "--time", "1s", "--faults", "none"]);
-        command.args(["--set", &hosts, "--set", "hosts.keep_agent=true", "--out", &at("kept")]);
-        command.env("DURESS_SSH", at("client"));
-        transcript(finish(command))
-    };
-    assert_eq!(keeping().0, Some(0));
-    let kept = eventually(Duration::from_secs(20), left, |left| left.len() == 1).remove(0);
-    fs::rename(&kept, at("foreign")).unwrap();
-    std::os::unix::fs::symlink(at("foreign"), &kept).unwrap();
-    let (code, output) = keeping();
-    assert!(code == Some(254) && output.contains("is not a directory owned by this user"), "{output}");
-
-    // A broken agent connection is re-established without affecting the run.
-    fs::remove_file(at("numbers")).unwrap();
-    let args = [
-        "run",
-        "-v",
-        "--backend",
-        "ssh",
-        "--target",
-        "paxos",
-        "--nodes",
-        "3",
-        "--time",
-        "8s",
-        "--rate",
-        "200",
-        "--faults",
-        "pause",
-    ];
-    let mut command = duress(&args);
-    command.args(["--set", &hosts, "--out", &at("runs")]).env("DURESS_SSH", at("client"));
-    let run = std::thread::spawn(move || transcript(finish(command)));
-    let log = folder.path().join("runs/paxos-register/latest/duress.log");
-    let logged = |what: &str| fs::read_to_string(&log).is_ok_and(|log| log.contains(what));
-    eventually(TIMEOUT, || logged("wall clock of n3") || run.is_finished(), |up| *up);
-    assert!(!run.is_finished(), "it ended too soon: {:?}", run.join());
-    std::thread::sleep(Duration::from_secs(2));
-    let numbers = fs::read_to_string(at("numbers")).unwrap();
-    kill(numbers.lines().next().unwrap().parse().unwrap(), Signal::SIGTERM);
-    let (code, output) = run.join().unwrap();
-    assert!(code == Some(0) && output.contains("was disconnected"), "{output}");
+/// An SSH server on the loopback interface, as the only host of the backend.
+struct Loopback {
+    remote: Remote,
+    port: u16,
+    _server: Server,
 }
 
-#[requires("userns", "root", "sshd", "ssh-keygen", "nft", "ip")]
+impl Loopback {
+    fn start() -> Loopback {
+        // Stay below the ephemeral range, where another socket could take the port first.
+        static STARTED: AtomicU16 = AtomicU16::new(0);
+        let first = 20_000 + (std::process::id() % 2_000) as u16 * 4 + STARTED.fetch_add(1, Ordering::Relaxed);
+        let listens = |port| TcpStream::connect(("127.0.0.1", port)).is_ok();
+        let port = (first..32_768).find(|port| !listens(*port)).unwrap();
+        let mut remote = Remote::new("ssh", &[]);
+        let folder = remote.workspace.path("");
+        let at = |name: &str| folder.join(name).display().to_string();
+        fs::create_dir(at("tmp")).unwrap();
+        prepare_ssh(&folder, &format!("Port {port}\nListenAddress 127.0.0.1\nSetEnv TMPDIR={}", at("tmp")));
+        remote.workspace.write("hosts", &format!("# The only one.\n127.0.0.1:{port}\n"));
+        remote.variables = vec![("DURESS_SSH", at("client")), ("DURESS_HOSTS", format!("@{}", at("hosts")))];
+        // The privilege separation directory is needed only when sshd runs as root.
+        let _ = fs::create_dir("/run/sshd");
+        let sshd = if Path::new("/usr/sbin/sshd").exists() { "/usr/sbin/sshd" } else { "sshd" };
+        let server = server(Command::new(sshd).args(["-D", "-e", "-f", &at("settings")]), &folder.join("log"));
+        eventually(Duration::from_secs(20), || listens(port), |up| *up);
+        Loopback { remote, port, _server: server }
+    }
+
+    /// The files in the host's temporary directory.
+    fn left(&self) -> Vec<PathBuf> {
+        fs::read_dir(self.remote.workspace.path("tmp")).unwrap().map(|entry| entry.unwrap().path()).collect()
+    }
+}
+
+#[requires("userns", "fuse", "sshd", "ssh", "ssh-keygen")]
+#[test]
+fn faults_are_verified_and_nothing_is_left() {
+    let (_machine, host) = (share_machine(), Loopback::start());
+    host.remote.check_faults_without_effect();
+    host.remote.check_each_family(NATIVE_STEP, "");
+    eventually(Duration::from_secs(20), || host.left(), Vec::is_empty);
+}
+
+/// All remote backends share the agent, which passes on the nodes' observations and runs conformance scripts.
+#[requires("userns", "fuse", "sshd", "ssh", "ssh-keygen")]
+#[test]
+fn a_split_brain_is_seen_through_the_agent() {
+    let (_machine, host) = (share_machine(), Loopback::start());
+    host.remote.workspace.write("my.script", include_str!("../../../conformance/primary-backup-split-brain.script"));
+    host.remote.expect("conform my.script", 0, "");
+}
+
+#[requires("userns", "fuse", "sshd", "ssh", "ssh-keygen")]
+#[test]
+fn a_kept_agent_reconnects_and_a_foreign_copy_is_not_executed() {
+    let (_machine, host) = (share_machine(), Loopback::start());
+    let workspace = &host.remote.workspace;
+    let keeping = || {
+        let hosts = format!("--set hosts.ssh=['127.0.0.1:{}'] --set hosts.keep_agent=true", host.port);
+        let mut command =
+            host.remote.command(&format!("run --nodes 3 --duration 5s --rate 100 --faults pause {hosts}"));
+        command.env_remove("DURESS_HOSTS");
+        std::thread::spawn(move || transcript(command))
+    };
+    let run = keeping();
+    let serves = || workspace.read("duress-runs/paxos-register/latest/history.jsonl").contains("\"main\"");
+    eventually(TIMEOUT, || serves() || run.is_finished(), |up| *up);
+    assert!(!run.is_finished(), "the run ended too soon: {:?}", run.join());
+    kill(workspace.read("numbers").lines().next().unwrap().parse().unwrap(), Signal::SIGTERM);
+    let (code, output) = run.join().unwrap();
+    assert!(code == Some(0) && output.contains("was disconnected"), "{output}");
+
+    let kept = eventually(Duration::from_secs(20), || host.left(), |left| left.len() == 1).remove(0);
+    fs::rename(&kept, workspace.path("foreign")).unwrap();
+    std::os::unix::fs::symlink(workspace.path("foreign"), &kept).unwrap();
+    let (code, output) = keeping().join().unwrap();
+    assert!(code == Some(254) && output.contains("is not a directory owned by this user"), "{output}");
+}
+
+#[requires("userns", "root", "sshd", "ssh", "ssh-keygen", "nft", "ip")]
 #[test]
 fn hosts_can_stay_on_their_own_network() {
     let _machine = share_machine();
@@ -122,7 +135,7 @@ fn hosts_can_stay_on_their_own_network() {
         command.current_dir(folder.path());
         command
     };
-    let first = |output: &str| transcript(in_network(&at("client"), &["198.51.100.1", output]).output().unwrap());
+    let first = |output: &str| transcript(in_network(&at("client"), &["198.51.100.1", output]));
     eventually(Duration::from_secs(20), || first("true"), |(code, _)| *code == Some(0));
 
     let scenario = "{target: {kind: paxos, nodes: 3}, time: 4s, limits: {min_ok: 1}, faults: [{at: 1s, lasts: 2s, \
@@ -131,24 +144,24 @@ fn hosts_can_stay_on_their_own_network() {
     fs::write(at("lan.yaml"), scenario).unwrap();
     let duress = |args: &[&str]| {
         in_network(
-            BINARY,
+            binary_path(),
             &[&["run", "-v", "lan.yaml", "--backend", "ssh", "--seed", "1", "--rate", "200"], args].concat(),
         )
     };
-    let (code, output) = transcript(finish(duress(&[])));
+    let (code, output) = transcript(duress(&[]));
     assert!(code == Some(0) && output.contains("2 faults verified and healed"), "{code:?} {output}");
     // A partition without effect is detected. Probes are retried for several seconds, so the fault must be long.
     let long = "faults=[{at: 0s, lasts: 15s, partition: {links: [[n1, n2]]}}]";
     let mut idle = duress(&["--time", "16s", "--set", long]);
     idle.env("DURESS_TEST_SABOTAGE", "partition");
-    let (code, output) = transcript(finish(idle));
+    let (code, output) = transcript(idle);
     assert!(code == Some(2) && output.contains("should be blocked but is open"), "{code:?} {output}");
     for (args, why) in [
         (["--faults", "partition,delay"], "Duress's virtual network"),
         (["--nodes", "5"], "5 nodes with `network: host` need 5 hosts, but 3 are configured"),
         (["--set", "clients=2"], "set `clients: 1`"),
     ] {
-        let (code, output) = transcript(finish(duress(&args)));
+        let (code, output) = transcript(duress(&args));
         assert!(code == Some(254) && output.contains(why) && !output.contains("Run directory:"), "{code:?} {output}");
     }
 

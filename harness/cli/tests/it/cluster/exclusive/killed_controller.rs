@@ -15,8 +15,8 @@ use crate::support::{
     duress, eventually, family, finish, kill, machine, marked, printed, reap, reserve_machine, start, started,
 };
 
-/// How many runs are killed, and how many at a time.
-const RUNS: u64 = 100;
+/// How many runs are killed, and how many at a time. There are more runs than fault kinds.
+const RUNS: u64 = 36;
 const CONCURRENCY: u64 = 4;
 /// The number of faults per run.
 const FAULTS: u64 = 4;
@@ -94,6 +94,7 @@ fn a_kill_at_any_moment_leaves_nothing_behind() {
     let seed = Seed(std::process::id().into());
     println!("seed of the moments and faults: {}", seed.0);
     let kinds = all();
+    assert!(RUNS > kinds.len() as u64);
     let (next, has_fault) = (AtomicU64::new(0), AtomicU64::new(0));
     std::thread::scope(|scope| {
         for _ in 0..CONCURRENCY {

@@ -30,8 +30,8 @@ fn overlapping_faults_are_verified_and_healed() {
          {at: 1500ms, lasts: 500ms, crash: n3},
          {at: 4500ms, lasts: 500ms, crash: all}",
     );
-    let lives = metric(&history, 4, "end", "lives_n1");
-    assert!(lives >= 10.0, "{lives} lives in 2 s");
+    let incarnations = metric(&history, 4, "end", "lives_n1");
+    assert!(incarnations >= 10.0, "{incarnations} incarnations in 2 s");
     assert!(metric(&history, 6, "start", "connections_waiting_n3") >= 1.0);
     let stopped = metric(&history, 1, "start", "stopped_share_n2");
     assert!((0.5..1.0).contains(&stopped), "stopped for {stopped} of the time");

@@ -6,24 +6,20 @@ use std::time::Duration;
 use duress_testkit::requires;
 use serde_json::Value;
 
-use super::Operator;
-use crate::support::{BINARY, eventually, finish, root, share_machine, simulated, stored_results};
-
-fn words(line: &str) -> Vec<&str> {
-    line.split(' ').collect()
-}
+use super::status;
+use crate::support::{
+    Workspace, binary_path, eventually, finish, report, share_machine, simulated, stored_history, stored_results,
+};
 
 /// The invocations of the main phase in a scenario's latest run.
-fn invocations(operator: &Operator, scenario: &str) -> Vec<Value> {
-    let path = operator.0.path().join(format!("duress-runs/{scenario}/latest/history.jsonl"));
-    let text = std::fs::read_to_string(path).unwrap();
-    let events = text.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
+fn invocations(operator: &Workspace, scenario: &str) -> Vec<Value> {
+    let events = stored_history(&operator.latest(scenario)).into_iter();
     let main = events.skip_while(|event| event["phase"] != "main").take_while(|event| event["phase"] != "recovery");
     main.filter(|event| event["type"] == "invoke").collect()
 }
 
-fn await_operations(operator: &Operator, count: u64) {
-    let ok = || operator.json(&["status"])["look"]["ok"].as_u64().unwrap();
+fn await_operations(operator: &Workspace, count: u64) {
+    let ok = || status(operator)["ok"].as_u64().unwrap();
     let goal = ok() + count;
     eventually(Duration::from_secs(30), ok, |ok| *ok >= goal);
 }
@@ -32,8 +28,8 @@ fn await_operations(operator: &Operator, count: u64) {
 #[test]
 fn a_recording_repeats_operations_and_load() {
     let _machine = share_machine();
-    let operator = Operator::new();
-    let run = |line| operator.succeed(&words(line));
+    let operator = Workspace::new();
+    let run = |line| operator.text(line, 0);
     // The load must be able to exceed the scenario's rate.
     run("up -d --backend local --nodes 3 --rate 0.1");
     run("kv put x 007 --node n2 --client-host c2");
@@ -41,14 +37,14 @@ fn a_recording_repeats_operations_and_load() {
     assert!(run("kv get x").starts_with("nil"));
     run("kv cas x nil null --output yaml");
     for refused in ["kv get x --node c1", "kv get x --client-host c3", "load start --rate 0.001"] {
-        assert_eq!(operator.run(&words(refused)).0, Some(255), "{refused}");
+        operator.text(refused, 255);
     }
     run("load start --rate 80");
     await_operations(&operator, 40);
     run("load stop");
     let recording = run("record");
     assert!(recording.contains("load: 80"), "{recording}");
-    std::fs::write(operator.0.path().join("drill.yaml"), recording).unwrap();
+    operator.write("drill.yaml", &recording);
     run("down");
     run("run drill.yaml --backend sim --set name=simulated");
     run("run drill.yaml --set name=real");
@@ -66,12 +62,12 @@ fn a_recording_repeats_operations_and_load() {
 
 #[test]
 fn steps_set_the_load_and_are_validated() {
-    let operator = Operator::new();
-    let run = |steps: &str| {
-        let command = words("run --backend sim --seed 1 --faults none --duration 5s --rate 10 --set");
-        operator.run(&[&command[..], &[&format!("steps=[{steps}]")]].concat())
+    let operator = Workspace::new();
+    let run = |steps: &str, code| {
+        let line = format!("run --backend sim --seed 1 --faults none --duration 5s --rate 10 --set 'steps=[{steps}]'");
+        operator.text(&line, code)
     };
-    assert_eq!(run("{at: 1s, load: stop}, {at: 2s, load: 100}, {at: 4s, load: stop}").0, Some(0));
+    run("{at: 1s, load: stop}, {at: 2s, load: 100}, {at: 4s, load: stop}", 0);
     let is_load = |event: &&Value| event["key"].as_str().unwrap().starts_with('r');
     assert_eq!(invocations(&operator, "paxos-register").iter().filter(is_load).count(), 210);
     for (step, error) in [
@@ -82,14 +78,14 @@ fn steps_set_the_load_and_are_validated() {
         ("{at: 1s, get: x, node: n9}", "not a serving node"),
         ("{at: 1s, load: 0}", "from 0.01"),
     ] {
-        let (code, output) = run(step);
-        assert!(code == Some(255) && output.contains(error), "{step}: {output}");
+        let output = run(step, 255);
+        assert!(output.contains(error), "{step}: {output}");
     }
 }
 
 #[test]
 fn reading_a_deleted_value_is_a_violation() {
-    let operator = Operator::new();
+    let operator = Workspace::new();
     for (quorum, verdict) in [(1, "invalid"), (2, "valid")] {
         let scenario = format!(
             "target: {{kind: quorum, nodes: 3, read_quorum: {quorum}, write_quorum: {quorum}}}\nduration: 8s\n\
@@ -97,8 +93,8 @@ fn reading_a_deleted_value_is_a_violation() {
              steps: [{{at: 0s, load: stop}}, {{at: 0s, put: x, value: 1}}, {{at: 2s, delete: x}}, \
              {{at: 4s, get: x, node: n3}}]"
         );
-        std::fs::write(operator.0.path().join("stale.yaml"), scenario).unwrap();
-        operator.run(&words("run stale.yaml --backend sim --seed 1"));
+        operator.write("stale.yaml", &scenario);
+        operator.run("run stale.yaml --backend sim --seed 1");
         operator.assert_verdict("stale", "linearizable", verdict);
     }
 }
@@ -107,9 +103,9 @@ fn reading_a_deleted_value_is_a_violation() {
 #[test]
 fn etcd_deletes_keys_and_its_failover_is_measured() {
     let _machine = share_machine();
-    let operator = Operator::new();
-    let run = |line| operator.succeed(&words(line));
-    operator.succeed(&["up", "-d", root().join("examples/systems/etcd.yaml").to_str().unwrap()]);
+    let operator = Workspace::with_examples();
+    let run = |line| operator.text(line, 0);
+    run("up -d examples/systems/etcd.yaml");
     run("kv put x 1");
     run("kv delete x --node n2");
     assert_eq!(run("kv get x --node n3").trim(), "nil (from n3)");
@@ -119,8 +115,8 @@ fn etcd_deletes_keys_and_its_failover_is_measured() {
     await_operations(&operator, 50);
     run("down");
     operator.assert_verdict("etcd", "linearizable", "valid");
-    let results = stored_results(&operator.0.path().join("duress-runs/etcd/latest"));
-    let stats = results["reports"].as_array().unwrap().iter().find(|report| report["checker"] == "stats").unwrap();
+    let results = stored_results(&operator.latest("etcd"));
+    let stats = report(&results, "stats");
     // etcd's election timeout is at least one second.
     assert!(stats["figures"]["fault_1_failover_ms"].as_f64() > Some(500.0), "{stats}");
 }
@@ -129,20 +125,20 @@ fn etcd_deletes_keys_and_its_failover_is_measured() {
 #[test]
 fn without_fuse_only_disk_faults_are_refused() {
     let _machine = share_machine();
-    let operator = Operator::new();
+    let operator = Workspace::new();
     // A `nodev` mount in a private namespace makes opening the device fail with EACCES.
     let script = r#"mount -o bind,nodev /dev/fuse /dev/fuse && exec "$0" up -d --nodes 1"#;
     let mut up = Command::new("unshare");
-    up.args(["--mount", "sh", "-c", script, BINARY]);
-    up.current_dir(operator.0.path()).env("XDG_RUNTIME_DIR", operator.0.path());
+    up.args(["--mount", "sh", "-c", script, binary_path()]);
+    up.current_dir(operator.path("")).env("XDG_RUNTIME_DIR", operator.path(""));
     let output = finish(up);
     assert!(output.status.success(), "{output:?}");
-    let (code, refused) = operator.run(&words("fault add power-loss n1"));
-    assert!(code == Some(255) && refused.contains("/dev/fuse"), "{refused}");
+    let refused = operator.text("fault add power-loss n1", 255);
+    assert!(refused.contains("/dev/fuse"), "{refused}");
     for line in ["kv put x 1", "kill n1", "restart n1"] {
-        operator.succeed(&words(line));
+        operator.text(line, 0);
     }
-    assert!(operator.succeed(&["down"]).contains("not measured"));
+    assert!(operator.text("down", 0).contains("not measured"));
 }
 
 #[test]
