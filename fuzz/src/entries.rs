@@ -1,4 +1,4 @@
-//! The fuzzers' entry points. Each accepts any bytes, so a panic is a bug. `checkers/catalog/tests/it/corpus.rs` runs
+//! The fuzzers' entry points. Each accepts any bytes, so a panic is a bug. `checkers/tests/it/catalog/corpus.rs` runs
 //! the stored corpus through them.
 
 use duress_catalog::models;

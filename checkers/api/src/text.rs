@@ -139,24 +139,3 @@ pub fn faults(run: &Run<'_>, from: Time, to: Time) -> Option<String> {
         .collect();
     (!spans.is_empty()).then(|| format!("Active faults: {}.", spans.join("; ")))
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn formats_durations() {
-        let shown: Vec<String> = [800, 9_960, 120_000_000, 999_600_000, 2_140_000_000, 100_000_000_000]
-            .map(|nanos| span(Duration::from_nanos(nanos)))
-            .into();
-        assert_eq!(shown, ["0.8 µs", "10 µs", "120 ms", "1.0 s", "2.1 s", "100 s"]);
-    }
-
-    #[test]
-    fn formats_lists() {
-        assert_eq!(list::<&str>(&[], 3), "none");
-        assert_eq!(list(&["a"], 3), "a");
-        assert_eq!(list(&["a", "b", "c"], 3), "a, b and c");
-        assert_eq!(list(&["a", "b", "c"], 2), "a, b and 1 more");
-    }
-}

@@ -1,7 +1,8 @@
 //! The features of a history that tell models apart, and the candidate models for them.
 
-use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::collections::HashSet;
 
+use duress_collections::{SortedMap, SortedSet};
 use duress_core::history::{Function, Imported, Outcome, Process, Value};
 
 /// Alternative model names, of which the first registered one is used.
@@ -9,7 +10,7 @@ type ModelAlternatives = &'static [&'static str];
 
 /// The function names and value shapes of a history.
 pub(crate) struct HistoryFeatures<'h> {
-    pub(crate) functions: BTreeSet<&'h str>,
+    pub(crate) functions: SortedSet<&'h str>,
     /// Some reads returned vectors, lists or sets.
     collections: bool,
     /// Some reads returned integers.
@@ -79,7 +80,7 @@ impl HistoryFeatures<'_> {
             rows: reads().next().is_some() && reads().all(row),
             texts: written().all(|o| matches!(o.op.value, Value::Text(_))),
             unwritten_elements: collections && {
-                let written: BTreeSet<&Value> = written().map(|o| &o.op.value).collect();
+                let written: SortedSet<&Value> = written().map(|o| &o.op.value).collect();
                 reads().filter_map(Value::as_elements).flatten().any(|element| !written.contains(element))
             },
             versions: reads().next().is_some()
@@ -241,7 +242,7 @@ fn rewritten(history: &Imported) -> bool {
 
 /// Whether a process acquires a lock that it already holds.
 fn reacquires(history: &Imported) -> bool {
-    let mut holds: BTreeMap<(Process, Option<&Value>), bool> = BTreeMap::new();
+    let mut holds: SortedMap<(Process, Option<&Value>), bool> = SortedMap::new();
     history.operations.iter().filter(|operation| operation.outcome == Outcome::Ok).any(|operation| {
         let Some(takes) = duress_checker_api::operation::acquires(&operation.op.f) else { return false };
         holds.insert((operation.process, operation.op.key.as_ref()), takes) == Some(true) && takes

@@ -1,11 +1,11 @@
 //! Availability: among the 100 ms windows with a pending request, the share in which the target was
 //! [serving](crate::load).
 
-use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
 use duress_checker_api::{Run, text};
+use duress_collections::SortedMap;
 use duress_core::history::{Host, Time};
 
 use crate::load::{Gap, Load, Request};
@@ -17,7 +17,7 @@ pub(crate) struct Availability {
     /// `None` if no window has a request.
     pub(crate) overall: Option<f64>,
     /// The same share, by responding node.
-    pub(crate) by_node: BTreeMap<Host, f64>,
+    pub(crate) by_node: SortedMap<Host, f64>,
 }
 
 impl Availability {
@@ -27,7 +27,7 @@ impl Availability {
         let windows = |from: u64, to: u64| (from - start.0) / WINDOW..((to - start.0) / WINDOW + 1).min(count);
         let demanded = union(load.requests.iter().map(|request| windows(request.invoked, request.ended)).collect());
         if demanded == 0 {
-            return Availability { overall: None, by_node: BTreeMap::new() };
+            return Availability { overall: None, by_node: SortedMap::new() };
         }
         let serving = |request: &Request<'_>| {
             // A request that is shorter than a window may still cross into the next one.
@@ -36,7 +36,7 @@ impl Availability {
         };
         let served = || load.requests.iter().filter(|request| request.served || request.ordinary);
         let nodes = run.header.iter().flat_map(|header| &header.nodes);
-        let mut by_node: BTreeMap<&Host, Vec<Range<u64>>> = nodes.map(|node| (node, Vec::new())).collect();
+        let mut by_node: SortedMap<&Host, Vec<Range<u64>>> = nodes.map(|node| (node, Vec::new())).collect();
         for request in served() {
             if let Some(node) = request.node {
                 by_node.entry(node).or_default().push(serving(request));

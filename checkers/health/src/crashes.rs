@@ -2,6 +2,7 @@
 
 use duress_checker_api::evidence::Examination;
 use duress_checker_api::{Checker, Class, Report, Run, Settings, text};
+use duress_collections::SharedSort;
 use duress_core::history::observed::{SidecarExit, exit_status};
 use duress_core::history::{EventKind, Phase, Time};
 
@@ -25,7 +26,7 @@ fn exits(run: &Run<'_>) -> Vec<(Time, String)> {
         _ => None,
     });
     let mut exits: Vec<_> = nodes.chain(sidecars).collect();
-    exits.sort_by_key(|(at, _)| *at);
+    exits.shared_sort_by_key(|(at, _)| *at);
     exits
 }
 

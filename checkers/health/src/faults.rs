@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use duress_checker_api::evidence::{Evidence, Examination};
 use duress_checker_api::{Checker, FaultSpan, Obligation, Report, Run, Settings, text};
+use duress_collections::{SharedSort, SortedMap};
 use duress_core::history::fault_names::{standard, standard_description};
 use duress_core::history::{self, Operation, Phase, Stage};
 use duress_core::seed::Seed;
@@ -124,7 +125,7 @@ fn injections(run: &Run<'_>, minimum: &BTreeMap<&str, usize>, schedule: &[&str])
     // The history stands in for an unknown schedule.
     let recorded: Vec<&str> = scheduled().map(|fault| fault.kind.as_str()).collect();
     let planned = if recorded.len() > schedule.len() { &recorded } else { schedule };
-    let mut totals: BTreeMap<&str, usize> = minimum.keys().map(|kind| (*kind, 0)).collect();
+    let mut totals: SortedMap<&str, usize> = minimum.keys().map(|kind| (*kind, 0)).collect();
     planned.iter().for_each(|kind| *totals.entry(kind).or_default() += 1);
     let evidence = |(kind, total): (&str, usize)| {
         let injected = scheduled().filter(|fault| fault.kind == kind && is_injected(fault)).count();
@@ -229,7 +230,7 @@ fn exercised(run: &Run<'_>) -> usize {
     };
     // Faults may overlap: count on the union of their spans.
     let mut spans: Vec<_> = run.faults.iter().filter_map(|f| Some((f.start?, end(f)))).collect();
-    spans.sort_unstable();
+    spans.shared_sort();
     let mut union: Vec<(_, _)> = Vec::new();
     for (start, end) in spans {
         match union.last_mut() {

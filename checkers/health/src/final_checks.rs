@@ -1,9 +1,8 @@
 //! The `final-checks` checker: evaluates the commands that a scenario runs on every member after recovery.
 
-use std::collections::BTreeMap;
-
 use duress_checker_api::evidence::{Evidence, Examination};
 use duress_checker_api::{Checker, Obligation, Report, Run, Settings, text};
+use duress_collections::{SharedSort, SortedMap};
 use duress_core::history::admin::FinalCheckResult;
 use smol_str::SmolStr;
 
@@ -50,7 +49,7 @@ impl Checker for FinalChecks {
             (outcome, format!("The final check {name} {description}.").replace(char::is_control, " "), obligation)
         });
         let mut outcomes: Vec<(Outcome, String, Obligation)> = evaluated.collect();
-        outcomes.sort_by_key(|(outcome, ..)| *outcome);
+        outcomes.shared_sort_by_key(|(outcome, ..)| *outcome);
         let mut report = match outcomes.first() {
             Some((Outcome::Failed, summary, _)) => Report::invalid(NAME, summary),
             Some((_, summary, _)) => Report::valid(NAME, summary),
@@ -70,7 +69,7 @@ fn evaluate(results: &[&FinalCheckResult]) -> (Outcome, String) {
     let Some(first) = results.first() else {
         return (Outcome::Incomplete, "did not run, because the run ended before its final phase".into());
     };
-    let mut nodes_by_value: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    let mut nodes_by_value: SortedMap<&str, Vec<&str>> = SortedMap::new();
     for result in results.iter().filter(|result| result.compares && result.succeeded == Some(true)) {
         nodes_by_value.entry(&result.output).or_default().push(&result.node);
     }
@@ -94,37 +93,5 @@ fn evaluate(results: &[&FinalCheckResult]) -> (Outcome, String) {
         (Outcome::Incomplete, "printed nothing to compare; set `expect: success`".into())
     } else {
         (Outcome::Passed, format!("returned {:?} on all {members}", first.output))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_a_difference_or_a_definite_failure_is_a_violation() {
-        let (a, b, empty) = ((Some(true), "a"), (Some(true), "b"), (Some(true), ""));
-        let (failed, timed_out) = ((Some(false), "status 1"), (None, "timed out"));
-        for (compares, replies, expected) in [
-            (true, vec![a, a], Outcome::Passed),
-            (true, vec![a, timed_out, b], Outcome::Failed),
-            (true, vec![a, a, failed], Outcome::Incomplete),
-            (true, vec![empty, empty], Outcome::Incomplete),
-            (true, vec![a], Outcome::Incomplete),
-            (true, vec![], Outcome::Incomplete),
-            (false, vec![a, b], Outcome::Passed),
-            (false, vec![timed_out, failed], Outcome::Failed),
-            (false, vec![a, timed_out], Outcome::Incomplete),
-        ] {
-            let result = |&(succeeded, output): &(Option<bool>, &str)| FinalCheckResult {
-                node: "n1".into(),
-                name: "hash".into(),
-                compares,
-                succeeded,
-                output: output.into(),
-            };
-            let results: Vec<_> = replies.iter().map(result).collect();
-            assert_eq!(evaluate(&results.iter().collect::<Vec<_>>()).0, expected, "{replies:?}");
-        }
     }
 }

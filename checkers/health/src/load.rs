@@ -4,9 +4,8 @@
 //! whole duration of a request whose latency is *ordinary*: typical of the run without faults, or of its operation at
 //! that time. Any other served request was blocked, and shows service only at the moment of its reply.
 
-use std::collections::BTreeMap;
-
 use duress_checker_api::Run;
+use duress_collections::{SharedSort, SortedMap};
 use duress_core::history::{Host, Operation, Outcome, Time};
 
 /// Errors with which a working service declines a request.
@@ -76,7 +75,7 @@ impl<'r> Load<'r> {
         };
         let mut requests: Vec<_> = run.operations.iter().filter(is_load).map(request).collect();
         // The timestamps of imported histories need not be monotonic.
-        requests.sort_by_key(|request| request.invoked);
+        requests.sort_by_number(|request| request.invoked);
         let limit = fault_free_latency(run, &requests).saturating_mul(SPREAD);
         requests.iter_mut().for_each(|request| request.ordinary &= request.latency() <= limit);
         mark_slow_streaks(&mut requests);
@@ -106,7 +105,7 @@ fn fault_free_latency(run: &Run<'_>, requests: &[Request<'_>]) -> u64 {
 /// Marks the requests of periods in which an operation was served again and again at a similar latency, as on a slow
 /// disk. Blocked requests all wait for the same moment, so they do not follow one another.
 fn mark_slow_streaks(requests: &mut [Request<'_>]) {
-    let mut by_name: BTreeMap<&str, Vec<&mut Request<'_>>> = BTreeMap::new();
+    let mut by_name: SortedMap<&str, Vec<&mut Request<'_>>> = SortedMap::new();
     for request in requests.iter_mut().filter(|request| request.served) {
         by_name.entry(request.name).or_default().push(request);
     }

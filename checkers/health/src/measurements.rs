@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 
 use duress_checker_api::text::MEASUREMENT_FACT;
 use duress_checker_api::{Run, Table};
+use duress_collections::SortedMap;
 use duress_core::history::{EventKind, Value};
 use smol_str::{SmolStr, format_smolstr};
 
@@ -31,7 +32,7 @@ struct Sample {
 struct Quantity<'a> {
     samples: Vec<Sample>,
     /// The index of each subject's sample.
-    subjects: BTreeMap<&'a Value, usize>,
+    subjects: SortedMap<&'a Value, usize>,
     /// Whether theory gives an upper bound instead of a mean.
     is_bounded: bool,
 }
@@ -66,16 +67,16 @@ impl<'a> Quantity<'a> {
         let margin = (count > 1.0).then(|| Z_99 * (squares / (count - 1.0) / count).sqrt());
         let max = values().fold(f64::MIN, f64::max);
         let theory = self.samples.iter().map(|sample| sample.theory).sum::<Option<f64>>().map(|sum| sum / count);
-        let figures = [
+        let statistics = [
             ("samples", Some(count)),
             ("mean", Some(mean)),
             ("margin", margin),
             ("max", Some(max)),
             ("theory", theory),
         ];
-        for (suffix, figure) in figures {
-            let figure = figure.filter(|figure| figure.is_finite());
-            metrics.extend(figure.map(|figure| (format_smolstr!("measured.{name}.{suffix}"), figure)));
+        for (suffix, metric) in statistics {
+            let metric = metric.filter(|metric| metric.is_finite());
+            metrics.extend(metric.map(|metric| (format_smolstr!("measured.{name}.{suffix}"), metric)));
         }
         let margin = margin.map_or("-".into(), |margin| format!("± {}", significant(margin)));
         let relation = if self.is_bounded { "≤ " } else { "" };
@@ -92,7 +93,7 @@ fn significant(number: f64) -> String {
 
 /// The table of measurements, if a node reported any. Adds its figures to `metrics`.
 pub(crate) fn table(run: &Run<'_>, metrics: &mut BTreeMap<SmolStr, f64>) -> Option<Table> {
-    let mut quantities: BTreeMap<&str, Quantity<'_>> = BTreeMap::new();
+    let mut quantities: SortedMap<&str, Quantity<'_>> = SortedMap::new();
     for event in run.events {
         if let EventKind::Fact(fact) = &event.kind
             && fact.what == MEASUREMENT_FACT

@@ -4,11 +4,12 @@
 //! Metrics have names such as `ok`, `throughput_per_s`, `availability_<node>`, `<operation>_p99_ms` and `recovery_ms`.
 //! Shares are between 0 and 1. Latencies are exact, and cover successful operations from invocation to completion.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use duress_checker_api::evidence::{Evidence, Examination};
 use duress_checker_api::{Checker, Class, Obligation, Report, Run, Settings, Table, text};
+use duress_collections::{SharedSort, SortedMap, SortedSet};
 use duress_core::history::fault_names::standard_description;
 use duress_core::history::{EventKind, Host, Operation, Outcome, Phase, Time};
 use smol_str::{SmolStr, format_smolstr};
@@ -204,8 +205,8 @@ struct FunctionStats {
     info: usize,
 }
 
-fn kinds<'r>(run: &'r Run<'_>) -> BTreeMap<&'r str, FunctionStats> {
-    let mut kinds: BTreeMap<&str, FunctionStats> = BTreeMap::new();
+fn kinds<'r>(run: &'r Run<'_>) -> SortedMap<&'r str, FunctionStats> {
+    let mut kinds: SortedMap<&str, FunctionStats> = SortedMap::new();
     // Probes never reach a Maelstrom node.
     let with_probes = !is_maelstrom(run);
     for operation in run.operations.iter().filter(|operation| with_probes || !operation.op.is_probe()) {
@@ -227,7 +228,7 @@ fn kinds<'r>(run: &'r Run<'_>) -> BTreeMap<&'r str, FunctionStats> {
 
 /// A sentence suffix that names the most frequent error.
 fn common_error(run: &Run<'_>) -> String {
-    let mut errors: BTreeMap<String, usize> = BTreeMap::new();
+    let mut errors: SortedMap<String, usize> = SortedMap::new();
     for error in run.operations.iter().filter_map(|operation| operation.error.as_ref()) {
         let message = error.to_string();
         *errors.entry(message.trim_matches([':', '"']).to_owned()).or_default() += 1;
@@ -244,7 +245,7 @@ fn percentile(sorted: &[u64], per_mille: usize) -> Option<Duration> {
 
 const PERCENTILES: [(&str, usize); 5] = [("p50", 500), ("p90", 900), ("p99", 990), ("p99.9", 999), ("max", 1000)];
 
-fn operations_table(kinds: &BTreeMap<&str, FunctionStats>, metrics: &mut BTreeMap<SmolStr, f64>) -> Table {
+fn operations_table(kinds: &SortedMap<&str, FunctionStats>, metrics: &mut BTreeMap<SmolStr, f64>) -> Table {
     let mut columns: Vec<String> = ["operation", "ok", "fail", "info"].map(Into::into).into();
     columns.extend(PERCENTILES.map(|(name, _)| name.to_string()));
     let mut rows = Vec::new();
@@ -278,7 +279,7 @@ fn alias_set_reads(run: &Run<'_>, metrics: &mut BTreeMap<SmolStr, f64>) {
 }
 
 fn errors_table(run: &Run<'_>) -> Option<Table> {
-    let mut errors: BTreeMap<(&str, Outcome), usize> = BTreeMap::new();
+    let mut errors: SortedMap<(&str, Outcome), usize> = SortedMap::new();
     for operation in run.operations.iter().filter(|o| o.outcome != Outcome::Ok) {
         let unanswered = if operation.completed_at().is_none() { "never-completed" } else { "unnamed" };
         *errors.entry((operation.error_name().unwrap_or(unanswered), operation.outcome)).or_default() += 1;
@@ -296,7 +297,7 @@ fn sent(run: &Run<'_>, counter: &str, main: (Time, Time)) -> Option<f64> {
         last: (Time, f64),
         sum: f64,
     }
-    let mut hosts: BTreeMap<&Host, Counted> = BTreeMap::new();
+    let mut hosts: SortedMap<&Host, Counted> = SortedMap::new();
     for event in run.events.iter().filter(|event| (main.0..=main.1).contains(&event.time)) {
         let EventKind::Sample(sample) = &event.kind else { continue };
         if sample.what != counter {
@@ -330,7 +331,7 @@ pub fn outage(run: &Run<'_>) -> (Time, Duration) {
 }
 
 fn availability_table(run: &Run<'_>, availability: &Availability) -> Option<Table> {
-    let mut answered: BTreeMap<&Host, usize> = BTreeMap::new();
+    let mut answered: SortedMap<&Host, usize> = SortedMap::new();
     for (_, operation) in run.confirmed() {
         if let Some(node) = &operation.node {
             *answered.entry(node).or_default() += 1;
@@ -356,9 +357,9 @@ fn availability_table(run: &Run<'_>, availability: &Availability) -> Option<Tabl
 }
 
 /// The nodes that never led, provided that only leaders responded. Their silence is not an outage.
-fn never_leading<'r>(run: &'r Run<'_>, answered: impl Iterator<Item = &'r Host>) -> BTreeSet<&'r Host> {
-    let mut led = BTreeSet::new();
-    let mut known = BTreeSet::new();
+fn never_leading<'r>(run: &'r Run<'_>, answered: impl Iterator<Item = &'r Host>) -> SortedSet<&'r Host> {
+    let mut led = SortedSet::new();
+    let mut known = SortedSet::new();
     for event in run.events {
         if let EventKind::Observation(report) = &event.kind {
             known.insert(&report.node);
@@ -368,7 +369,7 @@ fn never_leading<'r>(run: &'r Run<'_>, answered: impl Iterator<Item = &'r Host>)
         }
     }
     let only_leaders = answered.into_iter().all(|node| led.contains(node));
-    if only_leaders { known.difference(&led).copied().collect() } else { BTreeSet::new() }
+    if only_leaders { known.difference(&led).copied().collect() } else { SortedSet::new() }
 }
 
 /// The time until the next successful operation.
@@ -386,7 +387,7 @@ struct Recovery {
 /// first completion of an operation that was invoked after that moment and succeeded.
 fn recoveries(run: &Run<'_>) -> Vec<Recovery> {
     let mut ok: Vec<&Operation> = run.confirmed().map(|(_, operation)| operation).collect();
-    ok.sort_by_key(|operation| operation.invoked_at());
+    ok.sort_by_number(|operation| operation.invoked_at().0);
     // Suffix minima of the completion times.
     let mut earliest: Vec<Time> = ok.iter().map(|o| o.completed_at().unwrap_or(o.invoked_at())).collect();
     for at in (1..earliest.len()).rev() {

@@ -1,9 +1,9 @@
 //! Collects a checker's findings and converts them to a report.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use duress_checker_api::{Class, Deadline, Limit, Report, Table, Verdict, text};
+use duress_collections::SortedMap;
 
 /// Maximum number of violations listed.
 const MAX_LISTED: usize = 5;
@@ -12,7 +12,6 @@ const MAX_LISTED: usize = 5;
 pub(crate) struct InvariantViolation {
     /// A one-sentence summary.
     pub(crate) summary: String,
-    /// The explanation.
     pub(crate) lines: Vec<String>,
     /// The operations of the counterexample.
     pub(crate) core: Vec<usize>,
@@ -29,7 +28,7 @@ pub(crate) struct Findings {
     pub(crate) valid_summary: String,
     /// Notes that do not affect the verdict.
     pub(crate) remarks: Vec<String>,
-    pub(crate) metrics: BTreeMap<&'static str, f64>,
+    pub(crate) metrics: SortedMap<&'static str, f64>,
     pub(crate) tables: Vec<Table>,
     /// Arguments for [`Report::cover`].
     pub(crate) coverage: Vec<(&'static str, usize, usize)>,

@@ -126,11 +126,11 @@ fn read() {
     let mut best = [Duration::from_secs(3600); 2];
     for _ in 0..3 {
         let start = Instant::now();
-        let Ok((Some(plain), _)) = fast_path::read(&text[..], &Default::default(), false) else {
+        let Ok((Some(numeric), _)) = fast_path::read(&text[..], &Default::default(), false) else {
             return println!("{READ}: the fast path rejected the input");
         };
         let middle = Instant::now();
-        let NumericOperations::Transactions(numbers) = &plain.history else { return };
+        let NumericOperations::Transactions(numbers) = &numeric.history else { return };
         let done = read_numbers(numbers, TransactionKind::ListAppend).is_ok();
         let took = [middle - start, middle.elapsed()];
         if done && took.iter().sum::<Duration>() < best.iter().sum() {

@@ -4,6 +4,7 @@ use std::cell::OnceCell;
 use std::time::{Duration, Instant};
 
 use duress_checker_api::isolation::{Level, Levels, Order, Phenomenon};
+use duress_collections::SharedSort;
 
 use crate::anomaly::{self, Anomaly, AnomalyEvidence};
 use crate::components::{Components, NodeTimes};
@@ -113,7 +114,7 @@ pub(crate) fn check_within(
     } else if let Err(OutOfTime) = check.cycles(certify) {
         check.report.doubt = Some(UndecidedReason::OutOfTime);
     }
-    check.report.anomalies.sort_by_key(|anomaly| (anomaly.level().rank(), anomaly.order, anomaly.phenomenon));
+    check.report.anomalies.shared_sort_by_key(|anomaly| (anomaly.level().rank(), anomaly.order, anomaly.phenomenon));
     check.report
 }
 
@@ -252,7 +253,7 @@ impl LevelCheck<'_, '_> {
         // Small groups have small cycles.
         const MAX_GROUPS: usize = 32;
         let mut by_size: Vec<&Vec<u32>> = groups.iter().collect();
-        by_size.sort_by_key(|group| group.len());
+        by_size.shared_sort_by_key(|group| group.len());
         let mut smallest: Option<Cycle> = None;
         for group in by_size.into_iter().take(MAX_GROUPS) {
             let cycle = cyclic.smallest(group, shape, order, &mut self.effort);
@@ -362,8 +363,8 @@ impl LevelCheck<'_, '_> {
     /// A shortest path of read and session edges between two transactions.
     fn path(&mut self, from: u32, to: u32, sessions: bool) -> Cycle {
         let mut edges = Vec::new();
-        Dependencies(self.facts).each_fixed(sessions, |from, to, why| edges.push((from, to, why)));
-        edges.retain(|(.., why)| *why != DependencyKind::Write);
+        Dependencies(self.facts).each_fixed(sessions, |from, to, kind| edges.push((from, to, kind)));
+        edges.retain(|(.., kind)| *kind != DependencyKind::Write);
         let graph = Graph::new(self.facts.history.len(), &edges);
         let arrives = |_: u32, node: u32| (node == to).then_some(CycleClosure::AtStart);
         CycleSearch::new(&graph, weak::ALL_KINDS, &[from], &mut self.effort)
@@ -378,7 +379,7 @@ impl LevelCheck<'_, '_> {
 fn serial(facts: &HistoryFacts<'_>, components: &Components) -> Vec<u32> {
     let mut order = components.order();
     order.retain(|node| facts.committed.get(*node as usize).copied().unwrap_or(false));
-    order.sort_by_key(|node| components.earliest(*node));
+    order.sort_by_number(|node| components.earliest(*node).into());
     order
 }
 

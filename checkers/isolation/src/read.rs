@@ -310,7 +310,7 @@ impl<'h> TransactionEncoder<'h, '_> {
             _ => requested.ok_or("the value is not a list of micro-operations")?,
         };
         let committed = operation.outcome == Outcome::Ok;
-        let lacks_result = committed && operation.result.as_ref().is_none_or(Value::is_nil);
+        let has_no_result = committed && operation.result.as_ref().is_none_or(Value::is_nil);
         for micro in steps {
             match self.micro(micro)? {
                 Micro::Write(key, value) => {
@@ -321,7 +321,7 @@ impl<'h> TransactionEncoder<'h, '_> {
                     }
                     self.builder.step(key, StepOp::Write(version));
                 }
-                Micro::Read(_, Value::Nil) if lacks_result => {
+                Micro::Read(_, Value::Nil) if has_no_result => {
                     return Err("the transaction committed, but its reads have no results".into());
                 }
                 Micro::Read(key, value) => {

@@ -12,7 +12,6 @@ use crate::search::{Entry, Outcome, SequentialSpec, forward};
 
 /// An operation as a call of an object.
 pub(crate) struct DecodedCall<S: SequentialSpec> {
-    /// The operation.
     pub op: S::Op,
     /// The result, or `None` if the call is indeterminate.
     pub ret: Option<S::Ret>,

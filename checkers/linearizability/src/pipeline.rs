@@ -8,6 +8,7 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use duress_checker_api::{Class, DeadEnd, Deadline, Limit, Report, Settings, Verdict, coverage, text};
+use duress_collections::SharedSort;
 use duress_core::history::Value;
 use rayon::prelude::*;
 
@@ -228,7 +229,7 @@ pub(crate) fn check(
             PartitionVerdict::Conflict(reason) => conflict = conflict.or(Some(reason)),
         }
     }
-    invalid.sort_by_cached_key(|partition| failed_at(history, *partition, &answers[*partition]));
+    invalid.sort_by_number(|partition| failed_at(history, *partition, &answers[*partition]));
     let mut report = if let Some(reason) = conflict {
         contradiction(checker, reason)
     } else if !invalid.is_empty() {
@@ -265,10 +266,10 @@ pub(crate) fn search_all(
     } else {
         // The largest go first, so that no thread is left with several of them at the end.
         let mut order: Vec<usize> = (0..sizes.len()).collect();
-        order.sort_by_key(|partition| std::cmp::Reverse(sizes[*partition].0));
+        order.shared_sort_by_key(|partition| std::cmp::Reverse(sizes[*partition].0));
         let order = order.into_par_iter().with_max_len(1.max(sizes.len() / 1024));
         let mut numbered: Vec<_> = order.map(|partition| (partition, search(partition, share))).collect();
-        numbered.sort_unstable_by_key(|(partition, _)| *partition);
+        numbered.sort_by_number(|(partition, _)| *partition as u64);
         numbered.into_iter().map(|(_, answer)| answer).collect()
     };
     for (partition, answer) in answers.iter_mut().enumerate() {

@@ -42,7 +42,7 @@ fn main() {
                     let ratio = millis / *ours.get_or_insert(millis);
                     println!("{name:<44} {checker:<13} {millis:>11.2} {megabytes:>8.0} {ratio:>8.1}x  {verdict}");
                 }
-                Err(why) => println!("{name:<44} {checker:<13} {why:>30}"),
+                Err(reason) => println!("{name:<44} {checker:<13} {reason:>30}"),
             }
         }
     }

@@ -39,22 +39,14 @@ pub struct Request {
 
 /// The operations.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[expect(missing_docs, reason = "the undocumented fields have self-explanatory names")]
 pub enum Op {
     /// The value of a key.
-    Read {
-        /// The key.
-        key: Key,
-    },
+    Read { key: Key },
     /// Sets a key.
-    Write {
-        /// The key.
-        key: Key,
-        /// The new value.
-        value: Value,
-    },
+    Write { key: Key, value: Value },
     /// Sets a key if it holds `from` (`None`: is unset).
     Cas {
-        /// The key.
         key: Key,
         /// The expected value.
         from: Option<Value>,
@@ -63,20 +55,11 @@ pub enum Op {
     },
     /// Lists the entries whose keys start with `prefix`. Never redirected: log-based modes read the node's applied
     /// state, and quorum mode reads R replicas.
-    Scan {
-        /// The key prefix.
-        prefix: Key,
-    },
+    Scan { prefix: Key },
     /// Acquires a lock. Fails immediately if the lock is held.
-    Acquire {
-        /// The lock.
-        lock: LockName,
-        /// The lease duration.
-        lease: Duration,
-    },
+    Acquire { lock: LockName, lease: Duration },
     /// Extends the lease of a held lock to `lease` from now.
     Renew {
-        /// The lock.
         lock: LockName,
         /// The token returned by `Acquire`.
         token: Token,
@@ -85,7 +68,6 @@ pub enum Op {
     },
     /// Releases a lock.
     Release {
-        /// The lock.
         lock: LockName,
         /// The token returned by `Acquire`.
         token: Token,
@@ -221,11 +203,6 @@ pub enum Refusal {
 }
 
 impl Refusal {
-    /// Whether the attempt certainly had and will have no effect.
-    pub fn is_definite(&self) -> bool {
-        !matches!(self, Refusal::Unknown)
-    }
-
     /// A short stable name, for histories and HTTP.
     pub fn name(&self) -> &'static str {
         match self {

@@ -35,13 +35,13 @@ pub fn is_checkpoint(index: u64) -> bool {
 pub type Outcome = Result<Reply, Refusal>;
 
 /// One entry of the replicated log.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[expect(missing_docs, reason = "the undocumented fields have self-explanatory names")]
 pub enum Command {
     /// Fills a log slot without changing the state.
     Noop,
     /// A client's request.
     Request {
-        /// The request.
         request: Request,
         /// The leader's wall clock at proposal, since the Unix epoch. Advances the [time](Store::time) used for lease
         /// expiry.
@@ -49,7 +49,6 @@ pub enum Command {
     },
     /// The commit of a transaction whose read phase ran earlier.
     Transaction {
-        /// The request.
         request: Request,
         /// The leader's wall clock at proposal.
         at: Duration,
@@ -284,6 +283,3 @@ fn chain_digest(digest: u64, command: &Command) -> u64 {
     let bytes = postcard::to_allocvec(command).expect("strings and integers always serialize to a Vec");
     xxhash_rust::xxh3::xxh3_64_with_seed(&bytes, digest)
 }
-
-#[cfg(test)]
-mod tests;

@@ -7,6 +7,31 @@ use duress_core::seed::Seed;
 
 use crate::{FinalOp, Generator, Next, Slot};
 
+/// The methods of [`Generator`] that no limit affects.
+macro_rules! forward_to_inner {
+    () => {
+        fn completed(&mut self, slot: Slot, completion: &Completion, now: Duration) {
+            self.inner.completed(slot, completion, now);
+        }
+
+        fn finale(&self) -> Vec<FinalOp> {
+            self.inner.finale()
+        }
+
+        fn follow_up(&mut self, node: usize, completion: &Completion) -> Option<Op> {
+            self.inner.follow_up(node, completion)
+        }
+
+        fn reply_fields(&mut self, slot: Slot, fields: &Value) {
+            self.inner.reply_fields(slot, fields);
+        }
+
+        fn failure(&self) -> Option<String> {
+            self.inner.failure()
+        }
+    };
+}
+
 /// Spreads operations over time, to an average rate over all slots.
 ///
 /// Each slot has periods of equal length, shifted against those of the other slots, and invokes
@@ -58,25 +83,7 @@ impl<G: Generator> Generator for Stagger<G> {
         next
     }
 
-    fn completed(&mut self, slot: Slot, completion: &Completion, now: Duration) {
-        self.inner.completed(slot, completion, now);
-    }
-
-    fn finale(&self) -> Vec<FinalOp> {
-        self.inner.finale()
-    }
-
-    fn follow_up(&mut self, node: usize, completion: &Completion) -> Option<Op> {
-        self.inner.follow_up(node, completion)
-    }
-
-    fn reply_fields(&mut self, slot: Slot, fields: &Value) {
-        self.inner.reply_fields(slot, fields);
-    }
-
-    fn failure(&self) -> Option<String> {
-        self.inner.failure()
-    }
+    forward_to_inner!();
 }
 
 /// Ends every slot at a given time.
@@ -103,25 +110,7 @@ impl<G: Generator> Generator for TimeLimit<G> {
         }
     }
 
-    fn completed(&mut self, slot: Slot, completion: &Completion, now: Duration) {
-        self.inner.completed(slot, completion, now);
-    }
-
-    fn finale(&self) -> Vec<FinalOp> {
-        self.inner.finale()
-    }
-
-    fn follow_up(&mut self, node: usize, completion: &Completion) -> Option<Op> {
-        self.inner.follow_up(node, completion)
-    }
-
-    fn reply_fields(&mut self, slot: Slot, fields: &Value) {
-        self.inner.reply_fields(slot, fields);
-    }
-
-    fn failure(&self) -> Option<String> {
-        self.inner.failure()
-    }
+    forward_to_inner!();
 }
 
 /// Ends every slot after its share of a number of operations.
@@ -153,23 +142,5 @@ impl<G: Generator> Generator for OpLimit<G> {
         }
     }
 
-    fn completed(&mut self, slot: Slot, completion: &Completion, now: Duration) {
-        self.inner.completed(slot, completion, now);
-    }
-
-    fn finale(&self) -> Vec<FinalOp> {
-        self.inner.finale()
-    }
-
-    fn follow_up(&mut self, node: usize, completion: &Completion) -> Option<Op> {
-        self.inner.follow_up(node, completion)
-    }
-
-    fn reply_fields(&mut self, slot: Slot, fields: &Value) {
-        self.inner.reply_fields(slot, fields);
-    }
-
-    fn failure(&self) -> Option<String> {
-        self.inner.failure()
-    }
+    forward_to_inner!();
 }

@@ -16,7 +16,7 @@ const MAX_FINAL_OPS: usize = 50_000;
 #[derive(Clone, Copy)]
 pub(crate) struct Definition {
     pub(crate) name: &'static str,
-    pub(crate) about: &'static str,
+    pub(crate) description: &'static str,
     pub(crate) options: &'static [Opt],
     pub(crate) functions: &'static [&'static str],
     pub(crate) next: fn(&Progress, Draw) -> Op,
@@ -110,7 +110,7 @@ impl duress_core::plugin::Workload for Definition {
     }
 
     fn about(&self) -> &'static str {
-        self.about
+        self.description
     }
 
     fn options(&self) -> &'static [Opt] {
@@ -146,7 +146,7 @@ impl Checker for PropertyChecker {
     }
 
     fn about(&self) -> &'static str {
-        self.definition.about
+        self.definition.description
     }
 
     fn judge(&self, run: &Run<'_>, _settings: &Settings) -> Report {

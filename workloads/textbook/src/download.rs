@@ -9,7 +9,7 @@ use crate::findings::{Findings, Unreadable, succeeded};
 
 pub(crate) static WORKLOAD: Definition = Definition {
     name: "download",
-    about: "polls the pieces of a download; all peers must finish, with intact pieces",
+    description: "polls the pieces of a download; all peers must finish, with intact pieces",
     options: &[Opt::concurrency(), rate(10.0), Opt::ops()],
     functions: &["download"],
     next: |_, _| op("download", Value::Nil),

@@ -1,8 +1,7 @@
 //! Reads the operations of a history, and turns a check's findings into a report.
 
-use std::collections::BTreeSet;
-
 use duress_checker_api::{Class, Report, Run, text};
+use duress_collections::{SharedSort, SortedSet};
 use duress_core::history::{Operation, Outcome, Phase, Value};
 
 /// The number of violations that a report describes after the first.
@@ -99,10 +98,14 @@ impl Findings {
     pub(crate) fn cover_nodes(&mut self, run: &Run<'_>, function: &str) {
         let finals: Vec<&Operation> =
             invoked(run, function).iter().filter(|one| one.is_final).map(|one| one.operation).collect();
-        let asked: BTreeSet<_> = finals.iter().filter_map(|one| Some(&one.client.as_ref()?.node)).collect();
-        let replied: BTreeSet<_> =
+        let queried: SortedSet<_> = finals.iter().filter_map(|one| Some(&one.client.as_ref()?.node)).collect();
+        let replied: SortedSet<_> =
             finals.iter().filter(|one| one.outcome == Outcome::Ok).filter_map(|one| one.node.as_ref()).collect();
-        self.cover("nodes read at the end", replied.intersection(&asked).count(), asked.len());
+        self.cover(
+            "nodes read at the end",
+            replied.iter().filter(|node| queried.contains(*node)).count(),
+            queried.len(),
+        );
     }
 
     /// Sets the summary for the case that there is no violation.
@@ -125,7 +128,7 @@ impl Findings {
         self.metrics.iter().for_each(|(name, value)| report.set_metric(*name, *value));
         report.set_metric("violations", self.violations.len() as f64);
         report.core = self.violations.first().map(|(_, operations)| operations.clone()).unwrap_or_default();
-        report.core.sort_unstable();
+        report.core.shared_sort();
         report.core.dedup();
         let describe = |index: &usize| {
             let operation = &run.operations[*index];

@@ -4,10 +4,9 @@
 //! A lookup must return the first live node at or after its key, if the ring was at rest: the only active faults are
 //! crashes, and nothing has changed for the time `within`.
 
-use std::collections::BTreeMap;
-
 use duress_checker_api::text::count;
 use duress_checker_api::{FaultSpan, Run};
+use duress_collections::SortedMap;
 use duress_core::history::{Phase, Time, Value, takes_down};
 use duress_core::plugin::{Opt, Opts};
 
@@ -19,7 +18,7 @@ const FINAL_LOOKUPS: u64 = 64;
 
 pub(crate) static WORKLOAD: Definition = Definition {
     name: "lookups",
-    about: "looks up keys on a ring; at rest, each key must have one owner, which lookups return",
+    description: "looks up keys on a ring; at rest, each key must have one owner, which lookups return",
     options: &[
         Opt::concurrency(),
         rate(50.0),
@@ -53,7 +52,7 @@ fn down_during<'a>(run: &'a Run<'_>, lookup: Entry<'_>, within: u64) -> Option<V
 fn check(run: &Run<'_>, options: &Opts) -> Result<Findings, Unreadable> {
     let mut findings = Findings::default();
     findings.cover_nodes(run, "claim");
-    let mut ring = BTreeMap::new();
+    let mut ring = SortedMap::new();
     for claim in succeeded(run, "claim").into_iter().filter(|claim| claim.is_final && !claim.result().is_nil()) {
         ring.insert(claim.field("id")?, claim);
     }

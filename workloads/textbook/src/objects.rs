@@ -1,9 +1,8 @@
 //! The `objects` workload stores each key once, and fetches acknowledged keys.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use duress_checker_api::Run;
 use duress_checker_api::text::count;
+use duress_collections::{SortedMap, SortedSet};
 use duress_core::history::Value;
 use duress_core::plugin::{Opt, Opts};
 
@@ -12,7 +11,7 @@ use crate::findings::{Findings, Unreadable, succeeded};
 
 pub(crate) static WORKLOAD: Definition = Definition {
     name: "objects",
-    about: "stores immutable objects; each acknowledged one must be found intact",
+    description: "stores immutable objects; each acknowledged one must be found intact",
     options: &[
         Opt::concurrency(),
         rate(50.0),
@@ -30,12 +29,12 @@ pub(crate) static WORKLOAD: Definition = Definition {
 };
 
 fn check(run: &Run<'_>, _: &Opts) -> Result<Findings, Unreadable> {
-    let mut stores = BTreeMap::new();
+    let mut stores = SortedMap::new();
     for store in succeeded(run, "store") {
         // A second value for a key would make the expected result ambiguous.
         store.require(stores.insert(store.key()?, store).is_none().then_some(()))?;
     }
-    let (mut findings, mut read_back, mut reported) = (Findings::default(), BTreeSet::new(), BTreeSet::new());
+    let (mut findings, mut read_back, mut reported) = (Findings::default(), SortedSet::new(), SortedSet::new());
     for fetch in succeeded(run, "fetch") {
         let key = fetch.key()?;
         let Some(store) = stores.get(&key).filter(|store| run.precedes(store.index, fetch.index)) else { continue };

@@ -1,10 +1,9 @@
 //! The `payments` workload tries to spend each coin twice. A payment returns the coin's confirmed payee, whether that is
 //! its own or the rival's.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use duress_checker_api::Run;
 use duress_checker_api::text::count;
+use duress_collections::{SortedMap, SortedSet};
 use duress_core::history::EventKind;
 use duress_core::plugin::{Opt, Opts};
 
@@ -13,7 +12,7 @@ use crate::findings::{Findings, Unreadable, succeeded};
 
 pub(crate) static WORKLOAD: Definition = Definition {
     name: "payments",
-    about: "spends each coin twice; one payment may be confirmed, and must stay in every ledger",
+    description: "spends each coin twice; one payment may be confirmed, and must stay in every ledger",
     options: &[Opt::concurrency(), rate(50.0), Opt::ops()],
     functions: &["pay", "ledger"],
     // Two neighbouring clients, which use different nodes, spend the same coin.
@@ -25,7 +24,7 @@ pub(crate) static WORKLOAD: Definition = Definition {
 
 /// Compares the blocks that nodes have reported as final.
 fn check_finality(run: &Run<'_>, findings: &mut Findings) {
-    let (mut blocks, mut reported) = (BTreeMap::new(), BTreeSet::new());
+    let (mut blocks, mut reported) = (SortedMap::new(), SortedSet::new());
     for event in run.events {
         if let EventKind::Observation(report) = &event.kind
             && let (None, Some(height), Some(block)) = (&report.role, report.index, report.digest)
@@ -41,7 +40,7 @@ fn check_finality(run: &Run<'_>, findings: &mut Findings) {
 }
 
 fn check(run: &Run<'_>, _: &Opts) -> Result<Findings, Unreadable> {
-    let (mut findings, mut confirmed, mut reported) = (Findings::default(), BTreeMap::new(), BTreeSet::new());
+    let (mut findings, mut confirmed, mut reported) = (Findings::default(), SortedMap::new(), SortedSet::new());
     check_finality(run, &mut findings);
     for payment in succeeded(run, "pay") {
         let (coin, payee) = (payment.key()?, payment.require(payment.result().as_int())?);
@@ -55,7 +54,7 @@ fn check(run: &Run<'_>, _: &Opts) -> Result<Findings, Unreadable> {
         }
     }
     for read in succeeded(run, "ledger").into_iter().filter(|read| read.is_final) {
-        let mut ledger = BTreeMap::new();
+        let mut ledger = SortedMap::new();
         for entry in read.require(read.result().as_sequence())? {
             let [coin, payee] = read.require(<[i64; 2]>::try_from(read.integers(Some(entry))?).ok())?;
             ledger.insert(coin, payee);

@@ -1,9 +1,8 @@
 //! The `purchases` workload opens escrow contracts, and finally asks every ledger which it has paid and refunded.
 
-use std::collections::BTreeMap;
-
 use duress_checker_api::Run;
 use duress_checker_api::text::count;
+use duress_collections::SortedMap;
 use duress_core::history::Value;
 use duress_core::plugin::{Opt, Opts};
 
@@ -12,7 +11,7 @@ use crate::findings::{Findings, Unreadable, succeeded};
 
 pub(crate) static WORKLOAD: Definition = Definition {
     name: "purchases",
-    about: "opens escrow contracts; none may be both paid and refunded",
+    description: "opens escrow contracts; none may be both paid and refunded",
     options: &[Opt::concurrency(), rate(50.0), Opt::ops()],
     functions: &["purchase", "settlements"],
     next: |_, draw| keyed_op("purchase", draw.unique, Value::Nil),
@@ -22,7 +21,7 @@ pub(crate) static WORKLOAD: Definition = Definition {
 };
 
 fn check(run: &Run<'_>, _: &Opts) -> Result<Findings, Unreadable> {
-    let (mut findings, mut settled) = (Findings::default(), BTreeMap::new());
+    let (mut findings, mut settled) = (Findings::default(), SortedMap::new());
     let reads: Vec<_> = succeeded(run, "settlements").into_iter().filter(|read| read.is_final).collect();
     for read in &reads {
         for outcome in ["paid", "refunded"] {

@@ -15,7 +15,7 @@ const SNAPSHOT_SHARE: f64 = 0.2;
 
 pub(crate) static WORKLOAD: Definition = Definition {
     name: "snapshots",
-    about: "transfers money and takes snapshots; each snapshot must contain all of the money",
+    description: "transfers money and takes snapshots; each snapshot must contain all of the money",
     options: &[Opt::concurrency(), rate(50.0), Opt::ops()],
     functions: &["remit", "snapshot"],
     next: |_, draw| match draw.decide(0).chance(SNAPSHOT_SHARE) {

@@ -6,8 +6,6 @@
 mod expected;
 mod scan;
 mod signatures;
-#[cfg(test)]
-mod tests;
 
 use std::io::{self, Read};
 use std::time::Duration;
@@ -18,6 +16,7 @@ use duress_core::history::admin::{LogPosition, ProvokedCrash};
 use regex_lite::Regex;
 
 use self::expected::Causes;
+pub use self::scan::BLOCK;
 use self::scan::{Match, Progress};
 
 /// The name of the checker.

@@ -5,12 +5,13 @@ use std::sync::LazyLock;
 
 use aho_corasick::AhoCorasick;
 use duress_checker_api::Deadline;
+use duress_collections::SharedSort;
 use regex_lite::Regex;
 
 use super::signatures::{Context, SIGNATURES, Severity};
 
 /// How many bytes are searched at a time.
-pub(super) const BLOCK: usize = 256 << 10;
+pub const BLOCK: usize = 256 << 10;
 /// How many bytes on each side of a match are available as its context. Longer lines are cut there.
 const MARGIN: usize = 8 << 10;
 
@@ -124,7 +125,7 @@ fn candidates(
         }
         at += length + 1;
     }
-    found.sort_unstable();
+    found.shared_sort();
     Ok(found)
 }
 

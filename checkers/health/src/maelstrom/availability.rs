@@ -1,8 +1,7 @@
 //! Availability as Maelstrom defines it: operations that succeeded, divided by operations invoked.
 
-use std::collections::BTreeMap;
-
 use duress_checker_api::{Checker, Class, Report, Run, Settings, text};
+use duress_collections::SortedMap;
 use duress_core::history::{Operation, Outcome, Phase, Value};
 
 use super::requests;
@@ -12,13 +11,13 @@ const MAX_UNLUCKY_CAS: usize = 10;
 
 /// Checks how many operations succeeded.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Availability {
+pub struct Availability {
     /// The fraction of operations that must succeed, from 0 to 1.
-    pub(super) min_ok_fraction: Option<f64>,
+    pub min_ok_fraction: Option<f64>,
     /// Whether each kind of operation must succeed at least once, as Jepsen's `stats` checker demands.
-    pub(super) every_function: bool,
+    pub every_function: bool,
     /// Whether final reads count. They do in the workloads for which Maelstrom has them.
-    pub(super) final_reads: bool,
+    pub final_reads: bool,
 }
 
 /// Whether a kind of operation never succeeded, although a correct node would have let it.
@@ -42,7 +41,7 @@ impl Checker for Availability {
     fn judge(&self, run: &Run<'_>, _: &Settings) -> Report {
         let counts =
             |operation: &&Operation| self.final_reads || run.phase_at(operation.invoked.index as usize) < Phase::Final;
-        let mut by_function: BTreeMap<&str, Vec<&Operation>> = BTreeMap::new();
+        let mut by_function: SortedMap<&str, Vec<&Operation>> = SortedMap::new();
         for operation in requests(run).filter(counts) {
             by_function.entry(operation.op.name()).or_default().push(operation);
         }

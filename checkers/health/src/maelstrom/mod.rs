@@ -5,17 +5,14 @@
 
 mod availability;
 mod protocol;
-#[cfg(test)]
-mod tests;
-
-use std::collections::BTreeMap;
 
 use duress_checker_api::{Checker, Run};
+use duress_collections::SortedMap;
 use duress_core::history::{EventKind, Fact, Host, Operation};
 use duress_core::plugin::Opts;
 
-use self::availability::Availability;
-use self::protocol::Protocol;
+pub use self::availability::Availability;
+pub use self::protocol::Protocol;
 
 /// Whether Maelstrom waits for recovery and then reads the final state in this workload.
 pub fn has_final_reads(workload: &str) -> bool {
@@ -55,9 +52,9 @@ fn requests<'r>(run: &'r Run<'_>) -> impl Iterator<Item = &'r Operation> {
 
 /// Maelstrom's `msgs-per-op` for servers: all messages between nodes and services during the whole run, divided by
 /// the operations invoked. `None` if nothing was invoked.
-pub(crate) fn messages_per_operation(run: &Run<'_>) -> Option<f64> {
+pub fn messages_per_operation(run: &Run<'_>) -> Option<f64> {
     // Each incarnation of a node counts from zero.
-    let (mut total, mut counted) = (0.0, BTreeMap::<&Host, f64>::new());
+    let (mut total, mut counted) = (0.0, SortedMap::<&Host, f64>::new());
     for event in run.events {
         match &event.kind {
             EventKind::Fact(fact) if fact.what == "maelstrom-init" => drop(counted.remove(&fact.node)),

@@ -1,8 +1,7 @@
 //! Checks that nodes printed only well-formed messages, and that their replies matched the workload's schema.
 
-use std::collections::BTreeMap;
-
 use duress_checker_api::{Checker, Class, Report, Run, Settings, text};
+use duress_collections::SortedMap;
 use duress_core::history::Outcome;
 
 use super::{facts, requests};
@@ -12,7 +11,7 @@ const MAX_LISTED: usize = 10;
 
 /// Reports the protocol violations that relays and clients recorded.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Protocol;
+pub struct Protocol;
 
 impl Checker for Protocol {
     fn name(&self) -> &'static str {
@@ -29,7 +28,7 @@ impl Checker for Protocol {
             .collect();
         let bad_lines = violations.len();
         // Each problem with a reply: how often it occurred, and the first operation.
-        let mut malformed: BTreeMap<&str, (usize, usize)> = BTreeMap::new();
+        let mut malformed: SortedMap<&str, (usize, usize)> = SortedMap::new();
         for (at, operation) in run.operations.iter().enumerate() {
             if let Some(problem) = operation.error_name().and_then(|error| error.strip_prefix("malformed-reply: ")) {
                 malformed.entry(problem).or_insert((0, at)).0 += 1;

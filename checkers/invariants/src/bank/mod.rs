@@ -12,10 +12,9 @@
 
 mod amounts;
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use duress_checker_api::initial::is_same;
 use duress_checker_api::{Run, Settings, text};
+use duress_collections::{SharedSort, SortedMap, SortedSet};
 use duress_core::history::{Function, Outcome, Value};
 
 use self::amounts::Unit;
@@ -66,7 +65,7 @@ fn bounds(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupporte
     let mut findings = Findings::default();
     let (mut reads, mut transfers) = (0, 0);
     for (key, operations) in by_key(history) {
-        let mut accounts: BTreeMap<&Value, Account> = BTreeMap::new();
+        let mut accounts: SortedMap<&Value, Account> = SortedMap::new();
         for at in operations {
             let operation = &history.operations[at];
             match (&operation.op.f, operation.outcome, &operation.result) {
@@ -116,7 +115,7 @@ fn bounds(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupporte
     }
     findings.metric("reads", reads);
     findings.metric("transfers", transfers);
-    findings.violations.sort_by_key(|wrong| wrong.core.iter().max().copied());
+    findings.violations.shared_sort_by_key(|wrong| wrong.core.iter().max().copied());
     findings.valid_summary = format!(
         "Balances in {} are consistent with {}.",
         text::count(reads, "read"),
@@ -159,10 +158,10 @@ fn check_account(
 }
 
 /// A read, as the operation and its balances.
-type Read = (usize, BTreeMap<Value, i128>);
+type Read = (usize, SortedMap<Value, i128>);
 
 /// Parses balances from a map or a vector.
-fn balances(value: &Value, unit: Unit) -> Result<Option<BTreeMap<Value, i128>>, String> {
+fn balances(value: &Value, unit: Unit) -> Result<Option<SortedMap<Value, i128>>, String> {
     let balance = |account: Value, balance: &Value| unit.count(balance).map(|amount| (account, amount));
     Ok(Some(match value {
         Value::Map(entries) => {
@@ -172,7 +171,7 @@ fn balances(value: &Value, unit: Unit) -> Result<Option<BTreeMap<Value, i128>>, 
             (0i64..).zip(held).map(|(account, held)| balance(Value::Int(account), held)).collect::<Result<_, _>>()?
         }
         // No account is left.
-        Value::Nil => BTreeMap::new(),
+        Value::Nil => SortedMap::new(),
         _ => return Ok(None),
     }))
 }
@@ -208,7 +207,7 @@ fn check(history: &Run<'_>, settings: &Settings, overdraft: bool) -> Result<Find
             settings.initial.value_for(key).filter(|value| !value.is_nil()).map(|value| match unit.count(value) {
                 Ok(total) => Ok((total, None)),
                 Err(_) => match balances(value, unit) {
-                    Ok(Some(held)) => Ok((total(&held), Some(held.into_keys().collect()))),
+                    Ok(Some(held)) => Ok((total(&held), Some(held.keys().cloned().collect()))),
                     _ => Err(UnsupportedInput {
                         location: "the initial state".into(),
                         reason: format!("{value} is neither a total nor balances"),
@@ -221,12 +220,12 @@ fn check(history: &Run<'_>, settings: &Settings, overdraft: bool) -> Result<Find
         findings.unknown_reasons.push("The accounts were never read.".into());
     }
     findings.metric("reads", count);
-    findings.violations.sort_by_key(|wrong| wrong.core.iter().max().copied());
+    findings.violations.shared_sort_by_key(|wrong| wrong.core.iter().max().copied());
     findings.valid_summary = format!("The total is constant across {}.", text::count(count, "read"));
     Ok(findings)
 }
 
-fn total(balances: &BTreeMap<Value, i128>) -> i128 {
+fn total(balances: &SortedMap<Value, i128>) -> i128 {
     balances.values().sum()
 }
 
@@ -235,20 +234,20 @@ fn check_key(
     history: &Run<'_>,
     key: Option<&Value>,
     reads: &[Read],
-    given: Option<(i128, Option<BTreeSet<Value>>)>,
+    given: Option<(i128, Option<SortedSet<Value>>)>,
     unit: Unit,
     overdraft: bool,
     findings: &mut Findings,
 ) {
     let totals: Vec<i128> = reads.iter().map(|(_, balances)| total(balances)).collect();
-    let accounts: Vec<BTreeSet<&Value>> = reads.iter().map(|(_, balances)| balances.keys().collect()).collect();
+    let accounts: Vec<SortedSet<&Value>> = reads.iter().map(|(_, balances)| balances.keys().collect()).collect();
     let (Some(expected), Some(known)) = (most_common(&totals), most_common(&accounts)) else { return };
     let (common_total, key_suffix) = (totals[expected], of_key(key));
     let right = given.as_ref().map_or(common_total, |(total, _)| *total);
-    let right_accounts: BTreeSet<&Value> = match &given {
+    let right_accounts: SortedSet<&Value> = match &given {
         // Use the history's spelling of each account name.
         Some((_, Some(given))) => {
-            let all: BTreeSet<&Value> = accounts.iter().flatten().copied().collect();
+            let all: SortedSet<&Value> = accounts.iter().flatten().copied().collect();
             let shown = |name: &Value| all.iter().copied().find(|account| is_same(account, name));
             given.iter().map(|name| shown(name).unwrap_or(name)).collect()
         }
@@ -296,7 +295,7 @@ fn check_key(
 
 /// The index of the most frequent item, the earliest on a tie.
 fn most_common<T: Ord>(all: &[T]) -> Option<usize> {
-    let mut counts: BTreeMap<&T, (usize, usize)> = BTreeMap::new();
+    let mut counts: SortedMap<&T, (usize, usize)> = SortedMap::new();
     for (at, item) in all.iter().enumerate() {
         counts.entry(item).or_insert((0, at)).0 += 1;
     }

@@ -4,11 +4,12 @@
 //! included exactly if an included operation read it; a failed write never is. A successful cas `[from to]` atomically
 //! reads `from` and writes `to`.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{HashMap, HashSet};
 
 use duress_checker_api::operation::{observed_value, written_value};
 use duress_checker_api::values::{NIL, ValueInterner};
 use duress_checker_api::{Initial, Run, text};
+use duress_collections::SortedMap;
 use duress_core::history::{Function, KnownEffect, Operation, Outcome, Value};
 
 use crate::describe::{describe_op, of_key};
@@ -28,9 +29,7 @@ pub(super) struct RegisterAccess {
     pub(super) position: usize,
     /// Index of the register.
     pub(super) key: usize,
-    /// The value read.
     pub(super) read: Option<u32>,
-    /// The value written.
     pub(super) write: Option<u32>,
     /// The write that this access read from, or `None` for the initial value.
     pub(super) source: Option<usize>,
@@ -200,8 +199,8 @@ impl<'h> RegisterHistory<'h> {
     }
 
     /// For each register, the ascending positions of its writes in each session.
-    pub(super) fn writes(&self) -> Vec<BTreeMap<usize, Vec<usize>>> {
-        let mut writes: Vec<BTreeMap<usize, Vec<usize>>> = vec![BTreeMap::new(); self.keys.len()];
+    pub(super) fn writes(&self) -> Vec<SortedMap<usize, Vec<usize>>> {
+        let mut writes: Vec<SortedMap<usize, Vec<usize>>> = vec![SortedMap::new(); self.keys.len()];
         for access in self.accesses.iter().filter(|access| access.write.is_some()) {
             writes[access.key].entry(access.session).or_default().push(access.position);
         }

@@ -5,10 +5,9 @@
 //! Without a marker, each process's last read is final if no addition was still in progress. O(n log n), plus a cost in
 //! the number of gaps between possible sums.
 
-use std::collections::BTreeMap;
-
 use duress_checker_api::operation::validate_add_result;
 use duress_checker_api::{Deadline, Run, Settings, text};
+use duress_collections::SortedMap;
 use duress_core::history::{Function, Outcome, Phase, Process, Value};
 
 use crate::describe::{describe_op, of_key};
@@ -113,7 +112,7 @@ fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupported
                 reads.into_iter().filter(|(at, _)| history.phase_at(invoked(*at) as usize) >= Phase::Final).collect()
             }
             false => {
-                let mut last: BTreeMap<Process, (usize, i64)> = BTreeMap::new();
+                let mut last: SortedMap<Process, (usize, i64)> = SortedMap::new();
                 let after = reads.into_iter().filter(|(at, _)| last_add.is_none_or(|last| invoked(*at) > last));
                 last.extend(after.map(|read| (history.operations[read.0].process, read)));
                 last.into_values().collect()
@@ -162,7 +161,7 @@ fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupported
 
 /// A node whose final reads all failed may hold any value.
 fn check_every_node_was_read(history: &Run<'_>, findings: &mut Findings) {
-    let mut read: BTreeMap<&str, bool> = BTreeMap::new();
+    let mut read: SortedMap<&str, bool> = SortedMap::new();
     for operation in history.operations.iter().filter(|o| history.phase_at(o.invoked.index as usize) >= Phase::Final) {
         if let Some(client) = &operation.client {
             *read.entry(&client.node).or_default() |= operation.outcome == Outcome::Ok;

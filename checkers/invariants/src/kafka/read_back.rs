@@ -3,9 +3,8 @@
 //! The `kafka` checker finds a lost message only if a later one of the same log was polled. This one also finds a lost
 //! tail, which Jepsen and Maelstrom report as `unseen`.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use duress_checker_api::{Checker, Class, Report, Run, Settings, text};
+use duress_collections::{SortedMap, SortedSet};
 use duress_core::history::{Host, Operation, Outcome, Phase, Value};
 
 /// Compares acknowledged sends with the final polls.
@@ -54,13 +53,13 @@ impl Checker for KafkaReadBack {
     }
 
     fn judge(&self, run: &Run<'_>, _: &Settings) -> Report {
-        let mut polled: BTreeSet<(&Value, &Value)> = BTreeSet::new();
+        let mut polled: SortedSet<(&Value, &Value)> = SortedSet::new();
         // How far each node's final polls of each log got: the highest offset, or i64::MAX for the end of the log.
-        let mut reached: BTreeMap<&Value, BTreeMap<Option<&Host>, i64>> = BTreeMap::new();
+        let mut reached: SortedMap<&Value, SortedMap<Option<&Host>, i64>> = SortedMap::new();
         for poll in run.operations.iter().filter(|operation| operation.op.name() == "poll") {
             let is_final = run.phase_at(poll.invoked.index as usize) >= Phase::Final;
             let ok = poll.outcome == Outcome::Ok;
-            let mut highest = BTreeMap::new();
+            let mut highest = SortedMap::new();
             for (key, log) in poll.result.as_ref().filter(|_| ok).map(poll_entries).unwrap_or_default() {
                 let entries = || log.as_sequence().unwrap_or_default().iter().filter_map(entry);
                 polled.extend(entries().filter(|_| is_final || !self.retain).map(|(_, message)| (key, message)));
@@ -101,33 +100,5 @@ impl Checker for KafkaReadBack {
         report.set_metric("lost", lost.len() as f64);
         report.cover("messages read back", acknowledged - unexamined, acknowledged);
         report
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use duress_checker_api::Verdict::{Invalid, Unknown, Valid};
-    use duress_checker_fixtures::History;
-
-    #[test]
-    fn a_missing_tail_is_lost_only_if_the_final_polls_reached_the_end() {
-        let [nothing, first, second] = [Ok("[[:poll {}]]"), Ok("[[:poll {1 [[0 7]]}]]"), Ok("[[:poll {1 [[1 8]]}]]")];
-        for (earlier_poll, final_polls, retain, verdict) in [
-            (nothing, [first, second], true, Valid),
-            (nothing, [first, nothing], false, Invalid),
-            (nothing, [first, Err("timeout")], true, Unknown),
-            (second, [first, nothing], true, Invalid),
-            (second, [first, nothing], false, Valid),
-        ] {
-            let history = History::new()
-                .op("n1", "send", "[[:send 1 7]]", Ok("[[:send 1 [0 7]]]"))
-                .op("n1", "send", "[[:send 1 8]]", Ok("[[:send 1 [1 8]]]"))
-                .op("n1", "poll", "[[:poll {1 1}]]", earlier_poll)
-                .final_phase()
-                .op("n1", "poll", "[[:poll {1 0}]]", final_polls[0])
-                .op("n1", "poll", "[[:poll {1 1}]]", final_polls[1]);
-            assert_eq!(history.check(&KafkaReadBack { retain }).verdict, verdict, "{final_polls:?} {retain}");
-        }
     }
 }

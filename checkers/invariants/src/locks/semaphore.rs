@@ -1,8 +1,7 @@
 //! The `semaphore` checker: the permits held never exceed the limit.
 
-use std::collections::BTreeSet;
-
 use duress_checker_api::{Checker, Report, Run, Settings, text};
+use duress_collections::SortedSet;
 use duress_core::plugin::{Opt, Opts};
 
 use super::holders::{endpoints, holders, holdings, report_unmatched};
@@ -52,8 +51,8 @@ fn semaphore(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsuppo
     for (key, operations) in by_key(history) {
         let (holdings, unmatched) = holdings(history, &operations, true)?;
         report_unmatched(history, key, &unmatched, &mut findings);
-        granted += holdings.iter().map(|holding| holding.acquire).collect::<BTreeSet<_>>().len();
-        let mut holding: BTreeSet<usize> = BTreeSet::new();
+        granted += holdings.iter().map(|holding| holding.acquire).collect::<SortedSet<_>>().len();
+        let mut holding: SortedSet<usize> = SortedSet::new();
         let (mut sum, mut worst) = (0u128, 0);
         for (_, begins, number) in endpoints(&holdings) {
             if !begins {

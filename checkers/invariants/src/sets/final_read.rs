@@ -9,9 +9,10 @@
 //! read may be missing. Jepsen's metrics are also reported under its names: `attempt-count`, `acknowledged-count`,
 //! `ok-count`, `lost-count`, `recovered-count`, `unexpected-count`.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use duress_checker_api::{Run, Settings, text};
+use duress_collections::{SharedSort, SortedMap};
 use duress_core::history::{Function, Outcome, Value};
 
 use super::unexpected_reason;
@@ -32,7 +33,7 @@ fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupported
     let [mut confirmed, mut recovered, mut lost_in_all, mut unexpected_in_all] = [0; 4];
     for (key, operations) in by_key(history) {
         // element → its adds
-        let mut adds: BTreeMap<&Value, Vec<usize>> = BTreeMap::new();
+        let mut adds: SortedMap<&Value, Vec<usize>> = SortedMap::new();
         let mut last = None;
         for at in operations {
             let operation = &history.operations[at];
@@ -59,7 +60,7 @@ fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupported
             .filter(|(element, _)| !present.contains(*element))
             .filter_map(|(element, adds)| Some((*adds.iter().find(precedes_read)?, *element)))
             .collect();
-        lost.sort();
+        lost.shared_sort();
         let possible = |element: &Value| {
             adds.get(element).is_some_and(|adds| {
                 adds.iter()
@@ -68,7 +69,7 @@ fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupported
         };
         let is_unexpected = |element: &&&Value| !possible(element) && !may_be_initial(&settings.initial, key, element);
         let mut unexpected: Vec<&Value> = present.iter().filter(is_unexpected).copied().collect();
-        unexpected.sort();
+        unexpected.shared_sort();
         confirmed += adds.values().filter(|adds| adds.iter().any(|at| has_outcome(&at, Outcome::Ok))).count();
         recovered += present
             .iter()

@@ -13,9 +13,10 @@
 //! Jepsen's metrics are also reported under its names (`stable-count`, …). Linear in the total size of the reads, apart
 //! from hashing and sorting.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use duress_checker_api::{Initial, Run, Settings, text};
+use duress_collections::SortedMap;
 use duress_core::history::{Function, Moment, Outcome, Value};
 
 use super::unexpected_reason;
@@ -120,7 +121,7 @@ fn check_key<'h>(
     totals: &mut Totals,
     findings: &mut Findings,
 ) -> Result<(), UnsupportedInput> {
-    let mut elements: BTreeMap<&'h Value, SetElement> = BTreeMap::new();
+    let mut elements: SortedMap<&'h Value, SetElement> = SortedMap::new();
     let mut failed: BTreeSet<&Value> = BTreeSet::new();
     // In the order of their invocations.
     let mut reads: Vec<(usize, Vec<&'h Value>)> = Vec::new();
@@ -153,7 +154,7 @@ fn check_key<'h>(
     for element in initial_elements(initial, key) {
         elements.entry(element).or_default().known = Some((Moment { index: 0, time_ns: None, line: 0 }, None));
     }
-    let mut unexpected: BTreeMap<&Value, usize> = BTreeMap::new();
+    let mut unexpected: SortedMap<&Value, usize> = SortedMap::new();
     for (at, read) in &reads {
         let operation = &history.operations[*at];
         let Some(end) = operation.completed else { continue };
@@ -230,7 +231,7 @@ fn check_key<'h>(
 
 /// Sets `present` and `absent` for each element. Scans the reads backwards while keeping their intersection, which is
 /// linear in their total size.
-fn last_reads<'h>(reads: &[(usize, Vec<&'h Value>)], elements: &mut BTreeMap<&'h Value, SetElement>) {
+fn last_reads<'h>(reads: &[(usize, Vec<&'h Value>)], elements: &mut SortedMap<&'h Value, SetElement>) {
     let mut everywhere: Option<Vec<&Value>> = None;
     for (number, (_, read)) in reads.iter().enumerate().rev() {
         for value in read {
@@ -262,7 +263,7 @@ fn last_reads<'h>(reads: &[(usize, Vec<&'h Value>)], elements: &mut BTreeMap<&'h
 fn report_unexpected(
     history: &Run<'_>,
     key: Option<&Value>,
-    unexpected: &BTreeMap<&Value, usize>,
+    unexpected: &SortedMap<&Value, usize>,
     failed: &BTreeSet<&Value>,
     findings: &mut Findings,
 ) {

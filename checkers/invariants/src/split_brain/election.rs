@@ -1,9 +1,9 @@
 //! Election statistics. They rely on self-reported roles, so they are metrics and remarks, never violations.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use duress_checker_api::{Run, text};
+use duress_collections::{SharedSort, SortedMap};
 use duress_core::history::{Host, Phase, Time};
 
 use super::{deaths, reports};
@@ -31,7 +31,7 @@ impl Elections {
             .map(|(at, report)| (at, &report.node, report.leads.then_some(report.term.unwrap_or(0))))
             .collect();
         role_changes.extend(deaths(run).map(|(at, node)| (at, node, None)));
-        role_changes.sort_by_key(|(at, ..)| *at);
+        role_changes.shared_sort_by_key(|(at, ..)| *at);
         let mut elections = Elections {
             first: None,
             changes: 0,
@@ -39,7 +39,7 @@ impl Elections {
             last: None,
             lasted: Duration::ZERO,
         };
-        let mut leading: BTreeMap<&Host, u64> = BTreeMap::new();
+        let mut leading: SortedMap<&Host, u64> = SortedMap::new();
         // The last leader, and the start of the current leaderless period.
         let (mut last_leader, mut leaderless_since): (Option<&Host>, Option<Time>) = (None, None);
         for (at, node, term) in role_changes {

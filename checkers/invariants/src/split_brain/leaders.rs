@@ -1,8 +1,7 @@
 //! Split brain in systems that have terms: by the terms in observations and in replies.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use duress_checker_api::{Run, Span, text};
+use duress_collections::{SharedSort, SortedMap, SortedSet};
 use duress_core::history::{Host, Operation, Outcome, Time};
 
 use super::SplitBrainFindings;
@@ -45,14 +44,14 @@ fn replies<'r>(shard: &Shard<'r>, kind: impl Fn(&Operation) -> bool) -> Vec<Term
         })
     };
     let mut acks: Vec<TermAck<'_>> = run.spans.iter().enumerate().filter_map(ack).collect();
-    acks.sort_by_key(|ack| ack.completed);
+    acks.sort_by_number(|ack| ack.completed as u64);
     acks
 }
 
 /// Two nodes led in the same term.
 pub(super) fn check_same_term(shard: &Shard<'_>, findings: &mut SplitBrainFindings) {
     // term → node → when and how it first showed that it led
-    let mut led: BTreeMap<u64, BTreeMap<&Host, (Time, &str)>> = BTreeMap::new();
+    let mut led: SortedMap<u64, SortedMap<&Host, (Time, &str)>> = SortedMap::new();
     let mut note = |term, node, at: Time, evidence| {
         let first = led.entry(term).or_default().entry(node).or_insert((at, evidence));
         *first = (*first).min((at, evidence));
@@ -99,7 +98,7 @@ pub(super) fn check_deposed_writes(shard: &Shard<'_>, findings: &mut SplitBrainF
     findings.attributed += acks.iter().filter(|ack| !run.operations[ack.operation].op.is_probe()).count();
     let mut stale_leaders = deposed(&acks, acks.clone());
     findings.count("writes_by_deposed_leaders", stale_leaders.iter().map(|late| late.acks.len()).sum::<usize>());
-    stale_leaders.sort_by_key(|late| late.takeover.completed);
+    stale_leaders.shared_sort_by_key(|late| late.takeover.completed);
     for late in stale_leaders.iter().take(MAX_LISTED) {
         report_deposed(run, &acks, late, findings);
     }
@@ -113,7 +112,7 @@ pub(super) fn check_deposed_writes(shard: &Shard<'_>, findings: &mut SplitBrainF
 /// followers also serve reads.
 pub(super) fn check_deposed_reads(shard: &Shard<'_>, findings: &mut SplitBrainFindings) {
     let run = shard.run;
-    let led: BTreeSet<(&Host, u64)> = shard
+    let led: SortedSet<(&Host, u64)> = shard
         .reports()
         .filter_map(|(_, report)| Some((&report.node, report.term.filter(|_| report.leads)?)))
         .chain(acks(shard).iter().map(|ack| (ack.node, ack.term)))
@@ -124,7 +123,7 @@ pub(super) fn check_deposed_reads(shard: &Shard<'_>, findings: &mut SplitBrainFi
     }
     let mut stale_leaders = deposed(&acks(shard), reads);
     findings.count("reads_by_deposed_leaders", stale_leaders.iter().map(|late| late.acks.len()).sum::<usize>());
-    stale_leaders.sort_by_key(|late| late.takeover.completed);
+    stale_leaders.shared_sort_by_key(|late| late.takeover.completed);
     for DeposedLeader { acks, takeover } in stale_leaders.iter().take(MAX_LISTED) {
         let (Some(first), Some(last)) = (acks.first(), acks.iter().max_by_key(|ack| ack.completed)) else { continue };
         let summary = format!(
@@ -161,10 +160,10 @@ pub(super) fn check_deposed_reads(shard: &Shard<'_>, findings: &mut SplitBrainFi
 /// Groups by node and term the `candidates` that were invoked after another node acknowledged a write in a higher term.
 fn deposed<'r>(acks: &[TermAck<'r>], candidates: Vec<TermAck<'r>>) -> Vec<DeposedLeader<'r>> {
     // node → its acknowledgement in the highest term so far
-    let mut highest: BTreeMap<&Host, TermAck<'_>> = BTreeMap::new();
-    let mut late: BTreeMap<(&Host, u64), DeposedLeader<'_>> = BTreeMap::new();
+    let mut highest: SortedMap<&Host, TermAck<'_>> = SortedMap::new();
+    let mut late: SortedMap<(&Host, u64), DeposedLeader<'_>> = SortedMap::new();
     let mut by_invocation = candidates;
-    by_invocation.sort_by_key(|ack| ack.invoked);
+    by_invocation.sort_by_number(|ack| ack.invoked as u64);
     let mut arrived = acks.iter().peekable();
     for ack in by_invocation {
         while let Some(earlier) = arrived.next_if(|earlier| earlier.completed < ack.invoked) {
@@ -200,7 +199,7 @@ fn report_deposed(run: &Run<'_>, acks: &[TermAck<'_>], late: &DeposedLeader<'_>,
         .copied()
         .collect();
     let clients = |acks: &[TermAck<'_>]| {
-        let hosts: BTreeSet<&str> = acks
+        let hosts: SortedSet<&str> = acks
             .iter()
             .filter_map(|ack| run.operations[ack.operation].client.as_ref())
             .map(|client| client.host.as_str())

@@ -6,9 +6,10 @@
 //!
 //! An acknowledged set element is lost if no final read contains it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use duress_checker_api::{RegisterOp, Run, text};
+use duress_collections::{SharedSort, SortedMap};
 use duress_core::history::{Function, Operation, Outcome, Phase, Value};
 
 use super::{SplitBrainFindings, acknowledged};
@@ -29,7 +30,7 @@ pub(super) fn check(run: &Run<'_>, findings: &mut SplitBrainFindings) -> usize {
     let mut compared = 0;
     let mut lost = lost_registers(run, &mut compared);
     lost.extend(lost_elements(run, &mut compared));
-    lost.sort_by_key(|lost| (run.operations[lost.write].completed_at(), lost.write));
+    lost.shared_sort_by_key(|lost| (run.operations[lost.write].completed_at(), lost.write));
     findings.count("lost_acknowledged_writes", lost.len());
     let (Some(first), Some(last)) = (lost.first(), lost.last()) else { return compared };
     let all = run.operations.iter().filter(|operation| acknowledged(operation)).count();
@@ -38,7 +39,7 @@ pub(super) fn check(run: &Run<'_>, findings: &mut SplitBrainFindings) -> usize {
         run.operations[last.write].completed_at().unwrap_or_default(),
     );
     // Group by acknowledging node and client host.
-    let mut sides: BTreeMap<(String, String), usize> = BTreeMap::new();
+    let mut sides: SortedMap<(String, String), usize> = SortedMap::new();
     for lost in &lost {
         let operation = &run.operations[lost.write];
         let node = operation.node.as_ref().map_or("an unnamed node".into(), ToString::to_string);
@@ -95,7 +96,7 @@ fn lost_registers(run: &Run<'_>, compared: &mut usize) -> Vec<LostWrite> {
         /// Successful final reads.
         finals: Vec<usize>,
     }
-    let mut registers: BTreeMap<&Value, Register> = BTreeMap::new();
+    let mut registers: SortedMap<&Value, Register> = SortedMap::new();
     for (at, operation) in run.operations.iter().enumerate() {
         let (Some(key), Some(op)) = (&operation.op.key, RegisterOp::from_op(&operation.op)) else { continue };
         match op {
@@ -138,7 +139,7 @@ struct LossWindow {
 /// The loss window that all final reads of a register agree on, if any.
 fn proof(run: &Run<'_>, setters: &[usize], finals: &[usize]) -> Option<LossWindow> {
     // value → completion of its last possible writer, or `None` if indeterminate
-    let mut completed: BTreeMap<&Value, Option<usize>> = BTreeMap::new();
+    let mut completed: SortedMap<&Value, Option<usize>> = SortedMap::new();
     for at in setters {
         let Some(value) = sets(&run.operations[*at]) else { continue };
         let end = run.spans[*at].completed.filter(|_| run.operations[*at].outcome == Outcome::Ok);

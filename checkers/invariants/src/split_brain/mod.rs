@@ -22,9 +22,8 @@ mod overlap;
 mod roles;
 mod shards;
 
-use std::collections::BTreeMap;
-
 use duress_checker_api::{Checker, Class, Report, Run, Settings, text};
+use duress_collections::SortedMap;
 use duress_core::history::{EventKind, Function, Host, NodeReport, Op, Operation, Outcome, Time, Value, kills};
 
 pub use self::custom::CustomSplitBrain;
@@ -124,7 +123,7 @@ struct SplitBrainFindings {
     suspected: Vec<(String, Vec<String>)>,
     /// How many acknowledged writes are known to come from a node in a known term or role.
     attributed: usize,
-    metrics: BTreeMap<&'static str, f64>,
+    metrics: SortedMap<&'static str, f64>,
 }
 
 struct SplitBrainViolation {
@@ -168,7 +167,7 @@ fn leaderless(run: &Run<'_>) -> bool {
 }
 
 /// Whether an operation is known to change the target's state. A user's own operation may be read-only.
-fn is_mutation(op: &Op) -> bool {
+pub fn is_mutation(op: &Op) -> bool {
     match &op.f {
         f if f.is_read() => false,
         // The resource behind a lock accepts or rejects an access, not the target.
@@ -190,16 +189,4 @@ fn is_mutation(op: &Op) -> bool {
 /// Whether an operation was acknowledged and changed something.
 fn acknowledged(operation: &Operation) -> bool {
     operation.outcome == Outcome::Ok && is_mutation(&operation.op)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn unknown_operations_are_not_evidence_of_a_write() {
-        for (name, expected) in [("increment", true), ("remove", true), ("access", false), ("read-at", false)] {
-            assert_eq!(is_mutation(&Op { f: Function::named(name), key: None, value: Value::Nil }), expected, "{name}");
-        }
-    }
 }

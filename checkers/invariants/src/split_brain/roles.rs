@@ -5,11 +5,11 @@
 //! A failover has only the first two. Unless the scenario declares shards, the writes must also share a key, because
 //! a sharded system legitimately has several leaders.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use duress_checker_api::stored_keys::{self, Key};
 use duress_checker_api::{Run, text};
+use duress_collections::SortedMap;
 use duress_core::history::observed::ROLE_POLLS;
 use duress_core::history::{EventKind, Host, Operation, Time};
 
@@ -49,7 +49,7 @@ pub(super) fn check(shard: &Shard<'_>, findings: &mut SplitBrainFindings) {
     if tenures.is_empty() {
         return;
     }
-    let mut by_node: BTreeMap<&Host, Vec<usize>> = BTreeMap::new();
+    let mut by_node: SortedMap<&Host, Vec<usize>> = SortedMap::new();
     for (index, tenure) in tenures.iter().enumerate() {
         by_node.entry(tenure.node).or_default().push(index);
     }
@@ -60,7 +60,7 @@ pub(super) fn check(shard: &Shard<'_>, findings: &mut SplitBrainFindings) {
         (operation.completed_at()? <= tenures[index].until).then_some(index)
     };
 
-    let mut by_key: BTreeMap<Key<'_>, Vec<Write>> = BTreeMap::new();
+    let mut by_key: SortedMap<Key<'_>, Vec<Write>> = SortedMap::new();
     let mut followers_acknowledge = false;
     for (index, operation) in run.operations.iter().enumerate() {
         if !shard.acknowledged(operation) || operation.term.is_some() || operation.op.is_probe() {
@@ -110,7 +110,7 @@ pub(super) fn check(shard: &Shard<'_>, findings: &mut SplitBrainFindings) {
 /// The first conflict among `writes`, which are in the order of their invocations.
 fn conflict(run: &Run<'_>, tenures: &[Tenure<'_>], writes: &[Write]) -> Option<Conflict> {
     // For each tenure, the write that completed first and the one that was invoked last.
-    let mut extremes: BTreeMap<usize, (Write, Write)> = BTreeMap::new();
+    let mut extremes: SortedMap<usize, (Write, Write)> = SortedMap::new();
     for write in writes {
         let (first, last) = extremes.entry(write.tenure).or_insert((*write, *write));
         if run.spans[write.operation].completed < run.spans[first.operation].completed {
@@ -156,7 +156,7 @@ fn tenures<'r>(shard: &Shard<'r>) -> Vec<Tenure<'r>> {
     let run = shard.run;
     let mut tenures: Vec<Tenure<'r>> = Vec::new();
     // For each node, its current tenure and the time of its latest poll.
-    let mut current: BTreeMap<&Host, (usize, Time)> = BTreeMap::new();
+    let mut current: SortedMap<&Host, (usize, Time)> = SortedMap::new();
     let mut polled = false;
     for event in run.events {
         match &event.kind {
@@ -185,7 +185,7 @@ fn tenures<'r>(shard: &Shard<'r>) -> Vec<Tenure<'r>> {
     {
         return Vec::new();
     }
-    let mut next_start: BTreeMap<&Host, Time> = BTreeMap::new();
+    let mut next_start: SortedMap<&Host, Time> = SortedMap::new();
     for tenure in tenures.iter_mut().rev() {
         let next = next_start.insert(tenure.node, tenure.from).unwrap_or(run.end);
         let died = deaths(run).filter(|(at, node)| *node == tenure.node && *at >= tenure.from).map(|(at, _)| at);

@@ -1,8 +1,7 @@
 //! Shards: groups of nodes that each have their own leader, terms and log.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use duress_checker_api::Run;
+use duress_collections::{SortedMap, SortedSet};
 use duress_core::history::observed::SHARD;
 use duress_core::history::{EventKind, Host, NodeReport, Op, Operation, Outcome, Time, Value};
 
@@ -14,7 +13,7 @@ pub(super) struct Shard<'r> {
     /// The shard's name; `None` for the nodes that belong to no declared shard.
     pub(super) name: Option<&'r Value>,
     /// The shard of every node that has one.
-    membership: BTreeMap<&'r Host, &'r Value>,
+    membership: SortedMap<&'r Host, &'r Value>,
     is_update: &'r dyn Fn(&Op) -> bool,
 }
 
@@ -25,8 +24,8 @@ impl<'r> Shard<'r> {
             EventKind::Fact(fact) if fact.what == SHARD => Some((&fact.node, &fact.value)),
             _ => None,
         });
-        let membership: BTreeMap<&Host, &Value> = declarations.collect();
-        let names: BTreeSet<Option<&Value>> = membership.values().copied().map(Some).chain([None]).collect();
+        let membership: SortedMap<&Host, &Value> = declarations.collect();
+        let names: SortedSet<Option<&Value>> = membership.values().copied().map(Some).chain([None]).collect();
         names.into_iter().map(|name| Shard { run, name, membership: membership.clone(), is_update }).collect()
     }
 

@@ -249,9 +249,9 @@ type OperationLookup<'o> = dyn Fn(u32) -> Cow<'o, Operation> + 'o;
 
 /// Checks a history from the fast-path reader, if `name` is the matching transaction checker. Also returns the
 /// operations of the counterexample.
-pub fn plain(name: &str, plain: &NumericHistory, settings: &Settings) -> Option<(Report, Vec<Operation>)> {
-    let NumericOperations::Transactions(history) = &plain.history else { return None };
-    let appends = plain.examples.operations.iter().any(|example| example.op.value.to_string().contains(":append"));
+pub fn plain(name: &str, numeric: &NumericHistory, settings: &Settings) -> Option<(Report, Vec<Operation>)> {
+    let NumericOperations::Transactions(history) = &numeric.history else { return None };
+    let appends = numeric.examples.operations.iter().any(|example| example.op.value.to_string().contains(":append"));
     let kind = if appends { TransactionKind::ListAppend } else { TransactionKind::Register };
     let checker = TransactionChecker { kind, level: None };
     if checker.name() != name || settings.initial != Initial::Usual {

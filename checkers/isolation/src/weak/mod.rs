@@ -15,6 +15,7 @@ pub(crate) mod deadline;
 use std::time::Instant;
 
 use duress_checker_api::isolation::Level;
+use duress_collections::SharedSort;
 
 use self::deadline::Deadline;
 use crate::components::Components;
@@ -302,7 +303,7 @@ impl ForcedEdgeSearch<'_, '_> {
         let facts = self.facts;
         let history = facts.history;
         let mut order: Vec<u32> = (0..history.len() as u32).filter(|at| facts.committed[*at as usize]).collect();
-        order.sort_by_key(|at| history.transactions[*at as usize].session);
+        order.sort_by_number(|at| history.transactions[*at as usize].session.into());
         // key → session, its last writer, and the version written
         let mut last = vec![(NONE, NONE, NONE); history.keys as usize];
         for transaction in order {

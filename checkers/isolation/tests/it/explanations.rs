@@ -31,7 +31,7 @@ fn explanation(kind: TransactionKind, transactions: &str) -> String {
 }
 
 #[test]
-fn every_anomaly_has_its_story() {
+fn every_anomaly_is_explained() {
     let mut all = String::new();
     for planted in PLANTED {
         let registers = planted.violates.1.map(|_| TransactionKind::Register);

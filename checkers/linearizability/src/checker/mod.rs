@@ -1,29 +1,22 @@
 //! The linearizability checker for any [`Object`].
 
+pub(crate) mod calls;
 pub(crate) mod decode;
 mod excerpt;
 mod explain;
 mod partitions;
+mod search;
 pub(crate) mod shrink;
-pub(crate) mod subject;
 
 use duress_checker_api::initial::INITIAL;
 use duress_checker_api::{Checker, Deadline, Initial, Report, Run, Settings, check_workload};
 use duress_core::plugin::{Opt, Opts};
 
+use self::calls::TypedCalls;
 use self::decode::read;
+use self::partitions::Partition;
 use crate::initial::with_initial;
 use crate::object::Object;
-
-/// Options for checking one partition.
-#[derive(Clone, Copy)]
-pub(crate) struct PartitionOptions {
-    /// Whether the initial state is unknown.
-    pub(crate) unknown: bool,
-    pub(crate) deadline: Deadline,
-    pub(crate) memory: usize,
-    pub(crate) certify: bool,
-}
 
 /// Checks the linearizability of an object's histories.
 pub(crate) struct Linearizable<O>(pub O);
@@ -58,9 +51,18 @@ impl<O: Object> Linearizable<O> {
     /// Decodes and checks a history.
     pub(crate) fn check_run(&self, history: &Run<'_>, settings: &Settings) -> Report {
         let deadline = Deadline::after(settings.budget.time);
-        check_workload(history, |history| match read(&self.0, history, &settings.initial) {
-            Ok(read) => self.check(history, &read, deadline, settings),
-            Err((location, reason)) => Report::unsupported(self.0.name(), &location, &reason),
+        check_workload(history, |history| {
+            let read = match read(&self.0, history, &settings.initial) {
+                Ok(read) => read,
+                Err((location, reason)) => return Report::unsupported(self.0.name(), &location, &reason),
+            };
+            let calls: Vec<_> = read.parts.iter().map(|part| TypedCalls::new(&self.0, &part.entries)).collect();
+            let parts = read.parts.iter().zip(&calls);
+            let parts: Vec<_> =
+                parts.map(|(part, calls)| Partition { key: &part.key, sources: &part.sources, calls }).collect();
+            let mut report = partitions::check(self.0.name(), history, &parts, read.inner_reads, deadline, settings);
+            report.set_metric("without_information", read.uninformative as f64);
+            report
         })
     }
 }

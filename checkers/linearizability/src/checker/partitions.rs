@@ -1,32 +1,73 @@
-//! The steps of the linearizability pipeline for any [`Object`]: its monitor or search, and its counterexamples.
+//! The steps of the linearizability pipeline for a decoded history: its searches, and its counterexamples.
 
-use duress_checker_api::{DeadEnd, Deadline, Initial, Limit, Report, Run, Settings, Verdict, operation, text};
+use duress_checker_api::nil_reads::Reads;
+use duress_checker_api::{Deadline, Initial, Report, Run, Settings, Verdict, operation, text};
+use duress_collections::SharedSort;
 use duress_core::history::{Operation, Value};
 
-use super::decode::DecodedHistory;
+use super::calls::Calls;
 use super::shrink::{self, Core};
-use super::subject::TypedSubject;
-use super::{Linearizable, PartitionOptions, explain};
-use crate::object::{Object, ObjectPartition, SYNTHETIC, with_prefix};
+use super::{excerpt, explain, search};
+use crate::object::SYNTHETIC;
 use crate::pipeline::{
     self, PartitionLimits, PartitionVerdict, Partitions, PipelineResult, RenderedViolation, Wording,
 };
 use crate::proofs::ViolationProof;
-use crate::search::entry::{Entries, MonitorVerdict};
-use crate::search::{Outcome, certify, dead_ends};
+use crate::search::Outcome;
 
 /// The maximum number of alternatives tried for an impossible result.
 const MAX_ALTERNATIVES: usize = 12;
 
-/// A history as the calls of an object.
-struct ObjectPartitions<'h, O: Object> {
-    model: &'h Linearizable<O>,
+/// An [`ObjectPartition`](crate::object::ObjectPartition) of any object.
+pub(super) struct Partition<'h> {
+    pub(super) key: &'h Option<Value>,
+    pub(super) sources: &'h [u32],
+    pub(super) calls: &'h dyn Calls,
+}
+
+/// Checks a history that has been decoded into `parts`.
+pub(super) fn check(
+    checker: &str,
+    history: &Run<'_>,
+    parts: &[Partition<'_>],
+    inner_reads: Reads,
+    deadline: Deadline,
+    settings: &Settings,
+) -> Report {
+    let partitions = ObjectPartitions { history, parts, initial: &settings.initial };
+    let wording = Wording::Parts { already_valid: history.besides };
+    let PipelineResult { mut report, totals, invalid, monitored } =
+        pipeline::check(checker, &partitions, wording, history.observes_state(), deadline, settings);
+    if report.verdict == Verdict::Invalid {
+        match &settings.initial {
+            Initial::Usual => {}
+            Initial::Any => report.explanation.push("The violation holds for every initial state.".into()),
+            Initial::Given(value) => report.explanation.push(format!("The initial value was {value}.")),
+        }
+        let unknown = settings.initial == Initial::Any;
+        // Operations outside an excerpt can't explain an operation that contradicts itself.
+        if history.excerpt && parts[0].calls.is_open() && !(unknown && report.core.len() == 1) {
+            let limits = PartitionLimits { deadline, memory: settings.budget.memory_bytes, certify: settings.certify };
+            report = excerpt::downgrade(history, report, invalid.iter().map(|at| &parts[*at]), unknown, limits);
+        }
+    }
+    inner_reads.account(&mut report);
+    let all = parts.iter().flat_map(|part| part.sources).filter(|source| **source != SYNTHETIC).count();
+    report.cover_operations(totals.completed);
+    report.set_metric("parts", totals.partitions as f64);
+    report.set_metric("parts_monitored", monitored as f64);
+    report.set_metric("operations", totals.completed as f64);
+    report.set_metric("indeterminate", (all - totals.completed) as f64);
+    report
+}
+
+struct ObjectPartitions<'h> {
     history: &'h Run<'h>,
-    parts: &'h [ObjectPartition<O::Spec>],
+    parts: &'h [Partition<'h>],
     initial: &'h Initial,
 }
 
-impl<O: Object> Partitions for ObjectPartitions<'_, O> {
+impl Partitions for ObjectPartitions<'_> {
     fn count(&self) -> usize {
         self.parts.len()
     }
@@ -36,241 +77,87 @@ impl<O: Object> Partitions for ObjectPartitions<'_, O> {
     }
 
     fn size(&self, partition: usize) -> (usize, usize) {
-        let ObjectPartition { entries, sources, .. } = &self.parts[partition];
-        let own = entries.iter().zip(sources).filter(|(_, source)| **source != SYNTHETIC);
-        (own.clone().count(), own.filter(|(entry, _)| entry.returned.is_some()).count())
+        let Partition { calls, sources, .. } = self.parts[partition];
+        let own = (0..sources.len()).filter(|at| sources[*at] != SYNTHETIC);
+        (own.clone().count(), own.filter_map(|at| calls.returned_at(at)).count())
     }
 
-    fn search(
-        &self,
-        partition: usize,
-        PartitionLimits { deadline, memory, certify }: PartitionLimits,
-    ) -> (PartitionVerdict, bool) {
-        let options = PartitionOptions { unknown: *self.initial == Initial::Any, deadline, memory, certify };
-        self.model.check_excerpt(&self.parts[partition].entries, &options)
+    fn search(&self, partition: usize, limits: PartitionLimits) -> (PartitionVerdict, bool) {
+        search::check_excerpt(self.parts[partition].calls, *self.initial == Initial::Any, limits)
     }
 
     fn returned_at(&self, partition: usize, call: usize) -> Option<u64> {
-        self.parts[partition].entries[call].returned.as_ref().map(|(end, _)| *end)
+        self.parts[partition].calls.returned_at(call)
     }
 
-    fn explain(
-        &self,
-        partition: usize,
-        answer: &PartitionVerdict,
-        PartitionLimits { deadline, memory, certify }: PartitionLimits,
-    ) -> RenderedViolation {
-        let (model, part) = (self.model, &self.parts[partition]);
-        let core = model.core(part, answer, deadline, memory, self.initial);
-        let (sentence, mut lines) = explain::render(self.history, &part.key, &part.sources, &core, deadline);
+    fn explain(&self, partition: usize, answer: &PartitionVerdict, limits: PartitionLimits) -> RenderedViolation {
+        let (part, unknown) = (&self.parts[partition], *self.initial == Initial::Any);
+        let core = core(part.calls, answer, unknown, limits);
+        let (sentence, mut lines) = explain::render(self.history, part.key, part.sources, &core, limits.deadline);
         if let PartitionVerdict::Invalid { stuck: Some(stuck), .. } = answer {
-            lines.extend(model.possible_results(self.history, part, *stuck, (deadline, memory), self.initial));
+            lines.extend(self.possible_results(part, *stuck, limits));
         }
-        let verify = || {
-            let entries: Vec<_> = core.calls.iter().map(|at| part.entries[*at].clone()).collect();
-            certify::search(model.0.initial(), &entries, deadline, memory)
+        let calls = part.calls.select(&Vec::from_iter(core.calls.iter().map(|at| part.calls.interval(*at))));
+        let source = |at: usize| {
+            Some(part.sources[core.calls[at]]).filter(|index| *index != SYNTHETIC).map(|index| index as usize)
         };
+        let dead_ends = if unknown { Vec::new() } else { calls.dead_ends() };
         RenderedViolation {
             sentence,
             lines,
-            operations: shrink::operations(&part.sources, &core),
-            orders: if *self.initial == Initial::Any { Vec::new() } else { model.orders(part, &core) },
-            has_order: certify.then(verify).flatten(),
+            operations: shrink::operations(part.sources, &core),
+            orders: dead_ends.into_iter().filter_map(|one| one.map_indices(source)).collect(),
+            has_order: limits.certify.then(|| calls.has_order(limits.deadline, limits.memory)).flatten(),
         }
     }
 }
 
-impl<O: Object> Linearizable<O> {
-    pub(super) fn check(
-        &self,
-        history: &Run<'_>,
-        read: &DecodedHistory<O::Spec>,
-        deadline: Deadline,
-        settings: &Settings,
-    ) -> Report {
-        let calls = ObjectPartitions { model: self, history, parts: &read.parts, initial: &settings.initial };
-        let wording = Wording::Parts { already_valid: history.besides };
-        let PipelineResult { mut report, totals, invalid, monitored } =
-            pipeline::check(self.0.name(), &calls, wording, history.observes_state(), deadline, settings);
-        if report.verdict == Verdict::Invalid {
-            match &settings.initial {
-                Initial::Usual => {}
-                Initial::Any => report.explanation.push("The violation holds for every initial state.".into()),
-                Initial::Given(value) => report.explanation.push(format!("The initial value was {value}.")),
-            }
-            let unknown = settings.initial == Initial::Any;
-            // Operations outside an excerpt can't explain an operation that contradicts itself.
-            if history.excerpt && self.0.is_open() && !(unknown && report.core.len() == 1) {
-                let options = PartitionOptions {
-                    unknown,
-                    deadline,
-                    memory: settings.budget.memory_bytes,
-                    certify: settings.certify,
-                };
-                report = self.downgrade_excerpt(history, report, invalid.iter().map(|at| &read.parts[*at]), &options);
-            }
-        }
-        read.inner_reads.account(&mut report);
-        let all: usize = (0..calls.count()).map(|partition| calls.size(partition).0).sum();
-        report.cover_operations(totals.completed);
-        report.set_metric("parts", totals.partitions as f64);
-        report.set_metric("parts_monitored", monitored as f64);
-        report.set_metric("operations", totals.completed as f64);
-        report.set_metric("indeterminate", (all - totals.completed) as f64);
-        report.set_metric("without_information", read.uninformative as f64);
-        report
-    }
-
-    /// Checks the calls of an object whose initial state may be unknown. They are then linearizable if they are
-    /// after any candidate prefix.
-    pub(crate) fn check_partition(
-        &self,
-        entries: &Entries<O::Spec>,
-        options: &PartitionOptions,
-    ) -> (PartitionVerdict, bool) {
-        let PartitionOptions { unknown, deadline, memory, certify } = *options;
-        if !unknown {
-            return self.answer(entries, deadline, memory, certify);
-        }
-        let Some(prefixes) = self.0.candidate_prefixes(entries) else {
-            return match self.answer(entries, deadline, memory, certify) {
-                (PartitionVerdict::Invalid { .. }, monitored) => (PartitionVerdict::NeedsInitialState, monitored),
-                other => other,
-            };
-        };
-        let mut worst = None;
-        for (tried, prefix) in prefixes.into_iter().enumerate() {
-            if tried > 0 && deadline.passed() {
-                return (PartitionVerdict::Unknown { valid_up_to: 0, limit: Limit::Time }, false);
-            }
-            let prefixed = with_prefix(&self.0, &prefix, entries);
-            let (answer, monitored) = self.answer(&prefixed, deadline, memory, certify);
-            match answer {
-                PartitionVerdict::Invalid { .. } => {
-                    worst = worst.or(Some((PartitionVerdict::Invalid { core: None, stuck: None }, monitored)));
-                }
-                PartitionVerdict::Valid | PartitionVerdict::Uncertified | PartitionVerdict::Conflict(_) => {
-                    return (answer, monitored);
-                }
-                _ => worst = Some((answer, monitored)),
-            }
-        }
-        worst.unwrap_or((PartitionVerdict::Valid, false))
-    }
-
-    /// Decides the calls of one partition, and says whether a monitor did so without a search.
-    fn answer(
-        &self,
-        entries: &Entries<O::Spec>,
-        deadline: Deadline,
-        memory: usize,
-        certify: bool,
-    ) -> (PartitionVerdict, bool) {
-        let monitored = match self.0.monitor(entries) {
-            Some(MonitorVerdict::Contradiction { calls, rule }) => {
-                return (PartitionVerdict::Invalid { core: Some((calls, rule)), stuck: None }, true);
-            }
-            Some(MonitorVerdict::Linearizable) if !certify => return (PartitionVerdict::Valid, true),
-            found => found.is_some(),
-        };
-        let outcome = self.0.search(entries, deadline, memory, certify);
-        let answer = match PartitionVerdict::from_outcome(outcome, certify, |order| {
-            certify::flaw(self.0.initial(), entries, order)
-        }) {
-            PartitionVerdict::Invalid { .. } if monitored => {
-                PartitionVerdict::Conflict("the monitor found a linearization, but the search did not".into())
-            }
-            PartitionVerdict::Unknown { .. } if monitored => PartitionVerdict::Uncertified,
-            answer => answer,
-        };
-        (answer, monitored)
-    }
-
-    /// The attempted linearizations of a counterexample's calls.
-    fn orders(&self, part: &ObjectPartition<O::Spec>, core: &Core) -> Vec<DeadEnd> {
-        let entries: Vec<_> = core.calls.iter().map(|at| part.entries[*at].clone()).collect();
-        let source = |at: usize| {
-            Some(part.sources[core.calls[at]]).filter(|index| *index != SYNTHETIC).map(|index| index as usize)
-        };
-        let found = dead_ends::dead_ends(self.0.initial(), &entries, |_, _| None);
-        found.into_iter().filter_map(|one| one.map_indices(source)).collect()
-    }
-
+impl ObjectPartitions<'_> {
     /// A sentence that lists the results that were possible at the point where every order fails.
-    fn possible_results(
-        &self,
-        history: &Run<'_>,
-        part: &ObjectPartition<O::Spec>,
-        stuck: usize,
-        (deadline, memory): (Deadline, usize),
-        initial: &Initial,
-    ) -> Option<String> {
-        let alternatives = self.0.alternative_results(&part.entries, stuck);
-        if alternatives.is_empty() || alternatives.len() > MAX_ALTERNATIVES {
+    fn possible_results(&self, part: &Partition<'_>, stuck: usize, limits: PartitionLimits) -> Option<String> {
+        let (operations, alternatives) = (&self.history.operations, part.calls.alternatives(stuck));
+        if !(1..=MAX_ALTERNATIVES).contains(&alternatives.len()) {
             return None;
         }
-        let (end, _) = part.entries[stuck].returned.as_ref()?;
-        let before = part.entries.iter().enumerate().filter(|(_, entry)| entry.invoked <= *end);
-        // Operations that were still in progress could have had other results.
-        let mut entries: Vec<_> = Vec::new();
-        let mut position = 0;
-        for (at, entry) in before {
-            position = if at == stuck { entries.len() } else { position };
-            entries.push(entry.clone());
-        }
         let mut values: Vec<&Value> = Vec::new();
-        for (ret, shown) in alternatives {
-            if deadline.passed() {
+        for (calls, writer) in alternatives {
+            if limits.deadline.passed() {
                 return None;
             }
-            entries[position].returned = Some((*end, ret));
-            match self.0.search(&entries, deadline, memory, false) {
+            match calls.search(limits.deadline, limits.memory, false) {
                 Outcome::Linearizable { .. } => {}
                 Outcome::NotLinearizable { .. } => continue,
                 Outcome::Unknown { .. } => return None,
             }
-            values.push(match shown.map(|at| part.sources[at]) {
-                Some(SYNTHETIC) => initial.value_for(part.key.as_ref()).unwrap_or(&Value::Nil),
-                Some(source) => operation::written_value(&history.operations[source as usize]),
+            values.push(match writer.map(|at| part.sources[at]) {
+                Some(SYNTHETIC) => self.initial.value_for(part.key.as_ref()).unwrap_or(&Value::Nil),
+                Some(source) => operation::written_value(&operations[source as usize]),
                 None => &Value::Nil,
             });
         }
-        describe_alternatives(&history.operations[part.sources[stuck] as usize], values)
-    }
-
-    fn core(
-        &self,
-        part: &ObjectPartition<O::Spec>,
-        answer: &PartitionVerdict,
-        deadline: Deadline,
-        memory: usize,
-        initial: &Initial,
-    ) -> Core {
-        let shown = if *initial == Initial::Any { None } else { self.0.proof(&part.entries) };
-        if let (Some(ViolationProof { calls, reason: why }), PartitionVerdict::Invalid { .. }) = (shown, answer) {
-            return Core { calls, blocking: None, rule: Some(why), minimal: true };
-        }
-        let from = match answer {
-            PartitionVerdict::Invalid { core: Some((calls, rule)), .. } => {
-                Core { calls: calls.clone(), blocking: None, rule: Some(rule.to_string()), minimal: true }
-            }
-            PartitionVerdict::Invalid { stuck, .. } => {
-                Core { calls: (0..part.entries.len()).collect(), blocking: *stuck, rule: None, minimal: true }
-            }
-            _ => return Core { calls: Vec::new(), blocking: None, rule: None, minimal: false },
-        };
-        shrink::minimize(
-            &TypedSubject { object: &self.0, entries: &part.entries },
-            from,
-            deadline,
-            memory,
-            *initial == Initial::Any,
-        )
+        describe_alternatives(&operations[part.sources[stuck] as usize], values)
     }
 }
 
+/// A small counterexample: a proof if the model has one, or else the result of shrinking.
+fn core(calls: &dyn Calls, answer: &PartitionVerdict, unknown: bool, limits: PartitionLimits) -> Core {
+    let PartitionVerdict::Invalid { core, stuck } = answer else {
+        return Core { calls: Vec::new(), blocking: None, rule: None, minimal: false };
+    };
+    if !unknown && let Some(ViolationProof { calls, reason }) = calls.proof() {
+        return Core { calls, blocking: None, rule: Some(reason), minimal: true };
+    }
+    let from = match core {
+        Some((calls, rule)) => {
+            Core { calls: calls.clone(), blocking: None, rule: Some(rule.to_string()), minimal: true }
+        }
+        None => Core { calls: (0..calls.count()).collect(), blocking: *stuck, rule: None, minimal: true },
+    };
+    shrink::minimize(calls, from, limits.deadline, limits.memory, unknown)
+}
+
 fn describe_alternatives(operation: &Operation, mut values: Vec<&Value>) -> Option<String> {
-    values.sort_unstable();
+    values.shared_sort();
     let values: Vec<String> = values.into_iter().map(Value::to_string).collect();
     let (description, legal) =
         (explain::describe_operation(operation), text::pluralize(values.len(), "Legal result", "Legal results"));

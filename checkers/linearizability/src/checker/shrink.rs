@@ -7,14 +7,15 @@
 //! A call in progress at that return may owe its result to a later, removed call. Only failures up to that return, the
 //! horizon, count.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use duress_checker_api::Deadline;
+use duress_collections::{SharedSort, SortedMap};
 use duress_core::ddmin;
 
-use super::subject::{Interval, ShrinkAttempt, ShrinkSubject, SubsetViolation};
+use super::calls::{Calls, Interval};
 use crate::object::SYNTHETIC;
+use crate::search::entry::{MonitorVerdict, Outcome};
 
 /// The time limit for shrinking.
 pub(super) const SHRINK_TIMEOUT: Duration = Duration::from_secs(3);
@@ -38,14 +39,8 @@ pub(crate) struct Core {
 }
 
 /// Shrinks a non-linearizable partition, starting from all its calls or from a known counterexample.
-pub(crate) fn minimize(
-    subject: &dyn ShrinkSubject,
-    mut from: Core,
-    deadline: Deadline,
-    memory: usize,
-    unknown: bool,
-) -> Core {
-    let entries = &subject.intervals()[..];
+pub(crate) fn minimize(subject: &dyn Calls, mut from: Core, deadline: Deadline, memory: usize, unknown: bool) -> Core {
+    let entries = &Vec::from_iter(subject.intervals());
     let limit = || Deadline::after(SHRINK_TIMEOUT.min(deadline.remaining()));
     let by_rule = from.rule.is_some();
     let mut reduction = Reduction { subject, entries, limit: limit(), memory, by_rule, unknown, horizon: u64::MAX };
@@ -103,14 +98,15 @@ fn reduce(reduction: &Reduction<'_>, mut core: Core) -> Core {
     if limit.passed() {
         return Core { minimal: false, ..core };
     }
-    for cut in subject.cuts(entries, &core.calls) {
+    let cuts = subject.select(entries).cuts(&core.calls);
+    for cut in cuts {
         if let Some(smaller) = reduction.refute(cut) {
             core = smaller;
             break;
         }
     }
-    let classes = subject.classes(entries);
-    let mut groups: BTreeMap<u64, Vec<usize>> = BTreeMap::new();
+    let classes = subject.select(entries).classes();
+    let mut groups: SortedMap<u64, Vec<usize>> = SortedMap::new();
     for at in &core.calls {
         if let Some(class) = classes[*at] {
             groups.entry(class).or_default().push(*at);
@@ -118,7 +114,7 @@ fn reduce(reduction: &Reduction<'_>, mut core: Core) -> Core {
     }
     // Remove the oldest groups first: a failure usually depends on nearby calls.
     let mut groups: Vec<Vec<usize>> = groups.into_values().collect();
-    groups.sort_by_key(|group| group.first().copied());
+    groups.shared_sort_by_key(|group| group.first().copied());
     ddmin::minimize(groups, |cuts| {
         cuts.take_while(|_| !limit.passed()).position(|cut| {
             let smaller = reduction.refute(without(&core.calls, cut.removed().concat()));
@@ -152,7 +148,7 @@ fn without(calls: &[usize], mut removed: Vec<usize>) -> Vec<usize> {
 }
 
 struct Reduction<'o> {
-    subject: &'o dyn ShrinkSubject,
+    subject: &'o dyn Calls,
     entries: &'o [Interval],
     limit: Deadline,
     memory: usize,
@@ -195,10 +191,39 @@ impl Reduction<'_> {
             // Hide results beyond the horizon from the lookahead.
             entries.iter_mut().filter(|entry| end(entry) > self.horizon).for_each(|entry| entry.returned = None);
         }
-        let Reduction { limit: deadline, memory, by_rule, unknown, horizon, .. } = *self;
-        let SubsetViolation { blocking, rule } =
-            self.subject.violation(&entries, ShrinkAttempt { deadline, memory, by_rule, unknown, horizon })?;
-        Some(Core { blocking: blocking.map(|at| calls[at]), calls, rule: rule.map(String::from), minimal: true })
+        let subset = self.subject.select(&entries);
+        if !self.unknown {
+            let (blocking, rule) = self.violation(&*subset, self.horizon)?;
+            let blocking = blocking.map(|at| calls[at]);
+            return Some(Core { blocking, calls, rule: rule.map(String::from), minimal: true });
+        }
+        for prefixed in subset.prefixed(true)? {
+            if self.limit.passed() {
+                return None;
+            }
+            // Each call of the prefix shifts the history by two positions.
+            self.violation(&*prefixed, self.horizon.saturating_add((prefixed.count() - calls.len()) as u64 * 2))?;
+        }
+        Some(Core { blocking: None, calls, rule: None, minimal: true })
+    }
+
+    /// The blocking call or the broken rule, if `calls` fail from the default initial state no later than `horizon`.
+    fn violation(&self, calls: &dyn Calls, horizon: u64) -> Option<(Option<usize>, Option<&'static str>)> {
+        let counts = |at: &usize| calls.returned_at(*at).is_none_or(|end| end <= horizon);
+        match calls.monitor() {
+            Some(MonitorVerdict::Linearizable) => return None,
+            Some(MonitorVerdict::Contradiction { rule, calls }) if calls.iter().all(counts) => {
+                return Some((None, Some(rule)));
+            }
+            _ if self.by_rule => return None,
+            _ => {}
+        }
+        match calls.search(self.limit, self.memory, false) {
+            Outcome::NotLinearizable { stuck } if counts(&stuck) => {
+                Some(((!calls.looks_ahead()).then_some(stuck), None))
+            }
+            _ => None,
+        }
     }
 }
 

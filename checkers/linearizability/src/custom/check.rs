@@ -6,8 +6,8 @@ use duress_checker_api::{Budget, Deadline, Limit};
 
 use super::adapter::{Adapter, Spec};
 use super::model::Model;
+use crate::checker::calls::TypedCalls;
 use crate::checker::shrink::{self, Core};
-use crate::checker::subject::TypedSubject;
 use crate::object::{Object, ObjectPartition};
 use crate::pipeline::{self, PartitionLimits, PartitionVerdict};
 use crate::search::Entry;
@@ -98,7 +98,7 @@ pub fn check<M: Model>(model: &M, history: &[Call<M::Input, M::Output>], budget:
             PartitionVerdict::Invalid { stuck: Some(stuck), .. } => {
                 let all =
                     Core { calls: (0..entries.len()).collect(), blocking: Some(stuck), rule: None, minimal: true };
-                let core = shrink::minimize(&TypedSubject { object: &object, entries }, all, deadline, memory, false);
+                let core = shrink::minimize(&TypedCalls::new(&object, entries), all, deadline, memory, false);
                 let calls: Vec<usize> = core.calls.iter().map(|at| sources[*at] as usize).collect();
                 return Verdict::Invalid(Counterexample {
                     partition: model.partition(&entries[stuck].op),

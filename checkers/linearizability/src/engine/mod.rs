@@ -38,6 +38,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use duress_checker_api::{Budget, Deadline, Limit, RegisterOp};
+use duress_collections::SharedSort;
 
 use self::key_search::{KeyChecker, map_indices};
 use self::sort::PARALLEL_THRESHOLD;
@@ -124,7 +125,7 @@ pub fn check(history: &History, budget: &Budget, certify: bool) -> Vec<KeyAnswer
     };
     let mut answers: Vec<(u32, KeyAnswer)> =
         if count < PARALLEL_THRESHOLD { work() } else { rayon::broadcast(|_| work()).into_iter().flatten().collect() };
-    answers.sort_unstable_by_key(|(key, _)| *key);
+    answers.shared_sort_by_key(|(key, _)| *key);
     let mut parked = parked.into_inner().unwrap_or_default();
     // Parked searches keep their memory shares.
     let solo_memory = budget.memory_bytes - share * MAX_PARKED;

@@ -1,9 +1,10 @@
 //! A run's operations, key by key, as entries of the search.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fmt;
 
 use duress_checker_api::{Initial, RegisterOp, Run};
+use duress_collections::{SharedSort, SortedMap};
 use duress_core::history::{KnownEffect, Value};
 
 use crate::models::register::{Register, RegisterRet};
@@ -74,7 +75,7 @@ pub(super) fn by_key<'r>(run: &'r Run<'_>, model: &Register, given: &Initial) ->
             unsupported = (unsupported.0 + 1, unsupported.1.or(Some(at)));
         }
     }
-    keys.sort_unstable_by_key(|(key, _)| *key);
+    keys.shared_sort_by_key(|(key, _)| *key);
     let mut mistyped = 0;
     let initial_value = |key: Key<'_>| given.value_for(key.0).unwrap_or(&model.0);
     let keys = keys.into_iter().map(|(key, all)| history(run, initial_value(key), key, all, &mut mistyped)).collect();
@@ -137,7 +138,7 @@ fn history<'r>(
 
 #[derive(Default)]
 struct Symbols {
-    known: BTreeMap<Value, Symbol>,
+    known: SortedMap<Value, Symbol>,
     values: Vec<Value>,
 }
 
@@ -177,7 +178,7 @@ pub(super) fn written_value(entry: &KeyEntry) -> Option<Symbol> {
 /// (And a history without it is linearizable only if the one with it is: it may never happen.)
 fn observable(entries: &[KeyEntry]) -> Vec<bool> {
     let mut keep: Vec<bool> = entries.iter().map(|entry| entry.returned.is_some()).collect();
-    let mut by_value: BTreeMap<Symbol, Vec<usize>> = BTreeMap::new();
+    let mut by_value: SortedMap<Symbol, Vec<usize>> = SortedMap::new();
     for (i, entry) in entries.iter().enumerate() {
         if let (None, Some(value)) = (&entry.returned, written_value(entry)) {
             by_value.entry(value).or_default().push(i);

@@ -8,9 +8,10 @@
 //!   any linearization;
 //! - weakening a CAS to a blind write of its new value.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use duress_checker_api::{Deadline, RegisterOp};
+use duress_collections::SortedMap;
 use duress_core::ddmin;
 
 use super::history::{KeyEntry, KeyHistory, Symbol, observed_value, written_value};
@@ -138,7 +139,7 @@ impl Shrinker<'_, '_> {
     fn without(&self, positions: impl Iterator<Item = usize>) -> Vec<Member> {
         let entries: Vec<KeyEntry> = self.window.members.iter().map(|member| self.history.entry(member)).collect();
         let mut removed = vec![false; entries.len()];
-        let mut observers: BTreeMap<Symbol, Vec<usize>> = BTreeMap::new();
+        let mut observers: SortedMap<Symbol, Vec<usize>> = SortedMap::new();
         for (i, entry) in entries.iter().enumerate() {
             if let Some(value) = observed_value(entry) {
                 observers.entry(value).or_default().push(i);

@@ -21,6 +21,7 @@ use std::collections::hash_map::DefaultHasher;
 use std::hash::{BuildHasherDefault, Hash};
 
 use duress_checker_api::{Budget, Deadline, Limit};
+use duress_collections::SharedSort;
 
 use super::entry::{Entry, Outcome};
 use super::spec::SequentialSpec;
@@ -146,32 +147,13 @@ where
     S: SequentialSpec<Op: PartialEq> + Clone + Hash + Eq,
 {
     fn new(initial: S, entries: &'a [Entry<S::Op, S::Ret>]) -> Self {
-        // Sorting pairs needs no closure, so all specifications share one copy of the sort.
-        let mut by_invocation: Vec<(u64, usize)> = entries.iter().map(|entry| entry.invoked).zip(0..).collect();
-        by_invocation.sort_unstable();
-        let (returned, indeterminate): (Vec<usize>, Vec<usize>) =
-            by_invocation.into_iter().map(|(_, i)| i).partition(|i| entries[*i].returned.is_some());
-        // (moment, is a return, rank of the operation)
-        let mut events = Vec::with_capacity(returned.len() * 2);
-        for (i, entry) in returned.iter().enumerate() {
-            let entry = &entries[*entry];
-            let end = entry.returned.as_ref().map_or(entry.invoked, |(at, _)| *at);
-            events.push((entry.invoked, false, i));
-            events.push((end.max(entry.invoked), true, i));
-        }
-        events.sort_unstable();
-        let mut rank = vec![0; returned.len()];
-        for (r, (_, _, i)) in events.iter().filter(|(_, is_return, _)| *is_return).enumerate() {
-            rank[*i] = r;
-        }
+        let times = entries.iter().map(|entry| (entry.invoked, entry.returned.as_ref().map(|(at, _)| *at)));
+        let Timeline { returned, indeterminate, rank, list } = Timeline::new(times.collect());
         let op_at = |i: usize| &entries[indeterminate[i]].op;
         let duplicate = |i: usize| (0..i).rev().take(DUPLICATE_LOOKBACK).find(|earlier| op_at(*earlier) == op_at(i));
         WglSearch {
             duplicate: (0..indeterminate.len()).map(duplicate).collect(),
-            list: EventList::new(
-                returned.len(),
-                events.iter().map(|(_, is_return, i)| i * 2 + usize::from(*is_return)),
-            ),
+            list,
             linearized: Bits::new(returned.len()),
             used: Bits::new(indeterminate.len()),
             entries,
@@ -350,6 +332,38 @@ where
             Step::Indeterminate(i) => self.indeterminate[*i],
         };
         Outcome::Linearizable { order: self.order.iter().map(entry).collect() }
+    }
+}
+
+/// The fields of [`WglSearch`] that depend on times alone.
+struct Timeline {
+    returned: Vec<usize>,
+    indeterminate: Vec<usize>,
+    rank: Vec<usize>,
+    list: EventList,
+}
+
+impl Timeline {
+    /// `times` has each entry's invocation and return.
+    fn new(times: Vec<(u64, Option<u64>)>) -> Timeline {
+        let mut by_invocation: Vec<usize> = (0..times.len()).collect();
+        by_invocation.sort_by_number(|i| times[*i].0);
+        let (returned, indeterminate): (Vec<usize>, Vec<usize>) =
+            by_invocation.into_iter().partition(|i| times[*i].1.is_some());
+        // (moment, is a return, rank of the operation)
+        let mut events = Vec::with_capacity(returned.len() * 2);
+        for (i, (invoked, end)) in returned.iter().map(|entry| times[*entry]).enumerate() {
+            events.push((invoked, false, i));
+            events.push((end.map_or(invoked, |end| end.max(invoked)), true, i));
+        }
+        events.sort_unstable();
+        let mut rank = vec![0; returned.len()];
+        for (r, (_, _, i)) in events.iter().filter(|(_, is_return, _)| *is_return).enumerate() {
+            rank[*i] = r;
+        }
+        let list =
+            EventList::new(returned.len(), events.iter().map(|(_, is_return, i)| i * 2 + usize::from(*is_return)));
+        Timeline { returned, indeterminate, rank, list }
     }
 }
 

@@ -91,7 +91,7 @@ impl Paxos {
         }
         effects.set_timer(Timer::Tick, self.config.heartbeat);
         self.advance(now, effects);
-        self.serve_reads(now, effects);
+        self.advance_reads(now, effects);
     }
 
     pub(super) fn next_round(&mut self, now: ClockReading) -> Round {
@@ -229,7 +229,7 @@ impl Paxos {
             self.send_next(from, now, effects);
         }
         self.advance(now, effects);
-        self.serve_reads(now, effects);
+        self.advance_reads(now, effects);
     }
 
     /// Records a follower's acknowledgement of `round`.
@@ -303,8 +303,8 @@ impl Paxos {
                 return leader.followers.iter().map(|f| f.answered.then_some(f.acked_round.sent)).max().flatten();
             }
             self.quorum_value(Some(now.monotonic), |follower| {
-                let from_answer = self.bug(Bug::LeaseCountedFromAnswer);
-                let sent = if from_answer { follower.last_heard } else { follower.acked_round.sent };
+                let from_reply = self.bug(Bug::LeaseCountedFromAnswer);
+                let sent = if from_reply { follower.last_heard } else { follower.acked_round.sent };
                 follower.answered.then_some(sent)
             })
         };
@@ -325,13 +325,13 @@ impl Paxos {
     }
 
     /// Serves the confirmed reads, and starts a round for the rest unless one is in flight.
-    pub(super) fn serve_reads(&mut self, now: ClockReading, effects: &mut Effects<Self>) {
+    pub(super) fn advance_reads(&mut self, now: ClockReading, effects: &mut Effects<Self>) {
         if self.requests.reads.is_empty() || !self.is_caught_up() {
             return;
         }
         loop {
             let confirmed = self.quorum_value(self.round, |follower| follower.acked_round.number);
-            self.answer_reads(confirmed, effects);
+            self.serve_reads(confirmed, effects);
             // Transactions may have begun.
             self.flush(now, effects);
             let RoleState::Leader(leader) = &mut self.state else { return };

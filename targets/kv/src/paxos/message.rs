@@ -56,7 +56,8 @@ pub struct Round {
 }
 
 /// A message between nodes.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[expect(missing_docs, reason = "the undocumented fields have self-explanatory names")]
 pub enum Message {
     /// Asks whether the receiver would promise `ballot`, without changing its state.
     PreVote {
@@ -76,7 +77,6 @@ pub enum Message {
     },
     /// Phase 1a, for every slot above the sender's commit index.
     Prepare {
-        /// The ballot.
         ballot: Ballot,
         /// The sender's commit index.
         commit: u64,
@@ -109,7 +109,6 @@ pub enum Message {
         commit: u64,
         /// The slot of the first command, or the next to come.
         first: u64,
-        /// The proposed commands.
         commands: Arc<Vec<Command>>,
     },
     /// Phase 2b for every slot up to `through`.
@@ -194,6 +193,7 @@ impl Message {
 
 /// A log record.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[expect(missing_docs, reason = "the undocumented fields have self-explanatory names")]
 pub enum Record {
     /// A snapshot chunk. Chunks appear in order at the start of the log.
     Snapshot {
@@ -203,10 +203,7 @@ pub enum Record {
         last: bool,
     },
     /// No ballot below this one will be accepted or promised.
-    Promise {
-        /// The ballot.
-        ballot: Ballot,
-    },
+    Promise { ballot: Ballot },
     /// Commands were accepted in consecutive slots. Implies the promise of the ballot.
     Accept {
         /// The ballot they were accepted in.
@@ -215,7 +212,6 @@ pub enum Record {
         commit: u64,
         /// The slot of the first command.
         first: u64,
-        /// The commands.
         commands: Arc<Vec<Command>>,
     },
 }

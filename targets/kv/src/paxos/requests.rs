@@ -1,8 +1,9 @@
 //! Client request handling.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::time::Duration;
 
+use duress_collections::SortedMap;
 use duress_target_api::{ClockReading, Effects, MembershipChange, RequestId};
 
 use super::reconfiguration::is_final_when_chosen;
@@ -24,7 +25,7 @@ pub(super) struct RequestQueue {
     /// Writes not yet proposed, which can still fail definitely.
     pub pending: VecDeque<PendingWrite>,
     /// The client attempt waiting for each write, whether proposed or not.
-    waiting: BTreeMap<RequestKey, RequestId>,
+    waiting: SortedMap<RequestKey, RequestId>,
     /// Reads, in the order of their rounds.
     pub reads: VecDeque<WaitingRead>,
 }
@@ -122,7 +123,7 @@ impl Paxos {
                 return self.refuse(id, Refusal::Unavailable, effects);
             }
             self.wait_for_majority(WaitingReadKind::Read { id, op: request.op });
-            return self.serve_reads(now, effects);
+            return self.advance_reads(now, effects);
         }
         if !self.bug(Bug::RetryAppliedTwice)
             && let Some(outcome) = self.store.cached_outcome(&request)
@@ -144,7 +145,7 @@ impl Paxos {
             _ if self.bug(Bug::StaleSnapshotAfterFailOver) => self.begin(request),
             _ => {
                 self.wait_for_majority(WaitingReadKind::Begin(request));
-                return self.serve_reads(now, effects);
+                return self.advance_reads(now, effects);
             }
         }
         self.flush(now, effects);
@@ -180,7 +181,7 @@ impl Paxos {
     }
 
     /// Serves the reads and begins the transactions whose rounds are confirmed.
-    pub(super) fn answer_reads(&mut self, confirmed: u64, effects: &mut Effects<Self>) {
+    pub(super) fn serve_reads(&mut self, confirmed: u64, effects: &mut Effects<Self>) {
         while self.requests.reads.front().is_some_and(|read| read.round <= confirmed)
             && let Some(read) = self.requests.reads.pop_front()
         {

@@ -1,14 +1,13 @@
 //! Primary-backup messages and log records.
 
-use std::collections::BTreeSet;
-
+use duress_collections::SortedSet;
 use duress_target_api::NodeId;
 use serde::{Deserialize, Serialize};
 
 use crate::store::Command;
 
 /// One entry of the log.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Entry {
     /// The view in which the entry was created. A view and an index uniquely identify an entry.
     pub view: u64,
@@ -26,7 +25,7 @@ pub struct Position {
 }
 
 /// A message between nodes.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Message {
     /// Replicates the entries after `previous`. A heartbeat if there are none.
     Append {
@@ -128,17 +127,12 @@ pub enum Message {
 
 /// A log record.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[expect(missing_docs, reason = "the undocumented fields have self-explanatory names")]
 pub enum Record {
     /// The node started a new incarnation.
-    Life {
-        /// The incarnation number.
-        life: u64,
-    },
+    Life { life: u64 },
     /// The node takes part in no view before this one.
-    View {
-        /// The view.
-        view: u64,
-    },
+    View { view: u64 },
     /// Entries starting at `first`. They replace any entries at or after that index.
     Entries {
         /// The first one's index.
@@ -161,14 +155,14 @@ pub enum Record {
 }
 
 /// A cluster configuration decided by the oracle: the primary and the members.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Ruling {
     /// The number of earlier rulings.
     pub number: u64,
     /// The view, which names the primary.
     pub view: u64,
     /// The nodes that have every acknowledged write, and so may take over.
-    pub members: BTreeSet<NodeId>,
+    pub members: SortedSet<NodeId>,
 }
 
 impl Ruling {

@@ -1,8 +1,9 @@
 //! The primary role: request handling, replication and commitment.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::time::Duration;
 
+use duress_collections::{SortedMap, SortedSet};
 use duress_target_api::{ClockReading, Effect, Effects, NodeId, RequestId, Role};
 use smol_str::format_smolstr;
 
@@ -25,9 +26,9 @@ pub(super) struct PrimaryState {
     /// The index of the view's first entry. Commits and reads wait for that entry, because until then the primary does
     /// not know which inherited entries were acknowledged.
     start: u64,
-    pub(super) peers: BTreeMap<NodeId, BackupProgress>,
+    pub(super) peers: SortedMap<NodeId, BackupProgress>,
     /// The waiting request for each log index.
-    pub(super) pending: BTreeMap<u64, RequestId>,
+    pub(super) pending: SortedMap<u64, RequestId>,
     /// Reads awaiting confirmation, each with the probe number that confirms it.
     reads: VecDeque<(u64, RequestId, Op)>,
     /// The latest probe sent out.
@@ -76,7 +77,7 @@ impl PrimaryBackup {
         self.leading = Some(PrimaryState {
             start: last + 1,
             peers: self.others().iter().map(|node| (*node, peer(node))).collect(),
-            pending: BTreeMap::new(),
+            pending: SortedMap::new(),
             reads: VecDeque::new(),
             probe: 0,
             confirmed: 0,
@@ -335,7 +336,7 @@ impl PrimaryBackup {
         match self.config.failover {
             Failover::Vote if self.config.bug == Some(Bug::DeposedPrimaryStillAcks) => {}
             Failover::Fenced if self.config.bug != Some(Bug::BackupDroppedWithoutFencing) => {
-                for (node, peer) in &mut leading.peers {
+                for (node, peer) in leading.peers.iter_mut() {
                     if peer.active && silent(peer.last_heard) && peer.fencing.is_none_or(silent) {
                         peer.fencing = Some(now.monotonic);
                         effects.push(Effect::Fence { node: *node });
@@ -350,8 +351,8 @@ impl PrimaryBackup {
                 }
             }
             Failover::Oracle => {
-                let mut members = BTreeSet::from([self.me]);
-                for (node, peer) in &mut leading.peers {
+                let mut members = SortedSet::from([self.me]);
+                for (node, peer) in leading.peers.iter_mut() {
                     if !silent(peer.last_heard) {
                         members.extend(peer.active.then_some(*node));
                     } else if !self.possible_members.contains(node) {

@@ -28,7 +28,8 @@ pub struct Tag {
 }
 
 /// A message between nodes.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[expect(missing_docs, reason = "the undocumented fields have self-explanatory names")]
 pub enum Message {
     /// A coordinator's request to a replica.
     Ask {
@@ -46,47 +47,36 @@ pub enum Message {
     },
     /// Read repair: updates a replica that returned a stale value. Not acknowledged.
     Repair {
-        /// The key.
         key: Key,
         /// The value's tag.
         tag: Tag,
-        /// The value.
         value: Value,
     },
 }
 
 /// A request to a replica. All requests are idempotent.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[expect(missing_docs, reason = "the undocumented fields have self-explanatory names")]
 pub enum Ask {
     /// A key's tag and value.
-    Query {
-        /// The key.
-        key: Key,
-    },
+    Query { key: Key },
     /// Store the value unless the replica has a newer one.
     Store {
-        /// The key.
         key: Key,
         /// The value's tag.
         tag: Tag,
-        /// The value.
         value: Value,
     },
     /// A page of the keys with a prefix.
     Scan {
-        /// The prefix.
         prefix: Key,
         /// Only keys greater than this.
         after: Option<Key>,
     },
     /// The greatest token ever used for a lock, and whether it is held.
-    Token {
-        /// The lock.
-        lock: LockName,
-    },
+    Token { lock: LockName },
     /// Grant a lease.
     Grant {
-        /// The lock.
         lock: LockName,
         /// Greater than every token seen.
         token: u64,
@@ -97,7 +87,6 @@ pub enum Ask {
     },
     /// Extend a lease.
     Extend {
-        /// The lock.
         lock: LockName,
         /// The lease's fencing token.
         token: u64,
@@ -108,7 +97,6 @@ pub enum Ask {
     },
     /// End a lease.
     Free {
-        /// The lock.
         lock: LockName,
         /// The lease's fencing token.
         token: u64,
@@ -117,7 +105,6 @@ pub enum Ask {
     },
     /// Revoke a grant that did not reach a majority.
     Abandon {
-        /// The lock.
         lock: LockName,
         /// The round that granted.
         granted: RoundId,
@@ -125,7 +112,7 @@ pub enum Ask {
 }
 
 /// A replica's response.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Answer {
     /// The response to `Query`. `None` if the key is unset.
     Value(Option<(Tag, Value)>),
@@ -154,24 +141,19 @@ pub enum Answer {
 
 /// A log record.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[expect(missing_docs, reason = "the undocumented fields have self-explanatory names")]
 pub enum Record {
     /// The node started a new incarnation.
-    Life {
-        /// The incarnation number.
-        life: u64,
-    },
+    Life { life: u64 },
     /// A register was set.
     Register {
-        /// The key.
         key: Key,
         /// The value's tag.
         tag: Tag,
-        /// The value.
         value: Value,
     },
     /// A lock's state.
     Lock {
-        /// The lock.
         lock: LockName,
         /// The greatest token ever used.
         highest: u64,

@@ -1,8 +1,8 @@
 //! The coordinator's state for a client request.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
+use duress_collections::SortedMap;
 use duress_target_api::{NodeId, RequestId};
 
 use super::message::{Answer, Ask, Tag};
@@ -24,7 +24,7 @@ pub(super) struct Operation {
     /// The replicas that receive the request.
     pub(super) targets: Vec<NodeId>,
     /// The responses received in this round.
-    pub(super) answers: BTreeMap<NodeId, Answer>,
+    pub(super) answers: SortedMap<NodeId, Answer>,
     /// The purpose of this round.
     pub(super) phase: RoundPhase,
 }
@@ -34,7 +34,6 @@ pub(super) struct Operation {
 pub(super) enum RoundPhase {
     /// A write that looks for the greatest tag.
     WriteQuery {
-        /// The key.
         key: Key,
         /// The value to write.
         value: Value,
@@ -42,10 +41,7 @@ pub(super) enum RoundPhase {
     /// A write that stores its value.
     WriteStore,
     /// A read that looks for the greatest tag.
-    ReadQuery {
-        /// The key.
-        key: Key,
-    },
+    ReadQuery { key: Key },
     /// A read that stores its result on a write quorum.
     WriteBack {
         /// The value to return.
@@ -55,7 +51,6 @@ pub(super) enum RoundPhase {
     },
     /// A completed read that waits for late responses to repair stale replicas.
     Repair {
-        /// The key.
         key: Key,
         /// The tag that it found.
         tag: Tag,
@@ -64,7 +59,6 @@ pub(super) enum RoundPhase {
     },
     /// A paginated scan.
     Scan {
-        /// The prefix.
         prefix: Key,
         /// The pages so far.
         found: Vec<(Key, Value)>,
@@ -73,16 +67,13 @@ pub(super) enum RoundPhase {
     },
     /// An acquisition that looks for the greatest token.
     AcquireToken {
-        /// The lock.
         lock: LockName,
         /// The lease asked for.
         lease: Duration,
     },
     /// An acquisition that collects grants.
     AcquireGrant {
-        /// The lock.
         lock: LockName,
-        /// The token.
         token: u64,
         /// The lease asked for.
         lease: Duration,

@@ -1,8 +1,9 @@
 //! A node's local registers and leases, independent of quorum logic.
 
-use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::time::Duration;
+
+use duress_collections::SortedMap;
 
 use super::message::{Answer, Ask, Lease, Record, RoundId, Tag};
 use crate::api::{Key, LockName, Value};
@@ -16,8 +17,8 @@ const MAX_PAGE_BYTES: usize = 512 << 10;
 /// Registers and leases of one node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Replica {
-    registers: BTreeMap<Key, Register>,
-    locks: BTreeMap<LockName, Lock>,
+    registers: SortedMap<Key, Register>,
+    locks: SortedMap<LockName, Lock>,
     /// Exclusive or of the hashes of all registers: independent of the order of writes.
     digest: u64,
     bug: Option<Bug>,

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::MAX_NODES;
 
 /// The members of one epoch.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Membership {
     /// The number of changes since the cluster was founded.
     epoch: u32,

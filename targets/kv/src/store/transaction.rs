@@ -28,7 +28,7 @@ pub enum Isolation {
 }
 
 /// The result of a transaction's read phase.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Begun {
     /// The index of the last command visible to the transaction.
     index: u64,

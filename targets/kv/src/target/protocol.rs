@@ -196,21 +196,21 @@ fn reply(op: &Op, response: &Response) -> Reply {
 }
 
 macro_rules! protocol {
-    ($machine:ty, $kit:expr, $mode:path, $hints:path) => {
+    ($machine:ty, $target:expr, $mode:path, $hints:path) => {
         impl Protocol for $machine {
             fn target() -> &'static dyn Target {
-                &$kit
+                &$target
             }
 
             fn config(options: &Opts, seed: u64) -> Self::Config {
-                match $kit.config(options, Seed(seed)) {
+                match $target.config(options, Seed(seed)) {
                     $mode(config) => config,
                     other => unreachable!("{} is configured for a different mode", other.mode()),
                 }
             }
 
-            fn request(who: RequestOrigin, op: &Op) -> Option<Request> {
-                request(who, op)
+            fn request(origin: RequestOrigin, op: &Op) -> Option<Request> {
+                request(origin, op)
             }
 
             fn reply(op: &Op, response: &Response) -> Reply {

@@ -1,7 +1,9 @@
 //! Integration tests of `duress-kv`.
 
 mod bugs;
+mod catalogue;
 mod cluster;
+mod options;
 mod paxos;
 mod paxos_reconfiguration;
 mod paxos_scripted;
@@ -11,3 +13,4 @@ mod quorum;
 mod quorum_scripted;
 mod snapshots_scripted;
 mod stepper;
+mod store;

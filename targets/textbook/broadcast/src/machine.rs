@@ -7,9 +7,9 @@
 //! A node that detects a gap requests retransmission. Only owners persist a stream, so a restarted node refetches all
 //! other streams.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use duress_collections::{SortedMap, SortedSet};
 use duress_core::seed::Seed;
 use duress_target_api::{
     ClockReading, Effect, Effects, Input, Journal, Machine, NodeId, Observation, RequestId, RequestOrigin, Role,
@@ -40,7 +40,7 @@ pub struct Config {
 }
 
 /// A broadcast request, and the node that must respond to it.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Entry {
     /// The node that received the request.
     pub by: NodeId,
@@ -49,7 +49,7 @@ pub struct Entry {
 }
 
 /// A message between nodes.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Message {
     /// Asks the sequencer to broadcast an entry.
     Order(Entry),
@@ -89,11 +89,11 @@ pub struct Broadcast {
     journal: Journal<Self>,
     /// This node's own stream. `sequenced` indexes its requests.
     own_stream: Vec<Entry>,
-    sequenced: BTreeSet<RequestOrigin>,
+    sequenced: SortedSet<RequestOrigin>,
     /// For each node's stream, the number of entries applied and the highest known length.
     progress: Vec<(u64, u64)>,
     waiting: Vec<PendingRequest>,
-    lists: BTreeMap<SmolStr, Vec<i64>>,
+    lists: SortedMap<SmolStr, Vec<i64>>,
     applied: u64,
     digest: u64,
     last_poll: Duration,
@@ -113,10 +113,10 @@ impl Machine for Broadcast {
             me,
             journal: Journal::default(),
             own_stream: Vec::new(),
-            sequenced: BTreeSet::new(),
+            sequenced: SortedSet::new(),
             progress: vec![(0, 0); config.nodes.into()],
             waiting: Vec::new(),
-            lists: BTreeMap::new(),
+            lists: SortedMap::new(),
             applied: 0,
             digest: 0,
             last_poll: Duration::ZERO,

@@ -1,7 +1,6 @@
 //! One node's account balances and locks.
 
-use std::collections::BTreeMap;
-
+use duress_collections::SortedMap;
 use duress_target_api::NodeId;
 use serde::{Deserialize, Serialize};
 
@@ -37,8 +36,8 @@ pub(crate) enum LockDecision {
 /// The accounts.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Accounts {
-    balances: BTreeMap<u64, i64>,
-    locked: BTreeMap<u64, Transaction>,
+    balances: SortedMap<u64, i64>,
+    locked: SortedMap<u64, Transaction>,
 }
 
 impl Accounts {

@@ -1,7 +1,6 @@
 //! Client requests and responses.
 
-use std::collections::BTreeMap;
-
+use duress_collections::SortedMap;
 use duress_core::history::{Function, Op, Value};
 use duress_target_api::client::{Answer, Disposition};
 use duress_target_api::{NodeId, Reply};
@@ -55,7 +54,7 @@ pub enum RequestKind {
 
 impl RequestKind {
     /// Groups the steps by participant. An account resides on node `account % nodes`. Returns `None` for a ping.
-    pub(crate) fn parts(self, nodes: u16) -> Option<BTreeMap<NodeId, Vec<Step>>> {
+    pub(crate) fn parts(self, nodes: u16) -> Option<SortedMap<NodeId, Vec<Step>>> {
         let steps = match self {
             RequestKind::Ping => return None,
             RequestKind::Read(accounts) => accounts.into_iter().map(|account| Step { account, add: 0 }).collect(),
@@ -63,7 +62,7 @@ impl RequestKind {
                 vec![Step { account: from, add: amount.saturating_neg() }, Step { account: to, add: amount }]
             }
         };
-        let mut parts: BTreeMap<NodeId, Vec<Step>> = BTreeMap::new();
+        let mut parts: SortedMap<NodeId, Vec<Step>> = SortedMap::new();
         for step in steps {
             parts.entry(NodeId((step.account % u64::from(nodes)) as u16)).or_default().push(step);
         }

@@ -14,9 +14,9 @@
 //! all the others, or for one that knows the outcome. This assumes that a silent node has crashed, so the two sides of
 //! a partition may decide differently.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use duress_collections::{SortedMap, SortedSet};
 use duress_target_api::{
     ClockReading, CompactingJournal, Effect, Effects, Input, Machine, NodeId, Observation, RequestId, Role, RoleName,
     Status,
@@ -57,18 +57,18 @@ struct PreparedTransaction {
     /// Whether the vote predates a restart, in which case the others may have terminated without this node.
     recovered: bool,
     /// The states reported by other participants.
-    peer_states: BTreeMap<NodeId, Known>,
+    peer_states: SortedMap<NodeId, Known>,
 }
 
 /// A transaction that this node coordinates, until it is decided.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct CoordinatedTransaction {
     id: RequestId,
-    participants: BTreeMap<NodeId, Vec<Step>>,
+    participants: SortedMap<NodeId, Vec<Step>>,
     /// The participants that voted yes, with their balances.
-    yes: BTreeMap<NodeId, Vec<(u64, i64)>>,
+    yes: SortedMap<NodeId, Vec<(u64, i64)>>,
     /// The participants that acknowledged the pre-commit, once that phase has started.
-    ready: Option<BTreeSet<NodeId>>,
+    ready: Option<SortedSet<NodeId>>,
     last_sent: Duration,
     until: Duration,
 }
@@ -76,7 +76,7 @@ struct CoordinatedTransaction {
 /// A decision that some participants have not acknowledged.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct PendingDecision {
-    missing: BTreeSet<NodeId>,
+    missing: SortedSet<NodeId>,
     last_sent: Duration,
 }
 
@@ -89,17 +89,17 @@ pub struct Commitment {
     incarnation: u32,
     number: u32,
     accounts: Accounts,
-    promises: BTreeMap<Transaction, PreparedTransaction>,
+    promises: SortedMap<Transaction, PreparedTransaction>,
     /// The outcomes of finished transactions, retained while duplicates may arrive.
-    outcomes: BTreeMap<Transaction, bool>,
+    outcomes: SortedMap<Transaction, bool>,
     /// For each coordinator, the watermark below which all transactions are settled.
-    settled: BTreeMap<NodeId, Transaction>,
+    settled: SortedMap<NodeId, Transaction>,
     /// `Prepare` messages waiting for locks, with their senders.
-    parked: BTreeMap<Transaction, (NodeId, Message)>,
-    votes: BTreeMap<Transaction, CoordinatedTransaction>,
-    committed: BTreeMap<Transaction, PendingDecision>,
+    parked: SortedMap<Transaction, (NodeId, Message)>,
+    votes: SortedMap<Transaction, CoordinatedTransaction>,
+    committed: SortedMap<Transaction, PendingDecision>,
     /// Transactions that were in pre-commit before a restart, with the participants that may not know the outcome.
-    deciding: BTreeMap<Transaction, PendingDecision>,
+    deciding: SortedMap<Transaction, PendingDecision>,
     reported_role: Option<Role>,
 }
 
@@ -119,13 +119,13 @@ impl Machine for Commitment {
             incarnation: 0,
             number: 0,
             accounts: Accounts::default(),
-            promises: BTreeMap::new(),
-            outcomes: BTreeMap::new(),
-            settled: BTreeMap::new(),
-            parked: BTreeMap::new(),
-            votes: BTreeMap::new(),
-            committed: BTreeMap::new(),
-            deciding: BTreeMap::new(),
+            promises: SortedMap::new(),
+            outcomes: SortedMap::new(),
+            settled: SortedMap::new(),
+            parked: SortedMap::new(),
+            votes: SortedMap::new(),
+            committed: SortedMap::new(),
+            deciding: SortedMap::new(),
             reported_role: None,
         }
     }
@@ -235,7 +235,7 @@ impl Commitment {
 
     fn promise(&mut self, transaction: Transaction, steps: Vec<Step>, participants: Vec<NodeId>, at: Duration) {
         self.accounts.lock(&steps, transaction);
-        let (ready, recovered, peer_states) = (false, false, BTreeMap::new());
+        let (ready, recovered, peer_states) = (false, false, SortedMap::new());
         self.promises.insert(
             transaction,
             PreparedTransaction { steps, since: at, last_sent: at, participants, ready, recovered, peer_states },
@@ -295,7 +295,7 @@ impl Commitment {
                 }
                 // A participant that does not acknowledge is presumed crashed, and will poll after it restarts.
                 (vote.ready, vote.last_sent, vote.until) =
-                    (Some(BTreeSet::new()), at, at + self.config.retry_after * 3);
+                    (Some(SortedSet::new()), at, at + self.config.retry_after * 3);
                 let participants: Vec<NodeId> = vote.participants.keys().copied().collect();
                 self.append_record(Record::Deciding(transaction, participants.clone()), effects);
                 participants.into_iter().for_each(|to| self.send(to, Message::Ready { transaction }, at, effects));
@@ -444,7 +444,7 @@ impl Commitment {
         let vote = CoordinatedTransaction {
             id,
             participants: participants.clone(),
-            yes: BTreeMap::new(),
+            yes: SortedMap::new(),
             ready: None,
             last_sent: at,
             until,

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use crate::accounts::{Step, Transaction};
 
 /// A message between nodes.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[expect(missing_docs, reason = "each variant's doc describes its fields")]
 pub enum Message {
     /// Requests a vote on `steps`. `parts` lists the participants. All outcomes before `settled` are known to their
@@ -33,7 +33,7 @@ pub enum Message {
 }
 
 /// A participant's state in a transaction.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Known {
     /// Voted yes.
     Promised,

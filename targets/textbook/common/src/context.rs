@@ -1,9 +1,10 @@
 //! The services that a protocol's handlers use, and the bookkeeping of their calls.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::fmt;
 use std::time::Duration;
 
+use duress_collections::SortedMap;
 use duress_core::history::Value;
 use duress_core::seed::{Decision, Seed};
 use duress_target_api::client::Disposition;
@@ -97,11 +98,11 @@ pub struct Context<M, R, C> {
     next_id: u32,
     rpc_timeout: Duration,
     request_timeout: Duration,
-    calls: BTreeMap<u32, Pending<M, C>>,
-    groups: BTreeMap<u32, Group<M, C>>,
-    pub(crate) alarms: BTreeMap<u32, C>,
+    calls: SortedMap<u32, Pending<M, C>>,
+    groups: SortedMap<u32, Group<M, C>>,
+    pub(crate) alarms: SortedMap<u32, C>,
     /// The unanswered client requests, with their remaining sweeps.
-    requests: BTreeMap<RequestId, u32>,
+    requests: SortedMap<RequestId, u32>,
     pub(crate) outputs: VecDeque<Output<M, R, C>>,
 }
 
@@ -115,10 +116,10 @@ impl<M: Clone, R, C> Context<M, R, C> {
             next_id: 0,
             rpc_timeout,
             request_timeout,
-            calls: BTreeMap::new(),
-            groups: BTreeMap::new(),
-            alarms: BTreeMap::new(),
-            requests: BTreeMap::new(),
+            calls: SortedMap::new(),
+            groups: SortedMap::new(),
+            alarms: SortedMap::new(),
+            requests: SortedMap::new(),
             outputs: VecDeque::new(),
         }
     }
@@ -294,7 +295,7 @@ impl<M: Clone, R, C> Context<M, R, C> {
     /// Retransmits calls, and ends the calls and requests that have timed out.
     pub(crate) fn sweep(&mut self) {
         let mut expired = Vec::new();
-        for (id, call) in &mut self.calls {
+        for (id, call) in self.calls.iter_mut() {
             call.sweeps += 1;
             if call.sweeps > call.max_sweeps {
                 expired.push(*id);
@@ -307,7 +308,7 @@ impl<M: Clone, R, C> Context<M, R, C> {
             self.end_call(id, None);
         }
         let mut expired = Vec::new();
-        for (request, remaining) in &mut self.requests {
+        for (request, remaining) in self.requests.iter_mut() {
             match remaining.checked_sub(1) {
                 Some(fewer) => *remaining = fewer,
                 None => expired.push(*request),

@@ -1,9 +1,10 @@
 //! The election state machine. Both algorithms share terms, votes, heartbeats and number generation. They differ in how
 //! a node becomes the next term's candidate after a leader timeout: see [`Election::start_election`].
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::time::Duration;
 
+use duress_collections::{SortedMap, SortedSet};
 use duress_target_api::{
     ClockReading, CompactingJournal, Effect, Effects, Input, Machine, NodeId, Observation, RequestId, Role, Status,
 };
@@ -42,7 +43,7 @@ pub enum ElectionAlgorithm {
 
 /// A message between nodes. `term` is the highest term known to the sender.
 #[expect(missing_docs, reason = "each variant's doc describes its fields")]
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Message {
     /// The bully algorithm's challenge to nodes with higher ids.
     Election { term: u64 },
@@ -86,12 +87,12 @@ enum ElectionState {
     /// Chosen by the algorithm, and collecting votes.
     CollectingVotes {
         since: Duration,
-        votes: BTreeSet<NodeId>,
+        votes: SortedSet<NodeId>,
     },
     Leading {
         next: u64,
         round: u64,
-        heard: BTreeMap<NodeId, u64>,
+        heard: SortedMap<NodeId, u64>,
     },
 }
 
@@ -290,13 +291,13 @@ impl Election {
         if !self.config.votes {
             return self.become_leader(effects);
         }
-        self.state = ElectionState::CollectingVotes { since: at, votes: BTreeSet::from([self.me]) };
+        self.state = ElectionState::CollectingVotes { since: at, votes: SortedSet::from([self.me]) };
         let term = self.term;
         self.peers().for_each(|to| self.send(to, Message::Vote { term }, effects));
     }
 
     fn become_leader(&mut self, effects: &mut Effects<Self>) {
-        self.state = ElectionState::Leading { next: 0, round: 1, heard: BTreeMap::new() };
+        self.state = ElectionState::Leading { next: 0, round: 1, heard: SortedMap::new() };
         let (me, bully) = (self.me, self.config.by == ElectionAlgorithm::Bully);
         // The bully algorithm presumes that all nodes with higher ids are dead.
         let recipients: Vec<NodeId> = self.peers().filter(|node| !bully || *node < me).collect();

@@ -1,8 +1,8 @@
 //! The failure detector's state machine.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
+use duress_collections::SortedMap;
 use duress_core::history::{Op, Value};
 use duress_target_api::{
     ClockReading, Effects, Input, Machine, NodeId, Observation, Reply, Role, RoleName, Status, client::Disposition,
@@ -29,7 +29,7 @@ pub struct Config {
 }
 
 /// A heartbeat.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Here;
 
 /// The periodic timer.
@@ -51,7 +51,7 @@ struct PeerState {
 pub struct Detector {
     config: Config,
     me: NodeId,
-    peers: BTreeMap<NodeId, PeerState>,
+    peers: SortedMap<NodeId, PeerState>,
     last_tick: Duration,
 }
 
@@ -64,7 +64,7 @@ impl Machine for Detector {
     type Response = Reply;
 
     fn new(config: &Config, me: NodeId) -> Self {
-        Detector { config: config.clone(), me, peers: BTreeMap::new(), last_tick: Duration::ZERO }
+        Detector { config: config.clone(), me, peers: SortedMap::new(), last_tick: Duration::ZERO }
     }
 
     fn step(&mut self, input: Input<Self>, now: ClockReading, effects: &mut Effects<Self>) {

@@ -1,5 +1,6 @@
 //! Consistent hashing with virtual nodes (D. Karger et al., "Consistent Hashing and Random Trees", 1997).
 
+use duress_collections::SharedSort;
 use duress_core::seed::Seed;
 use duress_target_api::NodeId;
 
@@ -15,7 +16,7 @@ impl Ring {
         let of_node =
             |node: u16| (0..tokens_per_node).map(move |n| (seed.decide(&[node.into(), n]).bits(), NodeId(node)));
         let mut tokens: Vec<_> = (0..nodes).flat_map(of_node).collect();
-        tokens.sort_unstable();
+        tokens.shared_sort();
         Ring { seed, tokens }
     }
 

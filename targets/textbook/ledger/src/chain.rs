@@ -1,8 +1,8 @@
 //! The block tree, the current chain and the pending payments of a node, for any rule that chooses the chain.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use duress_collections::SortedMap;
 use duress_core::history::Value;
 use duress_core::seed::Seed;
 use duress_target_api::{NodeId, RequestId};
@@ -53,16 +53,16 @@ pub enum Record {
 pub(crate) struct Ledger {
     nodes: u16,
     /// Invariant: the parent of each block is here too, and is one lower.
-    blocks: BTreeMap<u64, Arc<Block>>,
+    blocks: SortedMap<u64, Arc<Block>>,
     /// The blocks whose parents are missing, by parent and ID.
-    orphans: BTreeMap<(u64, u64), Arc<Block>>,
+    orphans: SortedMap<(u64, u64), Arc<Block>>,
     /// The current chain, by height. It starts with the genesis block.
     pub(crate) chain: Vec<Arc<Block>>,
     /// The payee of each coin that the chain spends, and the height of the payment.
-    spent: BTreeMap<u64, (i64, u64)>,
+    spent: SortedMap<u64, (i64, u64)>,
     digest: u64,
     /// The first payment that was seen of each coin that the chain does not spend.
-    pub(crate) pending: BTreeMap<u64, i64>,
+    pub(crate) pending: SortedMap<u64, i64>,
     /// The clients that wait for a coin's payment to be confirmed.
     waiting: Vec<(RequestId, u64)>,
 }
@@ -73,11 +73,11 @@ impl Ledger {
         Ledger {
             nodes,
             blocks: [(0, genesis.clone())].into(),
-            orphans: BTreeMap::new(),
+            orphans: SortedMap::new(),
             chain: vec![genesis],
-            spent: BTreeMap::new(),
+            spent: SortedMap::new(),
             digest: 0,
-            pending: BTreeMap::new(),
+            pending: SortedMap::new(),
             waiting: Vec::new(),
         }
     }
@@ -140,8 +140,9 @@ impl Ledger {
             match self.blocks.get(&block.parent) {
                 None if self.orphans.len() < MAX_ORPHANS => _ = self.orphans.insert((block.parent, block.id), block),
                 Some(parent) if parent.height + 1 == block.height && !self.blocks.contains_key(&block.id) => {
-                    let children = self.orphans.extract_if((block.id, 0)..=(block.id, u64::MAX), |_, _| true);
-                    stack.extend(children.map(|(_, child)| child));
+                    let children = self.orphans.range((block.id, 0)..=(block.id, u64::MAX));
+                    stack.extend(children.map(|(_, child)| child.clone()));
+                    self.orphans.retain(|(parent, _), _| *parent != block.id);
                     self.insert(block.clone());
                     connected.push(block);
                 }

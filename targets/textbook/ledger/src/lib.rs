@@ -15,3 +15,4 @@ mod work;
 pub use escrow::Escrow;
 pub use stake::ProofOfStake;
 pub use work::ProofOfWork;
+pub use work::odds::attack_succeeds;

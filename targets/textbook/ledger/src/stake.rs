@@ -7,10 +7,10 @@
 //! Slashing is modelled by its effect: validators obey the rules. Without it they have nothing at stake, and support
 //! every fork (V. Buterin and V. Griffith, "Casper the Friendly Finality Gadget", 2017, section 1).
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use duress_collections::{SortedMap, SortedSet};
 use duress_core::plugin::{Opt, OptionError, Opts, Rule, Target, TargetFacts};
 use duress_core::seed::Seed;
 use duress_target_api::{NodeId, Observation, RequestId};
@@ -73,10 +73,10 @@ pub struct ProofOfStake {
     config: Arc<Config>,
     /// Its chain ends with the latest final block.
     ledger: Ledger,
-    notarized: BTreeSet<u64>,
+    notarized: SortedSet<u64>,
     /// The highest notarized blocks without a notarized child, highest first. Never empty.
     tips: Vec<Arc<Block>>,
-    votes: BTreeMap<u64, BTreeSet<NodeId>>,
+    votes: SortedMap<u64, SortedSet<NodeId>>,
     last_vote: u64,
     last_proposal: u64,
     /// The length of the prefix of the chain that is in the history.
@@ -157,7 +157,7 @@ impl System for ProofOfStake {
             ledger,
             notarized,
             tips,
-            votes: BTreeMap::new(),
+            votes: SortedMap::new(),
             last_vote: 0,
             last_proposal: 0,
             reported: 1,

@@ -2,10 +2,10 @@
 //!
 //! Only the files are durable. After a restart, a job continues when its client retransmits it.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use duress_collections::SortedMap;
 use duress_target_api::NodeId;
 use duress_textbook_common::{Caller, Measurement};
 
@@ -22,7 +22,7 @@ pub(crate) struct Master {
     jobs: Vec<Progress>,
     workers: Vec<WorkerState>,
     /// The output files, by job and partition.
-    files: BTreeMap<(u64, u16), Lines>,
+    files: SortedMap<(u64, u16), Lines>,
 }
 
 struct Progress {
@@ -45,7 +45,7 @@ struct WorkerState {
 impl Master {
     pub(crate) fn new(config: Arc<Config>) -> Master {
         let workers = vec![WorkerState::default(); config.workers.into()];
-        Master { config, jobs: Vec::new(), workers, files: BTreeMap::new() }
+        Master { config, jobs: Vec::new(), workers, files: SortedMap::new() }
     }
 
     pub(crate) fn append(&mut self, Output { job, partition, lines }: Output) {

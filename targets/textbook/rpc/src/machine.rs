@@ -1,7 +1,8 @@
 //! A server that executes each call on arrival and responds once its effect is durable.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
+use duress_collections::SortedMap;
 use duress_core::history::{Function, Op, Value};
 use duress_target_api::client::Disposition;
 use duress_target_api::{
@@ -52,10 +53,10 @@ pub struct RpcServer {
     config: Config,
     me: NodeId,
     journal: Journal<Self>,
-    counters: BTreeMap<Value, i64>,
-    queues: BTreeMap<Value, VecDeque<Value>>,
+    counters: SortedMap<Value, i64>,
+    queues: SortedMap<Value, VecDeque<Value>>,
     /// The last sequence number and response for each client.
-    last_replies: BTreeMap<u64, (u64, Reply)>,
+    last_replies: SortedMap<u64, (u64, Reply)>,
 }
 
 impl Machine for RpcServer {
@@ -71,9 +72,9 @@ impl Machine for RpcServer {
             config: config.clone(),
             me,
             journal: Journal::default(),
-            counters: BTreeMap::new(),
-            queues: BTreeMap::new(),
-            last_replies: BTreeMap::new(),
+            counters: SortedMap::new(),
+            queues: SortedMap::new(),
+            last_replies: SortedMap::new(),
         }
     }
 

@@ -7,4 +7,5 @@ mod erasure;
 mod gfs;
 
 pub use erasure::ErasureStore;
+pub use erasure::code::Code;
 pub use gfs::Gfs;

@@ -1,8 +1,8 @@
 //! The sender, the routers and the destination.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use duress_collections::{SortedMap, SortedSet};
 use duress_core::history::Value;
 use duress_core::plugin::{Opts, Target};
 use duress_core::seed::Seed;
@@ -24,13 +24,13 @@ type PacketId = (u64, u8);
 pub struct FileTransfer {
     config: Arc<Config>,
     /// The packets that this node retransmits until they are acknowledged.
-    unacknowledged: BTreeMap<PacketId, Blob>,
+    unacknowledged: SortedMap<PacketId, Blob>,
     /// On the sender, the files in transfer.
-    requests: BTreeMap<u64, RequestId>,
+    requests: SortedMap<u64, RequestId>,
     /// On a router that acknowledges, the packets that it has accepted.
-    accepted: BTreeSet<PacketId>,
+    accepted: SortedSet<PacketId>,
     /// On the destination, the packets on disk.
-    stored: BTreeMap<PacketId, Blob>,
+    stored: SortedMap<PacketId, Blob>,
 }
 
 #[derive(Clone, Debug, Hash, Serialize, Deserialize)]
@@ -113,10 +113,10 @@ impl System for FileTransfer {
     fn new(config: Arc<Config>, _me: NodeId) -> Self {
         FileTransfer {
             config,
-            unacknowledged: BTreeMap::new(),
-            requests: BTreeMap::new(),
-            accepted: BTreeSet::new(),
-            stored: BTreeMap::new(),
+            unacknowledged: SortedMap::new(),
+            requests: SortedMap::new(),
+            accepted: SortedSet::new(),
+            stored: SortedMap::new(),
         }
     }
 

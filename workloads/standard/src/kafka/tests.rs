@@ -1,6 +1,6 @@
 //! The kafka generator against an in-memory broker.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use duress_core::plugin::Value::Integer;
 

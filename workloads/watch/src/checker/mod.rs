@@ -9,6 +9,7 @@ mod loss;
 mod order;
 
 use duress_checker_api::{Checker, Class, Deadline, Report, Run, Settings, check_workload, operation, text};
+use duress_collections::SharedSort;
 use duress_core::history::Phase;
 
 use self::feed::{Feed, NEVER};
@@ -80,7 +81,7 @@ fn report(feeds: &[Feed<'_>], findings: &Findings) -> Report {
             let counts = counts.collect::<Vec<_>>().join(", ");
             let mut report = Report::invalid(NAME, format!("{counts}; {delivered} delivered to {subscribers}."));
             report.core.clone_from(&first.operations);
-            report.core.sort_unstable();
+            report.core.shared_sort();
             report.core.dedup();
             report
         }

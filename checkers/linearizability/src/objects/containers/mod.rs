@@ -2,9 +2,10 @@
 
 pub(crate) mod packed;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use duress_checker_api::values::ValueInterner;
+use duress_collections::SortedMap;
 use duress_core::history::{Function, KnownEffect, Operation, Value};
 
 use super::unsupported;
@@ -107,7 +108,7 @@ impl Object for Containers {
     /// seen. Other initial elements could only add constraints. Returns `None` for deques and for repeated insertions
     /// or removals.
     fn candidate_prefixes(&self, entries: &Entries<Container>) -> Option<Vec<Vec<ContainerOp>>> {
-        let mut inserted: BTreeMap<i64, u64> = BTreeMap::new();
+        let mut inserted: SortedMap<i64, u64> = SortedMap::new();
         for entry in entries {
             match entry.op {
                 ContainerOp::Insert(item) if inserted.insert(item, entry.invoked).is_some() => return None,
@@ -118,7 +119,7 @@ impl Object for Containers {
         if self.0 == Discipline::Deque {
             return None;
         }
-        let mut taken: BTreeMap<i64, u64> = BTreeMap::new();
+        let mut taken: SortedMap<i64, u64> = SortedMap::new();
         for entry in entries {
             let Some((end, ContainerRet::Taken(Some(item)))) = &entry.returned else { continue };
             // An element seen after its removal must be a duplicate.

@@ -48,7 +48,7 @@ fn renaming_values_changes_nothing() {
         for seed in seeds() {
             let history = tiny::history(model, Seed(seed));
             let mut other = history.clone();
-            let rename = |n: i64| if ordered { n * 3 + 7 } else { 1_000_003 - n * 17 };
+            let rename = |n: i64| if ordered { n * 3 + 7 } else { 5_003 - n * 17 };
             for operation in &mut other.operations {
                 operation.op.value = renamed(&operation.op.value, &rename);
                 operation.result = operation.result.as_ref().map(|result| renamed(result, &rename));

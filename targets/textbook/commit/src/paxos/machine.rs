@@ -10,9 +10,9 @@
 //!
 //! Acceptors and participants retain every transaction. The paper does not specify garbage collection either.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use duress_collections::{SortedMap, SortedSet};
 use duress_target_api::{
     ClockReading, Effect, Effects, Input, Journal, Machine, NodeId, Observation, RequestId, Role, RoleName, Status,
 };
@@ -46,16 +46,15 @@ impl Config {
 pub type ParticipantVote = Option<Vec<(u64, i64)>>;
 
 /// A message between nodes.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[expect(missing_docs, reason = "the undocumented fields have self-explanatory names")]
 pub struct Message {
-    /// The transaction.
     pub transaction: Transaction,
-    /// The payload.
     pub say: Payload,
 }
 
 /// The payload of a message.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[expect(missing_docs, reason = "each variant's doc describes its fields")]
 pub enum Payload {
     /// Requests a vote on `steps`. `parts` lists the participants.
@@ -63,13 +62,13 @@ pub enum Payload {
     /// A final no vote, because another transaction holds a lock.
     No,
     /// Phase 2a: proposes the votes in `words`. `parts` is the number of participants.
-    Accept { ballot: u64, words: BTreeMap<NodeId, ParticipantVote>, parts: usize },
+    Accept { ballot: u64, words: SortedMap<NodeId, ParticipantVote>, parts: usize },
     /// Phase 2b: the acceptor has accepted a vote from every participant.
-    Accepted { ballot: u64, words: BTreeMap<NodeId, ParticipantVote> },
+    Accepted { ballot: u64, words: SortedMap<NodeId, ParticipantVote> },
     /// Phase 1a: requests a promise for `ballot`.
     Ask { ballot: u64 },
     /// Phase 1b: a promise, with each accepted vote and its ballot.
-    Promise { ballot: u64, words: BTreeMap<NodeId, (u64, ParticipantVote)> },
+    Promise { ballot: u64, words: SortedMap<NodeId, (u64, ParticipantVote)> },
     /// A rejection: the acceptor has promised the higher `ballot`.
     Behind { ballot: u64 },
     /// The decision.
@@ -80,7 +79,7 @@ pub enum Payload {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Kept {
     ballot: u64,
-    words: BTreeMap<NodeId, (u64, ParticipantVote)>,
+    words: SortedMap<NodeId, (u64, ParticipantVote)>,
 }
 
 /// A log record.
@@ -113,8 +112,8 @@ struct Promise {
 struct Ballot {
     number: u64,
     parts: Vec<NodeId>,
-    promises: BTreeMap<NodeId, BTreeMap<NodeId, (u64, ParticipantVote)>>,
-    accepted: BTreeSet<NodeId>,
+    promises: SortedMap<NodeId, SortedMap<NodeId, (u64, ParticipantVote)>>,
+    accepted: SortedSet<NodeId>,
     /// The deadline for starting a higher ballot.
     until: Duration,
 }
@@ -123,7 +122,7 @@ struct Ballot {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct PendingRequest {
     id: RequestId,
-    parts: BTreeMap<NodeId, Vec<Step>>,
+    parts: SortedMap<NodeId, Vec<Step>>,
     last_sent: Duration,
 }
 
@@ -136,13 +135,13 @@ pub struct PaxosCommit {
     incarnation: u32,
     number: u32,
     accounts: Accounts,
-    promises: BTreeMap<Transaction, Promise>,
-    outcomes: BTreeMap<Transaction, bool>,
+    promises: SortedMap<Transaction, Promise>,
+    outcomes: SortedMap<Transaction, bool>,
     /// Transactions waiting for locks, as (sender, steps, participants).
-    parked: BTreeMap<Transaction, (NodeId, Vec<Step>, Vec<NodeId>)>,
-    clients: BTreeMap<Transaction, PendingRequest>,
-    ballots: BTreeMap<Transaction, Ballot>,
-    acceptor_state: BTreeMap<Transaction, Kept>,
+    parked: SortedMap<Transaction, (NodeId, Vec<Step>, Vec<NodeId>)>,
+    clients: SortedMap<Transaction, PendingRequest>,
+    ballots: SortedMap<Transaction, Ballot>,
+    acceptor_state: SortedMap<Transaction, Kept>,
     reported_role: Option<Role>,
 }
 
@@ -162,12 +161,12 @@ impl Machine for PaxosCommit {
             incarnation: 0,
             number: 0,
             accounts: Accounts::default(),
-            promises: BTreeMap::new(),
-            outcomes: BTreeMap::new(),
-            parked: BTreeMap::new(),
-            clients: BTreeMap::new(),
-            ballots: BTreeMap::new(),
-            acceptor_state: BTreeMap::new(),
+            promises: SortedMap::new(),
+            outcomes: SortedMap::new(),
+            parked: SortedMap::new(),
+            clients: SortedMap::new(),
+            ballots: SortedMap::new(),
+            acceptor_state: SortedMap::new(),
             reported_role: None,
         }
     }
@@ -265,13 +264,13 @@ impl PaxosCommit {
     fn coordinate(
         &mut self,
         id: RequestId,
-        parts: BTreeMap<NodeId, Vec<Step>>,
+        parts: SortedMap<NodeId, Vec<Step>>,
         at: Duration,
         effects: &mut Effects<Self>,
     ) {
         self.number += 1;
         let transaction = Transaction { by: self.me, life: self.incarnation, number: self.number };
-        let (promises, accepted) = (BTreeMap::new(), BTreeSet::new());
+        let (promises, accepted) = (SortedMap::new(), SortedSet::new());
         let until = at + self.config.wait;
         let first = Ballot { number: 0, parts: parts.keys().copied().collect(), promises, accepted, until };
         self.ballots.insert(transaction, first);
@@ -354,7 +353,7 @@ impl PaxosCommit {
             self.promises.insert(transaction, promise);
             self.journal.append(Record::Promised(transaction, steps.clone(), parts.clone()), effects);
         }
-        let votes = BTreeMap::from([(self.me, Some(self.accounts.held(&steps)))]);
+        let votes = SortedMap::from([(self.me, Some(self.accounts.held(&steps)))]);
         let payload = Payload::Accept { ballot: 0, words: votes, parts: parts.len() };
         self.send_to_acceptors(acceptors, transaction, &payload, effects);
     }
@@ -377,7 +376,8 @@ impl PaxosCommit {
         let answer = if let Payload::Accept { words: votes, parts, .. } = payload {
             acceptor_state.words.extend(votes.into_iter().map(|(node, vote)| (node, (ballot, vote))));
             let now = acceptor_state.words.iter().filter(|(_, (accepted_ballot, _))| *accepted_ballot == ballot);
-            let votes: BTreeMap<NodeId, ParticipantVote> = now.map(|(node, (_, vote))| (*node, vote.clone())).collect();
+            let votes: SortedMap<NodeId, ParticipantVote> =
+                now.map(|(node, (_, vote))| (*node, vote.clone())).collect();
             (votes.len() == parts).then_some(Payload::Accepted { ballot, words: votes })
         } else {
             Some(Payload::Promise { ballot, words: acceptor_state.words.clone() })
@@ -407,7 +407,7 @@ impl PaxosCommit {
         let nodes = u64::from(self.config.nodes);
         let number = (above / nodes + 1) * nodes + u64::from(self.me.0);
         let until = at + self.config.retry_after * u32::from(self.me.0 + 1);
-        let (promises, accepted) = (BTreeMap::new(), BTreeSet::new());
+        let (promises, accepted) = (SortedMap::new(), SortedSet::new());
         self.ballots.insert(transaction, Ballot { number, parts, promises, accepted, until });
         self.send_to_acceptors(self.config.acceptors.into(), transaction, &Payload::Ask { ballot: number }, effects);
     }
@@ -418,7 +418,7 @@ impl PaxosCommit {
         from: NodeId,
         transaction: Transaction,
         ballot: u64,
-        votes: BTreeMap<NodeId, (u64, ParticipantVote)>,
+        votes: SortedMap<NodeId, (u64, ParticipantVote)>,
         effects: &mut Effects<Self>,
     ) {
         let majority = self.config.majority();
@@ -429,7 +429,7 @@ impl PaxosCommit {
             return;
         }
         let last = |node: &NodeId| own.promises.values().filter_map(|votes| votes.get(node)).max();
-        let votes: BTreeMap<NodeId, ParticipantVote> =
+        let votes: SortedMap<NodeId, ParticipantVote> =
             own.parts.iter().map(|node| (*node, last(node).and_then(|(_, vote)| vote.clone()))).collect();
         let payload = Payload::Accept { ballot, parts: votes.len(), words: votes };
         self.send_to_acceptors(self.config.acceptors.into(), transaction, &payload, effects);

@@ -13,10 +13,10 @@
 //! Votes are durable before they are sent, so a restarted node repeats the same votes. A stalled node retransmits, and
 //! its peers respond with the votes that it missed.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use duress_collections::SortedMap;
 use duress_core::seed::Seed;
 use duress_target_api::{
     ClockReading, Effect, Effects, Input, Journal, Machine, NodeId, Observation, RequestId, Role, RoleName, Status,
@@ -45,7 +45,7 @@ pub struct Config {
 const UNTHROTTLED_ROUNDS: u32 = 16;
 
 /// The payload of a message.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Payload {
     /// The sender's preference.
     Report(bool),
@@ -56,7 +56,7 @@ pub enum Payload {
 }
 
 /// A message between nodes, also used as the log record.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Message {
     /// The consensus instance.
     pub thing: InstanceId,
@@ -75,8 +75,8 @@ pub struct Tick;
 /// The votes received in one round.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 struct RoundVotes {
-    reports: BTreeMap<NodeId, bool>,
-    proposals: BTreeMap<NodeId, Option<bool>>,
+    reports: SortedMap<NodeId, bool>,
+    proposals: SortedMap<NodeId, Option<bool>>,
 }
 
 /// The state of an undecided instance.
@@ -95,8 +95,8 @@ pub struct BenOr {
     me: NodeId,
     journal: Journal<Self>,
     waiting: DecisionWaiters,
-    open: BTreeMap<InstanceId, UndecidedInstance>,
-    decided: BTreeMap<InstanceId, bool>,
+    open: SortedMap<InstanceId, UndecidedInstance>,
+    decided: SortedMap<InstanceId, bool>,
 }
 
 impl Machine for BenOr {
@@ -113,8 +113,8 @@ impl Machine for BenOr {
             me,
             journal: Journal::default(),
             waiting: DecisionWaiters::default(),
-            open: BTreeMap::new(),
-            decided: BTreeMap::new(),
+            open: SortedMap::new(),
+            decided: SortedMap::new(),
         }
     }
 
@@ -173,7 +173,7 @@ impl BenOr {
     }
 
     /// Logs and broadcasts a message.
-    fn say(&mut self, message: Message, at: Duration, effects: &mut Effects<Self>) {
+    fn broadcast(&mut self, message: Message, at: Duration, effects: &mut Effects<Self>) {
         self.record_vote(self.me, &message);
         if let Some(open) = self.open.get_mut(&message.thing) {
             open.last_sent = at;
@@ -210,7 +210,7 @@ impl BenOr {
     fn start_instance(&mut self, instance: &InstanceId, value: bool, at: Duration, effects: &mut Effects<Self>) {
         let begun = self.open.get(instance).is_some_and(|open| open.rounds[0].reports.contains_key(&self.me));
         if !begun {
-            self.say(
+            self.broadcast(
                 Message { thing: instance.clone(), round: 0, say: Payload::Report(value), asks: true },
                 at,
                 effects,
@@ -268,7 +268,7 @@ impl BenOr {
             if decided {
                 effects.observe(decided_in(say.round));
             }
-            self.say(say, at, effects);
+            self.broadcast(say, at, effects);
             if decided {
                 return self.notify_clients(instance, effects);
             }

@@ -16,9 +16,9 @@
 //! ignores instances that began before its restart. A commander logs each instance before issuing its order, and the
 //! first round starts once that record is durable, so disk latency does not shorten a round.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use duress_collections::{SortedMap, SortedSet};
 use duress_target_api::{
     ClockReading, Effects, Input, Journal, Machine, NodeId, Observation, RequestId, Role, RoleName, Status,
 };
@@ -45,7 +45,7 @@ pub struct Config {
 }
 
 /// A message between nodes.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Message {
     /// Forwards a client's proposal to the commander.
     Ask {
@@ -76,9 +76,9 @@ pub struct Tick;
 struct ReceivedOrders {
     given: Duration,
     /// The orders by relay path.
-    orders: BTreeMap<Vec<NodeId>, Option<i64>>,
+    orders: SortedMap<Vec<NodeId>, Option<i64>>,
     /// The signed orders already relayed.
-    relayed: BTreeSet<i64>,
+    relayed: SortedSet<i64>,
 }
 
 /// A node.
@@ -90,14 +90,14 @@ pub struct Generals {
     /// The node's start time on its wall clock.
     started: Duration,
     /// The instances that this node commanded in earlier incarnations.
-    previously_commanded: BTreeSet<InstanceId>,
+    previously_commanded: SortedSet<InstanceId>,
     /// Orders to issue once durable, as (journal position, value).
-    pending_orders: BTreeMap<InstanceId, (u64, i64)>,
+    pending_orders: SortedMap<InstanceId, (u64, i64)>,
     waiting: DecisionWaiters,
     /// Clients' proposals that the commander may not have heard of.
-    proposals: BTreeMap<InstanceId, i64>,
-    received: BTreeMap<InstanceId, ReceivedOrders>,
-    decided: BTreeMap<InstanceId, Option<i64>>,
+    proposals: SortedMap<InstanceId, i64>,
+    received: SortedMap<InstanceId, ReceivedOrders>,
+    decided: SortedMap<InstanceId, Option<i64>>,
 }
 
 impl Machine for Generals {
@@ -114,12 +114,12 @@ impl Machine for Generals {
             me,
             journal: Journal::default(),
             started: Duration::ZERO,
-            previously_commanded: BTreeSet::new(),
-            pending_orders: BTreeMap::new(),
+            previously_commanded: SortedSet::new(),
+            pending_orders: SortedMap::new(),
             waiting: DecisionWaiters::default(),
-            proposals: BTreeMap::new(),
-            received: BTreeMap::new(),
-            decided: BTreeMap::new(),
+            proposals: SortedMap::new(),
+            received: SortedMap::new(),
+            decided: SortedMap::new(),
         }
     }
 
@@ -211,8 +211,8 @@ impl Generals {
         for (instance, (_, value)) in ready {
             let received = ReceivedOrders {
                 given: now.wall,
-                orders: BTreeMap::from([(vec![self.me], Some(value))]),
-                relayed: BTreeSet::new(),
+                orders: SortedMap::from([(vec![self.me], Some(value))]),
+                relayed: SortedSet::new(),
             };
             self.received.insert(instance.clone(), received);
             self.relay(&instance, now.wall, Some(value), vec![self.me], effects);
@@ -244,7 +244,7 @@ impl Generals {
         effects: &mut Effects<Self>,
     ) {
         let Config { rounds, round, signed, .. } = self.config;
-        let path_nodes: BTreeSet<NodeId> = path.iter().copied().collect();
+        let path_nodes: SortedSet<NodeId> = path.iter().copied().collect();
         let valid_path = path.first() == Some(&self.commander(&instance))
             && path_nodes.len() == path.len()
             && !path_nodes.contains(&self.me);
@@ -257,7 +257,7 @@ impl Generals {
         {
             return;
         }
-        let new = || ReceivedOrders { given, orders: BTreeMap::new(), relayed: BTreeSet::new() };
+        let new = || ReceivedOrders { given, orders: SortedMap::new(), relayed: SortedSet::new() };
         let received = self.received.entry(instance.clone()).or_insert_with(new);
         if received.orders.contains_key(&path) {
             return;
@@ -276,12 +276,12 @@ impl Generals {
     }
 
     /// The recursive majority of the orders received through `path` and its extensions.
-    fn majority(&self, orders: &BTreeMap<Vec<NodeId>, Option<i64>>, path: &mut Vec<NodeId>) -> Option<i64> {
+    fn majority(&self, orders: &SortedMap<Vec<NodeId>, Option<i64>>, path: &mut Vec<NodeId>) -> Option<i64> {
         let direct = orders.get(path).copied().flatten();
         if path.len() >= self.config.rounds.into() {
             return direct;
         }
-        let mut votes: BTreeMap<Option<i64>, usize> = BTreeMap::from([(direct, 1)]);
+        let mut votes: SortedMap<Option<i64>, usize> = SortedMap::from([(direct, 1)]);
         let others: Vec<NodeId> =
             (0..self.config.nodes).map(NodeId).filter(|node| *node != self.me && !path.contains(node)).collect();
         let all = others.len() + 1;
@@ -309,7 +309,7 @@ impl Generals {
             let order = match () {
                 _ if commander == self.me => orders.values().flatten().next().copied(),
                 _ if self.config.signed => {
-                    let all: BTreeSet<i64> = orders.values().flatten().copied().collect();
+                    let all: SortedSet<i64> = orders.values().flatten().copied().collect();
                     all.first().copied().filter(|_| all.len() == 1)
                 }
                 _ => self.majority(&orders, &mut vec![commander]),

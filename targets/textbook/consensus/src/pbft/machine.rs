@@ -19,9 +19,9 @@
 //! - Clients trust a single node, and traitors refuse their requests. In the paper, clients wait for f + 1 matching
 //!   replies.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use duress_collections::{SharedSort, SortedMap, SortedSet};
 use duress_core::seed::Seed;
 use duress_target_api::{
     ClockReading, Effect, Effects, Input, Journal, Machine, NodeId, Observation, RequestId, Role, RoleName, Status,
@@ -65,13 +65,12 @@ pub type Order = Option<i64>;
 pub type Prepared = Option<(u32, Order)>;
 
 /// A message between nodes.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[expect(missing_docs, reason = "the undocumented fields have self-explanatory names")]
 pub struct Message {
     /// The consensus instance.
     pub thing: InstanceId,
-    /// The view.
     pub view: u32,
-    /// The payload.
     pub say: Payload,
 }
 
@@ -123,9 +122,9 @@ struct InstanceState {
     /// The first client proposal received.
     proposal: Order,
     /// The senders of each distinct vote.
-    votes: BTreeMap<(u32, Payload), BTreeSet<NodeId>>,
+    votes: SortedMap<(u32, Payload), SortedSet<NodeId>>,
     /// Each node's latest view change: its view and prepared value.
-    changes: BTreeMap<NodeId, (u32, Prepared)>,
+    changes: SortedMap<NodeId, (u32, Prepared)>,
     /// The view changes that justify this node's own pre-prepare.
     proof: Vec<(NodeId, Prepared)>,
     /// The start of the view timeout. Reset until a quorum has entered the view.
@@ -180,7 +179,7 @@ pub struct Pbft {
     me: NodeId,
     journal: Journal<Self>,
     waiting: DecisionWaiters,
-    instances: BTreeMap<InstanceId, InstanceState>,
+    instances: SortedMap<InstanceId, InstanceState>,
 }
 
 impl Machine for Pbft {
@@ -197,7 +196,7 @@ impl Machine for Pbft {
             me,
             journal: Journal::default(),
             waiting: DecisionWaiters::default(),
-            instances: BTreeMap::new(),
+            instances: SortedMap::new(),
         }
     }
 
@@ -339,7 +338,7 @@ impl Pbft {
         if let Payload::Propose(order, proof) = &payload {
             let stand = state.stand;
             let first = view > stand.view || view == stand.view && stand.told.is_none();
-            let senders: BTreeSet<NodeId> = proof.iter().map(|(node, _)| *node).collect();
+            let senders: SortedSet<NodeId> = proof.iter().map(|(node, _)| *node).collect();
             let justified = view == 0
                 || senders.len() >= quorum
                     && required_value(proof).is_none_or(|required_value| required_value == *order);
@@ -467,7 +466,7 @@ impl Pbft {
         let Some(state) = self.instances.get_mut(&instance) else { return };
         // Prefer view changes without a prepared value, which leave the traitor free to choose.
         let mut proof = state.view_changes(view);
-        proof.sort_by_key(|(_, prepared)| *prepared);
+        proof.shared_sort_by_key(|(_, prepared)| *prepared);
         proof.truncate(quorum);
         let ready = !primary || view == 0 || proof.len() == quorum;
         if view < state.stand.view || state.stand.told.is_some() || state.proposal.is_none() || !ready {

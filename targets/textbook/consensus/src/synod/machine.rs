@@ -13,9 +13,9 @@
 //! Messages are not retransmitted. After `retry_after` a proposer starts a new ballot, which is always safe. Decisions
 //! are retained forever.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use duress_collections::{SortedMap, SortedSet};
 use duress_target_api::{
     ClockReading, Effect, Effects, Input, Journal, Machine, NodeId, Observation, RequestId, Role, RoleName, Status,
 };
@@ -69,18 +69,17 @@ impl Config {
 pub type Accepted = Option<(u64, i64)>;
 
 /// A message between nodes.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[expect(missing_docs, reason = "the undocumented fields have self-explanatory names")]
 pub struct Message {
     /// The consensus instance.
     pub thing: InstanceId,
-    /// The ballot.
     pub ballot: u64,
-    /// The payload.
     pub say: Payload,
 }
 
 /// The payload of a message.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Payload {
     /// Phase 1a: requests a promise.
     Prepare,
@@ -118,7 +117,7 @@ struct Ballot {
     /// The client's proposal.
     value: i64,
     number: u64,
-    promises: BTreeMap<NodeId, Accepted>,
+    promises: SortedMap<NodeId, Accepted>,
     /// Whether phase 2 has started.
     proposed: bool,
     /// The deadline for starting a new ballot.
@@ -135,12 +134,12 @@ pub struct Synod {
     /// The proposer's incarnation number.
     incarnation: u64,
     /// The proposer's current ballot for each instance.
-    ballots: BTreeMap<InstanceId, Ballot>,
+    ballots: SortedMap<InstanceId, Ballot>,
     /// The acceptor's promised ballot and accepted value for each instance.
-    acceptor_state: BTreeMap<InstanceId, (u64, Accepted)>,
+    acceptor_state: SortedMap<InstanceId, (u64, Accepted)>,
     /// The learner's highest known ballot for each instance, and the acceptors that accepted in it.
-    acceptances: BTreeMap<InstanceId, (u64, BTreeSet<NodeId>)>,
-    decided: BTreeMap<InstanceId, i64>,
+    acceptances: SortedMap<InstanceId, (u64, SortedSet<NodeId>)>,
+    decided: SortedMap<InstanceId, i64>,
 }
 
 impl Machine for Synod {
@@ -158,10 +157,10 @@ impl Machine for Synod {
             journal: Journal::default(),
             waiting: DecisionWaiters::default(),
             incarnation: 0,
-            ballots: BTreeMap::new(),
-            acceptor_state: BTreeMap::new(),
-            acceptances: BTreeMap::new(),
-            decided: BTreeMap::new(),
+            ballots: SortedMap::new(),
+            acceptor_state: SortedMap::new(),
+            acceptances: SortedMap::new(),
+            decided: SortedMap::new(),
         }
     }
 
@@ -252,7 +251,7 @@ impl Synod {
             self.journal.when_durable(Effect::Send { to, message }, effects);
         }
         let retry_at = at + self.config.retry_after;
-        self.ballots.insert(instance, Ballot { value, number, promises: BTreeMap::new(), proposed: false, retry_at });
+        self.ballots.insert(instance, Ballot { value, number, promises: SortedMap::new(), proposed: false, retry_at });
     }
 
     fn receive(
@@ -284,7 +283,7 @@ impl Synod {
             Payload::Accepted(value) => {
                 let (highest, acceptors) = self.acceptances.entry(instance.clone()).or_default();
                 if ballot > *highest {
-                    (*highest, *acceptors) = (ballot, BTreeSet::new());
+                    (*highest, *acceptors) = (ballot, SortedSet::new());
                 }
                 if ballot == *highest {
                     acceptors.insert(from);

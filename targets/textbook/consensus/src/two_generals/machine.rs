@@ -8,9 +8,9 @@
 //!
 //! Sending several copies of each message makes disagreement less likely, but never impossible.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
+use duress_collections::SortedMap;
 use duress_target_api::{
     ClockReading, Effects, Input, Machine, NodeId, Observation, RequestId, Role, RoleName, Status,
 };
@@ -27,11 +27,11 @@ pub struct Config {
     /// The number of copies of each message.
     pub copies: u32,
     /// The timeout after which a general with missing messages decides not to attack.
-    pub patience: Duration,
+    pub timeout: Duration,
 }
 
 /// A message between the generals.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Message {
     /// The consensus instance.
     pub thing: InstanceId,
@@ -52,8 +52,8 @@ pub struct TwoGenerals {
     me: NodeId,
     waiting: DecisionWaiters,
     /// The deadline of each open instance.
-    open: BTreeMap<InstanceId, Duration>,
-    decided: BTreeMap<InstanceId, Option<i64>>,
+    open: SortedMap<InstanceId, Duration>,
+    decided: SortedMap<InstanceId, Option<i64>>,
 }
 
 impl Machine for TwoGenerals {
@@ -65,7 +65,7 @@ impl Machine for TwoGenerals {
     type Response = Response;
 
     fn new(config: &Config, me: NodeId) -> Self {
-        let (waiting, open, decided) = (DecisionWaiters::default(), BTreeMap::new(), BTreeMap::new());
+        let (waiting, open, decided) = (DecisionWaiters::default(), SortedMap::new(), SortedMap::new());
         TwoGenerals { config: config.clone(), me, waiting, open, decided }
     }
 
@@ -74,10 +74,10 @@ impl Machine for TwoGenerals {
         match input {
             Input::Started { .. } => {
                 effects.observe(Observation::Status(self.status(now)));
-                effects.set_timer(Tick, self.config.patience / 8);
+                effects.set_timer(Tick, self.config.timeout / 8);
             }
             Input::Message { message: Message { thing: instance, value, number }, .. } => {
-                self.open.entry(instance.clone()).or_insert(at + self.config.patience);
+                self.open.entry(instance.clone()).or_insert(at + self.config.timeout);
                 if self.decided.contains_key(&instance) {
                     return;
                 }
@@ -98,7 +98,7 @@ impl Machine for TwoGenerals {
                         self.decide(instance, None, effects);
                     }
                 }
-                effects.set_timer(Tick, self.config.patience / 8);
+                effects.set_timer(Tick, self.config.timeout / 8);
             }
             Input::Request { id, request: Request::Ping } => self.respond(id, Ok(None), effects),
             Input::Request { id, request: Request::Propose { thing: instance, value } } => {
@@ -107,7 +107,7 @@ impl Machine for TwoGenerals {
                     None => {
                         self.waiting.add(id, &instance, Duration::MAX);
                         let new = !self.open.contains_key(&instance);
-                        self.open.entry(instance.clone()).or_insert(at + self.config.patience);
+                        self.open.entry(instance.clone()).or_insert(at + self.config.timeout);
                         // Only the first node proposes. The second only responds.
                         if new && self.me == NodeId(0) {
                             self.send(&instance, value, 0, effects);

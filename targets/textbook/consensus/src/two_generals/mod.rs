@@ -56,7 +56,7 @@ impl Protocol for TwoGenerals {
         Config {
             acknowledgements: options.integer("acknowledgements") as u32,
             copies: options.integer("copies") as u32,
-            patience: options.duration("patience"),
+            timeout: options.duration("patience"),
         }
     }
 

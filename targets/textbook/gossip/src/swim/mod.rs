@@ -5,10 +5,10 @@
 
 mod target;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use duress_collections::{SharedSort, SortedMap};
 use duress_core::history::Value;
 use duress_core::plugin::{Opts, Target};
 use duress_core::seed::Seed;
@@ -29,7 +29,7 @@ pub struct Swim {
     config: Arc<Config>,
     me: NodeId,
     /// The members that are not alive in their first incarnation.
-    members: BTreeMap<NodeId, Belief>,
+    members: SortedMap<NodeId, Belief>,
     /// The members whose state has changed, with the remaining number of transmissions.
     news: Vec<(u32, NodeId)>,
     has_full_list: bool,
@@ -113,7 +113,7 @@ impl Swim {
         }
         let mut relays: Vec<NodeId> =
             (0..self.config.indirect_probes).map(|_| cx.random_peer(self.config.nodes)).collect();
-        relays.sort_unstable();
+        relays.shared_sort();
         relays.dedup();
         let calls = relays.into_iter().map(|relay| (relay, Message::PingRequest(member))).collect();
         cx.call_all(calls, Continuation::Indirect(member, belief));
@@ -143,7 +143,7 @@ impl System for Swim {
     }
 
     fn new(config: Arc<Config>, me: NodeId) -> Self {
-        Swim { config, me, members: BTreeMap::new(), news: Vec::new(), has_full_list: false, last_probed: None }
+        Swim { config, me, members: SortedMap::new(), news: Vec::new(), has_full_list: false, last_probed: None }
     }
 
     fn apply(&mut self, incarnation: u32) {

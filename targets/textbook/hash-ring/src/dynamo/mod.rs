@@ -6,10 +6,11 @@
 mod target;
 mod version;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
+use duress_collections::{SortedMap, SortedSet};
 use duress_core::history::Value;
 use duress_core::plugin::{Opts, Target};
 use duress_core::seed::Seed;
@@ -23,16 +24,16 @@ use self::version::{Version, digest, reconcile};
 /// A Dynamo node.
 pub struct Dynamo {
     config: Arc<Config>,
-    siblings: BTreeMap<u64, Vec<Version>>,
+    siblings: SortedMap<u64, Vec<Version>>,
     /// The keys that this node stores in place of another, and has yet to hand over.
-    hints: BTreeSet<(NodeId, u64)>,
+    hints: SortedSet<(NodeId, u64)>,
     /// The number of hints that are being handed over.
     handoffs: usize,
     /// This node's latest write of each key. Its next write must include it, because the new clock will.
-    written: BTreeMap<u64, Version>,
+    written: SortedMap<u64, Version>,
     /// The nodes that did not answer their latest call. Requests go to substitutes at once.
-    suspects: BTreeSet<NodeId>,
-    rounds: BTreeMap<u64, Round>,
+    suspects: SortedSet<NodeId>,
+    rounds: SortedMap<u64, Round>,
     next_round: u64,
     has_ticked: bool,
 }
@@ -45,7 +46,7 @@ pub enum Message {
     /// The siblings, in reply to a read. A write returns none.
     Done(Vec<Version>),
     /// The sender's digests of the keys that both nodes replicate.
-    Compare(BTreeMap<u64, u64>),
+    Compare(SortedMap<u64, u64>),
     Differences(Vec<(u64, Vec<Version>)>),
 }
 
@@ -85,7 +86,7 @@ enum Phase {
 }
 
 fn elements(versions: &[Version]) -> Value {
-    Value::Vector(Version::union(versions).elements.into_keys().map(Value::Int).collect())
+    Value::Vector(Version::union(versions).elements.keys().copied().map(Value::Int).collect())
 }
 
 impl Dynamo {
@@ -102,12 +103,12 @@ impl Dynamo {
 
     fn begin(&mut self, request: RequestId, key: u64, phase: Phase, versions: Vec<Version>, cx: &mut Cx<Self>) {
         let Config { replicas, read_quorum, write_quorum, writes_all, .. } = *self.config;
-        let (missing, asked) = match phase {
+        let (missing, contacted) = match phase {
             Phase::Read(_) => (read_quorum, replicas),
             Phase::Write => (write_quorum, if writes_all { replicas } else { write_quorum }),
         };
         let mut first = self.config.preference_list(key);
-        let untried = first.split_off(asked).into();
+        let untried = first.split_off(contacted).into();
         let mut round = Round { request, key, phase, versions, missing, in_flight: 0, untried };
         self.next_round += 1;
         for replica in first {
@@ -194,12 +195,12 @@ impl System for Dynamo {
     fn new(config: Arc<Config>, _me: NodeId) -> Self {
         Dynamo {
             config,
-            siblings: BTreeMap::new(),
-            hints: BTreeSet::new(),
+            siblings: SortedMap::new(),
+            hints: SortedSet::new(),
             handoffs: 0,
-            written: BTreeMap::new(),
-            suspects: BTreeSet::new(),
-            rounds: BTreeMap::new(),
+            written: SortedMap::new(),
+            suspects: SortedSet::new(),
+            rounds: SortedMap::new(),
             next_round: 0,
             has_ticked: false,
         }
@@ -222,7 +223,7 @@ impl System for Dynamo {
             cx.call(replica, Message::Put(key, self.versions(key).to_vec(), replica), Continuation::Handoff(key));
         }
         // A suspect's reply also shows that it is back.
-        let peers: BTreeSet<NodeId> = self.config.neighbours(cx.me).chain(self.suspects.iter().copied()).collect();
+        let peers: SortedSet<NodeId> = self.config.neighbours(cx.me).chain(self.suspects.iter().copied()).collect();
         for peer in peers {
             let digests = self.shared(cx.me, peer).map(|(key, versions)| (*key, digest(versions))).collect();
             cx.send(peer, Message::Compare(digests));

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use duress_collections::SharedSort;
 use duress_core::seed::Seed;
 use duress_target_api::NodeId;
 use serde::{Deserialize, Serialize};
@@ -52,7 +53,7 @@ pub(super) fn reconcile(known: &[Version], received: &[Version], keeps_siblings:
             kept.push(version);
         }
     }
-    kept.sort_unstable();
+    kept.shared_sort();
     kept.into_iter().cloned().collect()
 }
 

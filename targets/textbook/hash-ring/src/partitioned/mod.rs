@@ -8,10 +8,10 @@ mod coordinator;
 mod message;
 mod target;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use duress_collections::SortedMap;
 use duress_core::history::Value;
 use duress_core::plugin::{Opts, Target};
 use duress_core::seed::Seed;
@@ -32,11 +32,11 @@ pub struct HashRing {
     me: NodeId,
     /// `None` on an empty disk, until the coordinator has replied.
     view: Option<View>,
-    entries: BTreeMap<u64, i64>,
+    entries: SortedMap<u64, i64>,
     /// The epoch for which this node copies its keys, and whether it has finished.
     rebalancing: Option<(u32, bool)>,
     /// On the coordinator, how often each node has been added.
-    generations: BTreeMap<NodeId, u32>,
+    generations: SortedMap<NodeId, u32>,
 }
 
 pub enum Continuation {
@@ -111,7 +111,7 @@ impl HashRing {
             Some((epoch, false)) if epoch == view.epoch => return,
             _ => self.rebalancing = Some((view.epoch, false)),
         }
-        let mut outgoing: BTreeMap<NodeId, Vec<(u64, i64)>> = BTreeMap::new();
+        let mut outgoing: SortedMap<NodeId, Vec<(u64, i64)>> = SortedMap::new();
         for (key, value) in &self.entries {
             self.new_owners(*key, view).into_iter().for_each(|to| outgoing.entry(to).or_default().push((*key, *value)));
         }
@@ -144,7 +144,7 @@ impl System for HashRing {
     fn new(config: Arc<Config>, me: NodeId) -> Self {
         let view =
             (me == config.coordinator()).then(|| View { epoch: 0, absent: config.spares.clone(), next_absent: None });
-        HashRing { config, me, view, entries: BTreeMap::new(), rebalancing: None, generations: BTreeMap::new() }
+        HashRing { config, me, view, entries: SortedMap::new(), rebalancing: None, generations: SortedMap::new() }
     }
 
     fn apply(&mut self, record: Record) {

@@ -3,7 +3,7 @@
 //! Mining is a Poisson process: a node waits an exponentially distributed time instead of hashing. The attacker mines a
 //! private fork that pays every coin to itself, publishes it once it reverses a confirmed block, and starts again.
 
-mod odds;
+pub(crate) mod odds;
 mod target;
 
 use std::sync::Arc;

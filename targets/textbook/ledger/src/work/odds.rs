@@ -5,7 +5,7 @@ pub(super) const MAX_EXTRA_DEFICIT: u64 = 10;
 
 /// The probability that an attacker with the share `power` of the hash rate catches up with a chain that has at least
 /// `confirmations` blocks. It starts from the same block as the honest miners, and wins a tie.
-pub(super) fn attack_succeeds(power: f64, confirmations: u64) -> f64 {
+pub fn attack_succeeds(power: f64, confirmations: u64) -> f64 {
     let (ratio, limit) = (power / (1.0 - power), (confirmations + MAX_EXTRA_DEFICIT) as i32);
     // The gambler's ruin, from a deficit of this many blocks.
     let catches_up = |deficit: i32| match (ratio - 1.0).abs() < 1e-9 {
@@ -20,18 +20,4 @@ pub(super) fn attack_succeeds(power: f64, confirmations: u64) -> f64 {
         probability *= power * f64::from(needed + mined) / f64::from(mined + 1);
     }
     (1.0 - fails).max(0.0)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// Table 1 of the paper, in percent.
-    #[test]
-    fn odds_match_the_published_table() {
-        for (power, confirmations, percent) in [(0.1, 1, 20.0), (0.1, 6, 0.059), (0.2, 3, 11.584), (0.3, 6, 15.645)] {
-            let odds = attack_succeeds(power, confirmations) * 100.0;
-            assert!((odds - percent).abs() < 0.001, "q = {power}, z = {confirmations}: {odds}");
-        }
-    }
 }

@@ -6,9 +6,10 @@
 //!   holder on restart and grants the lock to a second client.
 //! - The other nodes need no persistent state, because their clients' leases expire.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::time::Duration;
 
+use duress_collections::SortedSet;
 use duress_target_api::{
     ClockReading, CompactingJournal, Effect, Effects, Input, Machine, NodeId, Observation, RequestId, RequestOrigin,
     Role, RoleName, Status,
@@ -32,7 +33,7 @@ pub struct Config {
 }
 
 /// A message between nodes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Message {
     /// Requests the lock for a client.
     Ask {
@@ -111,7 +112,7 @@ pub struct Coordinator {
     journal: CompactingJournal<Self>,
     waiting: Vec<PendingRequest>,
     /// Acquisitions that timed out. A late grant for one is released immediately.
-    abandoned: BTreeSet<RequestOrigin>,
+    abandoned: SortedSet<RequestOrigin>,
     /// The highest token released through this node. Grants up to it are stale.
     released_token: u64,
     /// The wait queue. This and the next three fields are used only by the coordinator.
@@ -137,7 +138,7 @@ impl Machine for Coordinator {
             me,
             journal: CompactingJournal::default(),
             waiting: Vec::new(),
-            abandoned: BTreeSet::new(),
+            abandoned: SortedSet::new(),
             released_token: 0,
             queue: VecDeque::new(),
             holder: None,

@@ -13,9 +13,10 @@
 //! restarted node releases no votes until its earlier lease has expired. Messages may be lost, so a voter periodically
 //! checks whether its vote is still needed.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::time::Duration;
 
+use duress_collections::{SortedMap, SortedSet};
 use duress_target_api::{
     ClockReading, CompactingJournal, Effect, Effects, Input, Machine, NodeId, Observation, RequestId, RequestOrigin,
     Role, RoleName, Status,
@@ -41,7 +42,7 @@ pub struct Config {
 pub type RequestStamp = (u64, NodeId);
 
 /// A message between nodes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Message {
     /// The sender's logical clock.
     pub clock: u64,
@@ -54,7 +55,7 @@ pub struct Message {
 }
 
 /// The type of a message.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Payload {
     /// Requests a vote.
     Ask,
@@ -96,7 +97,7 @@ pub struct Tick;
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 enum SectionState {
     Outside,
-    Requesting { stamp: RequestStamp, votes: BTreeSet<NodeId> },
+    Requesting { stamp: RequestStamp, votes: SortedSet<NodeId> },
     Inside { stamp: RequestStamp, client: u64, token: u64, until: Duration },
 }
 
@@ -122,12 +123,12 @@ pub struct Maekawa {
     blocked_until: Duration,
     waiting: VecDeque<PendingRequest>,
     /// The last vote relinquished to each voter. Delayed copies of it are ignored.
-    relinquished: BTreeMap<NodeId, u64>,
+    relinquished: SortedMap<NodeId, u64>,
     /// The request that this node voted for, and the vote number. `inquired` is set once the vote has been asked back,
     /// and `queue` holds the other requests.
     voted: Option<(RequestStamp, u64)>,
     inquired: bool,
-    queue: BTreeSet<RequestStamp>,
+    queue: SortedSet<RequestStamp>,
     reported_role: Option<Role>,
 }
 
@@ -149,10 +150,10 @@ impl Machine for Maekawa {
             last_sent: Duration::ZERO,
             blocked_until: Duration::ZERO,
             waiting: VecDeque::new(),
-            relinquished: BTreeMap::new(),
+            relinquished: SortedMap::new(),
             voted: None,
             inquired: false,
-            queue: BTreeSet::new(),
+            queue: SortedSet::new(),
             reported_role: None,
         }
     }
@@ -351,7 +352,7 @@ impl Maekawa {
         }
         if self.section == SectionState::Outside && !self.waiting.is_empty() && at >= self.blocked_until {
             self.clock += 1;
-            self.section = SectionState::Requesting { stamp: (self.clock, self.me), votes: BTreeSet::new() };
+            self.section = SectionState::Requesting { stamp: (self.clock, self.me), votes: SortedSet::new() };
             // Persist the clock so that no later incarnation reuses this timestamp.
             self.append_record(Record::Lease { clock: self.clock, lease: Duration::ZERO }, at, effects);
             self.ask(at, effects);

@@ -14,9 +14,10 @@
 //! replies until the lease from its previous incarnation has expired. Leases are durable before they are granted.
 //! Connections may break, so unanswered requests are retransmitted.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::time::Duration;
 
+use duress_collections::{SortedMap, SortedSet};
 use duress_target_api::{
     ClockReading, CompactingJournal, Effect, Effects, Input, Machine, NodeId, Observation, RequestId, RequestOrigin,
     Role, RoleName, Status,
@@ -39,7 +40,7 @@ pub struct Config {
 }
 
 /// A message between nodes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Message {
     /// Requests the receiver's clock at startup.
     Hello,
@@ -86,11 +87,11 @@ pub struct Tick;
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 enum SectionState {
     /// Collecting the peers' clocks.
-    Starting { welcomed: BTreeSet<NodeId> },
+    Starting { welcomed: SortedSet<NodeId> },
     /// No local client holds or is requesting the lock.
     Outside,
     /// Collecting permissions for a local client.
-    Requesting { since: u64, permissions: BTreeSet<NodeId> },
+    Requesting { since: u64, permissions: SortedSet<NodeId> },
     /// A local client holds the lock.
     Inside { client: u64, token: u64, until: Duration },
 }
@@ -117,7 +118,7 @@ pub struct RicartAgrawala {
     /// The expiry of a lease that may remain from the previous incarnation.
     blocked_until: Duration,
     /// The timestamps of deferred requests, by node.
-    deferred: BTreeMap<NodeId, u64>,
+    deferred: SortedMap<NodeId, u64>,
     waiting: VecDeque<PendingRequest>,
     reported_role: Option<Role>,
 }
@@ -136,10 +137,10 @@ impl Machine for RicartAgrawala {
             me,
             journal: CompactingJournal::default(),
             clock: 0,
-            section: SectionState::Starting { welcomed: BTreeSet::new() },
+            section: SectionState::Starting { welcomed: SortedSet::new() },
             last_sent: Duration::ZERO,
             blocked_until: Duration::ZERO,
-            deferred: BTreeMap::new(),
+            deferred: SortedMap::new(),
             waiting: VecDeque::new(),
             reported_role: None,
         }
@@ -302,7 +303,7 @@ impl RicartAgrawala {
         self.reply_to_deferred(at, effects);
         if self.section == SectionState::Outside && !self.waiting.is_empty() && at >= self.blocked_until {
             self.clock += 1;
-            self.section = SectionState::Requesting { since: self.clock, permissions: BTreeSet::new() };
+            self.section = SectionState::Requesting { since: self.clock, permissions: SortedSet::new() };
             self.broadcast_request(at, effects);
         }
         if matches!(&self.section, SectionState::Requesting { permissions, .. } if permissions.len() == all) {

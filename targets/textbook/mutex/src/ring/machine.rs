@@ -10,9 +10,10 @@
 //! - **Leases.** A new epoch does not wait for older leases to expire. Pausing a node for [`Config::regenerate_after`]
 //!   while its client holds the lock violates mutual exclusion.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::time::Duration;
 
+use duress_collections::SortedSet;
 use duress_target_api::{
     ClockReading, Effect, Effects, Input, Journal, Machine, NodeId, Observation, RequestId, RequestOrigin, Role,
     RoleName, Status,
@@ -43,7 +44,8 @@ pub struct Config {
 }
 
 /// A message between nodes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[expect(missing_docs, reason = "the undocumented fields have self-explanatory names")]
 pub enum Message {
     /// The token, handed over for the `hop`-th time.
     Token {
@@ -67,25 +69,17 @@ pub enum Message {
         epoch: u64,
     },
     /// Requests permission to create a token in this epoch.
-    Claim {
-        /// The epoch.
-        epoch: u64,
-    },
+    Claim { epoch: u64 },
     /// Grants a `Claim`, and promises to reject tokens of lower epochs.
-    Promise {
-        /// The epoch.
-        epoch: u64,
-    },
+    Promise { epoch: u64 },
     /// Asks, before a grant, whether this epoch is still the highest.
     Confirm {
-        /// The epoch.
         epoch: u64,
         /// The holder's confirmation round.
         round: u64,
     },
     /// Confirms that the epoch is still the highest.
     Confirmed {
-        /// The epoch.
         epoch: u64,
         /// The round being confirmed.
         round: u64,
@@ -128,14 +122,14 @@ enum TokenState {
     /// The token was sent and awaits acknowledgement.
     Passing { to: NodeId, tries: u32, sent: Duration },
     /// This node is regenerating the token.
-    Claiming { promised: BTreeSet<NodeId>, since: Duration },
+    Claiming { promised: SortedSet<NodeId>, since: Duration },
 }
 
 /// A round that confirms that the epoch is still the highest.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct EpochConfirmation {
     round: u64,
-    confirmed: BTreeSet<NodeId>,
+    confirmed: SortedSet<NodeId>,
     sent: Duration,
 }
 
@@ -171,7 +165,7 @@ pub struct Ring {
     alive_until: Duration,
     waiting: VecDeque<PendingRequest>,
     /// Unresponsive successors, skipped until they send a message.
-    skipped: BTreeSet<NodeId>,
+    skipped: SortedSet<NodeId>,
     last_reported: Option<(Role, u64)>,
 }
 
@@ -199,7 +193,7 @@ impl Machine for Ring {
             holder: None,
             alive_until: Duration::ZERO,
             waiting: VecDeque::new(),
-            skipped: BTreeSet::new(),
+            skipped: SortedSet::new(),
             last_reported: None,
         }
     }
@@ -384,7 +378,7 @@ impl Ring {
     fn claim(&mut self, at: Duration, effects: &mut Effects<Self>) {
         let nodes = u64::from(self.config.nodes);
         self.enter_epoch((self.epoch / nodes + 1) * nodes + u64::from(self.me.0), at, effects);
-        self.token_state = TokenState::Claiming { promised: BTreeSet::from([self.me]), since: at };
+        self.token_state = TokenState::Claiming { promised: SortedSet::from([self.me]), since: at };
         let message = Message::Claim { epoch: self.epoch };
         for to in self.peers() {
             self.journal.when_durable(Effect::Send { to, message }, effects);
@@ -543,7 +537,7 @@ impl Ring {
             _ => {
                 self.rounds += 1;
                 let round = self.rounds;
-                self.confirmation = Some(EpochConfirmation { round, confirmed: BTreeSet::from([self.me]), sent: at });
+                self.confirmation = Some(EpochConfirmation { round, confirmed: SortedSet::from([self.me]), sent: at });
                 self.broadcast(Message::Confirm { epoch: self.epoch, round }, effects);
             }
         }

@@ -11,9 +11,6 @@ pub use machine::{Config, Message, Record, Ring, Tick};
 
 use crate::api::{Request, Response, facts};
 
-/// The ring, as a target.
-pub struct RingTarget;
-
 static OPTIONS: &[Opt] = &[
     Opt::nodes(2..=1_024, 3),
     Opt::integer(

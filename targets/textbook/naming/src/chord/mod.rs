@@ -69,7 +69,7 @@ pub struct Lookup {
     purpose: Purpose,
     /// The nodes to ask. The last is the next.
     candidates: Vec<NodeId>,
-    asked: Vec<NodeId>,
+    queried: Vec<NodeId>,
 }
 
 enum Purpose {
@@ -123,14 +123,14 @@ impl Chord {
     }
 
     fn look_up(&mut self, key: u32, purpose: Purpose, candidates: Vec<NodeId>, cx: &mut Cx<Self>) {
-        self.ask_next(Lookup { key, purpose, candidates, asked: Vec::new() }, cx);
+        self.query_next(Lookup { key, purpose, candidates, queried: Vec::new() }, cx);
     }
 
-    fn ask_next(&mut self, mut lookup: Lookup, cx: &mut Cx<Self>) {
-        lookup.candidates.retain(|node| !lookup.asked.contains(node));
-        match lookup.candidates.pop().filter(|_| lookup.asked.len() < self.config.nodes().into()) {
+    fn query_next(&mut self, mut lookup: Lookup, cx: &mut Cx<Self>) {
+        lookup.candidates.retain(|node| !lookup.queried.contains(node));
+        match lookup.candidates.pop().filter(|_| lookup.queried.len() < self.config.nodes().into()) {
             Some(node) => {
-                lookup.asked.push(node);
+                lookup.queried.push(node);
                 cx.call(node, Message::Find(lookup.key), Continuation::Lookup(lookup));
             }
             None => self.finish(lookup, None, cx),
@@ -142,7 +142,7 @@ impl Chord {
         match (lookup.purpose, owner) {
             (Purpose::Client(request), Some(owner)) => {
                 // The first node asked is this one.
-                let hops = Measurement::new("hops", (lookup.asked.len() - 1) as f64);
+                let hops = Measurement::new("hops", (lookup.queried.len() - 1) as f64);
                 cx.measure(hops.expected(f64::from(self.config.nodes()).log2() / 2.0));
                 cx.ok(request, owner.to_smolstr());
             }
@@ -282,7 +282,7 @@ impl System for Chord {
                 if let Some(Message::Closer(nodes)) = reply {
                     lookup.candidates.extend(nodes.into_iter().rev());
                 }
-                self.ask_next(lookup, cx);
+                self.query_next(lookup, cx);
             }
             (Continuation::Stabilize, reply) => {
                 self.is_stabilizing = false;

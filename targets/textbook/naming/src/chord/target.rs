@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use duress_collections::SharedSort;
 use duress_core::plugin::{Opt, OptionError, Opts, Rule, TargetFacts};
 use duress_core::seed::Seed;
 use duress_target_api::NodeId;
@@ -63,7 +64,7 @@ impl Config {
         let draw =
             |node: u64| if is_even { (node << 32) / nodes } else { seed.decide(&[node]).below((1 << 32) - nodes) };
         let mut ids: Vec<u32> = (0..nodes).map(|node| draw(node) as u32).collect();
-        ids.sort_unstable();
+        ids.shared_sort();
         for index in 1..ids.len() {
             ids[index] = ids[index].max(ids[index - 1] + 1);
         }

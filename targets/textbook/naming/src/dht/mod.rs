@@ -5,10 +5,10 @@
 
 mod geometry;
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use duress_collections::{SortedMap, SortedSet};
 use duress_core::history::Value;
 use duress_core::plugin::{Opts, Target};
 use duress_core::seed::Seed;
@@ -34,10 +34,10 @@ pub struct Dht<G> {
     config: Arc<Config<G>>,
     contacts: Vec<NodeId>,
     /// The contacts that did not answer their latest call. They stay until there is a replacement.
-    stale: BTreeSet<NodeId>,
+    stale: SortedSet<NodeId>,
     /// The value of each key, and the time at which it is due for republishing.
-    values: BTreeMap<u64, (i64, Duration)>,
-    lookups: BTreeMap<u64, Lookup>,
+    values: SortedMap<u64, (i64, Duration)>,
+    lookups: SortedMap<u64, Lookup>,
     next_lookup: u64,
 }
 
@@ -61,7 +61,7 @@ struct Lookup {
     /// `None` for republishing.
     request: Option<RequestId>,
     /// The known nodes, by their distance to the key.
-    shortlist: BTreeMap<u64, Candidate>,
+    shortlist: SortedMap<u64, Candidate>,
 }
 
 struct Candidate {
@@ -74,14 +74,14 @@ struct Candidate {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum State {
     New,
-    Asked,
+    InFlight,
     Replied,
     Failed,
 }
 
 impl<G: Geometry> Dht<G> {
     /// Adds a live peer to its bucket, if that has room or a stale contact.
-    fn heard_from(&mut self, peer: NodeId, me: NodeId) {
+    fn record_contact(&mut self, peer: NodeId, me: NodeId) {
         self.stale.remove(&peer);
         let geometry = &self.config.geometry;
         let Some(bucket) = geometry.bucket(me, peer).filter(|_| !self.contacts.contains(&peer)) else { return };
@@ -115,10 +115,10 @@ impl<G: Geometry> Dht<G> {
             let stores = replicas.map(|replica| (replica.node, Message::Store(lookup.key, value))).collect();
             return cx.call_all(stores, Continuation::Store(lookup.request));
         }
-        let in_flight = closest.iter().filter(|candidate| candidate.state == State::Asked).count();
+        let in_flight = closest.iter().filter(|candidate| candidate.state == State::InFlight).count();
         let new = closest.iter_mut().filter(|candidate| candidate.state == State::New);
         for candidate in new.take(G::PARALLELISM.saturating_sub(in_flight)) {
-            candidate.state = State::Asked;
+            candidate.state = State::InFlight;
             cx.call(candidate.node, Message::Find(lookup.key), Continuation::Lookup(id));
         }
         self.lookups.insert(id, lookup);
@@ -147,9 +147,9 @@ impl<G: Geometry> System for Dht<G> {
         Dht {
             config,
             contacts,
-            stale: BTreeSet::new(),
-            values: BTreeMap::new(),
-            lookups: BTreeMap::new(),
+            stale: SortedSet::new(),
+            values: SortedMap::new(),
+            lookups: SortedMap::new(),
             next_lookup: 0,
         }
     }
@@ -178,7 +178,7 @@ impl<G: Geometry> System for Dht<G> {
     }
 
     fn receive(&mut self, from: Caller, message: Message, cx: &mut Cx<Self>) {
-        self.heard_from(from.node, cx.me);
+        self.record_contact(from.node, cx.me);
         match message {
             Message::Find(key) => {
                 // Twice the width leaves the caller enough nodes if some have failed.
@@ -200,7 +200,7 @@ impl<G: Geometry> System for Dht<G> {
 
     fn replied(&mut self, then: Continuation, peer: NodeId, reply: Option<Message>, cx: &mut Cx<Self>) {
         match reply {
-            Some(_) => self.heard_from(peer, cx.me),
+            Some(_) => self.record_contact(peer, cx.me),
             None => _ = self.stale.insert(peer),
         }
         let Continuation::Lookup(id) = then else { return };

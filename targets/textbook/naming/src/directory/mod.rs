@@ -7,10 +7,10 @@
 mod message;
 mod target;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use duress_collections::SortedMap;
 use duress_core::history::{Function, Value};
 use duress_core::plugin::{Opts, Target};
 use duress_core::seed::Seed;
@@ -29,9 +29,9 @@ const MAX_HEADER_BYTES: usize = 96;
 /// A server, or the directory.
 pub struct Directory {
     config: Arc<Config>,
-    objects: BTreeMap<SmolStr, Object>,
+    objects: SortedMap<SmolStr, Object>,
     /// On the directory, the locations of the objects that have moved. On a server, a cache.
-    locations: BTreeMap<SmolStr, Location>,
+    locations: SortedMap<SmolStr, Location>,
     /// The key that the directory was last asked for, which moves next.
     latest_key: Option<SmolStr>,
     migration: Option<(SmolStr, NodeId)>,
@@ -148,7 +148,7 @@ impl System for Directory {
     }
 
     fn new(config: Arc<Config>, _me: NodeId) -> Self {
-        Directory { config, objects: BTreeMap::new(), locations: BTreeMap::new(), latest_key: None, migration: None }
+        Directory { config, objects: SortedMap::new(), locations: SortedMap::new(), latest_key: None, migration: None }
     }
 
     fn apply(&mut self, record: Record) {

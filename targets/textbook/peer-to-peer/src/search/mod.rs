@@ -7,9 +7,10 @@
 mod overlay;
 mod target;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 
+use duress_collections::SortedMap;
 use duress_core::history::Value;
 use duress_core::plugin::{Opts, Target};
 use duress_core::seed::Seed;
@@ -26,13 +27,13 @@ const MAX_REMEMBERED: usize = 4_096;
 pub struct FileSharing {
     config: Arc<Config>,
     me: NodeId,
-    files: BTreeMap<u64, i64>,
-    owners: BTreeMap<u64, NodeId>,
+    files: SortedMap<u64, i64>,
+    owners: SortedMap<u64, NodeId>,
     /// The highest TTL with which each recent query arrived. `arrivals` orders the queries by age.
-    seen: BTreeMap<u64, u16>,
+    seen: SortedMap<u64, u16>,
     arrivals: VecDeque<u64>,
     /// This node's queries that have no hit yet.
-    searches: BTreeMap<u64, (RequestId, u64)>,
+    searches: SortedMap<u64, (RequestId, u64)>,
 }
 
 #[derive(Clone, Copy, Debug, Hash, Serialize, Deserialize)]
@@ -114,11 +115,11 @@ impl System for FileSharing {
         FileSharing {
             config,
             me,
-            files: BTreeMap::new(),
-            owners: BTreeMap::new(),
-            seen: BTreeMap::new(),
+            files: SortedMap::new(),
+            owners: SortedMap::new(),
+            seen: SortedMap::new(),
             arrivals: VecDeque::new(),
-            searches: BTreeMap::new(),
+            searches: SortedMap::new(),
         }
     }
 

@@ -5,10 +5,10 @@
 
 mod target;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use duress_collections::SortedMap;
 use duress_core::history::Value;
 use duress_core::plugin::{Opts, Target};
 use duress_core::seed::Seed;
@@ -25,11 +25,11 @@ type Bitfield = u64;
 pub struct Swarm {
     config: Arc<Config>,
     me: NodeId,
-    pieces: BTreeMap<u8, Blob>,
+    pieces: SortedMap<u8, Blob>,
     /// The pieces that each neighbour has announced.
-    neighbours: BTreeMap<NodeId, Bitfield>,
+    neighbours: SortedMap<NodeId, Bitfield>,
     /// The time until which a piece is not requested again.
-    requested: BTreeMap<u8, Duration>,
+    requested: SortedMap<u8, Duration>,
     /// Whether a client has asked for the file.
     is_wanted: bool,
     /// On the seed, the number of uploads and the pieces among them.
@@ -111,9 +111,9 @@ impl System for Swarm {
         Swarm {
             config,
             me,
-            pieces: BTreeMap::new(),
+            pieces: SortedMap::new(),
             neighbours,
-            requested: BTreeMap::new(),
+            requested: SortedMap::new(),
             is_wanted: false,
             uploads: 0,
             uploaded: 0,

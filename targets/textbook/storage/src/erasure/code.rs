@@ -5,7 +5,7 @@ use duress_core::seed::Seed;
 use super::lt::{LtCode, xor};
 
 /// A code that tolerates the loss of any `parity` shards.
-pub(super) struct Code {
+pub struct Code {
     data: usize,
     parity: usize,
     kind: Kind,
@@ -18,7 +18,8 @@ enum Kind {
 }
 
 impl Code {
-    pub(super) fn new(name: &str, data: usize, parity: usize, seed: Seed) -> Code {
+    /// `name` is `xor`, `reed-solomon` or `lt`. The seed determines the symbols of an LT code.
+    pub fn new(name: &str, data: usize, parity: usize, seed: Seed) -> Code {
         let kind = match name {
             "xor" => Kind::Xor,
             "lt" => Kind::Lt(LtCode::new(data, parity, seed)),
@@ -37,7 +38,7 @@ impl Code {
     }
 
     /// Pads a non-empty object with zeros, and encodes it.
-    pub(super) fn encode(&self, mut object: Vec<u8>) -> Vec<Vec<u8>> {
+    pub fn encode(&self, mut object: Vec<u8>) -> Vec<Vec<u8>> {
         if let Kind::Lt(code) = &self.kind {
             object.resize(object.len().next_multiple_of(code.blocks), 0);
             return code.encode(&object);
@@ -54,7 +55,7 @@ impl Code {
     }
 
     /// The padded object, if the shards suffice.
-    pub(super) fn decode(&self, shards: &[Option<Vec<u8>>]) -> Option<Vec<u8>> {
+    pub fn decode(&self, shards: &[Option<Vec<u8>>]) -> Option<Vec<u8>> {
         fn present(shards: &[Option<Vec<u8>>]) -> impl Iterator<Item = (usize, &Vec<u8>)> {
             shards.iter().enumerate().filter_map(|(index, shard)| Some((index, shard.as_ref()?)))
         }
@@ -80,43 +81,4 @@ fn xor_all<'a>(shards: impl IntoIterator<Item = &'a Vec<u8>>) -> Vec<u8> {
     let mut sum = shards.next().cloned().unwrap_or_default();
     shards.for_each(|shard| xor(&mut sum, shard));
     sum
-}
-
-#[cfg(test)]
-mod tests {
-    use duress_textbook_common::Blob;
-
-    use super::*;
-
-    /// The number of ways to lose `lost` shards after which the object is restored. No loss may yield a wrong object.
-    fn survived(code: &Code, size: usize, lost: u32) -> usize {
-        let object = Blob::expand(7, size).0;
-        let shards = code.encode(object.clone());
-        let restores = |losses: &u32| {
-            let left =
-                shards.iter().enumerate().map(|(index, shard)| (losses >> index & 1 == 0).then(|| shard.clone()));
-            code.decode(&left.collect::<Vec<_>>()).inspect(|restored| assert_eq!(restored[..size], object)).is_some()
-        };
-        (0u32..1 << shards.len()).filter(|losses| losses.count_ones() == lost).filter(restores).count()
-    }
-
-    #[test]
-    fn codes_survive_exactly_their_stated_losses() {
-        for size in [16, 101, 512] {
-            let reed_solomon = Code::new("reed-solomon", 4, 2, Seed(1));
-            assert_eq!([0, 1, 2, 3].map(|lost| survived(&reed_solomon, size, lost)), [1, 6, 15, 0]);
-            let xor = Code::new("xor", 4, 1, Seed(1));
-            assert_eq!([0, 1, 2].map(|lost| survived(&xor, size, lost)), [1, 5, 0]);
-        }
-    }
-
-    #[test]
-    fn an_lt_code_survives_every_stated_loss() {
-        for (seed, (data, parity, combinations)) in
-            (0..12).zip([(4, 2, 15), (1, 1, 2), (8, 3, 165)].into_iter().cycle())
-        {
-            let code = Code::new("lt", data, parity, Seed(seed));
-            assert_eq!(survived(&code, 101, parity as u32), combinations);
-        }
-    }
 }

@@ -3,13 +3,13 @@
 //!
 //! A write needs all of the object's nodes. Lost shards are not rebuilt.
 
-mod code;
+pub(crate) mod code;
 mod lt;
 mod target;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use duress_collections::SortedMap;
 use duress_core::history::Value;
 use duress_core::plugin::{Opts, Target};
 use duress_core::seed::Seed;
@@ -22,7 +22,7 @@ use self::target::Config;
 /// A node of the erasure-coded store.
 pub struct ErasureStore {
     config: Arc<Config>,
-    shards: BTreeMap<u64, Shard>,
+    shards: SortedMap<u64, Shard>,
 }
 
 #[derive(Clone, Debug, Hash, Serialize, Deserialize)]
@@ -86,7 +86,7 @@ impl System for ErasureStore {
     }
 
     fn new(config: Arc<Config>, _me: NodeId) -> Self {
-        ErasureStore { config, shards: BTreeMap::new() }
+        ErasureStore { config, shards: SortedMap::new() }
     }
 
     fn apply(&mut self, (key, shard): (u64, Shard)) {

@@ -1,9 +1,9 @@
 //! A chunkserver: stores chunks, and orders the appends of those whose primary it is.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use duress_collections::SortedMap;
 use duress_textbook_common::Caller;
 
 use super::message::{Continuation, Cx, Handle, Message, Record};
@@ -11,7 +11,7 @@ use super::target::Config;
 
 pub(super) struct Chunkserver {
     config: Arc<Config>,
-    chunks: BTreeMap<u64, Replica>,
+    chunks: SortedMap<u64, Replica>,
     /// The node may act as a primary until this time.
     lease_until: Duration,
 }
@@ -21,7 +21,7 @@ struct Replica {
     version: u32,
     /// Writes and installations of lower versions are refused.
     sealed: u32,
-    records: BTreeMap<u64, i64>,
+    records: SortedMap<u64, i64>,
 }
 
 impl Replica {
@@ -32,7 +32,7 @@ impl Replica {
 
 impl Chunkserver {
     pub(super) fn new(config: Arc<Config>) -> Chunkserver {
-        Chunkserver { config, chunks: BTreeMap::new(), lease_until: Duration::ZERO }
+        Chunkserver { config, chunks: SortedMap::new(), lease_until: Duration::ZERO }
     }
 
     pub(super) fn apply(&mut self, record: &Record) {
@@ -85,7 +85,7 @@ impl Chunkserver {
         let reply = match message {
             Message::Append { chunk, record, replicas } => {
                 let replica = self.writable(chunk).filter(|_| cx.now.monotonic < self.lease_until)?;
-                let offset = replica.records.last_key_value().map_or(0, |(last, _)| last.saturating_add(1));
+                let offset = replica.records.keys().next_back().map_or(0, |last| last.saturating_add(1));
                 self.persist(Record::Written { file: chunk.file, offset, record }, cx);
                 let secondaries = replicas.into_iter().filter(|node| *node != cx.me);
                 let writes = secondaries.map(|node| (node, Message::Write { chunk, offset, record })).collect();

@@ -3,10 +3,10 @@
 //! To change a chunk's replicas, the master seals one current replica, installs its contents on the new ones under a
 //! higher version, and commits. An append needs all replicas, so none succeeds between the sealing and the commit.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use duress_collections::{SortedMap, SortedSet};
 use duress_target_api::NodeId;
 use duress_textbook_common::{Caller, Measurement};
 
@@ -15,7 +15,7 @@ use super::target::Config;
 
 pub(super) struct Master {
     config: Arc<Config>,
-    chunks: BTreeMap<u64, Chunk>,
+    chunks: SortedMap<u64, Chunk>,
     /// For each chunkserver, the time of its latest heartbeat and the number of its chunks repaired since.
     servers: Vec<(Duration, u32)>,
 }
@@ -29,14 +29,14 @@ struct Chunk {
     committed_at: Duration,
     is_in_repair: bool,
     /// The replicas that have lost their copy.
-    emptied: BTreeSet<NodeId>,
+    emptied: SortedSet<NodeId>,
     /// Without version checks, the former replicas that still have a copy.
-    former: BTreeSet<NodeId>,
+    former: SortedSet<NodeId>,
 }
 
 impl Master {
     pub(super) fn new(config: Arc<Config>) -> Master {
-        Master { servers: vec![(Duration::ZERO, 0); config.servers.into()], config, chunks: BTreeMap::new() }
+        Master { servers: vec![(Duration::ZERO, 0); config.servers.into()], config, chunks: SortedMap::new() }
     }
 
     pub(super) fn apply(&mut self, record: &Record) {
@@ -141,9 +141,9 @@ impl Master {
         let (server, now) = (from.node, cx.now.monotonic);
         let Some(state) = self.servers.get_mut(usize::from(server.0)) else { return };
         *state = (now, 0);
-        let held: BTreeMap<u64, u32> = held.into_iter().map(|chunk| (chunk.file, chunk.version)).collect();
+        let held: SortedMap<u64, u32> = held.into_iter().map(|chunk| (chunk.file, chunk.version)).collect();
         let mut stale = Vec::new();
-        for (file, chunk) in &mut self.chunks {
+        for (file, chunk) in self.chunks.iter_mut() {
             match (chunk.replicas.contains(&server), held.get(file).copied()) {
                 // A heartbeat that predates the commit need not list the chunk.
                 (true, None) if now > chunk.committed_at + self.config.lease => _ = chunk.emptied.insert(server),

@@ -7,9 +7,9 @@
 mod channel;
 mod target;
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use duress_collections::{SortedMap, SortedSet};
 use duress_core::history::Value;
 use duress_core::plugin::{Opts, Target};
 use duress_core::seed::Seed;
@@ -26,15 +26,15 @@ const INITIAL_BALANCE: i64 = 100;
 pub struct Snapshots {
     config: Arc<Config>,
     balance: i64,
-    outboxes: BTreeMap<NodeId, Outbox<Item>>,
+    outboxes: SortedMap<NodeId, Outbox<Item>>,
     /// The number of items received from each node.
-    received: BTreeMap<NodeId, u64>,
+    received: SortedMap<NodeId, u64>,
     /// The snapshots in progress, each with the channels on which its marker has arrived.
-    recordings: BTreeMap<SnapshotId, (Report, BTreeSet<NodeId>)>,
+    recordings: SortedMap<SnapshotId, (Report, SortedSet<NodeId>)>,
     /// The recordings that have yet to be sent to their initiators.
     finished: Vec<(SnapshotId, Report)>,
     /// The snapshots that this node has begun, with the reports so far.
-    collecting: BTreeMap<SnapshotId, (RequestId, BTreeMap<NodeId, Report>)>,
+    collecting: SortedMap<SnapshotId, (RequestId, SortedMap<NodeId, Report>)>,
 }
 
 /// The initiator, and a random number.
@@ -77,10 +77,10 @@ pub enum Continuation {
 
 impl Snapshots {
     /// Records the balance, and sends a marker on every channel, unless this has happened already.
-    fn record(&mut self, id: SnapshotId) -> &mut (Report, BTreeSet<NodeId>) {
+    fn record(&mut self, id: SnapshotId) -> &mut (Report, SortedSet<NodeId>) {
         self.recordings.entry(id).or_insert_with(|| {
             self.outboxes.values_mut().for_each(|outbox| outbox.push(Item::Marker(id)));
-            (Report { balance: self.balance, in_transit: 0, markers: 0 }, BTreeSet::new())
+            (Report { balance: self.balance, in_transit: 0, markers: 0 }, SortedSet::new())
         })
     }
 
@@ -105,7 +105,7 @@ impl Snapshots {
     }
 
     fn flush(&mut self, cx: &mut Cx<Self>) {
-        for (receiver, outbox) in &mut self.outboxes {
+        for (receiver, outbox) in self.outboxes.iter_mut() {
             if let Some((first, items)) = outbox.next_batch() {
                 cx.call(*receiver, Message::Items(items, first), Continuation::Items);
             }
@@ -148,10 +148,10 @@ impl System for Snapshots {
             outboxes: config.receivers(me).into_iter().map(|node| (node, Outbox::new())).collect(),
             config,
             balance: INITIAL_BALANCE,
-            received: BTreeMap::new(),
-            recordings: BTreeMap::new(),
+            received: SortedMap::new(),
+            recordings: SortedMap::new(),
             finished: Vec::new(),
-            collecting: BTreeMap::new(),
+            collecting: SortedMap::new(),
         }
     }
 
@@ -185,7 +185,7 @@ impl System for Snapshots {
             "snapshot" => {
                 let snapshot = (cx.me, cx.random().bits());
                 self.collecting.retain(|_, (request, _)| cx.is_open(*request));
-                self.collecting.insert(snapshot, (id, BTreeMap::new()));
+                self.collecting.insert(snapshot, (id, SortedMap::new()));
                 self.persist(Record::Began(snapshot), cx);
             }
             _ => return None,

@@ -1,0 +1,8 @@
+//! The health checkers on small histories.
+
+mod final_checks;
+mod log_patterns;
+mod maelstrom;
+mod measurements;
+mod obligations;
+mod outages;

@@ -1,0 +1,12 @@
+//! The invariant checkers against brute-force versions of their definitions.
+
+mod collections;
+mod kafka;
+mod kafka_read_back;
+mod lease_clocks;
+mod locks;
+mod mutations;
+mod random;
+mod registers;
+mod reports;
+mod roles;

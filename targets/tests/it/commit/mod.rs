@@ -1,0 +1,4 @@
+//! Tests of `duress-commit`.
+
+mod messages;
+mod paxos;

@@ -1,0 +1,4 @@
+//! Tests of `duress-consensus`.
+
+mod adversary;
+mod messages;

@@ -1,3 +1,0 @@
-//! Integration tests of `duress-broadcast`.
-
-mod order;

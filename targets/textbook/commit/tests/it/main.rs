@@ -1,4 +1,0 @@
-//! Integration tests of `duress-commit`.
-
-mod messages;
-mod paxos;

@@ -1,4 +1,0 @@
-//! Integration tests of `duress-consensus`.
-
-mod adversary;
-mod messages;

@@ -1,3 +1,0 @@
-//! Integration tests of `duress-election`.
-
-mod messages;

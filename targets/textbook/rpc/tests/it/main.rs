@@ -1,3 +1,0 @@
-//! Integration tests of `duress-rpc`.
-
-mod duplicates;
