@@ -58,6 +58,10 @@ impl Totals {
             let reasons = written.reasons.iter().map(|(reason, count)| format!("{count} x{first} {reason}"));
             lines.extend(reasons.map(|reason| ("No verdict as written", reason)));
         }
+        if let Some(written) = self.as_written.as_ref().filter(|_| self.written_claim().is_none()) {
+            let advice = "Merge with the first shard for a verdict about the scenario as written";
+            lines.push(("As written", format!("no run. These runs {}. {advice}.", written.variation)));
+        }
         for (reason, count) in &self.reasons {
             // The seed of a derived run does not repeat it.
             let seed =

@@ -113,6 +113,9 @@ pub struct WrittenRuns {
     pub first_unknown_seed: Option<u64>,
     /// Completes the sentence "the other runs ...".
     pub variation: String,
+    /// Whether these totals lack the first shard of a random search, which always has a run as written.
+    #[serde(default)]
+    pub is_partial: bool,
 }
 
 /// Runs that have no verdict for the same reason.
@@ -152,7 +155,7 @@ impl Totals {
         } else if processes.gave_up {
             searched.mark_gap(Class::Infrastructure);
         }
-        std::iter::once(searched).chain(self.as_written.as_ref().map(|written| written.tally))
+        std::iter::once(searched).chain(self.written_claim().map(|written| written.tally))
     }
 
     /// The verdict of a search that was not interrupted.
@@ -160,9 +163,14 @@ impl Totals {
         combine(self.claims())
     }
 
+    /// The runs as written, unless all of them belong to other shards.
+    pub fn written_claim(&self) -> Option<&WrittenRuns> {
+        self.as_written.as_ref().filter(|written| !written.is_partial || written.tally.runs() > 0)
+    }
+
     /// The runs as written, if they have no verdict. The varied runs then support no claim about the scenario.
     pub fn undecided_as_written(&self) -> Option<&WrittenRuns> {
-        self.as_written.as_ref().filter(|written| written.tally.conclusion().verdict == Verdict::Unknown)
+        self.written_claim().filter(|written| written.tally.conclusion().verdict == Verdict::Unknown)
     }
 
     /// The reason for an unknown verdict, with the most frequent unmet obligation.
@@ -252,8 +260,9 @@ impl Totals {
         if let Some(other) = &other.independent {
             self.independent.get_or_insert_default().add(other);
         }
-        if let Some(other) = other.as_written {
-            self.as_written.get_or_insert_default().add(other);
+        match (&mut self.as_written, other.as_written) {
+            (Some(total), Some(other)) => total.add(other),
+            (total, other) => *total = total.take().or(other),
         }
         for finding in other.findings {
             match self.findings.iter_mut().find(|known| known.anomaly() == finding.anomaly()) {
@@ -311,11 +320,6 @@ impl Totals {
 }
 
 impl WrittenRuns {
-    /// No runs yet, beside others that differ as `variation` says.
-    pub(crate) fn beside(variation: &str) -> WrittenRuns {
-        WrittenRuns { variation: variation.into(), ..WrittenRuns::default() }
-    }
-
     pub(crate) fn count(&mut self, run: &RunResult) {
         let (verdict, class) = run.verdict();
         self.tally.count(verdict, class, 1);
@@ -334,7 +338,7 @@ impl WrittenRuns {
         self.first_unknown_seed = lowest(self.first_unknown_seed, other.first_unknown_seed);
         merge_reasons(&mut self.reasons, other.reasons, &other.unmet);
         self.unmet.extend(other.unmet);
-        self.variation = other.variation;
+        self.is_partial &= other.is_partial;
     }
 }
 
@@ -407,6 +411,19 @@ mod tests {
             total.add(other).unwrap();
             assert_eq!(total.conclusion().class, expected, "{total:?}");
         }
+    }
+
+    #[test]
+    fn a_later_shard_says_that_the_first_has_the_runs_as_written() {
+        let shard = |is_partial| {
+            let as_written = Some(WrittenRuns { is_partial, ..WrittenRuns::default() });
+            Totals { runs: 5, as_written, ..Totals::default() }
+        };
+        let mut total = shard(true);
+        assert_eq!(total.conclusion().verdict, Verdict::Valid);
+        assert!(total.caveats()[0].1.starts_with("no run."), "{:?}", total.caveats());
+        total.add(shard(false)).unwrap();
+        assert_eq!(total.conclusion().verdict, Verdict::Unknown);
     }
 
     #[test]

@@ -72,8 +72,9 @@ impl<'a> Tracker<'a> {
         let capabilities = executor.capabilities();
         totals.guided |= options.is_guided && capabilities.has_snapshots;
         totals.processes.iter_mut().for_each(|counts| counts.gave_up = false);
-        if let Some(variation) = capabilities.variation.filter(|_| options.preceding == 0) {
-            totals.as_written.get_or_insert_with(|| WrittenRuns::beside(variation.description));
+        if let Some(variation) = capabilities.variation {
+            let (variation, is_partial) = (variation.description.into(), options.preceding > 0);
+            totals.as_written.get_or_insert(WrittenRuns { variation, is_partial, ..WrittenRuns::default() });
         }
         Ok(Tracker {
             executor,
@@ -127,8 +128,7 @@ impl<'a> Tracker<'a> {
         }
         // A run as written has a claim of its own. If it fails, it also replaces its seed's varied run in the totals.
         if let Some(run) = runs.pop_if(|run| matches!(run.origin, Origin::Written(_))) {
-            let variation = || self.executor.capabilities().variation.map_or("", |variation| variation.description);
-            self.totals.as_written.get_or_insert_with(|| WrittenRuns::beside(variation())).count(&run);
+            self.totals.as_written.get_or_insert_default().count(&run);
             if !run.failed.is_empty() {
                 runs = vec![run];
             }

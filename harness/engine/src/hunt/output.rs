@@ -304,7 +304,7 @@ fn text(path: &Option<PathBuf>) -> Option<String> {
 impl AsWrittenRow {
     /// The runs as written, if the other runs differ from them.
     pub fn of(totals: &Totals) -> Option<AsWrittenRow> {
-        totals.as_written.as_ref().map(|written| AsWrittenRow {
+        totals.written_claim().map(|written| AsWrittenRow {
             runs: written.tally.runs(),
             clean: written.tally.valid,
             failed: written.tally.invalid,
