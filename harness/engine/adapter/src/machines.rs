@@ -123,9 +123,9 @@ impl<P: Protocol> SimulatedTarget for NodeCache<P> {
     fn fleet(&mut self, options: &Opts, seed: u64, clients: Clients) -> &mut dyn ErasedNodes {
         let config = P::config(options, seed);
         match &mut self.last {
-            Some(fleet) => {
-                fleet.configure(config, clients);
-                fleet
+            Some(nodes) => {
+                nodes.configure(config, clients);
+                nodes
             }
             empty => empty.insert(TypedNodes::with_clone_fn(config, clients, self.clone)),
         }

@@ -8,7 +8,7 @@ use crate::link_faults::{HEADERS, PacketFate};
 use crate::network::{ACK_TIMEOUT, BACKOFF, ConnectionState, MAX_WAITING, RESEND};
 use crate::observer::SimEvent;
 use crate::plan::Transport;
-use crate::state::{ActiveRun, about};
+use crate::state::{ActiveRun, topic};
 
 impl ActiveRun<'_> {
     /// The time until a message that was sent now on a link arrives.
@@ -18,7 +18,7 @@ impl ActiveRun<'_> {
         if self.s.links.is_derandomized(link, number) {
             return self.s.links.transit_time(link, self.s.links.latency.middle());
         }
-        let decision = self.decide(about::LATENCY, self.s.links.key(link), number);
+        let decision = self.decide(topic::LATENCY, self.s.links.key(link), number);
         self.s.links.transit_time(link, self.s.links.latency.draw(decision))
     }
 
@@ -99,18 +99,18 @@ impl ActiveRun<'_> {
             return self.after(delay, Event::Node { node: to as u16, input });
         }
         let key = self.s.links.key(link);
-        if network.loss > 0.0 && self.decide(about::LOSS, key, number).chance(network.loss) {
+        if network.loss > 0.0 && self.decide(topic::LOSS, key, number).chance(network.loss) {
             return self.lose(from, to, message);
         }
-        if network.duplicate > 0.0 && self.decide(about::DUPLICATE, key, number).chance(network.duplicate) {
-            let drawn = self.s.links.latency.draw(self.decide(about::AGAIN, key, number));
+        if network.duplicate > 0.0 && self.decide(topic::DUPLICATE, key, number).chance(network.duplicate) {
+            let drawn = self.s.links.latency.draw(self.decide(topic::AGAIN, key, number));
             let delay = self.s.links.transit_time(link, drawn) * 2;
             self.send_duplicate(from, to, &message, delay);
         }
-        let drawn = self.s.links.latency.draw(self.decide(about::LATENCY, key, number));
+        let drawn = self.s.links.latency.draw(self.decide(topic::LATENCY, key, number));
         let mut delay = self.s.links.transit_time(link, drawn) + fate.extra_delay;
         if network.reorder > 0.0 {
-            let decision = self.decide(about::REORDER, key, number);
+            let decision = self.decide(topic::REORDER, key, number);
             if decision.chance(network.reorder) {
                 let max_delay = u64::try_from(network.reorder_by.as_nanos()).unwrap_or(u64::MAX >> 8);
                 // Remix the decision's bits, so that the delay is independent of the choice to reorder.
@@ -202,7 +202,7 @@ impl ActiveRun<'_> {
         let (key, ordinary) = (self.s.links.key(link), self.s.links.is_derandomized(link, number));
         let drawn = match ordinary {
             true => self.s.links.latency.middle(),
-            false => self.s.links.latency.draw(self.decide(about::LATENCY, key, number)),
+            false => self.s.links.latency.draw(self.decide(topic::LATENCY, key, number)),
         };
         let at = self.s.links.connection(from, to);
         let fate = self.packet_fate(link, number, Some(&message));
@@ -219,7 +219,7 @@ impl ActiveRun<'_> {
         self.s.links.connections[at].losing_since = None;
         let mut delay = self.s.links.transit_time(link, drawn) + fate.extra_delay;
         let loss = self.plan.network.loss;
-        if loss > 0.0 && !ordinary && self.decide(about::LOSS, key, number).chance(loss) {
+        if loss > 0.0 && !ordinary && self.decide(topic::LOSS, key, number).chance(loss) {
             delay += RESEND[0];
         }
         let connection = &mut self.s.links.connections[at];

@@ -178,8 +178,9 @@ impl Disk {
             self.durable_log = Some(self.log.iter().map(|written| written.copy(logs)).collect());
         }
         if let Some(through) = self.syncing.take() {
-            let count = (through - self.durable) as usize;
-            self.commit(count, logs);
+            let writes = self.durable..=self.durable + self.pending.len() as u64;
+            assert!(writes.contains(&through), "a sync covers only pending writes");
+            self.commit((through - self.durable) as usize, logs);
             self.durable = through;
         }
         self.queued_sync.take()?;

@@ -54,7 +54,7 @@ pub(crate) struct LinkFaults {
 }
 
 /// Decision topics, used as the first word of a decision's key.
-mod about {
+mod topic {
     pub(super) const LOSS: u64 = 0x4c01;
     pub(super) const DELAY: u64 = 0x4c02;
     pub(super) const REORDER: u64 = 0x4c03;
@@ -129,23 +129,23 @@ impl LinkFaults {
             let happens = |topic, share: duress_fault::Share| draw(topic).below(1_000_000) < u64::from(share.parts());
             match entry.fault {
                 LinkFault::Cut | LinkFault::Flap { .. } => {}
-                LinkFault::Loss(share) => fate.lost |= happens(about::LOSS, share),
-                LinkFault::Duplicate(share) => fate.duplicated |= happens(about::DUPLICATE, share),
+                LinkFault::Loss(share) => fate.lost |= happens(topic::LOSS, share),
+                LinkFault::Duplicate(share) => fate.duplicated |= happens(topic::DUPLICATE, share),
                 LinkFault::Corrupt { share, checksum } => {
-                    let corrupted = happens(about::CORRUPT, share);
+                    let corrupted = happens(topic::CORRUPT, share);
                     match checksum {
                         Checksum::Wrong => fate.lost |= corrupted,
                         Checksum::Right => fate.damaged |= corrupted,
                     }
                 }
                 LinkFault::Reorder { share, by } => {
-                    if happens(about::REORDER, share) {
+                    if happens(topic::REORDER, share) {
                         fate.reordered = true;
                         fate.extra_delay += nanos(by);
                     }
                 }
                 LinkFault::Delay { by, jitter, shape } => {
-                    fate.extra_delay = fate.extra_delay.max(shape.draw(nanos(by), nanos(jitter), draw(about::DELAY)));
+                    fate.extra_delay = fate.extra_delay.max(shape.draw(nanos(by), nanos(jitter), draw(topic::DELAY)));
                 }
                 LinkFault::Bandwidth { rate } => match self.departure_time(link, size, rate, now) {
                     Some(at) => fate.extra_delay = fate.extra_delay.max(at - now),

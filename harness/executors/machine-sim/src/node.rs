@@ -9,7 +9,7 @@ use crate::event::{Event, NodeInput};
 use crate::host::role_name;
 use crate::observer::SimEvent;
 use crate::plan::Crash;
-use crate::state::{ActiveRun, about, kind};
+use crate::state::{ActiveRun, kind, topic};
 
 /// How a process ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,14 +40,14 @@ impl ActiveRun<'_> {
         state.starting = true;
         state.starts += 1;
         let start = state.starts;
-        let delay = self.s.startup.draw(self.decide(about::STARTUP, u64::from(node), u64::from(start)));
+        let delay = self.s.startup.draw(self.decide(topic::STARTUP, u64::from(node), u64::from(start)));
         self.after(delay, Event::Started { node, start });
     }
 
     /// A node's process has started.
     pub(crate) fn started(&mut self, node: u16, start: u32) {
         let (id, index) = (NodeId(node), usize::from(node));
-        let corrupted = self.decide(about::CORRUPT, u64::from(node), u64::from(start));
+        let corrupted = self.decide(topic::CORRUPT, u64::from(node), u64::from(start));
         let state = &mut self.s.nodes[index];
         if !state.starting || state.starts != start {
             return;
@@ -57,13 +57,14 @@ impl ActiveRun<'_> {
         if state.start_paused {
             return self.node_settled(node, false);
         }
+        assert!(!state.up, "a node has at most one process");
         state.starting = false;
         if state.disk.fails_to_open() {
             state.halted = true;
             return self.node_settled(node, false);
         }
         if self.plan.disk.corruption > 0.0 && corrupted.chance(self.plan.disk.corruption) {
-            let which = self.s.seed.decide(&[about::CORRUPT, u64::from(node), u64::from(start), 1]);
+            let which = self.s.seed.decide(&[topic::CORRUPT, u64::from(node), u64::from(start), 1]);
             state.disk.corrupt(which, self.machines);
         }
         state.incarnation += 1;
@@ -153,11 +154,11 @@ impl ActiveRun<'_> {
         let state = &mut self.s.nodes[usize::from(node)];
         state.crashes += 1;
         let crashes = state.crashes;
-        let [mode, position] = [0, 1].map(|topic| self.decide(about::CRASH, u64::from(node) << 1 | topic, crashes));
+        let [mode, position] = [0, 1].map(|topic| self.decide(topic::CRASH, u64::from(node) << 1 | topic, crashes));
         let power = match self.plan.disk.crash {
             Crash::Kill => false,
             Crash::Power => true,
-            Crash::Either => self.decide(about::POWER, u64::from(node), crashes).chance(0.5),
+            Crash::Either => self.decide(topic::POWER, u64::from(node), crashes).chance(0.5),
         };
         let disk = &mut self.s.nodes[usize::from(node)].disk;
         match death {

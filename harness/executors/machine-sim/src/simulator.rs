@@ -135,6 +135,7 @@ impl<'a> ActiveRun<'a> {
         if self.s.stats.events >= self.plan.max_events {
             return Some(SimOutcome::OutOfEvents);
         }
+        assert!(at >= self.s.now, "virtual time never goes back");
         self.s.stats.events += 1;
         self.s.now = at;
         self.s.links.now = at;

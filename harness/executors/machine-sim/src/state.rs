@@ -27,7 +27,7 @@ use crate::slot::ClientSlot;
 use crate::{Coverage, SimOutcome, SimPlan, Stats};
 
 /// Decision topics, used as the first word of a decision's key.
-pub(crate) mod about {
+pub(crate) mod topic {
     pub(crate) const LATENCY: u64 = 1;
     pub(crate) const LOSS: u64 = 2;
     pub(crate) const DUPLICATE: u64 = 3;
@@ -150,7 +150,7 @@ impl State {
         self.hosts.iter_mut().for_each(ClientHost::reset);
         self.hosts.resize_with(plan.config.clients.len(), ClientHost::default);
         self.slots.clear();
-        let slower = |link: u64| seed.decide(&[about::SPREAD, link]).unit();
+        let slower = |link: u64| seed.decide(&[topic::SPREAD, link]).unit();
         self.links.reset(plan.config.nodes.len(), plan.config.clients.len(), &plan.network, slower);
         self.host_indices = Arc::new(plan.config.nodes.iter().chain(&plan.config.clients).cloned().zip(0..).collect());
         let host_index = |name: &Host| self.host_indices.get(name).copied();
@@ -192,7 +192,7 @@ impl State {
             let drift = i64::from(plan.clocks.drift_ppm.min(500_000));
             let offset = i64::try_from(plan.clocks.offset.as_nanos()).unwrap_or(i64::MAX / 2);
             let [rate, ahead] =
-                [0, 1].map(|key| seed.decide(&[about::CLOCK, host_key(host, plan.config.nodes.len()), key]));
+                [0, 1].map(|key| seed.decide(&[topic::CLOCK, host_key(host, plan.config.nodes.len()), key]));
             let rate = rate.below(2 * drift as u64 + 1) as i64 - drift;
             let ahead = ahead.below(2 * offset as u64 + 1) as i64 - offset;
             let clock = match host.checked_sub(plan.config.nodes.len()) {

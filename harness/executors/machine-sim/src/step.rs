@@ -12,7 +12,7 @@ use crate::host::{Timer, role_name, time_until_scheduled};
 use crate::node::{CONTROL_LATENCY, MAX_CONTROL_LATENCY};
 use crate::observer::SimEvent;
 use crate::plan::nanos;
-use crate::state::{ActiveRun, about, kind};
+use crate::state::{ActiveRun, kind, topic};
 
 impl ActiveRun<'_> {
     /// Delivers an input to a node, or queues it if the node is paused or throttled.
@@ -188,7 +188,7 @@ impl ActiveRun<'_> {
         let (slower, incarnation) = (nanos(state.disk.sync_delay()), state.incarnation);
         let own = self.s.links.link(node.into(), node.into());
         let syncs = self.s.links.number(own);
-        let delay = self.s.sync.draw(self.decide(about::SYNC, u64::from(node), syncs)) + slower;
+        let delay = self.s.sync.draw(self.decide(topic::SYNC, u64::from(node), syncs)) + slower;
         self.after(delay, Event::Node { node, input: NodeInput::Synced { incarnation, through } });
     }
 
@@ -198,6 +198,7 @@ impl ActiveRun<'_> {
         if !state.up() {
             return;
         }
+        debug_assert!(self.s.stepping.is_none(), "steps do not nest");
         self.s.stats.steps += 1;
         let mut effects = std::mem::take(&mut self.s.effects);
         let cause = self.s.activity.enabled.then(|| {
@@ -325,11 +326,11 @@ impl ActiveRun<'_> {
             Effect::Fence { node: victim } => {
                 let incarnation = self.s.nodes[node_index].incarnation;
                 self.s.fences += 1;
-                let decision = self.decide(about::FENCE, u64::from(node), self.s.fences);
+                let decision = self.decide(topic::FENCE, u64::from(node), self.s.fences);
                 // Fencing is usually fast, but occasionally slow.
                 let slowest = if decision.chance(0.125) { MAX_CONTROL_LATENCY } else { 4 * CONTROL_LATENCY };
-                let delay = self.decide(about::FENCE, u64::from(node) | 1 << 16, self.s.fences).below(slowest);
-                let further = self.decide(about::FENCE, u64::from(node) | 2 << 16, self.s.fences);
+                let delay = self.decide(topic::FENCE, u64::from(node) | 1 << 16, self.s.fences).below(slowest);
+                let further = self.decide(topic::FENCE, u64::from(node) | 2 << 16, self.s.fences);
                 let delay = delay + self.plan.fence_delay.map_or(0, |latency| latency.compile().draw(further));
                 self.after(CONTROL_LATENCY + delay, Event::Fence { requester: node, incarnation, victim: victim.0 });
             }

@@ -144,7 +144,7 @@ impl Generator for Writes {
 }
 
 struct ToyRunner {
-    world: Simulator,
+    simulator: Simulator,
     nodes: TypedNodes<Toy, Clients>,
     flaw: Flaw,
 }
@@ -156,7 +156,7 @@ impl ToyRunner {
         let mut generator =
             duress_hunt::FilteredGenerator::new(Box::new(writes), &case.operations, plan.config.concurrency)
                 .with_log(done);
-        self.world.run(&mut self.nodes, &plan, &mut generator)
+        self.simulator.run(&mut self.nodes, &plan, &mut generator)
     }
 }
 
@@ -178,11 +178,11 @@ impl CaseRunner for ToyRunner {
     fn steer(&mut self, case: &Case, steer: &mut dyn FnMut(&mut duress_machine_sim::Execution<'_>)) {
         let (plan, harness) = (case.plan(Duration::from_millis(500)), self.flaw == Flaw::Harness);
         let generator = || -> Box<dyn Generator> { Box::new(Writes { left: 20, harness }) };
-        steer(&mut self.world.start(&mut self.nodes, &plan, &generator));
+        steer(&mut self.simulator.start(&mut self.nodes, &plan, &generator));
     }
 
     fn recycle(&mut self, run: SimRun) {
-        self.world.recycle(run);
+        self.simulator.recycle(run);
     }
 
     fn checkers(&self, _: &Scenario) -> Examiner {
@@ -207,7 +207,7 @@ pub(crate) fn scenario() -> Scenario {
 struct Toys(Machines, Flaw);
 
 fn runner(flaw: Flaw) -> Box<dyn CaseRunner> {
-    Box::new(ToyRunner { world: Simulator::new(), nodes: TypedNodes::new(flaw, Clients), flaw })
+    Box::new(ToyRunner { simulator: Simulator::new(), nodes: TypedNodes::new(flaw, Clients), flaw })
 }
 
 impl Executor for Toys {
@@ -314,7 +314,8 @@ impl Checker for Starved {
 
 #[test]
 fn a_search_that_ran_out_of_time_is_tried_once_more() {
-    let mut toys = ToyRunner { world: Simulator::new(), nodes: TypedNodes::new(Flaw::None, Clients), flaw: Flaw::None };
+    let mut toys =
+        ToyRunner { simulator: Simulator::new(), nodes: TypedNodes::new(Flaw::None, Clients), flaw: Flaw::None };
     let run = toys.simulate(&Case::from_scenario(&scenario()));
     let unknown = |limit: Limit, times: u32| {
         let examiner = Examiner::new(vec![Box::new(Starved(limit, times.into()))]);

@@ -10,7 +10,7 @@ use super::EvidenceMetrics;
 use crate::event::Event;
 use crate::host::min_share;
 use crate::node::Death;
-use crate::state::{ActiveRun, about};
+use crate::state::{ActiveRun, topic};
 
 impl ActiveRun<'_> {
     /// Injects a fault on one host.
@@ -57,7 +57,7 @@ impl ActiveRun<'_> {
                 state.stopped = state.up();
             }
             HostFault::Disk(effect) => {
-                let decision = self.decide(about::FLIP, u64::from(node), fault);
+                let decision = self.decide(topic::FLIP, u64::from(node), fault);
                 self.s.nodes[host].disk.inject(effect, decision, self.machines);
             }
             HostFault::Slow(share) => self.s.nodes[host].slow.push(share),
