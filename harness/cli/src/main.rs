@@ -9,6 +9,7 @@ fn main() -> ExitCode {
         targets: &[
             // The first target of the first list, `paxos`, is the default.
             duress_bundled::TARGETS,
+            duress_bundled_algorithms::TARGETS,
             #[cfg(feature = "textbook-systems")]
             duress_bundled_systems::TARGETS,
             duress_process::TARGETS,

@@ -49,7 +49,7 @@ fn the_contents_list_every_page() {
     let contents = read_to_string(root().join("docs/SUMMARY.md")).unwrap();
     assert_none(pages().iter().filter_map(|(page, _)| {
         let name = page.strip_prefix(root().join("docs")).ok()?.to_str()?;
-        let listed = name == "SUMMARY.md" || name.starts_with("decisions/") || contents.contains(&format!("({name})"));
+        let listed = name == "SUMMARY.md" || contents.contains(&format!("({name})"));
         (!listed).then(|| format!("{name} is missing from docs/SUMMARY.md"))
     }));
 }

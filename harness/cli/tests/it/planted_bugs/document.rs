@@ -92,8 +92,9 @@ fn detection(text: &mut String, data: &Value) {
     let ever = ROWS.iter().filter(|row| !found(row, "seconds").is_empty()).count();
     let _ = write!(
         text,
-        "{DETECTION}\nOf {} bugs, {always} were found from every seed, and {ever} from at least one. A dash stands for more \
-         than 60 s.\n{DETECTION_COLUMNS}",
+        "{DETECTION}\nThe {} bugs make {} pairs of bug and target. Of these, {always} were found from every seed, and \
+         {ever} from at least one.\nA dash stands for more than 60 s.\n{DETECTION_COLUMNS}",
+        Bug::ALL.len(),
         ROWS.len()
     );
     for row @ Row { bug, mode, .. } in ROWS {

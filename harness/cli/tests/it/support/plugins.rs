@@ -6,6 +6,7 @@ use duress_core::plugin::PluginCatalog;
 pub(crate) fn with_plugins<T>(then: impl FnOnce(&PluginCatalog<'_>) -> T) -> T {
     let lists = [
         duress_bundled::TARGETS,
+        duress_bundled_algorithms::TARGETS,
         duress_bundled_systems::TARGETS,
         duress_process::TARGETS,
         duress_compose::TARGETS,

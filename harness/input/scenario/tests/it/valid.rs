@@ -24,8 +24,13 @@ fn plugins() -> PluginCatalog<'static> {
 
 /// The plugins, including the additional targets that the examples use.
 fn all_plugins() -> PluginCatalog<'static> {
-    static TARGETS: LazyLock<Vec<&'static dyn Target>> =
-        LazyLock::new(|| duress_bundled::TARGETS.iter().map(|adapter| adapter.target()).collect());
+    static TARGETS: LazyLock<Vec<&'static dyn Target>> = LazyLock::new(|| {
+        duress_bundled::TARGETS
+            .iter()
+            .chain(duress_bundled_algorithms::TARGETS)
+            .map(|adapter| adapter.target())
+            .collect()
+    });
     static WORKLOADS: LazyLock<Vec<&'static dyn duress_core::plugin::Workload>> = LazyLock::new(|| {
         let others =
             duress_failure_detection::WORKLOADS.iter().map(|workload| *workload as &dyn duress_core::plugin::Workload);
