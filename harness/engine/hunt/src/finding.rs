@@ -8,7 +8,7 @@ use duress_checker_api::evidence::Violation;
 use duress_checker_api::{Class, Decision, Verdict, text};
 use serde::{Deserialize, Serialize};
 
-use crate::statistics::grouped;
+use crate::statistics::{count_runs, grouped};
 
 /// The maximum number of seeds that are listed for a group of runs.
 pub(crate) const MAX_SEEDS: usize = 1_000;
@@ -271,7 +271,7 @@ impl FindingRecord {
             true => " of a guided search; only the repro repeats it".to_owned(),
             false => format!(", first with seed {}", self.repro_seed),
         };
-        let mut remarks = vec![format!("In {} of {} runs{origin}.", grouped(self.runs), grouped(runs))];
+        let mut remarks = vec![format!("In {} of {}{origin}.", grouped(self.runs), count_runs(runs))];
         remarks.extend(self.remarks.iter().cloned());
         if self.remarks.is_empty() {
             let sizes = [(self.faults, "fault"), (self.nodes.into(), "node"), (self.operations, "operation")];

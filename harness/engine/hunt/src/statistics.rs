@@ -61,23 +61,22 @@ fn binomial_cdf(failures: u64, runs: u64, rate: f64) -> f64 {
 
 /// The bounds as a sentence: `20,000 runs clean: failure rate below 0.015 % at 95 % confidence`.
 pub fn describe(failures: u64, runs: u64) -> String {
-    let counted = if runs == 1 { "run" } else { "runs" };
     if runs == 0 {
         return "no run was checked, so the failure rate is unknown".into();
     }
     let rate = percent(failures as f64 / runs as f64);
     if failures > MAX_BOUNDED_FAILURES {
-        return format!("{} of {} runs failed: {rate}", grouped(failures), grouped(runs));
+        return format!("{} of {} failed: {rate}", grouped(failures), count_runs(runs));
     }
     let upper = percent(upper_bound(failures, runs));
     if failures == 0 {
-        return format!("{} {counted} clean: failure rate below {upper} at 95 % confidence", grouped(runs));
+        return format!("{} clean: failure rate below {upper} at 95 % confidence", count_runs(runs));
     }
     let lower = percent(lower_bound(failures, runs));
     format!(
-        "{} of {} {counted} failed: {rate}; one-sided 95 % confidence bounds: {lower} to {upper}",
+        "{} of {} failed: {rate}; one-sided 95 % confidence bounds: {lower} to {upper}",
         grouped(failures),
-        grouped(runs)
+        count_runs(runs)
     )
 }
 
@@ -86,7 +85,7 @@ pub(crate) fn describe_search(all: (u64, u64), independent: (u64, u64), is_guide
     if all == independent || all.1 == 0 {
         return describe(all.0, all.1);
     }
-    let runs = format!("{} {}", grouped(all.1), if all.1 == 1 { "run" } else { "runs" });
+    let runs = count_runs(all.1);
     let result = if all.0 == 0 { format!("{runs} clean") } else { format!("{} of {runs} failed", grouped(all.0)) };
     let search = if is_guided { " in a guided search" } else { "" };
     match independent {
@@ -118,6 +117,11 @@ pub fn grouped(number: u64) -> String {
         text.push(digit);
     }
     text
+}
+
+/// "1 run" or "20,000 runs".
+pub fn count_runs(runs: u64) -> String {
+    format!("{} {}", grouped(runs), if runs == 1 { "run" } else { "runs" })
 }
 
 #[cfg(test)]

@@ -12,7 +12,7 @@ use smol_str::SmolStr;
 
 use crate::executor::{KeptRun, Origin, RunResult};
 use crate::finding::MAX_SEEDS;
-use crate::statistics::{self, grouped};
+use crate::statistics::{self, count_runs};
 use crate::{Cursor, FindingRecord};
 
 /// The maximum number of runs in one file. The sum over all shards fits in 64 bits.
@@ -206,7 +206,7 @@ impl Totals {
     /// The failure rate, as a sentence.
     pub fn statistics(&self) -> String {
         if self.undecided_as_written().is_some() && self.failed == 0 {
-            return format!("no violation in {} runs, which do not bound the failure rate", grouped(self.runs));
+            return format!("no violation in {}; the failure rate has no bound", count_runs(self.runs));
         }
         statistics::describe_search((self.failed, self.failed + self.clean()), self.sample(), self.guided)
     }
