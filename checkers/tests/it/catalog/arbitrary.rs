@@ -1,145 +1,126 @@
 //! Every checker returns a verdict for any well-formed history.
 
+use std::cell::Cell;
+
 use duress_checker_api::{Budget, Checker, Class, LockOp, RegisterOp, Run, Settings, Verdict, check_all};
 use duress_core::history::{
     Completion, Event, EventKind, Evidence, FaultEvent, Function, Invocation, NodeReport, Op, Outcome, Phase, Process,
     Stage, Time, Value,
 };
+use duress_core::seed::Seed;
 use duress_health::{faults, stats};
 use duress_invariants::locks::MutualExclusion;
 use duress_invariants::sets::Set;
 use duress_invariants::split_brain;
 use duress_linearizability::registers::Linearizable;
-use proptest::prelude::*;
 
-fn value() -> impl Strategy<Value = Value> {
-    prop_oneof![Just(Value::Nil), (0i64..4).prop_map(Value::Int), Just(Value::Text("t".into()))]
-}
+/// A seed, and the number of draws so far.
+struct Draws(Seed, Cell<u64>);
 
-fn name() -> impl Strategy<Value = smol_str::SmolStr> {
-    prop_oneof![Just("a".into()), Just("b".into())]
-}
-
-fn operation() -> impl Strategy<Value = Op> {
-    let token = prop_oneof![4 => 0u64..5, 1 => any::<u64>()];
-    let millis = prop_oneof![4 => 0u64..50, 1 => any::<u64>()];
-    prop_oneof![
-        name().prop_map(|key| RegisterOp::Read.on(key)),
-        (name(), value()).prop_map(|(key, value)| RegisterOp::Write(value).on(key)),
-        (name(), value(), value()).prop_map(|(key, from, to)| RegisterOp::Cas { from, to }.on(key)),
-        (0i64..4).prop_map(|element| Op::new(Function::Add, element)),
-        Just(Op::new(Function::Read, Value::Nil)),
-        (name(), millis.clone()).prop_map(|(lock, lease_ms)| LockOp::Acquire { lease_ms }.on(lock)),
-        (name(), token.clone(), millis.clone())
-            .prop_map(|(lock, token, lease_ms)| LockOp::Renew { token, lease_ms }.on(lock)),
-        (name(), token.clone()).prop_map(|(lock, token)| LockOp::Release { token }.on(lock)),
-        (name(), token, millis).prop_map(|(lock, token, work_ms)| LockOp::Access { token, work_ms }.on(lock)),
-    ]
-}
-
-fn result() -> impl Strategy<Value = Value> {
-    prop_oneof![
-        Just(Value::Nil),
-        value(),
-        prop::collection::vec(0i64..6, 0..4)
-            .prop_map(|elements| Value::Vector(elements.into_iter().map(Value::Int).collect())),
-        (0u64..5).prop_map(Value::from),
-    ]
-}
-
-/// A candidate event. `events` pairs the completions with invocations.
-#[derive(Clone, Debug)]
-enum Step {
-    Begin(u64, Op),
-    Finish(u64, Outcome, Value, Option<u64>, Option<u64>),
-    Other(EventKind),
-}
-
-fn step() -> impl Strategy<Value = Step> {
-    let outcome = prop_oneof![3 => Just(Outcome::Ok), 1 => Just(Outcome::Fail), 1 => Just(Outcome::Info)];
-    let stage = prop_oneof![Just(Stage::Start), Just(Stage::End)];
-    let phase = prop_oneof![Just(Phase::Main), Just(Phase::Recovery), Just(Phase::Final), Just(Phase::End)];
-    let small = || prop::option::of(0u64..3);
-    prop_oneof![
-        6 => (0u64..5, operation()).prop_map(|(process, op)| Step::Begin(process, op)),
-        6 => (0u64..5, outcome, result(), small(), small()).prop_map(|(p, o, r, n, t)| Step::Finish(p, o, r, n, t)),
-        1 => (0u64..3, stage.clone()).prop_map(|(fault, stage)| {
-            let (kind, what) = (if fault == 0 { "crash" } else { "partition" }.into(), format!("fault {fault}"));
-            Step::Other(EventKind::Fault(FaultEvent { fault, stage, kind, what, hosts: vec!["n1".into()], links: vec![] }))
-        }),
-        1 => (0u64..3, stage, any::<bool>()).prop_map(|(fault, stage, proven)| {
-            Step::Other(EventKind::Evidence(Evidence { fault, stage, proven, what: "w".into(), measured: Default::default() }))
-        }),
-        1 => (0u64..3, any::<bool>(), small(), small(), small()).prop_map(|(node, leads, term, index, digest)| {
-            let node = format!("n{node}").into();
-            Step::Other(EventKind::Observation(NodeReport { node, role: None, leads, term, leader: None, index, digest }))
-        }),
-        1 => phase.prop_map(|phase| Step::Other(EventKind::Phase { phase })),
-    ]
-}
-
-/// Puts steps in order and leaves out those that no run can have: completions of nothing,
-/// invocations by a busy process.
-fn events(steps: Vec<(Step, u64)>) -> Vec<Event> {
-    let mut open = std::collections::BTreeMap::new();
-    let mut time = Time(0);
-    let mut events = Vec::new();
-    for (step, later) in steps {
-        time = Time(time.0.saturating_add(later));
-        let kind = match step {
-            Step::Begin(process, op) if !open.contains_key(&process) => {
-                open.insert(process, op.clone());
-                EventKind::Invoke(Invocation { process: Process(process), client: None, op })
-            }
-            Step::Finish(process, outcome, result, node, term) => {
-                let Some(op) = open.remove(&process) else { continue };
-                let node = node.map(|n| format!("n{n}").into());
-                EventKind::Complete(Completion {
-                    process: Process(process),
-                    outcome,
-                    op,
-                    result,
-                    error: None,
-                    node,
-                    term,
-                })
-            }
-            Step::Begin(..) => continue,
-            Step::Other(kind) => kind,
-        };
-        events.push(Event { time, kind });
+impl Draws {
+    fn below(&self, bound: u64) -> u64 {
+        self.0.decide(&[self.1.replace(self.1.get() + 1)]).bits() % bound
     }
-    events
+
+    fn pick<T: Clone>(&self, choices: &[T]) -> T {
+        choices[self.below(choices.len() as u64) as usize].clone()
+    }
+
+    fn mostly_below(&self, bound: u64) -> u64 {
+        self.below(if self.below(5) == 0 { u64::MAX } else { bound })
+    }
+
+    fn optional(&self) -> Option<u64> {
+        self.pick(&[None, Some(self.below(3))])
+    }
+
+    fn value(&self) -> Value {
+        self.pick(&[Value::Nil, self.below(4).into(), Value::Text("t".into())])
+    }
+
+    fn operation(&self) -> Op {
+        let (name, token, millis) = (self.pick(&["a", "b"]), self.mostly_below(5), self.mostly_below(50));
+        match self.below(9) {
+            0 => RegisterOp::Read.on(name),
+            1 => RegisterOp::Write(self.value()).on(name),
+            2 => RegisterOp::Cas { from: self.value(), to: self.value() }.on(name),
+            3 => Op::new(Function::Add, self.below(4)),
+            4 => Op::new(Function::Read, Value::Nil),
+            5 => LockOp::Acquire { lease_ms: millis }.on(name),
+            6 => LockOp::Renew { token, lease_ms: millis }.on(name),
+            7 => LockOp::Release { token }.on(name),
+            _ => LockOp::Access { token, work_ms: millis }.on(name),
+        }
+    }
+
+    fn completion(&self, process: Process, op: Op) -> Completion {
+        let outcome = self.pick(&[Outcome::Ok, Outcome::Ok, Outcome::Ok, Outcome::Fail, Outcome::Info]);
+        let elements = Value::Vector((0..self.below(4)).map(|_| self.below(6).into()).collect());
+        let result = self.pick(&[Value::Nil, self.value(), elements, self.below(5).into()]);
+        let (node, term) = (self.optional().map(|n| format!("n{n}").into()), self.optional());
+        Completion { process, outcome, op, result, error: None, node, term }
+    }
+
+    /// Any event, unless it would complete nothing or come from a busy process. `open` has each process's operation.
+    fn event(&self, open: &mut [Option<Op>; 5]) -> Option<EventKind> {
+        let (process, id, flag) = (Process(self.below(5)), self.below(3), self.below(2) == 0);
+        let (open, stage) = (&mut open[process.0 as usize], self.pick(&[Stage::Start, Stage::End]));
+        Some(match self.below(16) {
+            0..6 if open.is_some() => return None,
+            0..6 => EventKind::Invoke(Invocation { process, client: None, op: open.insert(self.operation()).clone() }),
+            6..12 => EventKind::Complete(self.completion(process, open.take()?)),
+            12 => {
+                let (kind, what) = (if id == 0 { "crash" } else { "partition" }.into(), format!("fault {id}"));
+                EventKind::Fault(FaultEvent { fault: id, stage, kind, what, hosts: vec!["n1".into()], links: vec![] })
+            }
+            13 => {
+                let (what, measured) = ("w".into(), Default::default());
+                EventKind::Evidence(Evidence { fault: id, stage, proven: flag, what, measured })
+            }
+            14 => {
+                let (node, [term, index, digest]) = (format!("n{id}").into(), [(); 3].map(|()| self.optional()));
+                EventKind::Observation(NodeReport { node, role: None, leads: flag, term, leader: None, index, digest })
+            }
+            _ => EventKind::Phase { phase: self.pick(&[Phase::Main, Phase::Recovery, Phase::Final, Phase::End]) },
+        })
+    }
+
+    fn history(&self) -> Vec<Event> {
+        let (mut open, mut time) = (Default::default(), Time(0));
+        let step = |_| {
+            time = Time(time.0.saturating_add(if self.below(9) == 0 { u64::MAX / 2 } else { self.below(5_000_000) }));
+            self.event(&mut open).map(|kind| Event { time, kind })
+        };
+        (0..self.below(80)).filter_map(step).collect()
+    }
 }
 
-proptest! {
-    #![proptest_config(ProptestConfig { cases: 1_000, ..ProptestConfig::default() })]
-
-    #[test]
-    fn every_checker_answers(
-        steps in prop::collection::vec((step(), prop_oneof![8 => 0u64..5_000_000, 1 => Just(u64::MAX / 2)]), 0..80),
-        truncated: bool,
-    ) {
-        let events = events(steps);
-        let run = Run::new(&events, truncated).expect("well formed");
-        let checkers: Vec<Box<dyn Checker>> = vec![
-            Box::new(Linearizable::default()),
-            Box::new(MutualExclusion { fencing: false, regrants: false }),
-            Box::new(MutualExclusion { fencing: true, regrants: false }),
-            Box::new(split_brain::SplitBrain),
-            Box::new(Set { require_convergence: true, witnesses: 0 }),
-            Box::new(Set { require_convergence: false, witnesses: 0 }),
-            Box::new(stats::Stats { min_ok: 2 }),
-            Box::new(faults::FaultsVerified),
-        ];
-        let settings = Settings { certify: true, ..Budget::default().into() };
+#[test]
+fn every_checker_answers() {
+    let checkers: Vec<Box<dyn Checker>> = vec![
+        Box::new(Linearizable::default()),
+        Box::new(MutualExclusion { fencing: false, regrants: false }),
+        Box::new(MutualExclusion { fencing: true, regrants: false }),
+        Box::new(split_brain::SplitBrain),
+        Box::new(Set { require_convergence: true, witnesses: 0 }),
+        Box::new(Set { require_convergence: false, witnesses: 0 }),
+        Box::new(stats::Stats { min_ok: 2 }),
+        Box::new(faults::FaultsVerified),
+    ];
+    let settings = Settings { certify: true, ..Budget::default().into() };
+    let mut violations = 0;
+    for seed in 0..1_000 {
+        let events = Draws(Seed(seed), Cell::new(0)).history();
+        let run = Run::new(&events, seed % 2 == 0).expect("well formed");
         let results = check_all(&run, &checkers, &settings);
         for report in &results.reports {
-            prop_assert_ne!(report.class, Some(Class::Infrastructure), "{:?}", report);
-            prop_assert_eq!(report.verdict == Verdict::Valid, report.class.is_none(), "{:?}", report);
-            prop_assert!(report.summary.ends_with('.'), "{:?}", report);
+            assert_ne!(report.class, Some(Class::Infrastructure), "seed {seed}: {report:?}");
+            assert_eq!(report.verdict == Verdict::Valid, report.class.is_none(), "seed {seed}: {report:?}");
+            assert!(report.summary.ends_with('.'), "seed {seed}: {report:?}");
+            violations += usize::from(report.verdict == Verdict::Invalid);
         }
         // Results do not depend on thread scheduling.
-        prop_assert_eq!(check_all(&run, &checkers, &settings), results);
+        assert_eq!(check_all(&run, &checkers, &settings), results, "seed {seed}");
     }
+    assert!(violations > 100, "only {violations} reports explained a violation");
 }
