@@ -22,6 +22,7 @@ mod model;
 mod obligations;
 mod output;
 mod planted_bugs;
+mod recording;
 mod releases;
 mod schedule;
 mod shards;

@@ -37,7 +37,7 @@ pub(crate) struct ReduceArgs {
     #[arg(short, long, value_name = "FILE", default_value = "-")]
     output: PathBuf,
     /// Time limit
-    #[arg(long = "time-limit", alias = "time", value_name = "DURATION", value_parser = humantime::parse_duration, default_value = "60s")]
+    #[arg(long = "time-limit", alias = "time", value_name = "DURATION", value_parser = duress_core::plugin::duration::read, default_value = "60s")]
     time: Duration,
     /// Do not simplify values
     #[arg(long)]

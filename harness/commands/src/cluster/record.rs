@@ -33,7 +33,7 @@ pub(crate) fn record(args: &RecordArgs) -> Result<ExitCode, Failure> {
     let scenario = duress_operate::recording::to_scenario(engine(), &directory)?;
     match args.json {
         true => crate::console::json(Some(&scenario), &json::RecordOutput { yaml: scenario.to_yaml().to_string() }),
-        false => print!("{}", scenario.to_yaml()),
+        false => print!("{}", scenario.to_editable_yaml()),
     }
     Ok(ExitCode::SUCCESS)
 }

@@ -1,32 +1,46 @@
 //! Parses and formats durations: `30s`, `500ms`, `1.5s`, `2m`, `1s 500ms`.
 //!
-//! Scenarios, scripts, repro files and the command line share this grammar: one or more numbers, each with a unit.
-//! Calendar units are not supported.
+//! Scenarios, scripts, repro files, Compose files and the command line share this grammar: one or more numbers, each
+//! with a unit. It includes the grammars of Go and of the humantime crate.
 
 use std::time::Duration;
 
-/// The units, longest first, with their nanoseconds. The first name of each is written.
-const UNITS: &[(&[&str], u64)] = &[
-    (&["d", "day", "days"], 86_400_000_000_000),
-    (&["h", "hr", "hrs", "hour", "hours"], 3_600_000_000_000),
-    (&["m", "min", "mins", "minute", "minutes"], 60_000_000_000),
-    (&["s", "sec", "secs", "second", "seconds"], 1_000_000_000),
+/// Names, and their length in nanoseconds.
+type Unit = (&'static [&'static str], u64);
+
+const SECOND: u64 = 1_000_000_000;
+
+/// The units that are written, longest first. The first name of each is written.
+const UNITS: &[Unit] = &[
+    (&["d", "day", "days"], 86_400 * SECOND),
+    (&["h", "hr", "hrs", "hour", "hours"], 3_600 * SECOND),
+    (&["m", "min", "mins", "minute", "minutes"], 60 * SECOND),
+    (&["s", "sec", "secs", "second", "seconds"], SECOND),
     (&["ms", "msec", "millis"], 1_000_000),
     (&["us", "µs", "usec", "micros"], 1_000),
     (&["ns", "nsec", "nanos"], 1),
 ];
 
-/// Reads a duration: numbers, which may have decimals, each with a unit.
+/// The units that are only read. A year has 365.25 days, and a month 30.44.
+const CALENDAR_UNITS: &[Unit] = &[
+    (&["y", "yr", "yrs", "year", "years"], 31_557_600 * SECOND),
+    (&["M", "month", "months"], 2_630_016 * SECOND),
+    (&["w", "wk", "wks", "week", "weeks"], 604_800 * SECOND),
+];
+
+/// Further decimals of the longest unit are less than a nanosecond.
+const MAX_DECIMALS: usize = 19;
+
+/// Reads a duration: numbers, which may have decimals, each with a unit. Only `0` needs no unit.
+///
+/// The result saturates at 2^64 nanoseconds, or 584 years, so that it can be added to any clock reading.
 pub fn parse(text: &str) -> Option<Duration> {
-    let mut rest = text;
+    let mut rest = if text == "0" { "0s" } else { text };
     let mut nanos: u64 = 0;
     loop {
-        let unit = rest.find(|c: char| !(c.is_ascii_digit() || c == '.'))?;
-        let (number, after) = rest.split_at(unit);
-        let after = after.trim_start();
-        let end = after.find(|c: char| !c.is_alphabetic()).unwrap_or(after.len());
-        let (unit, after) = after.split_at(end);
-        nanos = nanos.checked_add(part(number, unit)?)?;
+        let (number, after) = rest.split_at(rest.find(char::is_alphabetic)?);
+        let (unit, after) = after.split_at(after.find(|c: char| !c.is_alphabetic()).unwrap_or(after.len()));
+        nanos = nanos.saturating_add(part(&number.replace(char::is_whitespace, ""), unit)?);
         rest = after.trim_start();
         if rest.is_empty() {
             return Some(Duration::from_nanos(nanos));
@@ -36,16 +50,16 @@ pub fn parse(text: &str) -> Option<Duration> {
 
 /// Converts a number and its unit to nanoseconds.
 fn part(number: &str, unit: &str) -> Option<u64> {
-    let (_, scale) = UNITS.iter().find(|(names, _)| names.contains(&unit))?;
+    let (_, scale) = UNITS.iter().chain(CALENDAR_UNITS).find(|(names, _)| names.contains(&unit))?;
     let (whole, decimals) = number.split_once('.').unwrap_or((number, ""));
-    let digits = |text: &str| text.bytes().all(|b| b.is_ascii_digit());
-    if whole.is_empty() || !digits(whole) || !digits(decimals) || decimals.len() > 9 || number.ends_with('.') {
+    let is_digits = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
+    if !is_digits(whole) || !is_digits(decimals) || whole.len() + decimals.len() == 0 {
         return None;
     }
-    let whole: u64 = whole.parse().ok()?;
-    let decimal: u64 = if decimals.is_empty() { 0 } else { decimals.parse().ok()? };
-    let decimal = u128::from(decimal) * u128::from(*scale) / 10u128.pow(decimals.len() as u32);
-    whole.checked_mul(*scale)?.checked_add(u64::try_from(decimal).ok()?)
+    let value = |digits: &str| if digits.is_empty() { Some(0) } else { digits.parse::<u64>().ok() };
+    let decimals = &decimals[..decimals.len().min(MAX_DECIMALS)];
+    let fraction = u128::from(value(decimals)?) * u128::from(*scale) / 10u128.pow(decimals.len() as u32);
+    Some(value(whole)?.saturating_mul(*scale).saturating_add(fraction as u64))
 }
 
 /// Parses a duration from the command line.
@@ -62,9 +76,9 @@ pub fn read(text: &str) -> Result<Duration, String> {
 /// Writes a duration the way scenarios do (`30s`, `2500ms`), to the microsecond.
 pub fn format(duration: Duration) -> String {
     let nanos = duration.as_nanos();
-    let exact = |(_, scale): &&(&[&str], u64)| nanos.is_multiple_of(u128::from(*scale));
+    let exact = |(_, scale): &&Unit| nanos.is_multiple_of(u128::from(*scale));
     // Prefer seconds below ten minutes, and never use days.
-    let is_preferred = |(names, scale): &&(&[&str], u64)| match names[0] {
+    let is_preferred = |(names, scale): &&Unit| match names[0] {
         "d" | "ns" => false,
         "m" => nanos >= 10 * u128::from(*scale),
         _ => true,
@@ -114,24 +128,42 @@ mod tests {
             ("1m30s", Some(ms(90_000))),
             ("1day 2h", Some(ms(26 * 3_600_000))),
             ("2min", Some(ms(120_000))),
+            ("1.s", Some(ms(1_000))),
+            (".5s", Some(ms(500))),
+            ("9999999999999h", Some(Duration::from_nanos(u64::MAX))),
             ("30", None),
             ("1s 30", None),
             ("s", None),
             ("-1s", None),
             ("1e3s", None),
             ("5 parsecs", None),
-            ("3 weeks", None),
-            ("1.s", None),
-            (".5s", None),
+            (".s", None),
+            ("1.2.3s", None),
+            ("+1s", None),
             ("1s, 2ms", None),
             ("99999999999999999999s", None),
-            ("9999999999999h", None),
-            ("18446744073s 999999999999s", None),
             ("", None),
         ] {
             assert_eq!(parse(text), wanted, "{text}");
         }
         assert!(read("30").unwrap_err().contains("such as 30s"));
+    }
+
+    #[test]
+    fn every_duration_of_humantime_has_the_same_meaning() {
+        let numbers = ["0", "7", " 007", "1 000", "1.5", "2 . 25 ", "0.000000001", "1.5000000000", "1.", "", "-1"];
+        let units = "ns nsec nanos us µs usec ms msec millis s sec secs second seconds m min mins minute minutes h hr \
+                     hrs hour hours d day days w wk wks week weeks M month months y yr yrs year years S";
+        let mut texts = vec!["0".to_owned()];
+        for (number, unit) in numbers.iter().flat_map(|number| units.split(' ').map(move |unit| (number, unit))) {
+            texts.extend(["", " ", "3s", " 4 ms "].map(|rest| format!("{number}{unit}{rest}")));
+        }
+        let accepted: Vec<_> =
+            texts.iter().filter_map(|text| Some((text, humantime::parse_duration(text).ok()?))).collect();
+        assert!(accepted.len() > 1_000, "{}", accepted.len());
+        for (text, expected) in accepted {
+            assert_eq!(parse(text), Some(expected.min(Duration::from_nanos(u64::MAX))), "{text}");
+        }
     }
 
     #[test]

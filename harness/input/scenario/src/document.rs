@@ -1,13 +1,12 @@
 //! A YAML document with source locations, and the application of command-line overrides.
 //!
 //! Only the subset that scenarios need is accepted: one document of maps, lists and scalars, without anchors, aliases
-//! or tags. Size, depth and the number of values are limited during parsing, so that no file can exhaust time or
-//! memory.
+//! or tags.
 
 use std::sync::Arc;
 
 use duress_core::plugin::PluginCatalog;
-use duress_yaml::{Event, EventError, Exceeded, Limits, MAX_DEPTH, ScalarStyle, Span};
+use duress_yaml::{Dialect, ErrorKind, Limits, MAX_DEPTH, Reader, Span};
 
 use crate::error::{Problem, SourceLocation, excerpt};
 use crate::spelling::Scope;
@@ -16,139 +15,73 @@ use crate::spelling::Scope;
 pub(crate) const MAX_BYTES: usize = 1 << 20;
 const LIMITS: Limits = Limits { values: 20_000, text_mib: 1 };
 
-/// A value with its source location.
-#[derive(Clone, Debug)]
-pub(crate) struct Located {
-    pub(crate) location: SourceLocation,
-    pub(crate) value: Value,
-}
+pub(crate) type Located = duress_yaml::Node<SourceLocation>;
+pub(crate) type Value = duress_yaml::Value<SourceLocation>;
+pub(crate) type Entry = duress_yaml::Entry<SourceLocation>;
 
-#[derive(Clone, Debug)]
-pub(crate) enum Value {
-    /// A number, string or similar, interpreted according to the expected type.
-    Scalar {
-        text: String,
-        /// Without quotation marks.
-        plain: bool,
-    },
-    List(Vec<Located>),
-    Map(Vec<Entry>),
-}
-
-#[derive(Clone, Debug)]
-pub(crate) struct Entry {
-    pub(crate) key: String,
-    pub(crate) location: SourceLocation,
-    pub(crate) value: Located,
-}
-
-impl Located {
-    /// Whether the value is empty (`key:`) or `null`.
-    pub(crate) fn is_null(&self) -> bool {
-        matches!(&self.value, Value::Scalar { text, plain: true } if matches!(text.as_str(), "" | "~" | "null"))
-    }
-
-    /// Describes the value for error messages.
-    pub(crate) fn describe(&self) -> String {
-        match &self.value {
-            _ if self.is_null() => "null".into(),
-            Value::Scalar { text, plain: true } => format!("`{}`", excerpt(text)),
-            Value::Scalar { text, plain: false } => format!("the string \"{}\"", excerpt(text)),
-            Value::List(_) => "a list".into(),
-            Value::Map(_) => "a map".into(),
-        }
-    }
-
-    /// An implicit map that holds the override at this location.
-    fn empty_map(location: SourceLocation) -> Located {
-        let location =
-            if let SourceLocation::Option(option) = location { SourceLocation::Implicit(option) } else { location };
-        Located { location, value: Value::Map(Vec::new()) }
+/// Describes a value for error messages.
+pub(crate) fn describe(node: &Located) -> String {
+    match &node.value {
+        _ if node.is_null() => "null".into(),
+        Value::Scalar { text, plain: true } => format!("`{}`", excerpt(text)),
+        Value::Scalar { text, plain: false } => format!("the string \"{}\"", excerpt(text)),
+        Value::List(_) => "a list".into(),
+        Value::Map(_) => "a map".into(),
     }
 }
 
-/// A list or map that is being read.
-struct OpenCollection {
-    location: SourceLocation,
-    kind: CollectionKind,
-}
-
-enum CollectionKind {
-    List(Vec<Located>),
-    Map { entries: Vec<Entry>, key: Option<(String, SourceLocation)> },
+/// An implicit map that holds the override at this location.
+fn empty_map(location: &SourceLocation) -> Located {
+    let location = match location {
+        SourceLocation::Option(option) => SourceLocation::Implicit(option.clone()),
+        other => other.clone(),
+    };
+    Located::new(Value::Map(Vec::new()), location)
 }
 
 /// Parses a document. If `option` is given, all values are attributed to that command-line option instead of their
 /// positions in the text.
 pub(crate) fn parse(text: &str, option: Option<&Arc<str>>) -> Result<Located, Problem> {
-    let location_of = |span: Span| match option {
-        Some(option) => SourceLocation::Option(option.clone()),
-        None => location(span),
-    };
+    let whole = option.map_or(SourceLocation::Whole, |option| SourceLocation::Option(option.clone()));
     if text.len() > MAX_BYTES {
         let size = text.len();
-        let whole = option.map_or(SourceLocation::Whole, |option| SourceLocation::Option(option.clone()));
         return Err(Problem::new(&whole, format!("the scenario has {size} bytes; at most {MAX_BYTES} are allowed")));
     }
-    let mut open: Vec<OpenCollection> = Vec::new();
-    let mut root: Option<Located> = None;
-    for event in duress_yaml::events(text, LIMITS) {
-        let (event, span) = event.map_err(|error| match error {
-            EventError::Syntax(span, info) => {
-                let (message, suggestion) = explain(&info);
-                Problem::new(&location_of(span), message).suggest(suggestion)
-            }
-            EventError::Limit(span, Exceeded::Size(_)) => {
-                Problem::new(&location_of(span), format!("the scenario has more than {} values", LIMITS.values))
-            }
-            EventError::Limit(span, _) => {
-                Problem::new(&location_of(span), format!("lists and maps are nested deeper than {MAX_DEPTH}"))
-                    .suggest("a scenario needs no more than six levels")
-            }
-        })?;
-        let location = location_of(span);
-        let refuse = |feature: &str| Problem::new(&location, format!("{feature} cannot be used in a scenario"));
-        let done = match event {
-            Event::DocumentStart(_) if root.is_some() => return Err(refuse("a second document")),
-            Event::Alias(_) => return Err(refuse("aliases (`*name`)").suggest("repeat the value instead")),
-            Event::Scalar(_, _, anchor, _) | Event::SequenceStart(anchor, _) | Event::MappingStart(anchor, _)
-                if anchor > 0 =>
-            {
-                return Err(refuse("anchors (`&name`)").suggest("remove the anchor"));
-            }
-            Event::Scalar(_, _, _, Some(_)) | Event::SequenceStart(_, Some(_)) | Event::MappingStart(_, Some(_)) => {
-                return Err(refuse("tags (`!name`)").suggest("remove the tag"));
-            }
-            Event::Scalar(text, style, ..) => {
-                let plain = style == ScalarStyle::Plain;
-                Some(Located { location, value: Value::Scalar { text: text.into_owned(), plain } })
-            }
-            Event::SequenceStart(..) | Event::MappingStart(..) => {
-                let kind = match event {
-                    Event::SequenceStart(..) => CollectionKind::List(Vec::new()),
-                    _ => CollectionKind::Map { entries: Vec::new(), key: None },
-                };
-                open.push(OpenCollection { location, kind });
-                None
-            }
-            Event::SequenceEnd | Event::MappingEnd => open.pop().map(|OpenCollection { location, kind }| {
-                let value = match kind {
-                    CollectionKind::List(items) => Value::List(items),
-                    CollectionKind::Map { entries, .. } => Value::Map(entries),
-                };
-                Located { location, value }
-            }),
-            _ => None,
-        };
-        if let Some(value) = done {
-            match open.last_mut() {
-                None => root = Some(value),
-                Some(parent) => add(parent, value)?,
-            }
-        }
+    let locate = |span| if option.is_some() { whole.clone() } else { location(span) };
+    let invalid = |error: duress_yaml::Error| problem(&error.kind, &locate(error.span));
+    let mut reader = Reader::new(text, Dialect::Scenario, LIMITS);
+    let root = reader.document(&locate).map_err(invalid)?;
+    match reader.peek().map_err(invalid)? {
+        Some(second) => Err(Problem::new(&locate(second), "a second document cannot be used in a scenario")),
+        None => Ok(root.unwrap_or(Located::new(Value::NULL, whole))),
     }
-    let whole = option.map_or(SourceLocation::Whole, |option| SourceLocation::Option(option.clone()));
-    Ok(root.unwrap_or(Located { location: whole, value: Value::Scalar { text: String::new(), plain: true } }))
+}
+
+/// The problem to report for a text that is not a valid scenario. A misplaced space is the likely cause of any other.
+pub(crate) fn root_cause(found: Problem, text: &str) -> Problem {
+    let is_in_file = matches!(found.location, SourceLocation::Text { .. }) && text.len() <= MAX_BYTES;
+    let space = is_in_file.then(|| duress_yaml::misplaced_space(text, Dialect::Scenario)).flatten();
+    space.map_or(found, |error| problem(&error.kind, &location(error.span)))
+}
+
+fn problem(kind: &ErrorKind, location: &SourceLocation) -> Problem {
+    let (message, suggestion) = match kind {
+        ErrorKind::Syntax(info) => explain(info),
+        ErrorKind::Space(_) => (kind.to_string(), "delete the character and type a space"),
+        ErrorKind::Anchor => ("anchors (`&name`) cannot be used in a scenario".into(), "remove the anchor"),
+        ErrorKind::Tag => ("tags (`!name`) cannot be used in a scenario".into(), "remove the tag"),
+        ErrorKind::TooDeep => {
+            (format!("lists and maps are nested deeper than {MAX_DEPTH}"), "a scenario needs no more than six levels")
+        }
+        ErrorKind::TooLarge(_) => {
+            return Problem::new(location, format!("the scenario has more than {} values", LIMITS.values));
+        }
+        ErrorKind::DuplicateKey(key, line) => {
+            return Problem::new(location, ErrorKind::DuplicateKey(excerpt(key), *line).to_string());
+        }
+        _ => return Problem::new(location, kind.to_string()),
+    };
+    Problem::new(location, message).suggest(suggestion)
 }
 
 /// Turns a YAML parser error into a readable message and a suggestion.
@@ -170,41 +103,9 @@ fn explain(info: &str) -> (String, &'static str) {
     (format!("invalid YAML: {message}"), suggestion)
 }
 
-/// Puts a value into the list or map that it belongs to.
-fn add(parent: &mut OpenCollection, value: Located) -> Result<(), Problem> {
-    match &mut parent.kind {
-        CollectionKind::List(items) => items.push(value),
-        CollectionKind::Map { entries, key } => match key.take() {
-            Some((key, location)) => entries.push(Entry { key, location, value }),
-            None => {
-                let Value::Scalar { text, .. } = value.value else {
-                    return Err(Problem::new(&value.location, "a key must be a name, not a list or a map"));
-                };
-                if let Some(earlier) = entries.iter().find(|entry| entry.key == text) {
-                    let line = match earlier.location {
-                        SourceLocation::Text { line, .. } => format!(", first defined on line {line}"),
-                        _ => String::new(),
-                    };
-                    let message = format!("duplicate key `{}`{line}", excerpt(&text));
-                    return Err(Problem::new(&value.location, message));
-                }
-                *key = Some((text, value.location));
-            }
-        },
-    }
-    Ok(())
-}
-
-fn location(span: Span) -> SourceLocation {
-    let width = if span.start.line() == span.end.line() { span.len() } else { 1 };
-    SourceLocation::Text { line: span.start.line(), column: span.start.col() + 1, width }
-}
-
-fn plugin_kind(entries: &[Entry]) -> Option<&str> {
-    match &entries.iter().find(|entry| entry.key == "kind")?.value.value {
-        Value::Scalar { text, .. } => Some(text),
-        _ => None,
-    }
+fn location(Span { start, end }: Span) -> SourceLocation {
+    let width = if start.line == end.line { end.column.saturating_sub(start.column) } else { 1 };
+    SourceLocation::Text { line: start.line, column: start.column, width }
 }
 
 /// Sets the value at a dotted path, creating missing maps. A name in place of a map (`target: paxos`) becomes that
@@ -212,9 +113,6 @@ fn plugin_kind(entries: &[Entry]) -> Option<&str> {
 pub(crate) fn set(root: &mut Located, path: &str, value: Located, plugins: &PluginCatalog<'_>) -> Result<(), Problem> {
     let location = value.location.clone();
     let bad = |message: String| Problem::new(&location, message);
-    if root.is_null() {
-        *root = Located::empty_map(location.clone());
-    }
     let mut at = root;
     let mut scope = Scope::Root;
     let mut walked = String::new();
@@ -224,18 +122,16 @@ pub(crate) fn set(root: &mut Located, path: &str, value: Located, plugins: &Plug
             .suggest("use a dotted path such as target.nodes"));
     }
     for segment in segments {
-        if !at.is_null()
-            && let Value::Scalar { .. } = at.value
-            && matches!(walked.as_str(), "target" | "workload")
-        {
-            let kind = Entry { key: "kind".into(), location: at.location.clone(), value: at.clone() };
-            at.value = Value::Map(vec![kind]);
+        if at.as_text().is_some() && matches!(walked.as_str(), "target" | "workload") {
+            at.value = Value::Map(vec![Entry::new("kind", at.clone())]);
         } else if at.is_null() {
-            *at = Located::empty_map(location.clone());
+            *at = empty_map(&location);
+        }
+        if at.is_map() {
+            scope = scope.with_plugin(at.text_at("kind"), plugins);
         }
         at = match &mut at.value {
             Value::Map(entries) => {
-                scope = scope.with_plugin(plugin_kind(entries), plugins);
                 if entries.iter().all(|entry| entry.key != segment)
                     && let Some(entry) = entries.iter_mut().find(|entry| entry.key == scope.other_spelling(segment))
                 {
@@ -243,7 +139,7 @@ pub(crate) fn set(root: &mut Located, path: &str, value: Located, plugins: &Plug
                     (entry.key, entry.location) = (segment.to_owned(), location.clone());
                 }
                 let index = entries.iter().position(|entry| entry.key == segment).unwrap_or_else(|| {
-                    let value = Located::empty_map(location.clone());
+                    let value = empty_map(&location);
                     entries.push(Entry { key: segment.to_string(), location: location.clone(), value });
                     entries.len() - 1
                 });

@@ -164,10 +164,17 @@ fn closest_alias(name: &str, known: &[&str]) -> Option<&'static str> {
     aliases.find(|(_, released)| closest(name, &[released]).is_some()).map(|(standard, _)| standard)
 }
 
+/// The known names that share a word with `name`, as `clock-jump` does with `clock-skew`.
+fn related<'a>(name: &str, known: &[&'a str]) -> Vec<&'a str> {
+    const SEPARATORS: [char; 3] = ['-', '_', ' '];
+    let is_shared = |word: &str| name.split(SEPARATORS).any(|other| other.eq_ignore_ascii_case(word));
+    known.iter().copied().filter(|other| other.split(SEPARATORS).any(is_shared)).collect()
+}
+
 /// The longest list of names that accompanies a suggestion.
 const MAX_LISTED_NAMES: usize = 16;
 
-/// Formats "did you mean `x`? (keys: …)". A long list is omitted if there is a close match.
+/// Formats "did you mean `x`? (keys: …)". A long list is omitted if there are close or related names.
 pub(crate) fn did_you_mean(name: &str, known: &[&str], label: &str) -> String {
     /// Synonyms from other tools and from our own command line.
     const SYNONYMS: [(&str, &str); 6] = [
@@ -184,6 +191,11 @@ pub(crate) fn did_you_mean(name: &str, known: &[&str], label: &str) -> String {
     match synonym.or_else(|| closest(name, known)).or_else(|| closest_alias(name, known)) {
         Some(nearest) if known.len() > MAX_LISTED_NAMES => format!("did you mean `{nearest}`?"),
         Some(nearest) => format!("did you mean `{nearest}`? ({list})"),
-        None => list,
+        None => match &related(name, known)[..] {
+            _ if known.len() <= MAX_LISTED_NAMES => list,
+            [] => list,
+            [only] => format!("did you mean `{only}`?"),
+            [others @ .., last] => format!("did you mean `{}` or `{last}`?", others.join("`, `")),
+        },
     }
 }

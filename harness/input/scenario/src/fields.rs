@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use duress_core::plugin::duration;
 
-use crate::document::{Entry, Located, Value};
+use crate::document::{self, Entry, Located, Value};
 use crate::error::{Problem, SourceLocation, did_you_mean, excerpt};
 use crate::spelling::{Alias, Scope};
 
@@ -22,9 +22,13 @@ impl<'a> Field<'a> {
         Problem::new(&self.node.location, message)
     }
 
+    pub(crate) fn describe(&self) -> String {
+        document::describe(self.node)
+    }
+
     /// An error saying that the value does not match `expected`.
     pub(crate) fn mismatch(&self, expected: &str) -> Problem {
-        self.problem(format!("{} must be {expected}, not {}", self.path, self.node.describe()))
+        self.problem(format!("{} must be {expected}, not {}", self.path, self.describe()))
     }
 
     fn plain(&self, expected: &str) -> Result<&'a str, Problem> {
@@ -70,13 +74,10 @@ impl<'a> Field<'a> {
         number.filter(|number| (0.0..=100.0).contains(number)).ok_or_else(|| self.mismatch(expected))
     }
 
-    /// `true` or `false`.
+    /// `true` or `false`, in any of YAML's spellings.
     pub(crate) fn flag(&self) -> Result<bool, Problem> {
-        match self.plain("true or false")? {
-            "true" => Ok(true),
-            "false" => Ok(false),
-            _ => Err(self.mismatch("true or false")),
-        }
+        self.plain("true or false")?;
+        self.node.boolean().ok_or_else(|| self.mismatch("true or false"))
     }
 
     /// A duration within bounds.
@@ -112,10 +113,10 @@ impl<'a> Field<'a> {
         }
     }
 
-    /// A string, quoted or not.
+    /// A string, quoted or not. `Null` and `NULL` are words here, as in a command line with SQL.
     pub(crate) fn text(&self, expected: &str) -> Result<&'a str, Problem> {
         match &self.node.value {
-            Value::Scalar { text, .. } if !self.node.is_null() => Ok(text),
+            Value::Scalar { text, .. } if !self.node.is_null() || text.starts_with('N') => Ok(text),
             Value::Scalar { .. } => Err(self.problem(format!("{} has no value; it must be {expected}", self.path))),
             // YAML reads an unquoted `{address}` as a map with one empty entry.
             Value::Map(entries)

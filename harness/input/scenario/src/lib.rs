@@ -27,6 +27,7 @@
 
 mod checker;
 mod document;
+mod editable;
 mod error;
 mod faults;
 mod fields;
@@ -47,7 +48,6 @@ mod yaml;
 
 pub use checker::CheckerConfig;
 pub use duress_core::plugin::duration::format as format_duration;
-pub use duress_yaml::nested_too_deep;
 pub use error::Error;
 pub use faults::{Faults, fault_to_yaml};
 pub use heal::Heal;

@@ -4,7 +4,7 @@ use duress_core::plugin::{Draft, NO_BUG, Opt, OptionKind, Opts, PluginCatalog, T
 use serde_yaml::Value as Yaml;
 use smol_str::SmolStr;
 
-use crate::document::{self, Located};
+use crate::document;
 use crate::error::{Problem, SourceLocation, excerpt};
 use crate::fields::{Field, Fields};
 use crate::origin::Origin;
@@ -21,7 +21,7 @@ pub(crate) fn named<'a, P: Copy, R>(
 ) -> Result<R, Problem> {
     if let document::Value::Scalar { .. } = &field.node.value {
         let plugin = field.choice(known)?;
-        let none = Located { location: field.node.location.clone(), value: document::Value::Map(Vec::new()) };
+        let none = field.node.with(document::Value::Map(Vec::new()));
         let field = Field { node: &none, path: field.path.clone() };
         return read(plugin, field.fields("a map")?);
     }

@@ -17,7 +17,7 @@ use crate::hosts::{read_placement, write_placement};
 use crate::origin::Origin;
 use crate::spelling::RUN_DURATION;
 use crate::steps::{self, Step, StepAction, StepContext};
-use crate::yaml::{map_of, optional, time};
+use crate::yaml::{self, map_of, optional, time};
 use crate::{CheckerConfig, Faults, Heal, Limits, LogPatterns, Options, Override, Target, Workload};
 
 /// A complete description of a test.
@@ -98,20 +98,18 @@ impl Scenario {
                 return Err(problem.suggest(minimal_example(plugins)));
             }
             // A root that is not a map gets its own error below.
-            if let document::Value::Map(_) = root.value {
+            if root.is_map() {
                 overrides.iter().try_for_each(|one| one.apply(&mut root, plugins))?;
             }
             let base = Path::new(file).parent().unwrap_or(Path::new(""));
             let scenario = Scenario::read(&root, &name_from(&stem), plugins, base, origin)?;
-            match &root.value {
-                document::Value::Map(entries) if entries.iter().any(|entry| entry.key == "target") => Ok(scenario),
-                _ => {
-                    let problem = Problem::new(&root.location, "the scenario has no `target`");
-                    Err(problem.suggest(minimal_example(plugins)))
-                }
+            if root.get("target").is_none() {
+                let problem = Problem::new(&root.location, "the scenario has no `target`");
+                return Err(problem.suggest(minimal_example(plugins)));
             }
+            Ok(scenario)
         };
-        read().map_err(|problem: Problem| problem.locate(file, text))
+        read().map_err(|problem| document::root_cause(problem, text).locate(file, text))
     }
 
     /// Like [`parse`](Scenario::parse), for bytes that must be UTF-8.
@@ -184,7 +182,7 @@ impl Scenario {
     /// If the overrides are invalid.
     pub fn from_overrides(overrides: &[Override], plugins: &PluginCatalog<'_>) -> Result<Scenario, Error> {
         let read = || {
-            let mut root = Located { location: SourceLocation::Whole, value: document::Value::Map(Vec::new()) };
+            let mut root = Located::new(document::Value::Map(Vec::new()), SourceLocation::Whole);
             for one in overrides {
                 one.apply(&mut root, plugins)?;
             }
@@ -266,10 +264,16 @@ impl Scenario {
 
     /// Whether the scenario survives a round trip through YAML. Values changed in memory may be out of bounds.
     pub fn can_be_written(&self) -> bool {
+        self.with_own_plugins(|plugins| {
+            Scenario::parse(&self.to_yaml(), "candidate", &[], plugins).as_ref() == Ok(self)
+        })
+    }
+
+    /// Calls `read` with a catalog of the plugins that this scenario uses.
+    pub(crate) fn with_own_plugins<T>(&self, read: impl FnOnce(&PluginCatalog<'_>) -> T) -> T {
         let checkers: Vec<_> = self.checkers.iter().flatten().map(|checker| checker.plugin).collect();
         let workloads: Vec<_> = self.workload.parts().iter().map(|part| part.plugin).collect();
-        let plugins = PluginCatalog { targets: &[self.target.plugin], workloads: &workloads, judges: &checkers };
-        Scenario::parse(&self.to_yaml(), "candidate", &[], &plugins).as_ref() == Ok(self)
+        read(&PluginCatalog { targets: &[self.target.plugin], workloads: &workloads, judges: &checkers })
     }
 
     /// Relative paths are resolved against `base`.
@@ -284,7 +288,7 @@ impl Scenario {
             document::Value::Map(_) => Field { node: root, path: String::new() }.fields("a map")?,
             _ => {
                 let problem =
-                    Problem::new(&root.location, format!("a scenario must be a map, not {}", root.describe()));
+                    Problem::new(&root.location, format!("a scenario must be a map, not {}", document::describe(root)));
                 return Err(problem.suggest(minimal_example(plugins).replace("write at least", "for example")));
             }
         };
@@ -345,6 +349,10 @@ impl Scenario {
 
     /// The scenario as a file, with every default spelled out. Reading it gives this scenario.
     pub fn to_yaml(&self) -> String {
+        yaml::text(&self.to_value())
+    }
+
+    pub(crate) fn to_value(&self) -> Value {
         let checkers = self.checkers.as_ref().map(|all| all.iter().map(CheckerConfig::write).collect::<Vec<_>>());
         let hosts = (self.hosts != Placement::default()).then(|| write_placement(&self.hosts));
         let entries = [
@@ -364,9 +372,7 @@ impl Scenario {
         // Most scenarios set none of these keys.
         let is_omitted =
             |key: &str, value: &Value| matches!(key, "hosts" | "steps" | "log_patterns") && value.is_null();
-        let value = map_of(entries.into_iter().filter(|(key, value)| !is_omitted(key, value)));
-        // YAML can represent any strings, numbers, lists and maps with string keys.
-        serde_yaml::to_string(&value).expect("a scenario can be written as YAML")
+        map_of(entries.into_iter().filter(|(key, value)| !is_omitted(key, value)))
     }
 }
 
@@ -392,7 +398,7 @@ fn read_name(field: &Field<'_>) -> Result<String, Problem> {
     let expected = "letters, digits, `-`, `_` and `.`";
     let text = field.text(expected)?;
     if text.is_empty() || text.len() > MAX_NAME_LEN || text.starts_with('.') || !text.chars().all(is_name_char) {
-        let problem = field.problem(format!("name must be {expected}, not {}", field.node.describe()));
+        let problem = field.problem(format!("name must be {expected}, not {}", field.describe()));
         return Err(problem.suggest(format!(
             "the name is used as a directory: at most {MAX_NAME_LEN} characters and no leading `.`"
         )));

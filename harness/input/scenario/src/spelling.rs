@@ -49,18 +49,24 @@ impl Scope {
         options.map_or(Scope::Verbatim, Scope::Options)
     }
 
+    /// Both spellings of `key`, if it has two.
+    fn alias(self, key: &str) -> Option<Alias> {
+        let matches = |(standard, released): &Alias| key == *standard || key == *released;
+        match self {
+            Scope::Root => Some(RUN_DURATION).filter(matches),
+            Scope::Faults => [FAULT_DURATION, FAULT_HOSTS, KILL].into_iter().find(matches),
+            Scope::Options(options) => options.iter().map(|option| of_option(option, options)).find(matches),
+            _ => None,
+        }
+    }
+
     /// The other spelling of `key`, or `key` itself if it has only one.
     pub(crate) fn other_spelling(self, key: &str) -> &str {
-        let other = |(standard, released): Alias| {
-            (key == standard).then_some(released).or((key == released).then_some(standard))
-        };
-        let found = match self {
-            Scope::Root => other(RUN_DURATION),
-            Scope::Faults => [FAULT_DURATION, FAULT_HOSTS, KILL].into_iter().find_map(other),
-            Scope::Options(options) => options.iter().find_map(|option| other(of_option(option, options))),
-            _ => None,
-        };
-        found.unwrap_or(key)
+        self.alias(key).map_or(key, |(standard, released)| if key == standard { released } else { standard })
+    }
+
+    pub(crate) fn standard_spelling(self, key: &str) -> &str {
+        self.alias(key).map_or(key, |(standard, _)| standard)
     }
 
     /// The scope of the value at a key or a list index.

@@ -193,10 +193,10 @@ impl Workload {
                 drawn.set(option.name, Value::Weights(weights.iter().map(weight).collect()));
             } else if let Some(number) = option.hunted.and_then(&mut draw) {
                 // A default that follows from other options may be the least value that suits them.
-                let least = option.fixed_default().is_none().then(|| drawn.clone().finish().get(option.name).clone());
-                let number = match least {
-                    Some(Value::Duration(least)) => number.max(least.as_millis() as u64),
-                    Some(Value::Integer(least)) => number.max(least),
+                let min = option.fixed_default().is_none().then(|| drawn.clone().finish().get(option.name).clone());
+                let number = match min {
+                    Some(Value::Duration(min)) => number.max(min.as_millis() as u64),
+                    Some(Value::Integer(min)) => number.max(min),
                     _ => number,
                 };
                 drawn.set(option.name, value.with_number(number));

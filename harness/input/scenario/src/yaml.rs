@@ -27,3 +27,7 @@ pub(crate) fn time(duration: Duration) -> Value {
 pub(crate) fn optional<T: Into<Value>>(value: Option<T>) -> Value {
     value.map_or(Value::Null, Into::into)
 }
+
+pub(crate) fn text(value: &Value) -> String {
+    serde_yaml::to_string(value).expect("maps with string keys can be written as YAML")
+}

@@ -3,84 +3,38 @@
 //! Aliases let a short file stand for a huge one, and deep nesting overflows the stack of whatever walks the result.
 //! [`Limits`] therefore apply to the document with its aliases expanded, and are checked before it is built.
 //!
-//! [`from_str`] and [`check`] serve readers that use serde. [`events`] serves readers that need the position and
-//! quoting style of every value.
+//! [`Reader`] builds a tree of [`Node`]s that know their locations. [`from_str`] serves readers that use serde.
 
-mod events;
-mod measure;
+mod error;
+mod event;
+mod libyaml;
+mod meter;
+mod node;
+mod reader;
+mod saphyr;
+mod spaces;
 #[cfg(test)]
 mod tests;
 
-use std::fmt;
+use std::collections::HashSet;
 
 use serde::de::{DeserializeOwned, Error as _};
 
-pub use events::{EventError, events};
-pub use measure::{check, nested_too_deep};
-pub use saphyr_parser::{Event, ScalarStyle, Span};
-
-/// The most levels of lists and maps in any document.
-pub const MAX_DEPTH: usize = 64;
-
-/// Limits on the size of a file with its aliases expanded.
-#[derive(Clone, Copy, Debug)]
-pub struct Limits {
-    /// The most scalars, lists and maps. Keys count.
-    pub values: usize,
-    /// The most text in all scalars, in MiB.
-    pub text_mib: usize,
-}
-
-impl Limits {
-    /// Enough for the largest repro files and suites.
-    pub const DEFAULT: Limits = Limits { values: 400_000, text_mib: 16 };
-
-    fn admit(self, size: Size) -> Result<(), Exceeded> {
-        match size.values <= self.values && size.bytes <= self.text_mib << 20 {
-            true => Ok(()),
-            false => Err(Exceeded::Size(self)),
-        }
-    }
-}
-
-/// The quantities that [`Limits`] bound.
-#[derive(Clone, Copy, Default)]
-struct Size {
-    values: usize,
-    bytes: usize,
-}
-
-/// The limit that a document exceeds.
-#[derive(Clone, Copy, Debug)]
-pub enum Exceeded {
-    /// [`MAX_DEPTH`].
-    Depth,
-    /// The number of values or the amount of text.
-    Size(Limits),
-    /// An alias refers to a list or map that contains it, so the expansion is infinite.
-    Cycle,
-}
-
-impl fmt::Display for Exceeded {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Exceeded::Depth => write!(f, "lists and maps are nested deeper than {MAX_DEPTH} levels"),
-            Exceeded::Size(Limits { values, text_mib }) => {
-                write!(f, "the file has more than {values} values or {text_mib} MiB with its aliases expanded")
-            }
-            Exceeded::Cycle => f.write_str("an alias refers to a value that contains it"),
-        }
-    }
-}
+pub use error::{Error, ErrorKind};
+use event::EventKind;
+pub use event::{Dialect, Limits, MAX_DEPTH, Position, Span};
+pub use node::{Entry, Node, Value};
+pub use reader::Reader;
+pub use spaces::misplaced_space;
 
 /// Deserializes one document within [`Limits::DEFAULT`].
 ///
 /// # Errors
 /// If the text is not YAML, exceeds a limit or does not match `T`. The message includes the line.
 pub fn from_str<T: DeserializeOwned>(text: &str) -> serde_yaml::Result<T> {
-    let text = without_bom(text);
-    check(text, Limits::DEFAULT)?;
-    serde_yaml::from_str(text)
+    let read = check(text).map_err(serde_yaml::Error::custom);
+    let read = read.and_then(|()| serde_yaml::from_str(event::without_bom(text)));
+    read.map_err(|error| misplaced_space(text, Dialect::Compose).map_or(error, serde_yaml::Error::custom))
 }
 
 /// [`from_str`] for the bytes of a file.
@@ -94,6 +48,20 @@ pub fn from_slice<T: DeserializeOwned>(bytes: &[u8]) -> serde_yaml::Result<T> {
     })?)
 }
 
-fn without_bom(text: &str) -> &str {
-    text.trim_start_matches('\u{feff}')
+/// Checks that `serde_yaml` can read `text` within the limits.
+fn check(text: &str) -> Result<(), Error> {
+    let (mut anchors, mut has_redefinition) = (HashSet::new(), false);
+    for event in meter::events(text, Dialect::Compose, Limits::DEFAULT) {
+        let event = event?;
+        if event.kind == EventKind::DocumentStart {
+            anchors.clear();
+        }
+        let Some(anchor) = event.anchor else { continue };
+        // serde_yaml would give this anchor the number of the redefined one, and expand aliases to the wrong value.
+        if has_redefinition {
+            return Err(Error::new(event.span, ErrorKind::Syntax("an earlier anchor's name is not unique".into())));
+        }
+        has_redefinition = !anchors.insert(anchor);
+    }
+    Ok(())
 }

@@ -67,7 +67,7 @@ pub(crate) fn analyze(file: &Source, _: &mut Loader, analysis: &mut Analysis) ->
     if let Some(line) = document.next_document {
         analysis.report_at(Rejected, "", &file.at(line), "The file has a second YAML document", "Merge the documents");
     }
-    let root = &*document.root;
+    let root = &document.root;
     let local = root.entries().iter().any(|entry| LOCAL_KEYS.contains(&&*entry.key));
     analysis.is_dynamic = !local;
     let mut reader = Reader { file, analysis };
@@ -90,7 +90,7 @@ pub(crate) fn analyze(file: &Source, _: &mut Loader, analysis: &mut Analysis) ->
         analysis.report(Undetermined(Failover), "bootstrap.dcs", message, advice);
     } else {
         let standby = dynamic.and_then(|dynamic| section(dynamic, &["standby_cluster"]));
-        let source = |key| standby.and_then(|standby| standby.get(key)).is_some_and(|entry| !entry.node.is_null());
+        let source = |key| standby.and_then(|standby| standby.get(key)).is_some_and(|node| !node.is_null());
         replication(analysis, prefix, citus, ["host", "port", "restore_command"].into_iter().any(source));
         timeouts(analysis, prefix);
     }
@@ -103,7 +103,7 @@ pub(crate) fn analyze(file: &Source, _: &mut Loader, analysis: &mut Analysis) ->
 
 /// The mapping at a path of keys.
 fn section<'a>(root: &'a Node, path: &[&str]) -> Option<&'a Node> {
-    path.iter().try_fold(root, |node, key| Some(&*node.get(key)?.node)).filter(|node| node.is_mapping())
+    path.iter().try_fold(root, |node, key| node.get(key)).filter(|node| node.is_map())
 }
 
 /// Patroni's booleans, which unlike PostgreSQL's cannot be abbreviated.
@@ -117,7 +117,10 @@ fn boolean(value: &str) -> Option<bool> {
 
 /// A node's value as text, with YAML's booleans and numbers in canonical form.
 fn canonical(node: &Node) -> String {
-    node.boolean().map(on_off).or_else(|| node.number().map(|n| n.to_string())).unwrap_or_else(|| node.text().into())
+    node.boolean()
+        .map(on_off)
+        .or_else(|| yaml::number(node).map(|n| n.to_string()))
+        .unwrap_or_else(|| yaml::text(node).into())
 }
 
 struct Reader<'a> {
@@ -130,16 +133,16 @@ impl Reader<'_> {
     fn flatten(&mut self, prefix: &str, mapping: &Node) {
         /// Longer paths are recorded as one setting, so that long keys cannot multiply.
         const MAX_PATH_BYTES: usize = 200;
-        for Entry { key, line, node } in mapping.entries() {
+        for Entry { key, location: line, value: node } in mapping.entries() {
             let path = format!("{prefix}{key}");
             let at = self.file.at(*line);
             let section = path.strip_prefix("bootstrap.dcs.").unwrap_or(&path);
             let needs_mapping =
                 ["bootstrap", "bootstrap.dcs", "postgresql", "postgresql.parameters"].contains(&section);
-            if node.is_null() || (node.is_mapping() && section == "postgresql.parameters") {
+            if node.is_null() || (node.is_map() && section == "postgresql.parameters") {
                 continue;
             }
-            if node.is_mapping() && path.len() < MAX_PATH_BYTES {
+            if node.is_map() && path.len() < MAX_PATH_BYTES {
                 self.flatten(&format!("{path}."), node);
             } else if needs_mapping {
                 let message = format!("{path} is not a mapping");
@@ -156,7 +159,7 @@ impl Reader<'_> {
     /// Applies the `postgresql.parameters` of a configuration at `prefix` over those applied earlier.
     fn parameters(&mut self, prefix: &str, configuration: Option<&Node>) {
         let parameters = configuration.and_then(|node| section(node, &["postgresql", "parameters"]));
-        for Entry { key, line, node } in parameters.map_or(&[][..], Node::entries) {
+        for Entry { key, location: line, value: node } in parameters.map_or(&[][..], Node::entries) {
             let (name, at, value) = (format!("{prefix}{PARAMETER}{key}"), self.file.at(*line), canonical(node));
             let parameter = key.to_ascii_lowercase();
             let effective = format!("{PARAMETER}{parameter}");
@@ -187,7 +190,7 @@ impl Reader<'_> {
                 self.analysis.get(&key);
                 let message = format!("Patroni ignores {} in this position", entry.key);
                 let advice = "Put it directly under bootstrap.dcs, or set it with `patronictl edit-config`";
-                self.analysis.report_at(Warning, &key, &self.file.at(entry.line), message, advice);
+                self.analysis.report_at(Warning, &key, &self.file.at(entry.location), message, advice);
             }
         }
     }

@@ -4,7 +4,11 @@ use std::fmt::Display;
 use std::str::FromStr;
 use std::time::Duration;
 
+use duress_core::plugin::duration;
+
 use crate::yaml::{Node, Result, Value, shorten};
+
+const MAX_DURATION: Duration = Duration::from_secs(365 * 86_400);
 
 /// A value at a dotted path. A missing key reads as null, located at its parent.
 #[derive(Clone)]
@@ -23,8 +27,9 @@ impl<'a> Field<'a> {
         Field::new(node, "")
     }
 
-    fn value(&self) -> &'a Value {
-        if self.missing { &Value::Null } else { &self.node.value }
+    /// The value, unless it is null or missing.
+    fn value(&self) -> Option<&'a Value> {
+        (!self.missing && !self.node.is_null()).then_some(&self.node.value)
     }
 
     fn child(&self, key: &str, node: Option<&'a Node>) -> Field<'a> {
@@ -38,15 +43,15 @@ impl<'a> Field<'a> {
     }
 
     pub(crate) fn is_null(&self) -> bool {
-        matches!(self.value(), Value::Null)
+        self.value().is_none()
     }
 
     pub(crate) fn is_text(&self) -> bool {
-        matches!(self.value(), Value::Text(_))
+        matches!(self.value(), Some(Value::Scalar { .. }))
     }
 
     pub(crate) fn error(&self, message: impl Display) -> String {
-        self.node.error(&self.path, message)
+        self.node.location.error(&self.path, message)
     }
 
     /// The error for a valid key that cannot be honoured.
@@ -74,9 +79,9 @@ impl<'a> Field<'a> {
     /// The entries of a map; none if the value is null.
     pub(crate) fn map(&self) -> Result<Vec<(&'a str, Field<'a>)>> {
         match self.value() {
-            Value::Null => Ok(Vec::new()),
-            Value::Map(entries) => {
-                Ok(entries.iter().map(|(key, node)| (&**key, self.child(key, Some(node)))).collect())
+            None => Ok(Vec::new()),
+            Some(Value::Map(entries)) => {
+                Ok(entries.iter().map(|entry| (&*entry.key, self.child(&entry.key, Some(&entry.value)))).collect())
             }
             _ => Err(self.error("expected a map")),
         }
@@ -90,17 +95,17 @@ impl<'a> Field<'a> {
     /// The items of a list; none if the value is null.
     pub(crate) fn list(&self) -> Result<Vec<Field<'a>>> {
         match self.value() {
-            Value::Null => Ok(Vec::new()),
-            Value::List(items) => Ok(items.iter().map(|item| Field::new(item, &self.path)).collect()),
+            None => Ok(Vec::new()),
+            Some(Value::List(items)) => Ok(items.iter().map(|item| Field::new(item, &self.path)).collect()),
             _ => Err(self.error("expected a list")),
         }
     }
 
     pub(crate) fn optional_text(&self) -> Result<Option<String>> {
         match self.value() {
-            Value::Null => Ok(None),
-            Value::Text(text) if text.contains('\0') => Err(self.error("contains a NUL character")),
-            Value::Text(text) => Ok(Some(text.clone())),
+            None => Ok(None),
+            Some(Value::Scalar { text, .. }) if text.contains('\0') => Err(self.error("contains a NUL character")),
+            Some(Value::Scalar { text, .. }) => Ok(Some(text.clone())),
             _ => Err(self.error("expected a string")),
         }
     }
@@ -142,7 +147,7 @@ impl<'a> Field<'a> {
     }
 
     pub(crate) fn duration(&self) -> Result<Option<Duration>> {
-        self.convert("a duration such as 1m30s", duration)
+        self.convert("a duration such as 1m30s", |text| duration::parse(text).filter(|time| *time <= MAX_DURATION))
     }
 
     pub(crate) fn bytes(&self) -> Result<Option<u64>> {
@@ -161,29 +166,10 @@ pub(crate) fn is_name(text: &str) -> bool {
     (1..=253).contains(&text.len()) && text.chars().all(allowed) && text.chars().any(|c| c != '.')
 }
 
-/// Splits a text after its leading decimal number.
-fn leading_number(text: &str) -> Option<(f64, &str)> {
-    let (number, rest) = text.split_at(text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len()));
-    Some((number.parse().ok()?, rest))
-}
-
-/// Parses a duration in Go's syntax, of at most a year.
-fn duration(text: &str) -> Option<Duration> {
-    let (mut seconds, mut rest) = (0.0, if text == "0" { "0s" } else { text });
-    loop {
-        let (number, after) = leading_number(rest)?;
-        let units = [("ns", 1e-9), ("us", 1e-6), ("µs", 1e-6), ("ms", 1e-3), ("s", 1.0), ("m", 60.0), ("h", 3600.0)];
-        let (after, unit) = units.iter().find_map(|(name, unit)| Some((after.strip_prefix(name)?, unit)))?;
-        (seconds, rest) = (seconds + number * unit, after);
-        if rest.is_empty() {
-            return (seconds <= 365.0 * 86_400.0).then(|| Duration::from_secs_f64(seconds));
-        }
-    }
-}
-
 /// Parses a size with a binary unit: `512m`, `1.5GB`, `64 KiB`.
 pub(crate) fn bytes(text: &str) -> Option<u64> {
-    let (number, unit) = leading_number(text)?;
+    let (number, unit) = text.split_at(text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len()));
+    let number: f64 = number.parse().ok()?;
     let unit = unit.trim().to_lowercase();
     let prefix = unit.strip_suffix("ib").or(unit.strip_suffix('b')).unwrap_or(&unit);
     let power = ["", "k", "m", "g", "t"].iter().position(|known| *known == prefix)?;

@@ -6,7 +6,7 @@ use duress_core::plugin::{OptionError, Opts, Value};
 
 use crate::load::{self, Input, Request, Variables};
 use crate::model::Project;
-use crate::yaml::Node;
+use crate::yaml::{self, Node};
 
 /// Loads the project that `options` name. `base` is the scenario's directory.
 ///
@@ -50,7 +50,7 @@ pub(crate) fn project(text: &str) -> Result<(String, Project), OptionError> {
 }
 
 fn write(document: &Node) -> Result<String, OptionError> {
-    serde_yaml::to_string(&document.to_yaml()).map_err(|e| invalid(e.to_string()))
+    serde_yaml::to_string(&yaml::escaped(document)).map_err(|e| invalid(e.to_string()))
 }
 
 pub(crate) fn invalid(message: String) -> OptionError {

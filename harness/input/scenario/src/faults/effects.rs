@@ -180,11 +180,7 @@ impl<'f> ParameterReader<'_, 'f> {
         };
         let ppm = number.ok().map(|share| (share * 1e6).round()).filter(|ppm| (1.0..=1e6).contains(ppm));
         ppm.map(|ppm| Share::ppm(ppm as u32)).ok_or_else(|| {
-            field.problem(format!(
-                "{} must be {expected}, from 0.0001% to 100%, not {}",
-                field.path,
-                field.node.describe()
-            ))
+            field.problem(format!("{} must be {expected}, from 0.0001% to 100%, not {}", field.path, field.describe()))
         })
     }
 

@@ -168,7 +168,7 @@ impl<'a> Script<'a, '_> {
         let text = field.text(expected)?;
         let fits = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
         if text.is_empty() || text.len() > 64 || !text.chars().all(fits) {
-            return Err(field.problem(format!("{} must be {expected}, not {}", field.path, field.node.describe())));
+            return Err(field.problem(format!("{} must be {expected}, not {}", field.path, field.describe())));
         }
         if self.names.contains_key(text) {
             let problem = field.problem(format!("two faults are named `{text}`"));

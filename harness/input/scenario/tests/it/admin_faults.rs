@@ -42,6 +42,10 @@ impl Target for Managed {
 }
 
 fn parse(target: &str, faults: &str) -> Result<Scenario, String> {
+    parse_text(&format!("target: {target}\nfaults:\n {faults}"))
+}
+
+fn parse_text(text: &str) -> Result<Scenario, String> {
     let mut targets = duress_kv::target::TARGETS.to_vec();
     targets.push(&Managed);
     let plugins = PluginCatalog {
@@ -49,8 +53,7 @@ fn parse(target: &str, faults: &str) -> Result<Scenario, String> {
         workloads: duress_standard_workloads::definitions(),
         judges: duress_catalog::definitions(),
     };
-    let text = format!("target: {target}\nfaults:\n {faults}");
-    Scenario::parse(&text, "x.yaml", &[], &plugins).map_err(|error| error.to_string())
+    Scenario::parse(text, "x.yaml", &[], &plugins).map_err(|error| error.to_string())
 }
 
 #[test]
@@ -58,7 +61,7 @@ fn every_form_is_scheduled_and_round_trips() {
     for (faults, expected) in [
         ("[{at: 1s, action: compact}]", "action compact: one"),
         ("[{at: 1s, duration: 1s, action: {name: failpoint, hosts: leader}}]", "action failpoint: leader"),
-        ("[{at: 1s, run: {on: n1, command: [ctl, '{address}', 'null', '']}}]", "action `ctl`: n1"),
+        ("[{at: 1s, run: {on: n1, command: [ctl, '{address}', 'null', '', backup]}}]", "action `ctl`: n1"),
         ("[{at: 1s, sequence: [{remove-node: n1}, {add-node: n1}]}]", "add-node: n1; remove-node: n1"),
         ("[{at: 1s, replace-node: follower}]", "replace-node: follower"),
         ("[{at: 1s, upgrade: v2}]", "upgrade to v2: all"),
@@ -81,6 +84,7 @@ fn every_form_is_scheduled_and_round_trips() {
             scenario.schedule(Seed(1)).faults().iter().map(|timed| format!("{:#}", timed.fault)).collect();
         assert_eq!(Vec::from_iter(found).join("; "), expected);
         assert!(scenario.can_be_written(), "{}", scenario.to_yaml());
+        assert_eq!(parse_text(&scenario.to_editable_yaml()), Ok(scenario));
     }
 }
 

@@ -115,6 +115,43 @@ fn standard_values_are_stored_in_the_released_spelling() {
 }
 
 #[test]
+fn a_file_to_edit_has_standard_spellings_and_no_defaults() {
+    let script = "target: {kind: server, sidecars: {who: [primary]}, setup: [{every_start: true}], repeats: 2}
+workload: {kind: bank, max_amount: 3}
+duration: 9s
+faults:
+- {at: 1s, duration: 1s, kill: leader}
+- {when: {becomes: follower}, duration: 2s, partition: leader-alone}
+- {when: {logs: primary}, after: 1s, duration: 1s, delay: {links: [{from: leader, to: all}], by: 5ms}}
+- {at: 2s, duration: 1s, slow: {hosts: followers, share: 10%}}";
+    for text in [
+        "target: server\nworkload: register",
+        "target: server\nworkload: register\nfaults: [kill]",
+        "target: server\nworkload: register\nfaults: {duration: 1s, kill: [leader], hosts: [follower]}",
+        // Here `followers` would name the group.
+        "target: {kind: server, groups: {followers: {}}}\nworkload: register\nfaults: {pause: [backups]}",
+        script,
+    ] {
+        let written = parse(text, &[]).unwrap().to_editable_yaml();
+        let value = |text: &str| serde_yaml::from_str::<serde_yaml::Value>(text).unwrap();
+        assert_eq!(value(&written), value(&format!("name: x\n{text}")), "{written}");
+    }
+}
+
+#[test]
+fn booleans_and_null_have_all_their_yaml_spellings() {
+    let flag = |word| parse(&format!("target: {{setup: [{{every_start: {word}}}]}}"), &[]).unwrap();
+    for (word, others) in [("true", ["True", "TRUE", "yes", "On"]), ("false", ["False", "FALSE", "No", "off"])] {
+        others.into_iter().for_each(|other| assert_eq!(flag(other), flag(word)));
+    }
+    for null in ["~", "null", "Null", "NULL"] {
+        assert_eq!(parse(&format!("seed: {null}\nsteps: {null}"), &[]), parse("", &[]));
+    }
+    let words = |word| parse(&format!("target: {{sidecars: {{a: [{word}]}}}}"), &[]).unwrap();
+    assert_eq!(words("NULL"), words("'NULL'"));
+}
+
+#[test]
 fn single_faults_display_in_either_spelling() {
     let scenario = parse("", &[]).unwrap();
     for (text, standard, released) in [

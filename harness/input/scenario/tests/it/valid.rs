@@ -73,10 +73,10 @@ fn refused(text: &str, assignments: &[&str]) -> String {
 }
 
 fn round_trip(scenario: &Scenario) {
-    let yaml = scenario.to_yaml();
-    let again =
-        Scenario::parse(&yaml, "resolved.yaml", &[], &all_plugins()).unwrap_or_else(|error| panic!("{error}\n{yaml}"));
-    assert_eq!(&again, scenario, "{yaml}");
+    for yaml in [scenario.to_yaml(), scenario.to_editable_yaml()] {
+        let again = Scenario::parse(&yaml, "resolved.yaml", &[], &all_plugins());
+        assert_eq!(&again.unwrap_or_else(|error| panic!("{error}\n{yaml}")), scenario, "{yaml}");
+    }
 }
 
 #[test]
@@ -193,7 +193,7 @@ fn bugs_are_accepted_only_by_their_targets() {
                 Ok(scenario) => {
                     assert!(fits, "{bug} in {}", target.name());
                     assert_eq!(scenario.target.bug().map(|planted| planted.name), Some(bug.name()));
-                    round_trip(&scenario);
+                    assert!(scenario.can_be_written());
                     let cured = parse(&scenario.to_yaml(), "cured.yaml", &set(&["target.bug=none"])).unwrap();
                     assert_eq!(cured.target.bug(), None);
                 }

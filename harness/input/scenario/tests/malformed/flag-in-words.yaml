@@ -1,1 +1,1 @@
-target: {kind: quorum, write_back: yes}
+target: {kind: quorum, write_back: sure}

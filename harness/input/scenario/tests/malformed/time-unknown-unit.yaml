@@ -1,2 +1,2 @@
 target: paxos
-time: 3 weeks
+time: 3 moons

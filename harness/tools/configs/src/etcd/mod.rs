@@ -11,7 +11,7 @@ use crate::analysis::on_off;
 use crate::catalog::{Catalog, Kind};
 use crate::shared_rules::reject_value;
 use crate::source::{Loader, Source, quote};
-use crate::yaml::{self, Entry, Node, Value};
+use crate::yaml::{self, Entry, Node};
 use crate::{Analysis, Error, Location};
 
 pub(crate) static SETTINGS: LazyLock<Catalog> = LazyLock::new(|| Catalog::parse(include_str!("settings.txt")));
@@ -37,14 +37,14 @@ fn analyze_yaml(file: &Source, analysis: &mut Analysis) -> Result<(), Error> {
         analysis.report_at(Warning, "", &file.at(line), "etcd ignores the second YAML document", "Merge the documents");
     }
     // etcd converts the YAML to JSON with sorted keys, and then matches the keys without regard to case.
-    let mut entries: Vec<&Entry> = document.root.entries().iter().filter(|entry| !entry.node.is_null()).collect();
+    let mut entries: Vec<&Entry> = document.root.entries().iter().filter(|entry| !entry.value.is_null()).collect();
     entries.sort_by_key(|entry| &entry.key);
-    for Entry { key: name, line, node } in entries {
+    for Entry { key: name, location: line, value: node } in entries {
         let (key, at) = (name.to_ascii_lowercase(), file.at(*line));
         match SETTINGS.get(&key).map(|(_, kind)| normalize(&key, kind, node)) {
             Some(Ok(value)) => analysis.set(&key, name, value, &at),
-            Some(Err(expected)) => reject_value(analysis, name, node.text(), &at, &expected),
-            None => record_unknown(analysis, &key, name, node.text(), &at),
+            Some(Err(expected)) => reject_value(analysis, name, yaml::text(node), &at, &expected),
+            None => record_unknown(analysis, &key, name, yaml::text(node), &at),
         }
     }
     rules::check(analysis, Format::Yaml);
@@ -81,17 +81,19 @@ fn normalize(key: &str, kind: Kind, node: &Node) -> Result<String, String> {
     match kind {
         Kind::Bool => boolean.map(on_off).ok_or_else(|| "true or false, without quotes".into()),
         Kind::Number { min, max, unit, .. } => {
-            let number = node.number().filter(|number| number.fract() == 0.0 && (min..=max).contains(number));
+            let number = yaml::number(node).filter(|number| number.fract() == 0.0 && (min..=max).contains(number));
             let expected = if unit == "ns" { "a whole number of nanoseconds" } else { "a whole number" };
             number.map(|number| number.to_string()).ok_or_else(|| format!("{expected}, without quotes or a unit"))
         }
-        Kind::List => match (&node.value, key) {
-            (Value::Plain(_) | Value::Quoted(_), "log-outputs" | "cipher-suites") => Err("a list, as in [a, b]".into()),
-            _ => Ok(node.text().into()),
+        Kind::List => match (node.scalar(), key) {
+            (Some(_), "log-outputs" | "cipher-suites") => Err("a list, as in [a, b]".into()),
+            _ => Ok(yaml::text(node).into()),
         },
         _ => match node.scalar() {
             None => Err("one string, with commas between multiple values".into()),
-            Some(_) if boolean.is_some() || node.number().is_some() => Err("a string: put the value in quotes".into()),
+            Some(_) if boolean.is_some() || yaml::number(node).is_some() => {
+                Err("a string: put the value in quotes".into())
+            }
             Some(text) => check_enum(kind, text),
         },
     }

@@ -4,14 +4,14 @@ use std::path::Path;
 
 use super::{Loader, Variables, normalize};
 use crate::field::Field;
-use crate::yaml::{Node, Result, Value};
+use crate::yaml::{self, Entry, Node, Result, Value};
 
 impl Loader {
     /// Folds `env_file` into `environment`, and fills in the values that come from the project's variables.
     pub(super) fn resolve_environment(&mut self, root: &mut Node, variables: &Variables) -> Result<()> {
         let inherit = |map: Option<&mut Node>| {
             for (name, node) in map.into_iter().flat_map(Node::entries_mut).filter(|(_, node)| node.is_null()) {
-                node.value = variables.get(name).map_or(Value::Null, |value| Value::Text(value.clone()));
+                node.value = variables.get(name).map_or(Value::NULL, Value::string);
             }
         };
         for (section, resources) in root.entries_mut() {
@@ -22,7 +22,7 @@ impl Loader {
                     if let Err(error) = self.read_env_files(name, node, variables) {
                         self.deferred.push((name.clone(), error));
                     }
-                    self.charge(node.size())?;
+                    self.charge(yaml::size(node))?;
                 } else if matches!(section.as_str(), "configs" | "secrets")
                     && let Some(value) = node.text_at("environment").and_then(|name| variables.get(name))
                 {
@@ -39,7 +39,7 @@ impl Loader {
         let own = service.remove("environment");
         // Values in the files may refer to the service's own variables.
         let mut outer: Variables = (own.iter().flat_map(Node::entries))
-            .filter_map(|(name, value)| Some((name.clone(), value.as_text()?.to_owned())))
+            .filter_map(|entry| Some((entry.key.clone(), entry.value.as_text()?.to_owned())))
             .collect();
         outer.extend(variables.clone());
         let mut values = Variables::new();
@@ -53,7 +53,7 @@ impl Loader {
             }
         }
         let mut environment =
-            files.with(Value::Map(values.into_iter().map(|(k, v)| (k, files.with_text(v))).collect()));
+            files.with(Value::Map(values.into_iter().map(|(k, v)| Entry::new(k, files.with_text(v))).collect()));
         own.into_iter().for_each(|own| normalize::merge(&mut environment, own, "environment"));
         service.set("environment", environment);
         Ok(())

@@ -72,13 +72,15 @@ pub(crate) fn load(request: &Request) -> Result<Node> {
     let earlier = root.remove(UNSET_VARIABLES);
     let unset: Vec<Node> = loader.interpolator.unset.take().into_iter().map(|name| root.with_text(name)).collect();
     if let Value::Map(entries) = &mut root.value {
-        entries.retain(|(key, _)| !key.starts_with("x-"));
+        entries.retain(|entry| !entry.key.starts_with("x-"));
     }
     if let Some(unset) = earlier.or_else(|| (!unset.is_empty()).then(|| root.with(Value::List(unset)))) {
         root.set(UNSET_VARIABLES, unset);
     }
-    match root.size() > MAX_FILE_BYTES / 2 {
-        true => Err(root.error("", format!("the resolved project is larger than {} KiB", MAX_FILE_BYTES >> 11))),
+    match yaml::size(&root) > MAX_FILE_BYTES / 2 {
+        true => {
+            Err(root.location.error("", format!("the resolved project is larger than {} KiB", MAX_FILE_BYTES >> 11)))
+        }
         false => Ok(root),
     }
 }
@@ -145,7 +147,7 @@ impl Loader {
         let mut documents = yaml::parse(&name, &text)?;
         documents.retain(|document| !document.is_null());
         for document in &documents {
-            self.charge(document.size())?;
+            self.charge(yaml::size(document))?;
             let services = Field::root(document).map()?.iter().find(|(key, _)| *key == "services").cloned();
             if let Some((_, services)) = services.filter(|(_, services)| services.node.entries().len() > MAX_SERVICES) {
                 return Err(services.error(format!("at most {MAX_SERVICES} services are allowed")));
@@ -225,7 +227,7 @@ impl Loader {
         variables: &Variables,
         chain: &mut Vec<(Option<String>, String)>,
     ) -> Result<Node> {
-        self.charge(service.size())?;
+        self.charge(yaml::size(service))?;
         let mut service = service.clone();
         let Some(extends) = service.remove("extends").filter(|extends| !extends.is_null()) else { return Ok(service) };
         let extends = Field::new(&extends, &format!("services.{name}.extends"));
@@ -247,13 +249,13 @@ impl Loader {
             let directory = file.parent().unwrap_or(&file);
             self.prepare(&mut document, directory, variables)?;
             default_build_contexts(&mut document, directory);
-            other = Some(document.remove("services").unwrap_or(document.with(Value::Null)));
+            other = Some(document.remove("services").unwrap_or(document.with(Value::NULL)));
         }
         let siblings = other.as_ref().unwrap_or(siblings);
         let base =
             siblings.get(&base_name).ok_or_else(|| extends.error(format!("there is no service `{base_name}`")))?;
         let mut base = self.extend(&base_name, base, siblings, variables, chain)?;
-        let origin = service.with(Value::Null);
+        let origin = service.with(Value::NULL);
         normalize::merge(&mut base, service, "");
         Ok(origin.with(base.value))
     }
@@ -301,12 +303,12 @@ fn import(document: &mut Node, included: &Node) -> Result<()> {
                 _ => return Err(resources.unknown_key(section, &SECTIONS)),
             }
         }
-        let mut all = document.get(section).cloned().unwrap_or(resources.node.with(Value::Null));
+        let mut all = document.get(section).cloned().unwrap_or(resources.node.with(Value::NULL));
         for (name, resource) in resources.map()? {
             match all.get(name) {
                 None => all.set(name, resource.node.clone()),
-                Some(known) if known.to_yaml() == resource.node.to_yaml() => {}
-                Some(known) => return Err(resource.error(format!("conflicts with the one at {}", known.location()))),
+                Some(known) if yaml::escaped(known) == yaml::escaped(resource.node) => {}
+                Some(known) => return Err(resource.error(format!("conflicts with the one at {}", known.location))),
             }
         }
         document.set(section, all);

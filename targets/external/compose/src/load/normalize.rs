@@ -5,7 +5,7 @@
 use std::collections::HashMap;
 use std::path::{Component, Path, PathBuf};
 
-use crate::yaml::{Node, Result, Tag, Value};
+use crate::yaml::{Entry, Node, RESET, Result, Value};
 
 /// The directories that paths in a file start from.
 #[derive(Clone, Copy)]
@@ -33,8 +33,10 @@ impl Directories<'_> {
     }
 
     fn make_absolute(self, node: Option<&mut Node>) {
-        if let Some(Node { value: Value::Text(path), .. }) = node {
-            *path = self.resolve(path).to_string_lossy().into_owned();
+        if let Some(node) = node
+            && let Some(path) = node.as_text()
+        {
+            node.value = Value::string(self.resolve(path).to_string_lossy());
         }
     }
 
@@ -90,7 +92,8 @@ fn service(service: &mut Node, path: &str, directories: Directories<'_>) -> Resu
                 for item in node.items_mut() {
                     if let Some(text) = item.as_text() {
                         let long = volume(item, text);
-                        item.value = long.map_err(|message| item.error(&format!("{path}.volumes"), message))?;
+                        item.value =
+                            long.map_err(|message| item.location.error(&format!("{path}.volumes"), message))?;
                     }
                     if item.text_at("type") == Some("bind") {
                         directories.make_absolute(item.get_mut("source"));
@@ -112,7 +115,7 @@ fn build(node: &mut Node, directories: Directories<'_>) {
             "extra_hosts" => extra_hosts(value),
             "additional_contexts" => {
                 list_to_map(value);
-                value.entries_mut().iter_mut().for_each(|(_, path)| directories.make_context_absolute(Some(path)));
+                value.entries_mut().for_each(|(_, path)| directories.make_context_absolute(Some(path)));
             }
             _ => {}
         }
@@ -126,19 +129,19 @@ fn list_to_map(node: &mut Node) {
     for item in items {
         let Some(text) = item.as_text() else { return };
         entries.push(match text.split_once('=') {
-            Some((name, value)) => (name.to_owned(), item.with_text(value)),
-            None => (text.to_owned(), item.with(Value::Null)),
+            Some((name, value)) => Entry::new(name, item.with_text(value)),
+            None => Entry::new(text, item.with(Value::NULL)),
         });
     }
-    let last: HashMap<String, usize> = entries.iter().enumerate().map(|(at, (name, _))| (name.clone(), at)).collect();
-    let unique = entries.into_iter().enumerate().filter(|(at, (name, _))| last[name] == *at);
+    let last: HashMap<String, usize> = entries.iter().enumerate().map(|(at, entry)| (entry.key.clone(), at)).collect();
+    let unique = entries.into_iter().enumerate().filter(|(at, entry)| last[&entry.key] == *at);
     node.value = Value::Map(unique.map(|(_, entry)| entry).collect());
 }
 
 /// Turns `[host=address, host:address]` into a map from hosts to lists of addresses.
 fn extra_hosts(node: &mut Node) {
     let Value::List(items) = &node.value else {
-        return node.entries_mut().iter_mut().for_each(|(_, addresses)| text_to_list(addresses));
+        return node.entries_mut().for_each(|(_, addresses)| text_to_list(addresses));
     };
     let mut hosts = std::collections::BTreeMap::<String, Node>::new();
     for item in items {
@@ -149,7 +152,7 @@ fn extra_hosts(node: &mut Node) {
             addresses.push(item.with_text(address));
         }
     }
-    node.value = Value::Map(hosts.into_iter().collect());
+    node.value = Value::Map(hosts.into_iter().map(|(host, addresses)| Entry::new(host, addresses)).collect());
 }
 
 pub(super) fn text_to_list(node: &mut Node) {
@@ -160,7 +163,7 @@ pub(super) fn text_to_list(node: &mut Node) {
 
 pub(super) fn text_to_map(node: &mut Node, key: &str) {
     if let Some(text) = node.as_text() {
-        node.value = Value::Map(vec![(key.into(), node.with_text(text))]);
+        node.value = Value::Map(vec![Entry::new(key, node.with_text(text))]);
     }
 }
 
@@ -173,8 +176,8 @@ fn volume(node: &Node, text: &str) -> Result<Value> {
         _ => return Err(format!("`{text}` is not of the form SOURCE:TARGET[:OPTIONS]")),
     };
     let bind = source.is_some_and(|source| source.starts_with(['.', '/', '~']));
-    let flag = |name: &str| node.with(Value::Map(vec![(name.into(), node.with_text("true"))]));
-    let mut long = node.with(Value::Null);
+    let flag = |name: &str| node.with(Value::Map(vec![Entry::new(name, node.with_text("true"))]));
+    let mut long = node.with(Value::NULL);
     long.set("type", node.with_text(if bind { "bind" } else { "volume" }));
     if let Some(source) = source {
         long.set("source", node.with_text(source));
@@ -200,15 +203,16 @@ fn volume(node: &Node, text: &str) -> Result<Value> {
 pub(super) fn merge(base: &mut Node, over: Node, key: &str) {
     let replaces = over.tag.is_some() || matches!(key, "command" | "entrypoint" | "test");
     match (&mut base.value, &over.value) {
-        _ if base.tag == Some(Tag::Reset) => *base = over,
+        _ if base.tag.as_deref() == Some(RESET) => *base = over,
         (Value::Map(entries), Value::Map(more)) if over.tag.is_none() => {
-            let known: HashMap<String, usize> = entries.iter().enumerate().map(|(i, (k, _))| (k.clone(), i)).collect();
-            for (name, node) in more {
+            let known: HashMap<String, usize> =
+                entries.iter().enumerate().map(|(at, entry)| (entry.key.clone(), at)).collect();
+            for Entry { key: name, value: node, .. } in more {
                 match known.get(name) {
                     // A variable without a value is taken from the environment, even if the base has one.
-                    Some(at) if matches!(key, "environment" | "args") => entries[*at].1 = node.clone(),
-                    Some(at) => merge(&mut entries[*at].1, node.clone(), name),
-                    None => entries.push((name.clone(), node.clone())),
+                    Some(at) if matches!(key, "environment" | "args") => entries[*at].value = node.clone(),
+                    Some(at) => merge(&mut entries[*at].value, node.clone(), name),
+                    None => entries.push(Entry::new(name, node.clone())),
                 }
             }
         }
@@ -222,7 +226,7 @@ pub(super) fn merge(base: &mut Node, over: Node, key: &str) {
                 }
             }
         }
-        (_, Value::Null) if !replaces => {}
+        _ if over.is_null() && !replaces => {}
         _ => *base = over,
     }
 }
@@ -238,11 +242,11 @@ fn identity<'a>(item: &'a Node, key: &str) -> Option<&'a str> {
 /// Removes the values tagged `!reset`. To be called when all merging is done.
 pub(super) fn drop_resets(node: &mut Node) {
     match &mut node.value {
-        Value::List(items) => items.retain(|item| item.tag != Some(Tag::Reset)),
-        Value::Map(entries) => entries.retain(|(_, value)| value.tag != Some(Tag::Reset)),
+        Value::List(items) => items.retain(|item| item.tag.as_deref() != Some(RESET)),
+        Value::Map(entries) => entries.retain(|entry| entry.value.tag.as_deref() != Some(RESET)),
         _ => {}
     }
     node.tag = None;
     node.items_mut().iter_mut().for_each(drop_resets);
-    node.entries_mut().iter_mut().for_each(|(_, value)| drop_resets(value));
+    node.entries_mut().for_each(|(_, value)| drop_resets(value));
 }

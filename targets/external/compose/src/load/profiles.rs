@@ -11,7 +11,7 @@ pub(super) fn apply(root: &mut Node, chosen: &[String], fallback: Vec<&str>, nam
         services.push((name.to_owned(), service.at("profiles").texts()?));
     }
     if let Some(unknown) = chosen.iter().find(|one| *one != "*" && !services.iter().any(|(_, all)| all.contains(one))) {
-        return Err(root.error("", format!("no service has the profile `{unknown}`")));
+        return Err(root.location.error("", format!("no service has the profile `{unknown}`")));
     }
     let active = if chosen.is_empty() { fallback } else { chosen.iter().map(String::as_str).collect() };
     let mut enabled: Vec<&str> = Vec::new();
@@ -36,8 +36,8 @@ pub(super) fn apply(root: &mut Node, chosen: &[String], fallback: Vec<&str>, nam
         }
     }
     if let Value::Map(entries) = &mut all.value {
-        entries.retain(|(name, _)| enabled.contains(&name.as_str()));
-        entries.iter_mut().for_each(|(_, service)| drop(service.remove("profiles")));
+        entries.retain(|entry| enabled.contains(&entry.key.as_str()));
+        entries.iter_mut().for_each(|entry| drop(entry.value.remove("profiles")));
     }
     Ok(())
 }

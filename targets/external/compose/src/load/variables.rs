@@ -27,10 +27,10 @@ impl Interpolator {
     pub(super) fn tree(&self, node: &mut Node, path: &str, variables: &Variables) -> Result<()> {
         if let Some(text) = node.as_text() {
             let expanded = self.expand(text, &|name| variables.get(name), 0);
-            node.value = Value::Text(expanded.map_err(|message| node.error(path, message))?);
+            node.value = Value::string(expanded.map_err(|message| node.location.error(path, message))?);
         }
         node.items_mut().iter_mut().try_for_each(|item| self.tree(item, path, variables))?;
-        node.entries_mut().iter_mut().try_for_each(|(key, value)| {
+        node.entries_mut().try_for_each(|(key, value)| {
             let key = shorten(key, 60);
             self.tree(value, &if path.is_empty() { key } else { format!("{path}.{key}") }, variables)
         })

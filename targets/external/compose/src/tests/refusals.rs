@@ -59,7 +59,10 @@ fn a_bad_project_is_refused_with_its_line() {
         ("services:\n  a: 3".into(), "2: services.a: expected a map"),
         ("services:\n  a: {image: --privileged}".into(), "2: services.a.image: expected an image name"),
         ("x-a: &a\n  pid: host\nservices:\n  a: {<<: *a, image: x}".into(), "2: services.a.pid: not supported"),
-        (format!("{a}, image: y}}"), "2: invalid YAML: services.a: duplicate key `image`"),
+        (format!("{a}, image: y}}"), "2: invalid YAML: duplicate key `image`, first defined on line 2"),
+        ("services:\n  a:\n    image:\u{a0}x\n    user: me".into(), "3: invalid YAML: found a non-breaking space"),
+        ("services:\n  a:\n    image:\u{a0}x".into(), "2: services.a: expected a map; found a non-breaking space"),
+        ("services:\n  a: !drop {}".into(), "2: invalid YAML: unknown tag `!drop`"),
         (format!("{a}}}\nvolume: {{}}"), "3: volume: unknown key; did you mean `volumes`?"),
         (format!("{a}, depends_on: [b]}}"), "2: services.a: depends on `b`, which is undefined"),
         (
@@ -94,7 +97,7 @@ fn hostile_files_hit_a_limit() {
         (format!("services:\n  {}x", "- ".repeat(1_000)), "nested deeper than 64 levels"),
         (format!("x-a: &a {}\nservices: [{}]", "x".repeat(100_000), "*a,".repeat(1_000)), "aliases expanded"),
         (format!("x-0: &a0 x\n{laughs}"), "invalid YAML"),
-        ("services: &a {a: *a}".into(), "nested deeper than 64 levels"),
+        ("services: &a {a: *a}".into(), "refers to a value that contains it"),
         ("#".repeat(2 << 20), "larger than 1 MiB"),
         ("services: {a: {image: x, ports: [1], scale: 65535}}".into(), "at most 32"),
     ] {

@@ -1,0 +1,2 @@
+target: paxos
+faults: [clock-skew]

@@ -1,0 +1,3 @@
+target:
+  kind: paxos
+  nodes: 3

@@ -1,0 +1,2 @@
+target:
+  kind: paxos
