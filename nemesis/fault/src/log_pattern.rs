@@ -12,9 +12,9 @@ impl LogPattern {
     /// Compiles a regular expression.
     ///
     /// # Errors
-    /// A description of the syntax error.
-    pub fn new(pattern: &str) -> Result<LogPattern, String> {
-        Regex::new(pattern).map(|regex| LogPattern(Box::new(regex))).map_err(|error| error.to_string())
+    /// If the syntax is invalid, or the expression is too large.
+    pub fn new(pattern: &str) -> Result<LogPattern, regex_lite::Error> {
+        Regex::new(pattern).map(|regex| LogPattern(Box::new(regex)))
     }
 
     /// The source text.

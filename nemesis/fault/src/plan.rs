@@ -75,7 +75,7 @@ impl Default for Plan {
 /// Decision topics, used as the first word of a decision's key.
 const KINDS: u64 = 1;
 const CHOICES: u64 = 2;
-const LASTS: u64 = 3;
+const DURATION: u64 = 3;
 const STARTS: u64 = 4;
 const EFFECTS: u64 = 5;
 
@@ -124,7 +124,7 @@ impl Plan {
         let longest = latest + interval * (self.overlap.max(1) - 1);
         let faults = (0..slots).map(|slot| {
             let lasts =
-                seed.decide(&[LASTS, slot]).between(duration.mul_f64(0.75), duration.mul_f64(1.25)).min(longest);
+                seed.decide(&[DURATION, slot]).between(duration.mul_f64(0.75), duration.mul_f64(1.25)).min(longest);
             let starts = seed.decide(&[STARTS, slot]).between(Duration::ZERO, latest.min(longest - lasts));
             let (round, choice) = round_robin(seed, &[KINDS], slot, kinds.len());
             let kind = kinds[choice];

@@ -18,7 +18,7 @@ const APIS: &[&str] = &["checkers/api", "harness/deploy/api", "targets/api", "wo
 const SCHEDULING: &[&str] = &["harness/executors/lifecycle", "nemesis/fault", "nemesis/scheduler"];
 
 const SYSTEM: &[&str] = &["axum", "hyper", "nix", "procfs-core", "rustix", "tokio"];
-const TERMINAL: &[&str] = &["clap", "indicatif", "ratatui"];
+const TERMINAL: &[&str] = &["clap", "crossterm", "indicatif"];
 const MODEL_CHECKER: &[&str] = &["stateright"];
 const NOT_PURE: &[&[&str]] = &[SYSTEM, TERMINAL, MODEL_CHECKER];
 

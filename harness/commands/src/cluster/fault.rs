@@ -97,7 +97,7 @@ pub(crate) fn faults(command: &FaultSubcommand) -> Result<ExitCode, Failure> {
             inject(&from_arguments(&args.kind, args.whom.as_deref(), &set, &nodes)?, &args.options)
         }
         FaultSubcommand::Ls(cluster_args) => {
-            let StatusReply { look: status, .. } = cluster_args.cluster()?.request(&ClusterRequest::Look)?;
+            let StatusReply { status, .. } = cluster_args.cluster()?.request(&ClusterRequest::Status)?;
             let print_text = || {
                 for fault in &status.faults {
                     println!("{:>4}  {}", fault.number, standard_description(&fault.what));
@@ -142,7 +142,7 @@ fn inject(fault: &Value, options: &InjectArgs) -> Result<ExitCode, Failure> {
         return Ok(ExitCode::SUCCESS);
     }
     let duration = if is_timed { duration } else { Duration::ZERO };
-    let injected: FaultEvidence = cluster.request(&ClusterRequest::Inject { fault: text, lasts: duration })?;
+    let injected: FaultEvidence = cluster.request(&ClusterRequest::Inject { fault: text, duration })?;
     let heals = match is_timed {
         true => format!("The fault heals in {lasts}, or with `{} heal {}`", program::name(), injected.number),
         false => "The fault has ended, and there is nothing to heal".into(),

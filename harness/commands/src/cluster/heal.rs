@@ -69,7 +69,7 @@ pub(super) fn faults_on(
 /// Heals the faults of these kinds that affect a node.
 pub(crate) fn heal_node(kinds: &[Kind], args: &HealNodeArgs) -> Result<ExitCode, Failure> {
     let cluster = args.cluster_args.cluster()?;
-    let StatusReply { look: status, .. } = cluster.request(&ClusterRequest::Look)?;
+    let StatusReply { status, .. } = cluster.request(&ClusterRequest::Status)?;
     let faults = faults_on(&cluster, &status, &args.node, kinds)?;
     if faults.is_empty() {
         let message = format!("{} has no matching active fault", args.node);

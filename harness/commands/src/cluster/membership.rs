@@ -35,14 +35,14 @@ fn inject(cluster: &RegisteredCluster, scenario: &Scenario, kind: Kind, node: &s
     parse(scenario, &fault)?;
     cluster.request(&ClusterRequest::Inject {
         fault,
-        lasts: if kind.is_permanent() { Duration::ZERO } else { UNTIL_JOIN },
+        duration: if kind.is_permanent() { Duration::ZERO } else { UNTIL_JOIN },
     })
 }
 
 /// Takes a node out of service. This is an active fault, so `heal` undoes it too.
 pub(crate) fn leave(MemberArgs { node, cluster_args }: &MemberArgs) -> Result<ExitCode, Failure> {
     let (cluster, scenario) = scenario(cluster_args)?;
-    let StatusReply { look: status, .. } = cluster.request(&ClusterRequest::Look)?;
+    let StatusReply { status, .. } = cluster.request(&ClusterRequest::Status)?;
     let members = status.nodes.iter().filter(|one| !is_absent(one)).count();
     let running = status.nodes.iter().filter(|one| one.state == "running").count();
     let (kind, outcome) = if !scenario.target.can_leave(node) {
@@ -66,7 +66,7 @@ pub(crate) fn leave(MemberArgs { node, cluster_args }: &MemberArgs) -> Result<Ex
 /// Adds an absent node to the membership, or restarts a stopped member.
 pub(crate) fn join(MemberArgs { node, cluster_args }: &MemberArgs) -> Result<ExitCode, Failure> {
     let (cluster, scenario) = scenario(cluster_args)?;
-    let StatusReply { look: status, .. } = cluster.request(&ClusterRequest::Look)?;
+    let StatusReply { status, .. } = cluster.request(&ClusterRequest::Status)?;
     let active = faults_on(&cluster, &status, node, &[Kind::Crash, Kind::RemoveNode, Kind::ReplaceNode])?;
     let was_absent = status.nodes.iter().any(|one| one.name == *node && is_absent(one));
     let has_left = !active.is_empty();

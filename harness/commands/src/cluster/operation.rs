@@ -31,7 +31,12 @@ impl OperationArgs {
     pub(super) fn completion(&self, op: Op) -> Result<Completion, Failure> {
         let node = self.node.as_ref().map(Into::into);
         let client_host = self.client_host.as_ref().map(Into::into);
-        self.cluster_args.cluster()?.request(&ClusterRequest::Invoke { op, who: self.who.clone(), node, client_host })
+        self.cluster_args.cluster()?.request(&ClusterRequest::Invoke {
+            op,
+            client: self.who.clone(),
+            node,
+            client_host,
+        })
     }
 
     pub(super) fn print(&self, completion: &Completion) -> Result<ExitCode, Failure> {

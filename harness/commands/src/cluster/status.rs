@@ -38,7 +38,7 @@ pub(crate) fn status(args: &StatusArgs) -> Result<ExitCode, Failure> {
     let cluster = RegisteredCluster::resolve(args.name.as_deref().or(args.cluster.as_deref()))?;
     let mut before: Option<RunStatus> = None;
     loop {
-        let StatusReply { look: snapshot, violated } = cluster.request(&ClusterRequest::Look)?;
+        let StatusReply { status: snapshot, violated } = cluster.request(&ClusterRequest::Status)?;
         let rate = before.as_ref().map(|before| rate(before, &snapshot));
         let object = json::StatusOutput { cluster: cluster.name.to_string(), look: snapshot.clone(), violated };
         args.format.print(&object, || {

@@ -24,7 +24,7 @@ pub mod log;
 mod node;
 mod outputs;
 pub mod server;
-mod tasks;
+pub mod tasks;
 mod timers;
 mod transport;
 

@@ -4,8 +4,14 @@ use std::pin::Pin;
 
 use tokio::task::JoinHandle;
 
-pub(crate) type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
+/// A future whose type is erased.
+pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
-pub(crate) fn spawn(task: impl Future<Output = ()> + Send + 'static) -> JoinHandle<()> {
-    tokio::spawn(Box::pin(task) as BoxFuture<'static, ()>)
+/// Runs a future as a task of the current runtime, and discards its result.
+pub fn spawn(task: impl Future + Send + 'static) -> JoinHandle<()> {
+    spawn_boxed(Box::pin(async move { drop(task.await) }))
+}
+
+fn spawn_boxed(task: BoxFuture<'static, ()>) -> JoinHandle<()> {
+    tokio::spawn(task)
 }

@@ -1,72 +1,44 @@
 //! Draws the messages of a real run from its packet capture. With `--pcap`, the fabric records each frame as it is
 //! sent, and whether it was dropped.
-//!
-//! The format is pcapng (draft-ietf-opsawg-pcapng). A truncated or edited file is read as far as it parses.
 
 use std::collections::BTreeMap;
 use std::fs::File;
+use std::io::BufReader;
 use std::path::Path;
 
 use duress_core::history::{Host, Time};
 use duress_local::PROBE_PORT;
 use duress_report::diagram::Diagram;
-use pcap_file::pcapng::blocks::enhanced_packet::{EnhancedPacketBlock, EnhancedPacketOption};
-use pcap_file::pcapng::blocks::interface_description::{InterfaceDescriptionBlock, InterfaceDescriptionOption};
-use pcap_file::pcapng::blocks::opt_common::CommonOption;
-use pcap_file::pcapng::{Block, PcapNgReader};
 
-/// The size of the read buffer. A larger block ends the reading; the fabric truncates frames to far less.
-const BUFFER_BYTES: usize = 1 << 18;
+use crate::pcapng::Packets;
 
 /// Adds the frames between `from` and `to` to the diagram. `started` is the run's start, in nanoseconds since the Unix
 /// epoch.
 pub(crate) fn draw(file: &Path, started: u64, from: Time, to: Time, diagram: &mut Diagram) -> std::io::Result<()> {
-    let mut reader = PcapNgReader::with_capacity(File::open(file)?, BUFFER_BYTES).map_err(std::io::Error::other)?;
-    let mut hosts: Vec<Host> = Vec::new();
     let mut addresses: BTreeMap<[u8; 4], Host> = BTreeMap::new();
-    while let Some(Ok((block, _))) = reader.next_block() {
-        match block {
-            Block::InterfaceDescription(block) => hosts.push(name(&block).unwrap_or_default()),
-            Block::EnhancedPacket(block) => {
-                let Some(frame) = Frame::parse(&block) else { continue };
-                let Some(host) = hosts.get(frame.port as usize) else { continue };
-                addresses.insert(frame.from, host.clone());
-                let at = Time(frame.at.saturating_sub(started));
-                if at > to {
-                    break;
-                }
-                if at < from || frame.text.is_empty() {
-                    continue;
-                }
-                let [source, target] = [frame.from, frame.to].map(|address| addresses.get(&address));
-                if let (Some(source), Some(target)) = (source, target) {
-                    let (source, target) = (source.clone(), target.clone());
-                    diagram.sent(at, &source, &target, &frame.text);
-                    if !frame.lost {
-                        diagram.received(at, &source, &target, &frame.text);
-                    }
-                }
+    // Only frames inbound at the fabric were sent by a host; the others are forged.
+    for packet in Packets::new(BufReader::new(File::open(file)?))?.filter(|packet| packet.is_inbound) {
+        let Some(frame) = Frame::parse(&packet.data) else { continue };
+        addresses.insert(frame.from, packet.interface.into());
+        let at = Time(packet.at.saturating_sub(started));
+        if at > to {
+            break;
+        }
+        if at < from || frame.text.is_empty() {
+            continue;
+        }
+        if let (Some(source), Some(target)) = (addresses.get(&frame.from), addresses.get(&frame.to)) {
+            diagram.sent(at, source, target, &frame.text);
+            if !packet.comment.starts_with("dropped") {
+                diagram.received(at, source, target, &frame.text);
             }
-            _ => {}
         }
     }
     Ok(())
 }
 
-/// The host that an interface is named after.
-fn name(block: &InterfaceDescriptionBlock<'_>) -> Option<Host> {
-    block.options.iter().find_map(|option| match option {
-        InterfaceDescriptionOption::IfName(name) => Some(Host::new(name)),
-        _ => None,
-    })
-}
-
 /// A frame as its host sent it.
 struct Frame {
-    port: u32,
-    /// Nanoseconds since the Unix epoch.
-    at: u64,
-    lost: bool,
     from: [u8; 4],
     to: [u8; 4],
     /// A summary of the payload. Empty if the frame has no payload.
@@ -74,17 +46,7 @@ struct Frame {
 }
 
 impl Frame {
-    fn parse(block: &EnhancedPacketBlock<'_>) -> Option<Frame> {
-        let EnhancedPacketBlock { data, options, .. } = block;
-        let at = u64::try_from(block.timestamp.as_nanos()).ok()?;
-        // Only frames inbound at the fabric were sent by a host; the others are forged.
-        if !options.iter().any(|option| matches!(option, EnhancedPacketOption::Flags(flags) if flags & 3 == 1)) {
-            return None;
-        }
-        let lost = options.iter().any(|option| match option {
-            EnhancedPacketOption::Common(CommonOption::Comment(comment)) => comment.starts_with("dropped"),
-            _ => false,
-        });
+    fn parse(data: &[u8]) -> Option<Frame> {
         // Ethernet, then IPv4.
         let packet = data.get(14..).filter(|_| data[12..14] == [8, 0])?;
         let header_length = usize::from(packet.first()? & 15) * 4;
@@ -104,7 +66,7 @@ impl Frame {
                 .unwrap_or_else(|| format!("{kind}, {bytes} bytes")),
         };
         let address = |at: usize| packet.get(at..at + 4)?.try_into().ok();
-        Some(Frame { port: block.interface_id, at, lost, from: address(12)?, to: address(16)?, text })
+        Some(Frame { from: address(12)?, to: address(16)?, text })
     }
 }
 

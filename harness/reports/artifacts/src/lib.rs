@@ -10,6 +10,7 @@ pub mod diagram;
 pub mod html;
 pub mod hunt;
 pub mod messages;
+mod pcapng;
 mod program_trace;
 
 pub use duress_engine::counterexample;

@@ -54,10 +54,10 @@ pub fn start(engine: &Engine, directory: &RunDir, name: &str, backend: &str) -> 
     command.stdin(Stdio::null()).stdout(log.try_clone().map_err(failed)?).stderr(log.try_clone().map_err(failed)?);
     // The daemon must outlive the terminal and not receive its signals.
     let mut daemon = command.process_group(0).spawn().map_err(failed)?;
-    cluster.keeper = ProcessIdentity::from_pid(daemon.id()).map_err(failed)?.to_string();
+    cluster.daemon = ProcessIdentity::from_pid(daemon.id()).map_err(failed)?.to_string();
     loop {
         if cluster.socket()?.exists()
-            && let Ok(StatusReply { .. }) = cluster.request(&ClusterRequest::Look)
+            && let Ok(StatusReply { .. }) = cluster.request(&ClusterRequest::Status)
         {
             return Ok(cluster);
         }
@@ -76,7 +76,7 @@ fn registry_entry(engine: &Engine, directory: &RunDir, name: &str, daemon: u32) 
     let scenario = scenario::stored(engine, directory)?.name;
     let daemon =
         ProcessIdentity::from_pid(daemon).map_err(|e| Failure::infrastructure("cannot read /proc", e))?.to_string();
-    Ok(RegisteredCluster { name: name.into(), scenario, directory: directory.path().into(), keeper: daemon })
+    Ok(RegisteredCluster { name: name.into(), scenario, directory: directory.path().into(), daemon })
 }
 
 /// Whether a cluster's daemon is attached to a terminal.

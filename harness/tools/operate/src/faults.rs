@@ -186,7 +186,7 @@ pub fn recovery(engine: &Engine, cluster: &RegisteredCluster) -> Result<Recovery
     let timeout = cluster.scaled(RECOVERY_TIMEOUT);
     loop {
         let op = duress_workload_api::probe("write", 1_000_000_000 + std::process::id() as u64);
-        let request = ClusterRequest::Invoke { op, who: "recovery".into(), node: None, client_host: None };
+        let request = ClusterRequest::Invoke { op, client: "recovery".into(), node: None, client_host: None };
         let completion: duress_core::history::Completion = cluster.request(&request)?;
         if completion.outcome == duress_core::history::Outcome::Ok {
             return Ok(Recovery::Recovered(began.elapsed()));

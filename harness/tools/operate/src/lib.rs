@@ -17,4 +17,5 @@ pub mod registry;
 pub mod server;
 pub mod status;
 pub mod tail;
+mod terminal;
 pub mod top;

@@ -11,14 +11,16 @@ use serde::{Deserialize, Serialize};
 #[serde(rename_all = "kebab-case")]
 pub enum ClusterRequest {
     /// Queries the status. The reply is a [`StatusReply`].
-    Look,
+    #[serde(rename = "look")]
+    Status,
     /// Invokes an operation. The reply is a [`Completion`](duress_core::history::Completion).
     #[serde(rename = "ask")]
     Invoke {
         /// The operation to invoke.
         op: Op,
         /// The client's name. Each client has one operation in flight.
-        who: String,
+        #[serde(rename = "who")]
+        client: String,
         /// The node to contact first.
         node: Option<Host>,
         /// The client host to send the request from.
@@ -30,7 +32,8 @@ pub enum ClusterRequest {
         /// The fault in scenario syntax.
         fault: String,
         /// The time until the fault heals by itself; zero for a fault without a duration.
-        lasts: Duration,
+        #[serde(rename = "lasts")]
+        duration: Duration,
     },
     /// Heals the given faults, or all if the list is empty. The reply lists the healed faults.
     Heal {
@@ -59,7 +62,8 @@ pub enum ClusterRequest {
 #[derive(Clone, Debug, Deserialize)]
 pub struct StatusReply {
     /// The nodes, active faults and operation counts.
-    pub look: RunStatus,
+    #[serde(rename = "look")]
+    pub status: RunStatus,
     /// Whether the online checker has found a violation.
     pub violated: bool,
 }

@@ -26,7 +26,8 @@ pub struct RegisteredCluster {
     #[serde(with = "path")]
     pub directory: PathBuf,
     /// The daemon process, as a formatted [`ProcessIdentity`].
-    pub keeper: String,
+    #[serde(rename = "keeper")]
+    pub daemon: String,
 }
 
 /// Serializes paths as bytes.
@@ -140,7 +141,7 @@ impl RegisteredCluster {
 
     /// Whether the daemon is alive.
     pub fn is_up(&self) -> bool {
-        self.keeper
+        self.daemon
             .parse::<ProcessIdentity>()
             .is_ok_and(|daemon| daemon.liveness().is_ok_and(|liveness| liveness == ProcessLiveness::Alive))
     }

@@ -129,12 +129,12 @@ impl ControlServer {
 
     async fn answer(&self, request: ClusterRequest) -> Result<Value, String> {
         Ok(match request {
-            ClusterRequest::Look => {
-                let look = self.command(ControlRequest::Status).await?;
-                json!({ "look": look, "violated": self.violated.load(Ordering::Relaxed) })
+            ClusterRequest::Status => {
+                let status = self.command(ControlRequest::Status).await?;
+                json!({ "look": status, "violated": self.violated.load(Ordering::Relaxed) })
             }
             ClusterRequest::TimeoutScale => json!(self.command(ControlRequest::TimeoutScale).await?),
-            ClusterRequest::Invoke { op, who: session_name, node, client_host } => {
+            ClusterRequest::Invoke { op, client: session_name, node, client_host } => {
                 assemble::validate_manual_op(&self.engine, &self.scenario, &op)?;
                 let (client, first) = self.scenario.route(client_host.as_ref(), node.as_ref())?;
                 if !op.is_probe() {
@@ -146,7 +146,7 @@ impl ControlServer {
                         .await?
                 )
             }
-            ClusterRequest::Inject { fault: text, lasts: duration } => {
+            ClusterRequest::Inject { fault: text, duration } => {
                 let fault = self.scenario.fault(&text, "the fault").map_err(|error| error.to_string())?;
                 if self.scenario.target.administration().membership {
                     check_membership(&fault, &self.command(ControlRequest::Status).await?)?;

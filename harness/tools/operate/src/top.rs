@@ -4,21 +4,18 @@ use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 use crossterm::event::{self, Event, KeyCode, KeyEventKind, KeyModifiers};
+use crossterm::style::{ContentStyle, Stylize};
 use duress_core::history::fault_names::standard_description;
 use duress_engine::Failure;
 use duress_fault::{Effect, Host, Kind};
-use duress_real_run::{FaultEvidence, RunStatus};
+use duress_real_run::{FaultEvidence, LiveNodeStatus, RunStatus};
 use duress_scenario::Target;
-use ratatui::Frame;
-use ratatui::layout::{Constraint, Layout, Rect};
-use ratatui::style::{Color, Modifier, Style};
-use ratatui::text::{Line, Span};
-use ratatui::widgets::{Block, Clear, List, ListState, Paragraph, Row, Sparkline, Table, TableState};
 
 use crate::faults::{self, encode, on_node, to_inline_yaml};
 use crate::protocol::{ClusterRequest, StatusReply};
 use crate::registry::RegisteredCluster;
 use crate::status::{HEADINGS, cells, is_absent, rate};
+use crate::terminal::{Line, Terminal, selectable, sparkline};
 
 /// The interval between status requests.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
@@ -27,15 +24,14 @@ const FAULT_DURATION: Duration = Duration::from_secs(30);
 /// The number of samples kept for the charts, which exceeds any terminal's width.
 const MAX_SAMPLES: usize = 500;
 
+const COLUMN_WIDTHS: [usize; 7] = [6, 8, 11, 6, 7, 10, 26];
+const CHART_HEIGHT: usize = 3;
 const KEYS: &str = "↑↓ node  c kill  z pause  p isolate  j clock  f more  h heal  l load  q quit";
 
 /// Takes over the terminal and shows the cluster until the user quits.
 pub fn run(cluster: RegisteredCluster, target: Target) -> Result<(), Failure> {
-    let mut terminal = ratatui::try_init().map_err(|e| Failure::Usage(format!("`top` requires a terminal: {e}")))?;
-    let mut screen = Screen::new(cluster, target);
-    let done = screen.run(&mut terminal);
-    ratatui::restore();
-    done
+    let mut terminal = Terminal::open().map_err(|e| Failure::Usage(format!("`top` requires a terminal: {e}")))?;
+    Screen::new(cluster, target).run(&mut terminal)
 }
 
 struct Screen {
@@ -45,9 +41,10 @@ struct Screen {
     rates: VecDeque<u64>,
     /// Mean latencies, in microseconds.
     latencies: VecDeque<u64>,
-    node: TableState,
-    /// The menu of all faults, while it is open.
-    menu: Option<ListState>,
+    /// The index of the selected node.
+    node: usize,
+    /// The selected entry in the menu of all faults, while that is open.
+    menu: Option<usize>,
     /// The result of the last key command.
     message: String,
     /// Receives the result of the request in flight.
@@ -56,12 +53,21 @@ struct Screen {
 
 impl Screen {
     fn new(cluster: RegisteredCluster, target: Target) -> Screen {
-        let node = TableState::new().with_selected(0);
         let (rates, latencies) = (VecDeque::new(), VecDeque::new());
-        Screen { cluster, target, now: None, rates, latencies, node, menu: None, message: String::new(), pending: None }
+        Screen {
+            cluster,
+            target,
+            now: None,
+            rates,
+            latencies,
+            node: 0,
+            menu: None,
+            message: String::new(),
+            pending: None,
+        }
     }
 
-    fn run(&mut self, terminal: &mut ratatui::DefaultTerminal) -> Result<(), Failure> {
+    fn run(&mut self, terminal: &mut Terminal) -> Result<(), Failure> {
         let failed = |e| Failure::infrastructure("terminal I/O failed", e);
         let mut next = Instant::now();
         loop {
@@ -73,7 +79,7 @@ impl Screen {
                 (self.message, self.pending) = (message, None);
                 self.status()?;
             }
-            terminal.draw(|frame| self.draw(frame)).map_err(failed)?;
+            terminal.draw(|width, height| self.render(width, height)).map_err(failed)?;
             // Poll faster while a request is in flight, to show its result promptly.
             let wait = next.saturating_duration_since(Instant::now());
             let wait = if self.pending.is_some() { wait.min(Duration::from_millis(100)) } else { wait };
@@ -90,13 +96,13 @@ impl Screen {
     }
 
     fn status(&mut self) -> Result<(), Failure> {
-        let now: StatusReply = self.cluster.request(&ClusterRequest::Look)?;
+        let now: StatusReply = self.cluster.request(&ClusterRequest::Status)?;
         if let Some(before) = &self.now {
             let ended = |status: &RunStatus| status.ok + status.fail + status.info;
-            let count = ended(&now.look) - ended(&before.look);
-            let took = (now.look.busy_seconds - before.look.busy_seconds) * 1e6;
+            let count = ended(&now.status) - ended(&before.status);
+            let took = (now.status.busy_seconds - before.status.busy_seconds) * 1e6;
             for (samples, new) in [
-                (&mut self.rates, rate(&before.look, &now.look) as u64),
+                (&mut self.rates, rate(&before.status, &now.status) as u64),
                 (&mut self.latencies, took as u64 / count.max(1)),
             ] {
                 samples.push_back(new);
@@ -109,14 +115,14 @@ impl Screen {
 
     /// Handles a key press. Returns false to quit.
     fn press(&mut self, key: KeyCode) -> bool {
-        if let Some(menu) = &mut self.menu {
+        if let Some(selected) = self.menu {
+            let entries = faults::menu(&self.target);
             match key {
-                KeyCode::Up => menu.select_previous(),
-                KeyCode::Down => menu.select_next(),
+                KeyCode::Up => self.menu = Some(selected.saturating_sub(1)),
+                KeyCode::Down => self.menu = Some((selected + 1).min(entries.len().saturating_sub(1))),
                 KeyCode::Enter => {
-                    let entry = menu.selected().and_then(|at| faults::menu(&self.target).into_iter().nth(at));
                     self.menu = None;
-                    if let Some((_, effect)) = entry {
+                    if let Some((_, effect)) = entries.into_iter().nth(selected) {
                         self.inject_effect(effect);
                     }
                 }
@@ -125,13 +131,13 @@ impl Screen {
             return true;
         }
         match key {
-            KeyCode::Up => self.node.select_previous(),
-            KeyCode::Down => self.node.select_next(),
+            KeyCode::Up => self.node = self.node.saturating_sub(1),
+            KeyCode::Down => self.node = (self.node + 1).min(usize::from(self.target.nodes()).saturating_sub(1)),
             KeyCode::Char('c') => self.inject(Kind::Crash),
             KeyCode::Char('z') => self.inject(Kind::Pause),
             KeyCode::Char('p') => self.inject(Kind::Partition),
             KeyCode::Char('j') => self.inject(Kind::ClockJump),
-            KeyCode::Char('f') => self.menu = Some(ListState::default().with_selected(Some(0))),
+            KeyCode::Char('f') => self.menu = Some(0),
             KeyCode::Char('h') => {
                 self.request(ClusterRequest::Heal { faults: Vec::new() }, |reply: Vec<FaultEvidence>| {
                     match reply.len() {
@@ -145,7 +151,7 @@ impl Screen {
                 })
             }
             KeyCode::Char('l') => {
-                let on = self.now.as_ref().is_some_and(|now| now.look.load.is_some());
+                let on = self.now.as_ref().is_some_and(|now| now.status.load.is_some());
                 let text = if on { "load stopped" } else { "load started" };
                 self.request(ClusterRequest::Load { rate: (!on).then_some(0.0) }, move |()| text.into());
             }
@@ -163,15 +169,15 @@ impl Screen {
     }
 
     fn inject_effect(&mut self, effect: Effect) {
-        let nodes = self.now.as_ref().map(|now| &now.look.nodes[..]).unwrap_or_default();
-        let Some(node) = self.node.selected().and_then(|at| nodes.get(at)) else { return };
+        let nodes = self.now.as_ref().map(|now| &now.status.nodes[..]).unwrap_or_default();
+        let Some(node) = nodes.get(self.node) else { return };
         let others: Vec<Host> =
             nodes.iter().map(|other| other.name.clone()).filter(|name| *name != node.name).collect();
         let fault = on_node(effect, &node.name, &others);
-        let lasts = if self.target.needs_duration(&fault) { FAULT_DURATION } else { Duration::ZERO };
+        let duration = if self.target.needs_duration(&fault) { FAULT_DURATION } else { Duration::ZERO };
         let (kind, fault) = (fault.kind(), to_inline_yaml(&encode(&fault)));
         self.message = format!("injecting {} on {} …", kind.standard_name(), node.name);
-        self.request(ClusterRequest::Inject { fault, lasts }, |reply: FaultEvidence| {
+        self.request(ClusterRequest::Inject { fault, duration }, |reply: FaultEvidence| {
             format!("{} {}: {}", reply.number, if reply.proven { "verified" } else { "NOT VERIFIED" }, reply.what)
         });
     }
@@ -190,71 +196,66 @@ impl Screen {
         self.pending = Some(receiver);
     }
 
-    fn draw(&mut self, frame: &mut Frame<'_>) {
-        let Some(StatusReply { look: status, violated }) = &self.now else { return };
-        let bold = Style::new().add_modifier(Modifier::BOLD);
-        let [head, nodes, curves, faults, message, keys] = Layout::vertical([
-            Constraint::Length(1),
-            Constraint::Length(status.nodes.len() as u16 + 2),
-            Constraint::Length(4),
-            Constraint::Min(2),
-            Constraint::Length(2),
-            Constraint::Length(1),
-        ])
-        .areas(frame.area());
-        let mut text = vec![
-            Span::styled(self.cluster.name.clone(), bold),
-            format!("  up {:.0} s  {} ok  {} fail  {} info", status.seconds, status.ok, status.fail, status.info)
-                .into(),
-        ];
-        if *violated {
-            text.push(Span::styled("  VIOLATION FOUND", bold.fg(Color::Red)));
+    fn render(&self, width: usize, height: usize) -> Vec<Line> {
+        let Some(StatusReply { status, violated }) = &self.now else { return Vec::new() };
+        let RunStatus { seconds, ok, fail, info, .. } = status;
+        let mut lines = vec![vec![
+            self.cluster.name.to_string().bold(),
+            format!("  up {seconds:.0} s  {ok} ok  {fail} fail  {info} info").stylize(),
+            String::from(if *violated { "  VIOLATION FOUND" } else { "" }).bold().dark_red(),
+        ]];
+        if let Some(selected) = self.menu {
+            lines.push(vec![String::from("Enter: inject, Esc: cancel").bold()]);
+            let entries = faults::menu(&self.target).into_iter().map(|(label, _)| label.stylize());
+            lines.extend(selectable(entries, selected, height.saturating_sub(lines.len())));
+            return lines;
         }
-        frame.render_widget(Line::from(text), head);
 
-        let rows = status.nodes.iter().map(|node| {
-            let colour = if is_absent(node) {
-                Style::new().add_modifier(Modifier::DIM)
-            } else if node.state != "running" {
-                Style::new().fg(Color::Red)
-            } else if !node.faulty_from.is_empty() || node.ahead_ns != 0 {
-                Style::new().fg(Color::Yellow)
-            } else {
-                Style::new()
-            };
-            Row::new(cells(node, false)).style(colour)
-        });
-        let widths = [6, 8, 11, 6, 7, 10, 26].map(Constraint::Length);
-        let table = Table::new(rows, widths).header(Row::new(HEADINGS.into_iter().take(7)).style(bold));
-        let table = table.row_highlight_style(Style::new().add_modifier(Modifier::REVERSED));
-        frame.render_stateful_widget(table, nodes, &mut self.node);
+        let mut middle = vec![String::new()];
+        middle.extend(self.charts(width));
+        let describe = |number, description| format!("fault {number}: {}", standard_description(description));
+        middle.extend(status.faults.iter().map(|fault| describe(fault.number, &fault.what)));
+        middle.extend(status.faults.is_empty().then(|| "no active faults".into()));
+        let mut message = textwrap::wrap(&self.message, width.max(1));
+        message.resize(2, "".into());
+        let above_message = height.saturating_sub(message.len() + 1);
 
-        let halves: [Rect; 2] = Layout::horizontal([Constraint::Fill(1), Constraint::Fill(1)]).spacing(2).areas(curves);
+        // A long table scrolls, to leave room for the charts and two faults.
+        let table_height = above_message.saturating_sub(CHART_HEIGHT + 6).max(1);
+        let rows = status.nodes.iter().map(|node| node_style(node).apply(table_row(&cells(node, false))));
+        lines.push(vec![table_row(&HEADINGS.map(String::from)).bold()]);
+        lines.extend(selectable(rows, self.node, table_height));
+        lines.extend(middle.into_iter().map(|text| vec![text.stylize()]));
+        lines.resize(above_message, Line::new());
+        lines.extend(message.into_iter().map(|text| vec![text.into_owned().stylize()]));
+        lines.push(vec![String::from(KEYS).dim()]);
+        lines
+    }
+
+    /// The charts of the rate and the latency side by side, below their titles.
+    fn charts(&self, width: usize) -> Vec<String> {
+        let half = width.saturating_sub(2) / 2;
         let last = |samples: &VecDeque<u64>| samples.back().copied().unwrap_or_default();
-        for (area, samples, title) in [
-            (halves[0], &self.rates, format!("{} operations/s", last(&self.rates))),
-            (halves[1], &self.latencies, format!("{:.1} ms mean latency", last(&self.latencies) as f64 / 1e3)),
-        ] {
-            let room = samples.len().saturating_sub(area.width.into());
-            let line = Sparkline::default().data(samples.iter().skip(room).copied().collect::<Vec<_>>());
-            frame.render_widget(line.block(Block::new().title(title)), area);
-        }
+        let chart = |title, samples| std::iter::once(title).chain(sparkline(samples, half, CHART_HEIGHT));
+        let rates = chart(format!("{} operations/s", last(&self.rates)), &self.rates);
+        let latencies = chart(format!("{:.1} ms mean latency", last(&self.latencies) as f64 / 1e3), &self.latencies);
+        rates.zip(latencies).map(|(left, right)| format!("{left:half$.half$}  {right}")).collect()
+    }
+}
 
-        let listed =
-            status.faults.iter().map(|fault| format!("fault {}: {}", fault.number, standard_description(&fault.what)));
-        let listed: Vec<String> =
-            if status.faults.is_empty() { vec!["no active faults".into()] } else { listed.collect() };
-        frame.render_widget(Paragraph::new(listed.join("\n")), faults);
-        let wrap = ratatui::widgets::Wrap { trim: true };
-        frame.render_widget(Paragraph::new(self.message.as_str()).wrap(wrap), message);
-        frame.render_widget(Line::styled(KEYS, Style::new().add_modifier(Modifier::DIM)), keys);
+fn table_row(cells: &[String]) -> String {
+    cells.iter().zip(COLUMN_WIDTHS).map(|(cell, width)| format!("{cell:width$.width$}")).collect::<Vec<_>>().join(" ")
+}
 
-        if let Some(menu) = &mut self.menu {
-            let kinds = faults::menu(&self.target).into_iter().map(|(label, _)| label);
-            let area = frame.area().centered(Constraint::Percentage(90), Constraint::Percentage(80));
-            let list = List::new(kinds).highlight_style(Style::new().add_modifier(Modifier::REVERSED));
-            frame.render_widget(Clear, area);
-            frame.render_stateful_widget(list.block(Block::bordered().title("Enter: inject, Esc: cancel")), area, menu);
-        }
+fn node_style(node: &LiveNodeStatus) -> ContentStyle {
+    let style = ContentStyle::new();
+    if is_absent(node) {
+        style.dim()
+    } else if node.state != "running" {
+        style.dark_red()
+    } else if !node.faulty_from.is_empty() || node.ahead_ns != 0 {
+        style.dark_yellow()
+    } else {
+        style
     }
 }

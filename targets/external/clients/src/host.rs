@@ -37,22 +37,12 @@ struct ClientDispatcher {
 #[derive(Debug)]
 enum ProtocolClient {
     Programs(json_lines::ClientPrograms),
+    /// The protocols whose templates are text.
+    Text(SessionPool<String>),
     #[cfg(feature = "http")]
-    Http(SessionPool<crate::http::Http>),
-    #[cfg(feature = "redis")]
-    Redis(SessionPool<crate::redis::Redis>),
-    #[cfg(feature = "postgres")]
-    Postgres(SessionPool<crate::postgres::Postgres>),
-    #[cfg(feature = "mysql")]
-    Mysql(SessionPool<crate::mysql::Mysql>),
-    #[cfg(feature = "zookeeper")]
-    Zookeeper(SessionPool<crate::zookeeper::Zookeeper>),
-    #[cfg(feature = "amqp")]
-    Amqp(SessionPool<crate::amqp::Amqp>),
-    #[cfg(feature = "nats")]
-    Nats(SessionPool<crate::nats::Nats>),
+    Http(SessionPool<crate::http::Request>),
     #[cfg(feature = "mongodb")]
-    Mongodb(SessionPool<crate::mongodb::Mongodb>),
+    Mongodb(SessionPool<crate::mongodb::Template>),
 }
 
 impl ClientDispatcher {
@@ -67,21 +57,37 @@ impl ClientDispatcher {
                 )
             }
             #[cfg(feature = "http")]
-            ClientProtocol::Http(config) => ProtocolClient::Http(SessionPool::new(config, all, timeout)),
+            ClientProtocol::Http(config) => {
+                ProtocolClient::Http(SessionPool::new::<crate::http::Http>(config, all, timeout))
+            }
             #[cfg(feature = "redis")]
-            ClientProtocol::Redis(config) => ProtocolClient::Redis(SessionPool::new(config, all, timeout)),
+            ClientProtocol::Redis(config) => {
+                ProtocolClient::Text(SessionPool::new::<crate::redis::Redis>(config, all, timeout))
+            }
             #[cfg(feature = "postgres")]
-            ClientProtocol::Postgres(config) => ProtocolClient::Postgres(SessionPool::new(config, all, timeout)),
+            ClientProtocol::Postgres(config) => {
+                ProtocolClient::Text(SessionPool::new::<crate::postgres::Postgres>(config, all, timeout))
+            }
             #[cfg(feature = "mysql")]
-            ClientProtocol::Mysql(config) => ProtocolClient::Mysql(SessionPool::new(config, all, timeout)),
+            ClientProtocol::Mysql(config) => {
+                ProtocolClient::Text(SessionPool::new::<crate::mysql::Mysql>(config, all, timeout))
+            }
             #[cfg(feature = "zookeeper")]
-            ClientProtocol::Zookeeper(config) => ProtocolClient::Zookeeper(SessionPool::new(config, all, timeout)),
+            ClientProtocol::Zookeeper(config) => {
+                ProtocolClient::Text(SessionPool::new::<crate::zookeeper::Zookeeper>(config, all, timeout))
+            }
             #[cfg(feature = "amqp")]
-            ClientProtocol::Amqp(config) => ProtocolClient::Amqp(SessionPool::new(config, all, timeout)),
+            ClientProtocol::Amqp(config) => {
+                ProtocolClient::Text(SessionPool::new::<crate::amqp::Amqp>(config, all, timeout))
+            }
             #[cfg(feature = "nats")]
-            ClientProtocol::Nats(config) => ProtocolClient::Nats(SessionPool::new(config, all, timeout)),
+            ClientProtocol::Nats(config) => {
+                ProtocolClient::Text(SessionPool::new::<crate::nats::Nats>(config, all, timeout))
+            }
             #[cfg(feature = "mongodb")]
-            ClientProtocol::Mongodb(config) => ProtocolClient::Mongodb(SessionPool::new(config, all, timeout)),
+            ClientProtocol::Mongodb(config) => {
+                ProtocolClient::Mongodb(SessionPool::new::<crate::mongodb::Mongodb>(config, all, timeout))
+            }
         };
         ClientDispatcher { nodes, client, timeout, probe_ports, workloads }
     }
@@ -90,20 +96,9 @@ impl ClientDispatcher {
         match (&self.probe_ports, &self.client) {
             (Some(ports), _) if op.is_probe() => self.probe_tcp(node, ports).await,
             (_, ProtocolClient::Programs(programs)) => programs.invoke(origin, op, node).await,
+            (_, ProtocolClient::Text(pool)) => pool.invoke(op, workload, node).await,
             #[cfg(feature = "http")]
             (_, ProtocolClient::Http(http)) => http.invoke(op, workload, node).await,
-            #[cfg(feature = "redis")]
-            (_, ProtocolClient::Redis(redis)) => redis.invoke(op, workload, node).await,
-            #[cfg(feature = "postgres")]
-            (_, ProtocolClient::Postgres(postgres)) => postgres.invoke(op, workload, node).await,
-            #[cfg(feature = "mysql")]
-            (_, ProtocolClient::Mysql(mysql)) => mysql.invoke(op, workload, node).await,
-            #[cfg(feature = "zookeeper")]
-            (_, ProtocolClient::Zookeeper(zookeeper)) => zookeeper.invoke(op, workload, node).await,
-            #[cfg(feature = "amqp")]
-            (_, ProtocolClient::Amqp(amqp)) => amqp.invoke(op, workload, node).await,
-            #[cfg(feature = "nats")]
-            (_, ProtocolClient::Nats(nats)) => nats.invoke(op, workload, node).await,
             #[cfg(feature = "mongodb")]
             (_, ProtocolClient::Mongodb(mongodb)) => mongodb.invoke(op, workload, node).await,
         }

@@ -7,12 +7,12 @@
 use std::collections::HashMap;
 use std::os::fd::{AsFd, OwnedFd};
 use std::process::Stdio;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use duress_core::history::{Function, Host, Op, Outcome, Value};
 use duress_core::plugin::WorkloadScope;
 use duress_target_api::{NodeId, RequestOrigin};
+use parking_lot::Mutex;
 use serde::{Deserialize, Deserializer, Serialize};
 use smol_str::{SmolStr, format_smolstr};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
@@ -117,18 +117,14 @@ impl ClientPrograms {
         self
     }
 
-    fn subscribers(&self) -> MutexGuard<'_, HashMap<u64, (ClientProgram, usize)>> {
-        self.subscribers.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(crate) async fn invoke(&self, origin: RequestOrigin, op: &Op, node: usize) -> ClientReply {
         let Some(pool) = self.nodes.get(node) else { return ClientReply::failed("no-such-node") };
         let subscriber = Poll::from_op(op).map(|poll| poll.subscriber);
-        let idle = match subscriber.map(|subscriber| self.subscribers().remove(&subscriber)) {
+        let idle = match subscriber.map(|subscriber| self.subscribers.lock().remove(&subscriber)) {
             // The process may have buffered events, so its replacement must be visible to the checker.
             Some(Some((_, previous))) if previous != node => return ClientReply::unknown("client-reassigned"),
             Some(own) => own.map(|(program, _)| program),
-            None => pool.idle().pop(),
+            None => pool.idle.lock().pop(),
         };
         let (new, began) = (idle.is_none(), Instant::now());
         let mut program = match idle.map_or_else(|| pool.start(), Ok) {
@@ -171,8 +167,8 @@ impl ClientPrograms {
         match self.parse_reply(op, &answer) {
             Ok(answer) => {
                 match subscriber {
-                    Some(subscriber) => drop(self.subscribers().insert(subscriber, (program, node))),
-                    None => pool.idle().push(program),
+                    Some(subscriber) => drop(self.subscribers.lock().insert(subscriber, (program, node))),
+                    None => pool.idle.lock().push(program),
                 }
                 answer
             }
@@ -206,7 +202,8 @@ impl ClientPrograms {
         };
         // Many programs reply with the request and their additions to it.
         fields.retain(|name, _| !matches!(name.as_str(), "f" | "key" | "process"));
-        let fields = if fields.is_empty() { Ok(Value::Nil) } else { serde_json::from_value(fields.into()) };
+        let fields =
+            if fields.is_empty() { Ok(Value::Nil) } else { Value::deserialize(&serde_json::Value::from(fields)) };
         Ok(answer.with_origin(by, term).with_fields(fields.map_err(|e| e.to_string())?))
     }
 }
@@ -238,10 +235,6 @@ async fn wait_for_startup(input: Option<OwnedFd>, min_wait: Duration, max_wait: 
 }
 
 impl ProcessPool {
-    fn idle(&self) -> MutexGuard<'_, Vec<ClientProgram>> {
-        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn start(&self) -> std::io::Result<ClientProgram> {
         let [program, args @ ..] = &self.command[..] else { return Err(std::io::ErrorKind::InvalidInput.into()) };
         let mut command = Command::new(program);

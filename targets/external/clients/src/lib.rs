@@ -19,6 +19,8 @@
 #[cfg(feature = "amqp")]
 mod amqp;
 mod answer;
+#[cfg(feature = "tls")]
+mod asn1;
 mod call;
 mod config;
 mod endpoint;

@@ -82,7 +82,7 @@ impl ClientPlan {
     /// The operations that the client supports, and whether it may support others too.
     pub fn operations(&self, options: &Opts) -> (Cow<'static, [&'static str]>, bool) {
         let declared = |mut names: Vec<&'static str>| {
-            names.sort_by_key(|name| (OPERATIONS.iter().position(|known| known == name), *name));
+            names.sort_unstable_by_key(|name| (OPERATIONS.iter().position(|known| known == name), *name));
             names.dedup();
             (Cow::<[&str]>::Owned(names), false)
         };
@@ -286,6 +286,15 @@ impl Planner<'_> {
         render: impl Fn(&str, &Op) -> Result<T, String>,
         parse_login: impl Fn(&str) -> Result<L, String>,
     ) -> SettingResult<Config<String>> {
+        self.checked_commands(&|template, op| render(template, op).map(drop), &|login| parse_login(login).map(drop))
+    }
+
+    /// The body of [`Planner::commands`], which all protocols share.
+    fn checked_commands(
+        &self,
+        render: &dyn Fn(&str, &Op) -> Result<(), String>,
+        parse_login: &dyn Fn(&str) -> Result<(), String>,
+    ) -> SettingResult<Config<String>> {
         let templates = self.client.pairs(self.kind).iter().filter(|(name, _)| !operations::is_unused(name, self.kind));
         let config = self.config(templates.map(|(name, text)| (name.to_string(), text.to_string())).collect())?;
         for (name, template) in &config.templates.0 {
@@ -343,7 +352,7 @@ impl Planner<'_> {
         }
         // `here` is relative until the options belong to a scenario.
         if here.is_absolute() {
-            at_option("client.tls", Tls::load(&options))?;
+            Tls::load(&options).map_err(|error| invalid("client.tls", error))?;
         }
         Ok(options)
     }

@@ -35,9 +35,7 @@ impl Server {
         let stream = TcpStream::connect(self.address).await?;
         stream.set_nodelay(true)?;
         match &self.tls {
-            Some(options) => {
-                Tls::load(options).map_err(io::Error::other)?.handshake(Some(self.node), Box::new(stream)).await
-            }
+            Some(options) => Tls::load(options)?.handshake(Some(self.node), Box::new(stream)).await,
             None => Ok(BufReader::new(Box::new(stream))),
         }
     }

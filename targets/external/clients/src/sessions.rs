@@ -6,10 +6,11 @@
 use std::collections::HashMap;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use duress_core::history::{Op, Value};
+use duress_node_runtime::tasks::BoxFuture;
+use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 
 use crate::answer::ClientReply;
@@ -29,19 +30,19 @@ const MAX_IDLE: usize = 256;
 const LOGGED_CALLS: usize = 8;
 
 /// A connection that speaks one protocol.
-pub(crate) trait Session: Sized + Send {
+pub(crate) trait Session: Sized + Send + 'static {
     /// The scenario's description of one operation.
     type Template: Sync;
 
     /// Connects and logs in.
-    async fn open(endpoint: &Endpoint<'_>) -> io::Result<Self>;
+    fn open(endpoint: &Endpoint<'_>) -> impl Future<Output = io::Result<Self>> + Send;
 
     /// Executes the call's operation and returns its result.
-    async fn run(&mut self, call: &mut Call<'_, Self::Template>) -> Result<Value, Failure>;
+    fn run(&mut self, call: &mut Call<'_, Self::Template>) -> impl Future<Output = Result<Value, Failure>> + Send;
 
     /// Sends the request of a `watch` operation, and dedicates the connection to its events.
-    async fn subscribe(self, _call: &mut Call<'_, Self::Template>) -> Result<Subscription, Failure> {
-        Err(Failure::unsendable("this client cannot subscribe"))
+    fn subscribe(self, _: &mut Call<'_, Self::Template>) -> impl Future<Output = Result<Subscription, Failure>> + Send {
+        async { Err(Failure::unsendable("this client cannot subscribe")) }
     }
 
     /// The server at the other end. It differs from `requested` if the client chooses its own server.
@@ -55,33 +56,65 @@ pub(crate) trait Session: Sized + Send {
     }
 }
 
+/// A [`Session`] with templates of type `T`, as a trait object, so that protocols share the code of the pool.
+trait AnySession<T>: Send {
+    fn run<'a>(&'a mut self, call: &'a mut Call<'_, T>) -> BoxFuture<'a, Result<Value, Failure>>;
+    fn subscribe<'a>(self: Box<Self>, call: &'a mut Call<'_, T>) -> BoxFuture<'a, Result<Subscription, Failure>>;
+    fn peer(&self, requested: IpAddr) -> Option<IpAddr>;
+    fn is_closed(&mut self) -> bool;
+}
+
+impl<S: Session> AnySession<S::Template> for S {
+    fn run<'a>(&'a mut self, call: &'a mut Call<'_, S::Template>) -> BoxFuture<'a, Result<Value, Failure>> {
+        Box::pin(Session::run(self, call))
+    }
+
+    fn subscribe<'a>(
+        self: Box<Self>,
+        call: &'a mut Call<'_, S::Template>,
+    ) -> BoxFuture<'a, Result<Subscription, Failure>> {
+        Box::pin(Session::subscribe(*self, call))
+    }
+
+    fn peer(&self, requested: IpAddr) -> Option<IpAddr> {
+        Session::peer(self, requested)
+    }
+
+    fn is_closed(&mut self) -> bool {
+        Session::is_closed(self)
+    }
+}
+
+type Connection<T> = Box<dyn AnySession<T>>;
+
+fn connect<S: Session>(endpoint: Endpoint<'_>) -> BoxFuture<'_, io::Result<Connection<S::Template>>> {
+    Box::pin(async move { Ok(Box::new(S::open(&endpoint).await?) as Connection<S::Template>) })
+}
+
 /// The connections of one client host.
-pub(crate) struct SessionPool<S: Session> {
-    config: Config<S::Template>,
+pub(crate) struct SessionPool<T> {
+    connect: fn(Endpoint<'_>) -> BoxFuture<'_, io::Result<Connection<T>>>,
+    config: Config<T>,
     nodes: Nodes,
     timeout: Duration,
     /// An error here fails every operation with the reason.
-    tls: Result<Option<Tls>, String>,
-    idle: Mutex<HashMap<SocketAddr, Vec<S>>>,
+    tls: io::Result<Option<Tls>>,
+    idle: Mutex<HashMap<SocketAddr, Vec<Connection<T>>>>,
     subscribers: Mutex<HashMap<u64, Subscriber>>,
     logged: Mutex<HashMap<(String, bool), usize>>,
 }
 
-impl<S: Session> std::fmt::Debug for SessionPool<S> {
+impl<T> std::fmt::Debug for SessionPool<T> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Sessions").field("nodes", &self.nodes).finish_non_exhaustive()
     }
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-impl<S: Session> SessionPool<S> {
-    pub(crate) fn new(config: Config<S::Template>, nodes: Nodes, timeout: Duration) -> SessionPool<S> {
+impl<T> SessionPool<T> {
+    pub(crate) fn new<S: Session<Template = T>>(config: Config<T>, nodes: Nodes, timeout: Duration) -> SessionPool<T> {
         let tls = config.tls.as_ref().map(Tls::load).transpose();
         let (idle, subscribers, logged) = Default::default();
-        SessionPool { config, nodes, timeout, tls, idle, subscribers, logged }
+        SessionPool { connect: connect::<S>, config, nodes, timeout, tls, idle, subscribers, logged }
     }
 
     /// Executes an operation, starting at `node`. The answer names the node that handled it last.
@@ -114,7 +147,7 @@ impl<S: Session> SessionPool<S> {
     }
 
     fn should_log(&self, op: &Op) -> bool {
-        let mut logged = lock(&self.logged);
+        let mut logged = self.logged.lock();
         let count = logged.entry((op.name().to_owned(), op.is_probe())).or_default();
         *count += 1;
         *count <= LOGGED_CALLS
@@ -127,13 +160,13 @@ impl<S: Session> SessionPool<S> {
     /// Collects a subscriber's events, after subscribing if it has no stream.
     async fn watch(
         &self,
-        call: &mut Call<'_, S::Template>,
+        call: &mut Call<'_, T>,
         poll: Poll,
         node: usize,
         answered_by: &mut Option<usize>,
     ) -> Result<Value, Failure> {
         let started = Instant::now();
-        let mut subscriber = lock(&self.subscribers).remove(&poll.subscriber).unwrap_or_default();
+        let mut subscriber = self.subscribers.lock().remove(&poll.subscriber).unwrap_or_default();
         let stream = match subscriber.resume(poll.from) {
             Some(stream) => Ok(Ok(stream)),
             None => timeout(self.timeout, self.subscribe(call, node, &mut subscriber)).await,
@@ -147,13 +180,13 @@ impl<S: Session> SessionPool<S> {
             Err(_) => Err(Failure::definite("timeout")),
         };
         *answered_by = subscriber.node;
-        lock(&self.subscribers).insert(poll.subscriber, subscriber);
+        self.subscribers.lock().insert(poll.subscriber, subscriber);
         result
     }
 
     async fn subscribe(
         &self,
-        call: &mut Call<'_, S::Template>,
+        call: &mut Call<'_, T>,
         assigned: usize,
         subscriber: &mut Subscriber,
     ) -> Result<Subscription, Failure> {
@@ -168,7 +201,7 @@ impl<S: Session> SessionPool<S> {
 
     async fn follow_redirects(
         &self,
-        call: &mut Call<'_, S::Template>,
+        call: &mut Call<'_, T>,
         mut node: usize,
         answered_by: &mut Option<usize>,
     ) -> Result<Value, Failure> {
@@ -196,7 +229,7 @@ impl<S: Session> SessionPool<S> {
         Err(Failure::definite(format_args!("too-many-redirects: no result after {MAX_REDIRECTS} redirects")))
     }
 
-    async fn check_out(&self, node: usize, address: SocketAddr) -> Result<S, Failure> {
+    async fn check_out(&self, node: usize, address: SocketAddr) -> Result<Connection<T>, Failure> {
         while let Some(mut session) = self.pop_idle(address) {
             if !session.is_closed() {
                 return Ok(session);
@@ -205,7 +238,7 @@ impl<S: Session> SessionPool<S> {
         self.open(node, address, false).await
     }
 
-    async fn open(&self, node: usize, address: SocketAddr, keepalive: bool) -> Result<S, Failure> {
+    async fn open(&self, node: usize, address: SocketAddr, keepalive: bool) -> Result<Connection<T>, Failure> {
         let endpoint = Endpoint {
             node,
             address,
@@ -215,15 +248,15 @@ impl<S: Session> SessionPool<S> {
             sentinel: self.config.sentinel.as_ref(),
             keepalive,
         };
-        S::open(&endpoint).await.map_err(|e| Failure::definite(format_args!("unreachable: {e}")))
+        (self.connect)(endpoint).await.map_err(|e| Failure::definite(format_args!("unreachable: {e}")))
     }
 
-    fn pop_idle(&self, address: SocketAddr) -> Option<S> {
-        lock(&self.idle).get_mut(&address)?.pop()
+    fn pop_idle(&self, address: SocketAddr) -> Option<Connection<T>> {
+        self.idle.lock().get_mut(&address)?.pop()
     }
 
-    fn check_in(&self, address: SocketAddr, session: S) {
-        let mut idle = lock(&self.idle);
+    fn check_in(&self, address: SocketAddr, session: Connection<T>) {
+        let mut idle = self.idle.lock();
         let pool = idle.entry(address).or_default();
         if pool.len() < MAX_IDLE {
             pool.push(session);

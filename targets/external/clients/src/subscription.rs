@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use duress_core::history::{Op, Value};
+use duress_node_runtime::tasks;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
@@ -74,7 +75,7 @@ impl Drop for Subscription {
 impl Subscription {
     pub(crate) fn start(mut stream: impl MessageStream) -> Subscription {
         let (sender, messages) = mpsc::channel(MAX_MESSAGES);
-        let reader = tokio::spawn(async move {
+        let reader = tasks::spawn(async move {
             loop {
                 let message = stream.next().await;
                 if message == Ok(Message::default()) {

@@ -180,7 +180,7 @@ pub(crate) fn config<T: Clone>(server: &Server, login: &str, templates: &[(&str,
 }
 
 /// A built-in client that sends every operation to the first node, and the name of its workload.
-pub(crate) struct Client<S: Session>(SessionPool<S>, String);
+pub(crate) struct Client<S: Session>(SessionPool<S::Template>, String);
 
 impl<S: Session<Template = String>> Client<S> {
     pub(crate) fn new(server: &Server, login: &str, workload: &str, templates: &[(&str, &str)]) -> Client<S> {
@@ -190,7 +190,7 @@ impl<S: Session<Template = String>> Client<S> {
 
 impl<S: Session> Client<S> {
     pub(crate) fn with_config(servers: &[&Server], workload: &str, config: Config<S::Template>) -> Client<S> {
-        Client(SessionPool::new(config, nodes(servers), Duration::from_secs(30)), workload.into())
+        Client(SessionPool::new::<S>(config, nodes(servers), Duration::from_secs(30)), workload.into())
     }
 
     /// Executes `NAME [KEY [JSON]]`, where the key `-` means none. Compares the outcome with `ok [JSON]`, or with

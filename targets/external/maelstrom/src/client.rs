@@ -4,14 +4,16 @@ use std::collections::HashMap;
 use std::io::{self, ErrorKind};
 use std::net::{SocketAddr, UdpSocket};
 use std::os::unix::net::UnixStream;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use duress_clients::{ClientReply, with_backoff};
 use duress_core::history::{Op, Value};
 use duress_core::seed::Seed;
 use duress_node_runtime::client_host::{ClientHostError, TargetClient, run_client_host_with};
+use duress_node_runtime::tasks::spawn;
 use duress_target_api::client::Outcome;
 use duress_target_api::{NodeId, Reply, RequestOrigin};
+use parking_lot::Mutex;
 use serde_json::Value as Json;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
 use tokio::net::TcpStream;
@@ -41,13 +43,9 @@ type Pending = Arc<Mutex<HashMap<(String, u64), oneshot::Sender<Json>>>>;
 
 type Connection = Lines<BufReader<TcpStream>>;
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 /// Hands a reply to the request that waits for it. Like Maelstrom, clients ignore all other messages.
 fn dispatch(pending: &Pending, Message { dest, body, .. }: Message) {
-    if let Some(waiting) = body["in_reply_to"].as_u64().and_then(|id| lock(pending).remove(&(dest, id))) {
+    if let Some(waiting) = body["in_reply_to"].as_u64().and_then(|id| pending.lock().remove(&(dest, id))) {
         let _ = waiting.send(body);
     }
 }
@@ -69,7 +67,7 @@ fn open_links(config: &ClientConfig, pending: &Pending) -> io::Result<()> {
         };
         links.insert(name.clone(), Link::open(hosts, local, node, deliver)?);
     }
-    tokio::spawn(services::serve(requests, links));
+    spawn(services::serve(requests, links));
     Ok(())
 }
 
@@ -94,7 +92,7 @@ impl Client {
 
     /// An idle connection that the node has not closed since its last use.
     fn reuse(&self, node: usize) -> Option<Connection> {
-        let mut idle = lock(&self.idle[node]);
+        let mut idle = self.idle[node].lock();
         std::iter::from_fn(|| idle.pop()).find_map(|mut connection| {
             let read = connection.get_mut().get_ref().try_read(&mut [0]);
             read.is_err_and(|error| error.kind() == ErrorKind::WouldBlock).then_some(connection)
@@ -111,7 +109,7 @@ impl Client {
     ) -> Result<Json, ClientReply> {
         request.body["msg_id"] = id.into();
         let (key, (sender, reply)) = ((request.src.clone(), id), oneshot::channel());
-        lock(&self.pending).insert(key.clone(), sender);
+        self.pending.lock().insert(key.clone(), sender);
         let until_closed = async {
             connection.get_mut().write_all(request.line().as_bytes()).await?;
             while let Some(line) = connection.next_line().await? {
@@ -125,7 +123,7 @@ impl Client {
             reply = timeout_at(deadline, reply) => reply.ok().and_then(Result::ok).ok_or("timeout"),
             _ = until_closed => Err("connection-lost"),
         };
-        lock(&self.pending).remove(&key);
+        self.pending.lock().remove(&key);
         outcome.map_err(ClientReply::unknown)
     }
 
@@ -154,7 +152,7 @@ impl Client {
             let reply = self.call(&mut connection, message(&commit), id + 1, deadline).await?;
             result = serves.result(op, &commit, &reply, *strict).and(result);
         }
-        lock(&self.idle[node]).push(connection);
+        self.idle[node].lock().push(connection);
         result
     }
 }

@@ -9,10 +9,12 @@ use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::os::unix::fs::FileExt;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, LazyLock};
 use std::time::{Duration, SystemTime};
 
+use duress_node_runtime::tasks::spawn;
 use nix::sys::socket::{setsockopt, sockopt};
+use parking_lot::Mutex;
 use tokio::net::UdpSocket;
 use tokio::sync::{Notify, mpsc};
 use tokio::time::{Instant, sleep, timeout_at};
@@ -73,8 +75,8 @@ impl Link {
             peer_is_up: AtomicBool::new(false),
         });
         let (queue, lines) = mpsc::channel(MAX_QUEUED);
-        tokio::spawn(shared.clone().send_all(lines));
-        tokio::spawn(shared.clone().receive_all(deliver));
+        spawn(shared.clone().send_all(lines));
+        spawn(shared.clone().receive_all(deliver));
         Ok(Link { queue, shared })
     }
 
@@ -93,10 +95,6 @@ impl Link {
 }
 
 impl Shared {
-    fn window(&self) -> MutexGuard<'_, Window> {
-        self.window.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     async fn send(&self, datagram: Datagram<'_>) {
         // A packet filter that implements a partition makes this fail, which is the same as a loss.
         let _ = self.socket.send_to(&datagram.encode(), self.peer).await;
@@ -114,7 +112,7 @@ impl Shared {
             let count = batch.len().div_ceil(MAX_PAYLOAD) as u32;
             for (index, payload) in (0..).zip(batch.as_bytes().chunks(MAX_PAYLOAD)) {
                 let wants_ack = loop {
-                    let admitted = self.window().admit(sequence, Instant::now());
+                    let admitted = self.window.lock().admit(sequence, Instant::now());
                     match admitted {
                         Ok(wants_ack) => break wants_ack,
                         Err(expiry) => drop(timeout_at(expiry, self.acknowledged.notified()).await),
@@ -140,7 +138,7 @@ impl Shared {
                     }
                 }
                 Some(Datagram::Ack(sequence)) => {
-                    self.window().acknowledge(sequence);
+                    self.window.lock().acknowledge(sequence);
                     self.acknowledged.notify_one();
                 }
                 None => {}

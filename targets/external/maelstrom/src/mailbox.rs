@@ -4,11 +4,11 @@
 //! during it, whatever their latency.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use duress_core::plugin::Opts;
 use duress_core::seed::Seed;
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
@@ -72,13 +72,9 @@ impl Mailbox {
         Mailbox { latency, seed, queue: Mutex::default(), pushed: Notify::new() }
     }
 
-    fn queue(&self) -> MutexGuard<'_, Queue> {
-        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Queues a line, with latency if it is `delayed`. Returns false if the mailbox is full.
     pub(crate) fn push(&self, line: String, delayed: bool) -> bool {
-        let mut queue = self.queue();
+        let mut queue = self.queue.lock();
         if queue.bytes + line.len() > MAX_BYTES {
             return false;
         }
@@ -95,7 +91,7 @@ impl Mailbox {
     pub(crate) async fn pop(&self) -> String {
         loop {
             let due = {
-                let mut queue = self.queue();
+                let mut queue = self.queue.lock();
                 match queue.lines.first_entry() {
                     Some(first) if first.key().0 <= Instant::now() => {
                         let line = first.remove();

@@ -4,7 +4,14 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 use serde::de::IgnoredAny;
-use serde_json::{Value as Json, json};
+use serde_json::{Map, Value as Json, json};
+
+/// Builds a map by insertion. `collect` would compile a sort for each type of iterator.
+pub(crate) fn object(entries: impl Iterator<Item = (String, Json)>) -> Map<String, Json> {
+    let mut map = Map::new();
+    map.extend(entries);
+    map
+}
 
 /// The addressing of a message. Relays forward the line itself, so that its body arrives byte for byte.
 #[derive(Debug, Deserialize)]

@@ -9,13 +9,15 @@ use std::io::{self, Write};
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use duress_adapter::MonitorReport;
 use duress_core::history::{Fact, Value};
 use duress_core::seed::Seed;
+use duress_node_runtime::tasks::spawn;
 use duress_process::send_json;
+use parking_lot::Mutex;
 use serde_json::{Value as Json, json};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::unix::pipe;
@@ -26,7 +28,7 @@ use tokio::time::{sleep, timeout};
 use crate::config::{PORT, RelayConfig};
 use crate::link::{self, Link};
 use crate::mailbox::Mailbox;
-use crate::message::{Envelope, Message, is_client};
+use crate::message::{Envelope, Message, is_client, object};
 use crate::schema;
 use crate::services::is_service;
 
@@ -88,10 +90,6 @@ struct Relay {
     violations: AtomicU64,
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 fn append_to(path: &Path) -> io::Result<File> {
     OpenOptions::new().create(true).append(true).open(path)
 }
@@ -146,13 +144,13 @@ impl Relay {
             };
             let _ = timeout(PEERS_TIMEOUT, all_up).await;
         }
-        tokio::spawn(self.clone().write_stdin(stdin));
-        tokio::spawn(self.clone().read_stdout(stdout));
+        spawn(self.clone().write_stdin(stdin));
+        spawn(self.clone().read_stdout(stdout));
         // Maelstrom checks only the type of the reply to `init`.
         self.check_setup("init", 1, init, false).await;
         if let Some(topology) = topology {
             let named = |nodes: &Vec<usize>| nodes.iter().map(|node| names[*node].as_str()).collect::<Json>();
-            let topology: Json = names.iter().cloned().zip(topology.iter().map(named)).collect();
+            let topology = object(names.iter().cloned().zip(topology.iter().map(named)));
             let reply = self.request(json!({"type": "topology", "msg_id": 2, "topology": topology}));
             self.check_setup("topology", 2, reply, self.config.strict).await;
         }
@@ -160,15 +158,15 @@ impl Relay {
         let listener = TcpListener::bind((hosts[*node], PORT)).await?;
         let _ = self.reports.send(self.fact("maelstrom-init", self.name().into())).await;
         let _ = self.reports.send(MonitorReport::Ready).await;
-        tokio::spawn(self.clone().report_counters());
+        spawn(self.clone().report_counters());
         loop {
-            tokio::spawn(self.clone().serve_client(listener.accept().await?.0));
+            spawn(self.clone().serve_client(listener.accept().await?.0));
         }
     }
 
     fn request(&self, body: Json) -> oneshot::Receiver<Json> {
         let (sender, reply) = oneshot::channel();
-        *lock(&self.setup_reply) = Some((body["msg_id"].clone(), sender));
+        *self.setup_reply.lock() = Some((body["msg_id"].clone(), sender));
         self.receive(&Message { src: SETUP_CLIENT.into(), dest: self.name().into(), body }.line());
         reply
     }
@@ -299,12 +297,12 @@ impl Relay {
                 let unaddressed =
                     body["in_reply_to"].is_null() && (body["type"] == "init_ok" || body["type"] == "topology_ok");
                 if let Some((_, waiting)) =
-                    lock(&self.setup_reply).take_if(|(id, _)| body["in_reply_to"] == *id || unaddressed)
+                    self.setup_reply.lock().take_if(|(id, _)| body["in_reply_to"] == *id || unaddressed)
                 {
                     let _ = waiting.send(body);
                 }
             }
-            None => match lock(&self.clients).get(dest) {
+            None => match self.clients.lock().get(dest) {
                 Some(connection) => drop(connection.try_send(line.to_owned())),
                 // Another node took the request, and the client may be on any client host.
                 None => (names.len()..hosts.len()).for_each(send),
@@ -321,7 +319,7 @@ impl Relay {
         let _ = stream.set_nodelay(true);
         let (reading, mut writing) = stream.into_split();
         let (connection, mut replies) = mpsc::channel::<String>(MAX_REPLIES);
-        tokio::spawn(async move {
+        spawn(async move {
             while let Some(reply) = replies.recv().await
                 && writing.write_all(reply.as_bytes()).await.is_ok()
             {}
@@ -329,9 +327,9 @@ impl Relay {
         let mut requests = BufReader::new(reading).lines();
         while let Ok(Some(line)) = requests.next_line().await {
             let Ok(envelope) = Envelope::parse(&line) else { continue };
-            lock(&self.clients).insert(envelope.src, connection.clone());
+            self.clients.lock().insert(envelope.src, connection.clone());
             self.receive(&(line + "\n"));
         }
-        lock(&self.clients).retain(|_, other| !other.same_channel(&connection));
+        self.clients.lock().retain(|_, other| !other.same_channel(&connection));
     }
 }

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value as Json, json};
 use smol_str::format_smolstr;
 
+use crate::message;
 use crate::schema::{self, Shape};
 
 /// Stands for "no value" in a compare-and-set. Maelstrom only sends integers, and workloads never write this one.
@@ -170,7 +171,7 @@ impl MaelstromWorkload {
 }
 
 fn map_values(object: &Json, convert: impl Fn(&Json) -> Json) -> Json {
-    object.as_object().into_iter().flatten().map(|(key, value)| (key.clone(), convert(value))).collect()
+    message::object(object.as_object().into_iter().flatten().map(|(key, value)| (key.clone(), convert(value)))).into()
 }
 
 /// An element of the single micro-operation of a `send` or `poll`.
@@ -197,7 +198,7 @@ pub(crate) fn commit_request(reply: &Json) -> Option<Json> {
         Some((key.clone(), log.as_array()?.iter().filter_map(|entry| entry[0].as_i64()).max()?.into()))
     };
     let logs = reply["msgs"].as_object().filter(|_| reply["type"] == "poll_ok")?;
-    let offsets: serde_json::Map<String, Json> = logs.iter().filter_map(highest).collect();
+    let offsets = message::object(logs.iter().filter_map(highest));
     (!offsets.is_empty()).then(|| json!({"type": "commit_offsets", "offsets": offsets}))
 }
 

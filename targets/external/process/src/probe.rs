@@ -53,7 +53,7 @@ impl NodeProber {
         address: Ipv4Addr,
         log: LogFollower,
         environment: &Environment,
-    ) -> Result<NodeProber, String> {
+    ) -> Result<NodeProber, regex_lite::Error> {
         let state = match probe {
             ProbeMethod::Tcp(port) => ProberState::Tcp((address, *port).into()),
             ProbeMethod::Http { server, path } if server.uses_tls() => {
@@ -63,7 +63,7 @@ impl NodeProber {
             ProbeMethod::Http { server, path } => {
                 ProberState::Http(HttpPool::new((address, server.address.port()).into()), path.clone())
             }
-            ProbeMethod::Log(pattern) => ProberState::Log(log, Regex::new(pattern).map_err(|e| e.to_string())?),
+            ProbeMethod::Log(pattern) => ProberState::Log(log, Regex::new(pattern)?),
             ProbeMethod::Command(command) => ProberState::Call(Call::Command(command.clone()), environment.clone()),
         };
         Ok(NodeProber { state })

@@ -67,7 +67,7 @@ impl Call {
                 Call::Mongodb { server, command } => match duress_clients::mongodb_command(server, command).await {
                     Ok(reply) => finished(StepStatus::Succeeded, "succeeded", reply, ""),
                     // A rejected command is indistinguishable from a broken connection.
-                    Err(why) => finished(StepStatus::NoReply, "failed", String::new(), &why),
+                    Err(why) => finished(StepStatus::NoReply, "failed", String::new(), &why.to_string()),
                 },
             }
         };
@@ -153,7 +153,7 @@ async fn send(server: &Server, mut request: hyper::Request<Full<Bytes>>) -> Resu
         request.headers_mut().insert(HOST, server.address.to_string().parse()?);
         let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
         // The connection ends with the request, which reports its errors.
-        tokio::spawn(connection);
+        duress_node_runtime::tasks::spawn(connection);
         let (head, body) = sender.send_request(request).await?.into_parts();
         let body = Limited::new(body, MAX_OUTPUT_BYTES as usize).collect().await?.to_bytes();
         Ok::<_, Box<dyn std::error::Error + Send + Sync>>((head.status, body))

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::io::{self, Read};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, sync_channel};
-use std::sync::{Arc, Mutex, PoisonError};
 
 use duress_core::history::Format;
 use duress_core::history::packed::Entries;
+use parking_lot::Mutex;
 
 use super::block::{Block, BlockAssembler, OrderSummary};
 use crate::Options;
@@ -85,7 +86,7 @@ impl<'r> BlockReader<'r> {
     pub(super) fn scan<T: BlockAssembler>(&mut self, format: Format) -> Option<(T, Entries)> {
         let threads = std::thread::available_parallelism().map_or(1, usize::from).min(MAX_THREADS);
         let (sender, receiver) = sync_channel(threads * 2);
-        let crew = ScanPool::<T> {
+        let pool = ScanPool::<T> {
             format,
             work: Mutex::new(receiver),
             failed: AtomicBool::new(false),
@@ -95,22 +96,21 @@ impl<'r> BlockReader<'r> {
         self.is_spent = !self.keep;
         std::thread::scope(|scope| {
             for _ in 0..threads {
-                scope.spawn(|| crew.work());
+                scope.spawn(|| pool.work());
             }
             for number in 0.. {
                 let Some(block) = self.next().map(Arc::new) else { break };
                 self.kept.extend(self.keep.then(|| block.clone()));
                 reached_end = block.is_empty();
-                if reached_end || crew.failed.load(Ordering::Relaxed) || sender.send((number, block)).is_err() {
+                if reached_end || pool.failed.load(Ordering::Relaxed) || sender.send((number, block)).is_err() {
                     break;
                 }
             }
             drop(sender);
         });
-        let AssemblyState { assembler, entries, order, waiting, .. } =
-            crew.done.into_inner().unwrap_or_else(PoisonError::into_inner);
+        let AssemblyState { assembler, entries, order, waiting, .. } = pool.done.into_inner();
         let is_in_order = self.ignores_times || !order.contradicts();
-        (reached_end && waiting.is_empty() && !crew.failed.into_inner() && is_in_order).then_some((assembler, entries))
+        (reached_end && waiting.is_empty() && !pool.failed.into_inner() && is_in_order).then_some((assembler, entries))
     }
 }
 
@@ -180,7 +180,7 @@ impl<T: BlockAssembler> ScanPool<T> {
     /// Scans blocks until the channel closes. After a failure, only drains the channel.
     fn work(&self) {
         loop {
-            let taken = self.work.lock().unwrap_or_else(PoisonError::into_inner).recv();
+            let taken = self.work.lock().recv();
             let Ok((number, text)) = taken else { return };
             if self.failed.load(Ordering::Relaxed) {
                 continue;
@@ -194,7 +194,7 @@ impl<T: BlockAssembler> ScanPool<T> {
     }
 
     fn put(&self, number: usize, block: Block<T::LineScanner>) -> Option<()> {
-        let mut done = self.done.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut done = self.done.lock();
         done.waiting.insert(number, block);
         let AssemblyState { assembler, entries, order, next, waiting } = &mut *done;
         while let Some(block) = waiting.remove(next) {

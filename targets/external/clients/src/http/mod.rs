@@ -10,6 +10,7 @@ use std::io;
 use std::time::Duration;
 
 use duress_core::history::Value;
+use duress_node_runtime::tasks;
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::{Bytes, Incoming};
 use hyper::client::conn::http1::{SendRequest, handshake};
@@ -53,7 +54,7 @@ impl Session for Http {
         let stream = endpoint.secure(timeout(CONNECT_TIMEOUT, endpoint.connect_plain()).await??).await?;
         let (sender, connection) = handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
         // The request in progress reports any error of the connection.
-        let task = tokio::spawn(async move { drop(connection.await) });
+        let task = tasks::spawn(connection);
         let host = HeaderValue::from_str(&endpoint.address.to_string()).map_err(io::Error::other)?;
         Ok(Http { sender, task, host })
     }

@@ -90,7 +90,7 @@ impl ResponseRules {
                 None => return Err(Failure::indeterminate(format_args!("no-value: nothing at {pointer} in {body}"))),
             },
         };
-        let reply = serde_json::from_value(reply).map_err(|e| Failure::indeterminate(format_args!("no-value: {e}")))?;
+        let reply = Value::deserialize(&reply).map_err(|e| Failure::indeterminate(format_args!("no-value: {e}")))?;
         shape.decode(op, &if self.base64 { from_base64(reply)? } else { reply })
     }
 }
@@ -103,7 +103,7 @@ fn check_done(location: &str, body: &str) -> Result<(), Failure> {
     let flag = match location {
         BODY => boolean(&body.into()),
         pointer => match parse(body)?.pointer(pointer) {
-            Some(flag) => serde_json::from_value(flag.clone()).ok().and_then(|flag| boolean(&flag)),
+            Some(flag) => Value::deserialize(flag).ok().and_then(|flag| boolean(&flag)),
             // JSON that is generated from Protocol Buffers, such as etcd's, omits false.
             None => (!reports_error(body)).then_some(false),
         },

@@ -34,11 +34,12 @@ pub fn check_mongodb_command(command: &str) -> Result<(), String> {
 }
 
 /// Sends one command to a MongoDB server, and returns its successful reply as JSON. The caller bounds the time.
-pub async fn mongodb_command(server: &Server, command: &str) -> Result<String, String> {
-    let command = Command::parse(command)?;
+pub async fn mongodb_command(server: &Server, command: &str) -> io::Result<String> {
+    let command = Command::parse(command).map_err(io::Error::other)?;
     let exchange = async { command.send(&mut server.stream().await?).await };
-    let reply = exchange.await.map_err(|e| format!("{}: {e}", server.address))?;
-    reply::failure(&reply, command.is_batch).map_or(Ok(reply.to_string()), |failure| Err(failure.message))
+    let reply = exchange.await.map_err(|e| io::Error::new(e.kind(), format!("{}: {e}", server.address)))?;
+    reply::failure(&reply, command.is_batch)
+        .map_or(Ok(reply.to_string()), |failure| Err(io::Error::other(failure.message)))
 }
 
 /// The command of one operation, and the locations of its results.

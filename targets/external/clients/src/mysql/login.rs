@@ -2,12 +2,11 @@
 
 use std::io;
 
-use rsa::PublicKey;
-use rsa::pkcs8::DecodePublicKey;
 use sha1::Sha1;
 use sha2::{Digest, Sha256};
 
 use super::packets::{EOF, ERROR, Fields, OK, Packets, ServerError};
+use super::rsa::{PublicKey, xor};
 use crate::endpoint::Endpoint;
 use crate::net::malformed;
 
@@ -104,10 +103,6 @@ impl Challenge {
     }
 }
 
-fn xor(data: &[u8], mask: &[u8]) -> Vec<u8> {
-    data.iter().zip(mask.iter().cycle()).map(|(byte, mask)| byte ^ mask).collect()
-}
-
 /// Returns the server's lower 16 capability flags and its challenge.
 fn parse_greeting(packet: &[u8]) -> io::Result<(u32, Challenge)> {
     let mut fields = Fields(packet);
@@ -180,10 +175,10 @@ async fn authenticate(
             [MORE_DATA, CACHE_MISS] if tls => packets.send(&terminated).await?,
             [MORE_DATA, CACHE_MISS] => packets.send(&[REQUEST_PUBLIC_KEY]).await?,
             [MORE_DATA, pem @ ..] => {
-                let key = PublicKey::from_public_key_pem(String::from_utf8_lossy(pem).trim_end_matches('\0'));
-                let key = key.map_err(|e| io::Error::other(format!("the server's public key: {e}")))?;
-                let encrypted = key.oaep_encrypt::<Sha1>(&xor(&terminated, &challenge.nonce));
-                packets.send(&encrypted.map_err(|e| io::Error::other(e.to_string()))?).await?;
+                let key = PublicKey::from_pem(pem).ok_or_else(|| malformed("the server's public key is not valid"))?;
+                let encrypted = key.encrypt(&xor(&terminated, &challenge.nonce), rand::random());
+                let too_long = || io::Error::other("the password is too long for the server's public key");
+                packets.send(&encrypted.ok_or_else(too_long)?).await?;
             }
             _ => break,
         }

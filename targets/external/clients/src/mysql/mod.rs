@@ -3,6 +3,7 @@
 
 mod login;
 mod packets;
+mod rsa;
 #[cfg(test)]
 mod tests;
 

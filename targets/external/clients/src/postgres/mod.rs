@@ -9,6 +9,7 @@ use std::net::IpAddr;
 use std::pin::pin;
 
 use duress_core::history::Value;
+use duress_node_runtime::tasks;
 use futures_util::StreamExt;
 use tokio_postgres::config::{SslMode, TargetSessionAttrs};
 use tokio_postgres::error::SqlState;
@@ -76,13 +77,13 @@ impl Session for Postgres {
         let mut config = config(endpoint.login, endpoint.tls.is_some()).map_err(io::Error::other)?;
         complete(&mut config, endpoint);
         // As in libpq, `sslmode=require` alone encrypts without verifying the server.
-        let tls = endpoint.tls.cloned().map_or_else(|| Tls::load(&TlsOptions::default()), Ok);
-        let connector = Connector::new(tls.map_err(io::Error::other)?, endpoint.nodes.clone());
+        let tls = endpoint.tls.cloned().map_or_else(|| Tls::load(&TlsOptions::default()), Ok)?;
+        let connector = Connector::new(tls, endpoint.nodes.clone());
         let connected = config.connect(connector.clone()).await;
         let (client, connection) = connected.map_err(|e| io::Error::other(describe(&e)))?;
         let backslash_escapes = connection.parameter("standard_conforming_strings") == Some("off");
         // The task ends when the client is dropped, and reports its errors through the client.
-        tokio::spawn(connection);
+        tasks::spawn(connection);
         Ok(Postgres {
             client,
             dialect: Dialect { backslash_escapes, ..DIALECT },

@@ -2,9 +2,11 @@
 
 use std::io;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll};
 
+use duress_node_runtime::tasks::BoxFuture;
+use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio_postgres::Socket;
 use tokio_postgres::tls::{ChannelBinding, MakeTlsConnect, TlsConnect, TlsStream};
@@ -28,7 +30,7 @@ impl Connector {
 
     /// The host that was tried last. After a successful connect, this is the server.
     pub(super) fn last_host(&self) -> String {
-        self.host.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.host.lock().clone()
     }
 }
 
@@ -38,7 +40,7 @@ impl MakeTlsConnect<Socket> for Connector {
     type Error = io::Error;
 
     fn make_tls_connect(&mut self, host: &str) -> io::Result<Connector> {
-        *self.host.lock().unwrap_or_else(PoisonError::into_inner) = host.to_owned();
+        *self.host.lock() = host.to_owned();
         Ok(self.clone())
     }
 }
@@ -46,7 +48,7 @@ impl MakeTlsConnect<Socket> for Connector {
 impl TlsConnect<Socket> for Connector {
     type Stream = Encrypted;
     type Error = io::Error;
-    type Future = Pin<Box<dyn Future<Output = io::Result<Encrypted>> + Send>>;
+    type Future = BoxFuture<'static, io::Result<Encrypted>>;
 
     fn connect(self, socket: Socket) -> Self::Future {
         Box::pin(async move {

@@ -10,8 +10,8 @@ use crate::net::{Stream, Transport};
 pub(crate) enum Tls {}
 
 impl Tls {
-    pub(crate) fn load(_: &TlsOptions) -> Result<Tls, String> {
-        Err("this build does not include TLS".into())
+    pub(crate) fn load(_: &TlsOptions) -> io::Result<Tls> {
+        Err(io::Error::new(io::ErrorKind::Unsupported, "this build does not include TLS"))
     }
 
     pub(crate) async fn handshake(&self, _: Option<usize>, _: Box<dyn Transport>) -> io::Result<Stream> {

@@ -35,8 +35,8 @@ pub(crate) struct Tls {
 
 impl Tls {
     /// Reads the certificates and the key.
-    pub(crate) fn load(options: &TlsOptions) -> Result<Tls, String> {
-        let name = |name: &String| ServerName::try_from(name.clone()).map_err(|e| format!("{name:?}: {e}"));
+    pub(crate) fn load(options: &TlsOptions) -> io::Result<Tls> {
+        let name = |name: &String| ServerName::try_from(name.clone()).map_err(|e| invalid(format!("{name:?}: {e}")));
         let names = options.names.iter().map(name).collect::<Result<Vec<_>, _>>()?;
         let trusted = options.ca.as_deref().map(certificates).transpose()?.unwrap_or_default();
         let mut roots = RootCertStore::empty();
@@ -47,18 +47,18 @@ impl Tls {
         let verifier = Verifier { trusted, roots, check_name: !names.is_empty(), algorithms };
         let builder = ClientConfig::builder_with_provider(provider.clone())
             .with_safe_default_protocol_versions()
-            .map_err(|e| e.to_string())?
+            .map_err(io::Error::other)?
             .dangerous()
             .with_custom_certificate_verifier(Arc::new(verifier));
         let config = match &options.identity {
             None => builder.with_no_client_auth(),
             Some((chain, path)) => {
                 let key = PrivateKeyDer::from_pem_slice(&read(path)?);
-                let key = key.map_err(|e| format!("{path} has no private key in PEM format: {e}"))?;
-                let key = provider.key_provider.load_private_key(key).map_err(|e| format!("{path}: {e}"))?;
+                let key = key.map_err(|e| invalid(format!("{path} has no private key in PEM format: {e}")))?;
+                let key = provider.key_provider.load_private_key(key).map_err(|e| invalid(format!("{path}: {e}")))?;
                 let identity = CertifiedKey::new(certificates(chain)?, key);
                 if version1::Certificate::parse(&identity.cert[0]).is_none() {
-                    identity.keys_match().map_err(|e| format!("{chain}: {e}"))?;
+                    identity.keys_match().map_err(|e| invalid(format!("{chain}: {e}")))?;
                 }
                 builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(identity)))
             }
@@ -77,18 +77,25 @@ impl Tls {
     }
 }
 
-fn read(path: &str) -> Result<Vec<u8>, String> {
-    let unreadable = |e: io::Error| format!("cannot read {path}: {e}");
+fn invalid(message: String) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidInput, message)
+}
+
+fn read(path: &str) -> io::Result<Vec<u8>> {
+    let unreadable = |e: io::Error| io::Error::new(e.kind(), format!("cannot read {path}: {e}"));
     let metadata = Path::new(path).metadata().map_err(unreadable)?;
     if !metadata.is_file() || metadata.len() > MAX_PEM {
-        return Err(format!("{path} is not a regular file of at most {} MiB", MAX_PEM >> 20));
+        return Err(invalid(format!("{path} is not a regular file of at most {} MiB", MAX_PEM >> 20)));
     }
     std::fs::read(path).map_err(unreadable)
 }
 
-fn certificates(path: &str) -> Result<Vec<CertificateDer<'static>>, String> {
+fn certificates(path: &str) -> io::Result<Vec<CertificateDer<'static>>> {
     let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&read(path)?).collect();
-    found.ok().filter(|found| !found.is_empty()).ok_or_else(|| format!("{path} has no certificate in PEM format"))
+    found
+        .ok()
+        .filter(|found| !found.is_empty())
+        .ok_or_else(|| invalid(format!("{path} has no certificate in PEM format")))
 }
 
 #[derive(Debug)]

@@ -6,11 +6,13 @@
 
 use std::time::Duration;
 
-use der::asn1::{AnyRef, BitStringRef, GeneralizedTime, UtcTime};
+use der::asn1::{AnyRef, GeneralizedTime, UtcTime};
 use der::{Decode, Reader, SliceReader, Tag, Tagged};
 use rustls::crypto::WebPkiSupportedAlgorithms;
 use rustls::pki_types::{ServerName, SignatureVerificationAlgorithm, TrustAnchor, UnixTime};
 use rustls::{CertificateError, DigitallySignedStruct};
+
+use crate::asn1::{bits, elements};
 
 /// The encoding of the object identifier 2.5.4.3.
 const COMMON_NAME: &[u8] = &[0x55, 0x04, 0x03];
@@ -26,19 +28,6 @@ pub(super) struct Certificate<'a> {
     validity: [Duration; 2],
     subject: &'a [u8],
     key_info: &'a [u8],
-}
-
-/// The elements of a sequence or a set, given its contents.
-fn elements(contents: &[u8]) -> Option<Vec<AnyRef<'_>>> {
-    let (mut reader, mut found) = (SliceReader::new(contents).ok()?, Vec::new());
-    while !reader.is_finished() {
-        found.push(reader.decode().ok()?);
-    }
-    Some(found)
-}
-
-fn bits(element: AnyRef<'_>) -> Option<&[u8]> {
-    element.decode_as::<BitStringRef<'_>>().ok()?.as_bytes()
 }
 
 fn time(element: AnyRef<'_>) -> Option<Duration> {
