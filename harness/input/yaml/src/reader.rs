@@ -80,7 +80,10 @@ impl Document {
         let Event { kind, span, tag, .. } = &self.events[index];
         let core_tag = tag.as_ref().and_then(|tag| tag.strip_prefix(CORE_TAGS));
         let value = match kind {
-            EventKind::Alias(_) => return self.node(&mut self.aliases[&index].clone(), locate),
+            EventKind::Alias(_) => {
+                let mut anchor = self.aliases[&index];
+                return self.node(&mut anchor, locate);
+            }
             EventKind::Scalar { text, plain } => {
                 let plain = core_tag.map_or(*plain, |tag| matches!(tag, "null" | "bool" | "int" | "float"));
                 Value::Scalar { text: text.clone(), plain }
