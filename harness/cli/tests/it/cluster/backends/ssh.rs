@@ -148,11 +148,13 @@ fn hosts_can_stay_on_their_own_network() {
             &[&["run", "-v", "lan.yaml", "--backend", "ssh", "--seed", "1", "--rate", "200"], args].concat(),
         )
     };
-    let (code, output) = transcript(duress(&[]));
+    // The first two runs share one upload of the agent.
+    let keep = "--set=hosts.keep_agent=true";
+    let (code, output) = transcript(duress(&[keep]));
     assert!(code == Some(0) && output.contains("2 faults verified and healed"), "{code:?} {output}");
     // A partition without effect is detected. Probes are retried for several seconds, so the fault must be long.
     let long = "faults=[{at: 0s, lasts: 15s, partition: {links: [[n1, n2]]}}]";
-    let mut idle = duress(&["--time", "16s", "--set", long]);
+    let mut idle = duress(&[keep, "--time", "16s", "--set", long]);
     idle.env("DURESS_TEST_SABOTAGE", "partition");
     let (code, output) = transcript(idle);
     assert!(code == Some(2) && output.contains("should be blocked but is open"), "{code:?} {output}");
@@ -165,20 +167,21 @@ fn hosts_can_stay_on_their_own_network() {
         assert!(code == Some(254) && output.contains(why) && !output.contains("Run directory:"), "{code:?} {output}");
     }
 
-    // Killing the controller removes the partition's packet filters.
+    // Killing the controller removes the partition's packet filters, and its copy of the agent.
+    let left = || fs::read_dir(at("tmp")).unwrap().map(|entry| entry.unwrap().path()).collect::<Vec<_>>();
+    let kept = left();
     let tables = || first("PATH=$PATH:/usr/sbin nft list tables").1;
     assert_eq!(tables(), "");
     // The fault lasts long enough to log in and inspect the host.
     let cut = "faults=[{at: 0s, lasts: 55s, partition: {links: [[n1, n2], [c1, n1]]}}]";
-    let log = fs::File::create(at("said")).unwrap();
+    let log = fs::File::create(at("output")).unwrap();
     let mut run = start(duress(&["--time", "60s", "--set", cut]).stdout(log.try_clone().unwrap()).stderr(log));
     let look = || (tables(), run.0.try_wait().unwrap());
     let (seen, ended) =
         eventually(TIMEOUT, look, |(tables, ended)| tables.contains("inet duress-run-") || ended.is_some());
-    assert_eq!(ended, None, "{seen}{}", fs::read_to_string(at("said")).unwrap());
+    assert_eq!(ended, None, "{seen}{}", fs::read_to_string(at("output")).unwrap());
     run.0.kill().unwrap();
     run.0.wait().unwrap();
     eventually(Duration::from_secs(20), tables, String::is_empty);
-    let left = || fs::read_dir(at("tmp")).unwrap().map(|entry| entry.unwrap().path()).collect::<Vec<_>>();
-    eventually(Duration::from_secs(60), left, Vec::is_empty);
+    eventually(Duration::from_secs(60), left, |left| left.iter().all(|path| kept.contains(path)));
 }
