@@ -8,6 +8,7 @@
 //! [`Unknown`](Verdict::Unknown), never [`Invalid`](Verdict::Invalid).
 //!
 //! The crate root has everything needed to run a checker. The modules help to implement one.
+#![warn(missing_docs)]
 
 mod budget;
 mod checker;

@@ -1,4 +1,5 @@
 //! The list of built-in checkers, and lookup by name.
+#![warn(missing_docs)]
 
 pub mod models;
 

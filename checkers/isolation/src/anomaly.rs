@@ -12,7 +12,6 @@ pub struct CycleEdge {
     pub from: u32,
     /// The later transaction.
     pub to: u32,
-    /// The evidence for the edge.
     pub because: EdgeEvidence,
 }
 
@@ -29,10 +28,7 @@ pub enum EdgeEvidence {
         seen_by: u32,
     },
     /// The target read a version that the source wrote.
-    Read {
-        /// The version.
-        version: u32,
-    },
+    Read { version: u32 },
     /// The source read a version older than the target's write.
     Missed {
         /// The version read, or [`crate::NONE`] for the initial state.
@@ -91,7 +87,6 @@ pub enum AnomalyEvidence {
         first: u32,
         /// The second transaction.
         second: u32,
-        /// The key.
         key: u32,
     },
     /// Transactions that no order explains. The set is minimal unless minimizing it ran out of time.

@@ -20,7 +20,6 @@ use crate::{justify, subhistory};
 /// The levels and anomalies of a history.
 #[derive(Clone, Debug, Default)]
 pub struct IsolationReport {
-    /// The levels that hold.
     pub holds: Levels,
     /// The levels that are violated. Others could not be decided.
     pub violated: Levels,

@@ -25,7 +25,6 @@ pub(crate) enum CycleShape {
     Single,
     /// No adjacent anti-dependencies.
     Nonadjacent,
-    /// Any cycle.
     Any,
 }
 

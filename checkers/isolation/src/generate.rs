@@ -108,7 +108,6 @@ struct SimulatedDatabase<'o> {
 /// A generated history.
 #[derive(Clone, Debug)]
 pub struct Generated {
-    /// The history.
     pub history: TransactionHistory,
     /// The first transaction of the planted anomaly, and the weakest level that it violates.
     pub planted: Option<(u32, Level)>,

@@ -23,7 +23,6 @@ pub enum TransactionKind {
 /// How a transaction ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TransactionOutcome {
-    /// The transaction committed.
     Committed,
     /// The transaction aborted, so its writes must not be visible.
     Aborted,
@@ -34,7 +33,6 @@ pub enum TransactionOutcome {
 /// One micro-operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TransactionStep {
-    /// The key.
     pub key: u32,
     /// The access to the key.
     pub what: StepOp,
@@ -63,7 +61,6 @@ pub enum StepOp {
 pub struct Transaction {
     /// The session. Session order is the order in the history.
     pub session: u32,
-    /// The outcome.
     pub end: TransactionOutcome,
     /// The history position of the invocation.
     pub invoked: u32,
@@ -180,7 +177,6 @@ impl TransactionHistory {
 /// A value written to a key twice, which makes reads ambiguous.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Reused {
-    /// The version.
     pub version: u32,
     /// The first writer.
     pub first: u32,

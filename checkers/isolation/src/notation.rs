@@ -27,13 +27,11 @@ pub enum ParsedStep {
 /// A parsed transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ParsedTransaction {
-    /// The session name.
     pub session: String,
     /// The invocation time.
     pub begin: u32,
     /// The completion time.
     pub end: u32,
-    /// The outcome.
     pub outcome: TransactionOutcome,
     /// The micro-operations.
     pub steps: Vec<ParsedStep>,

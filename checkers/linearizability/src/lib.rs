@@ -37,6 +37,7 @@
 //!
 //! [`all`] lists the checkers of the built-in [`models`]. They use the generic searches in [`search`], the specialized
 //! [`engine`] for registers, and monitors that need no search for queues and stacks.
+#![warn(missing_docs)]
 
 mod builtin;
 mod checker;

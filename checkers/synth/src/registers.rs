@@ -65,7 +65,6 @@ pub enum Label {
 /// A register history and its expected verdict.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Generated {
-    /// The history.
     pub history: History,
     /// The expected verdict.
     pub label: Label,

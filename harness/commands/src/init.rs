@@ -96,7 +96,7 @@ pub(crate) fn init(args: &InitArgs, examples: Examples) -> Result<ExitCode, Fail
         println!("\nCheck the setup: {name} doctor {file}\nRun the test:    {name} run {file}");
     } else {
         println!(
-            "Wrote {} to {}. Its README.md describes them.",
+            "Wrote {} to {}. `duress explain lectures` describes them.",
             text::count(paths.len(), "file"),
             directory.display()
         );

@@ -1,4 +1,5 @@
 //! Types shared by all Duress crates: seeds, histories and plugin descriptions.
+#![warn(missing_docs)]
 
 #[doc(hidden)]
 pub mod ddmin;

@@ -47,6 +47,7 @@
 //!
 //! [`Plugins`] also registers your own [workloads](workload), [checkers](checker) and [backends](deploy). Every function
 //! that takes [`Targets`] takes `Plugins` too.
+#![warn(missing_docs)]
 
 mod builder;
 #[cfg(feature = "formats")]

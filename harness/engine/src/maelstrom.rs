@@ -16,7 +16,6 @@ use crate::{Failure, files};
 const GRUDGES: [Grudge; 4] = [Grudge::IsolateOne, Grudge::Halves, Grudge::MajorityMinority, Grudge::MajoritiesRing];
 
 /// The options of a test. Latencies are in milliseconds, and all other times in seconds.
-#[expect(missing_docs, reason = "each field is the Maelstrom option of the same name")]
 pub struct TestOptions {
     pub workload: String,
     pub bin: String,

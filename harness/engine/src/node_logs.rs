@@ -23,7 +23,6 @@ const TAIL_BYTES: u64 = 16 << 20;
 
 /// One log of a run. The file may be missing.
 pub struct LogFile {
-    /// The name of the node.
     pub node: String,
     /// The file's name in the node's folder.
     pub file: String,

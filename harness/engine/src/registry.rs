@@ -13,9 +13,7 @@ pub const SIM: &str = "sim";
 pub struct Registry {
     /// Systems under test. The first is the default.
     pub targets: Vec<&'static dyn TargetAdapter>,
-    /// Workloads.
     pub workloads: Vec<&'static dyn Workload>,
-    /// Checkers.
     pub checkers: Vec<&'static dyn Checker>,
     /// Backends for real processes. The first is the default. One named [`SIM`] simulates programs.
     pub backends: Vec<&'static dyn Backend>,

@@ -23,7 +23,6 @@ pub enum ClockError {
     Vdso {
         /// The process.
         pid: i32,
-        /// The reason.
         reason: String,
     },
     /// A thread did not leave the code to be patched.

@@ -40,7 +40,6 @@ pub enum DataFault {
     Damage {
         /// A glob that selects the candidate files within the directory.
         files: SmolStr,
-        /// The damage.
         how: Damage,
     },
 }

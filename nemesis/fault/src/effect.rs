@@ -64,7 +64,6 @@ pub enum LinkFault {
         by: Duration,
         /// The variation of the delay.
         jitter: Duration,
-        /// The distribution of the delay.
         shape: DelayDistribution,
     },
     /// A share of the frames is lost.
@@ -117,7 +116,6 @@ pub enum Clocks {
     Wall,
     /// `CLOCK_MONOTONIC` and `CLOCK_BOOTTIME`, which never run backwards.
     Monotonic,
-    /// All clocks.
     All,
 }
 

@@ -9,7 +9,6 @@ use crate::spelling;
 pub enum On {
     /// Directed links between hosts.
     Links,
-    /// Hosts.
     Hosts,
 }
 

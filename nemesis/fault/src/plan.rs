@@ -32,9 +32,7 @@ pub struct Plan {
     pub clients: Sides,
     /// The port that link faults are limited to.
     pub port: Option<u16>,
-    /// The selectors for crashes.
     pub crash: Vec<Selector>,
-    /// The selectors for pauses.
     pub pause: Vec<Selector>,
     /// The selectors for actions, and for faults that remove a node or destroy its data.
     pub admin_selectors: Vec<Selector>,

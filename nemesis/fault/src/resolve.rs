@@ -14,7 +14,6 @@ pub struct ClusterView {
     pub nodes: Vec<Host>,
     /// The nodes that were never added, or have been removed.
     pub absent: Vec<Host>,
-    /// The client hosts.
     pub clients: Vec<Host>,
     /// The nodes that claim to lead, most credible first.
     pub primaries: Vec<Host>,
@@ -35,7 +34,6 @@ impl ClusterView {
 pub struct ResolvedFault {
     /// The kind's name: `partition`, `crash`, ….
     pub kind: &'static str,
-    /// The effect.
     pub effect: Effect,
     /// A description such as "partition: n1 | n2 n3 (halves)".
     pub description: String,

@@ -16,7 +16,6 @@ pub struct TimedFault {
     /// The time from injection to heal. Zero means no duration, which only [some kinds](crate::Kind::needs_duration)
     /// allow: the fault ends as soon as it is verified.
     pub lasts: Duration,
-    /// The fault.
     pub fault: Fault,
     /// The trigger to wait for, if any.
     pub when: Option<Trigger>,

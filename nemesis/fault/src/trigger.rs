@@ -15,7 +15,6 @@ pub enum Trigger {
     Becomes {
         /// The node; `None` matches any.
         node: Option<Host>,
-        /// The role.
         role: TriggerRole,
         /// Which occurrence fires the trigger, starting at 1.
         nth: u32,

@@ -42,11 +42,9 @@ impl FrameInfo {
 /// The action to take on a frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FrameAction {
-    /// Drop the frame.
     Drop(DropCause),
     /// Drop the frame and reset both ends of its TCP connection.
     Reset,
-    /// Deliver the frame.
     Deliver(Delivery),
 }
 

@@ -36,7 +36,6 @@ pub enum FabricError {
     /// An interface could not be opened as a port.
     #[error("cannot open interface {interface} as a port of the fabric ({step}): {source}")]
     Interface {
-        /// The interface.
         interface: String,
         /// The step that failed.
         step: &'static str,

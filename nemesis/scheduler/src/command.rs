@@ -23,66 +23,39 @@ pub enum FaultCommand {
     /// Check the targets' state, inject the fault and [confirm](crate::FaultScheduler::applied), or
     /// [refuse](crate::FaultScheduler::refused).
     Inject {
-        /// The fault's number.
         number: u64,
         /// The effect and its targets.
         resolved: ResolvedFault,
     },
     /// Measure a fault's effect and [report](crate::FaultScheduler::measured) the result.
     Measure {
-        /// The fault's number.
         number: u64,
         /// Whether to verify the injection or the heal.
         stage: Stage,
     },
     /// Heal a fault and [confirm](crate::FaultScheduler::healed).
-    Heal {
-        /// The fault's number.
-        number: u64,
-    },
+    Heal { number: u64 },
     /// Repeat a recurring fault on a node and [confirm](crate::FaultScheduler::repeated).
-    Repeat {
-        /// The fault's number.
-        number: u64,
-        /// The node.
-        node: usize,
-    },
+    Repeat { number: u64, node: usize },
     /// Restart a node that was fenced or has exited, and [report](crate::FaultScheduler::restarted) when it is ready.
-    Start {
-        /// The node.
-        node: usize,
-    },
+    Start { node: usize },
     /// Record a fault event in the history.
     Fault(FaultEvent),
     /// Record evidence in the history.
     Evidence(Evidence),
     /// A fault was abandoned. The preceding commands have recorded that.
-    Abandoned {
-        /// The fault's kind.
-        kind: &'static str,
-    },
+    Abandoned { kind: &'static str },
 }
 
 /// A timer of the fault scheduler. Stale timers are ignored, so they need no cancellation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum FaultTimer {
     /// A fault is due to be injected.
-    Inject {
-        /// The fault's number.
-        number: u64,
-    },
+    Inject { number: u64 },
     /// A fault is due to be healed.
-    Heal {
-        /// The fault's number.
-        number: u64,
-    },
+    Heal { number: u64 },
     /// A recurring fault is due to repeat on a node.
-    Repeat {
-        /// The fault's number.
-        number: u64,
-        /// The node.
-        node: usize,
-    },
+    Repeat { number: u64, node: usize },
     /// Fenced and exited nodes are due to be restarted.
     Repair,
 }

@@ -10,7 +10,6 @@ use smol_str::SmolStr;
 /// The settings that every driver needs. Driver-specific ones belong in the driver's own plan.
 #[derive(Clone, Debug)]
 pub struct RunConfig {
-    /// The scenario's name.
     pub scenario: SmolStr,
     /// The nodes of the target, including the absent ones.
     pub nodes: Vec<Host>,

@@ -72,7 +72,6 @@ enum ScheduleState {
 /// A fault that is active, or being injected or healed.
 #[derive(Clone, Debug)]
 pub struct ActiveFault {
-    /// The fault's number.
     pub number: u64,
     /// The effect and its targets.
     pub resolved: ResolvedFault,

@@ -83,7 +83,6 @@ pub enum Action<A> {
 pub enum Outcome<A> {
     /// The operation took effect.
     Ok {
-        /// The answer.
         answer: A,
         /// The responding node.
         node: NodeId,

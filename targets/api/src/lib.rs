@@ -13,6 +13,7 @@
 //! - [`ModelHints`] holds optional hints for the model checker.
 //! - [`Tampering`] injects Byzantine messages and adversarial delivery order.
 //! - [`client`] implements client redirects, timeouts and retries as a pure state machine.
+#![warn(missing_docs)]
 
 pub mod client;
 mod ids;

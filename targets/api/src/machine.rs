@@ -147,15 +147,9 @@ pub enum Effect<M: Machine> {
         after: Duration,
     },
     /// Cancel a timer, if it is set.
-    CancelTimer {
-        /// Names the timer.
-        timer: M::Timer,
-    },
+    CancelTimer { timer: M::Timer },
     /// Append a record to the log.
-    Append {
-        /// The record.
-        record: M::Record,
-    },
+    Append { record: M::Record },
     /// Replace the log's whole contents, atomically: after a crash either the old log or the new
     /// one is recovered. This is how the log is truncated and snapshots are kept.
     Rewrite {

@@ -39,7 +39,6 @@ pub struct Request {
 
 /// The operations.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[expect(missing_docs, reason = "the undocumented fields have self-explanatory names")]
 pub enum Op {
     /// The value of a key.
     Read { key: Key },
@@ -162,11 +161,9 @@ pub enum Reply {
 /// The value of a key or the result of a step.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Held {
-    /// Nothing.
     Nothing,
     /// A string.
     Text(Value),
-    /// A list.
     List(Vec<Value>),
 }
 

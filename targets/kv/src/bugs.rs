@@ -15,7 +15,6 @@ use serde::{Deserialize, Serialize};
 /// A planted bug. See [`description`](Bug::description) for the behaviour of each.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[expect(missing_docs, reason = "each is described in the catalogue, from which the documentation is generated")]
 pub enum Bug {
     AckBeforeDurable,
     LeaderCountsItselfBeforeDurable,
@@ -149,7 +148,6 @@ impl Trigger {
 pub enum Workload {
     /// Reads and writes (with cas, where the mode has it) of registers.
     Register,
-    /// Locks.
     Lock,
     /// Transactions that append to lists and read them.
     ListAppend,
@@ -172,7 +170,6 @@ impl Workload {
 /// The conditions that expose a bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BugConditions {
-    /// The workload.
     pub workload: Workload,
     /// The required faults, normally all together. Empty if load alone suffices.
     pub triggers: &'static [Trigger],

@@ -36,7 +36,6 @@ pub type Outcome = Result<Reply, Refusal>;
 
 /// One entry of the replicated log.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[expect(missing_docs, reason = "the undocumented fields have self-explanatory names")]
 pub enum Command {
     /// Fills a log slot without changing the state.
     Noop,

@@ -4,6 +4,7 @@
 //! run requests the [`Next`] operation of each [`Slot`], executes it and reports the completion. A [`Workload`] is a
 //! plugin that declares options, a generator and default checkers; [`ConfiguredWorkload`] pairs it with option values. [`limit`]
 //! bounds the rate, count and duration of operations. [`client`] holds the client-side logic, such as leases.
+#![warn(missing_docs)]
 
 pub mod client;
 mod combined;

@@ -1,4 +1,5 @@
 //! The standard workloads, one per module. [`ALL`] lists them, and [`duress_workload_api`] defines their traits.
+#![warn(missing_docs)]
 
 pub mod append_log;
 pub mod bank;

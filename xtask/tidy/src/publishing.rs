@@ -2,7 +2,19 @@
 
 use std::fs::read_to_string;
 
-use crate::workspace::{assert_none, root};
+use crate::workspace::{PACKAGES, assert_none, root};
+
+#[test]
+fn a_published_library_is_documented_or_marked_as_internal() {
+    let libraries = PACKAGES.iter().filter(|package| !package.is_in(&["harness/compat"]));
+    assert_none(libraries.filter_map(|package| {
+        let read = |file| read_to_string(root().join(&package.folder).join(file)).ok();
+        let (manifest, library) = (read("Cargo.toml")?, read("src/lib.rs")?);
+        let is_internal = manifest.contains("(internal to Duress)") || manifest.contains("publish.workspace");
+        let is_documented = library.contains("#![warn(missing_docs)]");
+        (is_internal == is_documented).then(|| format!("{} must be either API or internal", package.folder))
+    }));
+}
 
 #[test]
 fn the_stated_rust_version_is_the_tested_one() {

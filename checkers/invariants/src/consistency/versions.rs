@@ -42,7 +42,6 @@ pub(super) struct RegisterHistory<'h> {
     pub(super) accesses: Vec<RegisterAccess>,
     /// The accesses of each process, in its order.
     pub(super) sessions: Vec<Vec<usize>>,
-    /// The registers' names.
     pub(super) keys: Vec<Option<&'h Value>>,
     /// Reads of values that were never written. Excluded from `accesses`.
     pub(super) thin_air: Vec<usize>,

@@ -62,7 +62,6 @@ pub enum Undecided {
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Decision {
-    /// The verdict.
     pub verdict: Verdict,
     /// The levels and anomalies that were found.
     pub report: IsolationReport,

@@ -14,7 +14,7 @@ const MAX_SCAN: usize = 6;
 /// A chunk and an index in it. Invariant: the index is within the chunk, except at the end of the map.
 type Position = (usize, usize);
 
-/// An ordered map with the methods of `BTreeMap`.
+/// An ordered map whose methods behave as those of `BTreeMap`.
 ///
 /// A lookup is two binary searches, and an update moves part of one chunk. A split also moves part of the list of
 /// chunks, which costs less than the search up to millions of entries.
@@ -27,7 +27,6 @@ pub struct SortedMap<K, V> {
     len: usize,
 }
 
-#[expect(missing_docs, reason = "each method behaves as that of `BTreeMap`")]
 impl<K, V> SortedMap<K, V> {
     pub const fn new() -> Self {
         SortedMap { chunks: Vec::new(), tail: Vec::new(), len: 0 }
@@ -174,7 +173,6 @@ impl<K, V> SortedMap<K, V> {
     }
 }
 
-#[expect(missing_docs, reason = "each method behaves as that of `BTreeMap`")]
 impl<K: Ord, V> SortedMap<K, V> {
     pub fn entry(&mut self, key: K) -> Entry<'_, K, V> {
         Entry { position: self.search(&key), map: self, key }

@@ -10,7 +10,6 @@ use crate::map::{self, SortedMap};
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct SortedSet<T>(SortedMap<T, ()>);
 
-#[expect(missing_docs, reason = "each method behaves as that of `BTreeSet`")]
 impl<T> SortedSet<T> {
     pub const fn new() -> Self {
         SortedSet(SortedMap::new())
@@ -63,7 +62,6 @@ impl<T> SortedSet<T> {
     }
 }
 
-#[expect(missing_docs, reason = "each method behaves as that of `BTreeSet`")]
 impl<T: Ord> SortedSet<T> {
     pub fn insert(&mut self, element: T) -> bool {
         self.0.insert(element, ()).is_none()

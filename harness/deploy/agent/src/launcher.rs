@@ -68,7 +68,6 @@ pub trait AgentLauncher: Sync {
 /// A request to launch an agent.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LaunchRequest {
-    /// The backend's name.
     pub backend: String,
     /// The host that the agent manages.
     pub host: String,

@@ -17,6 +17,7 @@
 //! needs: a process may be killed while it is being sampled.
 //!
 //! This crate defines only types and traits, and does not depend on targets, schedules or evidence.
+#![warn(missing_docs)]
 
 mod backend;
 mod capability;

@@ -56,7 +56,6 @@ pub enum DeployError {
     Spawn {
         /// The program to start.
         program: String,
-        /// The host's name.
         host: String,
         /// The kernel's error.
         source: io::Error,
@@ -68,7 +67,6 @@ pub enum DeployError {
     State {
         /// The process, as numbered inside the sandbox.
         pid: u32,
-        /// The host's name.
         host: String,
         /// The expected state.
         wanted: ProcessState,

@@ -7,6 +7,7 @@
 //! |---|---|
 //! | `runtime` | real processes: state machines on tokio, and external programs (Unix only) |
 //! | `model-check` | exhaustive exploration with stateright |
+#![warn(missing_docs)]
 
 mod capabilities;
 mod machines;

@@ -13,7 +13,6 @@ use crate::input::{ReadHistory, history_of};
 /// The choice and the cost of the model behind one report.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ModelCheck {
-    /// The model's name.
     pub model: String,
     /// The reason for choosing the model, if it was inferred.
     pub guess: Option<String>,

@@ -86,7 +86,6 @@ pub(crate) fn history_of(operations: Vec<Operation>) -> Imported {
 pub struct ReadHistory<H = Imported> {
     /// The name by which reports refer to the input.
     pub name: String,
-    /// The history.
     pub history: H,
     /// The length of the input in bytes, if known.
     pub bytes: Option<u64>,

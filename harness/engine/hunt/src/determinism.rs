@@ -12,7 +12,6 @@ const MAX_TRACED_RUNS: usize = 4;
 /// The first difference between two simulations of the same seed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Divergence {
-    /// The seed.
     pub seed: u64,
     /// The position of the first differing event, starting at 1. `None` if only the trace hashes differ.
     pub event: Option<usize>,

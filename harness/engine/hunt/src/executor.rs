@@ -258,7 +258,6 @@ pub enum KeptRun {
     InMemory(Arc<(Case, SimRun, Vec<Violation>)>),
     /// A run directory within the hunt's.
     Directory {
-        /// Its name.
         name: String,
         /// Whether it still has the nodes' data.
         has_data: bool,

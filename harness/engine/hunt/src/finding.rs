@@ -166,9 +166,7 @@ pub struct FindingRecord {
 /// How large a case is, dimension by dimension.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct CaseSize {
-    /// Faults.
     pub faults: usize,
-    /// Nodes.
     pub nodes: u16,
     /// Client hosts.
     pub clients: u16,

@@ -26,7 +26,6 @@ pub struct Recurrence {
     pub case: Case,
     /// Its history and trace hash.
     pub run: SimRun,
-    /// The violation.
     pub violation: Violation,
 }
 

@@ -36,11 +36,9 @@ pub use dimensions::resolve_selectors;
 /// The result of shrinking.
 #[derive(Clone, Debug)]
 pub struct Shrunk {
-    /// The case.
     pub case: Case,
     /// The violation in the shrunk run.
     pub violation: Violation,
-    /// The shrunk run.
     pub run: SimRun,
     /// The size before shrinking.
     pub before: CaseSize,

@@ -25,7 +25,6 @@ use crate::case::new_duration;
 /// Fault kinds that a hunt injects in addition to the scenario's.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ExtraFaults {
-    /// The kinds.
     pub kinds: Vec<Kind>,
     /// Whether the user requested them. Otherwise clock faults stay within the target's assumptions.
     pub requested: bool,

@@ -86,7 +86,6 @@ pub struct Totals {
 /// The further totals of a hunt on real processes or simulated programs.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 pub struct ProcessCounts {
-    /// The backend.
     pub backend: String,
     /// Runs that the harness could not carry out.
     pub infrastructure: u64,

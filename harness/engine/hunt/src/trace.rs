@@ -9,7 +9,6 @@ use duress_core::history::{Host, Time};
 pub struct TraceStep {
     /// The virtual time.
     pub at: Time,
-    /// The event.
     pub event: TraceEvent,
 }
 
@@ -45,7 +44,6 @@ pub enum TraceEvent {
     },
     /// An event within one node.
     Local {
-        /// The node.
         node: Host,
         /// The description.
         event: String,

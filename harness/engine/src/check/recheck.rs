@@ -11,7 +11,6 @@ use crate::{Engine, Failure, RunDir};
 
 /// A stored run and the results of checking it again.
 pub struct CheckedRun {
-    /// The run's directory.
     pub directory: RunDir,
     /// The stored scenario.
     pub scenario: Scenario,

@@ -3,8 +3,6 @@
 //! The JSON Schema is generated from these types. Field names are a released interface: add fields, but never rename or
 //! remove one.
 
-#![expect(missing_docs, reason = "the comments become the schema, which leaves out those that repeat a field's name")]
-
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 

@@ -17,7 +17,6 @@ const UNRECORDED: u64 = 1 << 30;
 /// The result of a call, as a client host reports it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Done {
-    /// The outcome.
     pub outcome: Outcome,
     /// The returned value.
     pub result: Value,

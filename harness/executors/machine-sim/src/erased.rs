@@ -37,7 +37,6 @@ pub enum Input {
     Message {
         /// The sender.
         from: NodeId,
-        /// The message.
         message: ValueHandle,
     },
     /// The timer with this number from [`Effect::SetTimer`] has expired and is no longer set.
@@ -46,7 +45,6 @@ pub enum Input {
     Request {
         /// Identifies the waiting client.
         id: RequestId,
-        /// The request.
         request: ValueHandle,
     },
     /// Writes have become durable.
@@ -68,7 +66,6 @@ pub enum Effect {
     Send {
         /// The recipient.
         to: NodeId,
-        /// The message.
         message: ValueHandle,
     },
     /// Set or reset a timer.
@@ -84,10 +81,7 @@ pub enum Effect {
         timer: u32,
     },
     /// Append to the log.
-    Append {
-        /// The record.
-        record: ValueHandle,
-    },
+    Append { record: ValueHandle },
     /// Replace the log.
     Rewrite {
         /// The new contents.
@@ -96,12 +90,7 @@ pub enum Effect {
     /// Make all writes durable.
     Sync,
     /// Respond to a client.
-    Respond {
-        /// The request's ID.
-        id: RequestId,
-        /// The response.
-        response: ValueHandle,
-    },
+    Respond { id: RequestId, response: ValueHandle },
     /// Report an observation.
     Observe(Observation),
     /// Fence a node.

@@ -24,7 +24,6 @@ pub(crate) struct PacketFate {
     pub(crate) damaged: bool,
     /// The connection is reset.
     pub(crate) reset: bool,
-    /// The packet is duplicated.
     pub(crate) duplicated: bool,
     /// The packet is held back so that others overtake it, if the transport allows.
     pub(crate) reordered: bool,

@@ -10,7 +10,6 @@ use duress_target_api::NodeId;
 pub enum SimEvent<'a> {
     /// A node has started.
     Started {
-        /// The node.
         node: NodeId,
         /// The number of recovered records.
         records: usize,
@@ -21,7 +20,6 @@ pub enum SimEvent<'a> {
         from: NodeId,
         /// The recipient.
         to: NodeId,
-        /// The message.
         message: &'a dyn Debug,
     },
     /// A message reaches a node.
@@ -30,7 +28,6 @@ pub enum SimEvent<'a> {
         from: NodeId,
         /// The recipient.
         to: NodeId,
-        /// The message.
         message: &'a dyn Debug,
     },
     /// A message, or all that was in flight on a connection, is lost.
@@ -43,38 +40,19 @@ pub enum SimEvent<'a> {
         messages: usize,
     },
     /// A timer fires.
-    Timer {
-        /// The node.
-        node: NodeId,
-        /// The timer.
-        timer: &'a dyn Debug,
-    },
+    Timer { node: NodeId, timer: &'a dyn Debug },
     /// A sync has completed.
     Synced {
-        /// The node.
         node: NodeId,
         /// The position of the last durable write of this incarnation.
         through: u64,
     },
     /// A client's request reaches a node.
-    Request {
-        /// The node.
-        node: NodeId,
-        /// The request.
-        request: &'a dyn Debug,
-    },
+    Request { node: NodeId, request: &'a dyn Debug },
     /// A node answers a client.
-    Answer {
-        /// The node.
-        node: NodeId,
-        /// The response.
-        response: &'a dyn Debug,
-    },
+    Answer { node: NodeId, response: &'a dyn Debug },
     /// A node's process has ended.
-    Down {
-        /// The node.
-        node: NodeId,
-    },
+    Down { node: NodeId },
 }
 
 /// Receives every event in order. An observer can't affect the run.

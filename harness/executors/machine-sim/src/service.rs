@@ -27,7 +27,6 @@ pub trait Service<M: Machine> {
 /// A service for any machine that implements `Protocol`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Clients {
-    /// The retry policy.
     pub policy: RetryPolicy,
     /// Whether a client should keep contacting the node that last replied.
     pub sticky: bool,

@@ -73,7 +73,6 @@ pub(crate) struct State {
     /// The resource that locks protect.
     pub(crate) resource: Resource,
     pub(crate) effects: Vec<Effect>,
-    /// The fault scheduler.
     pub(crate) scheduler: FaultScheduler,
     pub(crate) admin: Admin,
     /// By fault number: the count of affected packets on its links before injection.

@@ -23,6 +23,7 @@
 //!   refusal is treated as never sent.
 //! - A disk loses a suffix of its unsynced writes, and never tears or corrupts one.
 //! - [`Bounds`] limits everything else, including terms, without which leaders could duel forever.
+#![warn(missing_docs)]
 
 mod actions;
 mod bounds;

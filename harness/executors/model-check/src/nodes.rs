@@ -135,7 +135,6 @@ pub enum ModelInput<'a> {
     Message {
         /// The sender.
         from: NodeId,
-        /// The message.
         message: &'a ErasedValue,
     },
     /// The pending timer with this index fires.
@@ -161,7 +160,6 @@ pub enum ModelEffect {
     Send {
         /// The receiver.
         to: NodeId,
-        /// The message.
         message: ErasedValue,
     },
     /// A response to a client.

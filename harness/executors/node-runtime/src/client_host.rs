@@ -124,7 +124,6 @@ pub enum Completion {
     Called {
         /// The call ID.
         call: u64,
-        /// The outcome of the call.
         outcome: CallOutcome,
     },
     /// The client rejected the operation locally, so it definitely did not take effect.

@@ -11,7 +11,6 @@ use crate::clock_skew;
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error("this scenario's faults on {} ({}) need {}: {}", .unsupported.family, .kinds.join(", "), .unsupported.needs, .unsupported.why)]
 pub struct UnsupportedFaults {
-    /// The name of the backend.
     pub backend: &'static str,
     /// The affected fault kinds, by their scenario names, sorted.
     pub kinds: Vec<&'static str>,

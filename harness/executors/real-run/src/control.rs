@@ -37,7 +37,6 @@ pub enum ControlRequest {
     },
     /// Injects a fault.
     Inject {
-        /// The fault.
         fault: Fault,
         /// How long the fault lasts unless it is healed earlier.
         duration: Duration,
@@ -60,7 +59,6 @@ pub enum ControlRequest {
     },
     /// Runs a program on a host.
     Execute {
-        /// The host.
         host: Host,
         /// The program and its arguments.
         command: Vec<OsString>,

@@ -30,7 +30,6 @@ pub enum RunError {
     /// The history could not be written completely.
     #[error("cannot write the history to {}, so the run was aborted: {source}{}", directory.display(), remedy(.source))]
     History {
-        /// The run directory.
         directory: PathBuf,
         /// The underlying error.
         source: std::io::Error,
@@ -38,23 +37,19 @@ pub enum RunError {
     /// A node did not come up.
     #[error("{node} was not ready within {} s; its log is {}{end}", within.as_secs(), log.display())]
     NotReady {
-        /// The node.
         node: Host,
         /// The timeout that expired.
         within: Duration,
         /// The node's log.
         log: PathBuf,
-        /// The tail of the log.
         end: LogTail,
     },
     /// A node exited before it became ready.
     #[error("{node} exited before it was ready; its log is {}{end}", log.display())]
     Ended {
-        /// The node.
         node: Host,
         /// The node's log.
         log: PathBuf,
-        /// The tail of the log.
         end: LogTail,
     },
     /// A setup command of a node did not succeed in time.
@@ -91,7 +86,6 @@ pub enum RunError {
         last: Option<SmolStr>,
         /// The log of a client host.
         log: PathBuf,
-        /// The tail of the log.
         end: LogTail,
         /// Further lines about a likely cause.
         note: String,

@@ -116,7 +116,6 @@ pub enum ClientReport {
     Done {
         /// The call ID.
         call: u64,
-        /// The outcome.
         outcome: Outcome,
         /// The returned value.
         result: Value,
@@ -131,7 +130,6 @@ pub enum ClientReport {
     ResourceWrite {
         /// The call ID.
         call: u64,
-        /// The lock.
         lock: SmolStr,
         /// The client's fencing token.
         token: u64,

@@ -17,6 +17,7 @@
 //! | native | the register is unset | no information |
 //!
 //! [`Options`] overrides either.
+#![warn(missing_docs)]
 
 pub mod compact;
 mod conventions;

@@ -15,7 +15,6 @@ use crate::plugin_options::{self, OptionReader};
 /// A checker selected by a scenario, with its options.
 #[derive(Clone)]
 pub struct CheckerConfig {
-    /// The checker plugin.
     pub plugin: CheckerDescriptor,
     /// The configured options.
     pub options: Opts,

@@ -45,6 +45,11 @@ impl<'a> Field<'a> {
         if self.node.is_null() { None } else { Some(self) }
     }
 
+    /// Like [`non_null`](Self::non_null), for a value that may be a [string](Self::text) such as `NULL`.
+    pub(crate) fn non_null_text(self) -> Option<Field<'a>> {
+        if self.text("").is_ok() { Some(self) } else { self.non_null() }
+    }
+
     /// A whole number within bounds.
     pub(crate) fn integer(&self, bounds: RangeInclusive<u64>) -> Result<u64, Problem> {
         let expected = format!("an integer from {} to {}", bounds.start(), bounds.end());

@@ -29,8 +29,8 @@ pub(crate) fn read_placement(field: &Field<'_>, base: &Path) -> Result<Placement
     };
     let mut fields =
         field.fields("a map with `image`, `disk`, `ssh`, `network`, `keep_agent`, `clocks`, `memory_mb` or `cpus`")?;
-    let image = fields.get("image").and_then(Field::non_null);
-    let disk = fields.get("disk").and_then(Field::non_null);
+    let image = fields.get("image").and_then(Field::non_null_text);
+    let disk = fields.get("disk").and_then(Field::non_null_text);
     let ssh = fields.get("ssh").and_then(Field::non_null);
     let network = fields.get("network").and_then(Field::non_null);
     let keep_agent = fields.get("keep_agent").and_then(Field::non_null);

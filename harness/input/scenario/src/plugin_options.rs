@@ -39,7 +39,6 @@ const MAX_ITEMS: usize = 1_000;
 
 /// The context for reading a plugin's options.
 pub(crate) struct OptionReader<'a> {
-    /// The plugin's name.
     pub(crate) plugin: &'static str,
     /// The plugin's option declarations.
     pub(crate) options: &'static [Opt],
@@ -67,7 +66,7 @@ impl OptionReader<'_> {
                     let defaults = draft.clone().finish();
                     self.weights(option, &field, defaults.weights(option.name))?
                 }
-                true => field.non_null().map_or(Ok(Value::Nothing), |field| self.value(option, &field))?,
+                true => field.non_null_text().map_or(Ok(Value::Nothing), |field| self.value(option, &field))?,
                 false => self.value(option, &field)?,
             };
             draft.set(option.name, value);

@@ -19,7 +19,6 @@ const ACTIONS: [&str; 5] = ["load", "get", "put", "cas", "delete"];
 pub struct Step {
     /// The time since the start of the main phase.
     pub at: Duration,
-    /// The action.
     pub action: StepAction,
 }
 
@@ -99,7 +98,7 @@ impl StepContext<'_> {
             "put" => (Function::Write, value(&required(fields, "value")?)?),
             "delete" => (Function::Write, Value::Nil),
             _ => {
-                let from = required(fields, "from")?.non_null().map_or(Ok(Value::Nil), |from| value(&from))?;
+                let from = required(fields, "from")?.non_null_text().map_or(Ok(Value::Nil), |from| value(&from))?;
                 (Function::Cas, vec![from, value(&required(fields, "to")?)?].into())
             }
         };

@@ -15,7 +15,6 @@ use crate::plugin_options::{self, OptionReader};
 /// The system under test.
 #[derive(Clone)]
 pub struct Target {
-    /// The target plugin.
     pub plugin: &'static dyn duress_core::plugin::Target,
     /// The configured options.
     options: Opts,

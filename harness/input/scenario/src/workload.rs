@@ -24,7 +24,6 @@ const CLIENT_OPTIONS: [&str; 2] = [VALUE_SIZE, "generator"];
 /// of operations are totals.
 #[derive(Clone)]
 pub struct Workload {
-    /// The workload plugin.
     pub plugin: &'static dyn duress_core::plugin::Workload,
     /// The configured options.
     pub options: Opts,

@@ -15,7 +15,6 @@ const EPB_FLAGS: u32 = 2;
 const MAX_BLOCK_BYTES: usize = 1 << 18;
 
 pub(crate) struct Packet {
-    /// The name of the interface.
     pub(crate) interface: String,
     /// Nanoseconds since the Unix epoch.
     pub(crate) at: u64,

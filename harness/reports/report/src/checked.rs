@@ -32,14 +32,12 @@ pub struct HistoryReport<'a> {
     pub model_summaries: &'a [ModelSummary],
     /// The limits that applied.
     pub budget: Budget,
-    /// The reports.
     pub results: &'a Results,
 }
 
 /// The choice and the cost of one model.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ModelSummary {
-    /// The model.
     pub model: String,
     /// The reason for choosing the model, if it was inferred.
     pub guess: Option<String>,

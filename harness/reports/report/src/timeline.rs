@@ -29,7 +29,6 @@ pub struct Row {
     pub columns: (usize, Option<usize>),
     /// The start and end times in ns, if recorded.
     pub times_ns: (Option<i64>, Option<i64>),
-    /// The outcome.
     pub outcome: Outcome,
 }
 

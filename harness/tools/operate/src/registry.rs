@@ -20,7 +20,6 @@ use crate::protocol::ClusterRequest;
 pub struct RegisteredCluster {
     /// The cluster's name, unique for this user.
     pub name: String,
-    /// The name of the cluster's scenario.
     pub scenario: String,
     /// The run directory. The path need not be UTF-8.
     #[serde(with = "path")]

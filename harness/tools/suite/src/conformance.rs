@@ -15,7 +15,6 @@ use duress_hunt::Case;
 pub struct ScriptRun {
     /// The name of the backend or the simulator.
     pub backend: &'static str,
-    /// The run directory.
     pub directory: PathBuf,
     /// The last completion of each script line. `None` if its operation was never invoked or never completed.
     completions: Vec<Option<Completion>>,

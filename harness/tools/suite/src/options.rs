@@ -62,7 +62,6 @@ pub enum Progress<'a> {
 
 /// An entry's result, with all that a shard's result file stores about it.
 pub struct Recorded {
-    /// The result.
     pub result: EntryResult,
     /// The hash of the entry's inputs.
     pub fingerprint: Option<String>,

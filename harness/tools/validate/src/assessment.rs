@@ -18,7 +18,6 @@ const MODEL_CHECK_BUDGET: Duration = Duration::from_secs(4);
 
 /// The verdict on a configuration, with its evidence.
 pub struct Assessment {
-    /// The verdict.
     pub safety: SafetyVerdict,
     /// The verdict and its main reason, in one sentence.
     pub summary: String,

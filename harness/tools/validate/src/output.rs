@@ -2,8 +2,6 @@
 //!
 //! Field names are a released interface, and `docs/schema/output.json` is generated from the doc comments.
 
-#![expect(missing_docs, reason = "a doc comment changes the schema, so self-explanatory fields have none")]
-
 pub mod config_file;
 mod convert;
 mod store;

@@ -34,7 +34,6 @@ pub struct RealRunner {
 pub struct RealRun {
     /// The scenario's name.
     pub name: String,
-    /// The run's seed.
     pub seed: u64,
     /// The stored run.
     pub directory: Option<RunDir>,

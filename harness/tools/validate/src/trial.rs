@@ -93,7 +93,6 @@ pub struct Trial {
 
 /// A trial's result for one property.
 pub struct PropertyResult {
-    /// The property's name.
     pub name: String,
     /// Whether the property held. `None` if no run was conclusive.
     pub held: Option<bool>,

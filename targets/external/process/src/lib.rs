@@ -10,6 +10,7 @@
 //!
 //! The clients are in `duress-clients`. The `compose` and `maelstrom` targets build on the items exported here. This
 //! crate knows nothing of backends or faults.
+#![warn(missing_docs)]
 
 mod admin;
 mod launch;

@@ -42,7 +42,6 @@ const SETUP_RETRY_DELAY: Duration = Duration::from_millis(200);
 pub struct NodeMonitor {
     pub(crate) name: Host,
     pub(crate) address: Ipv4Addr,
-    /// The node's log.
     pub(crate) log: PathBuf,
     /// The log offset at which this incarnation starts.
     pub(crate) log_offset: u64,

@@ -57,7 +57,6 @@ pub struct Round {
 
 /// A message between nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[expect(missing_docs, reason = "the undocumented fields have self-explanatory names")]
 pub enum Message {
     /// Asks whether the receiver would promise `ballot`, without changing its state.
     PreVote {
@@ -193,7 +192,6 @@ impl Message {
 
 /// A log record.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[expect(missing_docs, reason = "the undocumented fields have self-explanatory names")]
 pub enum Record {
     /// A snapshot chunk. Chunks appear in order at the start of the log.
     Snapshot {

@@ -127,7 +127,6 @@ pub enum Message {
 
 /// A log record.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[expect(missing_docs, reason = "the undocumented fields have self-explanatory names")]
 pub enum Record {
     /// The node started a new incarnation.
     Life { life: u64 },

@@ -29,7 +29,6 @@ pub struct Tag {
 
 /// A message between nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[expect(missing_docs, reason = "the undocumented fields have self-explanatory names")]
 pub enum Message {
     /// A coordinator's request to a replica.
     Ask {
@@ -56,7 +55,6 @@ pub enum Message {
 
 /// A request to a replica. All requests are idempotent.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[expect(missing_docs, reason = "the undocumented fields have self-explanatory names")]
 pub enum Ask {
     /// A key's tag and value.
     Query { key: Key },
@@ -104,11 +102,7 @@ pub enum Ask {
         client: ClientId,
     },
     /// Revoke a grant that did not reach a majority.
-    Abandon {
-        lock: LockName,
-        /// The round that granted.
-        granted: RoundId,
-    },
+    Abandon { lock: LockName, granted: RoundId },
 }
 
 /// A replica's response.
@@ -141,7 +135,6 @@ pub enum Answer {
 
 /// A log record.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[expect(missing_docs, reason = "the undocumented fields have self-explanatory names")]
 pub enum Record {
     /// The node started a new incarnation.
     Life { life: u64 },
@@ -169,7 +162,6 @@ pub struct Lease {
     pub token: u64,
     /// The lease holder.
     pub client: ClientId,
-    /// The round that granted it.
     pub granted: RoundId,
     /// The longest time that it was granted or extended for.
     pub length: Duration,

@@ -44,7 +44,6 @@ pub struct Config {
 pub struct Entry {
     /// The node that received the request.
     pub by: NodeId,
-    /// The request.
     pub request: Request,
 }
 
@@ -57,7 +56,6 @@ pub enum Message {
     Stream {
         /// The zero-based index of the first entry.
         from: u64,
-        /// The entries.
         entries: Vec<Entry>,
         /// The total length of the stream.
         length: u64,

@@ -7,7 +7,6 @@ use crate::accounts::{Step, Transaction};
 
 /// A message between nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[expect(missing_docs, reason = "each variant's doc describes its fields")]
 pub enum Message {
     /// Requests a vote on `steps`. `parts` lists the participants. All outcomes before `settled` are known to their
     /// participants.

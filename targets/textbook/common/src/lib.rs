@@ -6,6 +6,7 @@
 //! - [`Context`] gives handlers calls with retransmission, alarms, a write-ahead log and client replies.
 //! - [`Measurement`] reports a quantity that the `stats` checker compares with theory.
 //! - [`Blob`] is file content whose corruption shows in a history.
+#![warn(missing_docs)]
 
 mod blob;
 mod context;

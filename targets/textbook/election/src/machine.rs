@@ -20,7 +20,6 @@ const COUNTER_BITS: u32 = 32;
 pub struct Config {
     /// The number of nodes.
     pub nodes: u16,
-    /// The election algorithm.
     pub by: ElectionAlgorithm,
     /// Each node's successor on the ring. If empty, ids descend along the ring, which is the worst case.
     pub ring: Vec<NodeId>,
@@ -42,7 +41,6 @@ pub enum ElectionAlgorithm {
 }
 
 /// A message between nodes. `term` is the highest term known to the sender.
-#[expect(missing_docs, reason = "each variant's doc describes its fields")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Message {
     /// The bully algorithm's challenge to nodes with higher ids.
@@ -66,7 +64,6 @@ pub enum Message {
 /// The highest term in which this node has led or voted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Record {
-    /// The term.
     pub term: u64,
 }
 

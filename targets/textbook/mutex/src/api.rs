@@ -49,7 +49,6 @@ pub enum RequestKind {
     Acquire {
         /// The client's name for the lock.
         lock: SmolStr,
-        /// The lease duration.
         lease: Duration,
     },
     /// Extends the lease to `lease` from now.

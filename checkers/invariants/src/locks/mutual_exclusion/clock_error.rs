@@ -36,7 +36,6 @@ impl Skew<'_> {
 /// The skews of a run, by fault.
 pub(super) struct ClockErrors<'r> {
     faults: Vec<Vec<Skew<'r>>>,
-    /// The client hosts.
     clients: &'r [Host],
 }
 

@@ -72,7 +72,6 @@ pub enum OptionKind {
     },
     /// A weight for each name. Omitted names have weight zero.
     Weights {
-        /// The names.
         names: &'static [&'static str],
         /// The maximum weight.
         most: u64,

@@ -149,6 +149,8 @@ fn booleans_and_null_have_all_their_yaml_spellings() {
     }
     let words = |word| parse(&format!("target: {{sidecars: {{a: [{word}]}}}}"), &[]).unwrap();
     assert_eq!(words("NULL"), words("'NULL'"));
+    let image = |word| parse(&format!("hosts: {{image: {word}}}"), &[]).unwrap();
+    assert_eq!(image("NULL"), image("'NULL'"));
 }
 
 #[test]

@@ -24,7 +24,6 @@ pub struct CiRun {
     pub file: String,
     /// The line of the scenario that declares the target, starting at 1.
     pub line: usize,
-    /// The run's seed.
     pub seed: Option<u64>,
     /// A one-sentence summary.
     pub summary: String,
@@ -45,7 +44,6 @@ pub struct CiRun {
 pub struct CiCheck {
     /// The name of the checker or of the violated property.
     pub name: String,
-    /// The verdict.
     pub verdict: Verdict,
     /// The class of a verdict other than valid.
     pub class: Option<Class>,

@@ -60,9 +60,7 @@ pub struct HtmlReport<'a> {
 /// A run in a list.
 #[derive(Clone, Debug)]
 pub struct ListedRun {
-    /// The run's name.
     pub name: String,
-    /// The verdict.
     pub verdict: Verdict,
     /// The [outcome name](crate::ci::outcome_name).
     pub outcome: String,

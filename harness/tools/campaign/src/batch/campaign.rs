@@ -24,7 +24,6 @@ const MAX_FAILED_QUERIES: u32 = 20;
 pub struct Record {
     #[serde(rename = "duress_campaign")]
     version: u32,
-    /// The engine.
     pub engine: EngineKind,
     /// The name of the job. Engines reuse job numbers, but this name is unique.
     pub job: String,

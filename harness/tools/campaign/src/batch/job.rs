@@ -71,9 +71,7 @@ pub trait BatchEngine {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum EngineKind {
-    /// Slurm.
     Slurm,
-    /// Kubernetes.
     Kubernetes,
 }
 

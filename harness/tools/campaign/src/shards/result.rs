@@ -19,7 +19,6 @@ pub struct ShardResult {
     pub(crate) version: u32,
     /// The name of the scenario or suite.
     pub name: String,
-    /// The shard.
     pub shard: Shard,
     /// The inputs of the command.
     pub inputs: Inputs,

@@ -79,7 +79,6 @@ pub enum DeployError {
     /// A program is missing.
     #[error("{program} is not installed; {remedy}")]
     NotInstalled {
-        /// The program's name.
         program: &'static str,
         /// How to install it.
         remedy: &'static str,

@@ -66,13 +66,11 @@ impl Reason {
 /// One difference between a configuration and its deployment. The original value is omitted, as it may be a secret.
 #[derive(Clone, Debug)]
 pub struct Override {
-    /// The setting's name.
     pub setting: String,
     /// The line that sets it; `None` if a default is overridden.
     pub location: Option<Location>,
     /// The value in the sandbox, with placeholders; `None` if the setting is removed.
     pub value: Option<String>,
-    /// The reason.
     pub reason: Reason,
 }
 

@@ -149,7 +149,6 @@ pub struct Counterexample {
 pub struct CheckResult {
     /// The guarantee.
     pub check: Check,
-    /// The result.
     pub status: Status,
     /// Whether the guarantee decides the verdict.
     pub required: bool,

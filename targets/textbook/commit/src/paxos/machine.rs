@@ -47,7 +47,6 @@ pub type ParticipantVote = Option<Vec<(u64, i64)>>;
 
 /// A message between nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[expect(missing_docs, reason = "the undocumented fields have self-explanatory names")]
 pub struct Message {
     pub transaction: Transaction,
     pub say: Payload,
@@ -55,7 +54,6 @@ pub struct Message {
 
 /// The payload of a message.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[expect(missing_docs, reason = "each variant's doc describes its fields")]
 pub enum Payload {
     /// Requests a vote on `steps`. `parts` lists the participants.
     Prepare { steps: Vec<Step>, parts: Vec<NodeId> },

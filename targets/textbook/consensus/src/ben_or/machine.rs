@@ -62,7 +62,6 @@ pub struct Message {
     pub thing: InstanceId,
     /// The zero-based round.
     pub round: u32,
-    /// The payload.
     pub say: Payload,
     /// True if the sender is in this round and needs the receiver's votes for it. False in a catch-up response.
     pub asks: bool,

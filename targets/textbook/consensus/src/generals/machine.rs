@@ -38,7 +38,6 @@ pub struct Config {
     pub signed: bool,
     /// The number of rounds.
     pub rounds: u16,
-    /// The duration of a round.
     pub round: Duration,
     /// The timeout after which a client gets `Undecided`.
     pub wait: Duration,

@@ -66,7 +66,6 @@ pub type Prepared = Option<(u32, Order)>;
 
 /// A message between nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[expect(missing_docs, reason = "the undocumented fields have self-explanatory names")]
 pub struct Message {
     /// The consensus instance.
     pub thing: InstanceId,

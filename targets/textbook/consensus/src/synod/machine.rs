@@ -70,7 +70,6 @@ pub type Accepted = Option<(u64, i64)>;
 
 /// A message between nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[expect(missing_docs, reason = "the undocumented fields have self-explanatory names")]
 pub struct Message {
     /// The consensus instance.
     pub thing: InstanceId,

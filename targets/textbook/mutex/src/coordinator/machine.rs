@@ -39,7 +39,6 @@ pub enum Message {
     Ask {
         /// The client request.
         who: RequestOrigin,
-        /// The lease duration.
         lease: Duration,
     },
     /// Grants the lock.

@@ -45,7 +45,6 @@ pub struct Config {
 
 /// A message between nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[expect(missing_docs, reason = "the undocumented fields have self-explanatory names")]
 pub enum Message {
     /// The token, handed over for the `hop`-th time.
     Token {
@@ -95,10 +94,7 @@ pub enum Message {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Record {
     /// This node rejects tokens of lower epochs.
-    Promised {
-        /// The epoch.
-        epoch: u64,
-    },
+    Promised { epoch: u64 },
 }
 
 /// The periodic timer.

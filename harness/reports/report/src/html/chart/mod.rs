@@ -43,7 +43,6 @@ pub(super) struct Chart {
     phases: Vec<(i64, String)>,
     lanes: Vec<(Option<Host>, u64)>,
     operations: Operations,
-    /// The aggregated operations.
     aggregated: Option<AggregatedOperations>,
     faults: Vec<Band>,
     /// The roles of each node over time.

@@ -16,7 +16,6 @@ const MAX_HISTORY: usize = 4 << 20;
 pub struct HuntShard<'a> {
     /// The scenario, with the shard's first seed.
     pub scenario: Scenario,
-    /// The shard's hunt.
     pub request: HuntRequest,
     file: &'a ShardFile,
 }
