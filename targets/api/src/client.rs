@@ -83,6 +83,7 @@ pub enum Action<A> {
 pub enum Outcome<A> {
     /// The operation took effect.
     Ok {
+        /// The response to the attempt that succeeded.
         answer: A,
         /// The responding node.
         node: NodeId,

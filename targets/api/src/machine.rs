@@ -147,9 +147,15 @@ pub enum Effect<M: Machine> {
         after: Duration,
     },
     /// Cancel a timer, if it is set.
-    CancelTimer { timer: M::Timer },
+    CancelTimer {
+        /// Equal to the value with which the timer was set.
+        timer: M::Timer,
+    },
     /// Append a record to the log.
-    Append { record: M::Record },
+    Append {
+        /// A crash can lose it until a sync has completed.
+        record: M::Record,
+    },
     /// Replace the log's whole contents, atomically: after a crash either the old log or the new
     /// one is recovered. This is how the log is truncated and snapshots are kept.
     Rewrite {

@@ -3,11 +3,19 @@
 use std::borrow::Cow;
 
 use duress_checker_api::{DeadEnd, Deadline};
+use duress_core::history::Value;
 
 use crate::object::{CallOf, Object, with_prefix};
 use crate::proofs::ViolationProof;
 use crate::search::entry::{Entries, Entry, MonitorVerdict, Outcome};
 use crate::search::{certify, dead_ends};
+
+/// An [`ObjectPartition`](crate::object::ObjectPartition) of any object.
+pub(super) struct Partition<'h> {
+    pub(super) key: &'h Option<Value>,
+    pub(super) sources: &'h [u32],
+    pub(super) calls: &'h dyn Calls,
+}
 
 /// A call without its operation and result. `op` is the call's index.
 pub(crate) type Interval = Entry<usize, ()>;

@@ -6,8 +6,7 @@ use duress_checker_api::operation::observed_value;
 use duress_checker_api::{Report, Run, text};
 use duress_core::history::Value;
 
-use super::calls::Calls;
-use super::partitions::Partition;
+use super::calls::{Calls, Partition};
 use crate::object::SYNTHETIC;
 use crate::pipeline::PartitionLimits;
 use crate::search::Outcome;

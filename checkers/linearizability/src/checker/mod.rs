@@ -12,9 +12,9 @@ use duress_checker_api::initial::INITIAL;
 use duress_checker_api::{Checker, Deadline, Initial, Report, Run, Settings, check_workload};
 use duress_core::plugin::{Opt, Opts};
 
+use self::calls::Partition;
 use self::calls::TypedCalls;
 use self::decode::read;
-use self::partitions::Partition;
 use crate::initial::with_initial;
 use crate::object::Object;
 

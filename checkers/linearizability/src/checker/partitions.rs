@@ -5,7 +5,7 @@ use duress_checker_api::{Deadline, Initial, Report, Run, Settings, Verdict, oper
 use duress_collections::SharedSort;
 use duress_core::history::{Operation, Value};
 
-use super::calls::Calls;
+use super::calls::{Calls, Partition};
 use super::shrink::{self, Core};
 use super::{excerpt, explain, search};
 use crate::object::SYNTHETIC;
@@ -17,13 +17,6 @@ use crate::search::Outcome;
 
 /// The maximum number of alternatives tried for an impossible result.
 const MAX_ALTERNATIVES: usize = 12;
-
-/// An [`ObjectPartition`](crate::object::ObjectPartition) of any object.
-pub(super) struct Partition<'h> {
-    pub(super) key: &'h Option<Value>,
-    pub(super) sources: &'h [u32],
-    pub(super) calls: &'h dyn Calls,
-}
 
 /// Checks a history that has been decoded into `parts`.
 pub(super) fn check(

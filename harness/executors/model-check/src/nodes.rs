@@ -135,6 +135,7 @@ pub enum ModelInput<'a> {
     Message {
         /// The sender.
         from: NodeId,
+        /// Holds the machine's message type.
         message: &'a ErasedValue,
     },
     /// The pending timer with this index fires.
@@ -160,6 +161,7 @@ pub enum ModelEffect {
     Send {
         /// The receiver.
         to: NodeId,
+        /// Holds the machine's message type.
         message: ErasedValue,
     },
     /// A response to a client.

@@ -38,7 +38,7 @@ impl Scenario {
                         entries.zip(faults).for_each(|(entry, timed)| self.shorten_entry(entry, &timed.fault));
                         return true;
                     }
-                    key == "steps" || short.get(&*key).map(|short| *value = short.clone()).is_some()
+                    key == "steps" || short.get(key).map(|short| *value = short.clone()).is_some()
                 });
             }
             standardize(&mut file, Scope::Root, &self.target, plugins);

@@ -72,6 +72,7 @@ pub enum OptionKind {
     },
     /// A weight for each name. Omitted names have weight zero.
     Weights {
+        /// The only keys that the map may have.
         names: &'static [&'static str],
         /// The maximum weight.
         most: u64,

@@ -12,8 +12,8 @@ mod control;
 mod links;
 mod model;
 mod netlink;
-mod network;
+mod subsystem;
 
 pub use links::VirtualLinks;
 pub use model::{Packet, PacketKind, Protocol};
-pub use network::Network;
+pub use subsystem::Network;

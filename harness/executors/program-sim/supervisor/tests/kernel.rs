@@ -6,6 +6,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use duress_supervisor::{Config, End, Report, Rule, Subsystem, run};
+use duress_testkit::requires;
 use tempfile::{NamedTempFile, TempPath};
 
 /// Passes every call that the supervisor does not handle, except the unimplemented `tuxcall`.
@@ -33,6 +34,7 @@ fn simulate(case: &str, config: Config) -> Report {
     Report { stop_hash: 0, ..run(config, vec![Box::new(Passthrough)]).unwrap() }
 }
 
+#[requires("ptrace")]
 #[test]
 fn programs_behave_as_on_linux_and_repeat() {
     let program = compile();
@@ -62,12 +64,14 @@ fn programs_behave_as_on_linux_and_repeat() {
     assert!(schedules.len() > 1, "the seed does not change the schedule");
 }
 
+#[requires("ptrace")]
 #[test]
 fn long_computation_leaves_no_trace() {
     let program = compile();
     assert_eq!(simulate("computation", Config::new(&program)), simulate("nothing", Config::new(&program)));
 }
 
+#[requires("ptrace")]
 #[test]
 fn hangs_and_unsupported_calls_abort_with_their_cause() {
     let program = compile();
