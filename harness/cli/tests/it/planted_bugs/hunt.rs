@@ -16,9 +16,8 @@ pub(crate) fn hunt(scenario: &str, bug: Option<Bug>, seed: u64, seeds: u64, opti
     )
 }
 
-/// The binary in `MEASURE_BINARY`, or else the one that was built with the tests.
 fn binary() -> Command {
-    let mut command = std::env::var_os("MEASURE_BINARY").map_or_else(support::binary, Command::new);
+    let mut command = support::binary();
     command.current_dir(support::root());
     command
 }

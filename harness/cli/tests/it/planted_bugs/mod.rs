@@ -4,7 +4,7 @@
 //! `docs/bugs.md` is written from the catalogue, the table in `cases.rs` and `docs/bugs-detected.json`,
 //! by `cargo xtask docs`. The ignored tests regenerate the
 //! JSON file, one after the other: `cargo test -p duress-cli planted_bugs::measure -- --ignored --test-threads 1`.
-//! `MEASURE_BINARY` names a release build to measure, and `MEASURE=vote` filters by name.
+//! `DURESS_TEST_BINARY` names a release build to measure, and `MEASURE=vote` filters by name.
 
 mod cases;
 mod document;
