@@ -9,9 +9,10 @@ use crate::test::cargo_tests;
 
 const WRITE: &str = "DURESS_WRITE_DOCS";
 
-/// The crate directory and the module of `tests/it` for each group of such tests. The filter `generated_docs`
+/// The directory and the module of each group of such tests. The filter `generated_docs`
 /// also selects the unit test in `harness/commands` that generates the JSON Schema.
-const GENERATORS: &[(&str, &str)] = &[("harness/cli", "generated_docs"), ("targets/textbook/consensus", "adversary")];
+const GENERATORS: &[(&str, &str)] =
+    &[("harness/cli/tests/it", "generated_docs"), ("targets/tests/it/consensus", "adversary")];
 
 pub(crate) fn run(root: &Path, check: bool) -> Result<(), String> {
     // One thread, because some tests write to the same page.
@@ -30,7 +31,7 @@ mod tests {
     #[test]
     fn every_generator_exists() {
         for (directory, module) in GENERATORS {
-            let file = crate::command::root().join(format!("{directory}/tests/it/{module}.rs"));
+            let file = crate::command::root().join(format!("{directory}/{module}.rs"));
             assert!(std::fs::read_to_string(&file).is_ok_and(|source| source.contains(WRITE)), "{}", file.display());
         }
     }
