@@ -35,6 +35,10 @@ struct ClientDispatcher {
 }
 
 #[derive(Debug)]
+#[cfg_attr(
+    not(any(feature = "http", feature = "mongodb")),
+    expect(clippy::large_enum_variant, reason = "a client host has only one")
+)]
 enum ProtocolClient {
     Programs(json_lines::ClientPrograms),
     /// The protocols whose templates are text.
