@@ -1,4 +1,4 @@
-//! What the example scenarios need from real clusters: each machine's process, and the faults and phases that act on it.
+//! The parts of the example scenarios that need real clusters: node processes, and the faults and phases around them.
 //!
 //! The runs are brief. The top-level `examples` module simulates the examples as written, with their variants. Request
 //! rates are low, because requests account for most of the processor time of a real run.
