@@ -1,0 +1,25 @@
+# Canonical's libraft. The server's build selects the version.
+target:
+  kind: exec
+  command: [libraft-server, "{address}", "{nodes}"]
+  environment: {SNAPSHOT: "20", TRAILING: "10"}
+  port: 8000
+  quorum: 2
+  role: {log: 'became (?<role>\w+) in term (?<term>\d+)'}
+  client:
+    timeout: 700ms
+    probe: read
+    http:
+      read: {request: "POST /read/{key}", value: body, fails: [409]}
+      write: {request: "POST /write/{key}/{value}", fails: [409]}
+      cas: {request: "POST /cas/{key}/{from}/{to}", fails: [409]}
+  membership: {joined: {http: "POST /add/{address}"}, remove: {http: "POST /remove/{address}"}, environment: {JOIN: "1"}, within: 10s}
+workload: {kind: register, concurrency: 6, rate: 30}
+duration: 10s
+faults:
+  kinds: [partition, delay, kill, pause, power-loss, slow-disk, full-disk, remove-node]
+  interval: 1s
+  duration: 1s
+  overlap: 2
+  admin_hosts: [follower]
+limits: {recovery: 15s}

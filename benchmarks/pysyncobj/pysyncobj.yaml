@@ -1,0 +1,20 @@
+# PySyncObj. PYTHONPATH selects the version.
+target:
+  kind: exec
+  command: [/usr/bin/python3, -S, "{here}/server.py", "{address}", "{nodes}"]
+  environment: {PYTHONPATH: /usr/lib/python3/dist-packages, SNAPSHOT: "20"}
+  port: 8000
+  quorum: 2
+  role: {log: 'became (?<role>\w+) in term (?<term>\d+)'}
+  client:
+    timeout: 700ms
+    probe: read
+    http:
+      read: {request: "POST /read/{key}", value: body, fails: [409]}
+      write: {request: "POST /write/{key}/{value}", fails: [409]}
+      cas: {request: "POST /cas/{key}/{from}/{to}", fails: [409]}
+  membership: {add: {http: "POST /add/{address}"}, remove: {http: "POST /remove/{address}"}, within: 10s}
+workload: {kind: register, concurrency: 6, rate: 30}
+duration: 10s
+faults: {kinds: [partition, delay, kill, pause, power-loss, remove-node], interval: 1s, duration: 1s, overlap: 2, admin_hosts: [follower]}
+limits: {recovery: 15s}
