@@ -14,11 +14,13 @@ target:
       write: {request: "POST /write/{key}/{value}", fails: [409]}
       cas: {request: "POST /cas/{key}/{from}/{to}", fails: [409]}
   actions: {transfer: {run: {http: POST /transfer}}}
-  membership: {joined: {http: "POST /add/{address}"}, remove: {http: "POST /remove/{address}"}, environment: {JOIN: "1"}, within: 10s}
+  membership: {joined: {http: "POST /add/{address}"}, remove: {http: "POST /remove/{address}"}, within: 10s,
+    environment: {JOIN: "1"}}
 workload: {kind: register, concurrency: 6, rate: 30}
 duration: 10s
 faults:
   kinds: [partition, delay, kill, pause, power-loss, slow-disk, remove-node, transfer]
+  slow-disk: [{by: 20ms}, {by: 200ms}]
   interval: 1s
   duration: 1s
   overlap: 2

@@ -170,6 +170,9 @@ func (s *server) handle(path string) response {
 			return s.registers.read(words[1], index)
 		}
 	case "add/1":
+		if leader == words[1] { // An earlier attempt added the node, and it has been elected since.
+			return response{status: http.StatusOK}
+		}
 		return outcome(node.AddVoter(raft.ServerID(words[1]), raft.ServerAddress(words[1]+raftPort), 0, timeout))
 	case "remove/1":
 		return outcome(node.RemoveServer(raft.ServerID(words[1]), 0, timeout))

@@ -13,11 +13,13 @@ target:
       read: {request: "POST /read/{key}", value: body, fails: [409]}
       write: {request: "POST /write/{key}/{value}", fails: [409]}
       cas: {request: "POST /cas/{key}/{from}/{to}", fails: [409]}
-  membership: {joined: {http: "POST /add/{address}"}, remove: {http: "POST /remove/{address}"}, environment: {JOIN: "1"}, within: 10s}
+  membership: {joined: {http: "POST /add/{address}"}, remove: {http: "POST /remove/{address}"}, within: 10s,
+    environment: {JOIN: "1"}}
 workload: {kind: register, concurrency: 6, rate: 30}
 duration: 10s
 faults:
   kinds: [partition, delay, kill, pause, power-loss, slow-disk, full-disk, remove-node]
+  slow-disk: [{by: 20ms}, {by: 200ms}]
   interval: 1s
   duration: 1s
   overlap: 2

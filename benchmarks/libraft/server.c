@@ -234,6 +234,8 @@ static void handle(struct client *client)
     raft_leader(&raft, &leader, &unused);
     if (strcmp(command->verb, "local") == 0) {
         client->awaited = strtoull(command->first, NULL, 10);
+    } else if (strcmp(command->verb, "add") == 0 && leader == id_of(command->key)) {
+        respond(client, 200, "", ""); /* An earlier attempt added the node, and it has been elected since. */
     } else if (strcmp(command->verb, "add") == 0 || strcmp(command->verb, "remove") == 0) {
         change_members(client, *command->verb == 'a', id_of(command->key));
     } else if (leader == raft.id) {

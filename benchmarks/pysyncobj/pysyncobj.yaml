@@ -16,5 +16,10 @@ target:
   membership: {add: {http: "POST /add/{address}"}, remove: {http: "POST /remove/{address}"}, within: 10s}
 workload: {kind: register, concurrency: 6, rate: 30}
 duration: 10s
-faults: {kinds: [partition, delay, kill, pause, power-loss, remove-node], interval: 1s, duration: 1s, overlap: 2, admin_hosts: [follower]}
+faults:
+  kinds: [partition, delay, kill, pause, power-loss, remove-node]
+  interval: 1s
+  duration: 1s
+  overlap: 2
+  admin_hosts: [follower]
 limits: {recovery: 15s}

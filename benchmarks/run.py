@@ -1,0 +1,208 @@
+#!/usr/bin/env python3
+"""Hunts in each chosen version of a library, replays the findings, and prints them as a Markdown table.
+
+    run.py pysyncobj=0.3.11 libraft                   one version, and all listed versions
+    run.py etcd=3.4.16 -- --nodes 1 --time-limit 1m   with more options for `duress hunt`
+"""
+
+import argparse
+import json
+import os
+import shutil
+import subprocess
+import sys
+import time
+from collections.abc import Callable
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+HERE = Path(__file__).resolve().parent
+HUNT_OPTIONS = {"--backend": "sim", "--jobs": "1", "--time-limit": "5m"}
+POLL_SECONDS = 0.2
+
+
+def execute(*command: str | Path, **environment: str) -> None:
+    subprocess.run(command, check=True, stdout=sys.stderr, env=os.environ | environment)
+
+
+def is_installed(package: str, version: str) -> bool:
+    """Whether this version of a Debian package is installed."""
+    query = subprocess.run(["dpkg-query", "-Wf", "${Version}", package], capture_output=True, text=True, check=False)
+    return query.stdout.startswith(version + "-")
+
+
+# Each function installs a version into `prefix`, and returns the scenario settings that select it.
+
+
+def pysyncobj(version: str, prefix: Path) -> list[str]:
+    if not (prefix / "pysyncobj").is_dir():
+        execute("python3", "-m", "pip", "install", "--no-deps", "--target", prefix, f"pysyncobj=={version}")
+    return [f"target.environment.PYTHONPATH={prefix}"]
+
+
+def libraft(version: str, prefix: Path) -> list[str]:
+    server = prefix / "bin/libraft-server"
+    if not is_installed("libraft-dev", version) and not (prefix / "include/raft.h").is_file():
+        sys.exit(f"libraft {version} is missing: install Debian's libraft-dev, or another build in {prefix}")
+    paths = [f"-I{prefix}/include", f"-L{prefix}/lib", f"-Wl,-rpath,{prefix}/lib"]
+    execute("cc", "-O1", "-g", *paths, *sorted(HERE.glob("libraft/*.c")), "-lraft", "-luv", "-o", server)
+    return [f"target.command.0={server}"]
+
+
+def hashicorp_raft(version: str, prefix: Path) -> list[str]:
+    server, source = prefix / "bin/hashicorp-raft-server", HERE / "hashicorp-raft/server.go"
+    if not is_installed("golang-github-hashicorp-raft-dev", version):
+        sys.exit(f"hashicorp/raft {version} is missing: install Debian's golang-github-hashicorp-raft-boltdb-dev")
+    execute("go", "build", "-o", server, source, GO111MODULE="off", GOPATH="/usr/share/gocode", CGO_ENABLED="0")
+    return [f"target.command.0={server}"]
+
+
+def crate(name: str) -> Callable[[str, Path], list[str]]:
+    def install(version: str, prefix: Path) -> list[str]:
+        # All versions share one copy of the package, and therefore its lock file and its compiled dependencies.
+        package, server = prefix.parent / "rust", f"{name}-server"
+        shutil.copytree(HERE / "rust", package, dirs_exist_ok=True)
+        manifest = f"--manifest-path={package}/Cargo.toml"
+        execute("cargo", "update", manifest, name, "--precise", version)
+        execute("cargo", "build", manifest, "--release", "--bin", server, f"--target-dir={package}/target")
+        shutil.copy(package / "target/release" / server, prefix / "bin")
+        return [f"target.command.0={prefix}/bin/{server}"]
+
+    return install
+
+
+def etcd(version: str, prefix: Path) -> list[str]:
+    if is_installed("etcd-server", version):
+        return ["target.command.0=/usr/bin/etcd"]
+    if not (prefix / "bin/etcd").is_file():
+        shutil.rmtree(prefix)
+        execute("micromamba", "create", "-y", "-p", prefix, "-c", "conda-forge", f"etcd={version}")
+    return [f"target.command.0={prefix}/bin/etcd"]
+
+
+@dataclass(frozen=True)
+class Library:
+    scenario: str
+    versions: str
+    # None for the bundled Paxos service, whose versions are planted bugs.
+    install: Callable[[str, Path], list[str]] | None
+
+
+LIBRARIES = {
+    "pysyncobj": Library("pysyncobj/pysyncobj.yaml", "0.3.7 0.3.8 0.3.11 0.3.12 0.3.15 0.3.17", pysyncobj),
+    "hashicorp-raft": Library("hashicorp-raft/hashicorp-raft.yaml", "1.1.2", hashicorp_raft),
+    "libraft": Library("libraft/libraft.yaml", "0.15.0", libraft),
+    "etcd": Library("etcd/etcd.yaml", "3.4.16 3.4.23", etcd),
+    "async-raft": Library("rust/async-raft.yaml", "0.6.1", crate("async-raft")),
+    "openraft": Library("rust/openraft.yaml", "0.7.2 0.7.3", crate("openraft")),
+    "paxos": Library(
+        "paxos/paxos.yaml",
+        """none ack-before-durable last-record-dropped-on-restart acceptor-forgets-after-snapshot
+        accept-without-checking-promise highest-accepted-ballot-ignored read-before-apply appends-behind-torn-tail
+        torn-record-taken-as-valid commit-index-regresses lost-ballot-on-restart leader-counts-itself-before-durable
+        promise-before-durable""",
+        None,
+    ),
+}
+
+
+def cpu_seconds(process: int) -> float:
+    """The CPU time of a process and its descendants. One that exits meanwhile counts from the next call."""
+    try:
+        ticks = Path(f"/proc/{process}/stat").read_text().rpartition(")")[2].split()[11:15]
+        children = " ".join(path.read_text() for path in Path(f"/proc/{process}/task").glob("*/children")).split()
+    except OSError:
+        return 0
+    return sum(map(int, ticks)) / os.sysconf("SC_CLK_TCK") + sum(cpu_seconds(int(child)) for child in children)
+
+
+def hunt(command: list[str], runs: Path) -> tuple[dict[str, Any], list[tuple[float, str]]]:
+    """Returns a hunt's results, and the CPU time and the violations of each failing run in its journal."""
+    failures: list[tuple[float, str]] = []
+    offset, cpu = 0, 0.0
+    with (runs / "hunt.log").open("w") as log, subprocess.Popen(command, stdout=log, stderr=log) as process:
+        running = True
+        while running:
+            time.sleep(POLL_SECONDS)
+            cpu = max(cpu, cpu_seconds(process.pid))
+            running = process.poll() is None
+            for journal in runs.glob("*/latest/runs.jsonl"):
+                with journal.open("rb") as file:
+                    file.seek(offset)
+                    lines = [line for line in file if line.endswith(b"\n")]
+                offset += sum(map(len, lines))
+                outcomes = (json.loads(line).get("outcome", {}) for line in lines)
+                failures += [(cpu, json.dumps(outcome["failed"])) for outcome in outcomes if outcome.get("failed")]
+    for results in runs.glob("*/latest/hunt.json"):
+        return json.loads(results.read_text()), failures
+    sys.exit(f"the hunt exited with {process.returncode}; see {runs}/hunt.log")
+
+
+def replays_exactly(duress: str, repro: str, runs: Path) -> bool:
+    command = [duress, "replay", repro, "--allow-programs", "--json", "--runs-dir", str(runs / "replays")]
+    replay = subprocess.run(command, capture_output=True, text=True, check=False)
+    return replay.returncode == 1 and bool(json.loads(replay.stdout)["simulation"]["exact"])
+
+
+def print_row(*cells: object) -> None:
+    print("|", " | ".join(str(cell).replace("|", r"\|") for cell in cells), "|", flush=True)
+
+
+def benchmark(name: str, version: str, arguments: argparse.Namespace, options: list[str]) -> None:
+    library, duress = LIBRARIES[name], arguments.duress
+    if library.install:
+        prefix = arguments.cache / f"{name}-{version}"
+        (prefix / "bin").mkdir(parents=True, exist_ok=True)
+        settings = library.install(version, prefix)
+    else:
+        settings = [f"target.command.1={duress}", f"target.environment.BUG={version}"]
+    runs = arguments.cache / "runs" / f"{name}-{version}-{time.strftime('%Y%m%dT%H%M%S')}"
+    command = [duress, "hunt", str(HERE / library.scenario), "--keep-going", "--runs-dir", str(runs)]
+    given = {option.partition("=")[0] for option in options}
+    command += [f"{option}={value}" for option, value in HUNT_OPTIONS.items() if option not in given]
+    command += [f"--set={setting}" for setting in settings] + options
+    print(*command, file=sys.stderr)
+    if arguments.install_only:
+        return
+    runs.mkdir(parents=True)
+    results, failures = hunt(command, runs)
+    if not results["findings"]:
+        print_row(f"{name} {version}", f"none ({results['verdict']})", "", f"0 of {results['runs']}", "", "", "")
+    for finding in results["findings"]:
+        keys = [json.dumps(key) for key in (finding["property"], finding["signature"]) if key]
+        first = next((f"{cpu:.0f}" for cpu, failed in failures if all(key in failed for key in keys)), "?")
+        size = f"{finding['after']['faults']} faults, {finding['after']['operations']} operations"
+        exact = finding["repro"] and replays_exactly(duress, finding["repro"], runs)
+        share = f"{finding['runs']} of {results['runs']}"
+        signature = finding["signature"] or ""
+        print_row(f"{name} {version}", finding["property"], signature, share, first, size, "yes" if exact else "no")
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("libraries", nargs="+", metavar="LIBRARY[=VERSION,...]", help=", ".join(LIBRARIES))
+    parser.add_argument("--duress", default="duress", help="the binary [default: duress]")
+    parser.add_argument("--cache", type=Path, default=HERE.parent / "target/benchmarks", help="for packages and runs")
+    parser.add_argument("--install-only", action="store_true", help="print each hunt's command instead of running it")
+    end = sys.argv.index("--") if "--" in sys.argv else len(sys.argv)
+    arguments = parser.parse_args(sys.argv[1:end])
+    arguments.cache = arguments.cache.resolve()
+    arguments.duress = os.path.abspath(shutil.which(arguments.duress) or parser.error(f"{arguments.duress} not found"))
+    choices = [choice.partition("=") for choice in arguments.libraries]
+    for name, _, _ in choices:
+        if name not in LIBRARIES:
+            parser.error(f"unknown library {name}")
+    if not arguments.install_only:
+        print_row("library", "checker", "signature", "runs", "CPU s to first", "shrunk to", "exact replay")
+        print_row(*["---"] * 7)
+    for name, _, versions in choices:
+        for version in versions.split(",") if versions else LIBRARIES[name].versions.split():
+            try:
+                benchmark(name, version, arguments, sys.argv[end + 1 :])
+            except (OSError, subprocess.CalledProcessError) as error:
+                sys.exit(f"{name} {version}: {error}")
+
+
+if __name__ == "__main__":
+    main()
