@@ -100,7 +100,12 @@ impl Storage {
         let mut journal = self.journal.lock().unwrap();
         journal.append(&change);
         journal.sync();
+        let is_logged = matches!(change, Change::Vote(_) | Change::Delete { .. });
         self.durable().apply(change);
+        if is_logged {
+            let end = self.durable().log.keys().last().copied().unwrap_or(0);
+            log(format!("log ends at {end}, state machine at {}", self.registers.borrow().applied));
+        }
         Ok(())
     }
 
@@ -140,7 +145,7 @@ impl RaftStorage<Command, Status> for Storage {
     }
 
     async fn delete_logs_from(&self, start: u64, stop: Option<u64>) -> Result<()> {
-        log(format!("deleting entries from {start}, unapplied from {}", self.registers.borrow().applied + 1));
+        log(format!("deleting entries from {start}"));
         self.store(Change::Delete { start, stop: stop.unwrap_or(u64::MAX) })
     }
 

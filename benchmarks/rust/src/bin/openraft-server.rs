@@ -75,6 +75,10 @@ struct Durable {
 }
 
 impl Durable {
+    fn last(&self) -> Option<LogId> {
+        self.log.values().last().map(|entry| entry.log_id).or(self.purged)
+    }
+
     fn apply(&mut self, change: Change) {
         match change {
             Change::Vote(vote) => self.vote = Some(vote),
@@ -115,7 +119,13 @@ impl Storage {
         let mut journal = self.journal.lock().unwrap();
         journal.append(&change);
         journal.sync();
-        self.durable().apply(change);
+        let is_logged = matches!(change, Change::Vote(_) | Change::DeleteFrom(_));
+        let mut durable = self.durable();
+        durable.apply(change);
+        if is_logged {
+            let [end, applied] = [durable.last(), durable.machine.applied].map(|id| id.unwrap_or_default().index);
+            log(format!("log ends at {end}, state machine at {applied}"));
+        }
         Ok(())
     }
 
@@ -139,8 +149,7 @@ impl RaftStorage<Command, Status> for Storage {
 
     async fn get_log_state(&self) -> Stored<LogState> {
         let durable = self.durable();
-        let last_log_id = durable.log.values().last().map(|entry| entry.log_id).or(durable.purged);
-        Ok(LogState { last_purged_log_id: durable.purged, last_log_id })
+        Ok(LogState { last_purged_log_id: durable.purged, last_log_id: durable.last() })
     }
 
     async fn try_get_log_entries<R>(&self, range: R) -> Stored<Vec<Entry<Command>>>
@@ -155,8 +164,7 @@ impl RaftStorage<Command, Status> for Storage {
     }
 
     async fn delete_conflict_logs_since(&self, first: LogId) -> Stored<()> {
-        let unapplied = self.durable().machine.applied.map_or(0, |last| last.index + 1);
-        log(format!("deleting entries from {}, unapplied from {unapplied}", first.index));
+        log(format!("deleting entries from {}", first.index));
         self.store(Change::DeleteFrom(first.index))
     }
 
