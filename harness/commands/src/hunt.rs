@@ -203,13 +203,19 @@ fn run(
     Ok(hunt)
 }
 
-fn print(hunt: &FinishedHunt) {
-    let (totals, options) = (hunt.totals(), console::options());
+/// Prints each finding with the command that replays it.
+pub(crate) fn print_findings(hunt: &FinishedHunt) {
+    let totals = hunt.totals();
     // The counterexample of state machines is minimal.
-    let max_steps = if options.verbose || totals.processes.is_none() { usize::MAX } else { MAX_STEPS };
+    let max_steps = if console::options().verbose || totals.processes.is_none() { usize::MAX } else { MAX_STEPS };
     for finding in &totals.findings {
         println!("\n{}\n  Replay: {}", finding.describe(totals.runs, max_steps), hunt.replay_command(finding));
     }
+}
+
+fn print(hunt: &FinishedHunt) {
+    let (totals, options) = (hunt.totals(), console::options());
+    print_findings(hunt);
     println!();
     totals.overview().iter().for_each(|(label, value)| println!("{label}: {value}"));
     let output = hunt.output();

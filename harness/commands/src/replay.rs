@@ -1,6 +1,7 @@
 //! `duress replay`: repeats a finding, exactly in the simulator or approximately on a real cluster.
 
 mod branches;
+mod nearby;
 mod programs;
 mod simulated;
 
@@ -12,6 +13,7 @@ use duress_engine::replay::cluster::ClusterReplay;
 use duress_engine::replay::{ReplayPlan, ReplayPlanner};
 use duress_engine::scenario::describe;
 use duress_engine::{Failure, RunDir, exit, program};
+use duress_hunt::Anomaly;
 
 use crate::frontend::engine;
 use crate::json;
@@ -25,6 +27,8 @@ Examples:
   duress replay duress-runs/quorum-r1w1-hunt/latest --branch
   # Try to reproduce a violation on real processes
   duress replay linearizable.repro.yaml --backend local --runs 5
+  # After editing a program, check whether the bug is gone
+  duress replay set.repro.yaml --allow-programs --search 1m
   # Stop simulated programs at a time of the history, and dump a node for gdb
   duress replay set.repro.yaml --allow-programs --until 8.5s --core n2";
 
@@ -54,8 +58,8 @@ pub(crate) struct ReplayArgs {
     /// is too tight [default: 3]
     #[arg(long, value_name = "FACTOR", value_parser = clap::value_parser!(u32).range(1..=100))]
     pub(crate) stretch: Option<u32>,
-    /// If the simulated run differs and misses the violation, try other seeds with the same schedule for this
-    /// long; 0s turns that off [default: 5s]
+    /// If the run differs and misses the violation, try nearby runs with the same faults for this long; 0s turns that
+    /// off [default: 5s for state machines, 0s for programs]
     #[arg(long, value_name = "DURATION")]
     pub(crate) search: Option<String>,
     /// Directory for real runs and new repro files
@@ -108,9 +112,11 @@ fn replay_on_cluster(replay: &ClusterReplay, args: &ReplayArgs) -> Result<ExitCo
     if args.trace {
         return Err(Failure::Usage("--trace needs the simulator, and this replay runs on a real cluster".into()));
     }
-    if args.search.is_some() {
-        return Err(Failure::Usage("--search needs the simulator; on a real cluster, use --runs".into()));
+    if args.search.is_some() && replay.stretch.is_some() {
+        let message = "--search needs the simulator for a repro of state machines; on a real cluster, use --runs";
+        return Err(Failure::Usage(message.into()));
     }
+    let search = nearby::time(args, !property.name().is_empty())?;
     if !args.json {
         announce(replay);
     }
@@ -127,10 +133,18 @@ fn replay_on_cluster(replay: &ClusterReplay, args: &ReplayArgs) -> Result<ExitCo
     };
     let tally = replay.repeat(engine(), &args.out, args.times, &mut finished)?;
     let (verdict, summary) = (tally.verdict(args.times), tally.description(property, args.times));
+    if !args.json {
+        println!("\n{summary}");
+    }
+    let anomaly = Anomaly { checker: property.name().into(), signature: String::new() };
+    let search = search.filter(|_| verdict.is_ok() && tally.reproduced == 0 && !tally.interrupted);
+    let search =
+        search.map(|time| nearby::search((scenario, anomaly), replay.backend.name(), time, args)).transpose()?;
+    let verdict = verdict.map(|verdict| search.iter().fold(verdict, |verdict, search| verdict.merge(search.verdict())));
     if args.json {
         let property = property.name();
         let verdict = verdict.as_ref().ok().copied();
-        let result = json::ReplayOutput {
+        let mut result = json::ReplayOutput {
             verdict,
             property: property.to_string(),
             summary: summary.to_string(),
@@ -138,9 +152,10 @@ fn replay_on_cluster(replay: &ClusterReplay, args: &ReplayArgs) -> Result<ExitCo
             runs: Some(runs),
             ..Default::default()
         };
+        search.iter().for_each(|search| nearby::add_to(&mut result, search));
         console::json(Some(scenario), &result);
-    } else {
-        println!("\n{summary}");
+    } else if let (Some(search), Ok(verdict)) = (&search, &verdict) {
+        nearby::print(search, *verdict);
     }
     verdict.map(exit::code_for)
 }

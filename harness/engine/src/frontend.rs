@@ -3,6 +3,8 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use duress_program_sim_api::TraceMask;
+
 use crate::{Failure, Interrupt};
 
 /// The user interface of an [`Engine`](crate::Engine). By default, every notification is ignored.
@@ -16,6 +18,11 @@ pub trait Frontend: Send + Sync {
     /// Reports that the real run in `directory` has started. The command line forwards signals to `run`.
     fn run_started(&self, _directory: &Path, _run: Arc<dyn Interrupt>) -> Result<(), Failure> {
         Ok(())
+    }
+
+    /// Masks the credentials of a scenario, given as YAML. Without a mask, findings quote no logs of real runs.
+    fn credential_mask(&self, _yaml: &str) -> Option<TraceMask> {
+        None
     }
 
     /// The shell command that applies a subcommand to a file, for hints in messages.

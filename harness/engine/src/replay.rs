@@ -5,6 +5,8 @@ pub mod cluster;
 mod exact;
 mod header;
 #[cfg(feature = "run")]
+pub mod nearby;
+#[cfg(feature = "run")]
 mod plan;
 #[cfg(feature = "run")]
 pub mod programs;

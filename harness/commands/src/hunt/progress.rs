@@ -83,7 +83,7 @@ impl<'a> Progress<'a> {
                 println!("{clock}  seed {}, {}: {result}", seed(run), faults(run))
             }
             HuntEvent::Ran(_, run, result) => {
-                println!("{clock}  {} in {}: {result}", faults(run), format_duration(run.time))
+                println!("{clock}  {} in {}, {}: {result}", faults(run), format_duration(run.time), load(run))
             }
             HuntEvent::RegressionFailed(Origin::Derived(_), file) => {
                 println!("A regression case in {} still fails", file.display())
@@ -103,6 +103,13 @@ impl<'a> Progress<'a> {
             _ => {}
         }
     }
+}
+
+/// Summarizes a cluster and its load, as in "3 nodes, 4 clients at 40/s".
+fn load(scenario: &Scenario) -> String {
+    let (nodes, workload) = (text::count(scenario.target.nodes().into(), "node"), &scenario.workload);
+    let rate = workload.rate().map(|rate| format!(" at {rate}/s")).unwrap_or_default();
+    format!("{nodes}, {}{rate}", text::count(workload.concurrency().into(), "client"))
 }
 
 /// Summarizes a schedule, as in "2 partition + 1 kill".

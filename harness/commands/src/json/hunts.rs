@@ -76,7 +76,7 @@ pub(crate) struct MomentRow {
     pub(crate) failed: u32,
 }
 
-/// A search of nearby seeds.
+/// A search of nearby runs.
 #[derive(Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct SearchRow {
@@ -89,6 +89,9 @@ pub(crate) struct SearchRow {
     pub(crate) seed: Option<u64>,
     /// The new repro file.
     pub(crate) repro: Option<String>,
+    /// For processes, the repro files of the other violations.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) other_repros: Vec<String>,
 }
 
 /// The number of replays on a real cluster, by result.

@@ -15,7 +15,7 @@ use duress_engine::{Failure, RunDir, SIM, exit, program};
 use duress_report::text::shell_path;
 use duress_scenario::Scenario;
 
-use super::ReplayArgs;
+use super::{ReplayArgs, nearby};
 use crate::frontend::engine;
 use crate::{console, hunt, json, reports};
 
@@ -23,7 +23,7 @@ use crate::{console, hunt, json, reports};
 #[command(next_help_heading = "Simulated programs")]
 pub(super) struct DebugArgs {
     /// Stop the cluster at this time of the history, and write core dumps
-    #[arg(long, value_name = "TIME", conflicts_with = "times")]
+    #[arg(long, value_name = "TIME", conflicts_with_all = ["times", "search"])]
     until: Option<String>,
     /// The node that gets a core dump [default: every node]
     #[arg(long, value_name = "NODE", requires = "until")]
@@ -42,12 +42,6 @@ impl DebugArgs {
 
 fn options(args: &ReplayArgs, scenario: &Scenario) -> Result<SimulationOptions, Failure> {
     args.refuse_branch()?;
-    if args.search.is_some() {
-        return Err(Failure::Usage(format!(
-            "--search applies only to state machines; `{} hunt REPRO --backend sim` tries other seeds",
-            program::name()
-        )));
-    }
     let DebugArgs { until, core } = &args.debug;
     let nodes = scenario.node_names();
     if let Some(name) = core.as_ref().filter(|name| !nodes.iter().any(|node| node == *name)) {
@@ -60,6 +54,7 @@ fn options(args: &ReplayArgs, scenario: &Scenario) -> Result<SimulationOptions, 
 
 pub(super) fn replay(repro: &ProgramRepro, args: &ReplayArgs) -> Result<ExitCode, Failure> {
     let (scenario, options) = (&repro.scenario, options(args, &repro.scenario)?);
+    let search = nearby::time(args, repro.checker.is_some())?;
     let batch = Batch::new(engine(), real::backend(engine(), SIM)?, &args.out, None, Keep::Histories);
     hunt::live::interrupt_on_signal(batch.interrupter())?;
     if !args.json {
@@ -80,10 +75,34 @@ pub(super) fn replay(repro: &ProgramRepro, args: &ReplayArgs) -> Result<ExitCode
     let rerun_command = format!("{} replay {} --allow-programs", program::name(), shell_path(&args.file));
     html::page(engine(), checked, directory, scenario, &rerun_command);
     let verdict = replay.verdict(args.times)?;
-    if args.json {
-        console::json(Some(scenario), &output(repro, &replay, &record, verdict, args));
-        return Ok(exit::code_for(verdict));
+    let is_missed = |anomaly: &_| !replay.is_exact() && !replay.shows(anomaly) && !replay.tally.interrupted;
+    let search = search.zip(repro.anomaly().filter(is_missed));
+    if !args.json {
+        show(repro, &replay, &record, &rerun_command, args)?;
+        if !record.stopped {
+            show_comparison(repro, &replay, search.is_none().then_some(verdict), args);
+        }
     }
+    let search = search.map(|(time, anomaly)| nearby::search((scenario, anomaly), SIM, time, args)).transpose()?;
+    let verdict = search.iter().fold(verdict, |verdict, search| verdict.merge(search.verdict()));
+    if args.json {
+        let mut output = output(repro, &replay, &record, verdict, args);
+        search.iter().for_each(|search| nearby::add_to(&mut output, search));
+        console::json(Some(scenario), &output);
+    } else if let Some(search) = &search {
+        nearby::print(search, verdict);
+    }
+    Ok(exit::code_for(verdict))
+}
+
+fn show(
+    repro: &ProgramRepro,
+    replay: &ProgramReplay,
+    record: &SimulationRecord,
+    rerun_command: &str,
+    args: &ReplayArgs,
+) -> Result<(), Failure> {
+    let ProgramReplay { directory, checked, .. } = replay;
     if args.trace {
         show_trace(directory).map_err(|e| Failure::infrastructure("cannot read the trace", e))?;
     }
@@ -91,18 +110,15 @@ pub(super) fn replay(repro: &ProgramRepro, args: &ReplayArgs) -> Result<ExitCode
         println!();
     }
     match args.debug.until.as_ref().filter(|_| record.stopped) {
-        Some(until) => show_cores(until, directory, &record),
-        None => reports::show(checked, directory, scenario, &rerun_command, false),
+        Some(until) => show_cores(until, directory, record),
+        None => reports::show(checked, directory, &repro.scenario, rerun_command, false),
     }
     console::print_path("Node logs", &directory.path().join("nodes"));
-    let differences = differences(repro, &replay, &record);
+    let differences = differences(repro, replay, record);
     if !differences.is_empty() {
         println!("\nThe environment differs from the recorded run:\n  {}", differences.join("\n  "));
     }
-    if !record.stopped {
-        show_comparison(repro, &replay, verdict);
-    }
-    Ok(exit::code_for(verdict))
+    Ok(())
 }
 
 fn differences(repro: &ProgramRepro, replay: &ProgramReplay, record: &SimulationRecord) -> Vec<String> {
@@ -127,19 +143,21 @@ fn show_cores(until: &str, directory: &RunDir, record: &SimulationRecord) {
     }
 }
 
-fn show_comparison(repro: &ProgramRepro, replay: &ProgramReplay, verdict: Verdict) {
+/// `verdict` is `None` if a search follows.
+fn show_comparison(repro: &ProgramRepro, replay: &ProgramReplay, verdict: Option<Verdict>, args: &ReplayArgs) {
     let recorded = &repro.recorded;
     if let Some(cause) = replay.cause(recorded) {
         println!("\nTHE RUN DIFFERS from the recorded run, whose trace hash is {}.\n{cause}", recorded.trace_hash);
         if replay.exact == 0 && replay.fingerprint.message_hash == recorded.message_hash {
             println!("All messages and their times are as recorded.");
         }
-        if repro.checker.is_some() && replay.tally.reproduced == 0 {
-            let file = shell_path(&replay.directory.scenario());
-            println!("Try the schedule with other seeds: {} hunt {file} --backend sim", program::name());
+        if repro.checker.is_some() && replay.tally.reproduced == 0 && verdict.is_some() {
+            let (name, file) = (program::name(), shell_path(&args.file));
+            println!("To check whether the bug is gone: {name} replay {file} --allow-programs --search 1m");
         }
     }
-    println!("\n{}: {}", verdict.to_string().to_uppercase(), replay.summary(repro));
+    let label = verdict.map_or("Replay".into(), |verdict| verdict.to_string().to_uppercase());
+    println!("\n{label}: {}", replay.summary(repro));
 }
 
 fn output(

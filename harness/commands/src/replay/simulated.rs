@@ -58,6 +58,7 @@ fn search_json(search: &NearbyReport) -> json::SearchRow {
         elapsed_s: search.elapsed.as_secs_f64(),
         seed: search.nearby.found.as_ref().map(|found| found.case.seed().0),
         repro: search.file.as_ref().map(|file| file.to_string_lossy()).map(String::from),
+        other_repros: Vec::new(),
     }
 }
 

@@ -200,10 +200,15 @@ impl Control<'_> {
     /// Reports a violation before the task returns, so that no needless run starts in the meantime.
     pub fn found_violation(&self) {
         if !self.limits.keep_going {
-            // The earlier tasks of an exact executor still finish, so that the first finding is always the same.
-            let end = if self.limits.is_exact { self.position + 1 } else { 0 };
-            self.limits.end.fetch_min(end, Ordering::Relaxed);
+            self.end_search();
         }
+    }
+
+    /// Ends the search with this task, even if it continues after violations.
+    pub fn end_search(&self) {
+        // The earlier tasks of an exact executor still finish, so that the first finding is always the same.
+        let end = if self.limits.is_exact { self.position + 1 } else { 0 };
+        self.limits.end.fetch_min(end, Ordering::Relaxed);
     }
 }
 

@@ -158,6 +158,9 @@ pub struct FindingRecord {
     /// The faults of a repro of processes, one per line. A counterexample of state machines has them among its steps.
     #[serde(default)]
     pub schedule: Vec<String>,
+    /// The faults, role changes, log lines and messages that led to a violation in processes, in the order of time.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub excerpt: Vec<String>,
     /// The details that only the hunt that made the finding has.
     #[serde(skip)]
     pub local: LocalDetails,
@@ -233,6 +236,7 @@ impl FindingRecord {
             needs_repro: false,
             remarks: Vec::new(),
             schedule: Vec::new(),
+            excerpt: Vec::new(),
             local: LocalDetails::default(),
         }
     }
@@ -292,6 +296,8 @@ impl FindingRecord {
         // A counterexample without operations consists of the explanation.
         let is_new = |line: &&String| !self.counterexample.iter().any(|step| step == line.trim());
         lines.extend(self.explanation.iter().filter(is_new).take(max_steps).cloned());
+        lines.extend((!self.excerpt.is_empty()).then(|| "Leading up to the violation:".into()));
+        lines.extend(self.excerpt.iter().cloned());
         let LocalDetails { first_run, run, history_path, .. } = &self.local;
         let paths = match first_run {
             Some(_) => [("First run", first_run.as_ref()), ("Shrunk run", run.as_ref().filter(|_| run != first_run))],

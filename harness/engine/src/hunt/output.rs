@@ -181,6 +181,9 @@ pub struct FindingRow {
     pub explanation: Vec<String>,
     /// The counterexample, step by step.
     pub story: Vec<String>,
+    /// For processes, up to 20 faults, role changes, log lines and messages that led to the violation.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub excerpt: Vec<String>,
     /// The number of runs that showed the violation.
     pub runs: u64,
     /// The seed of the run that was shrunk. If `seed_repeats` is set, `hunt --seed SEED --runs 1` repeats it.
@@ -351,6 +354,7 @@ impl From<&FindingRecord> for FindingRow {
             summary: record.summary.clone(),
             explanation: record.explanation.clone(),
             story: record.counterexample.clone(),
+            excerpt: record.excerpt.clone(),
             runs: record.runs,
             seed: record.repro_seed,
             seed_repeats: !record.needs_repro,

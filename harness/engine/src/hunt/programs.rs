@@ -6,10 +6,13 @@
 
 mod cluster;
 mod determinism;
+mod excerpt;
 mod executor;
 mod features;
 mod finding;
 mod journal;
+mod landmarks;
+mod nearby;
 mod outcome;
 mod pin;
 mod shrink;

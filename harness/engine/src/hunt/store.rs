@@ -18,8 +18,9 @@ const CHECKPOINT: &str = "checkpoint.json";
 /// The maximum size of a checkpoint or of a file of cases, in bytes.
 pub(super) const MAX_BYTES: u64 = 256 << 20;
 
-fn folder_name(scenario: &Scenario) -> String {
-    format!("{}-hunt", scenario.name)
+/// A search near a repro has its own folder, so that `latest` still leads to the hunt that wrote the repro.
+fn folder_name(scenario: &Scenario, request: &HuntRequest) -> String {
+    format!("{}-{}", scenario.name, if request.nearby.is_some() { "search" } else { "hunt" })
 }
 
 fn settings(request: &HuntRequest) -> String {
@@ -39,7 +40,7 @@ pub(super) fn create(
     scenario: &Scenario,
     request: &HuntRequest,
 ) -> Result<RunDir, Failure> {
-    let directory = RunDir::with_scenario(engine, out, &folder_name(scenario), scenario)?;
+    let directory = RunDir::with_scenario(engine, out, &folder_name(scenario, request), scenario)?;
     files::write_json(&directory.path().join(INPUTS), &inputs(scenario)?)?;
     files::write(&directory.path().join(SETTINGS), settings(request).as_bytes()).map(|()| directory)
 }
@@ -47,7 +48,7 @@ pub(super) fn create(
 /// The scenario's latest hunt, which must have had the same inputs. Only its seed is taken over: stored commands never
 /// run.
 pub(super) fn reopen(engine: &Engine, scenario: &mut Scenario, request: &HuntRequest) -> Result<RunDir, Failure> {
-    let folder = request.options.out.clone().unwrap_or_default().join(folder_name(scenario));
+    let folder = request.options.out.clone().unwrap_or_default().join(folder_name(scenario, request));
     let refuse = |problem: &str| {
         Failure::Usage(format!("--resume: {problem} in {}; omit --resume to start a new hunt", folder.display()))
     };

@@ -1,6 +1,6 @@
 //! The repro of a finding in processes: an ordinary scenario, which `duress run` accepts, below its [`Envelope`].
 //!
-//! A finding in simulated programs has a second comment with its fingerprint, which is long and therefore comes last.
+//! Comments at the end hold the signature of the finding and, for simulated programs, its long fingerprint.
 
 use std::path::Path;
 
@@ -10,6 +10,7 @@ use serde_yaml::Value;
 use crate::program_sim::RunFingerprint;
 use crate::{RunDir, files};
 
+const SIGNATURE_PREFIX: &str = "# duress-signature: ";
 const TRAILER_PREFIX: &str = "# duress-simulation: ";
 
 /// The comments of a repro from processes. It exposes the fields of its envelope.
@@ -17,6 +18,8 @@ const TRAILER_PREFIX: &str = "# duress-simulation: ";
 pub struct ReproHeader {
     /// The first line.
     pub envelope: Envelope,
+    /// The kind of failure. Empty if the checker draws no distinction, and in the repros of earlier releases.
+    pub signature: String,
     /// The fingerprint of the failing run, if it was simulated.
     pub simulation: Option<RunFingerprint>,
 }
@@ -33,9 +36,13 @@ impl ReproHeader {
     /// The header of a file's contents. `None` for all other files, whose parser reports a damaged envelope.
     pub fn parse(bytes: &[u8]) -> Option<ReproHeader> {
         let envelope = Envelope::parse(bytes).ok()?.filter(|envelope| envelope.kind == ReproKind::Scenario)?;
-        let trailer = bytes.rsplit(|byte| *byte == b'\n').find_map(|line| line.strip_prefix(TRAILER_PREFIX.as_bytes()));
+        let comment =
+            |prefix: &str| bytes.rsplit(|byte| *byte == b'\n').find_map(|line| line.strip_prefix(prefix.as_bytes()));
+        let signature =
+            comment(SIGNATURE_PREFIX).and_then(|json| serde_json::from_slice(json).ok()).unwrap_or_default();
         // A damaged fingerprint still selects the simulator, and matches no run.
-        Some(ReproHeader { envelope, simulation: trailer.map(|json| serde_json::from_slice(json).unwrap_or_default()) })
+        let simulation = comment(TRAILER_PREFIX).map(|json| serde_json::from_slice(json).unwrap_or_default());
+        Some(ReproHeader { envelope, signature, simulation })
     }
 
     /// The repro's scenario for the checkout at `current`, if that is another one and has the scenario's file too. Each
@@ -66,7 +73,9 @@ impl ReproHeader {
     /// The text below the scenario.
     pub fn trailer(&self) -> String {
         let json = self.simulation.as_ref().and_then(|fingerprint| serde_json::to_string(fingerprint).ok());
-        json.map(|json| format!("{TRAILER_PREFIX}{json}\n")).unwrap_or_default()
+        let signature = serde_json::to_string(&self.signature).ok().filter(|_| !self.signature.is_empty());
+        let comments = [(SIGNATURE_PREFIX, signature), (TRAILER_PREFIX, json)];
+        comments.into_iter().filter_map(|(prefix, json)| Some(format!("{prefix}{}\n", json?))).collect()
     }
 
     /// The header of a regular file.

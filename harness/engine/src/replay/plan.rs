@@ -85,7 +85,9 @@ impl ReplayPlanner<'_> {
         self.authorize(&mut scenario)?;
         self.require_stored_times()?;
         Ok(match recorded.filter(|_| backend.name() == SIM) {
-            Some(recorded) => ReplayPlan::Programs(Box::new(ProgramRepro { scenario, checker, recorded })),
+            Some(recorded) => {
+                ReplayPlan::Programs(Box::new(ProgramRepro { scenario, checker, signature: String::new(), recorded }))
+            }
             None => ReplayPlan::Cluster(Box::new(ClusterReplay {
                 backend,
                 scenario,
@@ -122,7 +124,12 @@ impl ReplayPlanner<'_> {
         let mut scenario = Scenario::parse(moved.as_deref().unwrap_or(&text), name, &[], &plugins).map_err(usage)?;
         scenario.seed.get_or_insert_with(fresh_seed);
         let checker = Some(header.checker.clone()).filter(|name| !name.is_empty());
-        self.unchanged(backend, scenario, checker, Property::from_name(&header.checker), header.simulation)
+        let property = Property::from_name(&header.checker);
+        let mut plan = self.unchanged(backend, scenario, checker, property, header.simulation)?;
+        if let ReplayPlan::Programs(repro) = &mut plan {
+            repro.signature = header.signature;
+        }
+        Ok(plan)
     }
 
     fn authorize(&self, scenario: &mut Scenario) -> Result<(), Failure> {
@@ -151,5 +158,5 @@ fn simulated_run(path: &Path) -> Option<(RunDir, ReproHeader)> {
     let checker = reports.find(|report| report.verdict == Verdict::Invalid).map(|report| report.checker.to_string());
     let version = recorded.version.clone();
     let envelope = Envelope::new(ReproKind::Scenario, checker.unwrap_or_default(), version);
-    Some((run, ReproHeader { envelope, simulation: Some(recorded) }))
+    Some((run, ReproHeader { envelope, signature: String::new(), simulation: Some(recorded) }))
 }

@@ -3,7 +3,7 @@
 use std::sync::Mutex;
 
 use duress_checker_api::{Verdict, text};
-use duress_hunt::Property;
+use duress_hunt::{Anomaly, FailedCheck, Property};
 use duress_scenario::Scenario;
 
 use super::cluster::ReplayTally;
@@ -18,6 +18,8 @@ pub struct ProgramRepro {
     pub scenario: Scenario,
     /// The checker that found the run invalid, if any did.
     pub checker: Option<String>,
+    /// The kind of failure. Empty if it is not on record, or if the checker draws no distinction.
+    pub signature: String,
     /// The hashes and the environment.
     pub recorded: RunFingerprint,
 }
@@ -47,6 +49,11 @@ struct Progress {
 }
 
 impl ProgramRepro {
+    /// The recorded violation, if the run had one.
+    pub fn anomaly(&self) -> Option<Anomaly> {
+        Some(Anomaly { checker: self.checker.clone()?, signature: self.signature.clone() })
+    }
+
     /// Runs the scenario `times` times, one run per core. `options` apply to the first run. `finished` receives the
     /// number, the directory and a summary of each run.
     pub fn replay(
@@ -111,6 +118,12 @@ impl ProgramReplay {
     /// Whether every run had the recorded trace hash.
     pub fn is_exact(&self) -> bool {
         self.exact as usize == self.runs.len()
+    }
+
+    /// Whether a run showed the recorded kind of failure, and not only another one of its checker.
+    pub fn shows(&self, anomaly: &Anomaly) -> bool {
+        let mut own = self.checked.violations.iter().filter(|found| found.checker == anomaly.checker).peekable();
+        self.tally.reproduced > 0 && (own.peek().is_none() || own.any(|found| FailedCheck::from(found).shows(anomaly)))
     }
 
     /// The overall verdict. A run that differs from the recorded one is never valid.

@@ -110,6 +110,7 @@ pub fn html_finding(engine: &Engine, finding: &hunt::Finding, runs: u64) -> Find
     let shrunk = &finding.shrunk;
     let (from, to) = messages::window_around(&shrunk.run.events, &shrunk.violation.core);
     Finding {
+        excerpt: Vec::new(),
         property: finding.property.to_string(),
         summary: finding.summary(),
         remarks: finding.remarks(runs),

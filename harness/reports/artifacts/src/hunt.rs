@@ -45,7 +45,7 @@ pub fn store_pages(engine: &Engine, hunt: &FinishedHunt) {
         };
         (page.property, page.summary) = (record.anomaly().to_string(), record.summary.clone());
         (page.counterexample, page.replay) = (record.counterexample.clone(), hunt.replay_command(record));
-        page.remarks = remarks(record, totals.runs);
+        (page.remarks, page.excerpt) = (remarks(record, totals.runs), record.excerpt.clone());
         let run = record.local.run.as_ref().and_then(|run| html::stored_report(&RunDir::open(run).ok()?));
         page.remarks.extend(run.map(|report| format!("Timeline and logs: {}", report.display())));
         page

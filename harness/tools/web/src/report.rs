@@ -69,6 +69,8 @@ struct HuntFinding {
     summary: String,
     #[serde(rename = "story")]
     counterexample: Vec<String>,
+    #[serde(default)]
+    excerpt: Vec<String>,
 }
 
 fn hunt(engine: &Engine, directory: &RunDir, results: &Path) -> Result<String, Failure> {
@@ -79,11 +81,11 @@ fn hunt(engine: &Engine, directory: &RunDir, results: &Path) -> Result<String, F
         (None, Verdict::Valid) => "VALID: no violation found.".into(),
         (None, _) => "UNKNOWN: the hunt has no verdict.".into(),
     };
-    let finding = |HuntFinding { property, summary, counterexample }| {
+    let finding = |HuntFinding { property, summary, counterexample, excerpt }| {
         let repro = directory.path().join(format!("{property}.repro.yaml"));
         let replay =
             if repro.is_file() { format!("{} replay {}", program::name(), shell_path(&repro)) } else { String::new() };
-        Finding { property, summary, counterexample, replay, ..Finding::default() }
+        Finding { property, summary, counterexample, excerpt, replay, ..Finding::default() }
     };
     let page = HtmlReport {
         name: &scenario.name,

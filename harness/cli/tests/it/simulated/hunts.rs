@@ -36,9 +36,14 @@ fn broadcast(prelude: &str, faults: &str) -> Workspace {
 #[test]
 fn a_finding_is_shrunk_and_replays_exactly_until_its_program_changes() {
     let workspace = broadcast("", FAULTS);
-    let hunt = workspace.json("hunt lossy.yaml --backend sim --runs 1 --tries 1 --confirm 0 --jobs 1", 1);
+    let hunt = workspace.json("hunt lossy.yaml --backend sim --runs 1 --tries 1 --confirm 1 --jobs 1", 1);
     let finding = &hunt["findings"][0];
     assert_eq!((&hunt["nondeterminism"], &finding["faults"]), (&Value::Null, &json!(1)), "{hunt:#}");
+    let operations = ["before", "after"].map(|size| finding[size]["operations"].as_u64().unwrap());
+    assert!(operations[1] < operations[0], "{finding:#}");
+    let excerpt = finding["excerpt"].to_string();
+    assert!(excerpt.contains("FAULT partition") && excerpt.contains(" -> n"), "{excerpt}");
+    assert!(workspace.read("duress-runs/lossy-hunt/latest/report.html").contains("Leading up to the violation"));
     let repro = finding["repro"].as_str().unwrap();
     workspace.json(&format!("diagram {repro} --output lossy.svg"), 0);
 
@@ -53,11 +58,20 @@ fn a_finding_is_shrunk_and_replays_exactly_until_its_program_changes() {
     recipient.json("diagram duress-runs/lossy-replay --from 0s --to 1s --output lossy.svg", 0);
     assert!(recipient.read("lossy.svg").contains("gossip"));
 
+    // With hardly any load the replay misses the bug, and a nearby run finds it.
+    let text = std::fs::read_to_string(repro).unwrap();
+    let idle = text.lines().map(|line| if line.starts_with("  rate:") { "  rate: 0.01" } else { line });
+    workspace.write("idle.repro.yaml", &Vec::from_iter(idle).join("\n"));
+    let missed = workspace.json("replay idle.repro.yaml --allow-programs --search 5m", 1);
+    assert_eq!((&missed["counts"]["shown"], &missed["still_occurs"]), (&json!(0), &json!(true)), "{missed:#}");
+    assert!(std::path::Path::new(missed["search"]["repro"].as_str().unwrap()).is_file());
+
     workspace.write(
         "broadcast.py",
         &format!("import os; os.environ['GOSSIP'] = 'repeated'{}", workspace.read("broadcast.py")),
     );
-    let fixed = workspace.json(&format!("replay {repro} --allow-programs"), 2);
+    let fixed = workspace.json(&format!("replay {repro} --allow-programs --search 1ms"), 2);
+    assert_eq!((&fixed["search"]["runs"], &fixed["still_occurs"]), (&json!(1), &json!(false)), "{fixed:#}");
     assert_eq!((&fixed["same_run"], &fixed["counts"]["valid"]), (&json!(false), &json!(1)), "{fixed:#}");
     assert_eq!(fixed["simulation"]["differences"], json!(["changed files: /duress/files/project/broadcast.py"]));
 }

@@ -19,7 +19,7 @@ use super::outcome::RunOutcome;
 use super::pin::schedule;
 use super::swarm::Swarm;
 use super::trials::Trials;
-use super::{determinism, splice};
+use super::{determinism, nearby, splice};
 use crate::hunt::executor::{HuntExecutor, Investigation};
 use crate::hunt::{HuntRequest, Notify};
 use crate::real::pool::lock;
@@ -67,7 +67,10 @@ impl<'a> ProgramExecutor<'a> {
     }
 
     pub(super) fn scenario(&self, origin: &Origin) -> Scenario {
-        self.swarm.scenario(origin, &self.engine.definitions())
+        match &self.request.nearby {
+            Some(anomaly) => nearby::variant(&self.swarm.written, anomaly, origin.seed(), &self.engine.definitions()),
+            None => self.swarm.scenario(origin, &self.engine.definitions()),
+        }
     }
 
     /// The runs of the search in the journal. The journal has only hashes of their scenarios, so the faults of a failing
@@ -108,7 +111,11 @@ impl<'a> ProgramExecutor<'a> {
                 if !outcome.failed.is_empty() {
                     control.found_violation();
                 }
-                result.set(Some(outcome.result(origin.clone(), Some(&scenario))));
+                let mut run = outcome.result(origin.clone(), Some(&scenario));
+                if self.request.nearby.as_ref().is_some_and(|anomaly| nearby::recurs(anomaly, &mut run)) {
+                    control.end_search();
+                }
+                result.set(Some(run));
             },
         );
         let was_abandoned = started.get() && control.is_overdue() && !control.is_cancelled();

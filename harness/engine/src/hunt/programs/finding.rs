@@ -2,18 +2,22 @@
 
 use std::time::{Duration, Instant};
 
-use duress_checker_api::{Report, text};
+use duress_checker_api::{Report, Run, text};
 use duress_fault::TimedFault;
-use duress_hunt::{CaseSize, Envelope, Example, FindingRecord, KeptRun, Origin, Property, Purpose, ReproKind};
+use duress_hunt::{
+    Anomaly, CaseSize, Envelope, Example, FailedCheck, FindingRecord, KeptRun, Origin, Property, Purpose, ReproKind,
+};
 use duress_scenario::{Scenario, format_duration};
 
+use super::excerpt::{self, Lines};
 use super::executor::ProgramExecutor;
 use super::journal::TrialKey;
+use super::landmarks::Landmarks;
 use super::outcome::RunOutcome;
 use super::pin::schedule;
-use super::shrink::{Shrinker, ShrunkSchedule};
+use super::shrink::{Shrinker, ShrunkRun};
 use crate::hunt::HuntEvent;
-use crate::program_sim::RunFingerprint;
+use crate::program_sim::{RunFingerprint, SimulationOptions, TRACE_FILE};
 use crate::real::pool::lock;
 use crate::replay::{ReproHeader, runs_programs};
 use crate::{RunDir, SIM, check, counterexample, program};
@@ -49,11 +53,15 @@ impl ProgramExecutor<'_> {
         let shrinks = investigates && !Property::from_name(&anomaly.checker).is_limit();
         let time = if shrinks { self.request.options.shrink } else { Duration::ZERO };
         let (plugins, tries) = (&self.engine.definitions(), self.request.tries);
-        let shrinker = Shrinker { trials, plugins, anomaly, tries, began: Instant::now(), time };
+        let landmarks = &|scenario: &Scenario, outcome: &RunOutcome| {
+            let read = |run: &Run<'_>, report: &Report| Landmarks::new(run, report, &scenario.node_names());
+            self.examine(outcome, anomaly, read).unwrap_or_default()
+        };
+        let shrinker = Shrinker { trials, plugins, anomaly, landmarks, tries, began: Instant::now(), time };
         if is_active() && !time.is_zero() {
             (self.notify)(HuntEvent::Shrinking(anomaly));
         }
-        let mut shrunk = ShrunkSchedule::new(original.clone(), first.clone());
+        let mut shrunk = ShrunkRun::new(original.clone(), first.clone());
         shrunk.complete = investigates;
         if shrinks {
             shrinker.shrink(&mut shrunk);
@@ -61,6 +69,7 @@ impl ProgramExecutor<'_> {
         let (confirm, mut reruns) = (if investigates { self.request.confirm } else { 0 }, Reruns::default());
         if is_active() && confirm > 0 {
             (self.notify)(HuntEvent::Confirming(anomaly));
+            self.trace(&shrunk);
         }
         for rerun in shrinker.confirm(&shrunk.scenario, confirm) {
             reruns.total += 1;
@@ -68,30 +77,82 @@ impl ProgramExecutor<'_> {
             reruns.exact +=
                 usize::from(rerun.trace_hash().is_some() && rerun.trace_hash() == shrunk.outcome.trace_hash());
         }
-        self.record(example, (&original, &first), &shrunk, &reruns)
+        let mut record = self.record(example, (&original, &first), &shrunk, &reruns)?;
+        if let Some(directory) = self.directory(&shrunk.outcome).filter(|_| investigates) {
+            let mask = self.engine.frontend().credential_mask(&shrunk.scenario.to_yaml());
+            let select = |run: &Run<'_>, report: &Report| {
+                excerpt::select(run, report, &Lines::read(&directory, run, mask.as_ref()), mask.as_ref())
+            };
+            record.excerpt = self.examine(&shrunk.outcome, anomaly, select).unwrap_or_default();
+        }
+        Some(record)
+    }
+
+    fn directory(&self, outcome: &RunOutcome) -> Option<RunDir> {
+        self.opened().0.hunted_run(outcome.run.as_ref()?)
+    }
+
+    /// Passes the history of a kept run to `read`, with the report of its anomaly.
+    fn examine<T>(
+        &self,
+        outcome: &RunOutcome,
+        anomaly: &Anomaly,
+        read: impl FnOnce(&Run<'_>, &Report) -> T,
+    ) -> Option<T> {
+        let checked = check::recorded(&self.directory(outcome)?).ok()??;
+        let violation = checked.violations.iter().find(|violation| FailedCheck::from(*violation).shows(anomaly));
+        let report = violation.and_then(|violation| checked.results.reports.get(violation.report));
+        // A failure to recover may have no report.
+        let summary = Report::invalid(anomaly.checker.as_str(), outcome.showing(anomaly)?.summary.clone());
+        Some(read(&checked.run()?, report.unwrap_or(&summary)))
+    }
+
+    /// Carries out the first rerun of a simulated finding with a trace, which then belongs to the shrunk run too.
+    fn trace(&self, shrunk: &ShrunkRun) {
+        let (trials, runner, scenario) = (self.trials(), &self.opened().1, &shrunk.scenario);
+        if !runner.batch.is_simulated() || trials.recorded(Purpose::Confirm, scenario, 0).is_some() {
+            return;
+        }
+        let options = SimulationOptions { trace: true, ..SimulationOptions::default() };
+        runner.batch.repeat(scenario, RunDir::HUNT_RUNS, 1, &[options], &|| false, &|_, run| {
+            let is_same = run.simulation.as_ref().map(|record| &*record.trace_hash) == shrunk.outcome.trace_hash();
+            if let Some((from, to)) = run.directory.as_ref().zip(self.directory(&shrunk.outcome)).filter(|_| is_same) {
+                // Without the trace, the finding quotes the logs.
+                let _ = std::fs::rename(from.path().join(TRACE_FILE), to.path().join(TRACE_FILE));
+            }
+            if let Some(outcome) = runner.outcome(scenario, run, Purpose::Confirm) {
+                trials.record(Purpose::Confirm, scenario, 0, &outcome);
+            }
+        });
     }
 
     fn record(
         &self,
         example: &Example,
         (original, first): (&Scenario, &RunOutcome),
-        shrunk: &ShrunkSchedule,
+        shrunk: &ShrunkRun,
         reruns: &Reruns,
     ) -> Option<FindingRecord> {
         let (failed, hash) = (shrunk.outcome.showing(&example.anomaly)?, shrunk.outcome.trace_hash());
-        let directory = |outcome: &RunOutcome| self.opened().0.hunted_run(outcome.run.as_ref()?);
-        let run = directory(&shrunk.outcome);
+        let run = self.directory(&shrunk.outcome);
         let mut record = FindingRecord {
             repeatable: reruns.reproduced > 0 && (hash.is_none() || reruns.exact == reruns.total),
             shrunk_completely: shrunk.complete,
-            needs_repro: example.origin.recipe().is_some(),
-            remarks: self.remarks(&example.origin, original, shrunk, reruns),
+            needs_repro: example.origin.recipe().is_some() || self.request.nearby.is_some(),
+            remarks: self.remarks(&example.origin, (original, first), shrunk, reruns),
             schedule: schedule(&shrunk.scenario).iter().map(describe_fault).collect(),
-            ..FindingRecord::new(&example.anomaly, example.origin.seed(), failed.class, failed.summary.clone())
+            ..FindingRecord::new(
+                &example.anomaly,
+                original.seed.unwrap_or_default(),
+                failed.class,
+                failed.summary.clone(),
+            )
         };
-        if let Some((report, steps)) = run.as_ref().and_then(|run| explanation(run, &record.property)) {
-            (record.explanation, record.counterexample) = (report.explanation, steps);
-        }
+        let explain = |run: &Run<'_>, report: &Report| {
+            (report.explanation.clone(), counterexample::steps_from_reports(run, std::slice::from_ref(report)))
+        };
+        (record.explanation, record.counterexample) =
+            self.examine(&shrunk.outcome, &example.anomaly, explain).unwrap_or_default();
         record.set_sizes(size(original, first), size(&shrunk.scenario, &shrunk.outcome));
         record.repro = self.repro(&record, shrunk, run.as_ref());
 
@@ -99,7 +160,7 @@ impl ProgramExecutor<'_> {
         (local.tried, local.shrink_time, local.trace_hash) =
             (shrunk.runs, shrunk.elapsed, hash.unwrap_or_default().into());
         (local.tries, local.reproduced, local.reruns) = (self.request.tries, reruns.reproduced, reruns.total);
-        local.first_run = directory(first).map(|run| run.path().into());
+        local.first_run = self.directory(first).map(|run| run.path().into());
         local.history_path = run.as_ref().map(RunDir::history);
         local.run = run.map(|run| run.path().into());
         let options = [
@@ -111,7 +172,7 @@ impl ProgramExecutor<'_> {
         Some(record)
     }
 
-    fn repro(&self, record: &FindingRecord, shrunk: &ShrunkSchedule, run: Option<&RunDir>) -> String {
+    fn repro(&self, record: &FindingRecord, shrunk: &ShrunkRun, run: Option<&RunDir>) -> String {
         let mut envelope = Envelope::new(ReproKind::Scenario, record.property.clone(), program::version());
         envelope.run.clone_from(&shrunk.outcome.run);
         envelope.source = self.request.source.as_ref().and_then(|file| {
@@ -119,21 +180,30 @@ impl ProgramExecutor<'_> {
             let file = file.canonicalize().ok()?.strip_prefix(&checkout).ok()?.to_owned();
             checkout.to_str().and(file.to_str()).is_some().then_some((checkout, file))
         });
-        let header = ReproHeader { envelope, simulation: run.and_then(RunFingerprint::read) };
+        let (signature, simulation) = (record.signature.clone(), run.and_then(RunFingerprint::read));
+        let header = ReproHeader { envelope, signature, simulation };
         let remarks: String = record.remarks.iter().map(|line| format!("# {line}\n")).collect();
         format!("{}\n{remarks}{}{}", header.envelope, shrunk.scenario.to_yaml(), header.trailer())
     }
 
-    fn remarks(&self, origin: &Origin, original: &Scenario, shrunk: &ShrunkSchedule, reruns: &Reruns) -> Vec<String> {
-        let size = |scenario: &Scenario| {
-            format!("{} in {}", text::count(schedule(scenario).len(), "fault"), format_duration(scenario.time))
-        };
+    fn remarks(
+        &self,
+        origin: &Origin,
+        (original, first): (&Scenario, &RunOutcome),
+        shrunk: &ShrunkRun,
+        reruns: &Reruns,
+    ) -> Vec<String> {
+        let before = describe_size(original, first);
         let result = match shrunk.scenario == *original {
-            true => format!("Not shrunk: {}", size(original)),
-            false => format!("Shrunk from {} to {}", size(original), size(&shrunk.scenario)),
+            true => format!("Not shrunk: {before}"),
+            false => format!("Shrunk from {before} to {}", describe_size(&shrunk.scenario, &shrunk.outcome)),
         };
         let (runs, tries) = (text::count(shrunk.runs as usize, "run"), self.request.tries);
-        let end = if shrunk.complete { "" } else { " Shrinking stopped early; --resume continues it." };
+        let end = if shrunk.complete || self.request.nearby.is_some() {
+            ""
+        } else {
+            " Shrinking stopped early; --resume continues it."
+        };
         let Reruns { total, reproduced, exact } = *reruns;
         let rate = match shrunk.outcome.trace_hash() {
             _ if total == 0 => "The reproduction rate was not measured.".into(),
@@ -150,11 +220,11 @@ impl ProgramExecutor<'_> {
     }
 }
 
-/// A stored run's report of a checker, and the steps of its counterexample.
-fn explanation(directory: &RunDir, checker: &str) -> Option<(Report, Vec<String>)> {
-    let checked = check::recorded(directory).ok()??;
-    let report = checked.results.reports.iter().find(|report| report.checker == checker)?;
-    Some((report.clone(), counterexample::steps_from_reports(&checked.run()?, std::slice::from_ref(report))))
+fn describe_size(scenario: &Scenario, outcome: &RunOutcome) -> String {
+    let CaseSize { faults, nodes, operations, .. } = size(scenario, outcome);
+    let clients = scenario.workload.concurrency().into();
+    let counts = [(faults, "fault"), (nodes.into(), "node"), (clients, "client"), (operations, "operation")];
+    format!("{} in {}", counts.map(|(count, noun)| text::count(count, noun)).join(", "), format_duration(scenario.time))
 }
 
 fn size(scenario: &Scenario, outcome: &RunOutcome) -> CaseSize {

@@ -53,25 +53,37 @@ pub(super) fn whole_millis(time: Duration) -> Duration {
 
 /// The scenario's schedule with the victims that a run chose.
 pub(super) fn pinned(scenario: &Scenario, injected: &[Injection]) -> Vec<TimedFault> {
+    let nodes = scenario.node_names();
     let pin = |mut timed: TimedFault| {
-        let injection = injected.iter().find(|injection| injection.event.fault == timed.number);
-        if let Some(Injection { event, leader }) = injection.filter(|_| is_random(&timed.fault)) {
-            let start = Event { time: Time::default(), kind: EventKind::Fault(event.clone()) };
-            timed = duress_hunt::resolve_selectors(&[timed], &[start]).remove(0);
-            match (&mut timed.fault, leader) {
-                (Fault::Hosts { selector, .. } | Fault::Admin { selector, .. }, _) if !event.hosts.is_empty() => {
-                    let hit_leader = event.hosts == leader.as_slice();
-                    *selector = if hit_leader { Selector::Primary } else { Selector::Names(event.hosts.clone()) };
-                }
-                (Fault::Links { grudge, .. }, Some(leader)) if isolates(event, leader, &scenario.node_names()) => {
-                    *grudge = Grudge::PrimaryAlone;
-                }
-                _ => {}
-            }
-        }
+        pin_victims(&mut timed, injected, &nodes);
         TimedFault { at: whole_millis(timed.at), lasts: whole_millis(timed.lasts), ..timed }
     };
     schedule(scenario).into_iter().map(pin).collect()
+}
+
+/// Gives a fault with random victims those that it had in a run. Its times stay as they are.
+pub(super) fn pin_victims(timed: &mut TimedFault, injected: &[Injection], nodes: &[Host]) {
+    let injection = injected.iter().find(|injection| injection.event.fault == timed.number);
+    if let Some(Injection { event, .. }) = injection.filter(|_| is_random(&timed.fault)) {
+        let start = Event { time: Time::default(), kind: EventKind::Fault(event.clone()) };
+        *timed = duress_hunt::resolve_selectors(std::slice::from_ref(timed), &[start]).remove(0);
+        follow_leader(timed, injected, nodes);
+    }
+}
+
+/// Aims a fault at the leader, if it hit only that node in a run.
+pub(super) fn follow_leader(timed: &mut TimedFault, injected: &[Injection], nodes: &[Host]) {
+    let injection = injected.iter().find(|injection| injection.event.fault == timed.number);
+    let Some(Injection { event, leader: Some(leader) }) = injection else { return };
+    match &mut timed.fault {
+        Fault::Hosts { selector, .. } | Fault::Admin { selector, .. }
+            if event.hosts == std::slice::from_ref(leader) =>
+        {
+            *selector = Selector::Primary;
+        }
+        Fault::Links { grudge, .. } if isolates(event, leader, nodes) => *grudge = Grudge::PrimaryAlone,
+        _ => {}
+    }
 }
 
 fn is_random(fault: &Fault) -> bool {

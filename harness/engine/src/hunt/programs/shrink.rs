@@ -1,30 +1,41 @@
-//! Shrinks the schedule of a failure that reproduces only sometimes.
+//! Shrinks a failing run of programs: its length, faults, nodes, clients and operations.
 //!
-//! One failing run accepts a candidate, but rejecting it takes several, so all candidates of a pass get their first try
-//! before any gets its second. Faults are never shortened: that would approach the target's timeouts, where the failure
-//! becomes rare.
+//! Every candidate is run, and runs are expensive, so the passes come in the order of their gain per run. A simulated
+//! run repeats up to its first difference, so cutting off everything after the violation takes one run. Any other change
+//! shifts the rest of the run, and then one failing run accepts a candidate but several are needed to reject it. All
+//! candidates of a pass therefore get their first try before any gets its second.
+//!
+//! Faults are never shortened, except at the cut: that would approach the target's timeouts, where failures become rare.
 
-use std::collections::BTreeMap;
+mod candidate;
+mod nodes;
+mod passes;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-use duress_core::ddmin;
+use duress_checker_api::Class;
 use duress_core::plugin::PluginCatalog;
-use duress_fault::TimedFault;
-use duress_hunt::{Anomaly, GRACE, Purpose};
+use duress_hunt::{Anomaly, FailedCheck, GRACE, Purpose};
 use duress_scenario::Scenario;
 
+use self::candidate::{Aim, Candidate};
+use super::journal::TrialKey;
+use super::landmarks::Landmarks;
 use super::outcome::RunOutcome;
-use super::pin::pinned;
-use super::swarm::{script, validated};
+use super::pin::schedule;
+use super::swarm::validated;
 use super::trials::Trials;
 use crate::real::pool::{self, lock};
 
-/// The time that a shortened run keeps before its first fault and after its last.
-const MARGIN: Duration = Duration::from_secs(3);
+/// The amount by which the time between the last heal and the end may vary without a change to the schedule.
+const QUIET_TOLERANCE: Duration = Duration::from_millis(100);
 
 /// The smallest scenario that has shown an anomaly.
-pub(super) struct ShrunkSchedule {
+pub(super) struct ShrunkRun {
     /// The scenario, with its seed.
     pub(super) scenario: Scenario,
     /// A failing run of `scenario`.
@@ -36,9 +47,9 @@ pub(super) struct ShrunkSchedule {
     pub(super) elapsed: Duration,
 }
 
-impl ShrunkSchedule {
-    pub(super) fn new(scenario: Scenario, outcome: RunOutcome) -> ShrunkSchedule {
-        ShrunkSchedule { scenario, outcome, runs: 0, complete: true, elapsed: Duration::ZERO }
+impl ShrunkRun {
+    pub(super) fn new(scenario: Scenario, outcome: RunOutcome) -> ShrunkRun {
+        ShrunkRun { scenario, outcome, runs: 0, complete: true, elapsed: Duration::ZERO }
     }
 }
 
@@ -46,6 +57,8 @@ pub(super) struct Shrinker<'a> {
     pub(super) trials: &'a Trials<'a>,
     pub(super) plugins: &'a PluginCatalog<'a>,
     pub(super) anomaly: &'a Anomaly,
+    /// Reads the landmarks of a failing run of a scenario.
+    pub(super) landmarks: &'a (dyn Fn(&Scenario, &RunOutcome) -> Landmarks + Sync),
     /// The number of runs without the anomaly that reject a candidate.
     pub(super) tries: usize,
     pub(super) began: Instant,
@@ -54,55 +67,19 @@ pub(super) struct Shrinker<'a> {
 }
 
 impl Shrinker<'_> {
-    /// Removes faults, and then idle time.
-    pub(super) fn shrink(&self, best: &mut ShrunkSchedule) {
-        let (faults, time) = (pinned(&best.scenario, &best.outcome.injections), best.scenario.time);
-        // A failure rarely needs no fault at all, and showing that takes every try, so that candidate comes last.
-        let mut faults = ddmin::minimize(faults, |cuts| {
-            let candidates: Vec<_> = cuts.map(|cut| (cut.rest(), time)).filter(|(rest, _)| !rest.is_empty()).collect();
-            self.improve(best, candidates)
-        });
-        if faults.len() == 1 && self.improve(best, vec![(Vec::new(), time)]).is_some() {
-            faults.clear();
-        }
-        self.improve(best, shortened(&best.scenario, &faults));
+    /// Replaces `best` with the smallest failing run that it finds in time.
+    pub(super) fn shrink(&self, best: &mut ShrunkRun) {
+        let Some(check) = best.outcome.showing(self.anomaly).cloned() else { return };
+        let landmarks = (self.landmarks)(&best.scenario, &best.outcome);
+        let first = FirstRun {
+            check,
+            quiet: quiet_time(&best.scenario, &landmarks),
+            severity: landmarks.max_affected.map(|affected| Severity::of(affected, &best.scenario)),
+        };
+        let is_exact = self.trials.runner.is_deterministic();
+        let (time, tried) = (self.time, BTreeSet::new());
+        Reduction { shrinker: self, is_exact, first, best: &mut *best, landmarks, time, tried }.run_passes();
         best.elapsed = self.began.elapsed();
-    }
-
-    /// Replaces `best` with a candidate that shows the anomaly, preferring earlier ones, and returns its index.
-    fn improve(&self, best: &mut ShrunkSchedule, candidates: Vec<(Vec<TimedFault>, Duration)>) -> Option<usize> {
-        let build = |(faults, time)| Scenario { faults: script(faults), time, ..best.scenario.clone() };
-        let valid = |(index, one)| Some((index, validated(&build(one), self.plugins).ok()?));
-        let (indexes, candidates): (Vec<usize>, Vec<Scenario>) =
-            candidates.into_iter().enumerate().filter(|_| best.complete).filter_map(valid).unzip();
-        let (count, total) = (candidates.len(), candidates.len() * self.tries);
-        let trial = |index: usize| (index % count, index / count);
-        // Removing a fault shifts all later timing, so a deterministic run can miss the anomaly by chance too.
-        let variant = |candidate: usize, attempt: usize| {
-            let offset = if self.trials.runner.is_deterministic() { attempt as u64 } else { 0 };
-            let scenario = &candidates[candidate];
-            Scenario { seed: scenario.seed.map(|seed| seed.wrapping_add(offset)), ..scenario.clone() }
-        };
-        let recorded = (0..total).map(trial).filter_map(|(candidate, attempt)| {
-            Some(((candidate, attempt), self.trials.recorded(Purpose::Shrink, &variant(candidate, attempt), attempt)?))
-        });
-        let outcomes = Mutex::new(recorded.collect::<BTreeMap<_, _>>());
-        let fails = |outcome: &RunOutcome| outcome.showing(self.anomaly).is_some();
-        let wanted = || self.began.elapsed() < self.time && !lock(&outcomes).values().any(fails);
-        let is_overdue = || self.began.elapsed() > self.time.saturating_add(GRACE);
-        pool::for_each(self.trials.jobs, total, &|index| {
-            let (candidate, attempt) = trial(index);
-            let record = |outcome| _ = lock(&outcomes).insert((candidate, attempt), outcome);
-            self.trials.run(Purpose::Shrink, &variant(candidate, attempt), attempt, (&wanted, &is_overdue), &record)
-        });
-        let outcomes = lock(&outcomes);
-        best.runs += outcomes.len() as u64;
-        let Some(((candidate, attempt), outcome)) = outcomes.iter().find(|(_, outcome)| fails(outcome)) else {
-            best.complete &= outcomes.len() == total;
-            return None;
-        };
-        (best.scenario, best.outcome) = (variant(*candidate, *attempt), outcome.clone());
-        Some(indexes[*candidate])
     }
 
     /// Runs a scenario `runs` more times, and returns the runs that were carried out.
@@ -117,21 +94,135 @@ impl Shrinker<'_> {
     }
 }
 
-/// The schedule without the idle time at both ends, or only at its end, if that saves at least a fifth of the run.
-fn shortened(scenario: &Scenario, faults: &[TimedFault]) -> Vec<(Vec<TimedFault>, Duration)> {
-    // The start of a triggered fault is not known, and steps keep their times.
-    if faults.iter().any(|timed| timed.when.is_some()) || !scenario.steps.is_empty() {
-        return Vec::new();
+/// The share of the nodes that had faults at once.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Severity {
+    Minority,
+    HalfOrMore,
+    All,
+}
+
+impl Severity {
+    fn of(affected: usize, scenario: &Scenario) -> Severity {
+        match usize::from(scenario.target.nodes()) {
+            nodes if affected * 2 < nodes => Severity::Minority,
+            nodes if affected < nodes => Severity::HalfOrMore,
+            _ => Severity::All,
+        }
     }
-    let idle = faults.iter().map(|timed| timed.at).min().unwrap_or_default().saturating_sub(MARGIN);
-    let end = faults.iter().map(TimedFault::end).max().unwrap_or_default();
-    let shifted = |by: Duration| {
-        let faults = faults.iter().map(|timed| TimedFault { at: timed.at - by, ..timed.clone() });
-        let time = (end + MARGIN).min(scenario.time) - by;
-        (faults.collect(), Duration::from_secs_f64(time.as_secs_f64().ceil()))
-    };
-    let mut candidates = vec![shifted(idle), shifted(Duration::ZERO)];
-    candidates.dedup();
-    candidates.retain(|(_, time)| *time <= scenario.time * 4 / 5);
-    candidates
+}
+
+/// The time from the last heal to the end of the main phase.
+fn quiet_time(scenario: &Scenario, landmarks: &Landmarks) -> Duration {
+    scenario.time.saturating_sub(landmarks.last_heal(&schedule(scenario)))
+}
+
+/// The properties of the original run that a smaller one must keep, in order to be the same finding.
+struct FirstRun {
+    check: FailedCheck,
+    quiet: Duration,
+    severity: Option<Severity>,
+}
+
+impl FirstRun {
+    /// Whether the violation is a failure to recover, which a cluster with less time could show without the bug.
+    fn is_liveness(&self) -> bool {
+        self.check.class == Class::Unavailable
+    }
+
+    /// Whether a failing run has no new kind of failure, no harsher faults, and no less time to recover.
+    fn admits(&self, check: &FailedCheck, scenario: &Scenario, landmarks: &Landmarks) -> bool {
+        let severity = landmarks.max_affected.map(|affected| Severity::of(affected, scenario));
+        check.class == self.check.class
+            && check.signatures.first().is_none_or(|signature| self.check.signatures.contains(signature))
+            && severity.zip(self.severity).is_none_or(|(now, first)| now <= first)
+            && (!self.is_liveness() || quiet_time(scenario, landmarks) + QUIET_TOLERANCE >= self.quiet)
+    }
+}
+
+/// A scenario, and the number of its earlier runs.
+type Trial = (Scenario, usize);
+
+/// The state of the shrinking of one finding.
+struct Reduction<'a> {
+    shrinker: &'a Shrinker<'a>,
+    /// Whether a scenario always yields the same run.
+    is_exact: bool,
+    first: FirstRun,
+    best: &'a mut ShrunkRun,
+    /// The landmarks of the best run.
+    landmarks: Landmarks,
+    /// The current pass starts no run after this time.
+    time: Duration,
+    tried: BTreeSet<TrialKey>,
+}
+
+impl Reduction<'_> {
+    /// The best run as a candidate.
+    fn current(&self) -> Candidate {
+        Candidate::new(&self.best.scenario, &self.landmarks)
+    }
+
+    /// Accepts one of `candidates`, preferring earlier ones, and returns its index.
+    fn improve(&mut self, candidates: Vec<Candidate>) -> Option<usize> {
+        self.improve_with(candidates, &[Aim::Pinned, Aim::Triggered], self.shrinker.tries)
+    }
+
+    /// Like [`improve`](Self::improve), with `tries` runs per candidate. The first simulated runs use `aims`.
+    fn improve_with(&mut self, candidates: Vec<Candidate>, aims: &[Aim], tries: usize) -> Option<usize> {
+        let candidates = candidates.iter().filter(|_| self.best.complete);
+        let each: Vec<Vec<Trial>> = candidates.map(|candidate| self.trials(candidate, aims, tries)).collect();
+        let round = |round| each.iter().enumerate().filter_map(move |(index, own)| Some((index, own.get(round)?)));
+        let (indexes, trials): (Vec<usize>, Vec<&Trial>) = (0..tries).flat_map(round).unzip();
+        let (at, (outcome, landmarks)) = self.run(&trials).into_iter().min_by_key(|(at, _)| (indexes[*at], *at))?;
+        (self.best.scenario, self.best.outcome, self.landmarks) = (trials[at].0.clone(), outcome, landmarks);
+        Some(indexes[at])
+    }
+
+    /// The runs that test a candidate. Empty if it is not a valid scenario.
+    fn trials(&self, candidate: &Candidate, aims: &[Aim], tries: usize) -> Vec<Trial> {
+        let build = |aim: &Aim| {
+            let scenario = candidate.to_scenario(*aim, &self.best.outcome.injections, &self.landmarks);
+            validated(&scenario, self.shrinker.plugins).ok()
+        };
+        let aims = if self.is_exact { aims } else { &[Aim::Rounded] };
+        let mut scenarios: Vec<Scenario> = aims.iter().filter_map(build).collect();
+        scenarios.dedup();
+        let Some(pinned) = build(&Aim::Pinned).filter(|_| self.is_exact) else {
+            return (0..tries).filter_map(|attempt| Some((scenarios.first()?.clone(), attempt))).collect();
+        };
+        let reseeded =
+            (1..).map(|offset| Scenario { seed: pinned.seed.map(|seed| seed.wrapping_add(offset)), ..pinned.clone() });
+        scenarios.into_iter().chain(reseeded).take(tries).map(|scenario| (scenario, 0)).collect()
+    }
+
+    /// Runs `trials` in order until one shows the finding. Returns those that did, by position.
+    fn run(&mut self, trials: &[&Trial]) -> BTreeMap<usize, (RunOutcome, Landmarks)> {
+        let (shrinker, first, time) = (self.shrinker, &self.first, self.time);
+        let (finished, failing) = (Mutex::new(BTreeSet::new()), Mutex::new(BTreeMap::new()));
+        let record = |at: usize, outcome: RunOutcome| {
+            lock(&finished).insert(at);
+            let (scenario, Some(check)) = (&trials[at].0, outcome.showing(shrinker.anomaly)) else { return };
+            let landmarks = (shrinker.landmarks)(scenario, &outcome);
+            if first.admits(check, scenario, &landmarks) {
+                lock(&failing).insert(at, (outcome, landmarks));
+            }
+        };
+        for (at, (scenario, attempt)) in trials.iter().enumerate() {
+            shrinker.trials.recorded(Purpose::Shrink, scenario, *attempt).into_iter().for_each(|run| record(at, run));
+        }
+        let wanted = || shrinker.began.elapsed() < time && lock(&failing).is_empty();
+        let is_overdue = || shrinker.began.elapsed() > shrinker.time.saturating_add(GRACE);
+        let pending: Vec<usize> = (0..trials.len()).filter(|at| wanted() && !lock(&finished).contains(at)).collect();
+        pool::for_each(shrinker.trials.jobs, pending.len(), &|index| {
+            let (scenario, attempt) = trials[pending[index]];
+            let record = |outcome| record(pending[index], outcome);
+            shrinker.trials.run(Purpose::Shrink, scenario, *attempt, (&wanted, &is_overdue), &record)
+        });
+        let (finished, failing) = (std::mem::take(&mut *lock(&finished)), std::mem::take(&mut *lock(&failing)));
+        self.tried.extend(finished.iter().map(|at| TrialKey::new(Purpose::Shrink, &trials[*at].0, trials[*at].1)));
+        self.best.runs = self.tried.len() as u64;
+        self.best.complete &= !failing.is_empty() || finished.len() == trials.len();
+        failing
+    }
 }

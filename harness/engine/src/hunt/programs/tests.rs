@@ -14,15 +14,17 @@ use duress_hunt::{Anomaly, Origin, Purpose};
 use duress_scenario::Scenario;
 
 use super::journal::Journal;
+use super::landmarks::Landmarks;
+use super::nearby::variant;
 use super::outcome::RunOutcome;
 use super::pin::{Injection, pinned, schedule};
-use super::shrink::{Shrinker, ShrunkSchedule};
+use super::shrink::{Shrinker, ShrunkRun};
 use super::splice::branch;
 use super::swarm::Swarm;
 use super::trials::{IsOverdue, Runner, Trials};
 use crate::{Engine, Registry};
 
-fn plugins() -> PluginCatalog<'static> {
+pub(super) fn plugins() -> PluginCatalog<'static> {
     PluginCatalog {
         targets: duress_kv::target::TARGETS,
         workloads: duress_standard_workloads::definitions(),
@@ -81,12 +83,14 @@ impl FakeCluster {
     }
 
     /// The shrunk schedule, and the numbers of reruns that fail and that ran.
-    fn shrink(&self, tries: usize) -> (ShrunkSchedule, (usize, usize)) {
+    fn shrink(&self, tries: usize) -> (ShrunkRun, (usize, usize)) {
         let (engine, plugins) = (&Engine::new(Registry::standard()), &plugins());
         let trials = &Trials { engine, runner: self, journal: &self.journal, jobs: 1, notify: &|_| {} };
         let anomaly = &Anomaly { checker: "set".into(), signature: "lost".into() };
-        let shrinker = Shrinker { trials, plugins, anomaly, tries, began: Instant::now(), time: Duration::MAX };
-        let mut shrunk = ShrunkSchedule::new(scenario("[partition, kill, pause, delay]"), outcome("lost"));
+        let landmarks = &|_: &Scenario, _: &RunOutcome| Landmarks::default();
+        let shrinker =
+            Shrinker { trials, plugins, anomaly, landmarks, tries, began: Instant::now(), time: Duration::MAX };
+        let mut shrunk = ShrunkRun::new(scenario("[partition, kill, pause, delay]"), outcome("lost"));
         shrinker.shrink(&mut shrunk);
         let reruns = shrinker.confirm(&shrunk.scenario, 9);
         (shrunk, (reruns.iter().filter(|rerun| rerun.showing(anomaly).is_some()).count(), reruns.len()))
@@ -165,6 +169,22 @@ fn seeds_draw_every_subset_of_the_kinds() {
     assert_eq!(subsets("[kill]").len(), 7);
     let scripted = subsets("[{at: 1s, duration: 1s, kill: n1}]");
     assert!(scripted.len() == 3 && scripted.iter().all(|kinds| kinds.contains(&Kind::Crash)), "{scripted:?}");
+}
+
+#[test]
+fn nearby_runs_vary_seeds_times_and_load_but_not_the_order_of_faults() {
+    let mut repro = scenario("[{at: 1s, duration: 1s, kill: n1}, {at: 2030ms, duration: 1s, kill: n2}]");
+    repro.workload.set_rate(Some(2.0));
+    let runs = |checker: &str| -> Vec<Scenario> {
+        let anomaly = Anomaly { checker: checker.into(), signature: String::new() };
+        (1..41).map(|number| variant(&repro, &anomaly, number, &plugins())).collect()
+    };
+    let count = |runs: &[Scenario], is: &dyn Fn(&Scenario) -> bool| runs.iter().filter(|run| is(run)).count();
+    let (safety, is_busier) = (runs("linearizable"), |run: &Scenario| run.workload != repro.workload);
+    assert_eq!([count(&safety, &|run| run.seed == repro.seed), count(&safety, &is_busier)], [10, 20]);
+    assert!(count(&safety, &|run| run.faults != repro.faults) > 25);
+    assert!(safety.iter().map(schedule).all(|faults| faults[0].end() < faults[1].at));
+    assert_eq!(count(&runs("unavailable"), &is_busier), 0);
 }
 
 #[test]

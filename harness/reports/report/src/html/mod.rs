@@ -83,6 +83,8 @@ pub struct Finding {
     pub remarks: Vec<String>,
     /// The steps of the counterexample.
     pub counterexample: Vec<String>,
+    /// The log lines, messages and events that led to the violation.
+    pub excerpt: Vec<String>,
     /// The HTML of [`counterexample_diagrams`].
     pub operations: String,
     /// The command that reproduces the violation.

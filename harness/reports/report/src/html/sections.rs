@@ -33,6 +33,10 @@ pub(super) fn finding(finding: &Finding) -> Markup {
             p { (finding.summary) }
             (PreEscaped(&finding.operations))
             @if !finding.counterexample.is_empty() { (counterexample(&finding.counterexample)) }
+            @if !finding.excerpt.is_empty() {
+                h3 { "Leading up to the violation" }
+                pre { (finding.excerpt.join("\n")) }
+            }
             @if !finding.replay.is_empty() { (command("Replay", &finding.replay)) }
             @for remark in &finding.remarks { p.remark { (remark) } }
             @if !finding.diagram.is_empty() {

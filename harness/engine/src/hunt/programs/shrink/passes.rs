@@ -1,0 +1,203 @@
+//! The passes of the shrinker, and their order.
+
+use std::time::Duration;
+
+use duress_core::ddmin;
+use duress_scenario::Scenario;
+
+use super::candidate::{Aim, Candidate};
+use super::{Reduction, Severity, nodes};
+use crate::hunt::programs::pin::pin_victims;
+
+/// The time that a run keeps after its last fault, and a real run also before its first fault and after the violation.
+const MARGIN: Duration = Duration::from_secs(3);
+/// The time that a simulated run keeps before its first fault and after the violation.
+const EXACT_MARGIN: Duration = Duration::from_millis(200);
+/// A simulated run with more operations spends most of its time on them.
+const MANY_OPERATIONS: u32 = 500;
+/// The lowest rates in operations per second: while faults are removed, for real runs, and for simulated ones.
+const BUSY_RATE: f64 = 40.0;
+const MIN_RATE: f64 = 10.0;
+const MIN_EXACT_RATE: f64 = 1.0;
+/// A run with no more operations is not worth further runs.
+const FEW_OPERATIONS: u32 = 12;
+
+impl Reduction<'_> {
+    pub(super) fn run_passes(&mut self) {
+        self.cut_end();
+        if self.is_exact && self.operations() > MANY_OPERATIONS {
+            self.lower_rate(BUSY_RATE);
+        }
+        // Many faults could take all of the time, so the other passes have a third to themselves.
+        let has_time = self.best.complete;
+        self.time = self.shrinker.time / 3 * 2;
+        self.remove_faults();
+        let has_more_faults = !self.best.complete;
+        (self.time, self.best.complete) = (self.shrinker.time, has_time);
+        self.cut_end();
+        self.cut_start();
+        self.remove_nodes();
+        self.remove_clients();
+        self.lower_rate(if self.is_exact { MIN_EXACT_RATE } else { MIN_RATE });
+        if has_more_faults {
+            self.remove_faults();
+        }
+        self.cut_at_violation();
+    }
+
+    fn operations(&self) -> u32 {
+        self.best.outcome.operations.iter().fold(0, |sum, count| sum.saturating_add(*count))
+    }
+
+    fn margin(&self) -> Duration {
+        if self.is_exact { EXACT_MARGIN } else { MARGIN }
+    }
+
+    /// Whether a candidate saves enough to be worth a run: a fault, or a fifth of the time.
+    fn is_gain(&self, candidate: &Candidate) -> bool {
+        candidate.faults.len() < self.current().faults.len()
+            || candidate.scenario.time <= self.best.scenario.time * 4 / 5
+    }
+
+    /// Tries a candidate that differs from the best run only at its end, so that other seeds are of no use.
+    fn accept_prefix(&mut self, candidate: Candidate) -> bool {
+        let tries = if self.is_exact { 1 } else { self.shrinker.tries };
+        self.is_gain(&candidate)
+            && [Aim::Unchanged, Aim::Pinned]
+                .into_iter()
+                .any(|aim| self.improve_with(vec![candidate.clone()], &[aim], tries).is_some())
+    }
+
+    /// Ends the run at its violation. Returns whether it now ends there.
+    fn cut_at_violation(&mut self) -> bool {
+        let Some(at) = self.landmarks.violation.filter(|_| !self.first.is_liveness()) else { return false };
+        let earlier = self.current().with_faults(|timed| self.landmarks.start(timed).is_some_and(|start| start <= at));
+        let end = Duration::from_millis((at + self.margin()).as_millis() as u64 / 100 * 100);
+        let candidate = earlier.ending_at(end, &self.landmarks);
+        !self.is_gain(&candidate) || self.accept_prefix(candidate)
+    }
+
+    /// Removes the faults and the time after the violation.
+    fn cut_end(&mut self) {
+        if self.cut_at_violation() {
+            return;
+        }
+        // The violation has no time, or only the final reads reveal it. Bisection finds the last fault that it needs.
+        let (mut needed, mut enough) = (0, self.current().faults.len());
+        while self.is_exact && enough > needed + 1 {
+            let middle = (needed + enough) / 2;
+            if self.accept_prefix(self.prefix(middle)) { enough = middle } else { needed = middle }
+        }
+        self.accept_prefix(self.prefix(usize::MAX));
+    }
+
+    /// The first `count` faults of the best run, followed by the time that the cluster gets to settle.
+    fn prefix(&self, count: usize) -> Candidate {
+        let current = self.current();
+        let start = |timed| self.landmarks.start(timed).unwrap_or(Duration::MAX);
+        let mut order: Vec<_> = current.faults.iter().map(|timed| (start(timed), timed.number)).collect();
+        order.sort_unstable();
+        let kept = current.with_faults(|timed| order.iter().take(count).any(|(_, number)| *number == timed.number));
+        let quiet = if self.first.is_liveness() { self.first.quiet } else { MARGIN };
+        let end = self.landmarks.last_heal(&kept.faults) + quiet;
+        kept.ending_at(end, &self.landmarks)
+    }
+
+    /// Removes the idle time before the first fault.
+    fn cut_start(&mut self) {
+        let current = self.current();
+        let first = current.faults.iter().filter(|timed| timed.when.is_none()).map(|timed| timed.at).min();
+        // Steps keep their times.
+        let first = first.filter(|_| current.scenario.steps.is_empty()).unwrap_or_default();
+        let idle = Duration::from_millis(first.saturating_sub(self.margin()).as_millis() as u64 / 100 * 100);
+        let candidates = [idle, idle / 2].map(|by| current.shifted(by));
+        self.improve(candidates.into_iter().filter(|candidate| self.is_gain(candidate)).collect());
+    }
+
+    fn remove_faults(&mut self) {
+        // An accepted candidate has new numbers, so a fault is known by its original position.
+        let mut left: Vec<usize> = (0..self.current().faults.len()).collect();
+        // A failure rarely needs no fault at all, and showing that takes every try, so that candidate comes last.
+        ddmin::minimize(left.clone(), |cuts| {
+            let current = self.current();
+            let mut rests: Vec<Vec<usize>> = cuts.map(|cut| cut.rest()).filter(|rest| !rest.is_empty()).collect();
+            let candidate = |rest: &Vec<usize>| {
+                let kept =
+                    current.faults.iter().zip(&left).filter(|(_, position)| rest.binary_search(position).is_ok());
+                Candidate { faults: kept.map(|(timed, _)| timed.clone()).collect(), ..current.clone() }
+            };
+            let index = self.improve(rests.iter().map(candidate).collect())?;
+            left = rests.swap_remove(index);
+            Some(index)
+        });
+        if left.len() == 1 {
+            self.improve(vec![self.current().with_faults(|_| false)]);
+        }
+    }
+
+    fn remove_nodes(&mut self) {
+        // A cluster that lacks members may be unavailable for that reason alone.
+        while let Some(severity) = self.first.severity.filter(|_| !self.first.is_liveness()) {
+            let (mut current, names) = (self.current(), self.best.scenario.node_names());
+            current.faults.iter_mut().for_each(|timed| pin_victims(timed, &self.best.outcome.injections, &names));
+            let affected = self.landmarks.max_affected.unwrap_or(usize::MAX / 2);
+            let smaller = nodes::smaller(&current).filter(|one| Severity::of(affected, &one.scenario) <= severity);
+            if !self.thin(smaller.into_iter().collect()) {
+                break;
+            }
+        }
+    }
+
+    /// Reduces the client hosts, the concurrency and the keys: all at once, or else one by one.
+    fn remove_clients(&mut self) {
+        type Edit = fn(&mut Scenario, u16);
+        let hosts: Edit = |scenario, max| scenario.clients = scenario.clients.min(max);
+        let slots: Edit = |scenario, max| scenario.workload.set_concurrency(scenario.workload.concurrency().min(max));
+        let keys: Edit = |scenario, max| {
+            for (name, count) in scenario.workload.object_counts() {
+                scenario.workload.set_clamped(name, count.min(max.into()));
+            }
+        };
+        for edits in [&[hosts, slots, keys][..], &[keys], &[slots], &[hosts]] {
+            let current = self.current();
+            let candidate = |max| {
+                let edited = current.edited(|scenario| edits.iter().for_each(|edit| edit(scenario, max)));
+                let names = edited.scenario.host_names();
+                edited.renamed(|host| names.contains(host).then(|| host.clone()))
+            };
+            let candidates = [1, 2].map(candidate).into_iter();
+            self.thin(candidates.filter(|candidate| candidate.scenario != current.scenario).collect());
+        }
+    }
+
+    fn lower_rate(&mut self, min: f64) {
+        while self.operations() > FEW_OPERATIONS && !self.best.scenario.workload.has_own_pace() {
+            let (current, operations) = (self.current(), self.operations());
+            let measured = f64::from(operations) / current.scenario.time.as_secs_f64();
+            let rate = current.scenario.workload.rate().unwrap_or(measured);
+            let mut rates: Vec<f64> = [8.0, 2.0].map(|factor| (rate / factor).round().max(min)).into();
+            rates.dedup();
+            rates.retain(|lower| *lower <= rate * 0.75);
+            let candidate = |rate| current.edited(|scenario| scenario.workload.set_rate(Some(rate)));
+            // Steps and final reads do not follow the rate.
+            if !self.thin(rates.into_iter().map(candidate).collect()) || self.operations() >= operations {
+                break;
+            }
+        }
+    }
+
+    /// Tries candidates with less activity, and returns whether one was accepted. In a real run that can make a race
+    /// rare without ruling it out, so a candidate must also fail in its next run.
+    fn thin(&mut self, candidates: Vec<Candidate>) -> bool {
+        let before = (self.best.scenario.clone(), self.best.outcome.clone(), self.landmarks.clone());
+        if self.improve(candidates).is_none() {
+            return false;
+        }
+        let (again, tries) = (self.best.scenario.clone(), self.shrinker.tries);
+        let is_reliable = self.is_exact || tries == 1 || !self.run(&[&(again, tries)]).is_empty();
+        if !is_reliable {
+            (self.best.scenario, self.best.outcome, self.landmarks) = before;
+        }
+        is_reliable
+    }
+}

@@ -1,0 +1,138 @@
+//! Tests the passes against a function that stands in for the simulator.
+
+use std::sync::Mutex;
+use std::time::{Duration, Instant};
+
+use duress_checker_api::Class;
+use duress_core::history::Host;
+use duress_fault::{Kind, Selector, TimedFault, Trigger};
+use duress_hunt::{FailedCheck, Purpose};
+use duress_scenario::Scenario;
+
+use super::{Shrinker, ShrunkRun};
+use crate::hunt::programs::landmarks::Landmarks;
+use crate::hunt::programs::outcome::RunOutcome;
+use crate::hunt::programs::pin::schedule;
+use crate::hunt::programs::tests::plugins;
+use crate::hunt::programs::trials::{IsOverdue, Runner, Trials};
+use crate::{Engine, Registry};
+
+/// The time of the only election.
+const ELECTION: Duration = Duration::from_millis(4_990);
+
+struct FakeSimulator {
+    class: Class,
+    /// The time of the violation in a run of a scenario, if it has one.
+    fails: fn(&Scenario) -> Option<Duration>,
+    executed: Mutex<Vec<Scenario>>,
+}
+
+impl FakeSimulator {
+    fn outcome(&self, scenario: &Scenario) -> RunOutcome {
+        let (checker, signatures) = ("fake".into(), vec![String::new()]);
+        let check = FailedCheck { checker, signatures, class: self.class, summary: String::new() };
+        let operations = [(scenario.workload.rate().unwrap() * scenario.time.as_secs_f64()) as u32, 0, 0];
+        RunOutcome { failed: Vec::from_iter((self.fails)(scenario).map(|_| check)), operations, ..Default::default() }
+    }
+}
+
+impl Runner for FakeSimulator {
+    fn admit(&self, wanted: &dyn Fn() -> bool, work: &mut dyn FnMut()) {
+        wanted().then(work);
+    }
+
+    fn execute(&self, scenario: &Scenario, _: Purpose, _: IsOverdue<'_>) -> Option<RunOutcome> {
+        self.executed.lock().unwrap().push(scenario.clone());
+        Some(self.outcome(scenario))
+    }
+
+    fn is_deterministic(&self) -> bool {
+        true
+    }
+}
+
+fn start(timed: &TimedFault) -> Duration {
+    timed.at + if timed.when.is_some() { ELECTION } else { Duration::ZERO }
+}
+
+fn victims(timed: &TimedFault) -> &[Host] {
+    if let Some(Selector::Names(names)) = timed.fault.selector() { names } else { &[] }
+}
+
+fn find(scenario: &Scenario, kind: Kind) -> Option<TimedFault> {
+    schedule(scenario).into_iter().find(|timed| timed.fault.kind() == kind)
+}
+
+/// The original scenario, the shrunk one and all runs in between.
+fn shrink(faults: &str, class: Class, fails: fn(&Scenario) -> Option<Duration>) -> (Scenario, Scenario, Vec<Scenario>) {
+    let (engine, plugins) = (&Engine::new(Registry::standard()), &plugins());
+    let load = "workload: {kind: register, rate: 200, concurrency: 8}, duration: 40s, seed: 1";
+    let yaml = format!("{{target: {{kind: paxos, nodes: 5}}, {load}, faults: [{faults}]}}");
+    let original = Scenario::parse(&yaml, "t", &[], plugins).unwrap();
+    let runner = &FakeSimulator { class, fails, executed: Mutex::default() };
+    let landmarks = &|scenario: &Scenario, _: &RunOutcome| Landmarks {
+        violation: fails(scenario).filter(|at| *at < scenario.time),
+        starts: schedule(scenario).iter().map(|timed| (timed.number, start(timed))).collect(),
+        elections: vec![ELECTION],
+        max_affected: Some(schedule(scenario).iter().map(|timed| victims(timed).len()).max().unwrap_or(0)),
+    };
+    let trials = &Trials { engine, runner, journal: &Mutex::default(), jobs: 1, notify: &|_| {} };
+    let mut shrunk = ShrunkRun::new(original.clone(), runner.outcome(&original));
+    let anomaly = &shrunk.outcome.failed[0].anomaly();
+    Shrinker { trials, plugins, anomaly, landmarks, tries: 3, began: Instant::now(), time: Duration::MAX }
+        .shrink(&mut shrunk);
+    assert!(shrunk.complete && shrunk.scenario.can_be_written());
+    (original, shrunk.scenario, runner.executed.lock().unwrap().clone())
+}
+
+const DENSE: &str = "{at: 1s, duration: 100ms, pause: n1, times: 9, every: 1s}, {at: 9500ms, duration: 2s, kill: n5}, \
+                     {at: 12s, duration: 100ms, pause: n2, times: 20, every: 1s}";
+
+#[test]
+fn the_end_is_cut_first_and_then_every_dimension_shrinks() {
+    let (original, shrunk, runs) = shrink(DENSE, Class::Bug, |scenario| {
+        let at = find(scenario, Kind::Crash)?.at + Duration::from_secs(1);
+        (scenario.workload.concurrency() >= 2 && scenario.workload.rate()? >= 5.0 && at < scenario.time).then_some(at)
+    });
+    let cut = &runs[0];
+    assert_eq!((cut.time.as_millis(), cut.seed, &cut.workload), (10_700, original.seed, &original.workload));
+    assert_eq!((schedule(cut).len(), &schedule(cut)[..9]), (10, &schedule(&original)[..9]));
+    assert_eq!((schedule(&shrunk).len(), shrunk.time.as_millis(), shrunk.target.nodes()), (1, 1_400, 3));
+    assert_eq!(victims(&schedule(&shrunk)[0]), ["n3"]);
+    let workload = &shrunk.workload;
+    assert_eq!((shrunk.clients, workload.concurrency(), workload.keys(), workload.rate()), (1, 2, 1, Some(5.0)));
+    assert!(runs.len() <= 30, "{}", runs.len());
+}
+
+#[test]
+fn a_violation_without_a_time_is_cut_by_bisection() {
+    let (_, _, runs) = shrink(DENSE, Class::Bug, |scenario| find(scenario, Kind::Crash).map(|_| Duration::MAX));
+    let lengths: Vec<usize> = runs.iter().take(5).map(|run| schedule(run).len()).collect();
+    assert_eq!(lengths, [15, 7, 11, 9, 10]);
+}
+
+#[test]
+fn a_failure_to_recover_keeps_its_nodes_and_its_time_to_recover() {
+    let (original, shrunk, _) =
+        shrink(DENSE, Class::Unavailable, |scenario| find(scenario, Kind::Crash).map(|_| Duration::MAX));
+    let quiet = |scenario: &Scenario| scenario.time - schedule(scenario).last().unwrap().end();
+    assert_eq!((schedule(&shrunk).len(), quiet(&shrunk), shrunk.target.nodes()), (1, quiet(&original), 5));
+}
+
+#[test]
+fn a_minority_of_victims_stays_a_minority() {
+    let fails = |scenario: &Scenario| find(scenario, Kind::Crash).map(|timed| timed.end());
+    assert_eq!(shrink("{at: 1s, duration: 1s, kill: [n1, n2]}", Class::Bug, fails).1.target.nodes(), 5);
+    assert_eq!(shrink("{at: 1s, duration: 1s, kill: n2}", Class::Bug, fails).1.target.nodes(), 3);
+}
+
+#[test]
+fn a_fault_that_depends_on_an_election_gets_a_trigger() {
+    let faults = "{at: 5s, duration: 1s, kill: n1}, {at: 5500ms, duration: 100ms, pause: n2}";
+    let (_, shrunk, _) = shrink(faults, Class::Bug, |scenario| {
+        let kill = find(scenario, Kind::Crash)?;
+        (kill.when.is_some() || find(scenario, Kind::Pause).is_some()).then_some(start(&kill) + kill.lasts)
+    });
+    let [kill] = &schedule(&shrunk)[..] else { panic!("{}", shrunk.to_yaml()) };
+    assert!(matches!(kill.when, Some(Trigger::Becomes { nth: 1, .. })) && kill.at.as_millis() == 10, "{kill:?}");
+}
