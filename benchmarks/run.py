@@ -6,6 +6,7 @@
 """
 
 import argparse
+import hashlib
 import json
 import os
 import shutil
@@ -61,13 +62,17 @@ def hashicorp_raft(version: str, prefix: Path) -> list[str]:
 def crate(name: str) -> Callable[[str, Path], list[str]]:
     def install(version: str, prefix: Path) -> list[str]:
         # All versions share one copy of the package, and therefore its lock file and its compiled dependencies.
-        package, server = prefix.parent / "rust", f"{name}-server"
-        shutil.copytree(HERE / "rust", package, dirs_exist_ok=True)
-        manifest = f"--manifest-path={package}/Cargo.toml"
-        execute("cargo", "update", manifest, name, "--precise", version)
-        execute("cargo", "build", manifest, "--release", "--bin", server, f"--target-dir={package}/target")
-        shutil.copy(package / "target/release" / server, prefix / "bin")
-        return [f"target.command.0={prefix}/bin/{server}"]
+        package, server = prefix.parent / "rust", prefix / f"bin/{name}-server"
+        sources = [HERE / "rust/Cargo.toml", *HERE.glob("rust/src/**/*.rs")]
+        digest, stamp = hashlib.sha256(b"".join(map(Path.read_bytes, sorted(sources)))).hexdigest(), prefix / "sources"
+        if not stamp.is_file() or stamp.read_text() != digest:
+            shutil.copytree(HERE / "rust", package, dirs_exist_ok=True)
+            manifest = f"--manifest-path={package}/Cargo.toml"
+            execute("cargo", "update", manifest, name, "--precise", version)
+            execute("cargo", "build", manifest, "--release", "--bin", server.name, f"--target-dir={package}/target")
+            shutil.copy(package / "target/release" / server.name, server)
+            stamp.write_text(digest)
+        return [f"target.command.0={server}"]
 
     return install
 

@@ -14,7 +14,6 @@ target:
     http:
       read: {request: POST /v3/kv/range, body: '{"key": "{key:base64}"}', value: /kvs/0/value, as: base64, absent: [missing]}
       write: {request: POST /v3/kv/put, body: '{"key": "{key:base64}", "value": "{value:base64}"}'}
-      delete: {request: POST /v3/kv/deleterange, body: '{"key": "{key:base64}"}'}
       watch: {request: POST /v3/watch, body: '{"create_request": {"key": "{key:base64}", "start_revision": {from}}}',
         events: /result/events, value: /kv/value, as: base64, revision: /kv/mod_revision, compacted: /result/compact_revision}
   final_checks:
