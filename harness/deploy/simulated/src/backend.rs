@@ -101,7 +101,8 @@ impl Simulator {
         let yaml = scenario.yaml.clone();
         let Seeded { seed } = duress_yaml::from_str(&yaml).map_err(io::Error::other)?;
 
-        let sandbox = Sandbox::create(scenario)?;
+        let mut sandbox = Sandbox::create(scenario)?;
+        sandbox.coverage = options.coverage.as_ref().and_then(|shared| File::open(shared).ok());
         sandbox.add_input(SCENARIO_FILE, yaml.as_bytes())?;
         if let Some(script) = read_if_present(&directory.join(SCRIPT_FILE))? {
             sandbox.add_input(SCRIPT_FILE, &script)?;

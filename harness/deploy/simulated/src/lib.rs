@@ -8,6 +8,8 @@
 
 mod backend;
 #[cfg(target_arch = "x86_64")]
+mod coverage;
+#[cfg(target_arch = "x86_64")]
 mod debug;
 #[cfg(target_arch = "x86_64")]
 mod deployment;
@@ -15,6 +17,8 @@ mod deployment;
 mod loaded_files;
 #[cfg(target_arch = "x86_64")]
 mod logs;
+#[cfg(target_arch = "x86_64")]
+mod origin;
 #[cfg(target_arch = "x86_64")]
 mod output_limit;
 #[cfg(target_arch = "x86_64")]

@@ -9,7 +9,7 @@ use std::rc::Rc;
 use duress_supervisor::{Call, Context, Errno, Outcome, Pid, Rule, Subsystem};
 
 /// The protection with which dynamic loaders map code.
-const CODE: u32 = (libc::PROT_READ | libc::PROT_EXEC) as u32;
+pub(crate) const CODE: u32 = (libc::PROT_READ | libc::PROT_EXEC) as u32;
 
 /// A shared set of paths, as the programs see them.
 #[derive(Clone, Debug, Default)]

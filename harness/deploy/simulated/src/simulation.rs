@@ -13,6 +13,7 @@ use duress_subsystems::disk::DiskSubsystem;
 use duress_subsystems::network::Network;
 use duress_supervisor::{Config, End, Subsystem};
 
+use crate::coverage::Coverage;
 use crate::debug::Debugger;
 pub(crate) use crate::deployment::deploy;
 use crate::loaded_files::LoadedFiles;
@@ -44,6 +45,8 @@ pub fn simulate(
     let directory = Path::new(RUN_DIRECTORY);
     let mut network = Network::new(seed)?;
     let (debugger, cores) = Debugger::new(options, mask, directory, &mut network);
+    let shared = sandbox.coverage.as_ref().map(File::try_clone).transpose()?;
+    let coverage = shared.map(|shared| Coverage::new(shared, debugger.shared_origin.clone()));
     let loaded = LoadedFiles::default();
     // The first subsystem that claims a call handles it, so generic I/O comes last.
     let mut subsystems: Vec<Box<dyn Subsystem>> =
@@ -52,6 +55,7 @@ pub fn simulate(
     subsystems.extend(duress_subsystems::syscalls::subsystems());
     subsystems.push(Box::new(DiskSubsystem::default()));
     subsystems.push(Box::new(duress_subsystems::syscalls::Io::default()));
+    subsystems.extend(coverage.clone().map(|coverage| Box::new(coverage) as Box<dyn Subsystem>));
 
     // The file exists with and without the option, so that descriptor and inode numbers do not depend on it.
     let stops = File::create(directory.join(STOPS_FILE))?;
@@ -69,6 +73,7 @@ pub fn simulate(
         virtual_ns: report.virtual_time,
         cores: cores.take(),
         files: loaded.take().map(|path| (path.display().to_string(), path)).collect(),
+        blocks: coverage.as_ref().map(Coverage::results),
         ..SimulationRecord::default()
     };
     let mut status = ExitStatus::default();

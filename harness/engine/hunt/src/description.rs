@@ -37,6 +37,8 @@ impl Totals {
             }
         });
         lines.extend((self.guided && self.features > 0).then(|| ("Features reached", grouped(self.features as u64))));
+        let blocks = self.blocks().map(|(reached, known)| format!("{} of {}", grouped(reached), grouped(known)));
+        lines.extend(blocks.map(|blocks| ("Basic blocks reached", blocks)));
         let missed: Vec<&str> = self.marks.iter().filter(|(_, count)| **count == 0).map(|(name, _)| &**name).collect();
         let reached = format!("{} of {}", self.marks.len() - missed.len(), self.marks.len());
         lines.extend((!self.marks.is_empty()).then_some(("Marks reached", reached)));

@@ -249,6 +249,8 @@ pub struct Measurements {
     pub marks: BTreeMap<SmolStr, u64>,
     /// The number of faults of each kind that were injected into processes.
     pub faults: BTreeMap<SmolStr, u64>,
+    /// The numbers of reached and of known basic blocks, in this and all earlier runs of programs.
+    pub blocks: Option<(u64, u64)>,
     /// The faults by role and cluster state.
     pub coverage: Coverage,
 }

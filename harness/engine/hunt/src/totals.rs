@@ -97,6 +97,9 @@ pub struct ProcessCounts {
     pub gave_up: bool,
     /// The number of injected faults of each kind.
     pub faults: BTreeMap<SmolStr, u64>,
+    /// The numbers of reached and of known basic blocks in native programs; for several shards, of the best one.
+    #[serde(default)]
+    pub blocks: Option<(u64, u64)>,
 }
 
 /// The runs of the scenario as written. They are checked as `duress run` checks them, with all steps and limits.
@@ -137,6 +140,11 @@ impl Totals {
     /// The number of runs that the harness could not carry out.
     pub fn infrastructure(&self) -> u64 {
         self.processes.as_ref().map_or(0, |counts| counts.infrastructure)
+    }
+
+    /// The numbers of reached and of known basic blocks, if the hunt has covered native programs.
+    pub fn blocks(&self) -> Option<(u64, u64)> {
+        self.processes.as_ref()?.blocks
     }
 
     /// The claims that must all hold for `valid`: one about the search's runs, and one about the scenario as written.
@@ -301,6 +309,7 @@ impl Totals {
             counts.aborted += u64::from(run.is_aborted);
             counts.unavailable |= (verdict, class) == (Verdict::Unknown, Some(Class::Unavailable));
             add_counts(&mut counts.faults, std::mem::take(&mut measured.faults));
+            counts.blocks = counts.blocks.max(measured.blocks);
         }
         let Some(undecided) = run.undecided.as_ref().filter(|_| verdict == Verdict::Unknown) else { return };
         self.first_unknown_seed.get_or_insert(seed);
@@ -348,6 +357,7 @@ impl ProcessCounts {
         self.unavailable |= other.unavailable;
         self.gave_up |= other.gave_up;
         add_counts(&mut self.faults, other.faults);
+        self.blocks = self.blocks.max(other.blocks);
     }
 }
 

@@ -34,6 +34,8 @@ pub struct Searched {
     pub coverage: Coverage,
     /// The progress of this attempt over time.
     pub samples: Vec<ProgressSample>,
+    /// The number of reached basic blocks at each sample. Empty if the hunt has covered no native program.
+    pub block_samples: Vec<(Duration, u64)>,
     /// The case of the first run of this attempt without a verdict.
     pub first_unknown: Option<Origin>,
     /// The error with which the executor ended the search.
@@ -54,6 +56,7 @@ pub(crate) struct Tracker<'a> {
     pub(crate) examples: Vec<Example>,
     coverage: Coverage,
     samples: Vec<ProgressSample>,
+    block_samples: Vec<(Duration, u64)>,
     sample_interval: Duration,
     first_unknown: Option<Origin>,
     failure: Option<String>,
@@ -87,6 +90,7 @@ impl<'a> Tracker<'a> {
             cursor: cursor.position(),
             coverage: Coverage::default(),
             samples: Vec::new(),
+            block_samples: Vec::new(),
             sample_interval: Duration::from_millis(10),
             first_unknown: None,
             failure: None,
@@ -203,9 +207,11 @@ impl<'a> Tracker<'a> {
         self.progress.situations.store(situations as u64, Ordering::Relaxed);
         self.progress.features.store(*features as u64, Ordering::Relaxed);
         self.samples.push(ProgressSample { after, runs: *runs, failed: *failed, situations, features: *features });
+        self.block_samples.extend(self.totals.blocks().map(|(reached, _)| (after, reached)));
         if self.samples.len() > MAX_SAMPLES {
             // The count is odd, so the latest sample survives.
             self.samples = self.samples.iter().step_by(2).copied().collect();
+            self.block_samples.retain(|(at, _)| self.samples.iter().any(|sample| sample.after == *at));
             self.sample_interval *= 2;
         }
     }
@@ -222,7 +228,7 @@ impl<'a> Tracker<'a> {
     pub(crate) fn finish(mut self, corpus: &Corpus) -> Searched {
         self.sample(corpus.features(), true);
         let (totals, corpus) = self.snapshot(corpus);
-        let Tracker { examples, coverage, samples, first_unknown, failure, .. } = self;
-        Searched { totals, examples, corpus, coverage, samples, first_unknown, failure }
+        let Tracker { examples, coverage, samples, block_samples, first_unknown, failure, .. } = self;
+        Searched { totals, examples, corpus, coverage, samples, block_samples, first_unknown, failure }
     }
 }

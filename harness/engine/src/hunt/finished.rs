@@ -51,6 +51,11 @@ impl FinishedHunt {
         &self.searched.samples
     }
 
+    /// The number of reached basic blocks over time. Empty if the hunt has covered no native program.
+    pub fn block_samples(&self) -> &[(Duration, u64)] {
+        &self.searched.block_samples
+    }
+
     /// The claims that must all hold for `valid`. An interrupted hunt has a gap.
     pub fn claims(&self) -> impl Iterator<Item = Tally> {
         self.totals().claims().map(|mut claim| {

@@ -92,6 +92,10 @@ pub struct RealHuntRow {
     pub undecided: Vec<UndecidedRow>,
     /// The number of injected faults of each kind.
     pub faults: BTreeMap<SmolStr, u64>,
+    /// The number of basic blocks that simulated native programs reached.
+    pub blocks_reached: Option<u64>,
+    /// The number of basic blocks in those programs and their libraries.
+    pub blocks_known: Option<u64>,
 }
 
 /// Real runs that have no verdict for the same reason.
@@ -248,6 +252,8 @@ impl FinishedHunt {
             infrastructure: counts.infrastructure,
             undecided: totals.undecided.iter().map(undecided).collect(),
             faults: counts.faults.clone(),
+            blocks_reached: counts.blocks.map(|(reached, _)| reached),
+            blocks_known: counts.blocks.map(|(_, known)| known),
         });
         let finding = |record: &FindingRecord| {
             let details = real.is_some().then(|| RealFindingRow {

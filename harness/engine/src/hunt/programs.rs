@@ -4,6 +4,7 @@
 //! Runs take seconds, so every result goes to a journal, and a resumed hunt repeats none of them. The shrinker sees
 //! runs only through a `Runner`, so it works on any backend and is tested without processes.
 
+mod blocks;
 mod cluster;
 mod determinism;
 mod excerpt;

@@ -100,11 +100,13 @@ fn curves(hunt: &FinishedHunt) -> Vec<Curve> {
         name,
         points: hunt.samples().iter().map(|sample| (sample.after.as_secs_f64(), value(sample))).collect(),
     };
+    let blocks: Vec<_> = hunt.block_samples().iter().map(|(at, blocks)| (at.as_secs_f64(), *blocks as f64)).collect();
     let curves = [
         Some(curve("runs", |sample| sample.runs as f64)),
         Some(curve("runs with a violation", |sample| sample.failed as f64)),
         hunt.request.backend.is_none().then(|| curve("situations tested", |sample| sample.situations as f64)),
         hunt.totals().guided.then(|| curve("features reached", |sample| sample.features as f64)),
+        (!blocks.is_empty()).then_some(Curve { name: "basic blocks reached", points: blocks }),
     ];
     curves.into_iter().flatten().collect()
 }

@@ -1,5 +1,6 @@
 //! Unmodified programs in the simulator.
 
+mod coverage;
 mod debugging;
 mod disks;
 mod hunts;

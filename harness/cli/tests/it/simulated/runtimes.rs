@@ -22,7 +22,7 @@ fn workspace_with(directory: &str, files: &[&str]) -> Workspace {
     workspace
 }
 
-fn test_node(files: &[&str]) -> Workspace {
+pub(super) fn test_node(files: &[&str]) -> Workspace {
     workspace_with("harness/cli/tests/programs/runtimes", files)
 }
 

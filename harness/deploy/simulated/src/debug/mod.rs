@@ -16,6 +16,7 @@ use duress_supervisor::{Context, Errno, Host, Nanos, Pid, Subsystem, Tid, contro
 
 use self::trace::Trace;
 use crate::logs::Logs;
+use crate::origin::Origin;
 
 const NAME: &str = "debugger";
 
@@ -38,6 +39,7 @@ pub(crate) struct Debugger {
     trace: Rc<RefCell<Trace>>,
     halted: bool,
     cores: CoreDumps,
+    pub(crate) shared_origin: Origin,
 }
 
 impl Debugger {
@@ -61,6 +63,7 @@ impl Debugger {
             trace,
             halted: false,
             cores: cores.clone(),
+            shared_origin: Origin::default(),
         };
         (debugger, cores)
     }
@@ -115,7 +118,10 @@ impl Subsystem for Debugger {
 
     fn control(&mut self, cx: &mut Context, _: Tid, request: &[u8]) -> Result<Vec<u8>, Errno> {
         self.origin = Some(cx.now());
-        control::serve(request, |hosts| self.hosts = hosts)
+        control::serve(request, |hosts: Vec<String>| {
+            self.shared_origin.set(cx.now(), &hosts);
+            self.hosts = hosts;
+        })
     }
 
     /// A program's log is created before the program starts.

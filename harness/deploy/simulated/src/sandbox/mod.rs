@@ -85,6 +85,8 @@ pub struct Sandbox {
     environment: Vec<(OsString, OsString)>,
     /// The user's mask, which applies to the results.
     umask: Mode,
+    /// The directory of the hunt's coverage, to which the simulation may have no path.
+    pub(crate) coverage: Option<File>,
 }
 
 impl Sandbox {
@@ -102,7 +104,7 @@ impl Sandbox {
         files::stage(&scenario)?;
         root::finish()?;
         let environment = environment.into_iter().map(|(name, value)| (name.into(), value.into())).collect();
-        Ok(Sandbox { scenario, environment, umask })
+        Ok(Sandbox { scenario, environment, umask, coverage: None })
     }
 
     /// The environment variables of the first program.

@@ -9,10 +9,11 @@ use duress_checker_api::{Class, Verdict};
 use duress_hunt::{Purpose, Undecided};
 use duress_scenario::Scenario;
 
+use super::blocks::BlockDirectory;
 use super::features::RunFeatures;
 use super::outcome::RunOutcome;
 use super::trials::{IsOverdue, Runner};
-use crate::program_sim::SimulationRecord;
+use crate::program_sim::{SimulationOptions, SimulationRecord};
 use crate::real::pool::lock;
 use crate::real::{Batch, BatchRun};
 use crate::{Engine, Failure, RunDir, files};
@@ -23,6 +24,8 @@ const MAX_KEPT: usize = 10;
 pub(super) struct ClusterRunner<'a> {
     engine: &'a Engine,
     pub(super) batch: Batch<'a>,
+    /// Present if the runs are simulated.
+    blocks: Option<BlockDirectory>,
     /// The number of runs with each result.
     seen: Mutex<BTreeMap<String, usize>>,
     /// Whether any run got as far as its checkers.
@@ -32,14 +35,28 @@ pub(super) struct ClusterRunner<'a> {
 }
 
 impl<'a> ClusterRunner<'a> {
-    pub(super) fn new(engine: &'a Engine, batch: Batch<'a>) -> Self {
+    pub(super) fn new(engine: &'a Engine, batch: Batch<'a>, hunt: &RunDir) -> Self {
         ClusterRunner {
             engine,
+            blocks: batch.is_simulated().then(|| BlockDirectory::open(hunt.path())).flatten(),
             batch,
             seen: Mutex::default(),
             has_worked: false.into(),
             misconfigured: Mutex::default(),
         }
+    }
+
+    /// The options of a simulated run of the search.
+    pub(super) fn search_options(&self) -> SimulationOptions {
+        SimulationOptions {
+            coverage: self.blocks.as_ref().and_then(BlockDirectory::path),
+            ..SimulationOptions::default()
+        }
+    }
+
+    /// Removes the coverage from [`search_options`](Self::search_options), because it has changed a run.
+    pub(super) fn end_coverage(&self) {
+        self.blocks.iter().for_each(|blocks| blocks.disable(self.engine));
     }
 
     /// Summarizes a finished run of `scenario`, and deletes its needless files. Returns `None` if it was interrupted.
@@ -109,7 +126,28 @@ impl Runner for ClusterRunner<'_> {
     }
 
     fn execute(&self, scenario: &Scenario, purpose: Purpose, is_overdue: IsOverdue<'_>) -> Option<RunOutcome> {
-        self.outcome(scenario, self.batch.launch(scenario, RunDir::HUNT_RUNS, None, is_overdue), purpose)
+        let launch = |options| self.batch.launch(scenario, RunDir::HUNT_RUNS, options, is_overdue);
+        let options = (purpose == Purpose::Search && self.batch.is_simulated()).then(|| self.search_options());
+        let run = launch(options.as_ref());
+        let (directory, outcome) = (run.directory.clone(), self.outcome(scenario, run, purpose)?);
+        let Some(blocks) = self.blocks.as_ref().filter(|blocks| blocks.needs_confirmation(&outcome)) else {
+            return Some(outcome);
+        };
+        let without_coverage = options.clone().map(|options| SimulationOptions { coverage: None, ..options });
+        let rerun = launch(without_coverage.as_ref());
+        let finished = rerun.simulation.as_ref().filter(|record| record.aborted.is_none());
+        match finished.map(|record| Some(record.trace_hash.as_str()) == outcome.trace_hash()) {
+            Some(true) => blocks.confirm(&outcome),
+            Some(false) => {
+                self.end_coverage();
+                directory.inspect(RunDir::discard);
+                return self.outcome(scenario, rerun, purpose);
+            }
+            // The hunt was interrupted, or its time is up.
+            None => {}
+        }
+        rerun.directory.inspect(RunDir::discard);
+        Some(outcome)
     }
 
     fn is_deterministic(&self) -> bool {

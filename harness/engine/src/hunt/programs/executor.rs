@@ -202,7 +202,7 @@ impl HuntExecutor for ProgramExecutor<'_> {
         let failed = |e| Failure::infrastructure(&format!("cannot open {}", path.display()), e);
         self.journal = Mutex::new(Journal::open(&path).map_err(failed)?);
         let batch = Batch::new(self.engine, self.backend, directory.path(), self.request.options.jobs, Keep::Failures);
-        self.opened = Some((directory.clone(), ClusterRunner::new(self.engine, batch)));
+        self.opened = Some((directory.clone(), ClusterRunner::new(self.engine, batch, directory)));
         Ok(self.recorded())
     }
 

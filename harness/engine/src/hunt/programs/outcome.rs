@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use super::features::RunFeatures;
 use super::pin::{Injection, injections, pinned};
-use crate::program_sim::SimulationRecord;
+use crate::program_sim::{BlockCoverage, SimulationRecord};
 
 /// The result of one run.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
@@ -87,6 +87,7 @@ impl RunOutcome {
         let measured = &mut result.measured;
         measured.operations = self.operations.map(u64::from);
         measured.simulated = Duration::from_nanos(self.simulation.as_ref().map_or(0, |record| record.virtual_ns));
+        measured.blocks = self.blocks().map(|blocks| (blocks.reached, blocks.known));
         measured.marks = self.features.marks.iter().map(|mark| (mark.into(), 1)).collect();
         for kind in self.injections.iter().filter_map(|injection| Kind::named(&injection.event.kind)) {
             *measured.faults.entry(kind.standard_name().into()).or_default() += 1;
@@ -105,6 +106,11 @@ impl RunOutcome {
 
     pub(super) fn is_infrastructure(&self) -> bool {
         matches!(self.undecided, Some(Undecided(Class::Infrastructure, ..)))
+    }
+
+    /// The coverage, if the run had any native program with breakpoints.
+    pub(super) fn blocks(&self) -> Option<&BlockCoverage> {
+        self.simulation.as_ref()?.blocks.as_ref().filter(|blocks| blocks.known > 0)
     }
 
     pub(super) fn trace_hash(&self) -> Option<&str> {

@@ -2,6 +2,7 @@
 //!
 //! All of them are in the run directory, and the simulated programs must not observe them.
 
+mod coverage;
 mod relocated;
 mod trace;
 
@@ -10,6 +11,7 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
+pub use coverage::{BlockBurst, BlockCoverage, PATCHED_CODE_EXTENSION};
 pub use relocated::{RelocatedFile, RelocatedScenario};
 pub use trace::{RAW_TRACE_FILE, TraceMask, trace_text};
 
@@ -34,6 +36,8 @@ pub struct SimulationOptions {
     pub until_ns: Option<u64>,
     /// The node whose processes get a core dump at `until_ns`. `None` stands for every node.
     pub core: Option<String>,
+    /// An existing directory in which runs share the basic blocks that their nodes have reached.
+    pub coverage: Option<PathBuf>,
 }
 
 /// The supervisor's account of a run.
@@ -58,6 +62,9 @@ pub struct SimulationRecord {
     pub cores: Vec<CoreDump>,
     /// The binaries, libraries and scripts in use: from the path that the programs saw to the path on this machine.
     pub files: BTreeMap<String, PathBuf>,
+    /// Present if the run had [`SimulationOptions::coverage`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub blocks: Option<BlockCoverage>,
 }
 
 /// The core dump of one process.

@@ -25,7 +25,7 @@ pub fn subsystems() -> Vec<Box<dyn Subsystem>> {
     let clocks = Rc::new(time::clocks::ClockTable::default());
     vec![
         Box::new(time::Time::new(clocks.clone())),
-        Box::new(time::tsc::TimeStampCounter::default()),
+        Box::new(time::tsc::TimeStampCounter),
         Box::new(entropy::Entropy::default()),
         Box::new(system::System),
         Box::new(files::Files::new(clocks)),

@@ -99,6 +99,8 @@ pub enum Outcome {
     Native,
     /// Completes the call with this value, or with a negated error number.
     Return(i64),
+    /// Like [`Native`](Self::Native), for a call that the handler has already executed with this result.
+    Executed(i64),
     /// Blocks the thread. When the wait ends, the call is dispatched again, starting at the first subsystem.
     Park(Wait),
 }

@@ -31,6 +31,7 @@ pub(crate) fn pidfd_target(tid: Tid, fd: i32) -> Option<Pid> {
 pub(crate) struct Mapping {
     pub range: Range<u64>,
     pub writable: bool,
+    pub executable: bool,
     pub shared: bool,
     pub device: u64,
     pub inode: u64,
@@ -39,7 +40,7 @@ pub(crate) struct Mapping {
 }
 
 impl Mapping {
-    fn parse(line: &str) -> Option<Self> {
+    pub(crate) fn parse(line: &str) -> Option<Self> {
         let mut fields = line.splitn(6, ' ');
         let (start, end) = fields.next()?.split_once('-')?;
         let permissions = fields.next()?;
@@ -48,6 +49,7 @@ impl Mapping {
         Some(Self {
             range: hex(start)?..hex(end)?,
             writable: permissions.contains('w'),
+            executable: permissions.contains('x'),
             shared: permissions.contains('s'),
             offset,
             device: hex(major)? << 32 | hex(minor)?,

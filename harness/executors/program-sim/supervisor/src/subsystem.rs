@@ -45,6 +45,12 @@ pub trait Subsystem {
     /// A process has exited with a `wait` status, and its descriptors are closed.
     fn exit(&mut self, cx: &mut Context, pid: Pid, status: i32) {}
 
+    /// A thread may have hit a breakpoint, which is a general protection fault. Returns whether the instruction must run
+    /// again. The stop is then hidden from the simulation and from the other subsystems.
+    fn breakpoint(&mut self, cx: &mut Context, tid: Tid) -> bool {
+        false
+    }
+
     /// An instruction raised a general protection fault, as a trapped `rdtsc` does. Returns whether it was emulated.
     fn trap(&mut self, cx: &mut Context, tid: Tid) -> bool {
         false

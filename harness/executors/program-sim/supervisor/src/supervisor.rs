@@ -62,6 +62,10 @@ pub fn run(mut config: Config, mut subsystems: Vec<Box<dyn Subsystem>>) -> io::R
     Ok(Report { end, stop_hash, message_hash, stops, messages, virtual_time: cx.now })
 }
 
+fn is_protection_fault(info: &sys::SignalInfo) -> bool {
+    (info[0], info[2]) == (libc::SIGSEGV, libc::SI_KERNEL)
+}
+
 struct Supervisor {
     cx: Context,
     subsystems: Vec<Box<dyn Subsystem>>,
@@ -185,7 +189,7 @@ impl Supervisor {
         if self.cx.end.is_some() {
             return Ok(());
         }
-        let stop = self.cx.run_until_stop(tid);
+        let stop = self.run_past_breakpoints(tid);
         self.each(|subsystem, cx| subsystem.after_stop(cx, tid, host));
         let cx = &mut self.cx;
         cx.charge(STOP_COST);
@@ -204,8 +208,9 @@ impl Supervisor {
             Stop::Signal(signal) => {
                 cx.record_stop(tid, Cause::Signal(signal), &registers);
                 let info = sys::signal_info(tid);
-                let protection_fault = signal == libc::SIGSEGV && info[2] == libc::SI_KERNEL;
-                if !(protection_fault && self.subsystems.iter_mut().any(|subsystem| subsystem.trap(cx, tid))) {
+                if is_protection_fault(&info) && self.subsystems.iter_mut().any(|subsystem| subsystem.trap(cx, tid)) {
+                    cx.undo_fault(tid)?;
+                } else {
                     cx.deliver(tid, signal, info)?;
                 }
             }
@@ -217,6 +222,19 @@ impl Supervisor {
             }
         }
         Ok(())
+    }
+
+    fn run_past_breakpoints(&mut self, tid: Tid) -> Result<Stop, Errno> {
+        loop {
+            let stop = self.cx.run_until_stop(tid)?;
+            let is_breakpoint = matches!(stop, Stop::Signal(libc::SIGSEGV))
+                && is_protection_fault(&sys::signal_info(tid))
+                && self.subsystems.iter_mut().any(|subsystem| subsystem.breakpoint(&mut self.cx, tid));
+            if !is_breakpoint {
+                return Ok(stop);
+            }
+            self.cx.undo_fault(tid)?;
+        }
     }
 
     fn dispatch(&mut self, call: &Call) -> Result<(), Errno> {
@@ -244,6 +262,7 @@ impl Supervisor {
                 let value = self.cx.execute_call(call);
                 self.cx.complete(call, value);
             }
+            Ok(Outcome::Executed(value)) => self.cx.skip_call(call.tid, value),
             Ok(Outcome::Return(value)) => self.cx.complete(call, value),
             Ok(Outcome::Park(wait)) => self.park(handler, Call { progress: wait.progress, ..*call }, wait)?,
             Err(Errno(errno)) => self.cx.complete(call, (-errno).into()),

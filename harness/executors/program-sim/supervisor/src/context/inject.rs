@@ -113,6 +113,11 @@ impl Context {
         }
     }
 
+    /// Gives a thread the result of a call that the kernel has run. Such results are not recorded.
+    pub(crate) fn skip_call(&mut self, tid: Tid, value: i64) {
+        self.set_registers(tid, Registers { rax: value as u64, orig_rax: NO_CALL, ..self.registers(tid) });
+    }
+
     /// Sets the result that a thread sees when it continues.
     pub(crate) fn complete(&mut self, call: &Call, value: i64) {
         self.record_result(call, value);

@@ -1,6 +1,7 @@
 //! The state of a simulation, with its clock and randomness. The submodules add methods by topic.
 
 pub(crate) mod calls;
+mod code;
 mod inject;
 mod memory;
 pub(crate) mod process;

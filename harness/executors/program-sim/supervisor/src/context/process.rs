@@ -4,6 +4,7 @@ use std::fs::File;
 use std::os::fd::OwnedFd;
 use std::rc::Rc;
 
+use super::code::Alias;
 use super::thread::State;
 use crate::context::Event;
 use crate::sys::{self, Resume, Status};
@@ -32,6 +33,9 @@ pub(crate) struct Process {
     pub group_stopped: bool,
     /// The stop signal or `SIGCONT` that the parent has not waited for yet.
     pub job_change: Option<i32>,
+    /// The `struct sigaction` of `SIGSEGV`.
+    pub fault_action: [u64; 4],
+    pub(super) aliases: Vec<Alias>,
     paused: bool,
     /// The time for which the process runs at the start of each period, and the period, which is positive.
     duty_cycle: Option<(Nanos, Nanos)>,
@@ -52,6 +56,8 @@ impl Process {
             signal_pipes: Vec::new(),
             group_stopped: false,
             job_change: None,
+            fault_action: [0; 4],
+            aliases: Vec::new(),
             paused: false,
             duty_cycle: None,
             exited_cpu_time: 0,

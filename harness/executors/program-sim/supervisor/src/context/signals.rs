@@ -22,7 +22,7 @@ const STOPPING: u64 = bit(libc::SIGSTOP) | bit(libc::SIGTSTP) | bit(libc::SIGTTI
 pub(crate) struct SignalSets {
     /// Pending for the thread or its process. The kernel queues even ignored signals for a traced process.
     pub pending: u64,
-    caught: u64,
+    pub caught: u64,
     /// Ignored explicitly or by default.
     ignored: u64,
 }
@@ -171,6 +171,10 @@ impl Context {
         if (sets.caught | sets.ignored) & bit(signal) != 0 {
             sys::set_signal_info(tid, without_cpu_times(info));
             thread.signal = signal;
+            let [handler, flags, ..] = &mut self.process_mut(tid)?.fault_action;
+            if signal == libc::SIGSEGV && *flags as i32 & libc::SA_RESETHAND != 0 {
+                *handler = libc::SIG_DFL as u64;
+            }
         } else if STOPPING & bit(signal) != 0 {
             self.job_control(pid, signal);
         } else {

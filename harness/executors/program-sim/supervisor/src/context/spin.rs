@@ -102,7 +102,9 @@ impl Context {
 
     fn abort_spin(&mut self, tid: Tid) -> Errno {
         let address = sys::registers(tid).rip;
-        let file = procfs::mapping_at(tid, address).filter(|mapping| !mapping.path.is_empty());
+        let maps = self.maps(tid);
+        let mut mappings = maps.lines().filter_map(procfs::Mapping::parse);
+        let file = mappings.find(|mapping| mapping.range.contains(&address) && !mapping.path.is_empty());
         let file = file.map(|file| format!(" ({}+{:#x})", file.path, file.file_offset(address))).unwrap_or_default();
         let limit = self.spin_limit;
         let predicate = format!(

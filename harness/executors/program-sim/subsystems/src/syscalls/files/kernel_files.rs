@@ -60,7 +60,7 @@ fn process(cx: &Context, tid: Tid, is_thread: bool, parts: &[&str]) -> Content {
         ["mountinfo"] => Some(MOUNT_INFO.into()),
         ["oom_adj" | "oom_score" | "oom_score_adj"] => Some("0\n".into()),
         ["limits"] => real("limits").map(|text| process_files::limits(&text)),
-        ["maps" | "smaps"] => real("maps").map(|text| process_files::maps(&text)),
+        ["maps" | "smaps"] => real("maps").map(|_| process_files::maps(&cx.maps(tid))),
         ["stat"] => real("stat").and_then(|text| process_files::stat(&text, cpu_time(), cx.is_stopped(tid))),
         ["statm"] => real("statm").map(|text| process_files::statm(&text)),
         ["status"] => real("status").map(|text| process_files::status(&text, cx.is_stopped(tid))),

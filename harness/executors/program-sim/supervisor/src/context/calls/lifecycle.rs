@@ -34,8 +34,10 @@ pub(super) fn clone(cx: &mut Context, call: &Call, flags: i32) -> Result<Outcome
         let caller = cx.process(call.pid)?;
         let family = if call.pid == cx.controller { child } else { caller.family };
         let parent = if has(libc::CLONE_PARENT) { caller.parent } else { call.pid };
+        let inherited = (caller.fault_action, caller.aliases.clone());
         let mut process = Process::new(child, parent, call.tid, family)
             .map_err(|errno| cx.abort_thread(child, &format!("cannot be traced: {errno}")))?;
+        (process.fault_action, process.aliases) = inherited;
         process.vforked = has(libc::CLONE_VFORK);
         cx.processes.insert(child, process);
         cx.events.push_back(Event::Fork { parent: call.pid, child });
@@ -72,6 +74,10 @@ pub(crate) fn exec(cx: &mut Context, call: &Call) -> Result<Outcome, Errno> {
     for other in cx.threads(pid).into_iter().filter(|&other| other != pid) {
         cx.forget_thread(other);
     }
+    let process = cx.process_mut(pid)?;
+    process.aliases.clear();
+    // An ignored signal stays ignored.
+    process.fault_action = [u64::from(process.fault_action[0] == libc::SIG_IGN as u64), 0, 0, 0];
     cx.set_state(pid, State::Running);
     let thread = cx.thread_mut(pid)?;
     *thread = Thread { cpu_time: thread.cpu_time, signalled: true, ..*Thread::new(pid, pid, call.host) };

@@ -45,6 +45,7 @@ const MAX_YIELD_DOUBLINGS: u32 = 8;
 pub(crate) fn rules() -> Vec<Rule> {
     let options = [PR_SET_PDEATHSIG, PR_GET_PDEATHSIG, PR_SET_DUMPABLE, PR_SET_SECCOMP];
     let mut rules = options.map(|option| Rule::StopIf(SYS_prctl, 0, option as u32)).to_vec();
+    rules.push(Rule::StopIf(SYS_rt_sigaction, 0, SIGSEGV as u32));
     rules.extend(STOPPED.iter().map(|&number| Rule::Stop(number)));
     rules.extend(PASSED.iter().map(|&number| Rule::Pass(number)));
     rules.extend(ABSENT.iter().map(|&number| Rule::Fail(number, ENOSYS)));
@@ -75,6 +76,7 @@ pub(crate) fn handle(cx: &mut Context, call: &Call) -> Result<Outcome, Errno> {
         SYS_rt_sigtimedwait => signal::timed_wait(cx, call),
         SYS_signalfd => signalfd::create(cx, call, 0),
         SYS_signalfd4 => signalfd::create(cx, call, call.args[3]),
+        SYS_rt_sigaction => cx.record_fault_action(call).map(|()| Outcome::Native),
         SYS_mincore => residency(cx, call),
         _ => Ok(Outcome::Next),
     }

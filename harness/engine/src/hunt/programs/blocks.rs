@@ -1,0 +1,78 @@
+//! The directory in which the simulated runs of a search collect their coverage of basic blocks.
+//!
+//! Breakpoints change no run, unless the program reads its own code, as an integrity check does. The first seed and the
+//! first violation of each kind are therefore also run without them, and a difference ends the coverage.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::sync::Mutex;
+
+use super::outcome::RunOutcome;
+use crate::Engine;
+use crate::program_sim::PATCHED_CODE_EXTENSION;
+use crate::real::pool::lock;
+
+const DIRECTORY: &str = "blocks";
+/// Exists if the breakpoints have changed a run.
+const DISABLED: &str = "disabled";
+
+pub(super) struct BlockDirectory {
+    path: PathBuf,
+    /// The results that a run without breakpoints has confirmed.
+    confirmed: Mutex<BTreeSet<String>>,
+}
+
+impl BlockDirectory {
+    /// Creates or reopens the directory of a hunt.
+    pub(super) fn open(hunt: &Path) -> Option<BlockDirectory> {
+        let path = std::path::absolute(hunt.join(DIRECTORY)).ok().filter(|path| path.to_str().is_some())?;
+        fs::create_dir_all(&path).ok()?;
+        let directory = BlockDirectory { path, confirmed: Mutex::default() };
+        // A crash of the machine may have damaged them.
+        directory.remove_patched_code();
+        Some(directory)
+    }
+
+    /// The path for the options of a run, unless the coverage has ended.
+    pub(super) fn path(&self) -> Option<PathBuf> {
+        (!self.path.join(DISABLED).exists()).then(|| self.path.clone())
+    }
+
+    /// Ends the coverage, also for a resumed hunt.
+    pub(super) fn disable(&self, engine: &Engine) {
+        if fs::File::create_new(self.path.join(DISABLED)).is_ok() {
+            engine.warn(
+                "warning: a run differs with and without coverage breakpoints, as when a program reads its own code; \
+                 the hunt continues without coverage",
+            );
+        }
+    }
+
+    /// Whether a run with breakpoints has a violation of a kind that no run without them has confirmed.
+    pub(super) fn needs_confirmation(&self, outcome: &RunOutcome) -> bool {
+        outcome.blocks().is_some()
+            && !outcome.failed.is_empty()
+            && !lock(&self.confirmed).contains(&outcome.to_string())
+    }
+
+    pub(super) fn confirm(&self, outcome: &RunOutcome) {
+        lock(&self.confirmed).insert(outcome.to_string());
+    }
+
+    fn remove_patched_code(&self) {
+        for path in fs::read_dir(&self.path).into_iter().flatten().flatten().map(|entry| entry.path()) {
+            if path.extension().is_some_and(|extension| extension == PATCHED_CODE_EXTENSION) {
+                let _ = fs::remove_file(path);
+            }
+        }
+    }
+}
+
+impl Drop for BlockDirectory {
+    fn drop(&mut self) {
+        self.remove_patched_code();
+        // The directory is empty if the target has no native code.
+        let _ = fs::remove_dir(&self.path);
+    }
+}

@@ -1,0 +1,103 @@
+//! Replaces the code of a process, and hides the protection faults that the supervisor handles.
+
+use std::ops::Range;
+
+use super::inject::result;
+use super::signals::{SignalSets, bit};
+use crate::procfs::{self, Mapping};
+use crate::{Call, Context, Errno, Tid, sys};
+
+/// A thread that blocks these signals is assumed to block `SIGSEGV` too.
+const OTHER_FAULTS: u64 = bit(libc::SIGBUS) | bit(libc::SIGFPE) | bit(libc::SIGILL);
+
+/// A mapped copy of a file, which the process must take for the original.
+#[derive(Clone)]
+pub(crate) struct Alias {
+    /// The device and inode of the copy.
+    copy: (u64, u64),
+    /// The path of the original.
+    path: String,
+}
+
+impl Context {
+    /// Maps the thread's descriptor `copy` over the executable mapping of these `pages` of the file at `path`. Returns
+    /// the address of the first page.
+    pub fn replace_code(&mut self, tid: Tid, path: &str, pages: &Range<u64>, copy: i32) -> Result<u64, Errno> {
+        let length = pages.end - pages.start;
+        let is_code = |mapping: &Mapping| {
+            (mapping.executable, mapping.writable, mapping.shared) == (true, false, false)
+                && mapping.path == path
+                && mapping.file_offset(mapping.range.start) == pages.start
+                && mapping.range.end - mapping.range.start >= length
+        };
+        let address = procfs::mappings(tid).into_iter().find(is_code).ok_or(Errno(libc::ENOENT))?.range.start;
+        let (protection, flags) = (libc::PROT_READ | libc::PROT_EXEC, libc::MAP_PRIVATE | libc::MAP_FIXED);
+        let args = [address, length, protection as u64, flags as u64, copy as u64, pages.start];
+        result(self.execute(tid, libc::SYS_mmap, args))?;
+        let mapped = procfs::mapping_at(tid, address).ok_or(Errno(libc::ESRCH))?;
+        self.process_mut(tid)?.aliases.push(Alias { copy: (mapped.device, mapped.inode), path: path.into() });
+        Ok(address)
+    }
+
+    /// The text of `/proc/PID/maps`, in which [replaced code](Self::replace_code) has its original path.
+    pub fn maps(&self, tid: Tid) -> String {
+        let aliases = self.process(tid).map_or(&[][..], |process| &process.aliases);
+        let restore = |line: &str| {
+            let mapping = Mapping::parse(line)?;
+            let alias = aliases.iter().rfind(|alias| alias.copy == (mapping.device, mapping.inode))?;
+            Some(format!("{}{}", &line[..line.find('/')?], alias.path))
+        };
+        procfs::read(tid, "maps").lines().map(|line| restore(line).unwrap_or_else(|| line.into()) + "\n").collect()
+    }
+
+    /// Overwrites one byte of a thread's code.
+    pub fn patch_code(&self, tid: Tid, address: u64, byte: u8) -> Result<(), Errno> {
+        let mut word = sys::peek(tid, address & !7)?;
+        word[(address & 7) as usize] = byte;
+        Ok(sys::poke(tid, address & !7, word)?)
+    }
+
+    /// Calls `work` with the address of `N` bytes on a thread's stack, and restores them afterwards.
+    pub fn with_scratch<const N: usize, T>(
+        &mut self,
+        tid: Tid,
+        work: impl FnOnce(&mut Context, u64) -> Result<T, Errno>,
+    ) -> Result<T, Errno> {
+        let address = self.scratch(tid, N);
+        let saved: [u8; N] = self.get(tid, address)?;
+        let result = work(self, address);
+        self.put(tid, address, &saved).and(result)
+    }
+
+    /// Notes the action that a call of `rt_sigaction` sets for `SIGSEGV`.
+    pub(crate) fn record_fault_action(&mut self, call: &Call) -> Result<(), Errno> {
+        if call.args[0] as i32 == libc::SIGSEGV
+            && let Ok(action) = self.get(call.tid, call.args[1])
+        {
+            self.process_mut(call.tid)?.fault_action = action;
+        }
+        Ok(())
+    }
+
+    /// Undoes the effect of a protection fault while `SIGSEGV` was blocked or ignored: the kernel unblocks the signal
+    /// and resets its action. Only a lost handler proves that the signal was blocked. Without a handler, a wrong guess
+    /// shows only in the mask.
+    pub(crate) fn undo_fault(&mut self, tid: Tid) -> Result<(), Errno> {
+        let action @ [handler, ..] = self.process(tid)?.fault_action;
+        let has_handler = handler > libc::SIG_IGN as u64;
+        if has_handler && SignalSets::of(tid).caught & bit(libc::SIGSEGV) != 0 {
+            return Ok(());
+        }
+        if handler != libc::SIG_DFL as u64 {
+            self.with_scratch::<32, _>(tid, |cx, scratch| {
+                cx.put(tid, scratch, &action)?;
+                result(cx.execute(tid, libc::SYS_rt_sigaction, [libc::SIGSEGV as u64, scratch, 0, 8, 0, 0]))
+            })?;
+        }
+        let mask = sys::signal_mask(tid);
+        if has_handler || mask & OTHER_FAULTS == OTHER_FAULTS {
+            sys::set_signal_mask(tid, mask | bit(libc::SIGSEGV));
+        }
+        Ok(())
+    }
+}
