@@ -21,6 +21,13 @@ target:
   port: 2379
   ready: {http: /health}            # returns 200 once there is a leader
   role: {log: 'became (?<role>leader|follower|candidate) at term (?<term>\d+)'}
+  observe:
+    - {log: '(elected leader|changed leader from \w+ to) (?<leader>\w+) at term (?<leader_term>\d+)'}
+    - {http: POST /v3/maintenance/status, body: '{}', values: {commit: /raftIndex, revision: /header/revision}, interval: 500ms}
+  invariants:                       # `role` already implies one leader per term, and that terms never decrease
+    same-leader: {agree: leader, at: leader_term}
+    commit-index: {never_decreases: commit, per: incarnation}
+    revision: {never_decreases: revision, per: incarnation}
   quorum: 2
   client:
     http:

@@ -37,6 +37,13 @@ target:
     - {run: [redis-cli, -h, "{n3}", replicaof, "{n1}", "6379"]}
     - {run: [redis-cli, -h, "{n2}", config, rewrite]}
     - {run: [redis-cli, -h, "{n3}", config, rewrite]}
+  observe:
+    - command: [redis-cli, -h, "{address}", info, replication]
+      pattern: '(?s)role:(?<role>\w+).*master_replid:(?<id>\w+).*master_repl_offset:(?<offset>\d+)'
+      interval: 1s
+  invariants:                       # each promotion starts a new replication ID
+    one-master: {one_node_per: id, where: {role: master}}
+    offset: {never_decreases: offset, by: id, where: {role: master}}
   settle: 3s                        # sentinels exchange their configurations every 2 s
   client: {command: [python3, "{here}/redis.py", "{address}"]}
 

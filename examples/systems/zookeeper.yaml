@@ -30,6 +30,13 @@ target:
   port: 2181
   # ZooKeeper never syncs its first snapshot, and cannot restart if a power loss in its first 30 s empties that file.
   setup: [{on: each, run: [sh, -c, 'test -s "$0" && sync "$0"', "{data}/version-2/snapshot.0"]}]
+  observe:
+    - command: [bash, -c, 'exec 3<>/dev/tcp/{address}/2181 && echo srvr >&3 && cat <&3']
+      pattern: 'Zxid: (?<zxid>0x(?<epoch>[0-9a-f]+)[0-9a-f]{8})\nMode: (?<mode>\w+)'
+      interval: 1s
+  invariants:
+    one-leader: {one_node_per: epoch, where: {mode: leader}}
+    zxid: {never_decreases: zxid, where: {mode: leader}}
   client: {zookeeper: {read: "sync get /{key}", write: "set /{key} {value}"}}
 
 workload: {kind: register, rate: 300}

@@ -51,6 +51,11 @@ pub enum Obligation {
         /// The check's name.
         name: String,
     },
+    /// An entry of `target.invariants` has records to examine. A hunt needs them in only one of its runs.
+    Invariant {
+        /// The invariant's name.
+        name: String,
+    },
     /// All logs are searched to their ends.
     Logs,
     /// A limit that the scenario states is measured, and `min_ok` is reached.
@@ -102,6 +107,9 @@ impl Obligation {
             }
             Obligation::ReadBack => "Read the nodes' logs for the cause of the failed reads.".into(),
             Obligation::FinalCheck { name } => format!("Correct `target.final_checks.{name}`, or raise its `within`."),
+            Obligation::Invariant { name } => {
+                format!("Run longer, or correct `target.observe` or `target.invariants.{name}`.")
+            }
             Obligation::Logs => "Keep the nodes' logs readable, or raise `limits.check_time`.".into(),
             Obligation::Limit { name } if name == "min_ok" => {
                 format!("{TEST_CLIENT}, raise `duration` or `rate`, or lower `limits.min_ok`.")
@@ -152,6 +160,7 @@ impl fmt::Display for Obligation {
             Obligation::MembersCovered => f.write_str("actions reach all selected members"),
             Obligation::ReadBack => f.write_str("written keys are read back"),
             Obligation::FinalCheck { name } => write!(f, "the final check {name} completes"),
+            Obligation::Invariant { name } => write!(f, "the invariant {name} has input"),
             Obligation::Logs => f.write_str("all logs are searched"),
             Obligation::Limit { name } => write!(f, "`{name}` is shown to hold"),
             Obligation::EffectsDeclared => f.write_str("custom operations declare their effect"),

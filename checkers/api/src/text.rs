@@ -9,6 +9,8 @@ use crate::run::Run;
 
 /// The name of the fact with which a node reports a sample of some quantity.
 pub const MEASUREMENT_FACT: &str = "measures";
+/// The name of the facts that store a program's observed values for its invariants. Timelines omit them.
+pub const OBSERVED_FACT: &str = "observed";
 
 const MAX_SIGNATURE_WORDS: usize = 16;
 

@@ -7,6 +7,7 @@ use std::sync::OnceLock;
 
 use duress_checker_api::Checker;
 use duress_health::{crashes, faults, service_level, stats};
+pub use duress_invariants::observed::checkers as for_observed_values;
 pub use duress_invariants::split_brain::CustomSplitBrain;
 use duress_invariants::{locks, sets, split_brain};
 use duress_linearizability::models::register;

@@ -280,6 +280,7 @@ pub fn checkers(engine: &Engine, scenario: &Scenario, manual_run: Option<&Run<'_
     }
     if engine.target_of(scenario).is_ok_and(runs_programs) {
         checkers.push(Box::new(UnexpectedExits));
+        checkers.extend(duress_catalog::for_observed_values(scenario.target.options()));
     }
     checkers.into_iter().map(|checker| declare_custom_operations(checker, scenario)).collect()
 }

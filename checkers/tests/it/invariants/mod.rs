@@ -6,6 +6,7 @@ mod kafka_read_back;
 mod lease_clocks;
 mod locks;
 mod mutations;
+mod observed;
 mod pn_counter;
 mod random;
 mod registers;

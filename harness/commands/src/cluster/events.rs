@@ -68,6 +68,7 @@ fn describe(event: &EventKind) -> Option<String> {
             let term = report.term.map_or(String::new(), |term| format!(" in term {term}"));
             format!("{} is {}{term}", report.node, report.role.as_ref()?)
         }
+        EventKind::Fact(fact) if fact.what == duress_checker_api::text::OBSERVED_FACT => return None,
         EventKind::Fact(fact)
             if fact.what != reply_fields::FACT && fact.what != duress_checker_api::text::MEASUREMENT_FACT =>
         {

@@ -17,4 +17,7 @@ mod programs;
 pub use capabilities::{MachineAdapter, NotModelCheckable, ScenarioTemplate, SimulatedTarget, TargetAdapter};
 pub use machines::{Machines, OpaqueMachines};
 #[cfg(feature = "runtime")]
-pub use programs::{HostAddresses, MonitorNotice, MonitorReport, NodeImage, NodePlacement, Program, ProgramAdapter};
+pub use programs::{
+    HostAddresses, LineReader, LogObserver, MonitorNotice, MonitorReport, NodeImage, NodePlacement, Program,
+    ProgramAdapter,
+};

@@ -1,8 +1,8 @@
 //! Targets whose nodes are unmodified external programs.
 //!
 //! Each node has a *monitor*: a Duress process on the same host that polls the node's readiness and role and reports
-//! them as JSON over the control channel. Client hosts run [`duress_node_runtime::client_host`] with a target-specific
-//! client.
+//! them as JSON over the control channel. The controller reads the node's log itself, with a [`LogObserver`]. Client
+//! hosts run [`duress_node_runtime::client_host`] with a target-specific client.
 
 use std::ffi::OsString;
 use std::net::Ipv4Addr;
@@ -104,6 +104,27 @@ pub enum MonitorNotice {
         /// Its exit status as a shell reports it.
         status: i32,
     },
+}
+
+/// Turns a line of a node's log into reports and facts.
+pub type LineReader = Box<dyn FnMut(&str) -> Vec<MonitorReport> + Send>;
+
+/// The controller's part in observing one incarnation of a node.
+#[non_exhaustive]
+pub struct LogObserver {
+    /// The facts to record when the incarnation starts.
+    pub facts: Vec<Fact>,
+    /// Receives every line that the incarnation logs, in order.
+    pub reader: Option<LineReader>,
+    /// Whether the log shows every change of role, so that its last role is current.
+    pub has_roles: bool,
+}
+
+impl LogObserver {
+    /// Creates an observer from its fields.
+    pub fn new(facts: Vec<Fact>, reader: Option<LineReader>, has_roles: bool) -> LogObserver {
+        LogObserver { facts, reader, has_roles }
+    }
 }
 
 /// A target whose nodes are programs.
@@ -216,6 +237,14 @@ pub trait ProgramAdapter: Send + Sync {
     /// Warnings about the configuration, one line each, to print before a run.
     fn warnings(&self, _options: &Opts) -> Vec<String> {
         Vec::new()
+    }
+
+    /// The observer of the incarnation whose monitor has the configuration [`Program::attendant`], if it needs one.
+    ///
+    /// # Errors
+    /// If the configuration is invalid.
+    fn observer(&self, _monitor: &serde_json::Value) -> Result<Option<LogObserver>, String> {
+        Ok(None)
     }
 
     /// Monitors a node. Blocks until the control channel closes.

@@ -253,6 +253,8 @@ pub struct Measurements {
     pub blocks: Option<(u64, u64)>,
     /// The faults by role and cluster state.
     pub coverage: Coverage,
+    /// The invariants that had no input. The run counts as valid, but another run must give them some.
+    pub unchecked_invariants: Vec<SmolStr>,
 }
 
 /// The data that is kept of a run that is not valid.

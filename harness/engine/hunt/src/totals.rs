@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use duress_checker_api::{Class, Conclusion, Tally, Verdict, combine, text};
+use duress_checker_api::{Class, Conclusion, Doubt, Obligation, Tally, Verdict, combine, text};
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 
@@ -78,6 +78,9 @@ pub struct Totals {
     /// The number of distinct features that a guided search reached; for several shards, the largest.
     #[serde(default)]
     pub features: usize,
+    /// For each invariant, the number of valid runs in which it had no input. Includes the runs as written.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub unchecked_invariants: BTreeMap<SmolStr, u64>,
     /// The point from which an unfinished search continues.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cursor: Option<Cursor>,
@@ -162,7 +165,22 @@ impl Totals {
         } else if processes.gave_up {
             searched.mark_gap(Class::Infrastructure);
         }
+        if self.unchecked_invariant().is_some() {
+            searched.mark_gap(Class::Inconclusive);
+        }
         std::iter::once(searched).chain(self.written_claim().map(|written| written.tally))
+    }
+
+    /// An invariant that had input in none of the valid runs.
+    fn unchecked_invariant(&self) -> Option<&SmolStr> {
+        let valid = self.clean().saturating_add(self.as_written.as_ref().map_or(0, |written| written.tally.valid));
+        self.unchecked_invariants.iter().find(|(_, runs)| **runs >= valid).map(|(name, _)| name)
+    }
+
+    /// Counts the invariants that had no input in a run, if that is valid.
+    pub(crate) fn count_unchecked_invariants(&mut self, run: &RunResult) {
+        let names = run.measured.unchecked_invariants.iter().filter(|_| run.verdict().0 == Verdict::Valid);
+        add_counts(&mut self.unchecked_invariants, names.map(|name| (name.clone(), 1)));
     }
 
     /// The verdict of a search that was not interrupted.
@@ -185,6 +203,10 @@ impl Totals {
         let doubt = self.conclusion().doubt?;
         if self.processes.as_ref().is_some_and(|counts| counts.aborted > 0) {
             return Some("some runs could not be simulated to their end".into());
+        }
+        if let Some(name) = self.unchecked_invariant().filter(|_| doubt == Doubt::Unfinished) {
+            let remedy = Obligation::Invariant { name: name.to_string() }.remedy();
+            return Some(format!("the invariant {name} had no input in any valid run. {remedy}"));
         }
         let (subject, reasons) = match self.undecided_as_written().filter(|written| !written.reasons.is_empty()) {
             Some(written) => ("the scenario as written has no verdict".to_owned(), &written.reasons),
@@ -264,6 +286,7 @@ impl Totals {
         add_counts(&mut self.facts, other.facts);
         add_counts(&mut self.marks, other.marks);
         add_counts(&mut self.coverage, other.coverage);
+        add_counts(&mut self.unchecked_invariants, other.unchecked_invariants);
         if let Some(other) = &other.independent {
             self.independent.get_or_insert_default().add(other);
         }
@@ -300,6 +323,7 @@ impl Totals {
         self.guided |= is_independent && matches!(run.origin, Origin::Derived(_));
         let is_independent = is_independent && run.origin.recipe().is_none();
         self.independent.get_or_insert_default().count(verdict, class, is_independent.into());
+        self.count_unchecked_invariants(run);
         let measured = &mut run.measured;
         self.add_work(measured.operations, measured.events, measured.simulated);
         add_counts(&mut self.facts, std::mem::take(&mut measured.facts));
@@ -420,6 +444,18 @@ mod tests {
             total.add(other).unwrap();
             assert_eq!(total.conclusion().class, expected, "{total:?}");
         }
+    }
+
+    #[test]
+    fn an_invariant_needs_input_in_one_valid_run_of_any_shard() {
+        let shard = |runs, unchecked| Totals {
+            unchecked_invariants: [("a".into(), unchecked)].into(),
+            ..on_processes(runs, 0, ProcessCounts::default())
+        };
+        let mut total = shard(9, 9);
+        assert_eq!(total.conclusion().verdict, Verdict::Unknown);
+        total.add(shard(3, 2)).unwrap();
+        assert_eq!(total.conclusion().verdict, Verdict::Valid);
     }
 
     #[test]

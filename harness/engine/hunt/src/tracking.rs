@@ -133,6 +133,7 @@ impl<'a> Tracker<'a> {
         // A run as written has a claim of its own. If it fails, it also replaces its seed's varied run in the totals.
         if let Some(run) = runs.pop_if(|run| matches!(run.origin, Origin::Written(_))) {
             self.totals.as_written.get_or_insert_default().count(&run);
+            self.totals.count_unchecked_invariants(&run);
             if !run.failed.is_empty() {
                 runs = vec![run];
             }

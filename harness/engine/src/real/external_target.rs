@@ -11,7 +11,9 @@ use duress_core::plugin::admin::{
 };
 use duress_core::plugin::{Opts, WorkloadScope};
 use duress_node_runtime::control;
-use duress_real_run::{ClientReport, GracefulStop, NodeMessage, ProcessPlan, Target, TargetError};
+use duress_real_run::{
+    ClientReport, GracefulStop, LineReader, LogObserver, NodeMessage, ProcessPlan, Target, TargetError,
+};
 use duress_scenario::Scenario;
 
 use super::control_frames::{arguments, client_report, invoke, resource_answer};
@@ -65,6 +67,15 @@ impl ExternalTarget {
     }
 }
 
+fn node_message(report: MonitorReport) -> NodeMessage {
+    match report {
+        MonitorReport::Ready => NodeMessage::Ready,
+        MonitorReport::Report(report) => NodeMessage::Report(report),
+        MonitorReport::Fact(fact) => NodeMessage::Fact(fact),
+        MonitorReport::Sent(messages) => NodeMessage::Sent { messages, bytes: None },
+    }
+}
+
 impl Target for ExternalTarget {
     fn node(&self, node: usize, addresses: &[Ipv4Addr], data_dir: &Path) -> Result<ProcessPlan, TargetError> {
         let state = NodeState { members: (0..self.names.len()).collect(), ..NodeState::default() };
@@ -84,12 +95,18 @@ impl Target for ExternalTarget {
         let Program { program, args, env, working_dir, attendant: monitor, stop, stops_within, contained } =
             program.map_err(TargetError)?;
         let stop = GracefulStop { signal: stop, timeout: stops_within };
+        let observer = self.adapter.observer(&monitor).map_err(TargetError)?.map(|observer| {
+            let reader = observer.reader.map(|mut read| {
+                Box::new(move |line: &str| read(line).into_iter().map(node_message).collect()) as LineReader
+            });
+            LogObserver { facts: observer.facts, reader, has_roles: observer.has_roles }
+        });
         let monitor = Some(self.internal_args("attend", &monitor));
         let (program, args) = match contained {
             Some(config) => (None, self.internal_args("contained", &config)),
             None => (Some(program), args),
         };
-        Ok(ProcessPlan { program, args, env, working_dir: Some(working_dir), monitor, stop })
+        Ok(ProcessPlan { program, args, env, working_dir: Some(working_dir), monitor, observer, stop })
     }
 
     fn action(&self, name: &str) -> Option<ActionPlan> {
@@ -141,12 +158,7 @@ impl Target for ExternalTarget {
         }
         let message = serde_json::from_slice(text.as_bytes())
             .map_err(|e| TargetError(format!("malformed message from a node monitor, {text:?}: {e}")))?;
-        Ok(Some(match message {
-            MonitorReport::Ready => NodeMessage::Ready,
-            MonitorReport::Report(report) => NodeMessage::Report(report),
-            MonitorReport::Fact(fact) => NodeMessage::Fact(fact),
-            MonitorReport::Sent(messages) => NodeMessage::Sent { messages, bytes: None },
-        }))
+        Ok(Some(node_message(message)))
     }
 
     /// External programs never request fencing.

@@ -40,4 +40,7 @@ pub use plan::{RealRunSummary, RunPlan, SelfTest, StopSignal};
 pub use progress::{Progress, Snapshot};
 pub use recorder::{OnlineCheck, Recorder};
 pub use setup::run;
-pub use target::{AddressChange, ClientReport, GracefulStop, NodeMessage, ProcessPlan, Tampered, Target, TargetError};
+pub use target::{
+    AddressChange, ClientReport, GracefulStop, LineReader, LogObserver, NodeMessage, ProcessPlan, Tampered, Target,
+    TargetError,
+};

@@ -101,6 +101,7 @@ impl Driver<'_> {
         self.nemesis.end(timer_task).await;
         samples.abort();
         self.progress.phase(Phase::End);
+        self.cluster.finish_logs();
         // A history is marked as complete only if no host was lost.
         self.cluster.site.is_whole()?;
         self.record(next.phase);

@@ -13,7 +13,7 @@ use smol_str::SmolStr;
 use thiserror::Error;
 
 /// How to start a process of the target.
-#[derive(Clone, Debug, Default)]
+#[derive(Default)]
 pub struct ProcessPlan {
     /// The executable; `None` means the current one.
     pub program: Option<PathBuf>,
@@ -27,8 +27,23 @@ pub struct ProcessPlan {
     /// monitor runs on the same host, reports for the node and is exempt from process faults. `None` if the node
     /// reports for itself.
     pub monitor: Option<Vec<OsString>>,
+    /// For a node with a monitor: how the controller observes it.
+    pub observer: Option<LogObserver>,
     /// How to stop the process gracefully.
     pub stop: GracefulStop,
+}
+
+/// Turns a line of a node's log into [reports](NodeMessage::Report) and [facts](NodeMessage::Fact).
+pub type LineReader = Box<dyn FnMut(&str) -> Vec<NodeMessage> + Send>;
+
+/// The controller's part in observing one incarnation of a node.
+pub struct LogObserver {
+    /// The facts to record when the incarnation starts.
+    pub facts: Vec<Fact>,
+    /// Receives every line that the incarnation logs, in order.
+    pub reader: Option<LineReader>,
+    /// Whether the log shows every change of role, so that its last role is current.
+    pub has_roles: bool,
 }
 
 /// How to stop a process gracefully.

@@ -36,6 +36,8 @@ pub(crate) fn named<'a, P: Copy, R>(
 
 /// The maximum length of a list option.
 const MAX_ITEMS: usize = 1_000;
+/// The list options that also accept a single name.
+const NAME_LISTS: [&str; 3] = ["at", "by", "one_node_per"];
 
 /// The context for reading a plugin's options.
 pub(crate) struct OptionReader<'a> {
@@ -99,6 +101,11 @@ impl OptionReader<'_> {
             // An explicit map of weights is complete: omitted weights are zero.
             OptionKind::Weights { .. } => self.weights(option, field, &[])?,
             OptionKind::Bug => self.bug(field)?,
+            OptionKind::Words
+                if NAME_LISTS.contains(&option.name) && matches!(field.node.value, document::Value::Scalar { .. }) =>
+            {
+                Value::Words(vec![field.text("a name or a list of names")?.into()])
+            }
             OptionKind::Words => {
                 let expected = "a list of strings, such as [program, --option]";
                 let strings = field.list(expected, MAX_ITEMS)?;

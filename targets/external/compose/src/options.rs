@@ -2,7 +2,8 @@
 
 use duress_core::plugin::{Opt, Shrink};
 use duress_process::options::{
-    ACTIONS, ASSUMPTIONS, CLIENTS, EXIT_POLICY, FINAL_CHECKS, GUARANTEE, HERE, QUORUM, ROLES, SETTLE,
+    ACTIONS, ASSUMPTIONS, CLIENTS, EXIT_POLICY, FINAL_CHECKS, GUARANTEE, HERE, INVARIANTS, OBSERVE, QUORUM, ROLES,
+    SETTLE,
 };
 
 /// All options of the `compose` target, including those shared with `exec`.
@@ -18,6 +19,8 @@ pub(crate) static COMPOSE_OPTIONS: &[Opt] = &[
     HERE,
     Opt::millis("within", 100..=600_000, 60_000, "How long nodes may take to become ready."),
     ROLES,
+    OBSERVE,
+    INVARIANTS,
     CLIENTS,
     Opt { shrink: Shrink::Never, ..QUORUM },
     SETTLE,

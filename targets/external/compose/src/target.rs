@@ -5,13 +5,13 @@ use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::time::Duration;
 
-use duress_adapter::{HostAddresses, NodeImage, NodePlacement, Program, ProgramAdapter, TargetAdapter};
+use duress_adapter::{HostAddresses, LogObserver, NodeImage, NodePlacement, Program, ProgramAdapter, TargetAdapter};
 use duress_clients::clients_with_ports;
 use duress_clients::placeholders::NodePlaceholders;
 use duress_core::history::Host;
 use duress_core::plugin::admin::{ActionPlan, FinalCheckPlan, StepRequest};
 use duress_core::plugin::{Administration, Opt, OptionError, Opts, Target, TargetFacts, WorkloadScope};
-use duress_process::{Exec, NodeMonitor, RoleProbe, check_steps, dummy_hosts, facts, plan_step};
+use duress_process::{Exec, NodeMonitor, Observations, RoleProbe, check_steps, dummy_hosts, facts, plan_step};
 use nix::sys::signal::Signal;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
@@ -64,7 +64,9 @@ impl Target for Compose {
 
     fn facts(&self, options: &Opts) -> Result<TargetFacts, OptionError> {
         let layout = ComposeLayout::from_options(options)?;
-        check_steps(&placeholders(&layout, &dummy_hosts(&layout.groups), 0), options)?;
+        let hosts = dummy_hosts(&layout.groups);
+        check_steps(&placeholders(&layout, &hosts, 0), options)?;
+        Observations::plan(&placeholders(&layout, &hosts, 0), &layout.options)?;
         facts(&layout.options, layout.groups, options.duration("within"))
     }
 
@@ -112,6 +114,10 @@ impl ProgramAdapter for Compose {
         };
         let advertised = NodePlacement { hosts: HostAddresses { nodes: &hosts, ..placement.hosts }, ..*placement };
         let monitor = NodeMonitor::new(&advertised, None, Vec::new(), role(&layout, &hosts, placement.node)?);
+        let observations =
+            node.serves.then(|| Observations::plan(&placeholders(&layout, &hosts, placement.node), &layout.options));
+        let monitor =
+            monitor.observing(observations.transpose().map_err(|problem| problem.message)?.unwrap_or_default());
         let watch = ReadinessWatch {
             node: launch.node.clone(),
             incarnation,
@@ -220,6 +226,10 @@ impl ProgramAdapter for Compose {
         // If the decision cannot be stored, the exit is reported like any other.
         exit.handle(layout.nodes[node].lifetime, layout.service(node).restart, data.parent().unwrap_or(data))
             .unwrap_or(false)
+    }
+
+    fn observer(&self, monitor: &Json) -> Result<Option<LogObserver>, String> {
+        Exec.observer(&from_json::<ReadinessWatch>(monitor.clone())?.monitor)
     }
 
     fn attend(&self, config: Json, control: UnixStream) -> Result<(), String> {

@@ -81,6 +81,7 @@ mod tests {
             stop: (15, std::time::Duration::ZERO),
             setup: Vec::new(),
             role: None,
+            observations: Default::default(),
         };
         for _ in 0..2 {
             let command = command(&node, folder.path(), &exits);

@@ -5,6 +5,7 @@
 //! - [`options`] declares the scenario's options, and `plan` validates them and replaces their placeholders.
 //! - `launch` builds a node's command line.
 //! - `monitor` watches one node from a separate process on its host, using `probe` and `sidecars`.
+//! - `observe` plans which values the invariants need, and `collect` extracts them and the roles, using `pattern`.
 //! - `admin` plans the steps of actions, membership changes and final checks, and `step` executes one.
 //! - `templates` holds the scenarios for `duress init`.
 //!
@@ -13,9 +14,12 @@
 #![warn(missing_docs)]
 
 mod admin;
+mod collect;
 mod launch;
 mod monitor;
+mod observe;
 pub mod options;
+mod pattern;
 mod plan;
 mod probe;
 mod sidecars;
@@ -27,6 +31,7 @@ use duress_adapter::TargetAdapter;
 
 pub use admin::{check_steps, plan_step};
 pub use monitor::{NodeMonitor, listening, send_json};
+pub use observe::Observations;
 pub use plan::{ProbeMethod, RoleProbe, SetupStep, dummy_hosts, role};
 pub use step::{PrepareCommand, StepRunner};
 pub use target::{Exec, declared_facts, facts};

@@ -1,4 +1,5 @@
-//! The node monitor: waits until a node is ready, runs its setup commands, polls its role and watches its sidecars.
+//! The node monitor: waits until a node is ready, runs its setup commands, polls its role and its values, and watches its
+//! sidecars. The controller reads roles and values from the node's log, with the [observer](NodeMonitor::observer).
 //!
 //! The monitor is a separate process on the node's host, so network faults do not affect its probes. It exits when its
 //! control channel closes.
@@ -8,23 +9,29 @@ use std::io::{self, Write};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
+use std::rc::Rc;
 use std::time::Duration;
 
-use duress_adapter::{MonitorNotice, MonitorReport, NodePlacement};
+use duress_adapter::{LogObserver, MonitorNotice, MonitorReport, NodePlacement};
 use duress_core::history::observed::SHARD;
-use duress_core::history::{Fact, Host, NodeReport};
+use duress_core::history::{Fact, Host};
+use duress_invariants::observed::{MAX_RECORDS, ready_fact, start_fact};
 use duress_node_runtime::control;
 use procfs_core::net::{TcpNetEntries, TcpState};
 use procfs_core::{ExplicitSystemInfo, FromReadSI};
 use serde::{Deserialize, Serialize};
 use tokio::io::AsyncReadExt;
 use tokio::sync::Mutex;
+use tokio::task::{LocalSet, spawn_local};
 use tokio::time::{Instant, sleep};
 
+use crate::collect::{Collector, line_reader};
+use crate::observe::{Observations, Poll, ROLE};
+use crate::pattern::Pattern;
 use crate::plan::{ProbeMethod, RoleProbe, SetupStep};
-use crate::probe::{LogFollower, NodeProber, ProbeOutput};
+use crate::probe::{LogFollower, NodeProber};
 use crate::sidecars::ExitFile;
-use crate::step::Environment;
+use crate::step::{Environment, output_pattern};
 
 /// The interval between readiness probes.
 const READY_POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -50,6 +57,7 @@ pub struct NodeMonitor {
     /// A marker file that exists once the node has been set up.
     pub(crate) setup_marker: PathBuf,
     pub(crate) role: Option<RoleProbe>,
+    pub(crate) observations: Observations,
     /// The node's variables, which its readiness, setup and role commands get too.
     pub(crate) environment: Environment,
     /// Where the node's sidecars report their exits, if it has any.
@@ -59,10 +67,10 @@ pub struct NodeMonitor {
 /// Monitors the node until the controller closes the control channel.
 pub(crate) fn run(monitor: NodeMonitor, control: UnixStream) -> io::Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    runtime.block_on(async {
+    LocalSet::new().block_on(&runtime, async {
         control.set_nonblocking(true)?;
         let (mut reader, writer) = tokio::net::UnixStream::from_std(control)?.into_split();
-        let writer = Mutex::new(writer);
+        let writer = Rc::new(Mutex::new(writer));
         // The controller sends no commands, so the channel is read only to detect EOF.
         let closed = async {
             let mut ignored = [0; 1024];
@@ -116,18 +124,34 @@ impl NodeMonitor {
             setup,
             setup_marker,
             role,
+            observations: Observations::default(),
             environment: Vec::new(),
             sidecars: None,
         }
     }
 
-    async fn watch_node(&self, writer: &Mutex<ControlWriter>) -> io::Result<()> {
+    /// Also collects the values for the target's invariants.
+    pub fn observing(self, observations: Observations) -> NodeMonitor {
+        NodeMonitor { observations, ..self }
+    }
+
+    /// The controller's part in observing this incarnation.
+    pub(crate) fn observer(self) -> Result<LogObserver, regex_lite::Error> {
+        let shard = self.role.as_ref().and_then(|role| role.shard.as_deref());
+        let shard = shard.map(|shard| Fact { node: self.name.clone(), what: SHARD.into(), value: shard.into() });
+        let start = (!self.observations.is_empty()).then(|| start_fact(self.name.clone()));
+        let has_roles = self.role.as_ref().is_some_and(|role| role.log_pattern().is_some());
+        let reader = line_reader(self.name, self.role, &self.observations)?;
+        Ok(LogObserver::new(shard.into_iter().chain(start).collect(), reader, has_roles))
+    }
+
+    async fn watch_node(&self, writer: &Rc<Mutex<ControlWriter>>) -> io::Result<()> {
         let log = || LogFollower::new(self.log.clone(), self.log_offset);
         if let Some(probe) = &self.ready {
             let mut prober =
                 NodeProber::new(probe, self.address, log(), &self.environment).map_err(io::Error::other)?;
             let mut log_at = Some(Instant::now() + NOT_READY_LOG_DELAY);
-            while prober.probe().await == ProbeOutput::Nothing {
+            while prober.probe().await.is_none() {
                 sleep(READY_POLL_INTERVAL).await;
                 if log_at.take_if(|at| Instant::now() >= *at).is_some() {
                     self.log_not_ready(probe)?;
@@ -139,8 +163,18 @@ impl NodeMonitor {
             self.run_setup(step, writer).await?;
         }
         File::create(&self.setup_marker)?;
+        if !self.observations.is_empty() {
+            send(writer, &MonitorReport::Fact(ready_fact(self.name.clone()))).await?;
+        }
         send(writer, &MonitorReport::Ready).await?;
-        let Some(role) = &self.role else { return std::future::pending().await };
+        for poll in &self.observations.polls {
+            let pattern = poll.pattern.as_deref().map(output_pattern).transpose().map_err(io::Error::other)?;
+            let collector = Collector::new(&self.name, &poll.name, &poll.kept);
+            let prober = NodeProber::of_call(poll.call.clone(), &self.environment);
+            spawn_local(poll_values(poll.clone(), pattern.map(Pattern::new), prober, collector, writer.clone()));
+        }
+        let polled = self.role.as_ref().filter(|role| role.log_pattern().is_none());
+        let Some(role) = polled else { return std::future::pending().await };
         let prober = NodeProber::new(&role.probe, self.address, log(), &self.environment).map_err(io::Error::other)?;
         self.poll_role(role, prober, writer).await
     }
@@ -153,21 +187,22 @@ impl NodeMonitor {
         mut prober: NodeProber,
         writer: &Mutex<ControlWriter>,
     ) -> io::Result<()> {
-        if let Some(shard) = &role.shard {
-            let fact = Fact { node: self.name.clone(), what: SHARD.into(), value: shard.as_str().into() };
-            send(writer, &MonitorReport::Fact(fact)).await?;
-        }
+        let mut collector = Collector::new(&self.name, ROLE, &self.observations.role);
         let (mut last, mut confirmations) = (None, 0);
         loop {
-            let unchanged = match self.report(role, prober.probe().await) {
-                Some(report) if last.as_ref() != Some(&report) => {
+            let output = prober.probe().await.unwrap_or_default();
+            let values = role.parse(&output);
+            let report = role.report(&self.name, &values);
+            let unchanged = report.is_some() && report == last;
+            if let Some(report) = report {
+                if !unchanged {
                     send(writer, &MonitorReport::Report(report.clone())).await?;
-                    last = Some(report);
-                    false
                 }
-                Some(_) => true,
-                None => last.is_some() && prober.is_caught_up(),
-            };
+                for fact in collector.collect(vec![(values, output.trim())], Some(report.leads)) {
+                    send(writer, &fact).await?;
+                }
+                last = Some(report);
+            }
             confirmations += u64::from(unchanged);
             if unchanged && confirmations.is_multiple_of(POLLS_PER_CONFIRMATION) {
                 send(writer, &MonitorNotice::RoleConfirmed(confirmations)).await?;
@@ -229,27 +264,33 @@ impl NodeMonitor {
             sleep(SETUP_RETRY_DELAY).await;
         }
     }
+}
 
-    fn report(&self, config: &RoleProbe, result: ProbeOutput) -> Option<NodeReport> {
-        let (role, term) = match result {
-            ProbeOutput::Nothing | ProbeOutput::Connected => return None,
-            ProbeOutput::Line { role, term } => (role?, term),
-            ProbeOutput::Text(output) => match serde_json::from_str::<serde_json::Value>(&output) {
-                Ok(answer) if config.role.is_some() || config.term.is_some() => {
-                    let at =
-                        |pointer: &Option<String>| pointer.as_ref().and_then(|at| answer.pointer(at)).map(unquoted);
-                    (at(&config.role)?, at(&config.term))
-                }
-                _ => {
-                    let mut words = output.split_whitespace().map(|word| word.trim_matches('"').to_owned());
-                    (words.next()?, words.next())
-                }
-            },
+/// Polls one entry of `target.observe` until the control channel closes.
+async fn poll_values(
+    poll: Poll,
+    pattern: Option<Pattern>,
+    mut prober: NodeProber,
+    mut collector: Collector,
+    writer: Rc<Mutex<ControlWriter>>,
+) {
+    loop {
+        let facts = match (prober.probe().await, &pattern) {
+            (None, _) => Vec::new(),
+            (Some(output), Some(pattern)) => {
+                collector.collect(pattern.all(&output).take(MAX_RECORDS + 1).collect(), None)
+            }
+            (Some(output), None) => {
+                let selected = poll.select(&output);
+                selected.map(|(values, text)| collector.collect(vec![(values, &text)], None)).unwrap_or_default()
+            }
         };
-        let leads = config.leads.iter().any(|leading| leading.to_lowercase() == role.to_lowercase());
-        let term = term.and_then(|term| term.parse().ok());
-        let (node, role) = (self.name.clone(), Some(role.into()));
-        Some(NodeReport { node, role, leads, term, leader: None, index: None, digest: None })
+        for fact in facts {
+            if send(&writer, &fact).await.is_err() {
+                return;
+            }
+        }
+        sleep(poll.interval).await;
     }
 }
 
@@ -265,51 +306,4 @@ pub fn listening() -> Vec<SocketAddr> {
     let tables = ["/proc/self/net/tcp", "/proc/self/net/tcp6"].map(|path| TcpNetEntries::from_file(path, &system));
     let sockets = tables.into_iter().flatten().flat_map(|table| table.0);
     sockets.filter(|socket| socket.state == TcpState::Listen).map(|socket| socket.local_address).collect()
-}
-
-/// Formats a JSON value, without quotes if it is a string.
-fn unquoted(value: &serde_json::Value) -> String {
-    value.as_str().map_or_else(|| value.to_string(), String::from)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn parses_roles_from_json_and_text() {
-        let monitor = NodeMonitor {
-            name: "n1".into(),
-            address: Ipv4Addr::LOCALHOST,
-            log: PathBuf::new(),
-            log_offset: 0,
-            ready: None,
-            setup: Vec::new(),
-            setup_marker: PathBuf::new(),
-            role: None,
-            environment: Vec::new(),
-            sidecars: None,
-        };
-        let role = |pointer: &str, term: &str| RoleProbe {
-            probe: ProbeMethod::Tcp(1),
-            role: Some(pointer.to_owned()).filter(|p| !p.is_empty()),
-            term: Some(term.to_owned()).filter(|p| !p.is_empty()),
-            leads: vec!["leader".into(), "true".into()],
-            shard: None,
-        };
-        let json = r#"{"raft": {"role": "leader", "term": 7}, "leads": true}"#;
-        for (config, output, expected) in [
-            (role("/raft/role", "/raft/term"), json, Some(("leader", true, Some(7)))),
-            (role("/leads", ""), json, Some(("true", true, None))),
-            (role("/absent", ""), json, None),
-            (role("", ""), "follower 12\n", Some(("follower", false, Some(12)))),
-            (role("", ""), "\"leader\"", Some(("leader", true, None))),
-            (role("", ""), "LEADER 3", Some(("LEADER", true, Some(3)))),
-            (role("", ""), "", None),
-        ] {
-            let report = monitor.report(&config, ProbeOutput::Text(output.into()));
-            let found = report.as_ref().and_then(|r| Some((r.role.as_deref()?, r.leads, r.term)));
-            assert_eq!(found, expected, "{output}");
-        }
-    }
 }

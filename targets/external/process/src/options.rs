@@ -108,10 +108,23 @@ const ROLE: &[Opt] = &[
         "leads",
         "The roles that count as leader, ignoring case. The default is `leader`, `primary` and `master`.",
     ),
+    Opt::flag("monotonic_terms", true, "Whether a node's term must never decrease, even across restarts."),
     Opt::pairs(
         "shards",
         "For a system with one leader per shard, the nodes of each shard by its name: `{a: n1 n2, b: n3 n4}`.",
     ),
+];
+
+const SOURCE: &[Opt] = &[
+    Opt::phrase("log", "A regular expression for log lines. Its named groups are the values."),
+    Opt::phrase("http", "An HTTP path to poll, or a method and a path, as in `POST /status`."),
+    BODY,
+    REQUEST_PORT,
+    Opt::words("command", "A command to poll."),
+    MONGODB,
+    Opt::pairs("values", "A JSON pointer into the reply for each value, by name."),
+    Opt::phrase("pattern", "A regular expression for the reply, in place of `values`. Each match is a record."),
+    Opt::millis("interval", 10..=600_000, 250, "The pause between two polls. The default is 250 ms.").unset(),
 ];
 
 const COMMAND: Opt =
@@ -166,6 +179,14 @@ pub const ROLES: Opt = Opt::group(
     ROLE,
     "How to detect a node's role. Required to target the leader with faults and to detect split brain.",
 );
+/// The sources of the values that invariants refer to.
+pub const OBSERVE: Opt = Opt::list(
+    "observe",
+    SOURCE,
+    "Log lines, requests and commands that yield records of named values for `invariants`.",
+);
+/// The rules for observed values.
+pub const INVARIANTS: Opt = duress_invariants::observed::INVARIANTS;
 /// The user's own faults and administrative commands.
 pub const ACTIONS: Opt = Opt::groups("actions", ACTION, "Commands and requests that the `action` fault runs, by name.");
 /// The user's own checks of the recovered cluster.
@@ -216,6 +237,8 @@ pub(crate) static OPTIONS: &[Opt] = &[
     SHUTDOWN,
     Opt::list("setup", SETUP, "Commands that run in order once the nodes are ready."),
     ROLES,
+    OBSERVE,
+    INVARIANTS,
     CLIENTS,
     QUORUM,
     SETTLE,

@@ -18,6 +18,7 @@ use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 
 use crate::admin;
+use crate::observe::Observations;
 use crate::step::Call;
 
 /// A method of probing a node's readiness or role.
@@ -74,6 +75,7 @@ pub(crate) struct NodePlan {
     pub(crate) stop: (i32, Duration),
     pub(crate) setup: Vec<SetupStep>,
     pub(crate) role: Option<RoleProbe>,
+    pub(crate) observations: Observations,
 }
 
 fn pattern(text: &str, path: &str) -> SettingResult<String> {
@@ -242,6 +244,7 @@ pub(crate) fn node(placeholders: &NodePlaceholders<'_>, options: &Opts, state: &
     }
     if serves {
         plan.role = options.group("role").map(|group| role(&placeholders, options, group)).transpose()?;
+        plan.observations = Observations::plan(&placeholders, options)?;
     }
     Ok(plan)
 }
@@ -290,7 +293,7 @@ fn in_group(group: &str, problem: OptionError) -> OptionError {
     OptionError { options, message, ..problem }
 }
 
-/// Plans a node's processes, leaving `setup` and `role` empty.
+/// Plans a node's processes, leaving `setup`, `role` and `observations` empty.
 fn program(placeholders: &NodePlaceholders<'_>, options: &Opts) -> SettingResult<NodePlan> {
     let command = expand_list(placeholders, options, "command", "command")?;
     if command.is_empty() {
@@ -319,6 +322,7 @@ fn program(placeholders: &NodePlaceholders<'_>, options: &Opts) -> SettingResult
         stop: stop(options),
         setup: Vec::new(),
         role: None,
+        observations: Observations::default(),
     })
 }
 

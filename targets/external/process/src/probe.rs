@@ -14,25 +14,12 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use crate::plan::ProbeMethod;
-use crate::step::{Call, Environment};
+use crate::step::{Call, Environment, http_request};
 
 /// The timeout of one probe.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Maximum number of bytes read from a log at a time.
 const MAX_READ_BYTES: u64 = 1 << 20;
-
-/// The result of a probe.
-#[derive(Clone, Debug, PartialEq)]
-pub(crate) enum ProbeOutput {
-    /// The probe failed or found no match.
-    Nothing,
-    /// The port accepted a connection.
-    Connected,
-    /// The HTTP response body or the command's output.
-    Text(String),
-    /// The role and term captured from a matching log line.
-    Line { role: Option<String>, term: Option<String> },
-}
 
 /// Probes one node repeatedly with one method.
 pub(crate) struct NodeProber {
@@ -41,7 +28,7 @@ pub(crate) struct NodeProber {
 
 enum ProberState {
     Tcp(SocketAddr),
-    Http(HttpPool, String),
+    Http(HttpPool, hyper::Request<Full<Bytes>>),
     Log(LogFollower, Regex),
     Call(Call, Environment),
 }
@@ -56,12 +43,14 @@ impl NodeProber {
     ) -> Result<NodeProber, regex_lite::Error> {
         let state = match probe {
             ProbeMethod::Tcp(port) => ProberState::Tcp((address, *port).into()),
-            ProbeMethod::Http { server, path } if server.uses_tls() => {
-                let (server, path) = (server.clone(), path.clone());
-                ProberState::Call(Call::Http { server, method: "GET".into(), path, body: String::new() }, Vec::new())
-            }
             ProbeMethod::Http { server, path } => {
-                ProberState::Http(HttpPool::new((address, server.address.port()).into()), path.clone())
+                let call = Call::Http {
+                    server: server.clone(),
+                    method: "GET".into(),
+                    path: path.clone(),
+                    body: String::new(),
+                };
+                return Ok(NodeProber::of_call(call, environment));
             }
             ProbeMethod::Log(pattern) => ProberState::Log(log, Regex::new(pattern)?),
             ProbeMethod::Command(command) => ProberState::Call(Call::Command(command.clone()), environment.clone()),
@@ -69,41 +58,37 @@ impl NodeProber {
         Ok(NodeProber { state })
     }
 
-    /// Whether the node's log is watched and has been read to its end, so that its last role line is current.
-    pub(crate) fn is_caught_up(&self) -> bool {
-        matches!(&self.state, ProberState::Log(log, _) if std::fs::metadata(&log.path).is_ok_and(|file| file.len() <= log.offset))
+    /// Repeats a call. Plain HTTP reuses its connection.
+    pub(crate) fn of_call(call: Call, environment: &Environment) -> NodeProber {
+        let state = match &call {
+            Call::Http { server, method, path, body } if !server.uses_tls() => {
+                ProberState::Http(HttpPool::new(server.address), http_request(method, path, body).unwrap_or_default())
+            }
+            _ => ProberState::Call(call, environment.clone()),
+        };
+        NodeProber { state }
     }
 
-    pub(crate) async fn probe(&mut self) -> ProbeOutput {
+    /// Returns the response body, the command's output or a matching line. `None` if the probe failed.
+    pub(crate) async fn probe(&mut self) -> Option<String> {
         match &mut self.state {
-            ProberState::Tcp(address) => match timeout(PROBE_TIMEOUT, TcpStream::connect(*address)).await {
-                Ok(Ok(_)) => ProbeOutput::Connected,
-                _ => ProbeOutput::Nothing,
-            },
-            ProberState::Http(server, path) => {
-                let request = || hyper::Request::get(path.as_str()).body(Full::<Bytes>::default()).unwrap_or_default();
+            ProberState::Tcp(address) => {
+                timeout(PROBE_TIMEOUT, TcpStream::connect(*address)).await.ok()?.ok().map(|_| String::new())
+            }
+            ProberState::Http(server, request) => {
                 let read = |head: &hyper::http::response::Parts, body: &Bytes| {
                     Some(head.status.is_success().then(|| String::from_utf8_lossy(body).into_owned()))
                 };
-                match server.send(request, PROBE_TIMEOUT, read).await {
-                    Event::Answered(Some(body)) => ProbeOutput::Text(body),
-                    _ => ProbeOutput::Nothing,
+                match server.send(|| request.clone(), PROBE_TIMEOUT, read).await {
+                    Event::Answered(body) => body,
+                    _ => None,
                 }
             }
-            ProberState::Log(log, pattern) => {
-                let mut result = ProbeOutput::Nothing;
-                for line in log.new_lines() {
-                    if let Some(found) = pattern.captures(&line) {
-                        let group = |name| found.name(name).map(|text| text.as_str().to_owned());
-                        result = ProbeOutput::Line { role: group("role"), term: group("term") };
-                    }
-                }
-                result
+            ProberState::Log(log, pattern) => log.new_lines().into_iter().find(|line| pattern.is_match(line)),
+            ProberState::Call(call, environment) => {
+                let result = call.execute(environment, PROBE_TIMEOUT).await;
+                result.is_success().then_some(result.value)
             }
-            ProberState::Call(call, environment) => match call.execute(environment, PROBE_TIMEOUT).await {
-                result if result.is_success() => ProbeOutput::Text(result.value),
-                _ => ProbeOutput::Nothing,
-            },
         }
     }
 }

@@ -7,7 +7,9 @@ use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::time::Duration;
 
-use duress_adapter::{HostAddresses, NodePlacement, Program, ProgramAdapter, ScenarioTemplate, TargetAdapter};
+use duress_adapter::{
+    HostAddresses, LogObserver, NodePlacement, Program, ProgramAdapter, ScenarioTemplate, TargetAdapter,
+};
 use duress_core::history::Host;
 use duress_core::plugin::admin::{ActionPlan, FinalCheckPlan, MembershipPlan, NodeState, StepRequest};
 use duress_core::plugin::{Administration, Group, Opt, OptionError, Opts, Target, TargetFacts, WorkloadScope};
@@ -17,7 +19,7 @@ use crate::options::OPTIONS;
 use crate::sidecars::ExitFile;
 use crate::step::{Call, StepRunner};
 use crate::templates::SCENARIO_TEMPLATES;
-use crate::{admin, launch, plan};
+use crate::{admin, launch, observe, plan};
 
 /// The `exec` target, which runs an arbitrary program on each node.
 pub struct Exec;
@@ -144,7 +146,7 @@ impl ProgramAdapter for Exec {
         let monitor = NodeMonitor {
             environment: environment.clone(),
             sidecars: (!node.sidecars.is_empty()).then_some(exits),
-            ..NodeMonitor::new(placement, node.ready, node.setup, node.role)
+            ..NodeMonitor::new(placement, node.ready, node.setup, node.role).observing(node.observations)
         };
         Ok(Program {
             program: argv.next().unwrap_or_default().into(),
@@ -214,11 +216,16 @@ impl ProgramAdapter for Exec {
     }
 
     fn warnings(&self, options: &Opts) -> Vec<String> {
-        duress_clients::warnings(options)
+        [duress_clients::warnings(options), observe::warnings(options)].concat()
     }
 
     fn may_end(&self, options: &Opts) -> bool {
         options.choice("ends") == "expected"
+    }
+
+    fn observer(&self, monitor: &serde_json::Value) -> Result<Option<LogObserver>, String> {
+        let monitor: NodeMonitor = serde_json::from_value(monitor.clone()).map_err(|e| e.to_string())?;
+        monitor.observer().map(Some).map_err(|e| e.to_string())
     }
 
     fn attend(&self, config: serde_json::Value, control: UnixStream) -> Result<(), String> {

@@ -4,6 +4,7 @@ mod coverage;
 mod debugging;
 mod disks;
 mod hunts;
+mod invariants;
 mod machine;
 mod network;
 mod runtimes;

@@ -329,7 +329,10 @@ impl Agent {
                 }
                 encode_reply(&ended)
             }
-            ProcessRequest::State => encode_reply(&process.state()),
+            ProcessRequest::State => {
+                self.forward_log(number, &running);
+                encode_reply(&process.state())
+            }
             ProcessRequest::CpuTime => encode_reply(&process.cpu_time()),
             ProcessRequest::Pause => encode_reply(&process.pause()?),
             ProcessRequest::Resume => encode_reply(&process.resume()?),

@@ -22,6 +22,9 @@ pub(super) struct RunOutcome {
     pub(super) failed: Vec<FailedCheck>,
     /// The cause and the explanation, if the run has no verdict.
     pub(super) undecided: Option<Undecided>,
+    /// The invariants without input, if the run lacks nothing else. It then counts as valid.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) unchecked_invariants: Vec<String>,
     pub(super) injections: Vec<Injection>,
     /// The numbers of ok, fail and info operations.
     pub(super) operations: [u32; 3],
@@ -50,6 +53,19 @@ impl RunOutcome {
             injections: injections(events),
             operations,
             ..RunOutcome::default()
+        }
+        .defer_invariants(decision)
+    }
+
+    /// Leaves it to the whole hunt to give each invariant input, because a short run may never reach its situation.
+    fn defer_invariants(self, decision: &Decision) -> RunOutcome {
+        let names = decision.unmet.iter().map(|unmet| match &unmet.obligation {
+            duress_checker_api::Obligation::Invariant { name } => Some(name.clone()),
+            _ => None,
+        });
+        match names.collect::<Option<Vec<_>>>().filter(|names| !names.is_empty()) {
+            Some(unchecked_invariants) => RunOutcome { undecided: None, unchecked_invariants, ..self },
+            None => self,
         }
     }
 
@@ -85,6 +101,7 @@ impl RunOutcome {
             ..RunResult::new(origin)
         };
         let measured = &mut result.measured;
+        measured.unchecked_invariants = self.unchecked_invariants.iter().map(Into::into).collect();
         measured.operations = self.operations.map(u64::from);
         measured.simulated = Duration::from_nanos(self.simulation.as_ref().map_or(0, |record| record.virtual_ns));
         measured.blocks = self.blocks().map(|blocks| (blocks.reached, blocks.known));

@@ -57,7 +57,8 @@ impl Cluster {
             return Ok(());
         }
         let node_state = self.node_state(node);
-        let plan = self.target.incarnation(node, &self.addresses.lock(), &data, &node_state)?;
+        let mut plan = self.target.incarnation(node, &self.addresses.lock(), &data, &node_state)?;
+        self.observe_next_incarnation(node, &mut state, plan.observer.take())?;
         let failed_before = self.failed_calls(node);
         let (monitor, stop) = (plan.monitor.clone(), plan.stop);
         let prepared = self.skews.prepare(&*self.site, name);

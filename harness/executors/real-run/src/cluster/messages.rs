@@ -17,6 +17,11 @@ use crate::frames::Receiver;
 use crate::tasks;
 use crate::{NodeMessage, RunError};
 
+/// The observation that the leader of a report has lost its process.
+pub(super) fn down(report: &NodeReport) -> EventKind {
+    EventKind::Observation(NodeReport { role: Some("down".into()), leads: false, leader: None, ..report.clone() })
+}
+
 impl Cluster {
     /// The latest report of each node; `None` if the node is down or has not reported.
     pub(crate) fn reports(&self) -> Vec<Option<NodeReport>> {
@@ -42,30 +47,20 @@ impl Cluster {
         self.nodes.iter().map(node_views).collect()
     }
 
-    /// Stores and records a node's report.
-    fn handle_report(&self, node: usize, incarnation: u64, report: NodeReport) {
-        let mut state = self.nodes[node].lock();
-        if state.incarnation != incarnation || state.process.is_none() {
-            return;
-        }
-        if report.role.is_some() {
-            state.reported_at = Some(std::time::Instant::now());
-        }
-        let Some(last) = &mut state.report else {
-            state.report = Some(report.clone());
-            drop(state);
-            self.scheduler.report(node, &report);
-            self.recorder.record(EventKind::Observation(report));
-            return;
-        };
+    /// Stores and records a report of the running incarnation.
+    pub(super) fn handle_report(&self, node: usize, state: &mut Node, report: NodeReport) {
         // Checkpoints carry no role. A status that shows only progress is not recorded.
         let checkpoint = report.role.is_none();
-        let changed = (&last.role, last.leads, last.term, &last.leader)
-            != (&report.role, report.leads, report.term, &report.leader);
+        let changed = state.report.as_ref().is_none_or(|last| {
+            (&last.role, last.leads, last.term, &last.leader)
+                != (&report.role, report.leads, report.term, &report.leader)
+        });
         if !checkpoint {
-            *last = report.clone();
+            state.reported_at = Some(std::time::Instant::now());
         }
-        drop(state);
+        if !checkpoint || state.report.is_none() {
+            state.report = Some(report.clone());
+        }
         self.scheduler.report(node, &report);
         if checkpoint || changed {
             self.recorder.record(EventKind::Observation(report));
@@ -78,8 +73,7 @@ impl Cluster {
         if let Some(report) =
             state.report.as_ref().filter(|report| report.leads && self.maintenance_reason(node).is_some())
         {
-            let report = NodeReport { role: Some("down".into()), leads: false, leader: None, ..report.clone() };
-            self.recorder.record(EventKind::Observation(report));
+            self.recorder.record(down(report));
         }
     }
 
@@ -126,12 +120,10 @@ impl Cluster {
         }
     }
 
-    /// Records that a poll found the node still in the role that was last recorded.
-    fn role_confirmed(&self, node: usize, incarnation: u64, count: u64) {
-        if self.nodes[node].lock().is_running(incarnation) {
-            let (host, value) = (self.node_names[node].clone(), count as f64);
-            self.recorder.record(EventKind::Sample(Sample { host, what: ROLE_POLLS.into(), value }));
-        }
+    /// Records that a node is still in the role that was last recorded.
+    pub(super) fn role_confirmed(&self, node: usize, count: u64) {
+        let (host, value) = (self.node_names[node].clone(), count as f64);
+        self.recorder.record(EventKind::Sample(Sample { host, what: ROLE_POLLS.into(), value }));
     }
 
     /// Records the exit of a sidecar, unless its node is being stopped. The exit is expected under the same
@@ -196,9 +188,18 @@ async fn receive_messages(cluster: &Arc<Cluster>, node: usize, incarnation: u64,
                 cluster.handle_ready(node, incarnation);
                 cluster.ready[node].send_replace(incarnation);
             }
-            Ok(Some(NodeMessage::Report(report))) => cluster.handle_report(node, incarnation, report),
+            Ok(Some(NodeMessage::Report(report))) => {
+                let mut state = cluster.nodes[node].lock();
+                if state.is_running(incarnation) {
+                    cluster.handle_report(node, &mut state, report);
+                }
+            }
             Ok(Some(NodeMessage::Fact(fact))) => {
-                cluster.recorder.record(EventKind::Fact(fact));
+                // An observed value would be attributed to the incarnation that has started meanwhile.
+                let state = cluster.nodes[node].lock();
+                if state.incarnation == incarnation || !state.log.is_observed() {
+                    cluster.recorder.record(EventKind::Fact(fact));
+                }
             }
             Ok(Some(NodeMessage::Sent { messages, bytes })) => {
                 for (metric, count) in [("messages", Some(messages)), ("bytes", bytes)] {
@@ -214,7 +215,11 @@ async fn receive_messages(cluster: &Arc<Cluster>, node: usize, incarnation: u64,
             Ok(Some(NodeMessage::SetupFailed(why))) => {
                 cluster.setup_progressed(node, incarnation, SetupState::Failed(why))
             }
-            Ok(Some(NodeMessage::RoleConfirmed(count))) => cluster.role_confirmed(node, incarnation, count),
+            Ok(Some(NodeMessage::RoleConfirmed(count))) => {
+                if cluster.nodes[node].lock().is_running(incarnation) {
+                    cluster.role_confirmed(node, count);
+                }
+            }
             Ok(Some(NodeMessage::SidecarExited { name, status })) => {
                 cluster.sidecar_exited(node, incarnation, &name, status)
             }

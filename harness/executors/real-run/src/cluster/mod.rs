@@ -6,13 +6,13 @@
 //! - [`messages`]: messages from nodes.
 //! - [`members`]: membership and variants.
 //! - [`steps`]: the commands of actions, membership changes and final checks.
-//! - [`log_triggers`]: log lines that trigger faults.
+//! - [`logs`]: log lines that show roles and values, or trigger faults.
 //!
 //! Lock order: `power`, then one node, then one of `addresses`, `members`, the skews and the fault scheduler.
 
 mod excuses;
 mod incarnations;
-mod log_triggers;
+mod logs;
 mod members;
 mod messages;
 mod private_tmp;
@@ -24,6 +24,7 @@ use std::net::Ipv4Addr;
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use duress_core::history::{EventKind, Host, NodeReport, Sample};
@@ -83,6 +84,8 @@ pub(crate) struct Cluster {
     /// Held while a node is fenced or started. If two nodes fence each other, one must win, and the winner must be
     /// notified before the loser restarts.
     power: Mutex<()>,
+    /// Whether the nodes' logs are being followed.
+    follows_logs: AtomicBool,
 }
 
 #[derive(Default)]
@@ -101,6 +104,7 @@ struct Node {
     stop: GracefulStop,
     /// The number of starts so far.
     incarnation: u64,
+    log: logs::NodeLog,
     /// The node's latest report.
     report: Option<NodeReport>,
     /// When that report arrived.
@@ -240,6 +244,7 @@ impl Cluster {
             ready: plan.config.nodes.iter().map(|_| watch::Sender::new(0)).collect(),
             ready_timeout: plan.ready_timeout * timeout_scale,
             power: Mutex::default(),
+            follows_logs: false.into(),
         });
         for node in plan.config.absent.iter().filter_map(|name| cluster.node_index(name)) {
             cluster.set_member_status(node, MemberStatus::Absent);
@@ -247,9 +252,6 @@ impl Cluster {
             let log = cluster.log(node);
             log.parent().map_or(Ok(()), std::fs::create_dir_all)?;
             std::fs::write(log, "")?;
-        }
-        if cluster.scheduler.lock().awaits_logs() {
-            cluster.follow_logs();
         }
         for node in 0..cluster.nodes.len() {
             cluster.start_node(node)?;
@@ -415,7 +417,7 @@ fn spawn(
     log: &Path,
     data_dir: Option<PathBuf>,
 ) -> Result<Arc<dyn Process>, RunError> {
-    let ProcessPlan { program, args, env, working_dir, monitor, stop: _ } = plan;
+    let ProcessPlan { program, args, env, working_dir, monitor, observer: _, stop: _ } = plan;
     let control = monitor.is_none();
     Ok(site.spawn(host, ProcessSpec { program, args, env, log: log.into(), control, working_dir, data_dir })?)
 }

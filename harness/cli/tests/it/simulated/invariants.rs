@@ -1,0 +1,93 @@
+//! Roles and values from the logs and replies of programs, and the invariants on them.
+
+use duress_testkit::requires;
+use serde_json::Value;
+
+use crate::support::{Workspace, assert_verdict, stored_results};
+
+/// Two shell nodes that run `node.sh`, and a client that acknowledges every read.
+const SCENARIO: &str = r#"
+target:
+  kind: exec
+  nodes: 2
+  command: [sh, '{here}/node.sh', '{name}']
+  role: {log: 'became (?<role>\w+) in term (?<term>\d+)'}
+  client: {command: [sh, -c, 'while read -r q; do echo "{\"type\": \"ok\", \"value\": null}"; done']}
+  observe:
+    - {log: 'applied (?<index>\d+) digest (?<digest>\w+)'}
+    - {command: [echo, '{"commit": 3, "applied": 2}'], values: {commit: /commit, applied: /applied}, interval: 1s}
+  invariants:
+    same-commands: {agree: digest, at: index}
+    applies-committed: {holds: applied <= commit}
+workload: {kind: register, rate: 20, mix: {read: 1}}
+duration: 1s
+faults: none
+seed: 1
+"#;
+
+fn cluster(script: &str) -> Workspace {
+    let workspace = Workspace::new();
+    workspace.write("shell.yaml", SCENARIO);
+    workspace.write("node.sh", &format!("{script}\nexec sleep 1000\n"));
+    workspace
+}
+
+/// The checker and the signature of each violation in the latest run.
+fn violations(workspace: &Workspace) -> Vec<String> {
+    let results = stored_results(&workspace.latest("shell"));
+    let name = |violation: &Value| format!("{}:{}", violation["checker"], violation["signature"]).replace('"', "");
+    results["violations"].as_array().unwrap().iter().map(name).collect()
+}
+
+#[requires("userns")]
+#[test]
+fn every_line_counts_even_if_it_triggers_a_kill() {
+    let workspace = cluster(
+        r"
+        [ -e started ] && exec sleep 1000
+        touch started
+        printf 'became leader in term 7\nbecame follower in term 7\napplied 1 digest a\n'
+        sleep 0.5
+        [ $1 = n1 ] && printf 'last words\nbecame follower in term 6\napplied 1 digest b\napplied 1 digest c'",
+    );
+    workspace.write("shell.yaml", &SCENARIO.replace("none", "[{on: {log: last words}, duration: 100ms, kill: n1}]"));
+    let run = || workspace.json("run shell.yaml --backend sim", 1)["simulation"]["trace_hash"].clone();
+    assert_eq!(run(), run());
+    assert_eq!(violations(&workspace), ["split-brain:", "invariant:same-commands", "terms:"]);
+    let text = workspace.text(&format!("check {}", workspace.latest("shell").display()), 1);
+    assert!(text.contains("(incarnation 1, log): applied 1 digest b"), "{text}");
+}
+
+#[requires("userns")]
+#[test]
+fn an_invariant_needs_input_in_each_run_but_only_once_in_a_hunt() {
+    let workspace = cluster("");
+    workspace.json("run shell.yaml --backend sim", 2);
+    let results = stored_results(&workspace.latest("shell"));
+    assert_eq!(results["unmet"].as_array().unwrap().len(), 1, "{results:#}");
+    assert_eq!(results["unmet"][0]["obligation"]["name"], "same-commands");
+    let hunt = "hunt shell.yaml --backend sim --runs 2 --jobs 1";
+    let text = workspace.text(hunt, 2);
+    assert!(text.contains("the invariant same-commands had no input in any valid run"), "{text}");
+
+    let workspace = cluster("echo applied 1 digest a");
+    workspace.json("run shell.yaml --backend sim", 0);
+    assert_verdict(&stored_results(&workspace.latest("shell")), "invariant", "valid");
+}
+
+#[test]
+fn mistakes_are_located() {
+    let workspace = cluster("");
+    for (right, wrong, expected) in [
+        ("at: index", "at: [index, idx]", ["shell.yaml:12:", "no value is named \"idx\""]),
+        ("at: index", "at: commit", ["shell.yaml:12:", "no record has all of digest, commit"]),
+        ("at: index", "by: index", ["shell.yaml:12:", "`agree` has no `by`"]),
+        ("applied <= commit", "applied =< commit", ["shell.yaml:13:", "expected one comparison"]),
+        (r"(?<index>\d+) digest (?<digest>\w+)", r"(\d+)", ["shell.yaml:9:", "has no named group"]),
+        ("/applied", "applied", ["shell.yaml:10:", "expected a JSON pointer"]),
+    ] {
+        workspace.write("shell.yaml", &SCENARIO.replace(right, wrong));
+        let text = workspace.text("schedule shell.yaml", 255);
+        assert!(expected.iter().all(|part| text.contains(part)), "{text}");
+    }
+}

@@ -1,0 +1,208 @@
+//! Follows the nodes' logs, for their observers and for faults that wait for a log line.
+//!
+//! Every backend appends a node's output to a file on the controller; a remote one does so within about 50 ms. Reading
+//! it here misses no line before readiness or before a kill. A thread of its own waits for writes with inotify, so an
+//! idle log costs no system calls and a verbose one does not delay the clients.
+
+use std::ffi::CString;
+use std::fs::{File, OpenOptions};
+use std::io::{self, Read};
+use std::os::fd::{AsRawFd, FromRawFd};
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::FileExt;
+use std::path::PathBuf;
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Weak};
+use std::time::{Duration, Instant};
+
+use duress_core::history::EventKind;
+
+use super::messages::down;
+use super::{Cluster, Node};
+use crate::{LogObserver, NodeMessage, tasks};
+
+/// The minimum time between reads while lines keep coming, and the poll interval if inotify is unavailable.
+const READ_INTERVAL: Duration = Duration::from_millis(1);
+/// How often the history confirms that a role from a log is still current.
+const CONFIRM_INTERVAL: Duration = Duration::from_millis(300);
+/// The size of one read. The node is locked until its lines are handled.
+const CHUNK_BYTES: usize = 16 << 10;
+/// A longer line is matched in pieces of about this size.
+const MAX_LINE_BYTES: usize = 1 << 20;
+
+/// The read position in one node's log.
+#[derive(Default)]
+pub(super) struct NodeLog {
+    /// `None` while nothing needs the log.
+    file: Option<File>,
+    offset: u64,
+    partial_line: Vec<u8>,
+    /// The observer of the latest incarnation, whether or not that still runs.
+    observer: Option<LogObserver>,
+    /// The number of role confirmations in this incarnation.
+    confirmations: u64,
+}
+
+impl NodeLog {
+    pub(super) fn is_observed(&self) -> bool {
+        self.observer.is_some()
+    }
+
+    fn has_reader(&self) -> bool {
+        self.observer.as_ref().is_some_and(|observer| observer.reader.is_some())
+    }
+}
+
+impl Cluster {
+    /// Reads the rest of the previous incarnation's log, and hands all later lines to `observer`.
+    pub(super) fn observe_next_incarnation(
+        self: &Arc<Self>,
+        node: usize,
+        state: &mut Node,
+        mut observer: Option<LogObserver>,
+    ) -> io::Result<()> {
+        self.read_to_end(node, state);
+        for fact in observer.iter_mut().flat_map(|observer| observer.facts.drain(..)) {
+            self.recorder.record(EventKind::Fact(fact));
+        }
+        state.report = None;
+        // A kill can cut a line in the middle of a number, so an unfinished line is dropped.
+        state.log = NodeLog { observer, ..NodeLog::default() };
+        if state.log.has_reader() || self.scheduler.lock().awaits_logs() {
+            if !self.follows_logs.swap(true, Ordering::SeqCst) {
+                self.follow_logs()?;
+            }
+            let file = File::open(self.log(node))?;
+            (state.log.offset, state.log.file) = (file.metadata()?.len(), Some(file));
+        }
+        Ok(())
+    }
+
+    /// Reads all that the nodes have logged, and stops observing them.
+    pub(crate) fn finish_logs(&self) {
+        for (node, state) in self.nodes.iter().enumerate() {
+            let mut state = state.lock();
+            if let Some(process) = state.process.as_ref().filter(|_| state.log.has_reader()) {
+                // A remote host sends its pending output before it replies.
+                process.state();
+            }
+            self.read_to_end(node, &mut state);
+            state.log = NodeLog::default();
+        }
+    }
+
+    /// Creates the logs, and starts to read them until the cluster is dropped.
+    fn follow_logs(self: &Arc<Self>) -> io::Result<()> {
+        let mut paths: Vec<PathBuf> = (0..self.nodes.len()).map(|node| self.log(node)).collect();
+        for path in &paths {
+            path.parent().map_or(Ok(()), std::fs::create_dir_all)?;
+            OpenOptions::new().append(true).create(true).open(path)?;
+        }
+        if !self.scheduler.lock().awaits_logs() {
+            paths.truncate(self.serving_nodes);
+        }
+        let writes = watch(&paths).inspect_err(|error| tracing::info!("polling the logs: inotify: {error}")).ok();
+        let cluster = Arc::downgrade(self);
+        tasks::spawn(confirm_roles(cluster.clone(), self.scaled(CONFIRM_INTERVAL)));
+        std::thread::spawn(move || follow(&cluster, writes));
+        Ok(())
+    }
+
+    /// Reads as much as the log holds now, however fast it grows.
+    fn read_to_end(&self, node: usize, state: &mut Node) {
+        let Some(Ok(metadata)) = state.log.file.as_ref().map(File::metadata) else { return };
+        while state.log.offset < metadata.len() && self.read_chunk(node, state) > 0 {}
+    }
+
+    /// Handles the next lines of a log, and returns the number of bytes read. If a log stays unreadable, its faults are
+    /// reported as never triggered, and its invariants as unchecked.
+    fn read_chunk(&self, node: usize, state: &mut Node) -> usize {
+        let Some(file) = &state.log.file else { return 0 };
+        let mut chunk = [0; CHUNK_BYTES];
+        let read = file.read_at(&mut chunk, state.log.offset).unwrap_or(0);
+        state.log.offset += read as u64;
+        let mut line = std::mem::take(&mut state.log.partial_line);
+        let triggers = read > 0 && self.scheduler.lock().awaits_logs();
+        for piece in chunk[..read].split_inclusive(|byte| *byte == b'\n') {
+            line.extend_from_slice(piece);
+            if line.ends_with(b"\n") || line.len() >= MAX_LINE_BYTES {
+                let text = String::from_utf8_lossy(&line);
+                let text = text.trim_end_matches(['\r', '\n']);
+                self.observe_line(node, state, text);
+                if triggers {
+                    self.scheduler.notify(|scheduler, now| scheduler.log_line(node, text, now));
+                }
+                line.clear();
+            }
+        }
+        state.log.partial_line = line;
+        read
+    }
+
+    fn observe_line(&self, node: usize, state: &mut Node, line: &str) {
+        let Some(read) = state.log.observer.as_mut().and_then(|observer| observer.reader.as_mut()) else { return };
+        for message in read(line) {
+            match message {
+                NodeMessage::Fact(fact) => _ = self.recorder.record(EventKind::Fact(fact)),
+                NodeMessage::Report(report) if state.process.is_some() => self.handle_report(node, state, report),
+                // The node did lead in that term, although it is gone by now.
+                NodeMessage::Report(report) if report.leads => {
+                    let down = down(&report);
+                    self.recorder.record_pair(EventKind::Observation(report), Some(down));
+                }
+                _ => {}
+            }
+        }
+    }
+}
+
+/// Reads the logs whenever `writes` has an event, or else at intervals.
+fn follow(cluster: &Weak<Cluster>, mut writes: Option<File>) {
+    let mut last_read: Option<Instant> = None;
+    while let Some(cluster) = cluster.upgrade() {
+        let read = |(node, state): (usize, &parking_lot::Mutex<Node>)| cluster.read_chunk(node, &mut state.lock());
+        if cluster.nodes.iter().enumerate().map(read).max() == Some(CHUNK_BYTES) {
+            continue;
+        }
+        drop(cluster);
+        let is_busy = last_read.replace(Instant::now()).is_some_and(|last| last.elapsed() < READ_INTERVAL);
+        if is_busy || writes.is_none() {
+            std::thread::sleep(READ_INTERVAL);
+        }
+        writes.take_if(|events| events.read(&mut [0; 4096]).is_err_and(|e| e.kind() != io::ErrorKind::Interrupted));
+    }
+}
+
+/// Records from time to time that each node's log has no unread change of role. The split-brain checker relies on a
+/// role only between such confirmations.
+async fn confirm_roles(cluster: Weak<Cluster>, interval: Duration) {
+    loop {
+        tokio::time::sleep(interval).await;
+        let Some(cluster) = cluster.upgrade() else { return };
+        for (node, state) in cluster.nodes.iter().enumerate() {
+            // A node that is busy gets its confirmation next time.
+            let Some(mut state) = state.try_lock() else { continue };
+            let has_roles = state.log.observer.as_ref().is_some_and(|observer| observer.has_roles);
+            if has_roles && cluster.read_chunk(node, &mut state) < CHUNK_BYTES && state.report.is_some() {
+                state.log.confirmations += 1;
+                cluster.role_confirmed(node, state.log.confirmations);
+            }
+        }
+    }
+}
+
+/// Returns a descriptor that is readable after each write to one of the files.
+#[expect(unsafe_code, reason = "the standard library has no inotify")]
+fn watch(paths: &[PathBuf]) -> io::Result<File> {
+    let checked = |result| if result < 0 { Err(io::Error::last_os_error()) } else { Ok(result) };
+    // SAFETY: the call takes no pointer.
+    let descriptor = checked(unsafe { libc::inotify_init1(libc::IN_CLOEXEC) })?;
+    // SAFETY: the descriptor is open, and nothing else owns it.
+    let events = unsafe { File::from_raw_fd(descriptor) };
+    for path in paths {
+        let path = CString::new(path.as_os_str().as_bytes())?;
+        // SAFETY: `path` is a C string that outlives the call.
+        checked(unsafe { libc::inotify_add_watch(events.as_raw_fd(), path.as_ptr(), libc::IN_MODIFY) })?;
+    }
+    Ok(events)
+}

@@ -1,0 +1,189 @@
+//! Turns log lines and replies into role reports and records of named values.
+
+use std::hash::{DefaultHasher, Hash, Hasher};
+
+use duress_adapter::{LineReader, MonitorReport};
+use duress_core::history::{Host, NodeReport};
+use duress_invariants::observed::{LOG_SOURCE, MAX_RECORDS, Reading, TERM};
+use regex_lite::Regex;
+use serde_json::Value as Json;
+use smol_str::SmolStr;
+
+use crate::observe::{Observations, Poll, ROLE};
+use crate::pattern::{Pattern, Values};
+use crate::plan::{ProbeMethod, RoleProbe};
+
+/// A longer value or quoted line is shortened.
+const MAX_CHARS: usize = 300;
+
+/// Makes the records of one entry in one incarnation. A repetition of the previous values is not recorded.
+pub(crate) struct Collector {
+    node: Host,
+    source: String,
+    /// The names of the values to keep.
+    kept: Vec<SmolStr>,
+    previous: Vec<Values>,
+    count: usize,
+}
+
+impl Collector {
+    pub(crate) fn new(node: &Host, source: &str, kept: &[SmolStr]) -> Collector {
+        Collector { node: node.clone(), source: source.into(), kept: kept.into(), previous: Vec::new(), count: 0 }
+    }
+
+    /// The facts for the matches of one line or reply, each with its text. `leads` is set for a role.
+    pub(crate) fn collect(&mut self, matches: Vec<(Values, &str)>, leads: Option<bool>) -> Vec<MonitorReport> {
+        let (mut batch, texts): (Vec<Values>, Vec<&str>) = matches.into_iter().unzip();
+        for values in &mut batch {
+            values.retain(|name, _| self.kept.contains(name));
+            values.values_mut().for_each(shorten);
+        }
+        if batch == self.previous {
+            return Vec::new();
+        }
+        let mut facts = Vec::new();
+        let records = batch.iter().zip(texts).filter(|(values, _)| !values.is_empty());
+        for (values, text) in records.take(MAX_RECORDS + 1 - self.count) {
+            self.count += 1;
+            let (text, is_dropped) = (&text.chars().take(MAX_CHARS).collect::<String>(), self.count > MAX_RECORDS);
+            let reading = Reading { source: &self.source, values, text, leads, is_dropped };
+            facts.push(MonitorReport::Fact(reading.to_fact(self.node.clone())));
+        }
+        self.previous = batch;
+        facts
+    }
+}
+
+/// Replaces the end of a long value by a hash, so that different values stay different.
+fn shorten(value: &mut SmolStr) {
+    if let Some((end, _)) = value.char_indices().nth(MAX_CHARS) {
+        let mut hasher = DefaultHasher::new();
+        value.hash(&mut hasher);
+        *value = format!("{}... ({:016x})", &value[..end], hasher.finish()).into();
+    }
+}
+
+/// Formats a JSON value, without quotes if it is a string.
+fn unquoted(value: &Json) -> SmolStr {
+    value.as_str().map_or_else(|| value.to_string().into(), SmolStr::from)
+}
+
+impl Poll {
+    /// The values at the pointers in a JSON reply, and a text that shows them.
+    pub(crate) fn select(&self, reply: &str) -> Option<(Values, String)> {
+        let reply: Json = serde_json::from_str(reply).ok()?;
+        let found = || {
+            let all = self.pointers.iter().filter_map(|(name, at)| Some((name, at, reply.pointer(at)?)));
+            all.filter(|(.., value)| !value.is_null())
+        };
+        let shown: Vec<String> = found().map(|(_, at, value)| format!("{at} = {value}")).collect();
+        Some((found().map(|(name, _, value)| (name.clone(), unquoted(value))).collect(), shown.join(", ")))
+    }
+}
+
+impl RoleProbe {
+    /// The role and the term in the output of a poll.
+    pub(crate) fn parse(&self, output: &str) -> Values {
+        let found = match serde_json::from_str::<Json>(output) {
+            Ok(reply) if self.role.is_some() || self.term.is_some() => {
+                [&self.role, &self.term].map(|pointer| reply.pointer(pointer.as_ref()?).map(unquoted))
+            }
+            _ => {
+                let mut words = output.split_whitespace().map(|word| word.trim_matches('"').into());
+                [words.next(), words.next()]
+            }
+        };
+        [ROLE, TERM].into_iter().zip(found).filter_map(|(name, value)| Some((name.into(), value?))).collect()
+    }
+
+    /// The report for values that include a role.
+    pub(crate) fn report(&self, node: &Host, values: &Values) -> Option<NodeReport> {
+        let role = values.get(ROLE)?;
+        let leads = self.leads.iter().any(|leading| leading.to_lowercase() == role.to_lowercase());
+        let term = values.get(TERM).and_then(|term| term.parse().ok());
+        let (node, role) = (node.clone(), Some(role.clone()));
+        Some(NodeReport { node, role, leads, term, leader: None, index: None, digest: None })
+    }
+
+    /// The pattern, if roles come from the log.
+    pub(crate) fn log_pattern(&self) -> Option<&str> {
+        match &self.probe {
+            ProbeMethod::Log(pattern) => Some(pattern),
+            _ => None,
+        }
+    }
+}
+
+/// The reader of one incarnation's log. `None` if nothing is observed there.
+pub(crate) fn line_reader(
+    node: Host,
+    role: Option<RoleProbe>,
+    observations: &Observations,
+) -> Result<Option<LineReader>, regex_lite::Error> {
+    let mut entries = Vec::new();
+    let of_role =
+        role.as_ref().and_then(RoleProbe::log_pattern).map(|pattern| (pattern, &observations.role, role.clone()));
+    for (pattern, kept, role) in of_role.into_iter().chain(observations.logs.iter().map(|(p, kept)| (&**p, kept, None)))
+    {
+        entries.push((Pattern::new(Regex::new(pattern)?), Collector::new(&node, LOG_SOURCE, kept), role));
+    }
+    if entries.is_empty() {
+        return Ok(None);
+    }
+    Ok(Some(Box::new(move |line| {
+        let mut messages = Vec::new();
+        for (pattern, collector, role) in &mut entries {
+            let Some(values) = pattern.first(line) else { continue };
+            let report = role.as_ref().and_then(|role| role.report(&node, &values));
+            let leads = report.as_ref().map(|report| report.leads);
+            messages.extend(report.map(MonitorReport::Report));
+            messages.extend(collector.collect(vec![(values, line)], leads));
+        }
+        messages
+    })))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn parses_roles_from_json_and_text() {
+        let role = |pointer: &str, term: &str| RoleProbe {
+            probe: ProbeMethod::Tcp(1),
+            role: Some(pointer.to_owned()).filter(|p| !p.is_empty()),
+            term: Some(term.to_owned()).filter(|p| !p.is_empty()),
+            leads: vec!["leader".into(), "true".into()],
+            shard: None,
+        };
+        let json = r#"{"raft": {"role": "leader", "term": 7}, "leads": true}"#;
+        for (config, output, expected) in [
+            (role("/raft/role", "/raft/term"), json, Some(("leader", true, Some(7)))),
+            (role("/leads", ""), json, Some(("true", true, None))),
+            (role("/absent", ""), json, None),
+            (role("", ""), "follower 12\n", Some(("follower", false, Some(12)))),
+            (role("", ""), "\"leader\"", Some(("leader", true, None))),
+            (role("", ""), "LEADER 3", Some(("LEADER", true, Some(3)))),
+            (role("", ""), "", None),
+        ] {
+            let report = config.report(&"n1".into(), &config.parse(output));
+            let found = report.as_ref().and_then(|r| Some((r.role.as_deref()?, r.leads, r.term)));
+            assert_eq!(found, expected, "{output}");
+        }
+    }
+
+    #[test]
+    fn records_only_changes_of_needed_values_and_reports_the_limit() {
+        let mut collector = Collector::new(&"n1".into(), LOG_SOURCE, &["index".into()]);
+        let mut collect = |index: usize, noise: usize| {
+            let values = [("index", index), ("noise", noise)].map(|(name, n)| (name.into(), n.to_string().into()));
+            match collector.collect(vec![(values.into(), "")], None).pop()? {
+                MonitorReport::Fact(fact) => Some(fact.value.get("dropped").is_some()),
+                other => panic!("{other:?}"),
+            }
+        };
+        assert_eq!([collect(0, 0), collect(0, 1)], [Some(false), None]);
+        assert!((1..MAX_RECORDS).all(|index| collect(index, 0) == Some(false)));
+        assert_eq!([collect(0, 0), collect(1, 0)], [Some(true), None]);
+    }
+}
