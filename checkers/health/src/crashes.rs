@@ -30,11 +30,15 @@ fn exits(run: &Run<'_>) -> Vec<(Time, String)> {
     exits
 }
 
-/// The exit status, or else the way in which the process ended.
-fn signature(description: &str) -> String {
-    match exit_status(description) {
+/// The exit status, or else the way in which the process ended, and the error that it logged last.
+pub(crate) fn signature(description: &str) -> String {
+    let ending = match exit_status(description) {
         Some(status) => status.replace([':', '(', ')'], ""),
         None => text::without_numbers(description.split(';').next().unwrap_or_default()),
+    };
+    match description.split_once("; its log ends with: ").and_then(|(_, rest)| rest.rsplit_once("; see ")) {
+        Some((error, _)) => format!("{ending}: {}", text::without_numbers(error)),
+        None => ending,
     }
 }
 

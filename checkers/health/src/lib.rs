@@ -2,12 +2,14 @@
 //! operations succeeded.
 
 mod action_table;
+pub mod antithesis;
 mod availability;
 pub mod crashes;
 pub mod faults;
 pub mod final_checks;
 mod frequent_errors;
 pub mod generator;
+pub mod liveness;
 mod load;
 pub mod log_patterns;
 pub mod maelstrom;

@@ -19,10 +19,16 @@ use crate::json;
 const READ_BACK: (&str, &str) = ("read-back", "every written key was read again after the faults were healed");
 /// The checker of node logs, which are not part of a history.
 const LOG_PATTERNS: (&str, &str) = ("log-patterns", "no node's log reports a crash or corruption");
+/// The checker of the assertions that programs report.
+const ANTITHESIS: (&str, &str) = ("antithesis", "no assertion of an Antithesis SDK fails");
 
 /// The name and one-line description of every checker.
 fn checkers() -> impl Iterator<Item = (&'static str, &'static str)> {
-    engine().checkers().iter().map(|checker| (checker.name(), checker.about())).chain([READ_BACK, LOG_PATTERNS])
+    engine().checkers().iter().map(|checker| (checker.name(), checker.about())).chain([
+        READ_BACK,
+        LOG_PATTERNS,
+        ANTITHESIS,
+    ])
 }
 
 /// The sections that are listed by default.

@@ -6,14 +6,14 @@ mod recheck;
 use std::io::BufReader;
 
 use duress_checker_api::evidence::{Evidence, Examination};
-use duress_checker_api::{Budget, Checker, Decision, Obligation, Results, Run, Settings, decide};
+use duress_checker_api::{Budget, Checker, Class, Decision, Obligation, Results, Run, Settings, decide};
 use duress_core::history::jsonl::{self, StoredHistory};
 use duress_scenario::Scenario;
 
 #[cfg(feature = "check")]
 pub use self::recheck::{CheckedRun, check_run, check_trusted_run, find_run};
 use crate::assemble::{self, Scope};
-use crate::node_logs::NodeLogs;
+use crate::node_logs::{self, FileCheck};
 use crate::{Engine, Failure, RunDir, program_sim};
 
 /// A run's history and its decision, whose fields it exposes.
@@ -73,20 +73,30 @@ pub fn check(
     accept: impl FnOnce(&[Box<dyn Checker>]) -> Result<(), Failure>,
 ) -> Result<RunResults, Failure> {
     let stored = history(directory)?;
-    if let Some(report) = program_sim::early_end(directory) {
+    let (run, early_end) = (Run::new(&stored.events, stored.truncated), program_sim::early_end(directory));
+    // A storm after healing is the target's own doing, so the history until then counts.
+    let is_storm =
+        |run| program_sim::record(directory).is_some_and(|record| program_sim::storm(&record, run).is_some());
+    if let Some(report) = early_end.clone().filter(|_| !run.as_ref().is_ok_and(is_storm)) {
         let evidence = Evidence::new(Obligation::Complete, Some(report.summary.clone()));
         let decision = decide(&[Obligation::Complete], vec![Examination::new(report).with(evidence)]);
         return Ok(RunResults { decision, facts: Vec::new(), stored, interrupted: false });
     }
-    let run = Run::new(&stored.events, stored.truncated).map_err(|e| unreadable(directory, &e))?;
+    let run = run.map_err(|e| unreadable(directory, &e))?;
     let manual_run = directory.manual_log().exists().then_some(&run);
     accept(&assemble::checkers(engine, scenario, manual_run))?;
     let examiner = match manual_run {
         Some(run) => assemble::manual_examiner(engine, scenario, run),
         None => assemble::examiner(engine, scenario, Scope::AsWritten),
     };
-    let logs = NodeLogs { directory: directory.clone(), scenario: scenario.clone(), time: settings.budget.time };
-    let decision = examiner.with(Box::new(logs)).decide(&run, settings);
+    let mut files = node_logs::examine(directory, scenario, &run, settings.budget.time);
+    files.extend(early_end.map(|report| {
+        let evidence = Evidence::new(Obligation::Recovery, Some(report.summary)).with_class(Class::Unavailable);
+        FileCheck::new(program_sim::CHECKER, Examination::silent(program_sim::CHECKER).with(evidence))
+    }));
+    let examiner = files.iter().fold(examiner, |examiner, check| examiner.with(Box::new(check.clone())));
+    let mut decision = examiner.decide(&run, settings);
+    files.iter().for_each(|check| check.add_signatures(&mut decision));
     drop(run);
     Ok(RunResults { decision, facts: facts(directory), stored, interrupted: false })
 }

@@ -1,4 +1,4 @@
-//! The log files of a stored run's nodes and sidecars, and the `log-patterns` check over them.
+//! The log files of a stored run's nodes and sidecars, and the `log-patterns` and `antithesis` checks over them.
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -7,8 +7,10 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use duress_checker_api::evidence::{Evidence, Examination};
-use duress_checker_api::{Checker, Class, Obligation, Report, Run, Settings};
+use duress_checker_api::{Checker, Class, Decision, Obligation, Report, Run, Settings};
 use duress_core::history::Phase;
+use duress_health::antithesis::{self, Assertions};
+use duress_health::liveness;
 use duress_health::log_patterns::{self, Log, Search};
 use duress_scenario::Scenario;
 
@@ -34,6 +36,11 @@ impl LogFile {
     /// `n1` for a node's main log, `n1/sentinel.log` for a sidecar's.
     fn name(&self) -> String {
         if self.file == MAIN { self.node.clone() } else { format!("{}/{}", self.node, self.file) }
+    }
+
+    /// Whether an Antithesis SDK wrote the file. No sidecar can have such a name.
+    fn has_assertions(&self) -> bool {
+        self.file.starts_with("antithesis@")
     }
 
     /// Opens the log and returns its size. A pipe or a device is refused, because reading one may never end.
@@ -67,39 +74,82 @@ pub fn list(directory: &RunDir, required: impl IntoIterator<Item = String>) -> V
     logs
 }
 
-/// The `log-patterns` checker for one stored run.
-pub(crate) struct NodeLogs {
-    pub(crate) directory: RunDir,
-    pub(crate) scenario: Scenario,
-    /// The logs get a time budget of their own, so that a slow linearizability search cannot hide a crash.
-    pub(crate) time: Duration,
+/// The examination of a run's files, in the form of a checker.
+#[derive(Clone)]
+pub(crate) struct FileCheck {
+    name: &'static str,
+    examination: Examination,
+    /// The signatures of all distinct failures.
+    signatures: Vec<String>,
 }
 
-impl Checker for NodeLogs {
+impl FileCheck {
+    pub(crate) fn new(name: &'static str, examination: Examination) -> FileCheck {
+        FileCheck { name, examination, signatures: Vec::new() }
+    }
+
+    /// Gives the check's violation the signatures of its further failures.
+    pub(crate) fn add_signatures(&self, decision: &mut Decision) {
+        for violation in decision.violations.iter_mut().filter(|violation| violation.checker == self.name) {
+            violation.other_signatures = self.signatures.iter().skip(1).cloned().collect();
+        }
+    }
+}
+
+impl Checker for FileCheck {
     fn name(&self) -> &'static str {
-        log_patterns::NAME
+        self.name
     }
 
     fn about(&self) -> &'static str {
-        "no log has a crash message: any operations"
+        "no log has a crash message or a failed assertion: any operations"
     }
 
     fn obligations(&self) -> Vec<Obligation> {
         vec![Obligation::Logs]
     }
 
-    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
-        self.examine(run, settings).into_report()
+    fn judge(&self, _: &Run<'_>, _: &Settings) -> Report {
+        self.examination.clone().into_report()
     }
 
-    fn examine(&self, run: &Run<'_>, _: &Settings) -> Examination {
-        search(&self.directory, &self.scenario, run, self.time)
-            .unwrap_or_else(|| Examination::silent(self.name()).with(Evidence::new(Obligation::Logs, None)))
+    fn examine(&self, _: &Run<'_>, _: &Settings) -> Examination {
+        self.examination.clone()
     }
 }
 
+/// Checks the logs and the assertions of a run. Each check gets all of `time`, so that a slow linearizability search
+/// cannot hide a crash.
+pub(crate) fn examine(directory: &RunDir, scenario: &Scenario, run: &Run<'_>, time: Duration) -> Vec<FileCheck> {
+    let (examination, signatures) = search(directory, scenario, run, time).unwrap_or_else(|| {
+        (Examination::silent(log_patterns::NAME).with(Evidence::new(Obligation::Logs, None)), Vec::new())
+    });
+    let mut checks = vec![FileCheck { name: log_patterns::NAME, examination, signatures }];
+    if let Some(assertions) = assertions(directory, time) {
+        let signatures = assertions.signatures();
+        checks.push(FileCheck { name: antithesis::NAME, examination: assertions.examination(), signatures });
+    }
+    checks.extend(liveness::quiescence(run).map(|one| FileCheck::new(liveness::QUIESCENCE, Examination::new(one))));
+    checks
+}
+
+/// The Antithesis assertions of a run, read within `time`. `None` if no program used an SDK.
+pub(crate) fn assertions(directory: &RunDir, time: Duration) -> Option<Assertions> {
+    let mut assertions = None;
+    for log in list(directory, []).iter().filter(|log| log.has_assertions()) {
+        let contents = log.open().map(|(file, size)| file.take(size));
+        assertions.get_or_insert_with(|| Assertions::new(time)).read(&log.node, &log.file, contents);
+    }
+    assertions
+}
+
 /// Searches all logs of a run within `time`. `None` if the run has none: it was simulated, or no node was started.
-fn search(directory: &RunDir, scenario: &Scenario, run: &Run<'_>, time: Duration) -> Option<Examination> {
+fn search(
+    directory: &RunDir,
+    scenario: &Scenario,
+    run: &Run<'_>,
+    time: Duration,
+) -> Option<(Examination, Vec<String>)> {
     // Every node of a real run has a log by the time that the workload starts, so a missing one was lost.
     let all_started = !directory.is_simulated() && run.phase_start(Phase::Main).is_some();
     let logs = list(directory, scenario.node_names().iter().filter(|_| all_started).map(ToString::to_string));
@@ -111,19 +161,20 @@ fn search(directory: &RunDir, scenario: &Scenario, run: &Run<'_>, time: Duration
         Ok(search) => search,
         Err(error) => {
             let evidence = Evidence::new(Obligation::Logs, Some(error)).with_class(Class::Infrastructure);
-            return Some(Examination::silent(log_patterns::NAME).with(evidence));
+            return Some((Examination::silent(log_patterns::NAME).with(evidence), Vec::new()));
         }
     };
     search.expect_crashes(duress_core::history::admin::ProvokedCrash::all(run.events));
     search.locate_faults(duress_core::history::admin::LogPosition::all(run.events));
-    for log in &logs {
+    for log in logs.iter().filter(|log| !log.has_assertions()) {
         let opened = log.open();
         let size = opened.as_ref().map_or(0, |(_, size)| *size);
         // The log of a cluster that is still up keeps growing.
         let contents = opened.map(|(file, size)| file.take(size));
         search.search(Log { node: &log.node, name: &log.name(), size, contents });
     }
-    Some(search.examination())
+    let signatures = search.signatures();
+    Some((search.examination(), signatures))
 }
 
 /// The name and the end of each readable log, for display.
@@ -135,5 +186,5 @@ pub fn tails(directory: &RunDir) -> Vec<(String, String)> {
         file.take(TAIL_BYTES).read_to_end(&mut bytes).ok()?;
         Some((log.name(), String::from_utf8_lossy(&bytes).into_owned()))
     };
-    list(directory, []).iter().filter_map(tail).collect()
+    list(directory, []).iter().filter(|log| !log.has_assertions()).filter_map(tail).collect()
 }

@@ -4,8 +4,10 @@
 //! history, so the caller opens them and passes them to a [`Search`].
 
 mod expected;
+mod python;
 mod scan;
 mod signatures;
+mod site;
 
 use std::io::{self, Read};
 use std::time::Duration;
@@ -18,12 +20,17 @@ use regex_lite::Regex;
 use self::expected::Causes;
 pub use self::scan::BLOCK;
 use self::scan::{Match, Progress};
+use self::site::Site;
 
 /// The name of the checker.
 pub const NAME: &str = "log-patterns";
 
 /// At most this many lines of each category are quoted in a report.
 const MAX_QUOTED: usize = 10;
+/// Only the first failures of a log are told apart. A loop can log millions.
+const MAX_IDENTIFIED: usize = 200;
+/// How much of the end of a log has the crash with which its node last exited, in bytes.
+const LAST_CRASH_BYTES: usize = 32 << 10;
 /// A quoted line is cut after this many characters.
 const MAX_WIDTH: usize = 200;
 
@@ -89,7 +96,7 @@ impl<'a> Search<'a> {
         let Search { added, ignored, faults, provoked, positions, deadline, tally } = self;
         // The logs of sidecars have no recorded positions.
         let causes = Causes::on(log.node, faults, if log.name == log.node { positions } else { &[] });
-        let mut progress = Progress::default();
+        let (mut progress, mut failures) = (Progress::default(), 0);
         let found = |found: Match<'_>| {
             let (line, message) = (found.context.line, found.context.message());
             let quoted = || quote(log.name, found.number, &format!("{} {message}", line.trim()));
@@ -103,7 +110,14 @@ impl<'a> Search<'a> {
             } else if let Some(fault) = causes.explain(&found) {
                 tally.expected.push(|| format!("Expected under {fault}: {}", quoted()));
             } else {
-                tally.fail(log.name, found.number, &format!("{} {message}", line.trim()));
+                failures += 1;
+                let is_added = added.iter().any(|pattern| pattern.is_match(line));
+                let site = match is_added {
+                    _ if failures > MAX_IDENTIFIED => None,
+                    true => Some(Site::of_line(line)),
+                    false => Some(Site::of(&found.context)).filter(|site| failures == 1 || site.is_located()),
+                };
+                tally.fail(site, quoted);
             }
         };
         let scanned = log.contents.and_then(|contents| scan::scan(contents, added, *deadline, &mut progress, found));
@@ -121,6 +135,12 @@ impl<'a> Search<'a> {
     /// The verdict: invalid if a line matched, otherwise unknown if any part of a log was not searched.
     pub fn report(self) -> Report {
         self.examination().into_report()
+    }
+
+    /// The signature of each distinct failure: its message and its place in the program. The report's summary quotes the
+    /// first, and its explanation begins with the others.
+    pub fn signatures(&self) -> Vec<String> {
+        self.tally.signatures.clone()
     }
 
     /// The [report](Self::report), with the signature of the first match and the evidence for [`Obligation::Logs`].
@@ -156,7 +176,7 @@ fn quote(log: &str, number: usize, line: &str) -> String {
 }
 
 /// The start of a line. Control characters are replaced, because the text ends up in terminals.
-fn printable(line: &str) -> String {
+pub(crate) fn printable(line: &str) -> String {
     line.trim().chars().take(MAX_WIDTH).map(|c| if c.is_control() { ' ' } else { c }).collect()
 }
 
@@ -169,8 +189,8 @@ struct Tally {
     searched: usize,
     size: usize,
     failures: Quotes,
-    /// The signature of the first failure.
-    signature: Option<String>,
+    /// The signatures of the first quotes in `failures`, which all differ.
+    signatures: Vec<String>,
     /// Aborts that an injected fault explains.
     expected: Quotes,
     ignored: usize,
@@ -179,9 +199,16 @@ struct Tally {
 }
 
 impl Tally {
-    fn fail(&mut self, log: &str, number: usize, line: &str) {
-        self.signature.get_or_insert_with(|| text::without_numbers(&printable(line)));
-        self.failures.push(|| quote(log, number, line));
+    fn fail(&mut self, site: Option<Site>, quote: impl FnOnce() -> String) {
+        match site.map(|site| site.signature()) {
+            Some(signature) if self.signatures.len() < MAX_QUOTED && !self.signatures.contains(&signature) => {
+                self.failures.count += 1;
+                self.failures.first.insert(self.signatures.len(), quote());
+                self.failures.first.truncate(MAX_QUOTED);
+                self.signatures.push(signature);
+            }
+            _ => self.failures.push(quote),
+        }
     }
 
     fn examination(self) -> Examination {
@@ -209,8 +236,21 @@ impl Tally {
             report.set_metric(name, count as f64);
         }
         let evidence = Evidence::new(Obligation::Logs, shortfall).with_counts(self.searched, self.size);
-        Examination::new(report).with(evidence).with_signature(self.signature.unwrap_or_default())
+        Examination::new(report).with(evidence).with_signature(self.signatures.into_iter().next().unwrap_or_default())
     }
+}
+
+/// The signature of the last crash in a log.
+pub fn last_crash(log: &str) -> Option<String> {
+    let (end, mut last) = (&log.as_bytes()[log.len().saturating_sub(LAST_CRASH_BYTES)..], None::<Site>);
+    let found = |found: Match<'_>| {
+        let site = Site::of(&found.context);
+        if site.is_located() || !last.as_ref().is_some_and(Site::is_located) {
+            last = Some(site);
+        }
+    };
+    scan::scan(end, &[], Deadline::after(Duration::from_secs(60)), &mut Progress::default(), found).ok()?;
+    last.map(|site| site.signature())
 }
 
 /// A short list of crash messages for [`check`]. A [`Search`] knows many more.
@@ -244,7 +284,7 @@ pub fn check<'a>(logs: impl IntoIterator<Item = (&'a str, &'a str)>, patterns: &
         for (number, line) in (1..).zip(log.lines()) {
             tally.lines += 1;
             if patterns.iter().any(|pattern| line.contains(pattern)) {
-                tally.fail(node, number, line);
+                tally.fail(Some(Site::of_line(line)), || quote(node, number, line));
             }
         }
         tally.logs += 1;

@@ -1,11 +1,14 @@
 //! The built-in crash signatures: what common runtimes and servers print when they crash.
 //!
 //! A signature must not match anything that a healthy server logs, also while its peers are partitioned or killed.
-//! Error messages and the stack traces of handled exceptions are therefore not signatures.
+//! Error messages and the stack traces of handled exceptions are therefore not signatures, unless an assertion failed.
+//! An exception that only the runtime caught, at the end of a thread, task or callback, is not handled.
 
 use std::sync::LazyLock;
 
 use regex_lite::Regex;
+
+use super::python::{Exception, TRACEBACK};
 
 /// Whether an injected fault can explain a crash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -41,11 +44,20 @@ pub(super) fn regex(pattern: &str) -> Regex {
 /// The start of a line, after any timestamps or `service |` labels that a supervisor has added.
 const START: &str = r"^(?:[\[\d][\dA-Z:.,+/\]-]* +|\S+ +\| +)*";
 
-/// The first line of a Python stack trace.
-pub(super) const TRACEBACK: &str = "Traceback (most recent call last):";
-
 /// How many lines after [`TRACEBACK`] are searched for its first frame.
 const MAX_INTERLEAVED_LINES: usize = 64;
+
+/// The headings under which Python's runtime, `asyncio` and `concurrent.futures` report an exception and carry on.
+const PYTHON_SWALLOWED: [&str; 6] = [
+    "Exception in callback ",
+    " exception was never retrieved",
+    "Fatal error: protocol.",
+    "Unhandled exception in ",
+    "Exception ignored ",
+    "exception calling callback for ",
+];
+/// The heading of an exception in a handler of `socketserver` or `http.server`.
+const PYTHON_HANDLER: &str = " during processing of request from ";
 
 /// All signatures. In a line pattern, a leading `^` stands for [`START`].
 pub(super) static SIGNATURES: LazyLock<Vec<Signature>> = LazyLock::new(|| {
@@ -59,6 +71,7 @@ pub(super) static SIGNATURES: LazyLock<Vec<Signature>> = LazyLock::new(|| {
         // Go.
         ("panic: ", "^panic: ", abort),
         ("runtime error: ", r"panic(:| serving \S+) runtime error: ", defect),
+        (" panic serving ", "http2?: panic serving ", |context| abort_unless(is_disconnect(context.line))),
         ("fatal error: ", r"(?:^|[\]:|] )fatal error: ", abort),
         ("fatal error: ", "^fatal error: (concurrent map|all goroutines are asleep|stack overflow|sync: )", defect),
         ("SIGSEGV: segmentation violation", "", defect),
@@ -82,11 +95,14 @@ pub(super) static SIGNATURES: LazyLock<Vec<Signature>> = LazyLock::new(|| {
         ("java.lang.OutOfMemoryError", "", abort),
         ("java.lang.StackOverflowError", "", defect),
         ("Exception in thread \"", "", java_exception),
+        ("java.lang.AssertionError", r#"(?:^|: |" )java\.lang\.AssertionError\b"#, abort),
         // Python.
+        (PYTHON_HANDLER, "", python_handler),
         (TRACEBACK, "", python_traceback),
         ("Fatal Python error: ", "", abort),
         // Node.js.
         ("Node.js v", r"^Node\.js v\d+\.\d+\.\d+\s*$", node_exception),
+        ("UnhandledPromiseRejectionWarning: ", "", node_rejection),
         ("FATAL ERROR: ", "FATAL ERROR: .*out of memory", abort),
         ("# Fatal ", "^# Fatal (error in|JavaScript|process)", abort),
         // Erlang. A `CRASH REPORT` concerns one supervised process and is routine.
@@ -116,11 +132,16 @@ pub(super) static SIGNATURES: LazyLock<Vec<Signature>> = LazyLock::new(|| {
         let line = line.strip_prefix('^').map_or_else(|| line.to_owned(), |rest| format!("{START}{rest}"));
         Signature { literal, line: (!line.is_empty()).then(|| regex(&line)), classify }
     };
-    rows.iter().map(signature).collect()
+    let swallowed = PYTHON_SWALLOWED.map(|heading| -> Row { (heading, "", python_swallowed) });
+    rows.iter().chain(&swallowed).map(signature).collect()
 });
 
 fn abort(_: &Context<'_>) -> Option<Severity> {
     Some(Severity::Abort)
+}
+
+fn abort_unless(is_harmless: bool) -> Option<Severity> {
+    (!is_harmless).then_some(Severity::Abort)
 }
 
 fn defect(_: &Context<'_>) -> Option<Severity> {
@@ -143,7 +164,8 @@ fn rust_panic(context: &Context<'_>) -> Option<Severity> {
     static DEFECT: LazyLock<Regex> =
         LazyLock::new(|| regex(r"index out of bounds|attempt to \w+ (with overflow|by zero)|on a `None` value"));
     let is_defect = DEFECT.is_match(context.line) || DEFECT.is_match(context.message());
-    Some(if is_defect { Severity::Defect } else { Severity::Abort })
+    let ends_connection = !context.line.contains("thread 'main'") && is_disconnect(context.message());
+    if is_defect { Some(Severity::Defect) } else { abort_unless(ends_connection) }
 }
 
 /// Whether the text names an exception that a lost peer or a shutdown raises. Simple servers let those end the thread
@@ -152,24 +174,45 @@ fn is_disconnect(text: &str) -> bool {
     static DISCONNECT: LazyLock<Regex> = LazyLock::new(|| {
         regex(concat!(
             r"\b(Connection(Reset|Refused|Aborted)?Error|BrokenPipeError|TimeoutError|socket\.timeout",
-            r"|IncompleteRead|RemoteDisconnected|KeyboardInterrupt|No route to host|Network is unreachable",
+            r"|IncompleteRead(Error)?|RemoteDisconnected|KeyboardInterrupt|No route to host|Network is unreachable",
+            r"|Connect call failed|Connection timed out|Transport endpoint is not connected|i/o timeout",
             r"|(Socket|SocketTimeout|Connect|NoRouteToHost|ClosedChannel|Interrupted)Exception",
-            r"|Connection reset|Broken pipe|ECONNRESET|ECONNREFUSED|EPIPE|ETIMEDOUT|EHOSTUNREACH)\b",
+            r"|[Cc]onnection (reset|refused)|[Bb]roken pipe|ECONNRESET|ECONNREFUSED|EPIPE|ETIMEDOUT|EHOSTUNREACH)\b",
         ))
     });
     DISCONNECT.is_match(text)
 }
 
 fn java_exception(context: &Context<'_>) -> Option<Severity> {
-    (!is_disconnect(context.line)).then_some(Severity::Abort)
+    let causes = context.stack().lines().filter(|line| line.starts_with("Caused by: "));
+    abort_unless(causes.chain([context.line]).any(is_disconnect))
 }
 
-/// Node.js ends its report of an uncaught exception with a blank line and its version.
 fn node_exception(context: &Context<'_>) -> Option<Severity> {
-    let mut before = context.before.lines().rev();
-    before.next().filter(|line| line.trim().is_empty())?;
-    let mut report = before.take_while(|line| !line.trim().is_empty());
-    (!report.any(is_disconnect)).then_some(Severity::Abort)
+    abort_unless(is_disconnect(context.node_report()?))
+}
+
+/// Node.js warns twice about a rejection: with its error, and with advice.
+fn node_rejection(context: &Context<'_>) -> Option<Severity> {
+    let is_advice = context.line.contains("Warning: Unhandled promise rejection.");
+    abort_unless(is_advice || is_disconnect(context.line) || is_disconnect(context.stack()))
+}
+
+/// Excuses the exceptions with which tasks and finalizers end during a shutdown.
+fn python_swallowed(context: &Context<'_>) -> Option<Severity> {
+    static SHUTDOWN: LazyLock<Regex> =
+        LazyLock::new(|| regex(r"^\S*(CancelledError|SystemExit|Warning)\b|GeneratorExit|Event loop is closed"));
+    let Exception { line, cause, .. } = context.python_exception()?;
+    abort_unless(is_disconnect(line) || is_disconnect(cause) || SHUTDOWN.is_match(line))
+}
+
+/// A handler reads from its socket without any framing, so a peer that is cut off causes all kinds of parse errors. Only
+/// programming errors count.
+fn python_handler(context: &Context<'_>) -> Option<Severity> {
+    static MISTAKE: LazyLock<Regex> = LazyLock::new(|| {
+        regex("^(Attribute|Key|Name|NotImplemented|Recursion|Runtime|Type|UnboundLocal|ZeroDivision)Error$")
+    });
+    abort_unless(!MISTAKE.is_match(context.python_exception()?.name()))
 }
 
 /// Tells an uncaught exception from one that was caught and logged, as Patroni does whenever a peer is unreachable.
@@ -180,6 +223,12 @@ fn python_traceback(context: &Context<'_>) -> Option<Severity> {
     static OUTERMOST: LazyLock<Regex> =
         LazyLock::new(|| regex(r", in (<module>|_run_module_as_main|_bootstrap_inner|_bootstrap)\s*$"));
     static LOG_RECORD: LazyLock<Regex> = LazyLock::new(|| regex(r"\b(ERROR|CRITICAL)\b"));
+    match context.python_exception() {
+        Some(exception) if is_disconnect(exception.cause) => return None,
+        // Also if a catch-all handler has logged it.
+        Some(exception) if exception.name() == "AssertionError" => return Some(Severity::Abort),
+        _ => {}
+    }
     // Output of other threads can come between the heading and the first frame.
     let first_frame = context.after.lines().take(MAX_INTERLEAVED_LINES).find(|line| line.contains("  File \""));
     if first_frame.is_some_and(|frame| !OUTERMOST.is_match(frame)) || is_disconnect(context.message()) {
@@ -209,15 +258,40 @@ pub(super) struct Context<'a> {
     pub(super) after: &'a str,
 }
 
-impl Context<'_> {
-    /// The line that says what went wrong, for runtimes that print it after the line that matched. Otherwise empty.
-    pub(super) fn message(&self) -> &str {
+impl<'a> Context<'a> {
+    /// The line that says what went wrong, for runtimes that print it apart from the line that matched. Otherwise empty.
+    pub(super) fn message(&self) -> &'a str {
         let mut after = self.after.lines();
-        let message = if self.line.contains(TRACEBACK) {
+        let message = if let Some(exception) = self.python_exception() {
+            Some(exception.line)
+        } else if self.line.contains(TRACEBACK) {
             after.find(|line| !line.starts_with(' '))
+        } else if let Some(report) = self.node_report() {
+            report.lines().next()
         } else {
             after.next().filter(|_| self.line.contains("panicked at") && self.line.ends_with(':'))
         };
         message.unwrap_or_default()
+    }
+
+    /// The exception, if the line begins one of Python's reports.
+    pub(super) fn python_exception(&self) -> Option<Exception<'a>> {
+        let mut headings = PYTHON_SWALLOWED.iter().chain(&[TRACEBACK, PYTHON_HANDLER]);
+        headings.any(|heading| self.line.contains(heading)).then(|| Exception::parse(self.after))?
+    }
+
+    /// The indented frames after the line, with the causes among them.
+    pub(super) fn stack(&self) -> &'a str {
+        let is_stack = |line: &&str| line.starts_with([' ', '\t']) || line.starts_with("Caused by: ");
+        &self.after[..self.after.split_inclusive('\n').take_while(is_stack).map(str::len).sum()]
+    }
+
+    /// The error and its stack, if the line ends the report of an uncaught exception in Node.js. That report has the
+    /// source line, a caret, the error, a blank line and the version.
+    pub(super) fn node_report(&self) -> Option<&'a str> {
+        let before = self.before.strip_suffix("\n\n").filter(|_| self.line.contains("Node.js v"))?;
+        let since_last = before.rsplit("Node.js v").next()?;
+        let report = since_last.rsplit_once("^\n").or(since_last.rsplit_once("\n\n"));
+        Some(report.map_or(since_last, |(_, report)| report).trim_start())
     }
 }

@@ -70,6 +70,10 @@ fn signatures_ignore_nodes_times_and_counts() {
     for (exit, expected) in [
         ("n1 unexpectedly exited: signal: 11 (SIGSEGV); see n1/log", "signal 11 SIGSEGV"),
         ("n3 unexpectedly exited: exit status: 2; see n3/log", "exit status 2"),
+        (
+            "n3 unexpectedly exited: exit status: 1; its log ends with: 7 bad; fatal; see n3/log",
+            "exit status 1: bad fatal",
+        ),
         ("n2 unexpectedly closed its control channel; see n2/log", "exit unexpectedly closed its control channel"),
     ] {
         let history = format!("phase main : 0\nfault 1 exit {exit} : 10 20\nfault 2 exit n9 : 30 40");

@@ -73,6 +73,8 @@ const HARMLESS: &[&str] = &[
     "[ERROR] Slave I/O: Got fatal error 1236 from master when reading data from binary log",
 ];
 
+const TASK_WITHOUT_SPACE: &str = "Future exception was never retrieved\nOSError: [Errno 28] No space left on device";
+
 fn fault((kind, host): (&str, &str)) -> FaultSpan {
     FaultSpan {
         fault: 1,
@@ -108,12 +110,28 @@ fn crashes_are_found_and_routine_errors_are_not() {
     }
 }
 
+/// `failures.txt` has the output of real programs. Each follows a line with `@@@` and its signatures.
+#[test]
+fn a_failure_is_identified_by_its_message_and_location() {
+    let mut mismatches = Vec::new();
+    for case in include_str!("failures.txt").split("@@@").skip(1) {
+        let (expected, text) = case.split_once('\n').unwrap();
+        let mut search = Search::new(&[], &[], &[], MINUTE).unwrap();
+        search.search(log(&text.repeat(2)));
+        let found = search.signatures().join(" | ");
+        mismatches.extend((found != expected.trim()).then(|| format!("found {found:?}, expected {expected:?}")));
+    }
+    assert!(mismatches.is_empty(), "{mismatches:#?}");
+}
+
 #[test]
 fn a_fault_excuses_only_the_aborts_that_it_can_cause() {
     let no_space = "PANIC:  could not write to file \"pg_wal/xlogtemp.7\": No space left on device";
     let cases: &[(&str, &[&str], Verdict)] = &[
         (no_space, &["full-disk"], Valid),
         (no_space, &["partition", "power-loss", "memory"], Invalid),
+        (TASK_WITHOUT_SPACE, &["full-disk"], Valid),
+        (TASK_WITHOUT_SPACE, &["partition"], Invalid),
         ("panic: lost the log", &["full-disk"], Invalid),
         ("panic: lost the log", &["full-disk", "halt"], Valid),
         ("panic: lost the log", &["halt"], Invalid),

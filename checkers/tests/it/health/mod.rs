@@ -1,5 +1,6 @@
 //! The health checkers on small histories.
 
+mod antithesis;
 mod final_checks;
 mod log_patterns;
 mod maelstrom;

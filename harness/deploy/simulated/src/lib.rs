@@ -28,6 +28,8 @@ mod process_control;
 pub mod sandbox;
 #[cfg_attr(not(target_arch = "x86_64"), path = "unsupported.rs")]
 mod simulation;
+#[cfg(target_arch = "x86_64")]
+mod storm_watch;
 
 pub use backend::{Relocate, Simulator};
 pub use simulation::simulate;

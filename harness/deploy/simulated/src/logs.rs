@@ -70,7 +70,9 @@ impl Logs {
 fn source(node: &OsStr, file: &OsStr) -> Option<String> {
     let (node, file) = (node.to_str()?, file.to_str()?);
     match file.strip_suffix(".log") {
-        Some(sidecar) => (!IGNORED.contains(&sidecar)).then(|| format!("{node}/{sidecar}")),
+        Some(sidecar) => {
+            (!IGNORED.contains(&sidecar) && !sidecar.starts_with("antithesis@")).then(|| format!("{node}/{sidecar}"))
+        }
         None => (file == "log").then(|| node.to_owned()),
     }
 }

@@ -20,6 +20,7 @@ use crate::loaded_files::LoadedFiles;
 use crate::output_limit::OutputLimit;
 use crate::process_control::ProcessControl;
 use crate::sandbox::{RUN_DIRECTORY, Sandbox};
+use crate::storm_watch::StormWatch;
 
 /// Checks that the kernel allows tracing. Yama's lower levels do not restrict the root of a user namespace.
 pub(crate) fn check_machine() -> Result<(), Error> {
@@ -52,6 +53,7 @@ pub fn simulate(
     let mut subsystems: Vec<Box<dyn Subsystem>> =
         vec![Box::new(debugger), Box::new(loaded.clone()), Box::new(ProcessControl::default()), Box::new(network)];
     subsystems.push(Box::new(OutputLimit::new(directory)));
+    subsystems.push(Box::new(StormWatch::new(directory)));
     subsystems.extend(duress_subsystems::syscalls::subsystems());
     subsystems.push(Box::new(DiskSubsystem::default()));
     subsystems.push(Box::new(duress_subsystems::syscalls::Io::default()));

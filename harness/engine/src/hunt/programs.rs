@@ -4,6 +4,7 @@
 //! Runs take seconds, so every result goes to a journal, and a resumed hunt repeats none of them. The shrinker sees
 //! runs only through a `Runner`, so it works on any backend and is tested without processes.
 
+mod assumptions;
 mod blocks;
 mod cluster;
 mod determinism;
@@ -13,6 +14,7 @@ mod features;
 mod finding;
 mod journal;
 mod landmarks;
+mod liveness;
 mod nearby;
 mod outcome;
 mod pin;

@@ -1,6 +1,8 @@
 //! Reads and writes the files of a run that the supervisor shares with the engine.
 
-use duress_checker_api::{Class, Report};
+use duress_checker_api::{Class, Report, Run};
+use duress_core::history::Time;
+use duress_health::liveness::{self, Diagnosis};
 use duress_program_sim_api::{OPTIONS_FILE, RECORD_FILE, SimulationOptions, SimulationRecord};
 
 use crate::{Failure, RunDir, SIM, files};
@@ -33,6 +35,11 @@ pub(crate) fn early_end(directory: &RunDir) -> Option<Report> {
         _ => return None,
     };
     Some(Report::unknown(CHECKER, Class::Inconclusive, summary))
+}
+
+/// The storm that ended a simulation after all faults were healed, if one did.
+pub(crate) fn storm(record: &SimulationRecord, run: &Run<'_>) -> Option<Diagnosis> {
+    liveness::storm(run, record.aborted.as_ref()?, Time(record.virtual_ns))
 }
 
 /// The duration, cost and hash of a run, in one line.

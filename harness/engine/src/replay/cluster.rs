@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::path::Path;
 use std::time::Duration;
 
-use duress_checker_api::{Class, Results, Tally, Verdict, combine, text};
+use duress_checker_api::{Results, Tally, Verdict, combine, text};
 use duress_core::history::{Event, EventKind};
 use duress_deploy_api::Backend;
 use duress_fault::{Fault, Selector, TimedFault, Trigger};
@@ -111,7 +111,7 @@ impl ReplayTally {
         let violated = match property {
             Property::Checker(name) => invalid.contains(&name.as_str()),
             // In a real run a cluster that does not serve makes the verdict unknown.
-            _ => results.class == Some(Class::Unavailable),
+            _ => duress_health::liveness::is_reported(results),
         };
         match (violated, results.verdict) {
             (true, _) => {

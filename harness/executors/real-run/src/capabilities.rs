@@ -106,3 +106,8 @@ fn link_families(effect: &LinkFault) -> &'static [FaultFamily] {
 pub(crate) fn needs_disk(fault: &Fault) -> bool {
     families(fault).contains(&FaultFamily::Disks)
 }
+
+/// Whether the run executes in virtual time, where no host can be lost and every system call is expensive.
+pub(crate) fn is_simulated(backend: &dyn Backend) -> bool {
+    backend.name() == "sim"
+}

@@ -12,6 +12,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
+use crate::capabilities::is_simulated;
 use crate::clients::{Clients, SharedGenerator, run_slot};
 use crate::cluster::{Cluster, MemberStatus};
 use crate::error::LogTail;
@@ -227,6 +228,10 @@ impl Driver<'_> {
                 let reads = async {
                     read_back(&self.lifecycle, self.began, &self.clients, &self.generator, nodes).await;
                     tasks::boxed(run_final_checks(&self.cluster)).await;
+                    // Idle time is cheap only in the simulator.
+                    if is_simulated(self.backend) {
+                        tasks::boxed(self.cluster.watch_for_retry_loops(self.plan.config.recovery)).await;
+                    }
                 };
                 unless_stopped(&mut self.stop, reads).await.map(|()| Milestone::ReadBackOver)
             }

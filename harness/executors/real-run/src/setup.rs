@@ -12,6 +12,7 @@ use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
+use crate::capabilities::is_simulated;
 use crate::clients::Clients;
 use crate::cluster::Cluster;
 use crate::nemesis::Nemesis;
@@ -115,11 +116,6 @@ async fn deploy_and_run(
         lost = wait_for_lost_host(&cluster), if !is_simulated(backend) => Err(lost),
         ended = driver.run(wakeups) => ended,
     }
-}
-
-/// Whether the run executes in virtual time, where no host can be lost and every system call is expensive.
-fn is_simulated(backend: &dyn Backend) -> bool {
-    backend.name() == "sim"
 }
 
 /// Waits until the site loses a host, which may never happen.

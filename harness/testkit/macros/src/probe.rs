@@ -54,6 +54,7 @@ pub(crate) const PACKAGED: &[(&str, &str)] = &[
 
 /// Each other requirement, with the way to meet it.
 pub(crate) const OTHERS: &[(&str, &str)] = &[
+    ("$ANTITHESIS_SDKS", "install the SDKs as .ci/run does, and set the variable to their folder"),
     ("$MYSQLD", "install conda-forge's mysql-server, and set the variable to its mysqld"),
     ("actionlint", "install conda-forge's actionlint"),
     ("fuse", "make /dev/fuse readable and writable"),

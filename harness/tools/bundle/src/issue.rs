@@ -238,6 +238,7 @@ fn explain_property(property: &str) -> &'static str {
         "split-brain" => "At most one node acts as leader at a time.",
         "mutual-exclusion" => "At most one client holds a lock at a time.",
         "unavailable" => "The cluster serves requests again after all faults are healed.",
+        "antithesis" => "The program's own assertions hold.",
         "convergence" => "All replicas converge after all faults are healed.",
         "node-ends" | "panic" | "log-patterns" => "No node crashes or exits unexpectedly.",
         _ => "All responses satisfy the workload's consistency model.",

@@ -129,7 +129,8 @@ impl Entry {
 }
 
 /// Properties that can be violated in addition to those of the scenario's checkers.
-const EXTRA_PROPERTIES: [&str; 6] = ["log-patterns", "final-checks", "unavailable", "convergence", "panic", "limit"];
+const EXTRA_PROPERTIES: [&str; 7] =
+    ["log-patterns", "antithesis", "final-checks", "unavailable", "convergence", "panic", "limit"];
 
 /// The expected result of an entry.
 #[derive(Clone, Debug, PartialEq, Eq)]

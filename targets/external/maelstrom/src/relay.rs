@@ -282,6 +282,7 @@ impl Relay {
 
     async fn read_stdout(self: Arc<Self>, stdout: pipe::Receiver) {
         let (mut stdout, mut bytes) = (BufReader::new(stdout), Vec::new());
+        let mut follows_notice = false;
         // A last line without a newline was cut off by the end of the process.
         while let Ok(buffered @ [_, ..]) = stdout.fill_buf().await {
             let length = buffered.iter().position(|byte| *byte == b'\n').map_or(buffered.len(), |at| at + 1);
@@ -290,7 +291,12 @@ impl Relay {
             stdout.consume(length);
             if bytes.ends_with(b"\n") {
                 let line = String::from_utf8_lossy(&bytes);
-                if let Err(problem) = self.route(&line) {
+                // The Antithesis SDK for Python prints this notice and a blank line.
+                let is_notice = line.starts_with("Assertion output will be sent to: ");
+                let is_blank = std::mem::replace(&mut follows_notice, is_notice) && line == "\n";
+                if !(is_notice || is_blank)
+                    && let Err(problem) = self.route(&line)
+                {
                     self.violation(&problem, &line);
                 }
                 bytes.clear();

@@ -11,6 +11,10 @@ use crate::sidecars::ExitFile;
 /// A wrapper that runs a command as a non-root user. It uses a user namespace, so it needs no privileges.
 const NOT_ROOT: [&str; 5] = ["unshare", "--user", "--map-user=1000", "--map-group=1000", "--"];
 
+/// The start of the shell code that gives a sidecar its own file for Antithesis assertions, because some SDKs truncate it.
+const OWN_ASSERTIONS: &str = "case $ANTITHESIS_SDK_LOCAL_OUTPUT in */antithesis@*.log) \
+                              ANTITHESIS_SDK_LOCAL_OUTPUT=${ANTITHESIS_SDK_LOCAL_OUTPUT%log}";
+
 /// The program and arguments that start a node. `folder` is the node's directory, which holds its logs.
 pub(crate) fn command(node: &NodePlan, folder: &Path, exits: &ExitFile) -> Vec<String> {
     let wrapped = |command: &[String]| as_node_user(node, command);
@@ -37,8 +41,9 @@ pub(crate) fn command(node: &NodePlan, folder: &Path, exits: &ExitFile) -> Vec<S
     let (incarnation, exits) = (&exits.incarnation, quoted(&exits.path.to_string_lossy()));
     for (name, program) in &node.sidecars {
         let (program, log, name) = (line(program), quoted_path(&format!("{name}.log")), quoted(name));
-        script +=
-            &format!("{{ (exec {program}); echo {incarnation} $? {name} >>{exits}; }} </dev/null >>{log} 2>&1 &\n");
+        script += &format!(
+            "{{ ({OWN_ASSERTIONS}{name}.log;; esac; exec {program}); echo {incarnation} $? {name} >>{exits}; }} </dev/null >>{log} 2>&1 &\n"
+        );
     }
     script += &format!("exec {}\n", line(&node.command));
     ["sh".into(), "-c".into(), script].into()

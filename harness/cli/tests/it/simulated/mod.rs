@@ -3,6 +3,7 @@
 mod coverage;
 mod debugging;
 mod disks;
+mod failures;
 mod hunts;
 mod invariants;
 mod machine;

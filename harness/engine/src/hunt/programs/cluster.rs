@@ -6,17 +6,20 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use duress_checker_api::text::without_numbers;
 use duress_checker_api::{Class, Verdict};
-use duress_hunt::{Purpose, Undecided};
-use duress_scenario::Scenario;
+use duress_health::antithesis::Assertions;
+use duress_health::liveness::is_reported;
+use duress_hunt::{FailedCheck, Purpose, Undecided};
+use duress_scenario::{Faults, Scenario};
 
 use super::blocks::BlockDirectory;
 use super::features::RunFeatures;
-use super::outcome::RunOutcome;
+use super::outcome::{RunOutcome, failed_checks};
 use super::trials::{IsOverdue, Runner};
+use super::{assumptions, liveness};
 use crate::program_sim::{SimulationOptions, SimulationRecord};
 use crate::real::pool::lock;
 use crate::real::{Batch, BatchRun};
-use crate::{Engine, Failure, RunDir, files};
+use crate::{Engine, Failure, RunDir, files, node_logs};
 
 /// The number of searched runs with the same result that keep their histories and logs.
 const MAX_KEPT: usize = 10;
@@ -64,14 +67,17 @@ impl<'a> ClusterRunner<'a> {
         let checked = run.outcome.as_ref().ok().filter(|_| purpose == Purpose::Search);
         let features =
             checked.map(|checked| RunFeatures::new(scenario, &checked.stored.events, run.directory.as_ref()));
-        let run = self.batch.prune(run);
+        let assertions =
+            checked.and(run.directory.as_ref()).and_then(|run| node_logs::assertions(run, scenario.limits.check_time));
+        let failed = self.violations(scenario, &run);
+        // A run whose only violation is a loop has a valid verdict, but its files are needed.
+        let run = if failed.is_empty() { self.batch.prune(run) } else { run };
         let mut outcome = match run.outcome {
             Ok(checked) if !checked.interrupted || checked.results.verdict == Verdict::Invalid => {
                 self.has_worked.store(true, Ordering::SeqCst);
                 let mut outcome = RunOutcome::new(&checked.decision, &checked.stored.events);
-                if self.batch.is_simulated() {
-                    outcome.blame_target(&checked.decision);
-                }
+                outcome.undecided.take_if(|_| !failed.is_empty());
+                outcome.failed = failed;
                 outcome
             }
             Ok(_) | Err(Failure::Interrupted(_)) => {
@@ -87,11 +93,30 @@ impl<'a> ClusterRunner<'a> {
             }
         };
         outcome.features = features.unwrap_or_default();
+        outcome.assertions = assertions.map(Assertions::into_marks).unwrap_or_default();
         outcome.simulation = run.simulation.map(|record| SimulationRecord { files: BTreeMap::new(), ..record });
         if let Some(directory) = &run.directory {
             self.prune(directory, &mut outcome, purpose);
         }
         Some(outcome)
+    }
+
+    /// The violations of a run: those of its checkers, and in a simulation that of liveness.
+    fn violations(&self, scenario: &Scenario, run: &BatchRun) -> Vec<FailedCheck> {
+        let Ok(checked) = &run.outcome else { return Vec::new() };
+        let mut failed = failed_checks(&checked.decision);
+        let may_stall = self.batch.is_simulated() && !checked.interrupted && is_reported(&checked.results);
+        let Some(history) = (may_stall || !failed.is_empty()).then(|| checked.run()).flatten() else { return failed };
+        let control = || {
+            let mut calm = Scenario { faults: Faults::None, ..scenario.clone() };
+            calm.limits.heal = None;
+            self.batch.launch(&calm, RunDir::HUNT_RUNS, None, &|| false)
+        };
+        failed.extend(may_stall.then(|| liveness::check(run, &history, &control)).flatten());
+        for check in &mut failed {
+            check.summary += &assumptions::exceeded(scenario, &history, check.class == Class::Unavailable);
+        }
+        failed
     }
 
     /// Deletes the files that add nothing to earlier runs. Notes the remaining ones in `outcome`.

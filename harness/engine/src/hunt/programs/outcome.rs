@@ -1,14 +1,16 @@
 //! The part of a run's results that a hunt journals.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use duress_checker_api::{Class, Decision, Obligation};
+use duress_checker_api::{Class, Decision};
 use duress_core::history::{Event, EventKind, Outcome};
 use duress_fault::Kind;
+use duress_health::{antithesis, log_patterns};
 use duress_hunt::guided::Recipe;
-use duress_hunt::{Anomaly, FailedCheck, KeptRun, Origin, Property, RunResult, Undecided};
+use duress_hunt::{Anomaly, FailedCheck, KeptRun, Origin, RunResult, Undecided};
 use duress_scenario::Scenario;
 use serde::{Deserialize, Serialize};
 
@@ -39,6 +41,9 @@ pub(super) struct RunOutcome {
     /// The coverage of a run of the search.
     #[serde(default)]
     pub(super) features: RunFeatures,
+    /// The Antithesis assertions that a run of the search declared as marks, and whether it reached each.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) assertions: BTreeMap<String, bool>,
 }
 
 impl RunOutcome {
@@ -48,7 +53,7 @@ impl RunOutcome {
             u32::try_from(events.iter().filter(counts).count()).unwrap_or(u32::MAX)
         });
         RunOutcome {
-            failed: decision.violations.iter().map(FailedCheck::from).collect(),
+            failed: failed_checks(decision),
             undecided: Undecided::of(decision),
             injections: injections(events),
             operations,
@@ -69,22 +74,6 @@ impl RunOutcome {
         }
     }
 
-    /// Makes a failure to recover a violation. In a simulation, the machine cannot be its cause. A target that never
-    /// served may only be misconfigured.
-    pub(super) fn blame_target(&mut self, decision: &Decision) {
-        let unmet = decision.unmet.iter().find(|unmet| unmet.obligation == Obligation::Recovery);
-        if let Some(unmet) = unmet.filter(|_| self.failed.is_empty() && self.operations[0] > 0) {
-            let (checker, summary) = (Property::Unavailable.name().into(), unmet.reason.clone());
-            self.failed.push(FailedCheck {
-                checker,
-                signatures: vec![String::new()],
-                class: Class::Unavailable,
-                summary,
-            });
-            self.undecided = None;
-        }
-    }
-
     /// The run as a search counts it. With its `scenario`, a valid run has features.
     pub(super) fn result(&self, origin: Origin, scenario: Option<&Scenario>) -> RunResult {
         let features = scenario.filter(|_| self.is_valid()).map(|scenario| {
@@ -95,7 +84,8 @@ impl RunOutcome {
         let mut result = RunResult {
             failed: self.failed.clone(),
             undecided: self.undecided.clone(),
-            is_aborted: self.simulation.as_ref().is_some_and(|record| record.aborted.is_some()),
+            is_aborted: self.failed.is_empty()
+                && self.simulation.as_ref().is_some_and(|record| record.aborted.is_some()),
             features,
             kept: kept.unwrap_or_default(),
             ..RunResult::new(origin)
@@ -106,6 +96,9 @@ impl RunOutcome {
         measured.simulated = Duration::from_nanos(self.simulation.as_ref().map_or(0, |record| record.virtual_ns));
         measured.blocks = self.blocks().map(|blocks| (blocks.reached, blocks.known));
         measured.marks = self.features.marks.iter().map(|mark| (mark.into(), 1)).collect();
+        for (name, is_reached) in &self.assertions {
+            measured.marks.entry(name.into()).or_insert((*is_reached).into());
+        }
         for kind in self.injections.iter().filter_map(|injection| Kind::named(&injection.event.kind)) {
             *measured.faults.entry(kind.standard_name().into()).or_default() += 1;
         }
@@ -138,6 +131,25 @@ impl RunOutcome {
     pub(super) fn showing(&self, anomaly: &Anomaly) -> Option<&FailedCheck> {
         self.failed.iter().find(|check| check.shows(anomaly))
     }
+}
+
+/// The violations of a run. Each distinct crash or assertion is a check of its own, so that none hides another.
+pub(super) fn failed_checks(decision: &Decision) -> Vec<FailedCheck> {
+    let mut failed = Vec::new();
+    for violation in &decision.violations {
+        let check = FailedCheck::from(violation);
+        if [log_patterns::NAME, antithesis::NAME].contains(&check.checker.as_str()) {
+            let summaries = [&check.summary].into_iter().chain(&decision.results.reports[violation.report].explanation);
+            failed.extend(violation.signatures().zip(summaries).map(|(signature, summary)| FailedCheck {
+                signatures: vec![signature.into()],
+                summary: summary.clone(),
+                ..check.clone()
+            }));
+        } else {
+            failed.push(check);
+        }
+    }
+    failed
 }
 
 impl fmt::Display for RunOutcome {

@@ -14,6 +14,8 @@ use crate::error::LogTail;
 use crate::tasks;
 use crate::{GracefulStop, ProcessPlan, RunError, clock_skew, frames};
 
+/// The variable that names the file to which an Antithesis SDK writes its assertions.
+const ANTITHESIS_OUTPUT: &str = "ANTITHESIS_SDK_LOCAL_OUTPUT";
 /// How often to check that a starting node is still running.
 const READY_POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// How long after its time limit the outcome of a setup command may arrive.
@@ -59,6 +61,11 @@ impl Cluster {
         let node_state = self.node_state(node);
         let mut plan = self.target.incarnation(node, &self.addresses.lock(), &data, &node_state)?;
         self.observe_next_incarnation(node, &mut state, plan.observer.take())?;
+        if plan.monitor.is_some() && plan.env.iter().all(|(name, _)| name != ANTITHESIS_OUTPUT) {
+            // Some SDKs truncate the file, so each incarnation gets its own. Agents copy `*.log` files to the controller.
+            let file = directory.join(format!("antithesis@{}.log", state.incarnation + 1));
+            plan.env.push((ANTITHESIS_OUTPUT.into(), file.into()));
+        }
         let failed_before = self.failed_calls(node);
         let (monitor, stop) = (plan.monitor.clone(), plan.stop);
         let prepared = self.skews.prepare(&*self.site, name);

@@ -7,11 +7,13 @@
 //! - [`members`]: membership and variants.
 //! - [`steps`]: the commands of actions, membership changes and final checks.
 //! - [`logs`]: log lines that show roles and values, or trigger faults.
+//! - [`log_errors`]: errors in the logs of nodes that exit or loop.
 //!
 //! Lock order: `power`, then one node, then one of `addresses`, `members`, the skews and the fault scheduler.
 
 mod excuses;
 mod incarnations;
+mod log_errors;
 mod logs;
 mod members;
 mod messages;
@@ -23,8 +25,8 @@ mod unusable_data;
 use std::net::Ipv4Addr;
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use duress_core::history::{EventKind, Host, NodeReport, Sample};
@@ -86,6 +88,8 @@ pub(crate) struct Cluster {
     power: Mutex<()>,
     /// Whether the nodes' logs are being followed.
     follows_logs: AtomicBool,
+    /// The length of each node's log before the first fault.
+    healthy_log_lengths: OnceLock<Vec<u64>>,
 }
 
 #[derive(Default)]
@@ -243,6 +247,7 @@ impl Cluster {
             is_manual: plan.control.is_some(),
             ready: plan.config.nodes.iter().map(|_| watch::Sender::new(0)).collect(),
             ready_timeout: plan.ready_timeout * timeout_scale,
+            healthy_log_lengths: OnceLock::new(),
             power: Mutex::default(),
             follows_logs: false.into(),
         });

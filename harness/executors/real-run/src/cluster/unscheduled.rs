@@ -93,6 +93,12 @@ impl Cluster {
         self.scheduler.down(node);
         let outcome = status.map_or_else(|| "closed its control channel".into(), |status| format!("exited: {status}"));
         let (name, log) = (&self.node_names[node], self.log(node));
+        // A program that exits on purpose usually says why.
+        let is_deliberate = status.is_some_and(|exit| exit.0 != 0 && ExitKind::of(exit) != ExitKind::Defect);
+        let explained = || match is_deliberate.then(|| self.last_error_line(node)).flatten() {
+            Some(error) => format!("{outcome}; its log ends with: {error}"),
+            None => outcome.clone(),
+        };
         let departure = match excuse {
             Some(Excuse::Hazard) => {
                 state.deaths += 1;
@@ -103,8 +109,8 @@ impl Cluster {
             Some(Excuse::Disk(why)) => {
                 OutageCause::Halt(format!("{name} {outcome}, because {why}; see {}", log.display()))
             }
-            Some(Excuse::Declared) => OutageCause::Halt(format!("{name} {outcome}; see {}", log.display())),
-            None => return self.record_crash(node, &outcome),
+            Some(Excuse::Declared) => OutageCause::Halt(format!("{name} {}; see {}", explained(), log.display())),
+            None => return self.record_crash(node, &explained()),
         };
         // The node's lock is still held, so other threads cannot see that it is down before the exit is recorded.
         self.scheduler.notify(|scheduler, now| scheduler.outage_started(node, departure, now));

@@ -338,6 +338,7 @@ impl Nemesis {
         state.faults.insert(number, active.clone());
         state.current = number;
         let resolved = &active.resolved;
+        self.cluster.end_healthy_logs();
         let real = !self.sabotage.iter().any(|kind| kind == resolved.kind);
         if let Effect::Hosts(
             HostFault::Disk(_) | HostFault::ScopedDisk(..) | HostFault::Memory { .. } | HostFault::Descriptors { .. },

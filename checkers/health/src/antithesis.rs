@@ -1,0 +1,150 @@
+//! The `antithesis` checker: evaluates the assertions that programs report through an Antithesis SDK.
+//!
+//! An SDK writes JSON lines to the file that `ANTITHESIS_SDK_LOCAL_OUTPUT` names. Each process reports the first pass and
+//! the first failure of an assertion, and some SDKs also declare all assertions at the start. The files are not part of a
+//! history, so the caller opens them.
+
+use std::collections::BTreeMap;
+use std::io::{self, BufRead, BufReader, Read};
+use std::time::Duration;
+
+use duress_checker_api::evidence::{Evidence, Examination};
+use duress_checker_api::{Deadline, Obligation, Report, text};
+use serde_json::{Deserializer, Value};
+
+use crate::log_patterns::printable;
+
+/// The name of the checker.
+pub const NAME: &str = "antithesis";
+
+/// The maximum number of assertions that are listed as marks.
+const MAX_MARKS: usize = 10_000;
+/// The maximum number of failed assertions that a run reports.
+const MAX_FAILURES: usize = 20;
+const MAX_LINE_BYTES: u64 = 4 << 20;
+/// Go's SDK fails this assertion of its own in a binary without cgo, which works here.
+const CGO_NOTICE: &str = "Go application under test compiled with CGO enabled";
+
+/// The assertions of one run.
+#[derive(Debug)]
+pub struct Assertions {
+    marks: BTreeMap<String, bool>,
+    /// The ID and a description of each failed assertion, in the order of the files.
+    failures: Vec<(String, String)>,
+    /// Why records may be missing.
+    shortfall: Option<String>,
+    evaluations: usize,
+    deadline: Deadline,
+}
+
+impl Assertions {
+    /// Starts without records. Reading gives up after `time`.
+    pub fn new(time: Duration) -> Assertions {
+        let (marks, failures, shortfall, evaluations) = Default::default();
+        Assertions { marks, failures, shortfall, evaluations, deadline: Deadline::after(time) }
+    }
+
+    /// Adds the records in a node's file.
+    pub fn read(&mut self, node: &str, file: &str, contents: io::Result<impl Read>) {
+        if let Err(error) = contents.and_then(|contents| self.read_lines(node, BufReader::new(contents))) {
+            self.shortfall.get_or_insert(format!("Assertions in nodes/{node}/{file} may be lost: {error}."));
+        }
+    }
+
+    fn read_lines(&mut self, node: &str, mut contents: impl BufRead) -> io::Result<()> {
+        let (mut bytes, mut damaged) = (Vec::new(), None);
+        for number in 1_u64.. {
+            bytes.clear();
+            let length = contents.by_ref().take(MAX_LINE_BYTES).read_until(b'\n', &mut bytes)? as u64;
+            if length == 0 {
+                break;
+            } else if self.deadline.passed() {
+                return Err(io::Error::other("the time budget ran out"));
+            }
+            // A truncation leaves a hole before the next record of another process.
+            let line = String::from_utf8_lossy(&bytes);
+            let records = line.rsplit('\0').next().unwrap_or_default();
+            // Python writes these words for floats.
+            let is_valid = self.add_line(node, records)
+                || self.add_line(node, &records.replace(" NaN", " 0").replace("Infinity", "0"));
+            // The process was killed during the write.
+            let is_cut = !line.ends_with('\n') && length < MAX_LINE_BYTES && records.starts_with('{');
+            if records.len() < line.len() || !(is_valid || is_cut) {
+                damaged.get_or_insert(number);
+            }
+        }
+        let advice = "if several processes of the node use an SDK that truncates the file, upgrade it";
+        damaged.map_or(Ok(()), |line| Err(io::Error::other(format!("line {line} is not a record; {advice}"))))
+    }
+
+    /// Returns whether the line is well formed. It has several records if threads wrote their line breaks separately.
+    fn add_line(&mut self, node: &str, line: &str) -> bool {
+        Deserializer::from_str(line).into_iter::<Value>().all(|record| match record {
+            Ok(Value::Object(record)) => {
+                record.get("antithesis_assert").is_none_or(|one| self.add(node, one).is_some())
+            }
+            _ => false,
+        })
+    }
+
+    fn add(&mut self, node: &str, record: &Value) -> Option<()> {
+        let id = printable(record["id"].as_str().or(record["message"].as_str())?);
+        let (hit, must_hit) = (record["hit"].as_bool()?, record["must_hit"].as_bool()?);
+        let holds = record["condition"].as_bool()?;
+        let (is_reached, has_failed) = match record["assert_type"].as_str()? {
+            _ if id == CGO_NOTICE => return Some(()),
+            "always" => (hit, hit && !holds),
+            "sometimes" => (hit && holds, false),
+            "reachability" => (hit, hit && !must_hit),
+            _ => return None,
+        };
+        self.evaluations += usize::from(hit);
+        if has_failed && self.failures.len() < MAX_FAILURES && self.failures.iter().all(|(known, _)| *known != id) {
+            self.failures.push((id.clone(), describe(node, &id, record)));
+        }
+        if must_hit && (self.marks.len() < MAX_MARKS || self.marks.contains_key(&id)) {
+            *self.marks.entry(id).or_default() |= is_reached;
+        }
+        Some(())
+    }
+
+    /// The `sometimes`, `reachable` and `always` assertions, and whether this run reached each. A hunt should reach all.
+    pub fn into_marks(self) -> BTreeMap<String, bool> {
+        self.marks
+    }
+
+    /// The IDs of the failed assertions. The report's summary describes the first, and its explanation the others.
+    pub fn signatures(&self) -> Vec<String> {
+        self.failures.iter().map(|(id, _)| id.clone()).collect()
+    }
+
+    /// The verdict: invalid if an assertion failed, otherwise unknown if records may be missing.
+    pub fn examination(self) -> Examination {
+        let (reached, marks) = (self.marks.values().filter(|is_reached| **is_reached).count(), self.marks.len());
+        let mut failures = self.failures.iter().cloned();
+        let (signature, mut report) = match failures.next() {
+            Some((id, description)) => (id, Report::invalid(NAME, description)),
+            None => {
+                let summary = format!("No assertion failed; {reached} of {} reached.", text::count(marks, "mark"));
+                (String::new(), Report::valid(NAME, summary))
+            }
+        };
+        report.explanation = failures.map(|(_, description)| description).collect();
+        report.set_metric("failures", self.failures.len() as f64);
+        report.set_metric("evaluations", self.evaluations as f64);
+        Examination::new(report).with(Evidence::new(Obligation::Logs, self.shortfall)).with_signature(signature)
+    }
+}
+
+fn describe(node: &str, id: &str, record: &Value) -> String {
+    let (location, details) = (&record["location"], &record["details"]);
+    let file = location["file"].as_str().filter(|file| !file.is_empty());
+    let place = file.map(|file| printable(&format!("{file}:{}", location["begin_line"])));
+    let has_details = details.as_object().map_or(!details.is_null(), |fields| !fields.is_empty());
+    format!(
+        "The assertion \"{}\" failed on {node}{}{}",
+        record["message"].as_str().map_or(id.into(), printable),
+        place.map(|place| format!(" at {place}")).unwrap_or_default(),
+        if has_details { format!(": {}", printable(&details.to_string())) } else { ".".into() },
+    )
+}

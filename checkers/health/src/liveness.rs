@@ -1,0 +1,165 @@
+//! Diagnoses a cluster that stays down, or loops without progress, after all faults are healed.
+//!
+//! A single run only leaves its [recovery obligation](duress_checker_api::Obligation::Recovery) unmet, because the machine
+//! may be the cause. A hunt in the simulator rules that out, and reports the diagnosis as a finding.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use duress_checker_api::{Class, FaultSpan, Report, Results, Run, text};
+use duress_core::history::{EventKind, Host, Operation, Outcome, Phase, Stage, Time, takes_down};
+
+use crate::crashes;
+use crate::log_patterns::printable;
+
+/// The name of the report on a node that [repeats](repetition) an error.
+pub const QUIESCENCE: &str = "quiescence";
+/// The name of the fact with the line that an idle, healed node kept logging.
+const KEEPS_LOGGING: &str = "keeps-logging";
+/// How long a storm of calls must outlast the last fault. A retry loop may need a moment to notice the heal.
+const MIN_STORM: Duration = Duration::from_secs(1);
+
+/// A failure of liveness.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Diagnosis {
+    /// The cause, without node names and numbers.
+    pub signature: String,
+    /// The failure in a sentence or two.
+    pub summary: String,
+}
+
+/// Whether a run shows a failure of liveness, with or without other violations.
+pub fn is_reported(results: &Results) -> bool {
+    results.reports.iter().any(|report| report.class == Some(Class::Unavailable) || report.checker == QUIESCENCE)
+}
+
+/// Whether the node exited by itself.
+fn is_exit(fault: &FaultSpan) -> bool {
+    matches!(fault.kind.as_str(), "exit" | "halt")
+}
+
+/// The time at which the last injected fault was healed. `None` if there was none, or one is still active.
+fn healed_at(run: &Run<'_>) -> Option<Time> {
+    let injected = run.faults.iter().filter(|fault| fault.start.is_some() && !is_exit(fault));
+    injected.map(|fault| fault.end).collect::<Option<Vec<Time>>>()?.into_iter().max()
+}
+
+/// Diagnoses a complete run whose cluster did not recover. `last_crash` gives the signature of the last crash in a node's
+/// log.
+pub fn outage(run: &Run<'_>, last_crash: &dyn Fn(&Host) -> Option<String>) -> Diagnosis {
+    if run.phase_start(Phase::Final).is_some() {
+        let summary = "All faults were healed and every node responds, but no final operation succeeded.";
+        return Diagnosis { signature: "final operations fail".into(), summary: summary.into() };
+    }
+    let probes = last_probes(run);
+    let stuck: Vec<&Host> = probes.iter().filter(|(_, probe)| probe.outcome != Outcome::Ok).map(|(n, _)| *n).collect();
+    let recovery = run.phase_start(Phase::Recovery);
+    let is_quorum = !stuck.is_empty() && probes.values().all(|probe| Some(probe.invoked.time()) < recovery);
+
+    let crash = run.faults.iter().rfind(|fault| {
+        let crashes = run.faults.iter().filter(|other| is_exit(other) && other.hosts == fault.hosts);
+        let hits_stuck = stuck.len() == probes.len() || fault.hosts.iter().any(|node| stuck.contains(&node));
+        is_exit(fault) && fault.start >= recovery && hits_stuck && crashes.take(2).count() == 2
+    });
+    let (cause, detail) = if let Some((fault, node)) = crash.and_then(|fault| Some((fault, fault.hosts.first()?))) {
+        let message = last_crash(node).unwrap_or_else(|| crashes::signature(&fault.what));
+        (format!("crash loop: {message}"), format!("{node} exits after every restart ({message})"))
+    } else if let Some(node) = stuck.iter().find(|node| never_became_ready(run, node)) {
+        ("a node never becomes ready".into(), format!("{node} never became ready again"))
+    } else if stuck.len() < probes.len() || stuck.is_empty() {
+        ("some nodes do not serve".into(), "the other nodes serve".into())
+    } else {
+        let until = recovery.filter(|_| is_quorum).unwrap_or(run.end);
+        match leaders(run, until).map(|leaders| leaders.into_iter().find(|leader| !is_quorum || stuck.contains(leader)))
+        {
+            None => ("no node serves".into(), "no node serves".into()),
+            Some(None) => ("no leader".into(), "there is no leader".into()),
+            Some(Some(leader)) => ("the leader does not serve".into(), format!("{leader} reports that it leads")),
+        }
+    };
+    let (healed, signature) = match is_quorum {
+        true => ("A quorum was healed", format!("{cause}, with only a quorum healed")),
+        false => ("All faults were healed", cause),
+    };
+    let error = stuck.first().and_then(|node| probes[node].error.as_ref()?.as_text());
+    let error = error.map(|error| format!(" The last error was {}.", printable(error))).unwrap_or_default();
+    let nodes = if stuck.is_empty() { "some nodes".into() } else { text::list(&stuck, 5) };
+    let summary = format!("{healed}, but {nodes} did not serve within `limits.recovery`: {detail}.{error}");
+    Diagnosis { signature, summary }
+}
+
+/// The last probe of each node after the workload. The end of the run cuts some off, so a completed one is preferred.
+fn last_probes<'r>(run: &'r Run<'_>) -> BTreeMap<&'r Host, &'r Operation> {
+    let mut probes = BTreeMap::new();
+    let workload_end = run.operations.iter().rposition(|operation| !operation.op.is_probe());
+    for probe in &run.operations[workload_end.map_or(0, |last| last + 1)..] {
+        if let Some(client) = &probe.client
+            && (probe.completed.is_some()
+                || probes.get(&client.node).is_none_or(|last: &&Operation| last.error.is_none()))
+        {
+            probes.insert(&client.node, probe);
+        }
+    }
+    probes
+}
+
+/// Whether the last restart of a node could not be verified.
+fn never_became_ready(run: &Run<'_>, node: &Host) -> bool {
+    let restart = run.faults.iter().rfind(|fault| takes_down(&fault.kind) && fault.hosts.contains(node));
+    restart.is_some_and(|fault| fault.evidence.iter().any(|one| one.stage == Stage::End && !one.proven))
+}
+
+/// The nodes that report leadership at a time. `None` if the target reports no roles.
+fn leaders<'r>(run: &Run<'r>, until: Time) -> Option<Vec<&'r Host>> {
+    let mut leads = BTreeMap::new();
+    for event in run.events.iter().take_while(|event| event.time <= until) {
+        match &event.kind {
+            EventKind::Observation(report) if report.role.is_some() => _ = leads.insert(&report.node, report.leads),
+            EventKind::Fault(fault) if fault.stage == Stage::Start && takes_down(&fault.kind) => {
+                leads.iter_mut().for_each(|(node, leads)| *leads &= !fault.hosts.contains(node));
+            }
+            _ => {}
+        }
+    }
+    (!leads.is_empty()).then(|| leads.into_iter().filter(|(_, leads)| *leads).map(|(node, _)| node).collect())
+}
+
+/// Diagnoses a simulation that was aborted at time `end`, if the `reason` is a storm that followed the last heal.
+pub fn storm(run: &Run<'_>, reason: &str, end: Time) -> Option<Diagnosis> {
+    let healed = healed_at(run)?;
+    let signature = if reason.contains("storm of system calls") && text::between(healed, end) >= MIN_STORM {
+        "storm of system calls"
+    } else if reason.starts_with("the log of ") {
+        "storm of log lines"
+    } else {
+        return None;
+    };
+    // The rest of the reason is advice for programs that cannot be simulated.
+    let observed = reason.split(';').next().unwrap_or(reason);
+    let summary = format!("All faults were healed at {healed}, but at {end} {observed}.");
+    Some(Diagnosis { signature: signature.into(), summary })
+}
+
+/// A node that kept logging an error for all of `limits.recovery` without load or faults, and that line.
+pub fn repeated_error<'r>(run: &Run<'r>) -> Option<(&'r Host, &'r str)> {
+    run.events.iter().rev().find_map(|event| match &event.kind {
+        EventKind::Fact(fact) if fact.what == KEEPS_LOGGING => Some((&fact.node, fact.value.as_text()?.as_str())),
+        _ => None,
+    })
+}
+
+/// Diagnoses a node with a [repeated error](repeated_error), such as a follower that never catches up.
+pub fn repetition(run: &Run<'_>) -> Option<Diagnosis> {
+    let (node, line) = repeated_error(run)?;
+    let summary = format!(
+        "After all faults were healed and the load had ended, {node} kept logging for all of `limits.recovery`: {}",
+        printable(line)
+    );
+    Some(Diagnosis { signature: format!("endless retries: {}", text::without_numbers(line)), summary })
+}
+
+/// The remark on a [repetition]. It is valid, because one run cannot tell whether the program always logs that line.
+pub fn quiescence(run: &Run<'_>) -> Option<Report> {
+    Some(Report::valid(QUIESCENCE, repetition(run)?.summary))
+}

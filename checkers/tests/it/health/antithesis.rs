@@ -1,0 +1,58 @@
+//! The files of Antithesis SDKs, whole and damaged. The end-to-end tests use the real SDKs.
+
+use std::time::Duration;
+
+use duress_checker_api::Verdict::{Invalid, Unknown, Valid};
+use duress_health::antithesis::Assertions;
+
+fn record(id: &str, kind: &str, [hit, must_hit, condition]: [bool; 3]) -> String {
+    let flags = format!(r#""hit": {hit}, "must_hit": {must_hit}, "condition": {condition}"#);
+    format!(r#"{{"antithesis_assert": {{"id": "{id}", "assert_type": "{kind}", {flags}, "details": {{"x": 1}}}}}}"#)
+}
+
+fn read(file: &str) -> Assertions {
+    let mut assertions = Assertions::new(Duration::from_secs(60));
+    assertions.read("n1", "antithesis@1.log", Ok(file.as_bytes()));
+    assertions
+}
+
+#[test]
+fn each_kind_of_assertion_is_a_violation_a_mark_or_both() {
+    for (kind, flags, fails, mark) in [
+        ("always", [false, true, false], false, Some(false)),
+        ("always", [true, true, true], false, Some(true)),
+        ("always", [true, true, false], true, Some(true)),
+        ("always", [false, false, false], false, None),
+        ("always", [true, false, false], true, None),
+        ("sometimes", [true, true, false], false, Some(false)),
+        ("sometimes", [true, true, true], false, Some(true)),
+        ("reachability", [false, true, true], false, Some(false)),
+        ("reachability", [true, true, true], false, Some(true)),
+        ("reachability", [false, false, false], false, None),
+        ("reachability", [true, false, false], true, None),
+    ] {
+        let assertions = read(&record("a", kind, flags));
+        assert_eq!(assertions.signatures() == ["a"], fails, "{kind} {flags:?}");
+        assert_eq!(assertions.into_marks().get("a").copied(), mark, "{kind} {flags:?}");
+    }
+}
+
+#[test]
+fn a_damaged_file_is_never_valid_and_hides_no_failure() {
+    let [passed, failed] = [true, false].map(|condition| record("a", "always", [true, true, condition]));
+    let cgo = record("Go application under test compiled with CGO enabled", "always", [true, true, false]);
+    for (file, verdict) in [
+        (format!("{{\"antithesis_sdk\": {{}}}}\n{passed}\n{cgo}\n"), Valid),
+        (format!("{passed}\n{}", &passed[..30]), Valid),
+        (format!("{passed}{failed}\n\n"), Invalid),
+        (failed.replace(": 1}", ": NaN}"), Invalid),
+        (format!("{}\n{failed}\n", &passed[30..]), Invalid),
+        (format!("\0\0{failed}\n"), Invalid),
+        (format!("\0\0{passed}\n"), Unknown),
+        (format!("{}\n", &failed[30..]), Unknown),
+        ("{\"antithesis_assert\": 7}\n".into(), Unknown),
+        ("[".repeat(100_000), Unknown),
+    ] {
+        assert_eq!(read(&file).examination().into_report().verdict, verdict, "{file:.200}");
+    }
+}

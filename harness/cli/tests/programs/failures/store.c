@@ -1,0 +1,76 @@
+/* A register store over HTTP, whose data is a mapped file. $DEFECT selects how it misbehaves after a restart. */
+#include <arpa/inet.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <unistd.h>
+
+enum { MAX_KEYS = 500, MAX_CONNECTIONS = 200 };
+
+static struct {
+    int starts, count;
+    struct { char key[32], value[32]; } cells[MAX_KEYS];
+} *disk;
+
+static int has(const char *defect) {
+    return disk->starts > 1 && strstr(getenv("DEFECT"), defect);
+}
+
+/* Answers `GET /KEY` or `PUT /KEY/VALUE`. Returns 0 once the connection is closed. */
+static int serve(int connection) {
+    char text[1024] = "", key[32] = "", value[32] = "";
+    if (read(connection, text, sizeof text - 1) <= 0) return 0;
+    int writes = sscanf(text, "%*s /%31[^/ ]/%31s", key, value) == 2, at = 0;
+    while (at < disk->count && strcmp(disk->cells[at].key, key)) at++;
+    if (writes && at == disk->count) strcpy(disk->cells[disk->count++].key, key);
+    if (writes) strcpy(disk->cells[at].value, value);
+    int status = has("leaderless") ? 503 : at < disk->count ? 200 : 404;
+    const char *body = status == 200 ? disk->cells[at].value : "";
+    int length = sprintf(text, "HTTP/1.1 %d X\r\nContent-Length: %zu\r\n\r\n%s", status, strlen(body), body);
+    send(connection, text, length, MSG_NOSIGNAL);
+    return 1;
+}
+
+/* Logs an error every 50 ms in another process, from `delay` microseconds on. */
+static void retry(int times, int delay) {
+    if (fork()) return;
+    usleep(delay);
+    for (int attempt = 0; attempt != times; attempt++) {
+        fprintf(stderr, "attempt %d: cannot catch up\n", attempt);
+        usleep(50000);
+    }
+    pause();
+}
+
+int main(void) {
+    int file = open("data", O_RDWR | O_CREAT, 0600), on = 1, open_count = 1;
+    if (ftruncate(file, sizeof *disk)) return 1;
+    disk = mmap(0, sizeof *disk, PROT_READ | PROT_WRITE, MAP_SHARED, file, 0);
+    disk->starts++;
+    if (has("panics")) fputs("thread 'a' panicked at a.rs:1:1:\none\nthread 'b' panicked at a.rs:2:1:\ntwo\n", stderr);
+    if (has("exits")) return fputs("fatal: segment 7 is corrupt\n", stderr), 1;
+    if (has("retries")) retry(-1, 0);
+    if (has("catches-up")) retry(50, 0);
+    if (strstr(getenv("DEFECT"), "chronic")) retry(-1, disk->starts > 1 ? 0 : 700000);
+    if (has("storms") && !fork())
+        for (int sink = open("/dev/null", O_WRONLY);; usleep(1000))
+            for (int i = 0; i < 64; i++) write(sink, "", 1);
+    fprintf(stderr, "became %s\n", has("leaderless") ? "follower" : "leader");
+
+    struct pollfd sockets[MAX_CONNECTIONS] = {{socket(AF_INET, SOCK_STREAM, 0), POLLIN}};
+    struct sockaddr_in address = {AF_INET, htons(8000)};
+    setsockopt(sockets[0].fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
+    if (bind(sockets[0].fd, (void *)&address, sizeof address) || listen(sockets[0].fd, 50)) return 1;
+    for (;;) {
+        if (poll(sockets, open_count, -1) < 0) continue;
+        for (int i = open_count - 1; i > 0; i--) {
+            if (!sockets[i].revents || serve(sockets[i].fd)) continue;
+            close(sockets[i].fd);
+            sockets[i] = sockets[--open_count];
+        }
+        if (sockets[0].revents) sockets[open_count++] = (struct pollfd){accept(sockets[0].fd, 0, 0), POLLIN};
+    }
+}
