@@ -18,6 +18,11 @@ target:
         events: /result/events, value: /kv/value, as: base64, revision: /kv/mod_revision, compacted: /result/compact_revision}
   final_checks:
     revision: {run: {http: POST /v3/kv/range, body: '{"key": "AA=="}', match: '"revision":"(\d+)"'}}
+  observe:
+    - {http: POST /v3/maintenance/status, interval: 500ms, values: {revision: /header/revision, commit: /raftIndex}}
+  invariants:
+    revision: {never_decreases: revision}  # a member serves clients only after it has caught up
+    commit-index: {never_decreases: commit, per: incarnation}
 workload: [{kind: register, concurrency: 4, rate: 20}, {kind: watch, concurrency: 4, rate: 20}]
 duration: 10s
 faults:

@@ -16,6 +16,12 @@ target:
   actions: {transfer: {run: {http: POST /transfer}}}
   membership: {joined: {http: "POST /add/{address}"}, remove: {http: "POST /remove/{address}"}, within: 10s,
     environment: {JOIN: "1"}}
+  observe:
+    - {log: '^applied (?<applied>\d+) digest (?<digest>\w+)'}
+    - {log: '^commit (?<entry>\d+) has term (?<entry_term>\d+)'}
+  invariants:
+    same-commands: {agree: digest, at: applied}
+    committed-entries: {agree: entry_term, at: entry}
 workload: {kind: register, concurrency: 6, rate: 30}
 duration: 10s
 faults:

@@ -13,6 +13,12 @@ target:
       read: {request: "POST /read/{key}", value: body, fails: [409]}
       write: {request: "POST /write/{key}/{value}", fails: [409]}
       cas: {request: "POST /cas/{key}/{from}/{to}", fails: [409]}
+  observe:
+    - {log: '^applied (?<applied>\d+) digest (?<digest>\w+)'}
+    - {log: '^log ends at (?<log_end>\d+), state machine at (?<machine>\d+)'}
+  invariants:
+    same-commands: {agree: digest, at: applied}
+    keeps-applied-entries: {holds: log_end >= machine}
 workload: {kind: register, concurrency: 6, rate: 30}
 duration: 10s
 faults:
