@@ -9,6 +9,7 @@
 //! - [`Recorder`] timestamps and orders all events.
 //! - [`Progress`] exposes live statistics.
 
+mod alarms;
 mod capabilities;
 mod clients;
 mod clock_skew;

@@ -241,7 +241,7 @@ impl Driver<'_> {
     }
 
     async fn run_workload(&mut self, main: &mut MainPhase) -> Milestone {
-        self.cluster.scheduler.begin();
+        let over = self.cluster.scheduler.begin(self.plan.config.time);
         if let Some(control) = self.control.take() {
             return self.run_interactively(control, main.began).await;
         }
@@ -256,7 +256,7 @@ impl Driver<'_> {
             sleep(self.lifecycle.remaining_when_idle(self.began.elapsed()).unwrap_or(self.plan.config.time)).await;
         };
         tokio::select! {
-            () = sleep(self.plan.config.time) => {}
+            _ = over => {}
             () = idle => {}
             () = self.progress.wait_for_completed(self.plan.config.max_operations) => self.summary.history_full = true,
             () = self.cluster.recorder.stop_requested() => self.summary.seen_enough = true,

@@ -9,12 +9,11 @@ use std::time::Duration;
 use duress_core::history::{EventKind, Evidence, NodeReport, Stage};
 use duress_scheduler::{FaultCommand, FaultScheduler, FaultTimer};
 use parking_lot::{Mutex, MutexGuard};
-use tokio::runtime::Handle;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
 use crate::Recorder;
-use crate::tasks::boxed;
+use crate::alarms::{Action, Alarms};
 
 /// The fault scheduler with its clock and recorder.
 #[derive(Debug)]
@@ -24,26 +23,25 @@ pub(crate) struct SchedulerHandle {
     begun: AtomicBool,
     /// The origin of the scheduler's timestamps.
     origin: Instant,
-    runtime: Handle,
+    alarms: Alarms,
     wakeups: mpsc::UnboundedSender<FaultTimer>,
     /// The evidence of each fault, kept for interactive requests.
     evidence: Mutex<Vec<Evidence>>,
 }
 
 impl SchedulerHandle {
-    /// Must be called inside a tokio runtime. Expired timers are sent to `wakeups`.
+    /// Expired timers are sent to `wakeups`.
     pub(crate) fn new(
         scheduler: FaultScheduler,
         recorder: Recorder,
         wakeups: mpsc::UnboundedSender<FaultTimer>,
     ) -> SchedulerHandle {
-        let (origin, runtime) = (Instant::now(), Handle::current());
         SchedulerHandle {
             scheduler: Mutex::new(scheduler),
             recorder,
             begun: AtomicBool::new(false),
-            origin,
-            runtime,
+            origin: Instant::now(),
+            alarms: Alarms::start(),
             wakeups,
             evidence: Mutex::default(),
         }
@@ -70,10 +68,26 @@ impl SchedulerHandle {
         self.origin + Duration::from_nanos(at).min(FOREVER)
     }
 
-    /// The main phase begins.
-    pub(crate) fn begin(&self) {
+    /// Begins the main phase. The receiver completes after `duration`.
+    pub(crate) fn begin(&self, duration: Duration) -> oneshot::Receiver<()> {
         self.begun.store(true, Ordering::SeqCst);
-        self.notify(FaultScheduler::begin);
+        let (over, receiver) = oneshot::channel();
+        let mut alarms: Vec<(_, Action)> = Vec::new();
+        for command in self.step(FaultScheduler::begin) {
+            match command {
+                FaultCommand::Wait { at, timer } => alarms.push(self.alarm(at, timer)),
+                other => unreachable!("the start of the main phase only sets timers, not {other:?}"),
+            }
+        }
+        alarms.push((Instant::now().into_std() + duration.min(FOREVER), Box::new(|| _ = over.send(()))));
+        self.alarms.set(alarms);
+        receiver
+    }
+
+    fn alarm(&self, at: u64, timer: FaultTimer) -> (std::time::Instant, Action) {
+        let wakeups = self.wakeups.clone();
+        // The receiver is dropped once all faults are healed.
+        (self.instant_at(at).into_std(), Box::new(move || _ = wakeups.send(timer)))
     }
 
     /// Whether the main phase has begun.
@@ -122,14 +136,7 @@ impl SchedulerHandle {
                 self.recorder.record(EventKind::Evidence(evidence.clone()));
                 self.evidence.lock().push(evidence.clone());
             }
-            FaultCommand::Wait { at, timer: wake } => {
-                let (at, wake, wakeups) = (self.instant_at(*at), *wake, self.wakeups.clone());
-                self.runtime.spawn(boxed(async move {
-                    tokio::time::sleep_until(at).await;
-                    // The receiver is dropped once all faults are healed.
-                    let _ = wakeups.send(wake);
-                }));
-            }
+            FaultCommand::Wait { at, timer } => self.alarms.set(vec![self.alarm(*at, *timer)]),
             FaultCommand::Abandoned { .. } => {}
             _ => return false,
         }

@@ -51,6 +51,10 @@ async fn run_recorded(
     stop: StopSignal,
 ) -> Result<RealRunSummary, RunError> {
     capabilities::check(backend, &plan.placement, &plan.config.schedule, plan.config.heal_first.is_some())?;
+    // A script has microseconds, and the script of a plan's faults must give the same simulated run.
+    for time in plan.config.schedule.iter_mut().flat_map(|timed| [&mut timed.at, &mut timed.lasts]) {
+        *time = Duration::new(time.as_secs(), time.subsec_micros() * 1_000);
+    }
     let history = plan.directory.join("history.jsonl");
     let recorder = match plan.online_checker.take() {
         None if is_simulated(backend) => Recorder::create_synchronous(&history)?,
@@ -95,14 +99,14 @@ async fn deploy_and_run(
     let cluster = Cluster::start(site, target, recorder.clone(), plan, client_frames, waker)?;
     let clients = Clients::new(cluster.clone(), progress.clone(), plan);
     tasks::spawn(clients.clone().listen(frames));
-    let seed = plan.config.seed.derive("nemesis");
+    let nemesis = Nemesis::new(cluster.clone(), clients.clone(), progress.clone(), plan, is_simulated(backend));
     let driver = Driver {
         control: plan.control.take(),
         plan,
         backend,
         lifecycle: Lifecycle::new(&plan.config, Profile::REAL),
         began,
-        nemesis: Nemesis::new(cluster.clone(), clients.clone(), progress.clone(), seed, plan.sabotage.clone()),
+        nemesis,
         cluster: cluster.clone(),
         clients,
         generator: Arc::new(Mutex::new(generator)),

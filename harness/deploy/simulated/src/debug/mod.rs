@@ -1,8 +1,9 @@
-//! `replay --trace` and `replay --until`: a subsystem that observes a run without changing it.
+//! `replay --trace`, `replay --until` and the timeline of a hunt: a subsystem that observes a run without changing it.
 //!
 //! It stops no additional system call, charges no time and writes its files only after the last stop.
 
 mod core_dump;
+mod timeline;
 mod trace;
 
 use std::cell::RefCell;
@@ -10,10 +11,11 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::{fs, io};
 
-use duress_program_sim_api::{CoreDump, RAW_TRACE_FILE, SimulationOptions, TraceMask};
+use duress_program_sim_api::{CoreDump, RAW_TRACE_FILE, SimulationOptions, TIMELINE_FILE, TraceMask};
 use duress_subsystems::network::Network;
-use duress_supervisor::{Context, Errno, Host, Nanos, Pid, Subsystem, Tid, control};
+use duress_supervisor::{Call, Context, Errno, Host, Nanos, Outcome, Pid, Rule, Subsystem, Tid, control};
 
+use self::timeline::Timeline;
 use self::trace::Trace;
 use crate::logs::Logs;
 use crate::origin::Origin;
@@ -37,6 +39,9 @@ pub(crate) struct Debugger {
     hosts: Vec<String>,
     logs: Logs,
     trace: Rc<RefCell<Trace>>,
+    timeline: Rc<RefCell<Timeline>>,
+    /// Whether a program has written to its standard output or error since the logs were last read.
+    has_logged: bool,
     halted: bool,
     cores: CoreDumps,
     pub(crate) shared_origin: Origin,
@@ -50,9 +55,14 @@ impl Debugger {
         network: &mut Network,
     ) -> (Debugger, CoreDumps) {
         let (trace, cores) = (Rc::new(RefCell::new(Trace::new(mask))), CoreDumps::default());
+        let timeline = Rc::<RefCell<Timeline>>::default();
         if options.trace {
             let trace = trace.clone();
-            network.set_tap(Box::new(move |packet| trace.borrow_mut().packet(packet)));
+            network.add_tap(Box::new(move |packet| trace.borrow_mut().packet(packet)));
+        }
+        if options.timeline {
+            let timeline = timeline.clone();
+            network.add_tap(Box::new(move |packet| timeline.borrow_mut().packet(packet)));
         }
         let debugger = Debugger {
             options: options.clone(),
@@ -61,6 +71,8 @@ impl Debugger {
             hosts: Vec::new(),
             logs: Logs::new(directory),
             trace,
+            timeline,
+            has_logged: false,
             halted: false,
             cores: cores.clone(),
             shared_origin: Origin::default(),
@@ -76,7 +88,14 @@ impl Debugger {
     }
 
     fn read_logs(&mut self, cx: &mut Context, flush: bool) {
-        let result = self.logs.read(flush, |source, line| self.trace.borrow_mut().log_line(cx.now(), source, line));
+        let result = self.logs.read(flush, |source, line| {
+            if self.options.trace {
+                self.trace.borrow_mut().log_line(cx.now(), source, line);
+            }
+            if self.options.timeline {
+                self.timeline.borrow_mut().log_line(cx.now(), source, line);
+            }
+        });
         abort_on_error(cx, "read a log", result);
     }
 
@@ -116,6 +135,23 @@ impl Subsystem for Debugger {
         NAME
     }
 
+    /// The disk subsystem stops these calls in every run.
+    fn rules(&self) -> Vec<Rule> {
+        let calls = [libc::SYS_write, libc::SYS_writev, libc::SYS_fsync, libc::SYS_fdatasync];
+        calls.into_iter().filter(|_| self.options.timeline).map(Rule::Stop).collect()
+    }
+
+    fn syscall(&mut self, _: &mut Context, call: &Call) -> Result<Outcome, Errno> {
+        let host = (call.host as usize).checked_sub(1).and_then(|index| self.hosts.get(index));
+        if let Some(host) = host.filter(|_| call.woken.is_none()) {
+            match call.number {
+                libc::SYS_fsync | libc::SYS_fdatasync => self.timeline.borrow_mut().sync(host, call),
+                _ => self.has_logged |= matches!(call.args[0] as i32, libc::STDOUT_FILENO | libc::STDERR_FILENO),
+            }
+        }
+        Ok(Outcome::Next)
+    }
+
     fn control(&mut self, cx: &mut Context, _: Tid, request: &[u8]) -> Result<Vec<u8>, Errno> {
         self.origin = Some(cx.now());
         control::serve(request, |hosts: Vec<String>| {
@@ -126,7 +162,7 @@ impl Subsystem for Debugger {
 
     /// A program's log is created before the program starts.
     fn exec(&mut self, cx: &mut Context, _: Pid) {
-        if self.options.trace {
+        if self.options.trace || self.options.timeline {
             abort_on_error(cx, "open a log", self.logs.discover());
         }
     }
@@ -136,6 +172,9 @@ impl Subsystem for Debugger {
     }
 
     fn settle(&mut self, cx: &mut Context) {
+        if std::mem::take(&mut self.has_logged) {
+            self.read_logs(cx, false);
+        }
         self.halt_if_due(cx);
     }
 
@@ -151,6 +190,10 @@ impl Subsystem for Debugger {
             self.read_logs(cx, true);
             let result = self.trace.take().write(self.origin.unwrap_or(0), &self.directory.join(RAW_TRACE_FILE));
             abort_on_error(cx, "write the trace", result);
+        }
+        if self.options.timeline {
+            let result = self.timeline.take().write(self.origin.unwrap_or(0), &self.directory.join(TIMELINE_FILE));
+            abort_on_error(cx, "write the timeline", result);
         }
         if self.halted {
             let result = self.dump_cores(cx);

@@ -4,6 +4,7 @@
 
 mod coverage;
 mod relocated;
+mod timeline;
 mod trace;
 
 use std::collections::BTreeMap;
@@ -13,6 +14,7 @@ use serde::{Deserialize, Serialize};
 
 pub use coverage::{BlockBurst, BlockCoverage, PATCHED_CODE_EXTENSION};
 pub use relocated::{RelocatedFile, RelocatedScenario};
+pub use timeline::{TIMELINE_FILE, TimelineEntry, TimelineEvent};
 pub use trace::{RAW_TRACE_FILE, TraceMask, trace_text};
 
 /// [`SimulationOptions`] as JSON. Without this file, the defaults apply.
@@ -32,6 +34,8 @@ pub struct SimulationOptions {
     pub stops: bool,
     /// Whether to write [`TRACE_FILE`].
     pub trace: bool,
+    /// Whether to write [`TIMELINE_FILE`].
+    pub timeline: bool,
     /// The time at which to end the run, in nanoseconds on the clock of the history and of [`TRACE_FILE`].
     pub until_ns: Option<u64>,
     /// The node whose processes get a core dump at `until_ns`. `None` stands for every node.

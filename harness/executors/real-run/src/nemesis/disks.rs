@@ -174,7 +174,8 @@ impl Nemesis {
         let stalls = |rule: &DiskRule| matches!(rule.effect, DiskEffect::Delay(by) if by > MAX_PROBE_DELAY);
         let is_stalled =
             state.disks.conditions(host).slow > MAX_PROBE_DELAY || state.disks.rules(host).iter().any(stalls);
-        if !is_stalled || self.disk(host)?.is_off() {
+        // The simulator can stop a process in the middle of a call.
+        if !is_stalled || self.is_simulated || self.disk(host)?.is_off() {
             return Ok(None);
         }
         self.apply_faults(host, &state.disks, MAX_PROBE_DELAY).await?;

@@ -32,7 +32,7 @@ use tokio::task::JoinHandle;
 use crate::clients::Clients;
 use crate::cluster::Cluster;
 use crate::tasks::{BoxFuture, blocking, boxed};
-use crate::{Progress, RunError};
+use crate::{Progress, RunError, RunPlan};
 use deadline::Interrupted;
 
 /// The maximum number of network problems listed in an error.
@@ -45,6 +45,7 @@ pub(crate) struct Nemesis {
     progress: Progress,
     seed: Seed,
     sabotage: Vec<SmolStr>,
+    is_simulated: bool,
     /// Held while a command and its follow-up commands run, so that a measurement sees one state and nothing intervenes
     /// between choosing a fault's targets and injecting it.
     state: Mutex<FaultState>,
@@ -92,15 +93,16 @@ impl Nemesis {
         cluster: Arc<Cluster>,
         clients: Arc<Clients>,
         progress: Progress,
-        seed: Seed,
-        sabotage: Vec<SmolStr>,
+        plan: &RunPlan,
+        is_simulated: bool,
     ) -> Arc<Nemesis> {
         Arc::new(Nemesis {
             cluster,
             clients,
             progress,
-            seed,
-            sabotage,
+            seed: plan.config.seed.derive("nemesis"),
+            sabotage: plan.sabotage.clone(),
+            is_simulated,
             state: Mutex::default(),
             probing: Default::default(),
             admin_tasks: Default::default(),

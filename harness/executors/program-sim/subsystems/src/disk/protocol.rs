@@ -32,5 +32,7 @@ pub(crate) enum Operation {
     RestoreBit(FlippedBit),
     Durable(PathBuf),
     ChangeData(PathBuf, DataOperation),
+    /// Returns and resets the delay of the latest probe of a slow disk.
+    TakeProbeDelay,
     Unmount,
 }

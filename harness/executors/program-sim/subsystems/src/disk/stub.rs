@@ -1,9 +1,10 @@
-//! The controller's end of the disk subsystem. Probes are ordinary system calls, timed on the virtual clock.
+//! The controller's end of the disk subsystem. Probes are ordinary system calls.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use duress_core::seed::Seed;
 use duress_deploy_api::Error;
@@ -134,7 +135,10 @@ impl Disk for VirtualDisk {
     }
 
     fn probe(&self) -> DiskProbe {
-        self.prober.probe(&|path| call(self.host, Operation::Durable(path.into())))
+        let take_delay = || call::<Duration>(self.host, Operation::TakeProbeDelay).unwrap_or_default();
+        take_delay();
+        let probe = self.prober.probe(&|path| call(self.host, Operation::Durable(path.into())));
+        DiskProbe { quickest: probe.quickest.saturating_add(take_delay()), ..probe }
     }
 
     fn unmount(&self) -> Result<(), Error> {

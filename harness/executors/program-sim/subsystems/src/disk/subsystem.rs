@@ -40,6 +40,8 @@ pub struct DiskSubsystem {
     mounts: BTreeMap<Host, Mount>,
     /// The threads that wait for a slow disk, with the delays that rules gave their calls.
     slowed: BTreeMap<Tid, Latency>,
+    /// The delay that the controller's latest call was spared, because waiting would postpone the next fault.
+    probe_delay: Duration,
     next_writeback: Nanos,
 }
 
@@ -85,9 +87,8 @@ impl DiskSubsystem {
         }
         let Some((mount, inode)) = self.mount_of(cx, call).filter(|(mount, _)| mount.is_slow()) else { return Ok(0) };
         if call.pid == cx.controller() {
-            let delay = mount.slow.min(MAX_PROBE_DELAY);
-            self.slowed.extend((!delay.is_zero()).then(|| (call.tid, Latency::default())));
-            return Ok(nanos(delay));
+            self.probe_delay = mount.slow.min(MAX_PROBE_DELAY);
+            return Ok(0);
         }
         let is_counted = earlier.is_some();
         let mut latency = match earlier {
@@ -151,6 +152,7 @@ impl DiskSubsystem {
                 self.mounts.insert(host, Mount { worker, device, slow: Duration::ZERO, delays: Vec::new() });
                 Ok(serde_json::Value::Null)
             }
+            (_, Operation::TakeProbeDelay) => serde_json::to_value(take(&mut self.probe_delay)).map_err(Error::failed),
             (None, _) => Err(Error::failed("the host has no disk")),
             (Some(mount), Operation::Set(_) | Operation::SetRules(_)) => {
                 if let Operation::Set(conditions) = &operation {

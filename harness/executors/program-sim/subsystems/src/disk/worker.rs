@@ -53,6 +53,7 @@ impl Worker {
     pub(crate) fn apply(&self, operation: Operation) -> Reply {
         self.run(move |disk| match operation {
             Operation::Mount(_) => Err(Error::failed("the host already has a disk")),
+            Operation::TakeProbeDelay => Err(Error::failed("only the subsystem knows the delays")),
             Operation::Set(conditions) => encode(&disk.set(|active| *active = conditions)),
             Operation::SetRules(rules) => encode(&disk.set_rules(&rules).map_err(Error::failed)?),
             Operation::RuleReports => encode(&disk.rule_reports()),

@@ -22,8 +22,7 @@ pub(crate) enum Request {
     Look(Vec<Link>),
     SetFlows(Vec<(Link, Vec<FlowRule>)>),
     Flows(Link),
-    StartBurst(Vec<Link>, BurstSpec, Option<u16>),
-    FinishBurst(u64),
+    Burst(Vec<Link>, BurstSpec, Option<u16>),
     Listen(Host),
     Connect(Host, SocketAddrV4),
     Accept(SocketId),
@@ -40,9 +39,8 @@ pub(crate) enum Reply {
     Address(Ipv4Addr),
     Links(Vec<(Rule, LinkCounters)>),
     Flows(Vec<FlowRule>),
-    Burst(u64),
     Count(usize),
-    Results(Option<Vec<BurstResult>>),
+    Results(Vec<BurstResult>),
     Socket(Option<SocketId>),
     Status(SocketStatus),
 }
@@ -90,11 +88,10 @@ pub(crate) fn serve(model: &mut Model, request: Request) -> Result<Reply, Error>
         Request::Flows(link) => {
             Reply::Flows(wire.link(wire.ends(&link)?).flows.iter().map(|active| active.flow).collect())
         }
-        Request::StartBurst(links, spec, port) => {
+        Request::Burst(links, spec, port) => {
             let links = ends(&mut links.iter())?;
-            Reply::Burst(model.start_burst(links, spec, port))
+            Reply::Results(wire.burst(now, &links, spec, port))
         }
-        Request::FinishBurst(burst) => Reply::Results(model.finish_burst(burst)),
         Request::Listen(host) => open(model, &host, |model, id| model.listen(id, 1))?,
         Request::Connect(host, address) => open(model, &host, |model, id| model.connect(id, address))?,
         Request::Accept(id) => Reply::Socket(model.socket(id).map_err(Error::failed)?.accept_queue.pop_front()),

@@ -1,4 +1,4 @@
-//! The controller's interface to the network. Probes are real traffic in the model, and take virtual time.
+//! The controller's interface to the network. Probes are traffic in the model.
 
 use std::net::{Ipv4Addr, SocketAddrV4};
 use std::time::{Duration, Instant};
@@ -95,10 +95,7 @@ impl VirtualLinks {
 }
 
 fn burst(port: Option<u16>, links: &[Link], spec: &BurstSpec) -> Result<Vec<BurstResult>, Error> {
-    let burst = request(&Request::StartBurst(links.to_vec(), *spec, port))?;
-    std::thread::sleep(spec.every.saturating_mul(spec.count));
-    poll(spec.wait + MIN_POLL_INTERVAL, || request(&Request::FinishBurst(burst)))?
-        .ok_or_else(|| Error::failed("a probe burst did not end"))
+    request(&Request::Burst(links.to_vec(), *spec, port))
 }
 
 impl Links for VirtualLinks {

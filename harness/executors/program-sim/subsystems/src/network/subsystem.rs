@@ -12,7 +12,7 @@ type Tap = Box<dyn FnMut(&Packet)>;
 /// The subsystem that simulates IP sockets. It must precede the subsystem that makes reads and writes wait.
 pub struct Network {
     bridge: Bridge,
-    tap: Option<Tap>,
+    taps: Vec<Tap>,
 }
 
 impl Network {
@@ -21,12 +21,12 @@ impl Network {
     /// # Errors
     /// If the process is out of descriptors.
     pub fn new(seed: u64) -> std::io::Result<Network> {
-        Ok(Network { bridge: Bridge::new(Model::new(Seed(seed)))?, tap: None })
+        Ok(Network { bridge: Bridge::new(Model::new(Seed(seed)))?, taps: Vec::new() })
     }
 
     /// Passes every packet to `tap`. This does not change the run.
-    pub fn set_tap(&mut self, tap: Tap) {
-        self.tap = Some(tap);
+    pub fn add_tap(&mut self, tap: Tap) {
+        self.taps.push(tap);
     }
 }
 
@@ -62,9 +62,7 @@ impl Subsystem for Network {
                 let [from, to] = [&packet.from, &packet.to].map(|(name, _)| wire.host(name).unwrap_or(0) as u32);
                 cx.message(from, to, &packet.payload);
             }
-            if let Some(tap) = &mut self.tap {
-                tap(&packet);
-            }
+            self.taps.iter_mut().for_each(|tap| tap(&packet));
         }
     }
 }

@@ -13,10 +13,8 @@ mod wire;
 use std::collections::{BTreeMap, BTreeSet};
 
 use duress_core::seed::Seed;
-use duress_deploy_api::links::{BurstResult, BurstSpec};
 use nix::errno::Errno;
 
-use burst::Burst;
 pub(crate) use operations::MAX_DATAGRAM;
 pub(crate) use options::DEFAULT_BUFFER;
 use packet::{Frame, Header, Segment, SegmentKind};
@@ -26,12 +24,6 @@ pub(crate) use socket::{Phase, Socket, UNBOUND};
 use tcp::{Connection, State};
 use wire::Wire;
 pub(crate) use wire::nanos;
-
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Timer {
-    Connection(SocketId),
-    Burst(u64),
-}
 
 pub(crate) struct Model {
     pub(crate) wire: Wire,
@@ -44,8 +36,8 @@ pub(crate) struct Model {
     ports: BTreeSet<(usize, Protocol, u16, SocketId)>,
     /// The latest ephemeral port of each host.
     last_ports: BTreeMap<usize, u16>,
-    timers: BTreeSet<(u64, Timer)>,
-    bursts: BTreeMap<u64, Burst>,
+    /// The next timeout of each connection.
+    timers: BTreeSet<(u64, SocketId)>,
 }
 
 impl Model {
@@ -59,7 +51,6 @@ impl Model {
             ports: BTreeSet::new(),
             last_ports: BTreeMap::new(),
             timers: BTreeSet::new(),
-            bursts: BTreeMap::new(),
         }
     }
 
@@ -81,25 +72,12 @@ impl Model {
                 if let Some(frame) = self.wire.arrive() {
                     self.receive(frame);
                 }
-            } else if let Some((_, timer)) = self.timers.pop_first() {
-                self.expire(timer);
-            }
-        }
-        self.now = self.now.max(until);
-    }
-
-    fn expire(&mut self, timer: Timer) {
-        match timer {
-            Timer::Connection(id) => {
+            } else if let Some((_, id)) = self.timers.pop_first() {
                 self.changed.insert(id);
                 self.drive(id, Connection::expire);
             }
-            Timer::Burst(id) => {
-                let Some(burst) = self.bursts.get_mut(&id) else { return };
-                burst.send(self.now, id, &mut self.wire);
-                self.timers.extend(burst.next_send().map(|at| (at, timer)));
-            }
         }
+        self.now = self.now.max(until);
     }
 
     fn receive(&mut self, frame: Frame) {
@@ -121,11 +99,8 @@ impl Model {
                     self.changed.insert(id);
                 }
             }
-            Header::Probe { burst, link, number } => {
-                if let Some(burst) = self.bursts.get_mut(&burst) {
-                    burst.receive(self.now, link, number, &frame.payload);
-                }
-            }
+            // Probes travel on a copy of the wire.
+            Header::Probe { .. } => {}
         }
     }
 
@@ -189,14 +164,14 @@ impl Model {
             self.wire.send(self.now, Frame { from, to, header: Header::Tcp(id.peer(), segment), payload });
         }
         if let Some(at) = socket.timer {
-            self.timers.remove(&(at, Timer::Connection(id)));
+            self.timers.remove(&(at, id));
         }
         if connection.is_done() {
             self.sockets.remove(&id);
             return;
         }
         socket.timer = connection.deadline();
-        self.timers.extend(socket.timer.map(|at| (at, Timer::Connection(id))));
+        self.timers.extend(socket.timer.map(|at| (at, id)));
         let state = connection.state;
         socket.update_phase(state);
         if let Some(listener_id) = socket.listener.take_if(|_| state != State::SynReceived) {
@@ -217,24 +192,10 @@ impl Model {
         self.sockets.retain(|id, socket| {
             let is_stale = socket.host == host && socket.connection.as_ref().is_some_and(|tcp| tcp.orphaned);
             if let Some(at) = socket.timer.filter(|_| is_stale) {
-                self.timers.remove(&(at, Timer::Connection(*id)));
+                self.timers.remove(&(at, *id));
             }
             !is_stale
         });
         before - self.sockets.len()
-    }
-
-    /// Starts a probe burst, optionally from a given source port, and returns its number.
-    pub(crate) fn start_burst(&mut self, links: Vec<(usize, usize)>, spec: BurstSpec, port: Option<u16>) -> u64 {
-        let (id, burst) = (self.new_id(), Burst::new(self.now, links, spec, port));
-        self.timers.extend(burst.next_send().map(|at| (at, Timer::Burst(id))));
-        self.bursts.insert(id, burst);
-        id
-    }
-
-    /// Takes the results of a burst, if all datagrams have arrived or its time is up.
-    pub(crate) fn finish_burst(&mut self, id: u64) -> Option<Vec<BurstResult>> {
-        self.bursts.get(&id).filter(|burst| burst.is_over(self.now))?;
-        self.bursts.remove(&id).map(|burst| burst.results)
     }
 }

@@ -40,11 +40,7 @@ pub(super) enum Header {
     /// A segment for the given socket.
     Tcp(SocketId, Segment),
     /// A datagram of a probe burst. Its payload is all zeros unless corrupted.
-    Probe {
-        burst: u64,
-        link: usize,
-        number: u32,
-    },
+    Probe { link: usize, number: u32 },
 }
 
 /// A TCP header. Stream positions start at 0, and a FIN occupies one.

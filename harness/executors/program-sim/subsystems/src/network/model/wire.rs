@@ -29,7 +29,7 @@ pub(crate) fn nanos(duration: Duration) -> u64 {
 }
 
 /// One directed link.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct LinkState {
     pub(crate) active: ActiveRule,
     pub(crate) flows: Vec<ActiveFlow>,
@@ -101,6 +101,20 @@ impl Wire {
             bytes_in_flight: 0,
             queued: 0,
             trace: Vec::new(),
+        }
+    }
+
+    /// A copy with the same hosts and rules, and no frame in flight.
+    pub(super) fn without_frames(&self) -> Wire {
+        let (hosts, links) = (self.hosts.clone(), self.links.clone());
+        Wire { hosts, links, in_flight: BTreeMap::new(), bytes_in_flight: 0, trace: Vec::new(), ..*self }
+    }
+
+    /// Counts the frames that a [copy](Self::without_frames) has carried.
+    pub(super) fn take_counters(&mut self, copy: Wire) {
+        for (ends, LinkState { counters, next_frame, .. }) in copy.links {
+            let link = self.link(ends);
+            (link.counters, link.next_frame) = (counters, next_frame);
         }
     }
 

@@ -1,0 +1,52 @@
+//! Collects the log lines, syncs and messages of a run with their times.
+
+use std::fs::{self, File};
+use std::io::{self, BufWriter, Write};
+use std::path::Path;
+
+use duress_program_sim_api::{TimelineEntry, TimelineEvent};
+use duress_subsystems::network::{Packet, PacketKind};
+use duress_supervisor::{Call, Nanos};
+
+/// Later events are left out.
+const MAX_ENTRIES: usize = 50_000;
+const MAX_LINE_BYTES: usize = 300;
+
+/// The entries stay in memory until the run ends, so that programs cannot notice them.
+#[derive(Default)]
+pub(super) struct Timeline(Vec<TimelineEntry>);
+
+impl Timeline {
+    fn push(&mut self, at_ns: Nanos, host: &str, event: TimelineEvent) {
+        if self.0.len() < MAX_ENTRIES {
+            self.0.push(TimelineEntry { at_ns, host: host.into(), event });
+        }
+    }
+
+    /// `source` is a node's name, followed by that of a sidecar if it is one.
+    pub(super) fn log_line(&mut self, time: Nanos, source: &str, line: &[u8]) {
+        let text = String::from_utf8_lossy(&line[..line.len().min(MAX_LINE_BYTES)]);
+        self.push(time, source.split('/').next().unwrap_or(source), TimelineEvent::Log(text.into()));
+    }
+
+    pub(super) fn sync(&mut self, host: &str, call: &Call) {
+        let path = fs::read_link(format!("/proc/{}/fd/{}", call.tid, call.args[0] as i32)).unwrap_or_default();
+        self.push(call.started, host, TimelineEvent::Sync(path.file_name().unwrap_or_default().to_string_lossy().into()));
+    }
+
+    pub(super) fn packet(&mut self, Packet { time, from, to, kind, dropped, payload, .. }: &Packet) {
+        if *kind == PacketKind::Data && !dropped && from.0 != to.0 {
+            let (ports, bytes) = ((from.1, to.1), payload.len());
+            self.push(*time, &from.0, TimelineEvent::Message { to: to.0.to_string(), ports, bytes });
+        }
+    }
+
+    /// Writes the entries with times that count from `origin`.
+    pub(super) fn write(mut self, origin: Nanos, path: &Path) -> io::Result<()> {
+        self.0.sort_by_key(|entry| entry.at_ns);
+        self.0.iter_mut().for_each(|entry| entry.at_ns = entry.at_ns.saturating_sub(origin));
+        let mut file = BufWriter::new(File::create(path)?);
+        serde_json::to_writer(&mut file, &self.0)?;
+        file.flush()
+    }
+}
