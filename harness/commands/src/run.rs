@@ -51,7 +51,7 @@ pub(crate) fn run(args: &RunArgs) -> Result<ExitCode, Failure> {
         quiet: scenario_args.json,
         stop_on_violation: args.stop_on_violation,
         pcap: args.pcap,
-        control_socket: None,
+        ..LaunchOptions::QUIET
     };
     let mut ci_report = None;
     let report = &mut |checked: &RunResults| ci_report = Some(show(args, &scenario, &directory, checked));

@@ -58,7 +58,17 @@ pub fn budget_of(scenario: &Scenario) -> Budget {
 
 /// Checks a run that has just ended, and stores the results in its directory.
 pub fn check_and_store(engine: &Engine, directory: &RunDir, scenario: &Scenario) -> Result<RunResults, Failure> {
-    let checked = check(engine, directory, scenario, &budget_of(scenario).into(), |_| Ok(()))?;
+    store_in_scope(engine, directory, scenario, Scope::AsWritten)
+}
+
+/// Like [`check_and_store`], for a run that is held to only a part of its scenario.
+pub(crate) fn store_in_scope(
+    engine: &Engine,
+    directory: &RunDir,
+    scenario: &Scenario,
+    scope: Scope,
+) -> Result<RunResults, Failure> {
+    let checked = check_in_scope(engine, directory, (scenario, scope), &budget_of(scenario).into(), |_| Ok(()))?;
     store(engine, directory, &checked.decision);
     Ok(checked)
 }
@@ -69,6 +79,16 @@ pub fn check(
     engine: &Engine,
     directory: &RunDir,
     scenario: &Scenario,
+    settings: &Settings,
+    accept: impl FnOnce(&[Box<dyn Checker>]) -> Result<(), Failure>,
+) -> Result<RunResults, Failure> {
+    check_in_scope(engine, directory, (scenario, Scope::AsWritten), settings, accept)
+}
+
+fn check_in_scope(
+    engine: &Engine,
+    directory: &RunDir,
+    (scenario, scope): (&Scenario, Scope),
     settings: &Settings,
     accept: impl FnOnce(&[Box<dyn Checker>]) -> Result<(), Failure>,
 ) -> Result<RunResults, Failure> {
@@ -87,7 +107,7 @@ pub fn check(
     accept(&assemble::checkers(engine, scenario, manual_run))?;
     let examiner = match manual_run {
         Some(run) => assemble::manual_examiner(engine, scenario, run),
-        None => assemble::examiner(engine, scenario, Scope::AsWritten),
+        None => assemble::examiner(engine, scenario, scope),
     };
     let mut files = node_logs::examine(directory, scenario, &run, settings.budget.time);
     files.extend(early_end.map(|report| {

@@ -101,7 +101,7 @@ pub enum Task {
     Run(Origin),
     /// Runs cases unchanged, and reports their features.
     Repeat(Vec<Arc<Recipe>>),
-    /// Starts from a new case, and reports features. Needs [`Capabilities::has_snapshots`].
+    /// Starts from a new case, and reports features.
     Fresh(Root),
     /// Follows a case up to a moment, and continues differently.
     Branch(Checkpoint),

@@ -8,6 +8,7 @@ mod faults;
 mod features;
 mod margins;
 mod repertoire;
+mod scripts;
 mod store;
 mod style;
 mod task;
@@ -19,8 +20,9 @@ use duress_scenario::{Faults, Scenario};
 
 pub(crate) use self::corpus::Corpus;
 pub use self::corpus::{Checkpoint, Moment};
-pub use self::features::Feature;
+pub use self::features::{Feature, ProgramFeature};
 pub use self::repertoire::Repertoire;
+pub use self::scripts::{Landmark, ScriptWriter};
 pub use self::store::CaseFormat;
 pub(crate) use self::task::{Explored, SearchSpace};
 use crate::ExtraFaults;

@@ -24,8 +24,10 @@ const SEEDS_PER_GENERATION: usize = 4;
 /// The number of seeds that run before the first generation. They find the shallow bugs, and a seed repeats those.
 const OPENING_SEEDS: u64 = 64;
 /// Without snapshots: the number of seeds before the first branch, and the share of branches among the later runs.
-const WARM_UP: u64 = 8;
-const BRANCH_SHARE: f64 = 0.5;
+const WARM_UP: u64 = 4;
+const BRANCH_SHARE: f64 = 0.4;
+/// The share of the remaining runs that start afresh but use the knowledge of earlier ones, if faults can be aimed.
+const INFORMED_SHARE: f64 = 0.8;
 /// During the head start, one in this many seeds also runs as written.
 const HEAD_START_STRIDE: u64 = 4;
 
@@ -210,7 +212,8 @@ impl<'a> Planner<'a> {
                 let checkpoint = self.corpus.choose(1, &mut self.random).pop();
                 checkpoint.map(Task::Branch)
             }),
-            false => None,
+            false => (self.capabilities.aims_faults && self.random.chance(INFORMED_SHARE))
+                .then_some(Task::Fresh(Root::Swarm(seed.0))),
         };
         task.map_or_else(|| self.seed_job(self.planned), |task| Job::new(task, seed))
     }

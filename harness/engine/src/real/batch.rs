@@ -9,12 +9,13 @@ use std::time::{Duration, Instant};
 
 use duress_checker_api::Verdict;
 use duress_deploy_api::Backend;
-use duress_scenario::Scenario;
+use duress_scenario::{Faults, Scenario};
 
 use super::admission::{Admission, default_jobs, shares_hosts};
 use super::launch::{LaunchOptions, execute};
 use super::pool::{self, lock};
 use super::preflight::check;
+use crate::assemble::Scope;
 use crate::program_sim::{self, SimulationOptions, SimulationRecord};
 use crate::{Engine, Failure, Frontend, Interrupt, Interruption, RunDir, RunResults, SIM, files};
 
@@ -65,6 +66,8 @@ pub struct Batch<'a> {
     out: PathBuf,
     jobs: Option<usize>,
     keep: Keep,
+    /// The faults as the user wrote them, if a hunt invents others.
+    written: Option<Faults>,
     admission: Admission,
     active: Arc<ActiveRuns>,
 }
@@ -75,7 +78,12 @@ impl<'a> Batch<'a> {
         let active = Arc::new(ActiveRuns { parent: engine.clone(), stops: 0.into(), runs: Mutex::default() });
         let engine = engine.clone().with_frontend(active.clone());
         let admission = Admission::new(jobs.is_none() && backend.name() != SIM);
-        Batch { engine, backend, out: out.into(), jobs, keep, admission, active }
+        Batch { engine, backend, out: out.into(), jobs, keep, written: None, admission, active }
+    }
+
+    /// The batch that checks runs with other faults than these as [varied](Scope::Varied) ones.
+    pub(crate) fn varying(self, written: Option<Faults>) -> Batch<'a> {
+        Batch { written, ..self }
     }
 
     /// Whether the runs are simulated, so that a seed fixes the outcome.
@@ -164,6 +172,9 @@ impl<'a> Batch<'a> {
             }
         };
         let (path, active, is_simulated) = (directory.path(), &self.active, self.is_simulated());
+        let is_varied = self.written.as_ref().is_some_and(|written| *written != scenario.faults);
+        let launch =
+            LaunchOptions { scope: if is_varied { Scope::Varied } else { Scope::AsWritten }, ..LaunchOptions::QUIET };
         let outcome = std::thread::scope(|scope| {
             let (_running, ended) = mpsc::channel::<()>();
             scope.spawn(move || {
@@ -174,9 +185,7 @@ impl<'a> Batch<'a> {
             // A sandbox dies with the thread that started it, so this thread waits for it.
             files::write(&directory.scenario(), scenario.to_yaml().as_bytes())
                 .and_then(|()| options.map_or(Ok(()), |options| program_sim::configure(&directory, options)))
-                .and_then(|()| {
-                    execute(&self.engine, self.backend, &directory, scenario, LaunchOptions::QUIET, &mut |_| {})
-                })
+                .and_then(|()| execute(&self.engine, self.backend, &directory, scenario, launch, &mut |_| {}))
         });
         lock(&self.active.runs).remove(directory.path());
         let simulation = program_sim::record(&directory);

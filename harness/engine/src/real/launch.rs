@@ -13,6 +13,7 @@ use duress_health::maelstrom::has_uninitialized_node;
 use duress_scenario::Scenario;
 
 use super::program_trace;
+use crate::assemble::Scope;
 use crate::program_sim::{self, RunFingerprint};
 use crate::{Engine, Failure, Interrupt, Interruption, RunDir, RunResults, SIM, check, exit};
 
@@ -27,12 +28,19 @@ pub struct LaunchOptions<'h> {
     pub pcap: bool,
     /// The control socket of a long-running cluster.
     pub control_socket: Option<&'h Path>,
+    /// The part of the scenario that the run is held to.
+    pub scope: Scope,
 }
 
 impl LaunchOptions<'_> {
     /// A run to completion without progress output.
-    pub const QUIET: LaunchOptions<'static> =
-        LaunchOptions { quiet: true, stop_on_violation: false, pcap: false, control_socket: None };
+    pub const QUIET: LaunchOptions<'static> = LaunchOptions {
+        quiet: true,
+        stop_on_violation: false,
+        pcap: false,
+        control_socket: None,
+        scope: Scope::AsWritten,
+    };
 }
 
 /// Executes and checks the run whose scenario is stored in `directory`. `show` receives the results even if the run
@@ -65,7 +73,7 @@ pub fn execute(
         return Err(Failure::Usage(format!("the run stopped before its workload; see {}", log.display())));
     }
     // Check a failed run too, to help with diagnosis.
-    let mut checked = check::check_and_store(engine, directory, scenario);
+    let mut checked = check::store_in_scope(engine, directory, scenario, options.scope);
     // The first stop request is the normal end of a long-running cluster.
     let interrupted = stops.finished() > u32::from(options.control_socket.is_some());
     if let Ok(checked) = &mut checked {

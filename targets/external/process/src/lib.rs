@@ -26,6 +26,7 @@ mod sidecars;
 mod step;
 mod target;
 mod templates;
+mod vary;
 
 use duress_adapter::TargetAdapter;
 

@@ -233,6 +233,7 @@ pub(crate) static OPTIONS: &[Opt] = &[
         "Groups of nodes that do not serve clients, by name. The group `proxy` has the nodes `proxy1`, `proxy2`, ….",
     ),
     HERE,
+    crate::vary::VARY,
     READINESS,
     SHUTDOWN,
     Opt::list("setup", SETUP, "Commands that run in order once the nodes are ready."),

@@ -46,6 +46,7 @@ impl Target for Exec {
         let groups = [vec![Group::servers(count as u16)], plan::groups(options)?].concat();
         let nodes = plan::dummy_hosts(&groups);
         admin::check_absent(options)?;
+        crate::vary::check(options)?;
         let initial = initial_state(options, &nodes);
         for node in 0..nodes.len() {
             plan::node(&plan::placeholders(&nodes, node, options, &initial, ("", "")), options, &initial)?;

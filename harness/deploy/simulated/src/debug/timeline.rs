@@ -31,7 +31,11 @@ impl Timeline {
 
     pub(super) fn sync(&mut self, host: &str, call: &Call) {
         let path = fs::read_link(format!("/proc/{}/fd/{}", call.tid, call.args[0] as i32)).unwrap_or_default();
-        self.push(call.started, host, TimelineEvent::Sync(path.file_name().unwrap_or_default().to_string_lossy().into()));
+        self.push(
+            call.started,
+            host,
+            TimelineEvent::Sync(path.file_name().unwrap_or_default().to_string_lossy().into()),
+        );
     }
 
     pub(super) fn packet(&mut self, Packet { time, from, to, kind, dropped, payload, .. }: &Packet) {

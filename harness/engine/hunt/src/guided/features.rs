@@ -77,6 +77,24 @@ impl Family {
     ];
 }
 
+/// The kinds of features that can be seen from outside a program.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Deserialize, serde::Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum ProgramFeature {
+    /// A combination of the nodes' roles and the faults on them.
+    ClusterState,
+    /// A kind of log line, or a mark.
+    LogLine,
+    /// Two consecutive kinds of log lines.
+    LogSequence,
+    /// A file that a node syncs in some role.
+    Sync,
+    /// The size of a message between two roles.
+    Message,
+    /// Code that no earlier run reached.
+    Code,
+}
+
 /// A hash whose lowest bits name its kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Feature(u64);
@@ -86,14 +104,17 @@ impl Feature {
         Feature(hash(contents) << Family::BITS | family as u64)
     }
 
-    /// A combination of the roles of programs and the faults on them.
-    pub fn cluster_state(hash: u32) -> Feature {
-        Feature::new(Family::Cluster, hash)
-    }
-
-    /// A kind of line in a program's log.
-    pub fn log_line(hash: u32) -> Feature {
-        Feature::new(Family::Mark, hash)
+    /// A feature of a run of programs. It counts towards the closest family of state machines.
+    pub fn of_program(kind: ProgramFeature, hash: u32) -> Feature {
+        let family = match kind {
+            ProgramFeature::ClusterState => Family::Cluster,
+            ProgramFeature::LogLine => Family::Mark,
+            ProgramFeature::LogSequence => Family::Sequence,
+            ProgramFeature::Sync => Family::Replacement,
+            ProgramFeature::Message => Family::Transition,
+            ProgramFeature::Code => Family::Reaction,
+        };
+        Feature::new(family, hash)
     }
 
     pub(crate) fn bits(self) -> u64 {

@@ -40,6 +40,8 @@ pub struct CaseFormat<'a> {
     /// Identifies everything that limits the faults of a case. The target's other options, its code and the workload may
     /// change between hunts.
     fault_model: String,
+    /// The kinds of faults that a hunt of programs adds to the scenario's.
+    implied: Vec<Kind>,
 }
 
 impl<'a> CaseFormat<'a> {
@@ -56,7 +58,12 @@ impl<'a> CaseFormat<'a> {
         );
         let executor = extras.map_or_else(|| "processes".to_owned(), |extras| format!("{extras:?}"));
         let text = format!("{limits:?} {:?} {:?} {executor}", scenario.time, scenario.faults);
-        CaseFormat { scenario, extras, fault_model: format!("{:016x}", Seed(0).derive(&text).0) }
+        CaseFormat { scenario, extras, fault_model: format!("{:016x}", Seed(0).derive(&text).0), implied: Vec::new() }
+    }
+
+    /// The format that also accepts these kinds of faults.
+    pub fn implying(self, implied: Vec<Kind>) -> CaseFormat<'a> {
+        CaseFormat { implied, ..self }
     }
 
     /// Serializes cases as JSON Lines.
@@ -122,7 +129,7 @@ impl<'a> CaseFormat<'a> {
         if schedule.iter().any(|timed| timed.number > u32::MAX.into()) {
             return Err(format!("a fault's number must be at most {}", u32::MAX));
         }
-        let mut kinds = scenario.fault_kinds();
+        let mut kinds = [scenario.fault_kinds(), self.implied.clone()].concat();
         if let Some(extras) = self.extras {
             kinds.extend(Repertoire::new(scenario, extras).kinds.iter().chain(&extras.kinds));
         }

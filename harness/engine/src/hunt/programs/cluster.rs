@@ -53,6 +53,7 @@ impl<'a> ClusterRunner<'a> {
     pub(super) fn search_options(&self) -> SimulationOptions {
         SimulationOptions {
             coverage: self.blocks.as_ref().and_then(BlockDirectory::path),
+            timeline: true,
             ..SimulationOptions::default()
         }
     }
@@ -65,8 +66,10 @@ impl<'a> ClusterRunner<'a> {
     /// Summarizes a finished run of `scenario`, and deletes its needless files. Returns `None` if it was interrupted.
     pub(super) fn outcome(&self, scenario: &Scenario, run: BatchRun, purpose: Purpose) -> Option<RunOutcome> {
         let checked = run.outcome.as_ref().ok().filter(|_| purpose == Purpose::Search);
+        let blocks = run.simulation.as_ref().and_then(|record| record.blocks.as_ref());
+        let bursts = blocks.map_or(&[][..], |blocks| &blocks.bursts);
         let features =
-            checked.map(|checked| RunFeatures::new(scenario, &checked.stored.events, run.directory.as_ref()));
+            checked.map(|checked| RunFeatures::new(scenario, &checked.stored.events, bursts, run.directory.as_ref()));
         let assertions =
             checked.and(run.directory.as_ref()).and_then(|run| node_logs::assertions(run, scenario.limits.check_time));
         let failed = self.violations(scenario, &run);
@@ -94,6 +97,8 @@ impl<'a> ClusterRunner<'a> {
         };
         outcome.features = features.unwrap_or_default();
         outcome.assertions = assertions.map(Assertions::into_marks).unwrap_or_default();
+        let reached = outcome.assertions.iter().filter(|(_, is_reached)| **is_reached);
+        reached.for_each(|(name, _)| outcome.features.add_assertion(name));
         outcome.simulation = run.simulation.map(|record| SimulationRecord { files: BTreeMap::new(), ..record });
         if let Some(directory) = &run.directory {
             self.prune(directory, &mut outcome, purpose);

@@ -3,10 +3,12 @@
 use std::cell::Cell;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
+use duress_core::seed::Seed;
 use duress_deploy_api::Backend;
 use duress_fault::Kind;
-use duress_hunt::guided::{CaseFormat, Recipe};
+use duress_hunt::guided::{CaseFormat, Checkpoint, Recipe};
 use duress_hunt::{
     Capabilities, Control, Divergence, Example, Executor, FindingRecord, Origin, ProcessCounts, Purpose, RunResult,
     Task, Totals, Variation, Worker,
@@ -17,9 +19,10 @@ use super::cluster::ClusterRunner;
 use super::journal::{Journal, TrialKey};
 use super::outcome::RunOutcome;
 use super::pin::schedule;
+use super::splice::{self, Hindsight};
 use super::swarm::Swarm;
 use super::trials::Trials;
-use super::{determinism, nearby, splice};
+use super::{determinism, economy, nearby, settings};
 use crate::hunt::executor::{HuntExecutor, Investigation};
 use crate::hunt::{HuntRequest, Notify};
 use crate::real::pool::lock;
@@ -27,6 +30,10 @@ use crate::real::{self, Batch, Keep};
 use crate::{Engine, Failure, Interrupt, RunDir, SIM, scenario};
 
 const JOURNAL: &str = "runs.jsonl";
+/// The number of failovers from which a hunt estimates their duration.
+const MAX_FAILOVERS: usize = 200;
+/// A target that hands over at once still needs time for its clients to notice.
+const MIN_FAILOVER_MS: u64 = 200;
 
 pub(in crate::hunt) struct ProgramExecutor<'a> {
     pub(super) engine: &'a Engine,
@@ -40,6 +47,8 @@ pub(in crate::hunt) struct ProgramExecutor<'a> {
     opened: Option<(RunDir, ClusterRunner<'a>)>,
     /// Set if two simulations of one seed have differed.
     has_diverged: AtomicBool,
+    /// The durations of the first failovers in milliseconds, in ascending order.
+    failovers: Mutex<Vec<u32>>,
 }
 
 impl<'a> ProgramExecutor<'a> {
@@ -51,10 +60,23 @@ impl<'a> ProgramExecutor<'a> {
         notify: Notify<'a>,
     ) -> Result<Self, Failure> {
         let backend = real::backend(engine, backend)?;
-        let swarm = Swarm::new(scenario, request.options.also.as_deref().unwrap_or_default(), &engine.definitions())?;
+        let also = request.options.also.as_deref();
+        let swarm = Swarm::new(scenario, also.unwrap_or_default(), &engine.definitions())?;
+        let swarm = if backend.name() == SIM { swarm.simulated(also) } else { swarm };
         let jobs = real::max_jobs(backend, scenario, request.options.jobs)?;
-        let (journal, has_diverged) = Default::default();
-        Ok(ProgramExecutor { engine, request, notify, backend, swarm, jobs, journal, opened: None, has_diverged })
+        let (journal, has_diverged, failovers) = Default::default();
+        Ok(ProgramExecutor {
+            engine,
+            request,
+            notify,
+            backend,
+            swarm,
+            jobs,
+            journal,
+            opened: None,
+            has_diverged,
+            failovers,
+        })
     }
 
     pub(super) fn opened(&self) -> &(RunDir, ClusterRunner<'a>) {
@@ -96,6 +118,35 @@ impl<'a> ProgramExecutor<'a> {
         runs
     }
 
+    fn learn_failovers(&self, outcome: &RunOutcome) {
+        let mut failovers = lock(&self.failovers);
+        if failovers.len() < MAX_FAILOVERS {
+            failovers.extend(&outcome.features.failovers);
+            failovers.sort_unstable();
+        }
+    }
+
+    /// A failover time near the typical one so far.
+    fn failover(&self, seed: Seed) -> Option<Duration> {
+        let failovers = lock(&self.failovers);
+        let median = Duration::from_millis(u64::from(*failovers.get(failovers.len() / 2)?).max(MIN_FAILOVER_MS));
+        Some(median.mul_f64(seed.derive("failover").decide(&[0]).log_uniform(0.8, 1.5)))
+    }
+
+    /// A new case that suits the target's failover time. A plan has safeguards that its script would lack, so it runs only
+    /// as the case of a seed.
+    fn informed(&self, seed: Seed) -> Option<Recipe> {
+        let scenario = self.swarm.draw_for(seed.0, Some(self.failover(seed)?), &self.engine.definitions());
+        matches!(scenario.faults, Faults::Scripted(_)).then(|| Recipe::new(seed.0, scenario.time, schedule(&scenario)))
+    }
+
+    fn branch(&self, checkpoint: &Checkpoint, seed: Seed) -> Option<Recipe> {
+        let (family, at) = (checkpoint.recipe.seed(), checkpoint.moment.at);
+        let landmark = lock(&self.journal).searched(family).find_map(|outcome| outcome.features.landmark(at));
+        let hindsight = Hindsight { landmark, failover: self.failover(seed) };
+        splice::branch(&self.swarm, checkpoint, seed.0, hindsight, &self.engine.definitions())
+    }
+
     fn run(&self, origin: Origin, control: &Control<'_>) -> Option<RunResult> {
         let (scenario, started, result) = (self.scenario(&origin), Cell::new(false), Cell::new(None));
         let wanted = || {
@@ -111,6 +162,7 @@ impl<'a> ProgramExecutor<'a> {
                 if !outcome.failed.is_empty() {
                     control.found_violation();
                 }
+                self.learn_failovers(&outcome);
                 let mut run = outcome.result(origin.clone(), Some(&scenario));
                 if self.request.nearby.as_ref().is_some_and(|anomaly| nearby::recurs(anomaly, &mut run)) {
                     control.end_search();
@@ -125,14 +177,14 @@ impl<'a> ProgramExecutor<'a> {
 
 impl Worker for &ProgramExecutor<'_> {
     fn execute(&mut self, task: &Task, control: &Control<'_>) -> Result<Vec<RunResult>, String> {
+        let derived = |recipe: Option<Recipe>| {
+            vec![recipe.map_or(Origin::Seed(control.seed.0), |recipe| Origin::Derived(Arc::new(recipe)))]
+        };
         let origins = match task {
             Task::Run(origin) => vec![origin.clone()],
             Task::Repeat(recipes) => recipes.iter().cloned().map(Origin::Derived).collect(),
-            Task::Fresh(_) => vec![Origin::Seed(control.seed.0)],
-            Task::Branch(checkpoint) => {
-                let branch = splice::branch(&self.swarm, checkpoint, control.seed.0, &self.engine.definitions());
-                vec![branch.map_or(Origin::Seed(control.seed.0), |recipe| Origin::Derived(Arc::new(recipe)))]
-            }
+            Task::Fresh(_) => derived(self.informed(control.seed)),
+            Task::Branch(checkpoint) => derived(self.branch(checkpoint, control.seed)),
         };
         let results = origins.into_iter().filter_map(|origin| self.run(origin, control)).collect();
         lock(&self.opened().1.misconfigured).as_ref().map_or(Ok(results), |failure| Err(failure.to_string()))
@@ -142,14 +194,19 @@ impl Worker for &ProgramExecutor<'_> {
 impl Executor for ProgramExecutor<'_> {
     fn capabilities(&self) -> Capabilities {
         let is_exact = self.backend.name() == SIM && !self.has_diverged.load(Ordering::Relaxed);
-        let variation = Variation {
-            description: "vary the faults and their timing",
-            cost: 1.0,
-            head_start: 0.0,
-            varied_parts: 12.0,
+        let (description, cost) = match &self.swarm.base.faults {
+            Faults::Planned(plan) if self.swarm.is_simulated => {
+                ("are shorter, with less load and denser faults", economy::relative_cost(&self.swarm.base, plan))
+            }
+            Faults::Scripted(_) | Faults::None if self.swarm.extra.is_none() => ("vary the target's settings", 1.0),
+            _ => ("vary the faults and their timing", 1.0),
         };
-        let varies = matches!(self.swarm.base.faults, Faults::Planned(_)) || self.swarm.extra.is_some();
-        Capabilities { is_exact, has_snapshots: false, aims_faults: false, variation: varies.then_some(variation) }
+        let variation = Variation { description, cost, head_start: 0.0, varied_parts: 12.0 };
+        let varies = matches!(self.swarm.base.faults, Faults::Planned(_))
+            || self.swarm.extra.is_some()
+            || settings::declared(&self.swarm.base.target).next().is_some();
+        let aims_faults = self.swarm.writer.is_some();
+        Capabilities { is_exact, has_snapshots: false, aims_faults, variation: varies.then_some(variation) }
     }
 
     fn worker(&self) -> Box<dyn Worker + '_> {
@@ -176,7 +233,7 @@ impl HuntExecutor for ProgramExecutor<'_> {
     }
 
     fn case_format(&self) -> CaseFormat<'_> {
-        CaseFormat::new(&self.swarm.base, None)
+        CaseFormat::new(&self.swarm.base, None).implying(self.swarm.kinds())
     }
 
     fn empty_totals(&self) -> Totals {
@@ -202,6 +259,8 @@ impl HuntExecutor for ProgramExecutor<'_> {
         let failed = |e| Failure::infrastructure(&format!("cannot open {}", path.display()), e);
         self.journal = Mutex::new(Journal::open(&path).map_err(failed)?);
         let batch = Batch::new(self.engine, self.backend, directory.path(), self.request.options.jobs, Keep::Failures);
+        let invents_faults = self.swarm.is_simulated && self.can_guide();
+        let batch = batch.varying(invents_faults.then(|| self.swarm.written.faults.clone()));
         self.opened = Some((directory.clone(), ClusterRunner::new(self.engine, batch, directory)));
         Ok(self.recorded())
     }

@@ -15,7 +15,7 @@ use duress_scenario::Scenario;
 use serde::{Deserialize, Serialize};
 
 use super::features::RunFeatures;
-use super::pin::{Injection, injections, pinned};
+use super::pin::{Injection, injections, pinned, schedule};
 use crate::program_sim::{BlockCoverage, SimulationRecord};
 
 /// The result of one run.
@@ -77,7 +77,10 @@ impl RunOutcome {
     /// The run as a search counts it. With its `scenario`, a valid run has features.
     pub(super) fn result(&self, origin: Origin, scenario: Option<&Scenario>) -> RunResult {
         let features = scenario.filter(|_| self.is_valid()).map(|scenario| {
-            let recipe = Recipe::new(origin.seed(), scenario.time, pinned(scenario, &self.injections));
+            // A simulated run makes the same choices again.
+            let faults =
+                if self.simulation.is_some() { schedule(scenario) } else { pinned(scenario, &self.injections) };
+            let recipe = Recipe::new(origin.seed(), scenario.time, faults);
             (Arc::new(recipe), self.features.moments(scenario.time))
         });
         let kept = self.run.clone().map(|name| KeptRun::Directory { name, has_data: self.has_data });

@@ -1,22 +1,26 @@
 //! Derives the scenario of each seed.
 //!
 //! This is swarm testing (A. Groce et al., ISSTA 2012): each run uses a random subset of the fault kinds, actions and
-//! victims, at its own pace. Unlike in the simulator, the duration and the load stay as they are, because the timeouts of
-//! a real system are unknown.
+//! victims, at its own pace. Real processes keep their duration and load, because a run takes wall-clock time anyway.
+//! Simulated runs are [short and light](super::economy), and most of their faults are [aimed](ScriptWriter).
 
 use std::time::Duration;
 
 use duress_core::plugin::PluginCatalog;
 use duress_core::seed::Seed;
-use duress_fault::{Kind, Plan, Schedule, TimedFault};
+use duress_fault::{Kind, Plan, Schedule, TimedFault, Trigger};
 use duress_hunt::Origin;
+use duress_hunt::guided::ScriptWriter;
 use duress_scenario::{Faults, Override, Scenario};
 
 use super::pin::whole_millis;
+use super::{economy, settings};
 use crate::Failure;
 
 /// The range of the factor by which a plan's interval and duration are multiplied.
 const PACE: (f64, f64) = (0.6, 2.5);
+/// The share of simulated runs that follow the plan although their faults could be aimed.
+const PLANNED_SHARE: f64 = 0.2;
 
 /// The scenarios that a hunt can draw.
 pub(super) struct Swarm {
@@ -26,6 +30,9 @@ pub(super) struct Swarm {
     pub(super) base: Scenario,
     /// The plan of the additional kinds, if the scenario's own faults are scripted.
     pub(super) extra: Option<Plan>,
+    pub(super) is_simulated: bool,
+    /// Present if the runs are simulated, and the plan allows faults to be aimed.
+    pub(super) writer: Option<ScriptWriter>,
 }
 
 /// A scenario as `duress run` would read it from a file. Fails if a change has made it invalid.
@@ -36,12 +43,32 @@ pub(super) fn validated(scenario: &Scenario, plugins: &PluginCatalog<'_>) -> Res
 fn reparse(scenario: &Scenario, overrides: &[Override], plugins: &PluginCatalog<'_>) -> Result<Scenario, Failure> {
     let parsed = Scenario::parse(&scenario.to_yaml(), "the hunt's scenario", overrides, plugins);
     // The text does not carry the permission to run checker programs.
-    Ok(Scenario { faults: parsed.map_err(|error| Failure::Usage(error.to_string()))?.faults, ..scenario.clone() })
+    let Scenario { target, faults, .. } = parsed.map_err(|error| Failure::Usage(error.to_string()))?;
+    Ok(Scenario { target, faults, ..scenario.clone() })
 }
 
 /// A script of these faults.
 pub(super) fn script(faults: Vec<TimedFault>) -> Faults {
     if faults.is_empty() { Faults::None } else { Faults::Scripted(Schedule::new(faults).renumbered()) }
+}
+
+/// A script that numbers its faults in the given order. The number decides a fault's random choices.
+pub(super) fn in_order(faults: Vec<TimedFault>) -> Faults {
+    if faults.is_empty() || faults.iter().any(|timed| matches!(timed.when, Some(Trigger::Faults { .. }))) {
+        return script(faults);
+    }
+    // Scenario files have microseconds.
+    let truncate = |time: Duration| Duration::new(time.as_secs(), time.subsec_micros() * 1_000);
+    let renumber = |(timed, number): (TimedFault, u64)| TimedFault {
+        when: timed.when,
+        ..TimedFault::new(number, truncate(timed.at), truncate(timed.lasts), timed.fault)
+    };
+    Faults::Scripted(faults.into_iter().zip(1..).map(renumber).collect())
+}
+
+/// Whether a kind of fault harms no data, whichever other faults are active.
+pub(super) fn may_overlap(kind: Kind) -> bool {
+    !kind.is_admin() && !matches!(kind, Kind::BitFlip | Kind::SyncLies | Kind::SyncFails)
 }
 
 impl Swarm {
@@ -62,42 +89,103 @@ impl Swarm {
                 }
             }
         }
-        Ok(Swarm { written: scenario.clone(), base: validated(&base, plugins)?, extra })
+        Ok(Swarm {
+            written: scenario.clone(),
+            base: validated(&base, plugins)?,
+            extra,
+            is_simulated: false,
+            writer: None,
+        })
+    }
+
+    /// The swarm of the simulator. `also` is the option as the user gave it.
+    pub(super) fn simulated(self, also: Option<&[String]>) -> Swarm {
+        let may_aim = also.is_none_or(|names| names.iter().any(|name| name != "none"));
+        let writer = ScriptWriter::new(&self.base, also.is_none()).filter(|_| may_aim);
+        Swarm { is_simulated: true, writer, ..self }
     }
 
     /// The kinds of faults that a run can have.
     pub(super) fn kinds(&self) -> Vec<Kind> {
-        [self.base.fault_kinds(), self.extra.iter().flat_map(|plan| plan.kinds.clone()).collect()].concat()
+        let mut kinds = self.base.fault_kinds();
+        kinds.extend(self.extra.iter().flat_map(|plan| &plan.kinds));
+        add_missing(&mut kinds, self.writer.iter().flat_map(ScriptWriter::kinds).copied().collect());
+        kinds
     }
 
     /// The scenario of a run. A derived case that is not a valid scenario is replaced by that of its seed.
     pub(super) fn scenario(&self, origin: &Origin, plugins: &PluginCatalog<'_>) -> Scenario {
-        let seed = Some(origin.seed());
         let derived = origin.recipe().and_then(|recipe| {
-            let (faults, time) = (script(recipe.schedule().to_vec()), recipe.time());
-            validated(&Scenario { seed, faults, time, ..self.base.clone() }, plugins).ok()
+            let mut faults = recipe.schedule().to_vec();
+            faults.sort_by_key(|timed| timed.number);
+            self.complete(origin.seed(), in_order(faults), recipe.time(), plugins)
         });
         match origin {
-            Origin::Written(_) => Scenario { seed, ..self.written.clone() },
+            Origin::Written(seed) => Scenario { seed: Some(*seed), ..self.written.clone() },
             _ => derived.unwrap_or_else(|| self.draw(origin.seed(), plugins)),
         }
     }
 
     /// The scenario of a seed. A variation that is not a valid scenario is replaced by the unchanged one.
     pub(super) fn draw(&self, seed: u64, plugins: &PluginCatalog<'_>) -> Scenario {
-        let unchanged = Scenario { seed: Some(seed), ..self.base.clone() };
-        let (seed, time) = (Seed(seed).derive("swarm"), self.base.time);
-        let faults = match (&self.base.faults, &self.extra) {
-            (Faults::Planned(plan), _) => Faults::Planned(vary(plan, seed, time)),
+        self.draw_for(seed, None, plugins)
+    }
+
+    /// Like [`draw`](Self::draw), for a target whose `failover` time may be known.
+    pub(super) fn draw_for(&self, seed: u64, failover: Option<Duration>, plugins: &PluginCatalog<'_>) -> Scenario {
+        let (choices, time) = (Seed(seed).derive("swarm"), self.base.time);
+        let (faults, time) = match (&self.base.faults, &self.extra) {
+            (Faults::Planned(plan), _) if self.is_simulated => self.dense(plan, seed, failover),
+            (Faults::Planned(plan), _) => (Faults::Planned(pace(subset(plan, choices), choices, time)), time),
             (Faults::Scripted(own), Some(extra)) => {
-                let added = vary(extra, seed, time).schedule(seed, time);
+                let added = pace(subset(extra, choices), choices, time).schedule(choices, time);
                 let after_own =
                     |timed: &TimedFault| TimedFault { number: timed.number + own.len() as u64, ..timed.clone() };
-                script(own.iter().cloned().chain(added.faults().iter().map(after_own)).collect())
+                (script(own.iter().cloned().chain(added.faults().iter().map(after_own)).collect()), time)
             }
-            _ => return unchanged,
+            (faults, _) => (faults.clone(), time),
         };
-        validated(&Scenario { faults, ..unchanged.clone() }, plugins).unwrap_or(unchanged)
+        self.complete(seed, faults, time, plugins).unwrap_or_else(|| Scenario { seed: Some(seed), ..self.base.clone() })
+    }
+
+    /// The scenario with the load of a seed. A branch shares it with its parent.
+    fn with_load(&self, seed: u64) -> Scenario {
+        let scenario = Scenario { seed: Some(seed), ..self.base.clone() };
+        match scenario.faults {
+            Faults::Planned(_) if self.is_simulated => economy::lighten(&scenario, Seed(seed).derive("load")),
+            _ => scenario,
+        }
+    }
+
+    fn complete(&self, seed: u64, faults: Faults, time: Duration, plugins: &PluginCatalog<'_>) -> Option<Scenario> {
+        let mut scenario = Scenario { faults, time, ..self.with_load(seed) };
+        scenario.steps.retain(|step| step.at < time);
+        reparse(&scenario, &settings::draw(&scenario.target, Seed(seed).derive("settings")), plugins).ok()
+    }
+
+    /// The faults and the length of a simulated run.
+    fn dense(&self, plan: &Plan, seed: u64, failover: Option<Duration>) -> (Faults, Duration) {
+        let choices = Seed(seed).derive("swarm");
+        let failover = failover.unwrap_or_else(|| economy::guess_failover(plan, choices)).min(self.base.time / 6);
+        let (mut plan, time) = (
+            economy::compress(subset(plan, choices), failover, choices),
+            economy::length(&self.base, failover, choices),
+        );
+        let aims = plan.kinds.iter().all(|kind| may_overlap(*kind))
+            && !choices.derive("planned").decide(&[0]).chance(PLANNED_SHARE);
+        let Some(writer) = self.writer.as_ref().filter(|_| aims) else {
+            // A shorter run would compress the plan further.
+            let kinds = plan.drawable_kinds().len().max(2) as u32;
+            let time = time.max(plan.interval * kinds).min(self.base.time);
+            return (Faults::Planned(plan), time);
+        };
+        let mut faults = writer.start(choices, failover, time, self.with_load(seed).workload.rate());
+        plan.kinds.retain(|kind| !writer.kinds().contains(kind));
+        plan.interval *= 2;
+        faults.extend(plan.schedule(choices, time).faults().iter().cloned());
+        // A branch replaces the last timed faults, which must leave the numbers of all others unchanged.
+        faults.sort_by_key(|timed| (timed.when.is_none(), timed.at));
+        (in_order(faults), time)
     }
 }
 
@@ -106,7 +194,8 @@ fn add_missing<T: PartialEq>(items: &mut Vec<T>, mut added: Vec<T>) {
     items.append(&mut added);
 }
 
-fn vary(plan: &Plan, seed: Seed, time: Duration) -> Plan {
+/// The plan with some of its choices.
+fn subset(plan: &Plan, seed: Seed) -> Plan {
     let mut plan = plan.clone();
     thin(&mut plan.kinds, seed.derive("kinds"));
     thin(&mut plan.grudges, seed.derive("grudges"));
@@ -116,6 +205,11 @@ fn vary(plan: &Plan, seed: Seed, time: Duration) -> Plan {
     thin(&mut plan.admin_selectors, seed.derive("admin"));
     plan.effects.retain(|kind, _| plan.kinds.contains(kind));
     plan.effects.iter_mut().for_each(|(kind, effects)| thin(effects, seed.derive(kind.name())));
+    plan
+}
+
+/// The plan at another pace.
+fn pace(mut plan: Plan, seed: Seed, time: Duration) -> Plan {
     // Whole slots fill the run, so that it does not end with a long idle period.
     let pace = seed.derive("pace").decide(&[0]).log_uniform(PACE.0, PACE.1);
     let interval = time.div_f64((time.div_duration_f64(plan.interval) / pace).round().max(plan.overlap.into()));

@@ -109,8 +109,9 @@ fn branches_keep_the_limits_of_the_plan_and_survive_a_corpus_file() {
     let (parent, format) = (swarm.draw(2, plugins), CaseFormat::new(&swarm.base, None));
     let recipe = Arc::new(Recipe::new(2, parent.time, pinned(&parent, &[])));
     let checkpoint = Checkpoint { recipe, moment: Moment { at, events: 0 } };
-    let branches: Vec<_> =
-        (10..40).filter_map(|seed| branch(swarm, &checkpoint, seed, plugins).map(Arc::new)).collect();
+    let branches: Vec<_> = (10..40)
+        .filter_map(|seed| branch(swarm, &checkpoint, seed, Default::default(), plugins).map(Arc::new))
+        .collect();
     assert!(branches.len() > 20);
     assert_eq!(format.read(&format.write(&branches), usize::MAX).unwrap(), (branches.clone(), 0));
     for recipe in branches {

@@ -40,7 +40,10 @@ pub(super) enum Header {
     /// A segment for the given socket.
     Tcp(SocketId, Segment),
     /// A datagram of a probe burst. Its payload is all zeros unless corrupted.
-    Probe { link: usize, number: u32 },
+    Probe {
+        link: usize,
+        number: u32,
+    },
 }
 
 /// A TCP header. Stream positions start at 0, and a FIN occupies one.

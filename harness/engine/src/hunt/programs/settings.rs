@@ -1,0 +1,34 @@
+//! Draws the settings of a program that its scenario declares in `target.vary`.
+
+use duress_core::plugin::Opts;
+use duress_core::seed::Seed;
+use duress_scenario::{Override, Target};
+
+/// The share of the runs that keep a setting as written, and of those that take its minimum.
+const WRITTEN_SHARE: f64 = 0.2;
+const MIN_SHARE: f64 = 0.2;
+
+/// The variables that vary, each with its range.
+pub(super) fn declared(target: &Target) -> impl Iterator<Item = (&str, &Opts)> {
+    let groups = target.options().has("vary").then(|| target.options().groups("vary"));
+    groups.into_iter().flatten().map(|(name, range)| (name.as_str(), range))
+}
+
+/// The changes to the environment for this seed.
+pub(super) fn draw(target: &Target, seed: Seed) -> Vec<Override> {
+    let draw = |(name, range): (&str, &Opts)| {
+        let decide = |topic| seed.derive(name).decide(&[topic]);
+        let value = match range.maybe_integer("min").zip(range.maybe_integer("max")) {
+            _ if decide(0).chance(WRITTEN_SHARE) => return None,
+            Some((min, _)) if decide(1).chance(MIN_SHARE) => min.to_string(),
+            Some((min, max)) => (decide(2).log_uniform(min as f64 + 1.0, max as f64 + 2.0) as u64)
+                .saturating_sub(1)
+                .clamp(min, max)
+                .to_string(),
+            None => decide(2).pick(range.words("values"))?.to_string(),
+        };
+        let quoted = serde_json::Value::from(value).to_string();
+        Some(Override::option("target.vary", &format!("target.environment.{name}"), &quoted))
+    };
+    declared(target).filter_map(draw).collect()
+}
