@@ -122,7 +122,7 @@ impl<'a> Script<'a> {
                 Kind::PowerLoss | Kind::SlowDisk if !may_use_disks => 0.0,
                 Kind::Partition | Kind::PowerLoss => 3.0,
                 Kind::Crash => 1.5,
-                _ => 0.7,
+                _ => 0.5,
             };
             base * random.pick(&[0.03, 0.3, 1.0, 3.0])
         };
@@ -213,7 +213,7 @@ impl<'a> Script<'a> {
 
     /// Adds faults one after the other, some overlapping. With a `rate`, some wait for the end of an operation.
     fn add_episodes(&mut self, Range { start: mut at, end }: Range<Duration>, rate: Option<f64>) {
-        let (pause, overlaps) = (self.scaled(0.5, 3.0), self.random.pick(&[0.0, 0.2, 0.5]));
+        let (pause, overlaps) = (self.scaled(0.3, 2.0), self.random.pick(&[0.0, 0.2, 0.5]));
         for _ in 0..MAX_TIMED {
             if at + self.source.timeout > end {
                 break;
@@ -231,7 +231,10 @@ impl<'a> Script<'a> {
                     continue;
                 }
                 drawn.lag += self.stall_before(&drawn.fault, at);
-                healed = healed.max(self.push(None, at, drawn));
+                // Slowness matters only together with the faults that follow.
+                let is_slowness = matches!(drawn.fault.kind(), Kind::Delay | Kind::SlowDisk);
+                let end = self.push(None, at, drawn);
+                healed = healed.max(if is_slowness { at } else { end });
             }
             at = match self.random.chance(overlaps) {
                 true => at + self.scaled(0.05, 2.0),
