@@ -6,6 +6,7 @@ target:
     "--advertise-client-urls=http://{address}:2379", "--listen-client-urls=http://{address}:2379",
     --election-timeout=500, --auto-compaction-retention=1s]
   environment: {ETCD_SNAPSHOT_COUNT: "100"}
+  vary: {ETCD_SNAPSHOT_COUNT: {min: 10, max: 1000}}
   port: 2379
   ready: {http: /version}
   role: {log: 'became (?<role>leader|follower|candidate) at term (?<term>\d+)'}

@@ -3,6 +3,7 @@ target:
   kind: exec
   command: [/usr/bin/python3, -S, "{here}/server.py", "{address}", "{nodes}"]
   environment: {PYTHONPATH: /usr/lib/python3/dist-packages, SNAPSHOT: "20"}
+  vary: {SNAPSHOT: {min: 2, max: 100}}
   port: 8000
   quorum: 2
   role: {log: 'became (?<role>\w+) in term (?<term>\d+)'}

@@ -3,6 +3,7 @@ target:
   kind: exec
   command: [openraft-server, "{address}", "{nodes}"]
   environment: {SNAPSHOT: "20", TRAILING: "10"}
+  vary: {SNAPSHOT: {min: 2, max: 100}, TRAILING: {min: 1, max: 50}}
   port: 8000
   quorum: 2
   role: {log: 'became (?<role>\w+) in term (?<term>\d+)'}
