@@ -140,10 +140,6 @@ impl Checker for Terms {
         "no node's term decreases, and no node is elected twice in one term: any operations"
     }
 
-    fn obligations(&self) -> Vec<Obligation> {
-        Vec::new()
-    }
-
     fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
         self.examine(run, settings).into_report()
     }
@@ -157,7 +153,7 @@ impl Checker for Terms {
         let records: Vec<_> = all.records.iter().filter(has_term).collect();
         let rule = Monotonic { value: TERM.into(), by: Vec::new(), per_node: true, is_implied: true };
         let violation = monotonic::scan(run, &records, &rule, Notation::Dotted).violation;
-        match (violation, all.dropped.iter().find(has_term)) {
+        let examination = match (violation, all.dropped.iter().find(has_term)) {
             (Some(violation), _) => {
                 let mut report = Report::invalid(self.name(), format!("A term went back: {}.", violation.summary));
                 report.explanation = explain(run, &violation);
@@ -169,7 +165,9 @@ impl Checker for Terms {
                 Examination::new(Report::unknown(self.name(), Class::Inconclusive, summary))
             }
             (None, None) => Examination::silent(self.name()),
-        }
+        };
+        // A target need not have terms.
+        examination.with(Evidence::new(Obligation::Input { checker: self.name().into() }, None))
     }
 }
 

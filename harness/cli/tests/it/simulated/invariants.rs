@@ -50,11 +50,14 @@ fn every_line_counts_even_if_it_triggers_a_kill() {
         sleep 0.5
         [ $1 = n1 ] && printf 'last words\nbecame follower in term 6\napplied 1 digest b\napplied 1 digest c'",
     );
-    workspace.write("shell.yaml", &SCENARIO.replace("none", "[{on: {log: last words}, duration: 100ms, kill: n1}]"));
+    workspace.write(
+        "shell.yaml",
+        &SCENARIO.replace("none", "[{when: {node: n1, logs: last words}, duration: 100ms, kill: n1}]"),
+    );
     let run = || workspace.json("run shell.yaml --backend sim", 1)["simulation"]["trace_hash"].clone();
     assert_eq!(run(), run());
     assert_eq!(violations(&workspace), ["split-brain:", "invariant:same-commands", "terms:"]);
-    let text = workspace.text(&format!("check {}", workspace.latest("shell").display()), 1);
+    let text = workspace.json(&format!("check {}", workspace.latest("shell").display()), 1).to_string();
     assert!(text.contains("(incarnation 1, log): applied 1 digest b"), "{text}");
 }
 
@@ -62,13 +65,13 @@ fn every_line_counts_even_if_it_triggers_a_kill() {
 #[test]
 fn an_invariant_needs_input_in_each_run_but_only_once_in_a_hunt() {
     let workspace = cluster("");
-    workspace.json("run shell.yaml --backend sim", 2);
+    workspace.text("run shell.yaml --backend sim", 2);
     let results = stored_results(&workspace.latest("shell"));
     assert_eq!(results["unmet"].as_array().unwrap().len(), 1, "{results:#}");
     assert_eq!(results["unmet"][0]["obligation"]["name"], "same-commands");
     let hunt = "hunt shell.yaml --backend sim --runs 2 --jobs 1";
     let text = workspace.text(hunt, 2);
-    assert!(text.contains("the invariant same-commands had no input in any valid run"), "{text}");
+    assert!(text.contains("UNKNOWN: the invariant same-commands had no input"), "{text}");
 
     let workspace = cluster("echo applied 1 digest a");
     workspace.json("run shell.yaml --backend sim", 0);
