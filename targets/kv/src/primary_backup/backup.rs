@@ -72,8 +72,8 @@ impl PrimaryBackup {
                 None => return self.reject(from, self.log.last(), false, effects),
                 Some(view) if view != previous.view => {
                     // Applied entries are committed and present on every eligible primary. A conflict among them means
-                    // that a failover was unsafe.
-                    return self.reject(from, applied, previous.index <= applied, effects);
+                    // that a failover was unsafe. The primary resends after the entries that are known to match.
+                    return self.reject(from, applied.max(self.verified), previous.index <= applied, effects);
                 }
                 Some(_) => {}
             }
