@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use duress_adapter::{SimulatedTarget, TargetAdapter};
 use duress_checker_api::{Examiner, text};
 use duress_core::history::{Event, Host, Time, jsonl};
-use duress_hunt::{Case, CaseRunner, ExecutedOp, FilteredGenerator, TraceEvent, TraceStep};
+use duress_hunt::{Case, CaseRunner, ExecutedOp, FilteredGenerator, TraceEvent, TraceStep, in_environment};
 use duress_machine_sim::{Clients, ErasedNodes, Execution, SimEvent, SimOutcome, SimPlan, SimRun, Simulator};
 use duress_scenario::Scenario;
 use duress_target_api::NodeId;
@@ -59,13 +59,13 @@ impl SimRunner {
 
     fn run_case(&mut self, case: &Case, generator: &mut dyn Generator, watch: Watcher<'_>) -> SimRun {
         let (simulator, nodes, plan) = self.prepare(case);
-        match watch {
+        in_environment(case, nodes, |nodes| match watch {
             None => simulator.run(nodes, &plan, generator),
             Some(watch) => {
                 let mut watcher = |at: Time, event: SimEvent<'_>| watch(step(&plan.config.nodes, at, event));
                 simulator.run_watched(nodes, &plan, generator, &mut watcher)
             }
-        }
+        })
     }
 }
 
@@ -128,9 +128,11 @@ impl CaseRunner for SimRunner {
 
     fn steer(&mut self, case: &Case, steer: &mut dyn FnMut(&mut Execution<'_>)) {
         let engine = self.engine.clone();
-        let generator = || -> Box<dyn Generator> { Box::new(operations(&engine, case)) };
         let (simulator, nodes, plan) = self.prepare(case);
-        steer(&mut simulator.start(nodes, &plan, &generator));
+        in_environment(case, nodes, |nodes| {
+            let generator = || -> Box<dyn Generator> { Box::new(operations(&engine, case)) };
+            steer(&mut simulator.start(nodes, &plan, &generator));
+        });
     }
 
     fn recycle(&mut self, run: SimRun) {

@@ -6,6 +6,7 @@ pub mod bugs;
 pub mod config;
 mod observations;
 pub mod paxos;
+mod pieces;
 pub mod primary_backup;
 pub mod quorum;
 pub mod store;

@@ -50,10 +50,6 @@ use requests::RequestQueue;
 use snapshot::IncomingSnapshot;
 use transfer::Transfer;
 
-/// Messages carry at most about this many bytes of commands or snapshot (one command may exceed
-/// it).
-const MAX_CHUNK_BYTES: usize = 1 << 20;
-
 /// A Multi-Paxos node.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Paxos {
@@ -340,13 +336,13 @@ impl Machine for Paxos {
     }
 }
 
-/// The number of leading `commands` that fit in one message. At least one, unless `commands` is empty.
-fn count_fitting<'a>(commands: impl Iterator<Item = &'a Command>) -> usize {
+/// The number of leading `commands` that fit in `max_bytes`. At least one, unless `commands` is empty.
+fn count_fitting<'a>(commands: impl Iterator<Item = &'a Command>, max_bytes: usize) -> usize {
     let mut bytes = 0;
     let mut count = 0;
     for command in commands {
         bytes += command.size();
-        if count > 0 && bytes > MAX_CHUNK_BYTES {
+        if count > 0 && bytes > max_bytes {
             break;
         }
         count += 1;

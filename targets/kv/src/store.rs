@@ -117,11 +117,11 @@ impl Store {
     ///
     /// Takes time logarithmic in the number of keys, locks and clients.
     pub fn apply(&mut self, command: &Command) -> Outcome {
-        self.apply_with(command, None)
+        self.apply_with(command, MAX_CLOCK_OFFSET, None)
     }
 
-    /// As [`apply`](Store::apply), with a planted bug.
-    pub(crate) fn apply_with(&mut self, command: &Command, bug: Option<Bug>) -> Outcome {
+    /// As [`apply`](Store::apply), with a bound on the offset between wall clocks, and a planted bug.
+    pub(crate) fn apply_with(&mut self, command: &Command, max_offset: Duration, bug: Option<Bug>) -> Outcome {
         self.index += 1;
         self.digest = chain_digest(self.digest, command);
         let (request, at, begun) = match command {
@@ -143,7 +143,7 @@ impl Store {
         }
         let outcome = match (&request.op, begun) {
             (Op::Txn { steps }, Some(begun)) => self.commit(steps, begun, bug),
-            _ => self.apply_write(request, bug),
+            _ => self.apply_write(request, max_offset, bug),
         };
         if outcome.is_ok() {
             self.record_writes(&request.op);
@@ -237,7 +237,7 @@ impl Store {
         postcard::from_bytes(&[bytes, &[0, 0, 0]].concat()).ok()
     }
 
-    fn apply_write(&mut self, request: &Request, bug: Option<Bug>) -> Outcome {
+    fn apply_write(&mut self, request: &Request, max_offset: Duration, bug: Option<Bug>) -> Outcome {
         match &request.op {
             Op::Write { key, value } if value == crate::api::TOMBSTONE => {
                 self.lists.remove(key);
@@ -257,7 +257,7 @@ impl Store {
                 self.entries.insert(key.clone(), to.clone());
                 Ok(Reply::Done)
             }
-            Op::Acquire { lock, lease } => self.locks.acquire(lock, request.client, *lease, self.time),
+            Op::Acquire { lock, lease } => self.locks.acquire(lock, request.client, *lease, self.time, max_offset),
             Op::Renew { lock, lease, .. } if bug == Some(Bug::LeaseRenewedAfterExpiry) => {
                 self.locks.renew_unchecked(lock, *lease, self.time)
             }

@@ -5,13 +5,15 @@ use std::time::Duration;
 
 use duress_core::history::{Completion, Function, Host, Op, Outcome, Value};
 use duress_core::seed::Seed;
-use duress_fault::Grudge;
+use duress_fault::{ClockChange, Fault, Grudge, HostFault};
 use duress_machine_sim::{
     Clocks, Disk, Latency, Network, Numbering, RandomizedMessages, RunConfig, SimPlan, TimedFault,
 };
 use duress_scenario::{Faults, Scenario};
 use duress_workload_api::{FinalOp, Generator, Next, Slot};
 use smol_str::SmolStr;
+
+use crate::wall_clocks::{WallClocks, tolerated_offset};
 
 /// The input of a simulated run. Equal cases produce equal runs.
 #[derive(Clone, Debug, PartialEq)]
@@ -32,6 +34,8 @@ pub struct Case {
     pub disk: Disk,
     /// The bounds on clock offset and drift.
     pub clocks: Clocks,
+    /// A further error of the nodes' wall clocks.
+    pub wall_clocks: Option<WallClocks>,
     /// How long a node's process takes to start.
     pub startup: Latency,
     /// A further delay of each fence request.
@@ -57,6 +61,7 @@ impl Case {
             numbering: Numbering::Counted,
             disk: defaults.disk,
             clocks: defaults.clocks,
+            wall_clocks: None,
             startup: defaults.startup,
             fence_delay: defaults.fence_delay,
             max_events: defaults.max_events,
@@ -108,6 +113,19 @@ impl Case {
             settle: scenario.target.facts().settle,
             count_bytes: self.counts_bytes,
         }
+    }
+
+    /// Whether the wall clocks or a rate fault exceed the bounds that the target declares.
+    pub(crate) fn exceeds_clock_bounds(&self) -> bool {
+        let target = &self.scenario.target;
+        let is_too_fast = |timed: &TimedFault| match timed.fault {
+            Fault::Hosts { effect: HostFault::Clock { change: ClockChange::Rate(ppm), .. }, .. } => {
+                target.facts().clock_drift_ppm.is_some_and(|drift| ppm.unsigned_abs() > drift)
+            }
+            _ => false,
+        };
+        let offset = self.wall_clocks.map(|wall| (wall.offset + self.clocks.offset) * 2);
+        offset > tolerated_offset(target) || self.schedule.iter().any(is_too_fast)
     }
 
     /// When the last timed fault starts. Zero if the number of operations is limited: that limit ends the run.

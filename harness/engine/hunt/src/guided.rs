@@ -9,6 +9,7 @@ mod features;
 mod margins;
 mod repertoire;
 mod scripts;
+mod sideline;
 mod store;
 mod style;
 mod task;

@@ -14,6 +14,7 @@
 //! - [`counterexample`] and [`trace`] render a run.
 
 mod branch;
+mod budget;
 mod case;
 pub mod counterexample;
 pub mod coverage;
@@ -21,11 +22,13 @@ mod cursor;
 mod description;
 mod determinism;
 mod envelope;
+mod environment;
 mod executor;
 mod finding;
 pub mod guided;
 mod machines;
 mod nearby;
+mod padding;
 mod planner;
 mod recipe;
 mod repro;
@@ -40,12 +43,14 @@ mod totals;
 pub mod trace;
 mod tracking;
 mod violation;
+mod wall_clocks;
 
 pub use branch::{BranchPoint, Branches, branch};
 pub use case::{Case, ExecutedOp, FilteredGenerator, Gap, Selection};
 pub use cursor::Cursor;
 pub use determinism::Divergence;
 pub use envelope::{Envelope, ReproKind};
+pub use environment::in_environment;
 pub use executor::{
     Capabilities, Control, Example, Executor, GRACE, HuntProgress, KeptRun, Measurements, Origin, Purpose, RunResult,
     Task, Variation, Worker,
@@ -53,6 +58,7 @@ pub use executor::{
 pub use finding::{Anomaly, CaseSize, FailedCheck, FindingRecord, LocalDetails, Undecided};
 pub use machines::Machines;
 pub use nearby::{NearbySearch, Recurrence, search_nearby};
+pub use padding::value_padding;
 pub use planner::SearchOptions;
 pub use repro::{Repro, ReproError};
 pub use search::{Observer, search};
@@ -65,3 +71,4 @@ pub use totals::{ProcessCounts, Totals, UndecidedRuns, WrittenRuns};
 pub use trace::{TraceEvent, TraceStep};
 pub use tracking::Searched;
 pub use violation::{BUDGET, Property, RunCheck, Violation, check_run};
+pub use wall_clocks::WallClocks;

@@ -10,15 +10,14 @@ use std::time::{Duration, Instant};
 
 use duress_core::seed::Seed;
 
+use crate::budget::{Budget, Strategy};
 use crate::executor::{Capabilities, Origin, Purpose, RunResult, Task, Variation};
 use crate::guided::{Checkpoint, Corpus, Recipe, Root};
 use crate::recipe::random::Random;
 use crate::{Cursor, Totals};
 
-/// The number of guided tasks in a generation.
+/// The number of guided tasks in a generation. The [`Budget`] divides them among the strategies.
 const GENERATION: usize = 64;
-/// The number of those that start from the corpus.
-const BRANCHES: usize = 42;
 /// The number of consecutive seeds that run beside each generation.
 const SEEDS_PER_GENERATION: usize = 4;
 /// The number of seeds that run before the first generation. They find the shallow bugs, and a seed repeats those.
@@ -71,6 +70,8 @@ pub(crate) struct Job {
     pub(crate) also_as_written: bool,
     /// Whether the search has no verdict without this job.
     pub(crate) is_required: bool,
+    /// The strategy that pays for a job of a generation.
+    strategy: Option<Strategy>,
 }
 
 impl Job {
@@ -83,6 +84,7 @@ impl Job {
             offset: None,
             also_as_written: false,
             is_required: false,
+            strategy: None,
         }
     }
 }
@@ -94,6 +96,7 @@ pub(crate) struct Planner<'a> {
     /// Cases from corpus files that have not run yet.
     pub(crate) stored: VecDeque<Arc<Recipe>>,
     pub(crate) corpus: Corpus,
+    budget: Budget,
     random: Random,
     /// The offsets of seeds that an earlier attempt left out, and of the first seed that none has reached.
     skipped: VecDeque<u64>,
@@ -118,6 +121,7 @@ impl<'a> Planner<'a> {
             queue: VecDeque::new(),
             stored: options.stored.iter().cloned().collect(),
             corpus: Corpus::default(),
+            budget: Budget::default(),
             random: Random::new(seed),
             skipped: cursor.skipped.iter().copied().collect(),
             next_offset: cursor.next_offset,
@@ -220,25 +224,36 @@ impl<'a> Planner<'a> {
 
     fn plan_generation(&mut self, runs: u64) {
         let stored = self.stored.drain(..self.stored.len().min(GENERATION));
-        let mut tasks: Vec<Task> = stored.map(|recipe| Task::Repeat(vec![recipe])).collect();
+        let mut tasks: Vec<_> = stored.map(|recipe| (None, Task::Repeat(vec![recipe]))).collect();
         if tasks.is_empty() {
             // A run as written takes longest, and branches come next, so they start first.
             for _ in 0..SEEDS_PER_GENERATION.min(self.options.runs.map_or(usize::MAX, |runs| runs as usize / 100)) {
                 let job = self.seed_job(runs);
                 self.push(job);
             }
-            let random = &mut self.random;
-            tasks
-                .extend(self.corpus.choose(BRANCHES, random).into_iter().map(|checkpoint| revisit(checkpoint, random)));
-            tasks.resize_with(GENERATION, || {
-                let seed = random.next().bits() >> 12;
-                let is_blank = self.capabilities.aims_faults && random.chance(0.85);
-                Task::Fresh(if is_blank { Root::Blank { seed, genes: 0 } } else { Root::Swarm(seed) })
+            let [revisits, blanks, randoms] = self.budget.divide(GENERATION, |strategy| match strategy {
+                Strategy::Revisit => self.corpus.features() > 0,
+                Strategy::Explore => self.capabilities.aims_faults,
+                Strategy::Random => true,
             });
+            let random = &mut self.random;
+            let checkpoints = self.corpus.choose(revisits, random).into_iter();
+            tasks.extend(checkpoints.map(|checkpoint| (Some(Strategy::Revisit), revisit(checkpoint, random))));
+            let mut seeds = std::iter::repeat_with(|| random.next().bits() >> 12);
+            let blank = |seed| (Some(Strategy::Explore), Task::Fresh(Root::Blank { seed, genes: 0 }));
+            tasks.extend(seeds.by_ref().take(blanks).map(blank));
+            tasks.extend(seeds.take(randoms).map(|seed| (Some(Strategy::Random), Task::Fresh(Root::Swarm(seed)))));
         }
         let generation = Seed(self.random.next().bits());
-        for (task, index) in tasks.into_iter().zip(0..) {
-            self.push(Job::new(task, Seed(generation.decide(&[index]).bits())));
+        for ((strategy, task), index) in tasks.into_iter().zip(0..) {
+            self.push(Job { strategy, ..Job::new(task, Seed(generation.decide(&[index]).bits())) });
+        }
+    }
+
+    /// Charges a job's strategy for runs of these numbers of events, which have reached new `features`.
+    pub(crate) fn charge(&mut self, job: &Job, events: Vec<u64>, features: usize) {
+        if let Some(strategy) = job.strategy {
+            self.budget.record(strategy, events.into_iter(), features);
         }
     }
 

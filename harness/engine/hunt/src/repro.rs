@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 use thiserror::Error;
 
-use crate::{Case, Envelope, Gap, Property, ReproKind, Selection};
+use crate::{Case, Envelope, Gap, Property, ReproKind, Selection, WallClocks};
 use numbers::NumbersRow;
 
 mod numbers;
@@ -191,6 +191,15 @@ struct DiskRow {
 struct ClocksRow {
     offset: Span,
     drift_ppm: u32,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    wall: Option<WallClocksRow>,
+}
+
+#[derive(Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+struct WallClocksRow {
+    offset: Span,
+    step_every: Option<Span>,
 }
 
 /// A duration, written to the nanosecond: `1s 500ms`.
@@ -246,7 +255,13 @@ impl Repro {
                 },
                 corruption: case.disk.corruption,
             },
-            clocks: ClocksRow { offset: Span(case.clocks.offset), drift_ppm: case.clocks.drift_ppm },
+            clocks: ClocksRow {
+                offset: Span(case.clocks.offset),
+                drift_ppm: case.clocks.drift_ppm,
+                wall: case
+                    .wall_clocks
+                    .map(|wall| WallClocksRow { offset: Span(wall.offset), step_every: wall.step_every.map(Span) }),
+            },
             startup: write_latency(case.startup),
             fence_delay: case.fence_delay.map(write_latency),
             // A run outside a hunt may have a higher limit than the parser accepts.
@@ -373,6 +388,7 @@ impl File {
                 corruption: share("disk.corruption", self.disk.corruption)?,
             },
             clocks: Clocks { offset: self.clocks.offset.0, drift_ppm: self.clocks.drift_ppm },
+            wall_clocks: self.clocks.wall.as_ref().map(read_wall_clocks).transpose()?,
             startup: read_latency("startup", &self.startup)?,
             fence_delay: self.fence_delay.as_ref().map(|row| read_latency("fence_delay", row)).transpose()?,
             max_events: self.max_events,
@@ -411,6 +427,13 @@ fn read_latency(field: &str, row: &LatencyRow) -> ParseResult<Latency> {
     }
     let spikes = share(&format!("{field}.spikes"), row.spikes)?;
     Ok(Latency { low: row.low.0, high: row.high.0, spikes, spike: row.spike.0 })
+}
+
+fn read_wall_clocks(row: &WallClocksRow) -> ParseResult<WallClocks> {
+    match row.step_every {
+        Some(Span(Duration::ZERO)) => Err("clocks.wall.step_every must not be zero".into()),
+        _ => Ok(WallClocks { offset: row.offset.0, step_every: row.step_every.as_ref().map(|every| every.0) }),
+    }
 }
 
 fn write_network(network: &Network) -> NetworkRow {

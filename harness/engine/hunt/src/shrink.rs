@@ -208,8 +208,12 @@ impl Shrinker<'_> {
         size
     }
 
-    /// Whether the candidate is new and can be written to a repro file.
+    /// Whether the candidate is new, and can be written to a repro file.
     fn worth_trying(&mut self, candidate: &Case) -> bool {
+        // Resetting an option may tighten an assumption, beyond which a correct target fails too.
+        if candidate.exceeds_clock_bounds() && !self.best.exceeds_clock_bounds() {
+            return false;
+        }
         if *candidate == self.best || self.failed.contains(&fingerprint(candidate)) {
             return false;
         }

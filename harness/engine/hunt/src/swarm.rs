@@ -1,16 +1,20 @@
 //! Derives diverse cases from a scenario.
 //!
 //! This is swarm testing (A. Groce et al., ISSTA 2012): each run omits some features and randomizes the intensity of
-//! the rest, because runs that enable everything rarely reach corner cases. A run has about 60 to 300 operations.
+//! the rest, because runs that enable everything rarely reach corner cases. Most runs have 60 to 300 operations in a
+//! few seconds, and some are [long](long_run).
 //!
 //! The scenario bounds the cases. Target options that are at their defaults may be randomized within the declared range
 //! ([`Opt::hunted`](duress_core::plugin::Opt::hunted)), for which the target's guarantees hold. The numbers of clients,
 //! keys and client hosts never exceed the scenario's. Only its fault kinds are used, plus the [`implied`] ones.
 //! Scripted faults are all kept, but usually compressed in time.
 
+mod long_run;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use duress_core::plugin::{Opt, Shrink, Value};
 use duress_core::seed::{Decision, Seed};
 use duress_fault::{
     AdminFault, ClockChange, Clocks, DataFault, DiskFault, Effect, Fault, HostFault, Kind, Leeway, LinkFault, Nanos,
@@ -21,6 +25,7 @@ use duress_scenario::{Faults, Heal, Load, Scenario, StepAction, Target};
 
 use crate::Case;
 use crate::case::new_duration;
+use crate::wall_clocks::{WallClocks, tolerated_offset};
 
 /// Fault kinds that a hunt injects in addition to the scenario's.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -85,6 +90,9 @@ mod topic {
     pub(super) const TARGET: u64 = 14;
     pub(super) const LEASE_ATTACK: u64 = 15;
     pub(super) const ADMIN_SELECTORS: u64 = 16;
+    pub(super) const EXTREMES: u64 = 17;
+    pub(super) const WALL_CLOCKS: u64 = 18;
+    pub(super) const LONG_RUN: u64 = 19;
 }
 
 /// The event limit of a run, about 50 times the typical number.
@@ -210,6 +218,7 @@ pub fn draw(scenario: &Scenario, extras: &ExtraFaults, seed: Seed) -> Case {
         }
     }
     let operations = 60 + draw.decide(topic::SIZE, 2).below(241);
+    let uncapped = case.scenario.workload.clone();
     size_workload(&mut case.scenario, &draw, operations);
     case.schedule = match &scenario.faults {
         Faults::None => Vec::new(),
@@ -233,20 +242,63 @@ pub fn draw(scenario: &Scenario, extras: &ExtraFaults, seed: Seed) -> Case {
         let slowest = draw.log_uniform(topic::DISK, 2, ms(2), ms(40)).min(max_latency(&case.scenario.target));
         case.disk.sync = Latency::between(ms(1).min(slowest), slowest);
     }
+    if let Some(gap) = long_run::gap(scenario, extras, &case, &draw) {
+        let before = std::mem::replace(&mut case.scenario.workload, uncapped);
+        long_run::insert(&mut case, gap, &before, &draw);
+    }
+    skew_wall_clocks(&mut case, scenario, extras);
     case
 }
 
-/// Randomizes some of the target's eligible options, in half of the cases.
+/// Whether the range that hunts draw for an option excludes its default, as for a size threshold that they shrink. Few
+/// cases use such a range, as with FoundationDB's randomized knobs (Zhou et al., SIGMOD 2021, section 4), so that the
+/// others still test the usual paths. An interval between events is an exception, because most cases need a short one.
+pub(crate) fn is_extreme(target: &Target, name: &str) -> bool {
+    let is_extreme = |option: &Opt| {
+        let default = match option.fixed_default() {
+            Some(Value::Integer(number)) => number,
+            Some(Value::Duration(time)) => time.as_millis() as u64,
+            _ => return false,
+        };
+        option.shrink != Shrink::Less && option.hunted.is_some_and(|(from, to)| !(from..=to).contains(&default))
+    };
+    target.plugin.options().iter().any(|option| option.name == name && is_extreme(option))
+}
+
+/// Randomizes some of the target's eligible options: the ordinary ones in half of the cases, and the
+/// [extreme](is_extreme) ones in a third.
 fn target(target: &Target, draw: &Draw) -> Target {
-    if draw.decide(topic::TARGET, 0).chance(0.5) {
-        return target.clone();
-    }
+    let varies_ordinary = !draw.decide(topic::TARGET, 0).chance(0.5);
+    let varies_extreme = draw.decide(topic::EXTREMES, 0).chance(0.33);
     let mut number = 0;
-    target.draw(|_, (from, to)| {
+    target.draw(|name, (from, to)| {
         number += 1;
+        let may_vary = if is_extreme(target, name) { varies_extreme } else { varies_ordinary };
         let value = || draw.decide(topic::TARGET, 1_000 + number).log_uniform(from.max(1) as f64, to as f64);
-        draw.decide(topic::TARGET, number).chance(0.5).then(|| (value().round() as u64).clamp(from, to))
+        (may_vary && draw.decide(topic::TARGET, number).chance(0.5)).then(|| (value().round() as u64).clamp(from, to))
     })
+}
+
+/// Lets the wall clocks of a case from `scenario` differ and step as far as the target tolerates. Clock faults that the
+/// user has chosen would add to that, so they rule it out.
+pub(crate) fn skew_wall_clocks(case: &mut Case, scenario: &Scenario, extras: &ExtraFaults) {
+    let Some(tolerated) = tolerated_offset(&case.scenario.target) else { return };
+    if scenario.faults == Faults::None || extras.requested || skews_clocks(scenario) {
+        return;
+    }
+    let draw = Draw { seed: case.seed().derive("swarm") };
+    // A guided search may extend the case up to the scenario's duration, and operations complete after that.
+    let drift = (scenario.time + Duration::from_secs(5)) * case.clocks.drift_ppm / 1_000_000;
+    let offset = round((tolerated / 2).saturating_sub(drift));
+    // A bound that was drawn for this case serves no other purpose.
+    let is_wanted =
+        Some(tolerated) != tolerated_offset(&scenario.target) || draw.decide(topic::WALL_CLOCKS, 0).chance(0.25);
+    if is_wanted && offset > case.clocks.offset {
+        let timeout = detection_time(&case.scenario.target);
+        let every = draw.log_uniform(topic::WALL_CLOCKS, 1, timeout / 4, timeout * 8).max(ms(1));
+        let step_every = draw.decide(topic::WALL_CLOCKS, 2).chance(0.7).then_some(every);
+        (case.clocks.offset, case.wall_clocks) = (Duration::ZERO, Some(WallClocks { offset, step_every }));
+    }
 }
 
 /// The highest client host that a script names.

@@ -138,6 +138,7 @@ impl<'a> Tracker<'a> {
                 runs = vec![run];
             }
         }
+        let (events, known) = (runs.iter().map(|run| run.measured.events).collect(), planner.corpus.features());
         for (index, run) in runs.into_iter().enumerate() {
             if index > 0 && self.is_over() {
                 break;
@@ -146,6 +147,7 @@ impl<'a> Tracker<'a> {
             planner.learn(&run);
             self.count_run(run, true);
         }
+        planner.charge(job, events, planner.corpus.features() - known);
         self.sample(planner.corpus.features(), false);
     }
 

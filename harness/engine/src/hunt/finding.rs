@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{Path, PathBuf};
 
-use duress_checker_api::{Class, Report, Run};
+use duress_checker_api::{Class, Report, Run, text};
 use duress_core::history::Event;
 use duress_core::plugin::docs::format_value;
 use duress_hunt::{Anomaly, CaseSize, FindingRecord, Property, Repro, Shrunk, counterexample, statistics};
@@ -143,6 +143,10 @@ impl Finding {
             ],
         };
         lines.extend((!self.options.is_empty()).then(|| format!("With {}.", self.options.join(", "))));
+        lines.extend(case.wall_clocks.map(|wall| {
+            let steps = wall.step_every.map(|every| format!(", and step every {}", text::span(every)));
+            format!("Wall clocks are off by up to {}{}.", text::span(wall.offset), steps.unwrap_or_default())
+        }));
         if let RandomizedMessages::Only(links) = &case.chance
             && !links.is_empty()
         {

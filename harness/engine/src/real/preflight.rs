@@ -30,6 +30,9 @@ pub fn check(engine: &Engine, backend: &dyn Backend, scenario: &Scenario) -> Res
         };
         return Err(Failure::Usage(format!("{nodes} nodes exceed the limit of {MAX_NODES} for {scope}")));
     }
+    if duress_hunt::value_padding(&scenario.target) > 0 {
+        return Err(Failure::Usage("only simulated clients obey target.value_padding; use `--backend sim`".into()));
+    }
     let kinds = scenario.fault_kinds();
     assemble::require_supported(engine, scenario, &kinds)?;
     if backend.name() == SIM && kinds.contains(&Kind::Descriptors) {

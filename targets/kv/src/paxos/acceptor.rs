@@ -130,7 +130,7 @@ impl Paxos {
     pub(super) fn apply_through(&mut self, commit: u64, effects: &mut Effects<Self>) {
         while self.commit() < commit {
             let Some(entry) = self.log.get(self.commit() + 1) else { break };
-            let outcome = self.store.apply_with(&entry.command, self.config.bug);
+            let outcome = self.store.apply_with(&entry.command, self.config.max_clock_offset, self.config.bug);
             // Other changes are left indeterminate here. The next epoch acknowledges the client's retry.
             let is_final = match &entry.command {
                 Command::Reconfigure { request, next } => {

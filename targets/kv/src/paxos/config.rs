@@ -7,7 +7,8 @@ use duress_target_api::NodeId;
 use serde::{Deserialize, Serialize};
 
 use crate::bugs::Bug;
-use crate::store::Isolation;
+use crate::pieces::piece_size;
+use crate::store::{Isolation, MAX_CLOCK_OFFSET};
 
 /// The options of a Paxos cluster. Missing ones take the defaults of [`Config::new`] for five
 /// nodes and seed zero.
@@ -39,6 +40,18 @@ pub struct Config {
     pub max_clock_drift_ppm: u32,
     /// The number of entries between snapshots.
     pub snapshot_every: u64,
+    /// The approximate log size that triggers a snapshot regardless of the entry count.
+    pub snapshot_bytes: usize,
+    /// The approximate size of the commands or the snapshot chunk in a message. One command may exceed it.
+    pub message_bytes: usize,
+    /// The maximum number of requests in a batch.
+    pub batch_entries: usize,
+    /// The maximum number of outstanding writes at a leader, and separately of reads.
+    pub max_pending: usize,
+    /// The number of entries by which a candidate may lag. The promises then carry them.
+    pub max_lag: u64,
+    /// The maximum offset between two leaders' wall clocks. Locks are safe only within this bound.
+    pub max_clock_offset: Duration,
     /// The planted bug, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bug: Option<Bug>,
@@ -61,6 +74,13 @@ pub enum Reads {
 }
 
 impl Config {
+    pub(crate) const SNAPSHOT_BYTES: usize = 32 << 20;
+    /// The default, which is also the maximum.
+    pub(crate) const MESSAGE_BYTES: usize = 1 << 20;
+    pub(crate) const BATCH_ENTRIES: usize = 1024;
+    pub(crate) const MAX_PENDING: usize = 4096;
+    pub(crate) const MAX_LAG: u64 = 4096;
+
     /// The defaults, for a number of nodes and a seed.
     pub fn new(nodes: u16, seed: Seed) -> Self {
         Config {
@@ -74,8 +94,19 @@ impl Config {
             lease: Duration::from_millis(200),
             max_clock_drift_ppm: 10_000,
             snapshot_every: 10_000,
+            snapshot_bytes: Config::SNAPSHOT_BYTES,
+            message_bytes: Config::MESSAGE_BYTES,
+            batch_entries: Config::BATCH_ENTRIES,
+            max_pending: Config::MAX_PENDING,
+            max_lag: Config::MAX_LAG,
+            max_clock_offset: MAX_CLOCK_OFFSET,
             bug: None,
         }
+    }
+
+    /// The size of one chunk of a snapshot or a backlog of `total` bytes.
+    pub(super) fn chunk_bytes(&self, total: impl FnOnce() -> usize) -> usize {
+        piece_size(self.message_bytes, Config::MESSAGE_BYTES, total)
     }
 
     /// The lease duration minus the margin for the maximum clock drift.

@@ -9,8 +9,6 @@ use super::{Ballot, Config, LeaseGrant, Message, Paxos, Reads, RoleState, Timer}
 use crate::bugs::Bug;
 use crate::store::Command;
 
-/// A candidate may lag by this many entries; the promises then carry them.
-const MAX_LAG: u64 = 4096;
 /// Promises carry at most about this many bytes.
 const MAX_PROMISE_BYTES: usize = 8 << 20;
 
@@ -93,7 +91,7 @@ impl Paxos {
     /// Whether a promise can carry all the entries missing from a candidate with this commit index.
     fn can_bring_up_to_date(&self, commit: u64) -> bool {
         commit >= self.log.base()
-            && self.commit().saturating_sub(commit) <= MAX_LAG
+            && self.commit().saturating_sub(commit) <= self.config.max_lag
             && self.log.entries_from(commit.saturating_add(1)).map(|entry| entry.command.size()).sum::<usize>()
                 <= MAX_PROMISE_BYTES
     }

@@ -86,7 +86,7 @@ impl Paxos {
             self.heartbeat(now, effects, |_| true);
         }
         while !commands.is_empty() {
-            let rest = commands.split_off(count_fitting(commands.iter()));
+            let rest = commands.split_off(count_fitting(commands.iter(), self.config.message_bytes));
             self.propose(std::mem::replace(&mut commands, rest), now, effects);
         }
         effects.set_timer(Timer::Tick, self.config.heartbeat);
@@ -114,7 +114,7 @@ impl Paxos {
                 continue;
             }
             let at = now.wall;
-            let batch = self.requests.next_batch(at);
+            let batch = self.requests.next_batch(at, &self.config);
             self.propose(batch, now, effects);
         }
     }
@@ -258,7 +258,7 @@ impl Paxos {
         if next > self.last_proposed() {
             return;
         }
-        let commands = Arc::new(self.log.chunk(next, self.last_proposed()));
+        let commands = Arc::new(self.log.chunk(next, self.last_proposed(), &self.config));
         let round = self.next_round(now);
         let (ballot, commit) = (self.promised, self.commit());
         let RoleState::Leader(leader) = &mut self.state else { return };

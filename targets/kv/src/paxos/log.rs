@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use super::{Ballot, count_fitting};
+use super::{Ballot, Config, count_fitting};
 use crate::store::Command;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -69,9 +69,10 @@ impl Log {
     }
 
     /// The commands from `slot` through `last` that fit in one message.
-    pub(super) fn chunk(&self, slot: u64, last: u64) -> Vec<Command> {
-        let count = count_fitting(self.entries_from(slot).zip(slot..=last).map(|(entry, _)| &entry.command));
-        self.entries_from(slot).take(count).map(|entry| entry.command.clone()).collect()
+    pub(super) fn chunk(&self, slot: u64, last: u64, config: &Config) -> Vec<Command> {
+        let backlog = || self.entries_from(slot).zip(slot..=last).map(|(entry, _)| &entry.command);
+        let count = count_fitting(backlog(), config.chunk_bytes(|| backlog().map(Command::size).sum()));
+        backlog().take(count).cloned().collect()
     }
 
     /// Discards every slot after `last`. A correct acceptor does this only when its epoch ends.

@@ -5,13 +5,10 @@ use std::sync::Arc;
 use duress_target_api::{ClockReading, Effects};
 
 use super::log::Entry;
-use super::{Ballot, LeaseGrant, MAX_CHUNK_BYTES, Paxos, Reads, Record, RoleState};
+use super::{Ballot, LeaseGrant, Paxos, Reads, Record, RoleState};
 use crate::bugs::Bug;
 use crate::observations;
 use crate::store::Store;
-
-/// The approximate log size that triggers a snapshot regardless of the entry count.
-const MAX_LOG_BYTES: usize = 32 << 20;
 
 impl Paxos {
     pub(super) fn start(&mut self, recovered: Vec<Record>, now: ClockReading, effects: &mut Effects<Self>) {
@@ -83,7 +80,7 @@ impl Paxos {
         while self.commit() < commit
             && let Some(entry) = self.log.get(self.commit() + 1)
         {
-            let _ = self.store.apply_with(&entry.command, self.config.bug);
+            let _ = self.store.apply_with(&entry.command, self.config.max_clock_offset, self.config.bug);
         }
     }
 
@@ -101,15 +98,16 @@ impl Paxos {
     }
 
     fn exceeds_byte_limit(&self) -> bool {
-        self.log.bytes() > MAX_LOG_BYTES && self.log.base() < self.commit()
+        self.log.bytes() > self.config.snapshot_bytes && self.log.base() < self.commit()
     }
 
     /// Rewrites the log as a snapshot followed by the uncommitted entries.
     pub(super) fn write_snapshot(&mut self, effects: &mut Effects<Self>) {
         let state = self.store.to_bytes_with(self.config.bug);
-        let chunks = state.len().div_ceil(MAX_CHUNK_BYTES);
+        let chunk_bytes = self.config.chunk_bytes(|| state.len());
+        let chunks = state.len().div_ceil(chunk_bytes);
         let mut records: Vec<Record> = state
-            .chunks(MAX_CHUNK_BYTES)
+            .chunks(chunk_bytes)
             .enumerate()
             .map(|(i, bytes)| Record::Snapshot { bytes: bytes.to_vec(), last: i + 1 == chunks })
             .collect();

@@ -7,15 +7,10 @@ use duress_collections::SortedMap;
 use duress_target_api::{ClockReading, Effects, MembershipChange, RequestId};
 
 use super::reconfiguration::is_final_when_chosen;
-use super::{MAX_CHUNK_BYTES, Paxos, Reads, RoleState};
+use super::{Config, Paxos, Reads, RoleState};
 use crate::api::{ClientId, Op, Refusal, Request, Response, Step};
 use crate::bugs::Bug;
 use crate::store::{Begun, Command, Isolation, Outcome};
-
-/// The maximum number of outstanding writes at a leader, and separately of reads.
-const MAX_WAITING: usize = 4096;
-/// The maximum number of requests in a batch.
-const MAX_BATCH: usize = 1024;
 
 /// A client and sequence number, which identify a request across retries.
 type RequestKey = (ClientId, u64);
@@ -69,12 +64,12 @@ impl RequestQueue {
     }
 
     /// Takes the oldest pending writes that fit in one message, up to a membership change, and stamps them `at`.
-    pub(super) fn next_batch(&mut self, at: Duration) -> Vec<Command> {
+    pub(super) fn next_batch(&mut self, at: Duration, config: &Config) -> Vec<Command> {
         let mut batch = Vec::new();
         let mut bytes = 0;
         while let Some(PendingWrite { request, begun }) = self.pending.front() {
             bytes += request.op.size() + begun.as_ref().map_or(0, Begun::size);
-            let full = !batch.is_empty() && (bytes > MAX_CHUNK_BYTES || batch.len() >= MAX_BATCH);
+            let full = !batch.is_empty() && (bytes > config.message_bytes || batch.len() >= config.batch_entries);
             if full || matches!(request.op, Op::Reconfigure(_)) {
                 break;
             }
@@ -119,7 +114,7 @@ impl Paxos {
             return self.refuse(id, Refusal::NotLeader { leader: self.leader }, effects);
         }
         if request.op.is_read() {
-            if self.requests.reads.len() >= MAX_WAITING {
+            if self.requests.reads.len() >= self.config.max_pending {
                 return self.refuse(id, Refusal::Unavailable, effects);
             }
             self.wait_for_majority(WaitingReadKind::Read { id, op: request.op });
@@ -136,7 +131,7 @@ impl Paxos {
             let earlier = std::mem::replace(waiting, id);
             return self.refuse(earlier, Refusal::Unknown, effects);
         }
-        if self.requests.waiting.len() >= MAX_WAITING {
+        if self.requests.waiting.len() >= self.config.max_pending {
             return self.refuse(id, Refusal::Unavailable, effects);
         }
         self.requests.waiting.insert(key, id);

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use duress_target_api::{ClockReading, Effects, NodeId};
 
-use super::{MAX_CHUNK_BYTES, Message, Paxos, RoleState, Round};
+use super::{Message, Paxos, RoleState, Round};
 use crate::bugs::Bug;
 use crate::observations;
 use crate::store::Store;
@@ -39,7 +39,7 @@ impl Paxos {
         let Some(received) = leader.follower(to).map(|follower| follower.received) else { return };
         let Some(outgoing) = &leader.outgoing else { return };
         let from = usize::try_from(received).unwrap_or(usize::MAX).min(outgoing.bytes.len());
-        let to_end = (from + MAX_CHUNK_BYTES).min(outgoing.bytes.len());
+        let to_end = (from + self.config.chunk_bytes(|| outgoing.bytes.len())).min(outgoing.bytes.len());
         let bytes = Arc::new(outgoing.bytes[from..to_end].to_vec());
         let (index, offset, total) = (outgoing.index, from as u64, outgoing.bytes.len() as u64);
         effects.send(to, Message::Snapshot { ballot, round, index, offset, total, bytes });

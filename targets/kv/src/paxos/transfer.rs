@@ -8,7 +8,7 @@ use std::time::Duration;
 use duress_target_api::{ClockReading, Effects, NodeId};
 
 use super::snapshot::MAX_SNAPSHOT_BYTES;
-use super::{MAX_CHUNK_BYTES, Message, Paxos};
+use super::{Message, Paxos};
 use crate::observations;
 use crate::store::Store;
 
@@ -65,7 +65,7 @@ impl Paxos {
             outgoing.take().unwrap_or_else(|| (self.store.index(), self.store.to_bytes_with(self.config.bug)));
         let total = state.len() as u64;
         let offset = if wanted == index { offset.min(total) } else { 0 };
-        let end = (offset as usize + MAX_CHUNK_BYTES).min(state.len());
+        let end = (offset as usize + self.config.chunk_bytes(|| state.len())).min(state.len());
         let bytes = Arc::new(state[offset as usize..end].to_vec());
         effects.send(from, Message::State { index, offset, total, bytes });
         *outgoing = (end < state.len()).then_some((index, state));

@@ -7,6 +7,8 @@ use duress_target_api::NodeId;
 use serde::{Deserialize, Serialize};
 
 use crate::bugs::Bug;
+use crate::pieces::piece_size;
+use crate::store::MAX_CLOCK_OFFSET;
 
 /// The condition for acknowledging a write.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -68,6 +70,15 @@ pub struct Config {
     pub failover_timeout: Duration,
     /// The number of entries between snapshots.
     pub snapshot_every: u64,
+    /// The size of snapshot chunks on disk and in messages. The entries in a message take half as much, which the last
+    /// one may exceed.
+    pub message_bytes: usize,
+    /// The number of entries in a message.
+    pub batch_entries: usize,
+    /// The maximum number of outstanding writes at a primary, and separately of reads.
+    pub max_pending: usize,
+    /// The maximum offset between two primaries' wall clocks. Locks are safe only within this bound.
+    pub max_clock_offset: Duration,
     /// Seeds the jitter of failover attempts.
     #[serde(with = "crate::config::seed")]
     pub seed: Seed,
@@ -84,6 +95,12 @@ impl Default for Config {
 }
 
 impl Config {
+    /// The default, which is also the maximum.
+    pub(crate) const MESSAGE_BYTES: usize = 512 << 10;
+    /// The default, which is also the maximum.
+    pub(crate) const BATCH_ENTRIES: usize = 1024;
+    pub(crate) const MAX_PENDING: usize = 8192;
+
     /// The safest settings: synchronous replication, failover by vote and reads from the primary.
     pub fn new(nodes: u16, seed: Seed) -> Self {
         Config {
@@ -94,9 +111,18 @@ impl Config {
             heartbeat: Duration::from_millis(50),
             failover_timeout: Duration::from_millis(400),
             snapshot_every: 10_000,
+            message_bytes: Config::MESSAGE_BYTES,
+            batch_entries: Config::BATCH_ENTRIES,
+            max_pending: Config::MAX_PENDING,
+            max_clock_offset: MAX_CLOCK_OFFSET,
             seed,
             bug: None,
         }
+    }
+
+    /// The size of one chunk of a snapshot of `total` bytes.
+    pub(super) fn chunk_bytes(&self, total: usize) -> usize {
+        piece_size(self.message_bytes, Config::MESSAGE_BYTES, || total)
     }
 
     /// The node that leads in a view.

@@ -2,16 +2,11 @@
 
 use std::collections::VecDeque;
 
+use super::Config;
 use super::message::{Entry, Position, Record};
 use crate::bugs::Bug;
+use crate::pieces::piece_size;
 use crate::store::{Outcome, Store};
-
-/// The maximum size of the entries in a message. The last entry may exceed it.
-const MAX_BATCH_BYTES: usize = 256 << 10;
-/// The maximum number of entries in a message.
-const MAX_BATCH_ENTRIES: usize = 1024;
-/// The size of snapshot chunks on disk and in messages.
-pub(super) const CHUNK_BYTES: usize = 512 << 10;
 
 /// Entries `base + 1 ..= last`, of which those up to the store's index have been applied.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -149,22 +144,26 @@ impl Log {
     }
 
     /// The entries starting at `first` that fit in one message.
-    pub(super) fn batch(&self, first: u64) -> Vec<Entry> {
+    pub(super) fn batch(&self, first: u64, config: &Config) -> Vec<Entry> {
         let skip = usize::try_from(first.saturating_sub(self.base.index + 1)).unwrap_or(usize::MAX);
+        let backlog = || self.entries.iter().skip(skip);
+        let backlog_bytes = || backlog().map(|entry| entry.command.size()).sum();
+        let max_bytes = piece_size(config.message_bytes / 2, Config::MESSAGE_BYTES / 2, backlog_bytes);
+        let max_entries = piece_size(config.batch_entries, Config::BATCH_ENTRIES, || backlog().len());
         let mut bytes = 0;
         let fits = |entry: &&Entry| {
-            let room = bytes < MAX_BATCH_BYTES;
+            let room = bytes < max_bytes;
             bytes += entry.command.size();
             room
         };
-        self.entries.iter().skip(skip).take(MAX_BATCH_ENTRIES).take_while(fits).cloned().collect()
+        backlog().take(max_entries).take_while(fits).cloned().collect()
     }
 
     /// Applies the next entry and returns its index and outcome, or `None` at the end of the log.
-    pub(super) fn apply_next(&mut self, bug: Option<Bug>) -> Option<(u64, Outcome)> {
+    pub(super) fn apply_next(&mut self, config: &Config) -> Option<(u64, Outcome)> {
         let index = self.applied() + 1;
         let offset = usize::try_from(index - self.base.index - 1).ok()?;
-        let outcome = self.store.apply_with(&self.entries.get(offset)?.command, bug);
+        let outcome = self.store.apply_with(&self.entries.get(offset)?.command, config.max_clock_offset, config.bug);
         Some((index, outcome))
     }
 
@@ -178,14 +177,14 @@ impl Log {
     }
 
     /// Serializes the log as a snapshot followed by the unapplied entries.
-    pub(super) fn records(&self, bug: Option<Bug>) -> Vec<Record> {
-        let parts = self.store.to_bytes_with(bug);
+    pub(super) fn records(&self, config: &Config) -> Vec<Record> {
+        let parts = self.store.to_bytes_with(config.bug);
         let mut records: Vec<Record> =
-            parts.chunks(CHUNK_BYTES).map(|bytes| Record::Part { bytes: bytes.to_vec() }).collect();
+            parts.chunks(config.chunk_bytes(parts.len())).map(|bytes| Record::Part { bytes: bytes.to_vec() }).collect();
         records.push(Record::Snapshot { view: self.view_at(self.applied()).unwrap_or(0) });
         let mut first = self.applied() + 1;
         while first <= self.last() {
-            let entries = self.batch(first);
+            let entries = self.batch(first, config);
             let count = entries.len() as u64;
             records.push(Record::Entries { first, entries });
             first += count;

@@ -16,7 +16,7 @@
 //!   decides the primary and the membership ([`Ruling`]).
 //!
 //! All three assume that the network does not forge messages. `fenced` also assumes that the controller confirms a
-//! fence before restarting the node. None depends on clocks.
+//! fence before restarting the node. Only locks depend on clocks.
 
 mod backup;
 mod config;
@@ -336,7 +336,7 @@ impl PrimaryBackup {
     /// Applies committed entries and responds to the waiting clients.
     fn apply(&mut self, commit: u64, effects: &mut Effects<Self>) {
         while self.log.applied() < commit
-            && let Some((index, outcome)) = self.log.apply_next(self.config.bug)
+            && let Some((index, outcome)) = self.log.apply_next(&self.config)
         {
             if is_checkpoint(index) {
                 effects.observe(Observation::Committed { index, digest: self.log.store().digest() });
@@ -360,7 +360,7 @@ impl PrimaryBackup {
 
     fn rewrite(&mut self, effects: &mut Effects<Self>) {
         let mut records = vec![Record::Life { life: self.incarnation }, Record::View { view: self.view }];
-        records.extend(self.log.records(self.config.bug));
+        records.extend(self.log.records(&self.config));
         self.journal.rewrite(records, effects);
         self.log.mark_rewritten(self.journal.written());
         self.logged = self.log.last() - self.log.applied();

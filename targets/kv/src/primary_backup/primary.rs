@@ -7,7 +7,6 @@ use duress_collections::{SortedMap, SortedSet};
 use duress_target_api::{ClockReading, Effect, Effects, NodeId, RequestId, Role};
 use smol_str::format_smolstr;
 
-use super::log::CHUNK_BYTES;
 use super::message::{Entry, Message, Position};
 use super::{Failover, PrimaryBackup, Replication};
 use crate::api::{Op, Refusal, Request};
@@ -15,8 +14,6 @@ use crate::bugs::Bug;
 use crate::observations;
 use crate::store::Command;
 
-/// The maximum number of outstanding requests.
-const MAX_PENDING: usize = 8192;
 /// The maximum number of batches in flight per backup. Further entries accumulate and share messages and syncs.
 const WINDOW: usize = 2;
 
@@ -110,7 +107,7 @@ impl PrimaryBackup {
     pub(super) fn propose(&mut self, id: RequestId, request: Request, now: ClockReading, effects: &mut Effects<Self>) {
         let index = self.log.last() + 1;
         match &mut self.leading {
-            Some(leading) if leading.pending.len() < MAX_PENDING => leading.pending.insert(index, id),
+            Some(leading) if leading.pending.len() < self.config.max_pending => leading.pending.insert(index, id),
             _ => return self.respond(id, Err(Refusal::Unavailable), effects),
         };
         let command = Command::Request { request, at: now.wall };
@@ -123,7 +120,7 @@ impl PrimaryBackup {
     pub(super) fn read(&mut self, id: RequestId, op: Op, now: ClockReading, effects: &mut Effects<Self>) {
         let Some(leading) = &mut self.leading else { return };
         let behind = self.log.applied() < leading.start && self.config.bug != Some(Bug::ReadBeforeApply);
-        if behind || leading.reads.len() >= MAX_PENDING {
+        if behind || leading.reads.len() >= self.config.max_pending {
             return self.respond(id, Err(Refusal::Unavailable), effects);
         }
         if !matches!(self.config.failover, Failover::Vote | Failover::Oracle) {
@@ -232,7 +229,8 @@ impl PrimaryBackup {
         } else {
             peer.snapshot = None;
             peer.next = last.min(end) + 1;
-            self.replicate(from, now, effects);
+            // Only one batch, because a second one could be rejected too, and so start this again without end.
+            self.fill_window(from, 1, now, effects);
         }
     }
 
@@ -390,11 +388,15 @@ impl PrimaryBackup {
 
     /// Sends unsent entries to a backup until its window is full. Returns true if anything was sent.
     fn replicate(&mut self, to: NodeId, now: ClockReading, effects: &mut Effects<Self>) -> bool {
+        self.fill_window(to, WINDOW, now, effects)
+    }
+
+    fn fill_window(&mut self, to: NodeId, window: usize, now: ClockReading, effects: &mut Effects<Self>) -> bool {
         let mut sent_any = false;
         loop {
             let base = self.log.base().index;
             let Some(peer) = self.leading.as_mut().and_then(|leading| leading.peers.get_mut(&to)) else { break };
-            if peer.snapshot.is_some() || peer.batches.len() >= WINDOW || peer.next > self.log.last() {
+            if peer.snapshot.is_some() || peer.batches.len() >= window || peer.next > self.log.last() {
                 break;
             }
             if peer.next <= base {
@@ -403,7 +405,7 @@ impl PrimaryBackup {
                 return true;
             }
             let first = peer.next;
-            let entries = self.log.batch(first);
+            let entries = self.log.batch(first, &self.config);
             if entries.is_empty() {
                 break;
             }
@@ -453,8 +455,8 @@ impl PrimaryBackup {
         let Some((position, bytes)) = &leading.outgoing else { return };
         let Some(peer) = leading.peers.get_mut(&to) else { return };
         let offset = peer.snapshot.unwrap_or(0);
-        let chunk =
-            bytes.iter().skip(usize::try_from(offset).unwrap_or(usize::MAX)).take(CHUNK_BYTES).copied().collect();
+        let size = self.config.chunk_bytes(bytes.len());
+        let chunk = bytes.iter().skip(usize::try_from(offset).unwrap_or(usize::MAX)).take(size).copied().collect();
         peer.sent = now.monotonic;
         let (view, position, total) = (self.view, *position, bytes.len() as u64);
         effects.send(to, Message::Snapshot { view, position, total, offset, bytes: chunk });

@@ -46,6 +46,11 @@ pub struct Config {
     pub request_timeout: Duration,
     /// The number of redundant log records that triggers compaction.
     pub snapshot_every: u64,
+    /// The number of entries in a scan page.
+    pub page_entries: usize,
+    /// The maximum number of concurrent requests per coordinator. Further requests fail with
+    /// [`Unavailable`](crate::api::Refusal::Unavailable).
+    pub max_pending: usize,
     /// Places keys on nodes when N is less than the number of nodes.
     #[serde(with = "crate::config::seed")]
     pub seed: Seed,
@@ -62,6 +67,10 @@ impl Default for Config {
 }
 
 impl Config {
+    /// The default, which is also the maximum.
+    pub(crate) const PAGE_ENTRIES: usize = 4096;
+    pub(crate) const MAX_PENDING: usize = 8192;
+
     /// A fully replicated cluster with read quorum `r`, write quorum `w` and otherwise safe settings.
     pub fn new(nodes: u16, r: u16, w: u16, seed: Seed) -> Self {
         Config {
@@ -74,6 +83,8 @@ impl Config {
             read_repair: true,
             request_timeout: Duration::from_millis(500),
             snapshot_every: 10_000,
+            page_entries: Config::PAGE_ENTRIES,
+            max_pending: Config::MAX_PENDING,
             seed,
             bug: None,
         }

@@ -9,7 +9,7 @@ use duress_target_api::{ClockReading, Effect, Effects, NodeId, RequestId};
 use super::config::Timestamps;
 use super::message::{Answer, Ask, Message, RoundId, Tag};
 use super::operation::{Operation, RoundPhase};
-use super::{MAX_OPERATIONS, Quorum, Tick};
+use super::{Quorum, Tick};
 use crate::api::{Key, Op, Refusal, Reply, Request, Response, Token, Value};
 use crate::bugs::Bug;
 
@@ -34,7 +34,7 @@ enum RoundTransition {
 impl Quorum {
     /// A client's request.
     pub(super) fn request(&mut self, id: RequestId, request: Request, now: ClockReading, effects: &mut Effects<Self>) {
-        if !self.ready || self.operations.len() >= MAX_OPERATIONS {
+        if !self.ready || self.operations.len() >= self.config.max_pending {
             return self.respond(Some(id), Err(Refusal::Unavailable), effects);
         }
         let all = self.config.all();
@@ -258,7 +258,7 @@ impl Quorum {
             return RoundTransition::Finish(Ok(Reply::Value(None)));
         };
         if !self.config.write_back || holders >= self.config.writes() {
-            if self.config.read_repair && self.operations.len() < MAX_OPERATIONS / 2 {
+            if self.config.read_repair && self.operations.len() < self.config.max_pending / 2 {
                 return RoundTransition::RespondAndRepair(value, tag);
             }
             return RoundTransition::Finish(Ok(Reply::Value(Some(value))));

@@ -34,10 +34,6 @@ pub use message::{Answer, Ask, Message, Record, RoundId, Tag};
 use operation::Operation;
 use replica::Replica;
 
-/// The maximum number of concurrent requests per coordinator. Further requests fail with
-/// [`Unavailable`](api::Refusal::Unavailable).
-pub const MAX_OPERATIONS: usize = 8192;
-
 /// The only timer, which drives retransmissions and request timeouts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Tick;
@@ -79,7 +75,7 @@ impl Machine for Quorum {
             config: config.clone(),
             me,
             journal: Journal::default(),
-            replica: Replica::new(config.bug),
+            replica: Replica::new(config),
             incarnation: 0,
             ready: false,
             rounds: 0,

@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use duress_collections::SortedMap;
 
+use super::Config;
 use super::message::{Answer, Ask, Lease, Record, RoundId, Tag};
 use crate::api::{Key, LockName, Value};
 use crate::bugs::Bug;
+use crate::pieces::piece_size;
 
-/// The maximum number of entries in a scan page.
-const MAX_PAGE_ENTRIES: usize = 4096;
 /// The maximum size of a scan page's keys and values. The last entry may exceed it.
 const MAX_PAGE_BYTES: usize = 512 << 10;
 
@@ -21,6 +21,7 @@ pub(super) struct Replica {
     locks: SortedMap<LockName, Lock>,
     /// Exclusive or of the hashes of all registers: independent of the order of writes.
     digest: u64,
+    page_entries: usize,
     bug: Option<Bug>,
 }
 
@@ -59,8 +60,8 @@ pub(super) struct ReplicaResponse {
 
 impl Replica {
     /// Creates an empty replica.
-    pub(super) fn new(bug: Option<Bug>) -> Self {
-        Replica { bug, ..Replica::default() }
+    pub(super) fn new(config: &Config) -> Self {
+        Replica { page_entries: config.page_entries, bug: config.bug, ..Replica::default() }
     }
 
     pub(super) fn digest(&self) -> u64 {
@@ -233,11 +234,12 @@ impl Replica {
             Some(key) if key >= prefix => Bound::Excluded(key),
             _ => Bound::Included(prefix),
         };
+        let max_entries = piece_size(self.page_entries, Config::PAGE_ENTRIES, || self.registers.len());
         let mut entries = Vec::new();
         let mut bytes = 0;
         let range = self.registers.range::<Key, _>((from, Bound::Unbounded));
         for (key, register) in range.take_while(|(key, _)| key.starts_with(prefix.as_str())) {
-            if entries.len() == MAX_PAGE_ENTRIES || bytes >= MAX_PAGE_BYTES {
+            if entries.len() == max_entries || bytes >= MAX_PAGE_BYTES {
                 return Answer::Page { entries, more: true };
             }
             bytes += key.len() + register.value.len();

@@ -8,9 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::Outcome;
 use crate::api::{ClientId, LockName, Refusal, Reply, Token};
 
-/// The maximum assumed offset between two leaders' wall clocks. A lease may start on a clock that is behind and expire
-/// on one that is ahead, so the lock stays unavailable for this much longer. Gray and Cheriton, "Leases" (1989), apply
-/// the margin at the holder instead.
+/// The default for the maximum assumed offset between two leaders' wall clocks.
 pub const MAX_CLOCK_OFFSET: Duration = Duration::from_millis(25);
 
 /// The locks that are held or have expired without being released.
@@ -31,9 +29,19 @@ struct Holder {
 }
 
 impl Locks {
-    /// Grants a lock that is free even allowing for clock offset. Locks are not reentrant.
-    pub(super) fn acquire(&mut self, lock: &LockName, client: ClientId, lease: Duration, time: Duration) -> Outcome {
-        if self.holders.get(lock).is_some_and(|holder| time < holder.until.saturating_add(MAX_CLOCK_OFFSET)) {
+    /// Grants a lock that is free. Locks are not reentrant.
+    ///
+    /// A lease may start on a clock that is behind and expire on one that is ahead, so the lock stays unavailable for
+    /// `max_offset` longer. Gray and Cheriton, "Leases" (1989), apply the margin at the holder instead.
+    pub(super) fn acquire(
+        &mut self,
+        lock: &LockName,
+        client: ClientId,
+        lease: Duration,
+        time: Duration,
+        max_offset: Duration,
+    ) -> Outcome {
+        if self.holders.get(lock).is_some_and(|holder| time < holder.until.saturating_add(max_offset)) {
             return Err(Refusal::LockHeld);
         }
         self.granted += 1;

@@ -13,6 +13,7 @@ use duress_core::seed::Seed;
 
 use crate::bugs::{Bug, Mode};
 use crate::config::Config;
+use crate::store::MAX_CLOCK_OFFSET;
 
 pub use paxos::Paxos;
 pub use primary_backup::PrimaryBackup;
@@ -74,6 +75,32 @@ const fn heartbeat(doc: &'static str) -> Opt {
 const fn snapshot_every() -> Opt {
     let doc = "Number of log records between snapshots.";
     Opt::integer("snapshot_every", 1..=1_000_000_000, 10_000, doc).hunted(4, 400).shrunk(Shrink::Less)
+}
+
+/// A size or a count that is rarely reached at its default, which is also its maximum.
+const fn threshold(name: &'static str, default: usize, doc: &'static str) -> Opt {
+    Opt::integer(name, 1..=default as u64, default as u64, doc)
+}
+
+const fn max_pending(default: usize) -> Opt {
+    threshold("max_pending", default, "Outstanding requests at which a node refuses more.").hunted(4, 16)
+}
+
+/// Hunts keep the wall clocks within the value of the option with this name.
+const fn max_clock_offset() -> Opt {
+    let doc = "Maximum difference between wall clocks that locks tolerate.";
+    Opt::millis("max_clock_offset", 0..=60_000, MAX_CLOCK_OFFSET.as_millis() as u64, doc).hunted(100, 2_000)
+}
+
+/// The simulator's clients obey the option with this name.
+const fn value_padding() -> Opt {
+    let doc = "Bytes up to which simulated clients pad register values.";
+    Opt::integer("value_padding", 0..=256 << 10, 0, doc).hunted(16, 128 << 10)
+}
+
+/// Reads a [`threshold`].
+fn size(options: &Opts, name: &str) -> usize {
+    options.integer(name) as usize
 }
 
 /// The planted bug that the options name.

@@ -4,7 +4,10 @@ use duress_core::plugin::{Administration, Bug, Group, Opt, OptionError, Opts, Ru
 use duress_core::seed::Seed;
 use duress_target_api::NodeId;
 
-use super::{KvTarget, TIMEOUT_RANGE_MS, check_heartbeat, count, heartbeat, majority, snapshot_every};
+use super::{
+    KvTarget, TIMEOUT_RANGE_MS, check_heartbeat, count, heartbeat, majority, max_clock_offset, max_pending, size,
+    snapshot_every, threshold, value_padding,
+};
 use crate::bugs::Mode;
 use crate::config::Config;
 use crate::paxos;
@@ -51,6 +54,14 @@ static OPTIONS: &[Opt] = &[
     .hunted(1_000, 500_000),
     Opt::attempt_timeout(500).hunted(100, 1_000),
     snapshot_every(),
+    threshold("snapshot_bytes", paxos::Config::SNAPSHOT_BYTES, "Log size that triggers a snapshot.")
+        .hunted(512, 16_384),
+    threshold("message_bytes", paxos::Config::MESSAGE_BYTES, "Size of batches and snapshot chunks.").hunted(16, 256),
+    threshold("batch_entries", paxos::Config::BATCH_ENTRIES, "Requests in a batch.").hunted(1, 6),
+    threshold("max_lag", paxos::Config::MAX_LAG as usize, "Entries by which a candidate may lag.").hunted(1, 32),
+    max_pending(paxos::Config::MAX_PENDING),
+    max_clock_offset(),
+    value_padding(),
     Opt::words("absent", "Nodes that are not members, and have no process, until an `add-node` fault adds them."),
     Opt::bug(),
 ];
@@ -201,6 +212,12 @@ impl KvTarget for Paxos {
             lease: options.duration("lease"),
             max_clock_drift_ppm: options.integer("max_clock_drift_ppm") as u32,
             snapshot_every: options.integer("snapshot_every"),
+            snapshot_bytes: size(options, "snapshot_bytes"),
+            message_bytes: size(options, "message_bytes"),
+            batch_entries: size(options, "batch_entries"),
+            max_pending: size(options, "max_pending"),
+            max_lag: options.integer("max_lag"),
+            max_clock_offset: options.duration("max_clock_offset"),
             // `facts` has validated the names.
             absent: absent(options).unwrap_or_default(),
             bug: super::bug(options),

@@ -3,7 +3,10 @@
 use duress_core::plugin::{Bug, Group, Opt, OptionError, Opts, Rule, Target, TargetFacts, Value};
 use duress_core::seed::Seed;
 
-use super::{KvTarget, MAX_NODES, TIMEOUT_RANGE_MS, check_heartbeat, count, heartbeat, majority, snapshot_every};
+use super::{
+    KvTarget, MAX_NODES, TIMEOUT_RANGE_MS, check_heartbeat, count, heartbeat, majority, max_clock_offset, max_pending,
+    size, snapshot_every, threshold, value_padding,
+};
 use crate::bugs::Mode;
 use crate::config::Config;
 use crate::primary_backup;
@@ -47,6 +50,12 @@ static OPTIONS: &[Opt] = &[
         .hunted(200, 800),
     Opt::attempt_timeout(500).hunted(100, 1_000),
     snapshot_every(),
+    threshold("message_bytes", primary_backup::Config::MESSAGE_BYTES, "Size of snapshot chunks; batches have half.")
+        .hunted(16, 256),
+    threshold("batch_entries", primary_backup::Config::BATCH_ENTRIES, "Entries in a batch.").hunted(1, 6),
+    max_pending(primary_backup::Config::MAX_PENDING),
+    max_clock_offset(),
+    value_padding(),
     Opt::bug(),
 ];
 
@@ -176,6 +185,10 @@ impl KvTarget for PrimaryBackup {
             heartbeat: options.duration("heartbeat"),
             failover_timeout: options.duration("failover_timeout"),
             snapshot_every: options.integer("snapshot_every"),
+            message_bytes: size(options, "message_bytes"),
+            batch_entries: size(options, "batch_entries"),
+            max_pending: size(options, "max_pending"),
+            max_clock_offset: options.duration("max_clock_offset"),
             bug: super::bug(options),
             ..primary_backup::Config::new(count(options, "nodes"), seed)
         })

@@ -1,9 +1,13 @@
 //! The `quorum` target.
 
+use std::time::Duration;
+
 use duress_core::plugin::{Bug, Draft, Group, Opt, OptionError, Opts, Rule, Shrink, Target, TargetFacts, Value};
 use duress_core::seed::Seed;
 
-use super::{KvTarget, MAX_NODES, TIMEOUT_RANGE_MS, count, majority, snapshot_every};
+use super::{
+    KvTarget, MAX_NODES, TIMEOUT_RANGE_MS, count, majority, max_pending, size, snapshot_every, threshold, value_padding,
+};
 use crate::bugs::Mode;
 use crate::config::Config;
 use crate::quorum;
@@ -41,6 +45,14 @@ static OPTIONS: &[Opt] = &[
     // Quorum writes are never retried, so the timeout is three times that of the other modes.
     Opt::attempt_timeout(1_500),
     snapshot_every(),
+    threshold("page_entries", quorum::Config::PAGE_ENTRIES, "Entries in a page of a scan.").hunted(1, 32),
+    max_pending(quorum::Config::MAX_PENDING),
+    // Only `timestamps: wall` reads the wall clock.
+    Opt::millis("max_clock_offset", 0..=60_000, 0, "Difference up to which hunts set wall clocks apart.")
+        .or("10s; 0 with `timestamps: wall`", |draft| {
+            Value::Duration(Duration::from_secs(if draft.choice("timestamps") == Some("wall") { 0 } else { 10 }))
+        }),
+    value_padding(),
     Opt::bug(),
 ];
 
@@ -146,6 +158,8 @@ impl KvTarget for Quorum {
             read_repair: options.flag("read_repair"),
             request_timeout: options.duration("request_timeout"),
             snapshot_every: options.integer("snapshot_every"),
+            page_entries: size(options, "page_entries"),
+            max_pending: size(options, "max_pending"),
             bug: super::bug(options),
             ..quorum::Config::new(nodes, read, write, seed)
         })

@@ -32,8 +32,11 @@ fn every_option_changes_the_configuration() {
                 let mut changed = defaults.clone();
                 changed.set(option.name, other).unwrap();
                 let config = target.config(&changed, Seed(1));
-                // `attempt_timeout` affects only clients.
-                assert!(option.name == "attempt_timeout" || !seen.contains(&config), "{}", option.name);
+                let is_for_harness = matches!(
+                    (target.name(), option.name),
+                    (_, "attempt_timeout" | "value_padding") | ("quorum", "max_clock_offset")
+                );
+                assert!(is_for_harness || !seen.contains(&config), "{}", option.name);
                 seen.push(config);
             }
         }

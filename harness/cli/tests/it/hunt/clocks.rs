@@ -28,3 +28,13 @@ fn clocks_beyond_the_assumptions_break_leases_and_nothing_else() {
         hunt(&format!("--set target.reads=log --runs {} {options}", results["runs"].as_u64().unwrap() + 40), 0);
     }
 }
+
+/// One client cannot write fast enough for the natural error of the clocks to reorder its writes.
+#[test]
+fn wall_clocks_are_skewed_as_far_as_the_target_declares() {
+    let options =
+        "--target quorum --set target.timestamps=wall --concurrency 1 --rate 10 --duration 4s --runs 60 --seed 1";
+    hunt(options, 0);
+    let results = found(&format!("{options} --set target.max_clock_offset=2s"));
+    assert_eq!(results["findings"][0]["faults"], 0, "{results:#}");
+}

@@ -51,6 +51,27 @@ fn a_deep_bug_is_found_without_hints_on_any_number_of_threads() {
     assert_eq!(workspace.json("replay fixed.yaml --search 0s", 2)["still_occurs"], false);
 }
 
+/// The bug needs one follower whose lease grant has expired, and another that then loses the leader.
+#[test]
+fn a_bug_behind_a_long_timer_is_found() {
+    let options = "--set target.reads=lease --set target.lease=1s --set target.election_timeout=200ms --runs 1500";
+    Workspace::new().json(&format!("hunt --bug candidate-ignores-own-grant {options} {GUIDED} {SHORT}"), 1);
+}
+
+#[test]
+fn small_thresholds_and_large_values_are_safe() {
+    let workspace = Workspace::new();
+    let logs = "snapshot_every: 4, message_bytes: 16, batch_entries: 1, max_pending: 4";
+    for target in
+        [format!("paxos, {logs}, max_lag: 1"), format!("primary-backup, {logs}"), "quorum, max_pending: 4".into()]
+    {
+        workspace.write("s.yaml", &format!("target: {{kind: {target}, value_padding: 2000}}"));
+        workspace.json(&format!("hunt s.yaml --runs 40 {GUIDED} {SHORT}"), 0);
+    }
+    let output = workspace.command("run s.yaml").output().unwrap();
+    assert!(output.status.code() == Some(255) && printed(&output).contains("value_padding"), "{}", printed(&output));
+}
+
 #[test]
 fn safe_configurations_are_clean() {
     let workspace = Workspace::new();

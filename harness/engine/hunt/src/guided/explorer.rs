@@ -68,6 +68,11 @@ impl<'a> Explorer<'a> {
         explorer
     }
 
+    /// Lets most runs begin with a move at the leader.
+    pub(super) fn open_at_leader(&mut self) {
+        self.style.opening = self.style.choose_opening(&mut self.random);
+    }
+
     fn wait(&mut self, now: Duration) {
         let pause = self.style.pause.mul_f64(2.0 * self.random.next().unit());
         self.awaited = (now + pause, self.random.pick(&Occasion::FREQUENT));
@@ -105,9 +110,16 @@ impl<'a> Explorer<'a> {
         self.wait(now);
         let peer = if let Cause::Message { from, .. } = step.cause { Some(from) } else { None };
         let aim = Aim { cluster, focus: step.node, peer };
+        let at_leader = Aim { focus: cluster.leader().unwrap_or(step.node), ..aim };
         if std::mem::take(&mut self.style.drifts) {
-            let aim = Aim { focus: cluster.leader().unwrap_or(step.node), ..aim };
-            self.inject_kind(controls, Kind::ClockRate, aim, Duration::ZERO);
+            self.inject_kind(controls, Kind::ClockRate, at_leader, Duration::ZERO);
+        }
+        if let Some(opening) = self.style.opening.take() {
+            self.make(opening, controls, at_leader);
+            // A stranded leader needs some time without further faults.
+            if opening == Move::Strand {
+                return self.wait(now + self.source.timeout * 2);
+            }
         }
         match reaction {
             Reaction::Depose => self.make(Move::Regroup, controls, aim),
@@ -142,6 +154,11 @@ impl<'a> Explorer<'a> {
             Move::Regroup => {
                 self.heal(controls, |kind| kind == Kind::Partition, 1.0);
                 for drawn in self.source.regroup(aim, &mut self.random) {
+                    self.inject(controls, drawn);
+                }
+            }
+            Move::Strand => {
+                for drawn in self.source.strand(aim.cluster.leader().unwrap_or(aim.focus), &mut self.random) {
                     self.inject(controls, drawn);
                 }
             }

@@ -58,7 +58,10 @@ impl FaultSource<'_> {
                 let lasts = if random.chance(0.15) { short } else { long };
                 return cut(self.links(focus, peer, random), lasts);
             }
-            Kind::Delay if random.chance(0.25) => return self.growing_delay(focus, peer, long, random),
+            Kind::Delay if random.chance(0.25) => {
+                let (links, steps) = (self.node_links(focus, peer, random), random.pick(&[3, 4, 6]));
+                return self.growing_delay(&links, steps, long, random);
+            }
             Kind::ClockRate => return self.drift(focus, random),
             Kind::Delay => return self.delays(focus, peer, if random.chance(0.5) { short } else { long }, random),
             Kind::Crash => Fault::crash(self.victims(aim, random)),
@@ -101,6 +104,19 @@ impl FaultSource<'_> {
         }
         let links = self.split(&in_minority, random);
         cut(links, random.scaled(self.timeout, 1.5, 8.0))
+    }
+
+    /// A congestion that ends in a failure. The replies to a node take longer and longer, and then its messages are lost,
+    /// so it still receives replies while the others replace it.
+    pub(super) fn strand(&self, node: usize, random: &mut Random) -> Vec<Drawn> {
+        let others = self.nodes.iter().filter(|other| **other != self.nodes[node]);
+        let incoming: Vec<Link> = others.map(|other| (other.clone(), self.nodes[node].clone())).collect();
+        let (steps, lasts) = (random.pick(&[1, 2, 4, 6]), random.scaled(self.timeout, 2.5, 6.0));
+        let mut faults = self.growing_delay(&incoming, steps, lasts, random);
+        let lag = faults.last().map_or(Duration::ZERO, |last| last.lag) + random.scaled(self.timeout, 0.05, 0.5);
+        let outgoing = incoming.into_iter().map(|(from, to)| (to, from)).collect();
+        faults.extend(cut(outgoing, lasts).into_iter().map(|drawn| Drawn { lag, ..drawn }));
+        faults
     }
 
     /// Starts a stopped node soon, by a short crash: its end restarts the node.
@@ -177,12 +193,11 @@ impl FaultSource<'_> {
     }
 
     /// A delay that grows in steps that are too small for the failure detector, as when a queue fills.
-    fn growing_delay(&self, focus: usize, peer: Option<usize>, lasts: Duration, random: &mut Random) -> Vec<Drawn> {
-        let (links, step) = (self.node_links(focus, peer, random), random.scaled(self.timeout, 0.35, 0.8));
-        let steps = if links.is_empty() { 0 } else { random.pick(&[3, 4, 6]) };
+    fn growing_delay(&self, links: &[Link], steps: u32, lasts: Duration, random: &mut Random) -> Vec<Drawn> {
+        let (step, steps) = (random.scaled(self.timeout, 0.35, 0.8), if links.is_empty() { 0 } else { steps });
         let stage = |done: u32| {
             let (lag, left) = (step / 2 * done, step / 2 * (steps - done));
-            Drawn { fault: constant_delay(&links, step * (done + 1)), lag, lasts: lasts + left }
+            Drawn { fault: constant_delay(links, step * (done + 1)), lag, lasts: lasts + left }
         };
         (0..steps).map(stage).collect()
     }

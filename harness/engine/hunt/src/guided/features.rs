@@ -24,7 +24,7 @@ pub(super) enum Family {
     Mark,
     /// The first of the [margins](super::margins): the age of a message that lets a leader commit or respond.
     OldMessage,
-    /// The time for which a responding node has heard from no other.
+    /// The time for which a node has heard from no other, when it responds or hears from one again.
     Silence,
     /// The time since a responding node was replaced as the leader.
     Superseded,

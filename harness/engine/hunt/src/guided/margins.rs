@@ -9,6 +9,9 @@ use duress_machine_sim::{Cause, NodeStep};
 use super::cluster::{Changes, Cluster, MAX_AGE, Node};
 use super::features::{Family, Feature, pack};
 
+/// The number of failure-detection timeouts from which the silence of a node's peers is a feature when it ends.
+const LONG_ABSENCE: u64 = 8;
+
 /// A step, with the states around it.
 pub(super) struct Observed<'a> {
     pub(super) step: &'a NodeStep,
@@ -31,6 +34,11 @@ impl Observed<'_> {
         };
         self.times(&mut |kind, subject, since| margin(kind, subject, self.magnitude(since)));
         self.counts(&mut margin);
+        // The return from a long absence, after which long timers have expired.
+        let timeouts = (self.now - self.before.heard_at) / self.timeout;
+        if timeouts >= LONG_ABSENCE && matches!(self.step.cause, Cause::Message { .. }) {
+            margin(Family::Silence, pack(4, [self.before.started_at > self.before.heard_at]), timeouts.ilog2().into());
+        }
     }
 
     /// The time since `since`, in two buckets per doubling from an eighth of the timeout to four times the timeout.

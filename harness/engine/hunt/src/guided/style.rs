@@ -48,13 +48,15 @@ impl Occasion {
 }
 
 /// One thing that the explorer can do.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Move {
     Inject(Kind),
     /// Heals some of the explorer's faults.
     Heal,
     /// Replaces the partitions with one that leaves a bare majority.
     Regroup,
+    /// Delays the replies to the leader more and more, and then cuts its outgoing links.
+    Strand,
 }
 
 pub(super) struct Style {
@@ -73,6 +75,8 @@ pub(super) struct Style {
     /// Whether the first move also changes the rates of the clocks. Drift within the target's bound disturbs nothing
     /// else, so it accompanies other faults.
     pub(super) drifts: bool,
+    /// A move at the leader that precedes all others.
+    pub(super) opening: Option<Move>,
 }
 
 impl Style {
@@ -80,13 +84,15 @@ impl Style {
     pub(super) fn draw(kinds: &[Kind], timeout: Duration, random: &mut Random) -> Style {
         let [cuts, crashes, drifts] = [Kind::Partition, Kind::Crash, Kind::ClockRate].map(|kind| kinds.contains(&kind));
         let injections = kinds.iter().filter(|kind| **kind != Kind::ClockRate).map(|kind| Move::Inject(*kind));
-        let moves: Vec<Move> = injections.chain([Move::Heal]).chain(cuts.then_some(Move::Regroup)).collect();
+        let strand = (cuts && kinds.contains(&Kind::Delay)).then_some(Move::Strand);
+        let moves: Vec<Move> =
+            injections.chain([Move::Heal]).chain(cuts.then_some(Move::Regroup)).chain(strand).collect();
         let base_weight = |choice: &Move| match choice {
             Move::Inject(Kind::Partition) => 3.0,
             Move::Inject(Kind::Delay) | Move::Regroup => 2.0,
             Move::Inject(Kind::PowerLoss) | Move::Heal => 1.5,
             Move::Inject(Kind::Crash | Kind::Pause) => 0.5,
-            Move::Inject(_) => 1.0,
+            Move::Inject(_) | Move::Strand => 1.0,
         };
         Style {
             weights: moves.iter().map(|choice| base_weight(choice) * random.pick(&[0.1, 1.0, 1.0, 3.0])).collect(),
@@ -100,11 +106,19 @@ impl Style {
             deposes: cuts && random.chance(0.3),
             revives: crashes && random.chance(0.6),
             drifts: drifts && random.chance(0.6),
+            opening: None,
         }
     }
 
     pub(super) fn choose_move(&self, random: &mut Random) -> Move {
         random.weighted(&self.weights).map_or(Move::Heal, |index| self.moves[index])
+    }
+
+    /// Usually one of the moves that make a leader lose its majority.
+    pub(super) fn choose_opening(&self, random: &mut Random) -> Option<Move> {
+        let choice =
+            random.pick(&[Some(Move::Strand), Some(Move::Strand), Some(Move::Regroup), Some(Move::Regroup), None]);
+        choice.filter(|choice| self.moves.contains(choice))
     }
 
     /// Decides whether a rare occasion in this step provokes moves.

@@ -13,6 +13,7 @@ use super::corpus::{Checkpoint, Moment};
 use super::explorer::{Explorer, FIRST_NUMBER, INTERCEPT_WINDOW};
 use super::faults::FaultSource;
 use super::features::Feature;
+use super::sideline::Sideline;
 use super::tracker::Tracker;
 use super::watcher::Watcher;
 use crate::recipe::Recipe;
@@ -50,11 +51,17 @@ pub(crate) struct Start {
     /// The time of the main phase at which the futures begin.
     from: Duration,
     futures: usize,
+    /// Whether most futures begin with a fault at the leader.
+    opens_at_leader: bool,
 }
 
 impl Start {
+    fn new(root: Root, case: Case, from: Duration, futures: usize) -> Start {
+        Start { root, case, from, futures, opens_at_leader: false }
+    }
+
     fn unchanged(root: Root, case: Case) -> Start {
-        Start { root, case, from: Duration::MAX, futures: 0 }
+        Start::new(root, case, Duration::MAX, 0)
     }
 
     fn recipe(&self, mut schedule: Vec<TimedFault>) -> Recipe {
@@ -77,10 +84,17 @@ impl SearchSpace<'_> {
 
     /// Starts from a new case. Only a blank one receives faults.
     pub(crate) fn fresh(&self, root: Root) -> Start {
-        let case = root.case(self.scenario, self.extras);
+        let mut case = root.case(self.scenario, self.extras);
         match root {
             Root::Swarm(_) => Start::unchanged(root, case),
-            _ => Start { root, case, from: Duration::ZERO, futures: FRESH_FUTURES },
+            _ => match Sideline::draw(&case, self.scenario, self.repertoire) {
+                Some(Sideline { fault, settles }) => {
+                    case.schedule.push(fault);
+                    case.scenario.time += settles;
+                    Start { root, case, from: settles, futures: BRANCH_FUTURES, opens_at_leader: true }
+                }
+                None => Start::new(root, case, Duration::ZERO, FRESH_FUTURES),
+            },
         }
     }
 
@@ -128,6 +142,9 @@ impl SearchSpace<'_> {
                     execution.rewind(run);
                 }
                 let mut explorer = Explorer::new(&source, case.schedule.clone(), span.clone(), random.fork());
+                if start.opens_at_leader {
+                    explorer.open_at_leader();
+                }
                 let mut watcher = Watcher::new(prefix.tracker.clone());
                 let run = watcher.explore(execution, &mut explorer, random.chance(0.7).then_some(&pause.step));
                 let shared = if future == 0 { Default::default() } else { (pause.moment.events, pause.simulated) };
@@ -154,7 +171,7 @@ impl SearchSpace<'_> {
         let Faults::Planned(_) = self.scenario.faults else {
             // A script keeps its faults and its length.
             case.schedule.retain(|timed| timed.number < FIRST_NUMBER || is_past(timed));
-            return Start { root, case, from, futures: BRANCH_FUTURES };
+            return Start::new(root, case, from, BRANCH_FUTURES);
         };
         case.schedule.retain(is_past);
         for timed in case.schedule.iter_mut().filter(|timed| timed.number >= swarm::EXTRA_NUMBERS) {
@@ -169,7 +186,7 @@ impl SearchSpace<'_> {
             self.splice(&mut case, from, random);
             return Start::unchanged(root, case);
         }
-        Start { root, case, from, futures: BRANCH_FUTURES }
+        Start::new(root, case, from, BRANCH_FUTURES)
     }
 
     /// Appends the planned faults of another seed, once the case's own have ended. This keeps every limit of the plan.

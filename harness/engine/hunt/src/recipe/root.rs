@@ -43,12 +43,12 @@ impl Root {
     pub(crate) fn case(self, scenario: &Scenario, extras: &ExtraFaults) -> Case {
         match self {
             Root::Swarm(seed) => swarm::draw(scenario, extras, Seed(seed)),
-            Root::Blank { seed, genes } => blank(scenario, Seed(seed), genes),
+            Root::Blank { seed, genes } => blank(scenario, extras, Seed(seed), genes),
         }
     }
 }
 
-fn blank(scenario: &Scenario, seed: Seed, genes: u64) -> Case {
+fn blank(scenario: &Scenario, extras: &ExtraFaults, seed: Seed, genes: u64) -> Case {
     let random = &mut Random::new(seed.derive("guided"));
     let options = &mut Random::with_genes(seed.derive("options"), genes);
     let load = &mut Random::new(Seed(seed.derive("load").decide(&[genes >> 32]).bits()));
@@ -56,7 +56,9 @@ fn blank(scenario: &Scenario, seed: Seed, genes: u64) -> Case {
     if random.chance(0.6) {
         varied.target = small_cluster(&varied.target).unwrap_or(varied.target);
     }
-    varied.target = varied.target.draw(|_, range| option(range, options));
+    // The extreme options are drawn with the case.
+    let ordinary = |name, range| if swarm::is_extreme(&scenario.target, name) { None } else { option(range, options) };
+    varied.target = varied.target.draw(ordinary);
     varied.workload = varied.workload.draw(&varied.target, |range| option(range, load));
     let mut case = swarm::draw(&varied, &ExtraFaults::default(), seed);
     let timeout = case.scenario.target.facts().notice;
@@ -83,6 +85,7 @@ fn blank(scenario: &Scenario, seed: Seed, genes: u64) -> Case {
     // Fencing a real machine can take longer than detecting its failure.
     let slow_fences = Latency::between(Duration::ZERO, (timeout * 3).min(MAX_FENCE_DELAY));
     case.fence_delay = random.chance(0.6).then_some(slow_fences);
+    swarm::skew_wall_clocks(&mut case, scenario, extras);
     case
 }
 

@@ -28,6 +28,15 @@ pub(super) fn keep_hosts(timed: &mut TimedFault, exists: impl Fn(&Host) -> bool)
             links.retain(|(from, to)| exists(from) && exists(to));
             !links.is_empty()
         }
+        Fault::Links { grudge: Grudge::Between { groups, .. }, .. } => {
+            let keep = |selector: &mut Selector| {
+                let Selector::Names(names) = selector else { return true };
+                names.retain(&exists);
+                !names.is_empty()
+            };
+            groups.retain_mut(|(from, to)| keep(from) && keep(to));
+            !groups.is_empty()
+        }
         Fault::Hosts { selector: Selector::Names(names), .. }
         | Fault::Admin { selector: Selector::Names(names), .. } => {
             names.retain(exists);

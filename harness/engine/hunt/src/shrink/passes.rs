@@ -10,7 +10,7 @@ use duress_scenario::Heal;
 use smol_str::SmolStr;
 
 use super::{Shrinker, dimensions, resolve_selectors};
-use crate::Case;
+use crate::{Case, WallClocks};
 
 impl Shrinker<'_> {
     /// Repeats all passes until a fixed point or the deadline.
@@ -215,6 +215,11 @@ impl Shrinker<'_> {
             self.attempt(|case| case.disk.sync = reliable.sync);
         }
         self.attempt(|case| case.fence_delay = None);
+        if !self.attempt(|case| case.wall_clocks = None) {
+            self.attempt(|case| {
+                case.wall_clocks = case.wall_clocks.map(|wall| WallClocks { step_every: None, ..wall })
+            });
+        }
         self.attempt(|case| case.startup = constant(millisecond * 10));
         self.attempt(|case| case.clocks = Clocks { offset: Duration::ZERO, drift_ppm: 0 });
     }

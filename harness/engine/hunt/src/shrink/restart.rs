@@ -59,7 +59,7 @@ impl Shrinker<'_> {
 /// The base case of a round: a small run with the remaining faults.
 fn shape(best: &Case, original: &Case, round: u64) -> Case {
     let operations = OPERATIONS[(round / 2 % OPERATIONS.len() as u64) as usize];
-    let mut case = Case { schedule: best.schedule.clone(), ..original.clone() };
+    let mut case = Case { schedule: best.schedule.clone(), wall_clocks: best.wall_clocks, ..original.clone() };
     case.scenario.target = best.scenario.target.clone();
     if let Some(target) = best.scenario.target.with_max_period(operations / 4) {
         case.scenario.target = target;

@@ -5,3 +5,4 @@ mod malformed_repro;
 mod repertoire;
 mod repro;
 mod search;
+mod swarm;

@@ -1,9 +1,11 @@
 //! Cases round-trip through repro files, and invalid files are rejected.
 
+use std::time::Duration;
+
 use duress_core::plugin::PluginCatalog;
 use duress_core::seed::Seed;
 use duress_fault::{Kind, Leeway};
-use duress_hunt::{Case, ExtraFaults, Property, Repro, draw};
+use duress_hunt::{Case, ExtraFaults, Property, Repro, WallClocks, draw};
 use duress_machine_sim::{Numbering, Numbers, RandomizedMessages};
 use duress_scenario::{Options, Scenario};
 
@@ -30,7 +32,7 @@ faults:
   - {when: {starts: a}, lasts: 1s, pause: one}
 ";
 
-fn plugins() -> PluginCatalog<'static> {
+pub(crate) fn plugins() -> PluginCatalog<'static> {
     PluginCatalog {
         targets: duress_kv::target::TARGETS,
         workloads: duress_standard_workloads::definitions(),
@@ -73,6 +75,8 @@ fn drawn_cases_round_trip() {
             case.operations.skipped.insert((1, seed));
             if seed % 2 == 1 {
                 case.operations.excluded_keys.insert("r7".into());
+                let step_every = (seed % 4 == 1).then_some(Duration::from_millis(seed));
+                case.wall_clocks = Some(WallClocks { offset: Duration::from_micros(seed), step_every });
                 let leeways = [Leeway::Time, Leeway::TimeAndTarget].into_iter().cycle();
                 case.schedule.iter_mut().zip(leeways).for_each(|(timed, leeway)| timed.leeway = leeway);
                 let disk = (("n1".into(), "n1".into()), vec![(5, 1), (5, 2), (1_000_000_007, 0)]);
