@@ -270,7 +270,7 @@ impl FindingRecord {
     /// Sentences about the frequency, the shrinking and the reruns. `runs` is the hunt's total.
     pub fn all_remarks(&self, runs: u64) -> Vec<String> {
         let origin = match self.needs_repro {
-            true => " of a guided search; only the repro repeats it".to_owned(),
+            true => " of a search that varies runs; only the repro repeats it".to_owned(),
             false => format!(", first with seed {}", self.repro_seed),
         };
         let mut remarks = vec![format!("In {} of {}{origin}.", grouped(self.runs), count_runs(runs))];

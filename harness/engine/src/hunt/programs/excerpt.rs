@@ -59,6 +59,17 @@ fn render((time, text): &Entry) -> String {
     format!("{time:>9} {}{}", &text[..end.unwrap_or(text.len())], if end.is_some() { "…" } else { "" })
 }
 
+/// Replaces each run of escaped bytes by one dot, so that the strings of a binary payload fit in a line.
+fn legible(payload: &str) -> String {
+    let mut parts = payload.split("\\x");
+    let mut text = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        text.extend((!text.ends_with('·')).then_some('·'));
+        text.extend(part.chars().skip(2));
+    }
+    text
+}
+
 fn words(text: &str) -> impl Iterator<Item = &str> {
     text.split(|c: char| !c.is_alphanumeric()).filter(|word| !word.is_empty())
 }
@@ -174,7 +185,10 @@ impl Violation<'_> {
             .filter(|(score, _)| *score > 0.0)
             .map(|(score, one)| ((&one.from, &one.to, shape(&one.payload)), score + self.recency(one.time) / 2.0, one));
         let entry = |Message { time, from, to, payload, is_dropped }: &Message| {
-            (Some(*time), format!("{from} -> {to}{} {payload}", if *is_dropped { " (dropped):" } else { ":" }))
+            (
+                Some(*time),
+                format!("{from} -> {to}{}: {}", if *is_dropped { " (dropped)" } else { "" }, legible(payload)),
+            )
         };
         best(keyed, MAX_MESSAGES).into_iter().map(entry).collect()
     }
@@ -239,7 +253,7 @@ mod tests {
         trace.extend(
             [
                 r#"0.300000s  n1 | {"level":"info","ts":"x","msg":"installed \u001bsnapshot","index":7}"#,
-                "0.899000s  n1:80 -> n2:80 tcp dropped append 8",
+                r"0.899000s  n1:80 -> n2:80 tcp dropped append\x00\x018",
                 "0.899500s  n2 | tick aa 1",
                 "0.950000s  n1 | fatal: too late",
             ]
@@ -253,7 +267,7 @@ mod tests {
             "0.1000s n1 is leader in term 2",
             r"0.2000s FAULT login ***\x1b[2J",
             r"0.3000s n1 | info installed \x1bsnapshot index=7",
-            "0.8990s n1 -> n2 (dropped): append 8",
+            "0.8990s n1 -> n2 (dropped): append·8",
             "0.8995s n2 | tick aa 1",
             "0.9000s FAULT n2 exited",
         ];

@@ -31,6 +31,7 @@ impl Reduction<'_> {
         // Many faults could take all of the time, so the other passes have a third to themselves.
         let has_time = self.best.complete;
         self.time = self.shrinker.time / 3 * 2;
+        self.keep_last_faults();
         self.remove_faults();
         let has_more_faults = !self.best.complete;
         (self.time, self.best.complete) = (self.shrinker.time, has_time);
@@ -53,10 +54,10 @@ impl Reduction<'_> {
         if self.is_exact { EXACT_MARGIN } else { MARGIN }
     }
 
-    /// Whether a candidate saves enough to be worth a run: a fault, or a fifth of the time.
+    /// Whether a candidate saves enough to be worth a run: a fault, or a share of the time.
     fn is_gain(&self, candidate: &Candidate) -> bool {
-        candidate.faults.len() < self.current().faults.len()
-            || candidate.scenario.time <= self.best.scenario.time * 4 / 5
+        let max = self.best.scenario.time * if self.is_exact { 9 } else { 8 } / 10;
+        candidate.faults.len() < self.current().faults.len() || candidate.scenario.time <= max
     }
 
     /// Tries a candidate that differs from the best run only at its end, so that other seeds are of no use.
@@ -91,27 +92,61 @@ impl Reduction<'_> {
         self.accept_prefix(self.prefix(usize::MAX));
     }
 
+    /// The numbers of the best run's faults, in the order of their starts.
+    fn order(&self) -> Vec<u64> {
+        let mut faults = self.current().faults;
+        faults.sort_by_key(|timed| self.landmarks.start(timed).unwrap_or(Duration::MAX));
+        faults.iter().map(|timed| timed.number).collect()
+    }
+
     /// The first `count` faults of the best run, followed by the time that the cluster gets to settle.
     fn prefix(&self, count: usize) -> Candidate {
-        let current = self.current();
-        let start = |timed| self.landmarks.start(timed).unwrap_or(Duration::MAX);
-        let mut order: Vec<_> = current.faults.iter().map(|timed| (start(timed), timed.number)).collect();
-        order.sort_unstable();
-        let kept = current.with_faults(|timed| order.iter().take(count).any(|(_, number)| *number == timed.number));
+        let (current, order) = (self.current(), self.order());
+        let kept = current.with_faults(|timed| order.iter().take(count).any(|number| *number == timed.number));
         let quiet = if self.first.is_liveness() { self.first.quiet } else { MARGIN };
         let end = self.landmarks.last_heal(&kept.faults) + quiet;
         kept.ending_at(end, &self.landmarks)
     }
 
-    /// Removes the idle time before the first fault.
+    /// The time before a candidate's first fault that can probably go.
+    fn idle_time(&self, candidate: &Candidate) -> Duration {
+        let first = candidate.faults.iter().filter(|timed| timed.when.is_none()).map(|timed| timed.at).min();
+        // Steps keep their times.
+        let first = first.filter(|_| candidate.scenario.steps.is_empty()).unwrap_or_default();
+        Duration::from_millis(first.saturating_sub(self.margin()).as_millis() as u64 / 100 * 100)
+    }
+
     fn cut_start(&mut self) {
         let current = self.current();
-        let first = current.faults.iter().filter(|timed| timed.when.is_none()).map(|timed| timed.at).min();
-        // Steps keep their times.
-        let first = first.filter(|_| current.scenario.steps.is_empty()).unwrap_or_default();
-        let idle = Duration::from_millis(first.saturating_sub(self.margin()).as_millis() as u64 / 100 * 100);
+        let idle = self.idle_time(&current);
         let candidates = [idle, idle / 2].map(|by| current.shifted(by));
         self.improve(candidates.into_iter().filter(|candidate| self.is_gain(candidate)).collect());
+    }
+
+    /// The best run as a candidate whose faults name their victims.
+    fn pinned(&self) -> Candidate {
+        let (mut current, names) = (self.current(), self.best.scenario.node_names());
+        current.faults.iter_mut().for_each(|timed| pin_victims(timed, &self.best.outcome.injections, &names));
+        current
+    }
+
+    /// Tries only the last few faults, at the start of the run. They often suffice, and such runs are short.
+    fn keep_last_faults(&mut self) {
+        let (pinned, order, injections) = (self.pinned(), self.order(), &self.best.outcome.injections);
+        let leader = |number: &u64| injections.iter().find(|one| one.event.fault == *number)?.leader.as_ref();
+        let candidate = |count: usize| {
+            let last = &order[order.len() - count..];
+            // Without the earlier faults, the first leader of a simulated run is still in place.
+            let leaders = leader(&order[0]).zip(leader(&last[0])).filter(|_| self.is_exact);
+            let kept = pinned.with_faults(|timed| last.contains(&timed.number)).renamed(|host| match leaders {
+                Some((one, other)) if host == one => Some(other.clone()),
+                Some((one, other)) if host == other => Some(one.clone()),
+                _ => Some(host.clone()),
+            });
+            kept.shifted(self.idle_time(&kept))
+        };
+        let candidates = [1, 2, 4, 8].into_iter().filter(|count| count * 2 < order.len()).map(candidate).collect();
+        self.improve_with(candidates, &[Aim::Pinned, Aim::Triggered], self.shrinker.tries.min(2));
     }
 
     fn remove_faults(&mut self) {
@@ -138,10 +173,9 @@ impl Reduction<'_> {
     fn remove_nodes(&mut self) {
         // A cluster that lacks members may be unavailable for that reason alone.
         while let Some(severity) = self.first.severity.filter(|_| !self.first.is_liveness()) {
-            let (mut current, names) = (self.current(), self.best.scenario.node_names());
-            current.faults.iter_mut().for_each(|timed| pin_victims(timed, &self.best.outcome.injections, &names));
             let affected = self.landmarks.max_affected.unwrap_or(usize::MAX / 2);
-            let smaller = nodes::smaller(&current).filter(|one| Severity::of(affected, &one.scenario) <= severity);
+            let smaller =
+                nodes::smaller(&self.pinned()).filter(|one| Severity::of(affected, &one.scenario) <= severity);
             if !self.thin(smaller.into_iter().collect()) {
                 break;
             }
