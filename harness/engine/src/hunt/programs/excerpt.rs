@@ -37,7 +37,9 @@ pub(super) fn select(run: &Run<'_>, report: &Report, lines: &Lines, mask: Option
     let end = violation_time(run, report).max(quoted).unwrap_or(run.end);
     let operations: Vec<&Operation> = report.core.iter().filter_map(|at| run.operations.get(*at)).collect();
     let clients = operations.iter().filter_map(|operation| Some(operation.client.as_ref()?.node.as_str()));
-    let violation = Violation { run, report, end, nodes: clients.chain(words(&report.summary)).collect(), operations };
+    let named = std::iter::once(&report.summary).chain(report.explanation.first()).flat_map(|line| words(line));
+    let is_node = |name: &&str| run.header.iter().flat_map(|header| &header.nodes).any(|node| node == name);
+    let violation = Violation { run, report, end, nodes: clients.chain(named.filter(is_node)).collect(), operations };
 
     let mut chosen = violation.events();
     for (_, text) in &mut chosen {
@@ -118,7 +120,7 @@ struct Violation<'a> {
     end: Time,
     /// The operations of the counterexample.
     operations: Vec<&'a Operation>,
-    /// Includes the nodes that those operations contacted, and those that the summary names.
+    /// The nodes that those operations contacted, and those that the report names first.
     nodes: BTreeSet<&'a str>,
 }
 
@@ -159,7 +161,7 @@ impl Violation<'_> {
         let is_node =
             |host: &str| self.run.header.as_ref().is_some_and(|all| all.nodes.iter().any(|node| node == host));
         let score = |message: &Message| {
-            let Message { time, from, to, payload, .. } = message;
+            let Message { time, from, to, payload, is_dropped } = message;
             let is_internal = is_node(from) && is_node(to);
             let of_operation = |operation: &&Operation| {
                 let end = operation.completed_at().unwrap_or(self.end);
@@ -174,8 +176,11 @@ impl Violation<'_> {
                     _ => 0.0,
                 }
             };
-            let concerns_node = is_internal && (self.nodes.contains(&**to) || self.nodes.contains(&**from));
-            let score = self.operations.iter().map(of_operation).fold(f64::from(u8::from(concerns_node)), f64::max);
+            let is_named = self.nodes.is_empty() || self.nodes.contains(&**to) || self.nodes.contains(&**from);
+            let least = if is_internal && is_named { 1.0 } else { 0.0 };
+            let score = self.operations.iter().map(of_operation).fold(least, f64::max);
+            // The loss of a message is more often a cause than its delivery.
+            let score = if *is_dropped { score * 1.5 } else { score };
             // A payload that is mostly escapes tells a reader little.
             let is_binary = payload.matches("\\x").count() * 8 > payload.len();
             score - f64::from(u8::from(is_binary))

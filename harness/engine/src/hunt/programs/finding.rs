@@ -102,9 +102,10 @@ impl ProgramExecutor<'_> {
         let checked = check::recorded(&self.directory(outcome)?).ok()??;
         let violation = checked.violations.iter().find(|violation| FailedCheck::from(*violation).shows(anomaly));
         let report = violation.and_then(|violation| checked.results.reports.get(violation.report));
-        // A failure to recover may have no report.
-        let summary = Report::invalid(anomaly.checker.as_str(), outcome.showing(anomaly)?.summary.clone());
-        Some(read(&checked.run()?, report.unwrap_or(&summary)))
+        // A failure to recover has no report, and the report of the logs may cover several findings.
+        let summary = outcome.showing(anomaly)?.summary.clone();
+        let report = report.cloned().unwrap_or_else(|| Report::invalid(&anomaly.checker, ""));
+        Some(read(&checked.run()?, &Report { summary, ..report }))
     }
 
     /// Carries out the first rerun of a simulated finding with a trace, which then belongs to the shrunk run too.
