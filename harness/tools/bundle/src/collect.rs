@@ -125,9 +125,18 @@ fn machine_finding(engine: &Engine, file: &Path) -> Result<Gathered, Failure> {
 
 /// The failing run of a finding on processes. A shard, a merge or a copied repro has no run, and yields the scenario.
 fn process_finding(engine: &Engine, file: &Path, header: ReproHeader) -> Result<Gathered, Failure> {
+    let unexplained = || {
+        let summary = format!("the {} checker found a violation", header.checker);
+        Violation { property: header.checker.clone(), explanation: vec![summary.clone()], summary }
+    };
     if let Some(run) = header.stored_run(file) {
-        return whole_directory(engine, &run, BTreeMap::new());
+        // The run may have several violations, and its results lack those of liveness.
+        let mut gathered = whole_directory(engine, &run, BTreeMap::new())?;
+        let reported = gathered.violation.take().filter(|violation| violation.property == header.checker);
+        gathered.violation = Some(summarized(file).or(reported).unwrap_or_else(unexplained));
+        return Ok(gathered);
     }
+    let violation = summarized(file).unwrap_or_else(unexplained);
     let (text, name) = (String::from_utf8_lossy(&files::read(file)?).into_owned(), file.display().to_string());
     let checkout = std::env::current_dir().and_then(|path| path.canonicalize()).ok();
     let text = checkout.and_then(|checkout| header.in_checkout(&text, &checkout)).unwrap_or(text);
@@ -136,23 +145,25 @@ fn process_finding(engine: &Engine, file: &Path, header: ReproHeader) -> Result<
     let fingerprint = header.simulation.as_ref().map(|fingerprint| format!("{:#}\n", serde_json::json!(fingerprint)));
     let texts = [("scenario.yaml", Some(scenario.to_yaml())), (RunFingerprint::FILE, fingerprint)];
     let part = |(name, text): (&str, Option<_>)| Some(Part { name: name.into(), from: PartSource::Text(text?) });
-    let violation = summarized(file).unwrap_or_else(|| {
-        let summary = format!("the {} checker found a violation", header.checker);
-        Violation { property: header.checker.clone(), explanation: vec![summary.clone()], summary }
-    });
     let parts = texts.into_iter().filter_map(part).collect();
     Ok(Gathered { scenario, parts, repro: None, violation: Some(violation), simulated: false })
 }
 
-/// The description of a repro in the summary next to it, if there is one.
+/// The description of a repro in the summary or the hunt's results next to it, if there is one.
 fn summarized(repro: &Path) -> Option<Violation> {
-    let summary = Some(repro.with_file_name(SUMMARY)).filter(|file| file.is_file())?;
+    let summary =
+        [SUMMARY, "hunt.json"].map(|name| repro.with_file_name(name)).into_iter().find(|file| file.is_file())?;
     let summary: serde_json::Value =
         serde_json::from_reader(BufReader::new(File::open(summary).ok()?).take(MAX_LOG_BYTES)).ok()?;
     let is_of_repro = |row: &&serde_json::Value| {
         row["repro"].as_str().and_then(|path| Path::new(path).file_name()) == repro.file_name()
     };
-    Violation::deserialize(summary["hunt"]["findings"].as_array()?.iter().find(is_of_repro)?).ok()
+    let findings = summary.get("hunt").unwrap_or(&summary)["findings"].as_array()?;
+    let mut violation = Violation::deserialize(findings.iter().find(is_of_repro)?).ok()?;
+    if violation.explanation.is_empty() {
+        violation.explanation.push(violation.summary.clone());
+    }
+    Some(violation)
 }
 
 fn whole_directory(

@@ -67,7 +67,8 @@ impl BundleSource {
         let attachment = output.file_name().filter(|_| !is_stdout).map_or(&*default_name, Path::new);
         let (command, text) = (issue.command(output), issue.text(attachment));
         let has_results = parts.iter().any(|part| part.name == "results.json");
-        let violates = violation.filter(|_| !has_results).map(|violation| violation.property);
+        let needs_property = !has_results || issue.simulated_programs;
+        let violates = violation.filter(|_| needs_property).map(|violation| violation.property);
         parts.push(Part { name: "ISSUE.md".into(), from: PartSource::Text(text) });
         let contents = Contents { parts, portable, mask, simulated, violates };
         Ok(Bundle { scenario, replay_command: command, contents })

@@ -30,9 +30,13 @@ fn anomalies(hunt: &Value) -> Vec<String> {
     names
 }
 
+/// Replays the bundle of a finding of liveness, which comes last.
 fn replay_last_finding(workspace: &Workspace, hunt: &Value) -> Value {
     let repro = hunt["findings"].as_array().unwrap().last().unwrap()["repro"].as_str().unwrap();
-    workspace.json(&format!("replay {repro} --allow-programs"), 1)
+    workspace.json(&format!("bundle {repro} --output finding.zip"), 0);
+    let replay = workspace.json("replay finding.zip --allow-programs", 1);
+    assert_eq!(replay["property"], "unavailable");
+    replay
 }
 
 #[requires("userns")]
