@@ -74,9 +74,9 @@ impl RunOutcome {
         }
     }
 
-    /// The run as a search counts it. With its `scenario`, a valid run has features.
+    /// The run as a search counts it. With its `scenario`, a complete run has features.
     pub(super) fn result(&self, origin: Origin, scenario: Option<&Scenario>) -> RunResult {
-        let features = scenario.filter(|_| self.is_valid()).map(|scenario| {
+        let features = scenario.filter(|_| self.is_complete()).map(|scenario| {
             // A simulated run makes the same choices again.
             let faults =
                 if self.simulation.is_some() { schedule(scenario) } else { pinned(scenario, &self.injections) };
@@ -113,8 +113,9 @@ impl RunOutcome {
         RunOutcome { undecided: Some(Undecided::new(Class::Infrastructure, reason)), ..RunOutcome::default() }
     }
 
-    pub(super) fn is_valid(&self) -> bool {
-        self.failed.is_empty() && self.undecided.is_none()
+    /// Whether the run reached its end. A frequent violation must not keep a hunt from learning about all others.
+    fn is_complete(&self) -> bool {
+        !self.is_infrastructure() && self.simulation.as_ref().is_none_or(|record| record.aborted.is_none())
     }
 
     pub(super) fn is_infrastructure(&self) -> bool {

@@ -19,8 +19,9 @@ use crate::Failure;
 
 /// The range of the factor by which a plan's interval and duration are multiplied.
 const PACE: (f64, f64) = (0.6, 2.5);
-/// The share of simulated runs that follow the plan although their faults could be aimed.
-const PLANNED_SHARE: f64 = 0.2;
+/// The share of simulated runs that follow the plan although their faults could be aimed. It is larger among the runs
+/// with kinds that only a plan can schedule safely.
+const PLANNED_SHARE: (f64, f64) = (0.15, 0.6);
 
 /// The scenarios that a hunt can draw.
 pub(super) struct Swarm {
@@ -171,8 +172,8 @@ impl Swarm {
             economy::compress(subset(plan, choices), failover, choices),
             economy::length(&self.base, failover, choices),
         );
-        let aims = plan.kinds.iter().all(|kind| may_overlap(*kind))
-            && !choices.derive("planned").decide(&[0]).chance(PLANNED_SHARE);
+        let share = if plan.kinds.iter().all(|kind| may_overlap(*kind)) { PLANNED_SHARE.0 } else { PLANNED_SHARE.1 };
+        let aims = !choices.derive("planned").decide(&[0]).chance(share);
         let Some(writer) = self.writer.as_ref().filter(|_| aims) else {
             // A shorter run would compress the plan further.
             let kinds = plan.drawable_kinds().len().max(2) as u32;
@@ -180,7 +181,7 @@ impl Swarm {
             return (Faults::Planned(plan), time);
         };
         let mut faults = writer.start(choices, failover, time, self.with_load(seed).workload.rate());
-        plan.kinds.retain(|kind| !writer.kinds().contains(kind));
+        plan.kinds.retain(|kind| may_overlap(*kind) && !writer.kinds().contains(kind));
         plan.interval *= 2;
         faults.extend(plan.schedule(choices, time).faults().iter().cloned());
         // A branch replaces the last timed faults, which must leave the numbers of all others unchanged.

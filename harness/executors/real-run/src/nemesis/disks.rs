@@ -93,7 +93,7 @@ impl Nemesis {
             let disk = self.disk(host)?;
             state.disks.before.insert((number, host.clone()), disk.counters());
             if let HostFault::PowerLoss { .. } = fault {
-                let planted = blocking(move || disk.plant()).await??;
+                let planted = self.on_site(move || disk.plant()).await??;
                 state.disks.planted.insert(host.clone(), planted);
             }
         }
@@ -102,7 +102,7 @@ impl Nemesis {
                 self.inject_process_fault(resolved, HostFault::Kill, state, real).await?;
                 for host in resolved.hosts.iter().filter(|_| real) {
                     let (disk, seed) = (self.disk(host)?, self.seed_of("torn", number, host));
-                    let loss = blocking(move || disk.cut_power(PowerCut { torn, reorder, seed: seed.0 })).await??;
+                    let loss = self.on_site(move || disk.cut_power(PowerCut { torn, reorder, seed: seed.0 })).await??;
                     state.disks.losses.insert((number, host.clone()), loss);
                     if self.disk(host)?.is_off() {
                         state.disks.off.insert((number, host.clone()));
@@ -147,7 +147,7 @@ impl Nemesis {
             disk.set(conditions);
             rules.map_or(Ok(()), |rules| disk.set_rules(&rules))
         };
-        Ok(blocking(apply).await??)
+        Ok(self.on_site(apply).await??)
     }
 
     /// A process that waits for a stalled disk reacts to no signal. Lifts the stalls of the nodes that a fault is
@@ -213,7 +213,7 @@ impl Nemesis {
         if let HostFault::PowerLoss { .. } = fault {
             for host in &resolved.hosts {
                 let disk = self.disk(host)?;
-                blocking(move || disk.wait_until_up()).await??;
+                self.on_site(move || disk.wait_until_up()).await??;
             }
             return self.heal_process_fault(resolved, HostFault::Kill, state).await;
         }
@@ -327,7 +327,7 @@ impl Nemesis {
             return Ok(Err(format!("{host}: no probe data was written before the power loss")));
         };
         let disk = self.disk(host)?;
-        let read = blocking(move || disk.planted()).await?;
+        let read = self.on_site(move || disk.planted()).await?;
         let loss = state.disks.losses.get(key).map(|report| report.loss).unwrap_or_default();
         let torn = if loss.torn > 0 { format!(", {} of a torn write kept", loss.torn) } else { String::new() };
         Ok(match read {
@@ -379,7 +379,7 @@ impl Nemesis {
         let mut result = Ok(String::new());
         for _ in 0..ATTEMPTS {
             let disk = self.disk(host)?;
-            let seen = blocking(move || disk.probe()).await?;
+            let seen = self.on_site(move || disk.probe()).await?;
             result = compare_probe(&seen, &expected, writes_fail, healed);
             if result.is_ok() {
                 break;

@@ -79,16 +79,16 @@ impl Nemesis {
         let (nemesis, links) = (self.clone(), resolved.links.iter());
         if flow_rule(fault, resolved.port).is_some() {
             let rules: Vec<_> = links.map(|link| (link.clone(), state.flow_rules(link))).collect();
-            return blocking(move || Ok(nemesis.flows()?.set_flow_rules(&rules)?)).await?;
+            return self.on_site(move || Ok(nemesis.flows()?.set_flow_rules(&rules)?)).await?;
         }
         let rules: Vec<_> = links.map(|link| (link.clone(), state.rule(link, None))).collect();
-        blocking(move || Ok(nemesis.links()?.set(&rules)?)).await?
+        self.on_site(move || Ok(nemesis.links()?.set(&rules)?)).await?
     }
 
     /// Reads the rules and counters of these links from the site.
     async fn read_links(self: &Arc<Self>, links: &BTreeSet<Link>) -> Result<Vec<(Rule, LinkCounters)>, RunError> {
         let (nemesis, links) = (self.clone(), links.iter().cloned().collect::<Vec<_>>());
-        blocking(move || Ok(nemesis.links()?.look(&links)?)).await?
+        self.on_site(move || Ok(nemesis.links()?.look(&links)?)).await?
     }
 
     /// The number of frames on a fault's links that this kind of fault has affected so far; 0 for a host fault.
@@ -309,7 +309,7 @@ impl Nemesis {
         port: Option<u16>,
     ) -> Result<Vec<Vec<BurstResult>>, RunError> {
         let nemesis = self.clone();
-        blocking(move || {
+        self.on_site(move || {
             let _guard = nemesis.probing.lock();
             let send = |spec| match port {
                 Some(port) => Ok(nemesis.flows()?.burst_on_port(port, &links, spec)?),
@@ -339,7 +339,7 @@ impl Nemesis {
         let rules = Arc::new(state.rules(port));
         for longer in EXTRA_WAITS.map(|wait| self.cluster.scaled(wait)) {
             let (nemesis, rules) = (self.clone(), rules.clone());
-            measured = blocking(move || nemesis.probe_links(&rules, port, PROBE_TIMEOUT + longer)).await??;
+            measured = self.on_site(move || nemesis.probe_links(&rules, port, PROBE_TIMEOUT + longer)).await??;
             if measured.problems.is_empty() {
                 break;
             }

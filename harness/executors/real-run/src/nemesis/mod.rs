@@ -411,6 +411,12 @@ impl Nemesis {
         }
     }
 
+    /// Runs work on links or disks, which blocks only on a real machine. In the simulator, another thread would cost more
+    /// than the work.
+    async fn on_site<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> Result<T, RunError> {
+        if self.is_simulated { Ok(work()) } else { blocking(work).await }
+    }
+
     fn node(&self, host: &str) -> Result<usize, RunError> {
         let node = self.cluster.node_index(host);
         node.ok_or_else(|| RunError::Harness(format!("cannot kill {host}: not a node")))
