@@ -20,14 +20,14 @@ target:
     - {log: '^commit (?<commit>\d+)'}
     - {log: '^commit (?<entry>\d+) has term (?<entry_term>\d+)'}
     - {log: 'has term (?<committed_term>\d+) at the leader of term (?<leader_term>\d+)'}
-    - {log: '^members (?<members>\S+) at (?<last>\d+)'}
+    - {log: '^member (?<node>\S+) is (?<member>\w+) at (?<last>\d+)'}
     - {log: '^stream (?<stream>\d+) to \S+ match (?<match>\d+) next (?<next>\d+)'}
   invariants:
     same-commands: {agree: digest, at: applied}
     commit-index: {never_decreases: commit, per: incarnation}
     committed-entries: {agree: entry_term, at: entry}
     commits-own-term: {holds: committed_term == leader_term}
-    same-members: {agree: members, at: last}
+    same-members: {agree: member, at: [last, node]}
     match-index: {never_decreases: match, per: incarnation, by: [stream]}
     next-index: {holds: next > match}
 workload: {kind: register, concurrency: 6, rate: 30}

@@ -25,8 +25,8 @@ Respond = Callable[[Response], None]
 class Reporter:
     """Logs the changes of a node's Raft state. It reads private fields, because old versions have no accessors."""
 
-    def __init__(self, node: "Registers") -> None:
-        self.node = node
+    def __init__(self, node: "Registers", others: list[str]) -> None:
+        self.node, self.others = node, others
         self.lines: list[str] = []
         self.latest: dict[str, str] = {}
         self.role_and_term = ("", 0)
@@ -63,7 +63,9 @@ class Reporter:
 
         # A membership change takes effect when it is appended, so only nodes with the same last entry must agree.
         if self.field("raftLastApplied") == log[-1][1] == self.field("leaderCommitIndex"):
-            self.log_change("members", f"members {','.join(self.members())} at {log[-1][1]}")
+            # A node always counts itself, even after its removal.
+            for other in self.others:
+                self.log_change(f"member {other}", f"member {other} is {other in self.members()} at {log[-1][1]}")
 
         peers = self.field("otherNodes") if role == "leader" else ()
         self.streams = {peer.id: self.streams.get(peer.id) or self.new_stream() for peer in peers}
@@ -84,8 +86,9 @@ class Reporter:
 
 class Registers(SyncObj):  # type: ignore[misc]
     def __init__(self, address: str, nodes: list[str]) -> None:
+        others = [f"{node}:{RAFT_PORT}" for node in nodes if node != address]
         # Snapshots contain only the attributes that are set after the base class is initialized.
-        self.reporter = Reporter(self)
+        self.reporter = Reporter(self, others)
         conf = SyncObjConf(
             journalFile="journal",
             fullDumpFile="dump",
@@ -100,7 +103,7 @@ class Registers(SyncObj):  # type: ignore[misc]
             autoTick=False,
             useFork=False,
         )
-        super().__init__(f"{address}:{RAFT_PORT}", [f"{node}:{RAFT_PORT}" for node in nodes if node != address], conf)
+        super().__init__(f"{address}:{RAFT_PORT}", others, conf)
         self.addOnTickCallback(self.reporter.flush)
         self.values: dict[str, str] = {}
         self.digest = 0
