@@ -11,7 +11,7 @@ use crate::support::{Workspace, assert_verdict, report, root};
 const HUNT: &str = "hunt store.yaml --backend sim --runs 1 --jobs 1 --shrink 0s --confirm 0 --no-report";
 
 /// A workspace with `store.yaml` and its program.
-fn store() -> Workspace {
+pub(super) fn store() -> Workspace {
     let (workspace, source) = (Workspace::new(), root().join("harness/cli/tests/programs/failures"));
     fs::copy(source.join("store.yaml"), workspace.path("store.yaml")).unwrap();
     tool(&workspace, "cc", &["-o", "store", source.join("store.c").to_str().unwrap()]);

@@ -10,3 +10,4 @@ mod machine;
 mod network;
 mod runtimes;
 mod sandbox;
+mod search;

@@ -9,7 +9,7 @@ use duress_checker_api::{Report, Results};
 use duress_core::history::{FaultEvent, Stage};
 use duress_core::plugin::PluginCatalog;
 use duress_fault::{Fault, Kind, Selector};
-use duress_hunt::guided::{CaseFormat, Checkpoint, Moment, Recipe};
+use duress_hunt::guided::{CaseFormat, Checkpoint, Landmark, Moment, Recipe};
 use duress_hunt::{Anomaly, Origin, Purpose};
 use duress_scenario::Scenario;
 
@@ -19,7 +19,7 @@ use super::nearby::variant;
 use super::outcome::RunOutcome;
 use super::pin::{Injection, pinned, schedule};
 use super::shrink::{Shrinker, ShrunkRun};
-use super::splice::branch;
+use super::splice::{Hindsight, branch};
 use super::swarm::Swarm;
 use super::trials::{IsOverdue, Runner, Trials};
 use crate::{Engine, Registry};
@@ -110,7 +110,7 @@ fn branches_keep_the_limits_of_the_plan_and_survive_a_corpus_file() {
     let recipe = Arc::new(Recipe::new(2, parent.time, pinned(&parent, &[])));
     let checkpoint = Checkpoint { recipe, moment: Moment { at, events: 0 } };
     let branches: Vec<_> = (10..40)
-        .filter_map(|seed| branch(swarm, &checkpoint, seed, Default::default(), plugins).map(Arc::new))
+        .filter_map(|seed| branch(swarm, &checkpoint, seed, Hindsight::default(), plugins).map(Arc::new))
         .collect();
     assert!(branches.len() > 20);
     assert_eq!(format.read(&format.write(&branches), usize::MAX).unwrap(), (branches.clone(), 0));
@@ -119,6 +119,67 @@ fn branches_keep_the_limits_of_the_plan_and_survive_a_corpus_file() {
         assert!(schedule(&scenario).windows(2).all(|pair| pair[0].end() <= pair[1].at), "{}", scenario.to_yaml());
         assert_eq!(early(&scenario), early(&parent));
     }
+}
+
+fn simulated(faults: &str) -> Swarm {
+    let mut scenario = scenario(faults);
+    scenario.workload.set_rate(Some(400.0));
+    Swarm::new(&scenario, &[], &plugins()).unwrap().simulated(None)
+}
+
+#[test]
+fn simulated_runs_are_light_and_dense_within_the_plan() {
+    let swarm = simulated("[partition, kill, power-loss]");
+    let runs: Vec<Scenario> = (0..40).map(|seed| swarm.draw(seed, &plugins())).collect();
+    let share = |test: &dyn Fn(&Scenario) -> bool| runs.iter().filter(|run| test(run)).count() * 100 / runs.len();
+    assert_eq!(share(&|run| run.workload.rate() <= Some(50.0) && run.time < Duration::from_secs(30)), 100);
+    assert_eq!(share(&|run| kinds(run).iter().all(|kind| swarm.kinds().contains(kind))), 100);
+    assert!(share(&|run| schedule(run).iter().any(|timed| timed.when.is_some())) > 50);
+    assert!((5..50).contains(&share(&|run| !run.steps.is_empty())));
+    assert!(!swarm.kinds().contains(&Kind::Pause));
+
+    for limited in ["{kinds: [partition, kill], keep_majority: true}", "{kinds: [kill], kill: [one]}"] {
+        let swarm = simulated(limited);
+        for faults in (0..20).map(|seed| schedule(&swarm.draw(seed, &plugins()))) {
+            assert!(!faults.is_empty() && faults.iter().all(|timed| timed.when.is_none()));
+            assert!(faults.windows(2).all(|pair| pair[0].end() <= pair[1].at), "{faults:?}");
+        }
+    }
+}
+
+#[test]
+fn a_simulated_branch_differs_from_its_parent_only_after_the_landmark() {
+    let (swarm, plugins, at) =
+        (simulated("[partition, kill, power-loss]"), &plugins(), Duration::from_micros(1_500_250));
+    let landmark = Some(Landmark { at, node: 1, receiver: Some((2, 40_000)) });
+    let past = |run: &Scenario| {
+        let faults = schedule(run).into_iter().filter(|timed| timed.when.is_some() || timed.at.as_millis() < 1_499);
+        let faults: Vec<_> = faults.map(|timed| (timed.number, timed.at, timed.fault)).collect();
+        (
+            run.seed,
+            run.workload.clone(),
+            faults,
+            kinds(run).iter().any(|kind| matches!(kind, Kind::PowerLoss | Kind::SlowDisk)),
+        )
+    };
+    let (mut branches, mut holds) = (0, 0);
+    for seed in 0..30 {
+        let parent = swarm.draw(seed, plugins);
+        let recipe = Arc::new(Recipe::new(seed, parent.time, schedule(&parent)));
+        let checkpoint = Checkpoint { recipe, moment: Moment { at, events: 0 } };
+        let Some(recipe) = branch(&swarm, &checkpoint, 100 + seed, Hindsight { landmark, failover: None }, plugins)
+        else {
+            continue;
+        };
+        let child = swarm.scenario(&Origin::Derived(Arc::new(recipe)), plugins);
+        assert_eq!(past(&child), past(&parent), "seed {seed}");
+        branches += 1;
+        holds += schedule(&child)
+            .iter()
+            .filter(|timed| matches!(timed.fault, Fault::Links { port: Some(40_000), .. }))
+            .count();
+    }
+    assert!(branches > 20 && holds > 3, "{branches} branches, {holds} held connections");
 }
 
 /// Loses data in every third run with a kill and a pause. A kill alone causes another anomaly.
