@@ -17,9 +17,13 @@ const MAX_FILE: u64 = 1 << 20;
 /// Reads a scenario, script or repro file of at most 1 MiB.
 pub fn read(file: &Path) -> Result<Vec<u8>, Failure> {
     let failed = |e: &dyn std::fmt::Display| Failure::Usage(format!("cannot read {}: {e}", file.display()));
-    let mut bytes = Vec::new();
-    let opened = std::fs::File::open(file).map_err(|e| failed(&e))?;
-    opened.take(MAX_FILE + 1).read_to_end(&mut bytes).map_err(|e| failed(&e))?;
+    let mut opened = File::open(file).map_err(|e| failed(&e))?.take(MAX_FILE + 1);
+    // System calls take virtual time, so their number must not depend on the length of a simulated run's scenario.
+    let size = opened.get_ref().metadata().map_or(0, |metadata| metadata.len().min(MAX_FILE));
+    let mut bytes = vec![0; size as usize];
+    let length = opened.read(&mut bytes).map_err(|e| failed(&e))?;
+    bytes.truncate(length);
+    opened.read_to_end(&mut bytes).map_err(|e| failed(&e))?;
     if bytes.len() as u64 > MAX_FILE {
         return Err(failed(&format!("larger than {} KiB, the limit for scenario and repro files", MAX_FILE >> 10)));
     }

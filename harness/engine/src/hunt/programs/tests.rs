@@ -154,7 +154,7 @@ fn a_simulated_branch_differs_from_its_parent_only_after_the_landmark() {
     let landmark = Some(Landmark { at, node: 1, receiver: Some((2, 40_000)) });
     let past = |run: &Scenario| {
         let faults = schedule(run).into_iter().filter(|timed| timed.when.is_some() || timed.at.as_millis() < 1_499);
-        let faults: Vec<_> = faults.map(|timed| (timed.number, timed.at, timed.fault)).collect();
+        let faults: Vec<_> = faults.map(|timed| (timed.number, timed.at.as_micros(), timed.fault)).collect();
         (
             run.seed,
             run.workload.clone(),

@@ -97,7 +97,8 @@ fn the_end_is_cut_first_and_then_every_dimension_shrinks() {
     let cut = &runs[0];
     assert_eq!((cut.time.as_millis(), cut.seed, &cut.workload), (10_700, original.seed, &original.workload));
     assert_eq!((schedule(cut).len(), &schedule(cut)[..9]), (10, &schedule(&original)[..9]));
-    assert_eq!((schedule(&runs[1]).len(), runs[1].time.as_millis()), (1, 1_400));
+    assert!(runs[1].workload.rate() < original.workload.rate());
+    assert_eq!((schedule(&runs[2]).len(), runs[2].time.as_millis()), (1, 1_400));
     assert_eq!((schedule(&shrunk).len(), shrunk.time.as_millis(), shrunk.target.nodes()), (1, 1_400, 3));
     assert_eq!(victims(&schedule(&shrunk)[0]), ["n3"]);
     let workload = &shrunk.workload;
