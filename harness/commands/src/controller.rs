@@ -48,7 +48,14 @@ pub(crate) fn run_controller(args: &ControllerArgs) -> Result<ExitCode, Failure>
         .map_err(|e| Failure::infrastructure(&format!("cannot open {}", args.run.display()), e))?;
     log_to(&directory)?;
     let options = LaunchOptions { stop_on_violation: args.stop_on_violation, pcap: args.pcap, ..LaunchOptions::QUIET };
-    let mut controller = Controller::new(engine(), &directory, options)?;
+    // Each hash map changes its thread's later hash keys, which also seed tokio's choices. Reading the scenario on another
+    // thread keeps a simulated run independent of the length of its script.
+    let prepared = std::thread::scope(|scope| {
+        let reader = std::thread::Builder::new().stack_size(8 << 20);
+        reader.spawn_scoped(scope, || Controller::new(engine(), &directory, options)).map(|reader| reader.join())
+    });
+    let prepared = prepared.map_err(|e| Failure::infrastructure("cannot start a thread", e))?;
+    let mut controller = prepared.unwrap_or_else(|panic| std::panic::resume_unwind(panic))?;
     let progress = Progress::default();
     // A long-running cluster has no planned duration.
     let time = args.hand.is_none().then_some(controller.scenario().time);

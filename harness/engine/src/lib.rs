@@ -26,6 +26,8 @@ mod interrupt;
 pub mod maelstrom;
 #[cfg(feature = "model-check")]
 pub mod model_check;
+#[cfg(feature = "run")]
+pub mod nearby;
 pub mod node_logs;
 pub mod process_group;
 pub mod program;

@@ -5,8 +5,6 @@ pub mod cluster;
 mod exact;
 mod header;
 #[cfg(feature = "run")]
-pub mod nearby;
-#[cfg(feature = "run")]
 mod plan;
 #[cfg(feature = "run")]
 pub mod programs;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use duress_artifacts::hunt::store_pages;
 use duress_checker_api::Verdict;
-use duress_engine::replay::nearby::{NearbyHunt, NearbyRequest};
+use duress_engine::nearby::{NearbyHunt, NearbyRequest};
 use duress_engine::scenario::duration;
 use duress_engine::{Failure, program};
 use duress_hunt::Anomaly;
