@@ -5,7 +5,7 @@ use std::fmt::Write;
 use duress_kv::bugs::Bug;
 use serde_json::Value;
 
-use super::cases::{CONTROLS, ROWS, Row, scenarios};
+use super::cases::{CONTROLS, ROWS, Row};
 use super::measure::name;
 
 const HEAD: &str = "\
@@ -30,11 +30,11 @@ survive in the page cache. *Retries* means that clients retry on another node af
 const DETECTION: &str = "
 ## Time to detection
 
-Each bug was hunted without hints: `duress hunt --target TARGET --bug NAME`, plus the options in the table, which select
-the workload and a safe mode of the target. This is a [guided search](hunting.md#guided-search) of at most 60 s,
-with two threads on a shared two-core machine, from the seeds 10,000,000, 20,000,000 and 30,000,000. The last ten
-bugs were written after the search was tuned, by a model that had not seen it. For a bug that takes tens of thousands
-of runs, other seeds give very different times.
+Each bug was hunted without hints: `duress hunt --target TARGET --bug NAME --jobs 1`, plus the options in the table,
+which select the workload and a safe mode of the target. This is a [guided search](hunting.md#guided-search), from the
+seeds 10,000,000, 20,000,000 and 30,000,000 in turn, until a hunt finds nothing. Times are the CPU seconds of the search
+on a busy two-core virtual machine. The search was developed with these bugs, so it may be slower on others. For a bug
+that takes thousands of runs, other seeds give very different times.
 ";
 
 const DETECTION_COLUMNS: &str = "
@@ -42,24 +42,9 @@ const DETECTION_COLUMNS: &str = "
 |---|---|---|--:|--:|--:|--:|
 ";
 
-const GUIDED_CONTROLS: &str = "
-## Control runs
-
-The safe configurations were hunted without a bug for two minutes each, with a guided search on one thread from seed 1,
-on a busy machine. The counts include the few runs that have no verdict, for example because no lock was ever granted.
-
+const CONTROL_COLUMNS: &str = "
 | options | runs | violations |
 |---|--:|--:|
-";
-
-const REGRESSIONS: &str = "
-## Regression scenarios
-
-The test suite finds each bug with a scenario that is made for it, in a random search of at most the stated number of
-runs. Without the bug, the same scenarios and those named `safe-*` have no violation from seed 1.
-
-| scenario | bugs (run limit) | runs without a bug | violations |
-|---|---|--:|--:|
 ";
 
 /// The maximum length of a line of prose.
@@ -69,7 +54,7 @@ const WIDTH: usize = 120;
 pub(crate) fn document(data: &Value) -> String {
     let mut text = String::from(HEAD);
     detection(&mut text, data);
-    twins(&mut text, data);
+    controls(&mut text, data);
     for bug in Bug::ALL {
         section(&mut text, *bug);
     }
@@ -94,9 +79,10 @@ fn detection(text: &mut String, data: &Value) {
     let _ = write!(
         text,
         "{DETECTION}\nThe {} bugs make {} pairs of bug and target. Of these, {always} were found from every seed, and \
-         {ever} from at least one.\nA dash stands for more than 60 s.\n{DETECTION_COLUMNS}",
+         {ever} from the first.\nA dash stands for more than {} s, the limit of each hunt.\n{DETECTION_COLUMNS}",
         Bug::ALL.len(),
-        ROWS.len()
+        ROWS.len(),
+        data["limits"]["unhinted"]
     );
     for row @ Row { bug, mode, .. } in ROWS {
         let (runs, seconds, hunts) = (found(row, "runs"), found(row, "seconds"), hunts(row));
@@ -114,22 +100,16 @@ fn detection(text: &mut String, data: &Value) {
     }
 }
 
-fn counts(entry: &Value) -> String {
-    ["runs", "failed"].map(|what| shown(entry[what].as_f64(), 0)).join(" | ")
-}
-
-fn twins(text: &mut String, data: &Value) {
-    text.push_str(GUIDED_CONTROLS);
+fn controls(text: &mut String, data: &Value) {
+    let _ = write!(
+        text,
+        "\n## Control runs\n\nEach safe configuration was hunted without a bug for {} CPU seconds, from seed 1.\n\
+         {CONTROL_COLUMNS}",
+        data["limits"]["controls"]
+    );
     for control in CONTROLS {
-        let _ = writeln!(text, "| `{control}` | {} |", counts(&data["controls"][control]));
-    }
-    text.push_str(REGRESSIONS);
-    for scenario in scenarios() {
-        let rows = ROWS.iter().filter(|row| row.scenario == scenario);
-        let bugs: Vec<_> =
-            rows.map(|row| format!("`{}` ({})", row.bug, shown(row.seeds.map(|seeds| seeds as f64), 0))).collect();
-        let (bugs, counts) = (bugs.join(", "), counts(&data["twins"][scenario]));
-        let _ = writeln!(text, "| [{scenario}](../examples/bugs/{scenario}.yaml) | {bugs} | {counts} |");
+        let counts = ["runs", "failed"].map(|what| shown(data["controls"][control][what].as_f64(), 0));
+        let _ = writeln!(text, "| `{control}` | {} |", counts.join(" | "));
     }
 }
 
@@ -154,12 +134,8 @@ fn section(text: &mut String, bug: Bug) {
     let mut required = vec![workload.as_str()];
     required.extend(needs.triggers.iter().map(|trigger| trigger.name()));
     required.extend(needs.retries.then_some("retries"));
-    let _ = writeln!(text, "- Requires: {}.", required.join(", "));
-    for mode in bug.modes() {
-        let options = needs.options.iter().filter(|(of, ..)| of == mode);
-        let options: Vec<String> = options.map(|(_, name, value)| format!("`{name}: {value}`")).collect();
-        if !options.is_empty() {
-            let _ = writeln!(text, "- Example options for {mode}: {}.", options.join(", "));
-        }
-    }
+    let link = |row: &Row| format!("[{0}](../examples/bugs/{0}.yaml)", row.scenario);
+    let scenarios: Vec<String> = ROWS.iter().filter(|row| row.bug == bug).map(link).collect();
+    let line = format!("- Requires: {}. See {}.", required.join(", "), scenarios.join(", "));
+    let _ = writeln!(text, "{}", wrap(&line, "  "));
 }

@@ -4,16 +4,12 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use super::cases::{CONTROLS, ROWS, Row, scenarios};
-use super::hunt::{hunt, hunt_with};
+use super::cases::{CONTROLS, ROWS, Row};
+use super::hunt::hunt_with;
 use crate::support::root;
 
 /// The distance between starting seeds.
 pub(crate) const APART: u64 = 10_000_000;
-/// The time limit of a hunt.
-const TIME_LIMIT: &str = "60s";
-/// The number of bug-free runs that each measurement adds.
-const TWIN: u64 = 10_000;
 
 const FILE: &str = "docs/bugs-detected.json";
 
@@ -37,53 +33,53 @@ fn store(section: &str, name: &str, value: Value) {
     std::fs::write(&path, text + "\n").unwrap_or_else(|e| panic!("{FILE}: {e}"));
 }
 
+/// The stored time limit of a kind of hunt. On an idle machine, one thread gets as much CPU time.
+fn time_limit(kind: &str) -> String {
+    format!("{}s", stored()["limits"][kind])
+}
+
 /// Applies the name filter in `MEASURE`, if it is set.
 fn asked(name: &str) -> bool {
     std::env::var("MEASURE").map_or(true, |wanted| name.contains(&wanted))
 }
 
 #[test]
-#[ignore = "takes about 35 minutes"]
+#[ignore = "takes about 15 minutes"]
 fn measure_how_soon_bugs_are_found() {
     for row in ROWS.iter().filter(|row| asked(&name(row))) {
-        let configuration = row.unhinted();
-        let mut arguments =
-            vec!["--target", row.mode.name(), "--time-limit", TIME_LIMIT, "--jobs", "2", "--shrink", "0s"];
+        let (configuration, limit) = (row.unhinted(), time_limit("unhinted"));
+        let mut arguments = vec!["--target", row.mode.name(), "--time-limit", &limit, "--jobs", "1", "--shrink", "0s"];
         arguments.extend(configuration.iter().map(String::as_str));
-        let hunts = [1, 2, 3].map(|start| hunt_with(&arguments, Some(row.bug), start * APART));
-        // Null stands for a hunt without a finding.
-        let column = |field: &str| hunts.each_ref().map(|hunt| hunt[field].as_f64().filter(|_| hunt["failed"] != 0));
-        let entry = json!({ "runs": column("runs").map(|runs| runs.map(|runs| runs as u64)), "seconds": column("elapsed_s").map(|time| time.map(|time| (time * 100.0).round() / 100.0)) });
+        let (mut runs, mut seconds) = (Vec::new(), Vec::new());
+        for start in 1..=3 {
+            let hunt = hunt_with(&arguments, Some(row.bug), start * APART);
+            // Null stands for a hunt without a finding, which ends the row.
+            let found = Some(&hunt).filter(|hunt| hunt["failed"] != 0);
+            runs.push(found.and_then(|hunt| hunt["runs"].as_u64()));
+            seconds.push(found.and_then(|hunt| hunt["elapsed_s"].as_f64()).map(|time| (time * 100.0).round() / 100.0));
+            if found.is_none() {
+                break;
+            }
+        }
+        let entry = json!({ "runs": runs, "seconds": seconds });
         println!("{}: {entry}", name(row));
         store("unhinted", &name(row), entry);
     }
 }
 
 #[test]
-#[ignore = "takes 18 minutes"]
+#[ignore = "takes some minutes"]
 fn measure_that_guided_hunts_are_clean() {
     for control in CONTROLS.into_iter().filter(|control| asked(control)) {
-        let results =
-            hunt_with(&Vec::from_iter(control.split(' ').chain(["--time-limit", "2m", "--jobs", "1"])), None, 1);
+        let limit = time_limit("controls");
+        let results = hunt_with(
+            &Vec::from_iter(control.split(' ').chain(["--time-limit", limit.as_str(), "--jobs", "1"])),
+            None,
+            1,
+        );
         let entry = json!({ "runs": results["runs"], "failed": results["failed"] });
         println!("{control}: {entry}");
         store("controls", control, entry);
         assert_eq!(results["failed"], 0, "{control}: {}", results["findings"]);
-    }
-}
-
-/// Continues from the seed after the last measured one.
-#[test]
-#[ignore = "takes some minutes"]
-fn measure_that_twins_are_clean() {
-    for scenario in scenarios().into_iter().filter(|scenario| asked(scenario)) {
-        let before = stored()["twins"][scenario].clone();
-        let so_far = |what: &str| before[what].as_u64().unwrap_or(0);
-        let results = hunt(scenario, None, so_far("runs") + 1, TWIN, &["--keep-going", "--shrink", "0s"]);
-        let sum = |what: &str| so_far(what) + results[what].as_u64().unwrap_or(0);
-        let entry = json!({ "runs": sum("runs"), "failed": sum("failed") });
-        println!("{scenario}: {entry}");
-        store("twins", scenario, entry);
-        assert_eq!(results["failed"], 0, "{scenario}: {}", results["findings"]);
     }
 }

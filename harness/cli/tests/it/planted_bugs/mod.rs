@@ -36,7 +36,6 @@ fn every_bug_is_found() {
     }
 }
 
-/// Repeats a prefix of the runs that were measured as clean.
 #[test]
 fn every_twin_is_clean() {
     for scenario in scenarios() {
