@@ -11,6 +11,7 @@ mod determinism;
 mod economy;
 mod excerpt;
 mod executor;
+mod experience;
 mod features;
 mod finding;
 mod journal;

@@ -3,19 +3,21 @@
 use std::cell::Cell;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
+use std::time::Instant;
 
+use duress_checker_api::Class;
 use duress_core::seed::Seed;
 use duress_deploy_api::Backend;
 use duress_fault::Kind;
 use duress_hunt::guided::{CaseFormat, Checkpoint, Recipe};
 use duress_hunt::{
     Capabilities, Control, Divergence, Example, Executor, FindingRecord, Origin, ProcessCounts, Purpose, RunResult,
-    Task, Totals, Variation, Worker,
+    Task, Totals, Undecided, Variation, Worker,
 };
 use duress_scenario::{Faults, Scenario};
 
 use super::cluster::ClusterRunner;
+use super::experience::Experience;
 use super::journal::{Journal, TrialKey};
 use super::outcome::RunOutcome;
 use super::pin::schedule;
@@ -30,10 +32,6 @@ use crate::real::{self, Batch, Keep};
 use crate::{Engine, Failure, Interrupt, RunDir, SIM, scenario};
 
 const JOURNAL: &str = "runs.jsonl";
-/// The number of failovers from which a hunt estimates their duration.
-const MAX_FAILOVERS: usize = 200;
-/// A target that hands over at once still needs time for its clients to notice.
-const MIN_FAILOVER_MS: u64 = 200;
 
 pub(in crate::hunt) struct ProgramExecutor<'a> {
     pub(super) engine: &'a Engine,
@@ -47,8 +45,7 @@ pub(in crate::hunt) struct ProgramExecutor<'a> {
     opened: Option<(RunDir, ClusterRunner<'a>)>,
     /// Set if two simulations of one seed have differed.
     has_diverged: AtomicBool,
-    /// The durations of the first failovers in milliseconds, in ascending order.
-    failovers: Mutex<Vec<u32>>,
+    experience: Mutex<Experience>,
 }
 
 impl<'a> ProgramExecutor<'a> {
@@ -64,7 +61,7 @@ impl<'a> ProgramExecutor<'a> {
         let swarm = Swarm::new(scenario, also.unwrap_or_default(), &engine.definitions())?;
         let swarm = if backend.name() == SIM { swarm.simulated(also) } else { swarm };
         let jobs = real::max_jobs(backend, scenario, request.options.jobs)?;
-        let (journal, has_diverged, failovers) = Default::default();
+        let (journal, has_diverged, experience) = Default::default();
         Ok(ProgramExecutor {
             engine,
             request,
@@ -75,7 +72,7 @@ impl<'a> ProgramExecutor<'a> {
             journal,
             opened: None,
             has_diverged,
-            failovers,
+            experience,
         })
     }
 
@@ -118,37 +115,26 @@ impl<'a> ProgramExecutor<'a> {
         runs
     }
 
-    fn learn_failovers(&self, outcome: &RunOutcome) {
-        let mut failovers = lock(&self.failovers);
-        if failovers.len() < MAX_FAILOVERS {
-            failovers.extend(&outcome.features.failovers);
-            failovers.sort_unstable();
-        }
-    }
-
-    /// A failover time near the typical one so far.
-    fn failover(&self, seed: Seed) -> Option<Duration> {
-        let failovers = lock(&self.failovers);
-        let median = Duration::from_millis(u64::from(*failovers.get(failovers.len() / 2)?).max(MIN_FAILOVER_MS));
-        Some(median.mul_f64(seed.derive("failover").decide(&[0]).log_uniform(0.8, 1.5)))
-    }
-
     /// A new case that suits the target's failover time. A plan has safeguards that its script would lack, so it runs only
     /// as the case of a seed.
     fn informed(&self, seed: Seed) -> Option<Recipe> {
-        let scenario = self.swarm.draw_for(seed.0, Some(self.failover(seed)?), &self.engine.definitions());
+        let failover = lock(&self.experience).failover(seed)?;
+        let scenario = self.swarm.draw_for(seed.0, Some(failover), &self.engine.definitions());
         matches!(scenario.faults, Faults::Scripted(_)).then(|| Recipe::new(seed.0, scenario.time, schedule(&scenario)))
     }
 
     fn branch(&self, checkpoint: &Checkpoint, seed: Seed) -> Option<Recipe> {
         let (family, at) = (checkpoint.recipe.seed(), checkpoint.moment.at);
         let landmark = lock(&self.journal).searched(family).find_map(|outcome| outcome.features.landmark(at));
-        let hindsight = Hindsight { landmark, failover: self.failover(seed) };
+        let hindsight = Hindsight { landmark, failover: lock(&self.experience).failover(seed) };
         splice::branch(&self.swarm, checkpoint, seed.0, hindsight, &self.engine.definitions())
     }
 
     fn run(&self, origin: Origin, control: &Control<'_>) -> Option<RunResult> {
         let (scenario, started, result) = (self.scenario(&origin), Cell::new(false), Cell::new(None));
+        let is_varied = self.swarm.is_simulated && !matches!(origin, Origin::Written(_));
+        let (began, limit) = (Instant::now(), lock(&self.experience).run_limit().filter(|_| is_varied));
+        let is_runaway = || limit.is_some_and(|limit| began.elapsed() > limit);
         let wanted = || {
             started.set(control.is_wanted() && !control.is_cancelled());
             started.get()
@@ -157,12 +143,16 @@ impl<'a> ProgramExecutor<'a> {
             control.purpose,
             &scenario,
             control.attempt,
-            (&wanted, &|| control.is_overdue()),
+            (&wanted, &|| control.is_overdue() || is_runaway()),
             &|outcome| {
                 if !outcome.failed.is_empty() {
                     control.found_violation();
                 }
-                self.learn_failovers(&outcome);
+                lock(&self.experience).add_failovers(&outcome.features.failovers);
+                // A run from the journal took no time.
+                if is_varied && started.get() {
+                    lock(&self.experience).add_run(began.elapsed());
+                }
                 let mut run = outcome.result(origin.clone(), Some(&scenario));
                 if self.request.nearby.as_ref().is_some_and(|anomaly| nearby::recurs(anomaly, &mut run)) {
                     control.end_search();
@@ -170,8 +160,22 @@ impl<'a> ProgramExecutor<'a> {
                 result.set(Some(run));
             },
         );
-        let was_abandoned = started.get() && control.is_overdue() && !control.is_cancelled();
-        result.take().or_else(|| was_abandoned.then(|| RunResult::overdue(origin)))
+        result.take().or_else(|| match () {
+            () if !started.get() || control.is_cancelled() => None,
+            () if is_runaway() => Some(runaway(origin)),
+            () => control.is_overdue().then(|| RunResult::overdue(origin)),
+        })
+    }
+}
+
+/// A run that was abandoned for its cost. Like any simulation that cannot continue, it rules out `valid`.
+fn runaway(origin: Origin) -> RunResult {
+    let reason = "The run was abandoned, because it took far longer than the others. Look for a storm of messages, or \
+                  for a loop that computes until a deadline.";
+    RunResult {
+        undecided: Some(Undecided::new(Class::Inconclusive, reason)),
+        is_aborted: true,
+        ..RunResult::new(origin)
     }
 }
 

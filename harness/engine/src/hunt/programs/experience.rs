@@ -1,0 +1,71 @@
+//! The knowledge that a search gains about its target: the time of a failover, and the cost of a run.
+
+use std::time::Duration;
+
+use duress_core::seed::Seed;
+
+/// The number of failovers from which their duration is estimated.
+const MAX_FAILOVERS: usize = 200;
+/// A target that hands over at once still needs time for its clients to notice.
+const MIN_FAILOVER: Duration = Duration::from_millis(200);
+/// A varied run is abandoned once it has taken this many times the median of at least `MIN_RUNS` runs, and at least
+/// `MIN_RUN_LIMIT`.
+const RUN_LIMIT_FACTOR: u32 = 15;
+const MIN_RUNS: usize = 3;
+const MIN_RUN_LIMIT: Duration = Duration::from_secs(20);
+/// The number of recent runs behind that median. The machine's load changes over time.
+const RECENT_RUNS: usize = 15;
+
+#[derive(Default)]
+pub(super) struct Experience {
+    /// The first failovers, in milliseconds.
+    failovers: Vec<u32>,
+    /// The wall-clock times of the latest varied runs.
+    runs: Vec<Duration>,
+}
+
+fn median<T: Copy + Ord>(values: &[T]) -> Option<T> {
+    let mut sorted = values.to_vec();
+    sorted.sort_unstable();
+    sorted.get(sorted.len() / 2).copied()
+}
+
+impl Experience {
+    pub(super) fn add_failovers(&mut self, milliseconds: &[u32]) {
+        self.failovers.extend(milliseconds.iter().take(MAX_FAILOVERS - self.failovers.len()));
+    }
+
+    pub(super) fn add_run(&mut self, elapsed: Duration) {
+        self.runs.insert(0, elapsed);
+        self.runs.truncate(RECENT_RUNS);
+    }
+
+    /// A failover time near the typical one.
+    pub(super) fn failover(&self, seed: Seed) -> Option<Duration> {
+        let typical = Duration::from_millis(median(&self.failovers)?.into()).max(MIN_FAILOVER);
+        Some(typical.mul_f64(seed.derive("failover").decide(&[0]).log_uniform(0.8, 1.5)))
+    }
+
+    /// The time after which a varied run is abandoned. Computation takes no virtual time, so one loop that waits for the
+    /// clock could otherwise use up the whole hunt.
+    pub(super) fn run_limit(&self) -> Option<Duration> {
+        let typical = median(&self.runs).filter(|_| self.runs.len() >= MIN_RUNS)?;
+        Some((typical * RUN_LIMIT_FACTOR).max(MIN_RUN_LIMIT))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_limit_of_a_run_follows_the_recent_runs_but_not_an_outlier() {
+        let mut experience = Experience::default();
+        let mut limit_after = |seconds| {
+            experience.add_run(Duration::from_secs(seconds));
+            experience.run_limit().map(|limit| limit.as_secs())
+        };
+        assert_eq!([1, 500, 1, 1].map(&mut limit_after), [None, None, Some(20), Some(20)]);
+        assert_eq!([4; RECENT_RUNS].map(&mut limit_after).last(), Some(&Some(60)));
+    }
+}
