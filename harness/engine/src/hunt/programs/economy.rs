@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use duress_core::seed::Seed;
-use duress_fault::Plan;
+use duress_fault::{Kind, Plan};
 use duress_scenario::{Heal, Load, Scenario, Step, StepAction};
 
 use super::pin::whole_millis;
@@ -26,10 +26,13 @@ const MIN_TIME: Duration = Duration::from_secs(1);
 /// The scenario with the load of a seed, and without the limits that describe only the load and faults as written.
 pub(super) fn lighten(scenario: &Scenario, seed: Seed) -> Scenario {
     let (mut scenario, decide) = (scenario.clone(), |topic: &str| seed.derive(topic).decide(&[0]));
+    // The nodes outside the quorum are killed or isolated, so the scenario must allow both.
+    let may_heal_quorum = scenario.target.quorum().is_some()
+        && [Kind::Crash, Kind::Partition].iter().all(|kind| scenario.fault_kinds().contains(kind));
     let limits = &mut scenario.limits;
     (limits.min_available, limits.max_latency, limits.max_messages) = (None, None, None);
     limits.min_ok = limits.min_ok.min(1);
-    if limits.heal.is_none() && scenario.target.quorum().is_some() && decide("heal").chance(0.4) {
+    if limits.heal.is_none() && may_heal_quorum && decide("heal").chance(0.4) {
         limits.heal = Some(Heal::Quorum);
     }
     let workload = &mut scenario.workload;

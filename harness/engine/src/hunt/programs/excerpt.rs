@@ -130,7 +130,8 @@ impl Violation<'_> {
         let (mut faults, mut roles, mut terms) = (Vec::new(), Vec::new(), BTreeMap::new());
         for event in self.run.events.iter().take_while(|event| event.time <= self.end) {
             match &event.kind {
-                EventKind::Fault(_) => faults.push(event),
+                // A fault that was not injected has no hosts.
+                EventKind::Fault(fault) if !fault.hosts.is_empty() => faults.push(event),
                 EventKind::Observation(report) if report.role.is_some() => {
                     let term = report.leads.then_some(report.term);
                     roles.extend((terms.insert(&report.node, term).flatten() != term).then_some(event));

@@ -241,9 +241,11 @@ fn size(scenario: &Scenario, outcome: &RunOutcome) -> CaseSize {
 
 fn describe_fault(timed: &TimedFault) -> String {
     let start = match &timed.when {
+        None if timed.at.is_zero() => "at the start".into(),
         None => format!("at {}", text::span(timed.at)),
-        Some(_) => format!("{} after its trigger", text::span(timed.at)),
+        Some(trigger) if timed.at.is_zero() => format!("{trigger:#},"),
+        Some(trigger) => format!("{trigger:#}, after {},", text::span(timed.at)),
     };
     let duration = if timed.lasts.is_zero() { String::new() } else { format!(" for {}", text::span(timed.lasts)) };
-    format!("{start}{duration}: {:#}", timed.fault)
+    format!("{}: {:#}", (start + &duration).trim_end_matches(','), timed.fault)
 }

@@ -138,6 +138,10 @@ fn simulated_runs_are_light_and_dense_within_the_plan() {
     assert!((5..50).contains(&share(&|run| !run.steps.is_empty())));
     assert!(!swarm.kinds().contains(&Kind::Pause));
 
+    assert!(share(&|run| run.limits.heal.is_some()) > 0);
+    let without_kills = simulated("[partition, pause]");
+    assert!((0..20).all(|seed| without_kills.draw(seed, &plugins()).limits.heal.is_none()));
+
     for limited in ["{kinds: [partition, kill], keep_majority: true}", "{kinds: [kill], kill: [one]}"] {
         let swarm = simulated(limited);
         for faults in (0..20).map(|seed| schedule(&swarm.draw(seed, &plugins()))) {
