@@ -2,7 +2,7 @@
 //!
 //! Each edit answers one finding. The rules then run again on the edited settings, which verifies the edit and can
 //! reveal the next finding: `appendfsync` matters only once `appendonly` is on. A patch contains only values from
-//! [`remedy`], never text from the files, so it cannot show a secret.
+//! `remedy`, never text from the files, so it cannot show a secret.
 
 mod live;
 mod remedy;
