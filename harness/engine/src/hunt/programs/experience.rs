@@ -8,10 +8,8 @@ use duress_core::seed::Seed;
 const MAX_FAILOVERS: usize = 200;
 /// A target that hands over at once still needs time for its clients to notice.
 const MIN_FAILOVER: Duration = Duration::from_millis(200);
-/// A varied run is abandoned once it has taken this many times the median of at least `MIN_RUNS` runs, and at least
-/// `MIN_RUN_LIMIT`.
+/// A varied run is abandoned once it has taken this many times the median, and at least `MIN_RUN_LIMIT`.
 const RUN_LIMIT_FACTOR: u32 = 15;
-const MIN_RUNS: usize = 3;
 const MIN_RUN_LIMIT: Duration = Duration::from_secs(20);
 /// The number of recent runs behind that median. The machine's load changes over time.
 const RECENT_RUNS: usize = 15;
@@ -49,8 +47,7 @@ impl Experience {
     /// The time after which a varied run is abandoned. Computation takes no virtual time, so one loop that waits for the
     /// clock could otherwise use up the whole hunt.
     pub(super) fn run_limit(&self) -> Option<Duration> {
-        let typical = median(&self.runs).filter(|_| self.runs.len() >= MIN_RUNS)?;
-        Some((typical * RUN_LIMIT_FACTOR).max(MIN_RUN_LIMIT))
+        median(&self.runs).map(|typical| (typical * RUN_LIMIT_FACTOR).max(MIN_RUN_LIMIT))
     }
 }
 
@@ -61,11 +58,12 @@ mod tests {
     #[test]
     fn the_limit_of_a_run_follows_the_recent_runs_but_not_an_outlier() {
         let mut experience = Experience::default();
+        assert_eq!(experience.run_limit(), None);
         let mut limit_after = |seconds| {
             experience.add_run(Duration::from_secs(seconds));
             experience.run_limit().map(|limit| limit.as_secs())
         };
-        assert_eq!([1, 500, 1, 1].map(&mut limit_after), [None, None, Some(20), Some(20)]);
+        assert_eq!([1, 1, 500].map(&mut limit_after), [Some(20); 3]);
         assert_eq!([4; RECENT_RUNS].map(&mut limit_after).last(), Some(&Some(60)));
     }
 }
