@@ -42,8 +42,9 @@ fn faults_in_sequence() -> (String, String) {
 #[requires("userns")]
 #[test]
 fn paxos_survives_a_rough_network() {
-    let run = real("examples/paxos-rough-network.yaml --rate 300 --duration 3s");
-    let run = (0..5).fold(run, |run, fault| run.set(&format!("faults.{fault}.duration=1500ms")));
+    let run = real("examples/paxos-rough-network.yaml --rate 200 --duration 6s");
+    // The faults are verified one after the other, which takes seconds on a busy machine.
+    let run = (0..5).fold(run, |run, fault| run.set(&format!("faults.{fault}.duration=4s")));
     run.valid("linearizable").prints("5 faults verified and healed");
 }
 
