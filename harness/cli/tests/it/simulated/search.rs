@@ -43,3 +43,16 @@ fn a_hunt_varies_the_declared_settings_and_its_repro_keeps_them() {
         assert!(error.contains(problem), "{error}");
     }
 }
+
+#[requires("userns", "fuse")]
+#[test]
+fn a_requested_fault_that_tests_nothing_rules_out_valid() {
+    let workspace = store();
+    // The program then keeps its data outside the faulty disk.
+    let scenario =
+        workspace.read("store.yaml").replace(r#"["{here}/store"]"#, r#"[sh, -c, "cd /tmp && exec {here}/store"]"#);
+    workspace.write("store.yaml", &scenario);
+    let hunt = "hunt store.yaml --backend sim --faults none --runs 3 --jobs 1 --no-report --also";
+    workspace.json(&format!("{hunt} full-disk"), 2);
+    workspace.json(&format!("{hunt} pause"), 0);
+}

@@ -263,7 +263,7 @@ impl HuntExecutor for ProgramExecutor<'_> {
         let failed = |e| Failure::infrastructure(&format!("cannot open {}", path.display()), e);
         self.journal = Mutex::new(Journal::open(&path).map_err(failed)?);
         let batch = Batch::new(self.engine, self.backend, directory.path(), self.request.options.jobs, Keep::Failures);
-        let invents_faults = self.swarm.is_simulated && self.can_guide();
+        let invents_faults = self.swarm.is_simulated && self.can_guide() && !self.swarm.has_requested_faults;
         let batch = batch.varying(invents_faults.then(|| self.swarm.written.faults.clone()));
         self.opened = Some((directory.clone(), ClusterRunner::new(self.engine, batch, directory)));
         Ok(self.recorded())

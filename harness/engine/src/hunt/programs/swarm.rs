@@ -31,6 +31,9 @@ pub(super) struct Swarm {
     pub(super) base: Scenario,
     /// The plan of the additional kinds, if the scenario's own faults are scripted.
     pub(super) extra: Option<Plan>,
+    /// Whether `--also` has added faults to the plan. No run as written has those, so each varied run must verify its
+    /// faults, which an aimed script with unfired triggers cannot do.
+    pub(super) has_requested_faults: bool,
     pub(super) is_simulated: bool,
     /// Present if the runs are simulated, and the plan allows faults to be aimed.
     pub(super) writer: Option<ScriptWriter>,
@@ -67,7 +70,7 @@ pub(super) fn in_order(faults: Vec<TimedFault>) -> Faults {
     Faults::Scripted(faults.into_iter().zip(1..).map(renumber).collect())
 }
 
-/// Whether a kind of fault harms no data, whichever other faults are active.
+/// Whether a kind of fault preserves data, whichever other faults are active.
 pub(super) fn may_overlap(kind: Kind) -> bool {
     !kind.is_admin() && !matches!(kind, Kind::BitFlip | Kind::SyncLies | Kind::SyncFails)
 }
@@ -91,6 +94,7 @@ impl Swarm {
             }
         }
         Ok(Swarm {
+            has_requested_faults: base.faults != scenario.faults,
             written: scenario.clone(),
             base: validated(&base, plugins)?,
             extra,
@@ -101,7 +105,7 @@ impl Swarm {
 
     /// The swarm of the simulator. `also` is the option as the user gave it.
     pub(super) fn simulated(self, also: Option<&[String]>) -> Swarm {
-        let may_aim = also.is_none_or(|names| names.iter().any(|name| name != "none"));
+        let may_aim = also.is_none_or(|names| names.iter().any(|name| name != "none")) && !self.has_requested_faults;
         let writer = ScriptWriter::new(&self.base, also.is_none()).filter(|_| may_aim);
         Swarm { is_simulated: true, writer, ..self }
     }
