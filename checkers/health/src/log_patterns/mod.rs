@@ -27,7 +27,7 @@ pub const NAME: &str = "log-patterns";
 
 /// At most this many lines of each category are quoted in a report.
 const MAX_QUOTED: usize = 10;
-/// Only the first failures of a log are told apart. A loop can log millions.
+/// Only the first failures of a log get their own signatures. A loop can log millions.
 const MAX_IDENTIFIED: usize = 200;
 /// How much of the end of a log has the crash with which its node last exited, in bytes.
 const LAST_CRASH_BYTES: usize = 32 << 10;

@@ -109,7 +109,7 @@ impl Invariant {
             (None, None) => match all.dropped.iter().find(has_values) {
                 Some(record) => unknown(format!("{subject} is unchecked {}.", limit_reached(record))),
                 None => {
-                    // A single node has nobody to agree with.
+                    // A single node has no peer to agree with.
                     let lacks_peer = compared == Some(0) && all.nodes > 1;
                     if records.is_empty() {
                         let names = text::list(&names, usize::MAX);

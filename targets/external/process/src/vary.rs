@@ -1,4 +1,4 @@
-//! The `vary` option: the variables of a node's environment that a hunt draws anew for each varied run.
+//! The `vary` option: the variables of a node's environment that a hunt draws for each varied run.
 
 use duress_core::plugin::{Opt, OptionError, Opts};
 
