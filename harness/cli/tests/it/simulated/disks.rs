@@ -1,11 +1,10 @@
-//! Disk faults and blocking I/O in virtual time.
+//! Disk faults in virtual time.
 
 use std::fs;
 
 use duress_testkit::requires;
 use serde_json::Value;
 
-use super::runtimes::tool;
 use crate::support::{Workspace, assert_verdict, finish, printed, root};
 
 const ALWAYS: &str = "target.environment.FSYNC=always";
@@ -43,13 +42,4 @@ fn disk_faults_take_effect_and_repeat() {
                   {at: 1s, duration: 400ms, full-disk: n1}, {at: 2s, duration: 400ms, read-error: n1}, \
                   {at: 3s, duration: 400ms, power-loss: {hosts: n1, torn: true}}]";
     assert_repeats(&Workspace::new(), &[ALWAYS, faults], "valid");
-}
-
-#[requires("userns", "fuse", "redis-server", "python3")]
-#[test]
-fn blocking_calls_behave_as_on_linux() {
-    let workspace = Workspace::new();
-    fs::copy(root().join("harness/cli/tests/programs/blocking.py"), workspace.path("blocking.py")).unwrap();
-    tool(&Workspace::new(), "python3", &[workspace.path("blocking.py").to_str().unwrap()]);
-    assert_repeats(&workspace, &[ALWAYS, "target.prepare=[{run: [python3, '{here}/blocking.py']}]"], "valid");
 }

@@ -1,5 +1,6 @@
 //! Unmodified programs in the simulator.
 
+mod conformance;
 mod coverage;
 mod debugging;
 mod disks;

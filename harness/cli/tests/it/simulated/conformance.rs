@@ -1,0 +1,99 @@
+//! The checks in `programs/conformance` print the same on Linux and in the simulator.
+
+use std::collections::BTreeMap;
+use std::fs;
+
+use duress_testkit::requires;
+
+use super::runtimes::tool;
+use crate::support::{Workspace, finish, printed, root};
+
+/// A copy of the suite, and the settings that select its checks.
+struct Suite {
+    workspace: Workspace,
+    settings: Vec<String>,
+}
+
+impl Suite {
+    fn new(checks: &str) -> Suite {
+        let workspace = Workspace::new();
+        for entry in fs::read_dir(root().join("harness/cli/tests/programs/conformance")).unwrap().map(Result::unwrap) {
+            if entry.path().is_file() {
+                fs::copy(entry.path(), workspace.path("").join(entry.file_name())).unwrap();
+            }
+        }
+        tool(&workspace, "cc", &["-static", "-pthread", "-O1", "static.c", "-o", "static"]);
+        // `python3` may be a version manager's shell script, which is slow to simulate.
+        let python = tool(&workspace, "python3", &["-c", "import sys; print(sys.executable)"]);
+        let settings =
+            vec![format!("target.environment.PYTHON={}", python.trim()), format!("target.environment.CHECKS={checks}")];
+        Suite { workspace, settings }
+    }
+
+    /// Returns the node's log, and the command's output if the run or the runner did not end normally.
+    fn run(&self, backend: &str) -> (String, Option<String>) {
+        let mut command =
+            self.workspace.command(&format!("run scenario.yaml --backend {backend} --seed 1 --no-report"));
+        command.args(self.settings.iter().flat_map(|setting| ["--set", setting]));
+        let output = finish(command);
+        let log = self.workspace.read("duress-runs/scenario/latest/nodes/n1/log");
+        let complete = output.status.success() && log.contains("all checks ran");
+        (log, (!complete).then(|| printed(&output)))
+    }
+
+    /// Reports every check that differs, and returns the simulated log.
+    fn assert_conforms(&self) -> String {
+        let (native, failure) = self.run("local");
+        assert!(failure.is_none(), "{}\n{native}", failure.unwrap_or_default());
+        let (simulated, failure) = self.run("sim");
+        let (expected, actual) = (checks(&native), checks(&simulated));
+        assert!(!expected.is_empty(), "{native}");
+        let mut problems = Vec::new();
+        for (name, linux) in expected {
+            if linux.contains("FAILED") || linux.contains("NEXT ROUND") {
+                problems.push(format!("{name} is unreliable on Linux\n  linux {linux}"));
+            } else if let Some(sim) = actual.get(name).filter(|sim| **sim != linux) {
+                problems.push(format!("{name}\n  linux {linux}\n  sim   {sim}"));
+            } else if !actual.contains_key(name) {
+                problems.push(format!("{name} was not reached"));
+            }
+        }
+        problems.extend(failure);
+        assert!(problems.is_empty(), "{}", problems.join("\n"));
+        simulated
+    }
+}
+
+/// The observed values of each check, by name.
+fn checks(log: &str) -> BTreeMap<&str, &str> {
+    log.lines().filter_map(|line| line.strip_prefix("check ")?.split_once(' ')).collect()
+}
+
+#[requires("userns", "redis-server", "python3", "cc")]
+#[test]
+fn descriptors_and_readiness() {
+    Suite::new("descriptors pipes events epoll polling").assert_conforms();
+}
+
+#[requires("userns", "redis-server", "python3", "cc")]
+#[test]
+fn sockets() {
+    Suite::new("unix tcp udp interfaces ipv6").assert_conforms();
+}
+
+#[requires("userns", "redis-server", "python3", "cc")]
+#[test]
+fn processes_and_files() {
+    Suite::new("threads signals timing static files").assert_conforms();
+}
+
+/// A disk fault puts the node's directory on FUSE, whose server runs inside the simulation.
+#[requires("userns", "fuse", "redis-server", "python3", "cc")]
+#[test]
+fn blocking_calls_on_a_faulty_disk_conform_and_repeat() {
+    let mut suite = Suite::new(
+        "files.mappings files.locks pipes.fifo_open pipes.splice_files pipes.sendfile_waits_for_space unix.backlog",
+    );
+    suite.settings.push("faults=[{at: 200ms, duration: 400ms, full-disk: n1}]".to_owned());
+    assert_eq!(suite.assert_conforms(), suite.run("sim").0);
+}

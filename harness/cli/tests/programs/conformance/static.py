@@ -1,0 +1,32 @@
+"""The checks of static.c, a static binary."""
+
+from support import *
+
+
+@once
+@each(
+    "registers",
+    "small_stack",
+    "raw_clone",
+    "vfork_and_spawn",
+    "cancellation",
+    "calls_in_handlers",
+    "jump_from_handler",
+    "alternate_stack",
+    "signals_under_traffic",
+    "condition_variable",
+    "robust_mutex",
+    "priority_inheritance",
+    "main_thread_exits",
+    "calibration",
+    "cycle_counter",
+    "spin",
+    "counting_spin",
+    "busy_neighbour",
+)
+def program(name):
+    r, w = os.pipe()
+    child = fork(lambda: (os.dup2(w, 1), os.execv(os.environ["STATIC"], ["static", name])))
+    os.close(w)
+    yield from dict.fromkeys(read_all(r).decode().splitlines())
+    yield reap(child)

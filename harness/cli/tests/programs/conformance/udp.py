@@ -1,0 +1,169 @@
+"""UDP over IPv4, within one node."""
+
+from support import *
+
+IP_PKTINFO, IP_MTU_DISCOVER, IP_RECVERR, IP_RECVTTL, IP_MTU, IP_FREEBIND, IP_RECVORIGDSTADDR = 8, 10, 11, 12, 14, 15, 20
+SO_TIMESTAMP, SO_TIMESTAMPNS, SO_RXQ_OVFL = 29, 35, 40
+UDP_CORK, UDP_SEGMENT, UDP_GRO = 1, 103, 104
+MSG_WAITFORONE = 0x10000
+
+
+def _socket():
+    return socket(type=SOCK_DGRAM)
+
+
+def _batch(buffers):
+    """Returns an array of `mmsghdr` with one buffer each."""
+    vectors = iovec(*buffers)
+    at = ctypes.addressof(vectors)
+    headers = longs(*(field for number in range(len(buffers)) for field in (0, 0, at + 16 * number, 1, 0, 0, 0, 0)))
+    headers.referenced = vectors, buffers
+    return headers
+
+
+def unconnected():
+    sock, server = _socket(), bound(SOCK_DGRAM)
+    yield ready(sock), sock.getsockname(), attempt(sock.getpeername), write(sock), C.listen(sock, 1)
+    yield C.accept(sock, None, None), attempt(sock.recv, 1, MSG_DONTWAIT), sock.sendto(b"x", server.getsockname())
+    yield sock.getsockname()[0], server.recvfrom(9)[1] == (LOOPBACK, sock.getsockname()[1])
+    yield attempt(sock.sendto, b"x", (LOOPBACK, 0)), C.sendto(sock, b"x", 1, 0, sockaddr(server.getsockname()), 8)
+
+
+def boundaries():
+    a, b = udp_pair()
+    yield a.send(b"long"), wait_for(b), ioctl_int(b, FIONREAD), a.send(b""), a.send(b"third"), a.send(b"last")
+    yield b.recv(9, MSG_PEEK), C.recv(b, None, 0, MSG_PEEK | MSG_TRUNC), b.recvmsg(2)[:3], wait_for(b), read(b)
+    yield C.recv(b, buffer(2), 2, MSG_TRUNC), b.recv(99, MSG_WAITALL), ready(b)
+    yield write(a, bytes(65508)), write(a, bytes(65507)), len(read(b, 99999))
+    yield set_timeout(b, SO_RCVTIMEO, 10), lasts(0.005, read, b)
+
+
+def delivery_within_a_node_is_immediate():
+    a, b = udp_pair()
+    a.send(b"x")
+    # Linux may defer its network interrupt under load.
+    SIMULATED or wait_for(b)
+    yield attempt(b.recv, 1, MSG_DONTWAIT)
+
+
+def connect_filters_senders():
+    (a, b), other = udp_pair(), bound(SOCK_DGRAM)
+    yield other.sendto(b"other", b.getsockname()), write(a), read(b), a.sendto(b"to", other.getsockname()), read(other)
+    yield C.connect(a, bytes(16), 16), attempt(a.getpeername), write(a), a.getsockname()[0]
+    for host in LOOPBACK, ADDRESS:
+        sock = _socket()
+        yield sock.connect((host, b.getsockname()[1])), sock.getsockname()[0]
+
+
+def closed_port():
+    sock = bound(SOCK_DGRAM)
+    for call in read, write, socket_error:
+        a, b = udp_pair()
+        yield b.close(), write(a), wait_for(a), call(a), ready(a)
+    yield blocks(lambda: read(a), lambda: write(a))
+    yield sock.sendto(b"x", a.getpeername()), ready(sock, IN, 5), socket_error(sock)
+
+
+def error_queue():
+    sock, closed = bound(SOCK_DGRAM), bound(SOCK_DGRAM)
+    address = closed.getsockname()
+    closed.close()
+    yield sock.setsockopt(IPPROTO_IP, IP_RECVERR, 1), attempt(sock.recv, 9, MSG_ERRQUEUE)
+    yield sock.sendto(b"lost", address), wait_for(sock)
+    data, control, flags, destination = sock.recvmsg(9, 99, MSG_ERRQUEUE)
+    yield data, control, flags, destination == address, ready(sock), socket_error(sock)
+
+
+def shutdown():
+    a, b = udp_pair()
+    yield blocks(lambda: read(a), lambda: a.shutdown(SHUT_RD)), ready(a), write(a), read(b)
+    yield a.shutdown(SHUT_WR), ready(a), write(a)
+    sock = bound(SOCK_DGRAM)
+    yield blocks(lambda: read(sock), lambda: C.shutdown(sock, SHUT_RDWR)), C.shutdown(sock, SHUT_RDWR)
+
+
+def full_buffer_drops():
+    a, b = udp_pair()
+    b.setsockopt(SOL_SOCKET, SO_RCVBUF, 8192)
+    yield {write(a, bytes([number]) * 1000) for number in range(60)}, settle(), b.setblocking(False)
+    numbers = [data[0] for data in iter(lambda: read(b), "EAGAIN")]
+    yield 2 <= len(numbers) <= 20, numbers[0]
+
+
+def batches():
+    a, b = udp_pair()
+    sent, buffers = _batch([buffer(text, len(text)) for text in (b"a", b"bb", b"long")]), [buffer(3) for _ in range(4)]
+    received = _batch(buffers)
+    yield C.recvmmsg(b, received, 4, MSG_DONTWAIT, None), C.sendmmsg(a, sent, 3, 0), sent[7::8]
+    yield C.recvmmsg(b, received, 3, 0, None), received[7::8], received[6::8], [each.raw for each in buffers]
+    yield blocks(lambda: C.recvmmsg(b, received, 4, MSG_WAITFORONE, None), lambda: write(a))
+    yield write(a), blocks(lambda: C.recvmmsg(b, received, 2, 0, None), lambda: write(a))
+    yield C.sendmmsg(a, _batch([buffer(1), buffer(70000)]), 2, 0), C.sendmmsg(a, sent, 0, 0)
+
+
+def corked():
+    a, b = udp_pair()
+    yield a.send(b"a", MSG_MORE), ready(b), a.send(b"b"), read(b)
+    yield a.setsockopt(IPPROTO_UDP, UDP_CORK, 1), write(a), write(a), a.setsockopt(IPPROTO_UDP, UDP_CORK, 0), read(b)
+
+
+def segmentation():
+    a, b = udp_pair()
+    yield a.sendmsg([bytes(2500)], [(IPPROTO_UDP, UDP_SEGMENT, struct.pack("H", 1000))]), len(read(b, 9999))
+    yield len(read(b, 9999)), len(read(b, 9999)), a.setsockopt(IPPROTO_UDP, UDP_SEGMENT, 5), write(a), read(b), read(b)
+
+
+def packet_info():
+    server, client = bound(SOCK_DGRAM, "0.0.0.0"), bound(SOCK_DGRAM, "0.0.0.0")
+    server.setsockopt(IPPROTO_IP, IP_PKTINFO, 1)
+    for host in "127.0.0.9", ADDRESS:
+        client.sendto(b"x", (host, server.getsockname()[1]))
+        _, control, _, peer = server.recvmsg(9, 99)
+        yield peer[0], [(level, kind, data[4:]) for level, kind, data in control]
+        source = struct.pack("i4s4x", 0, inet_aton(host))
+        yield server.sendmsg([b"y"], [(IPPROTO_IP, IP_PKTINFO, source)], 0, peer), client.recvfrom(9)[1][0]
+
+
+def header_fields():
+    a, b = udp_pair()
+    for name in IP_RECVTOS, IP_RECVTTL:
+        b.setsockopt(IPPROTO_IP, name, 1)
+    yield write(a), b.recvmsg(9, 99)[1], a.setsockopt(IPPROTO_IP, IP_TOS, 0x10), a.setsockopt(IPPROTO_IP, IP_TTL, 9)
+    yield write(a), b.recvmsg(9, 99)[1], a.sendmsg([b"x"], [(IPPROTO_IP, IP_TOS, bytes(ints(2)))]), b.recvmsg(9, 99)[1]
+    yield write(a), b.recvmsg(9, 0)[1:3], write(a), b.recvmsg(9, CMSG_SPACE(4))[1:3]
+    yield attempt(a.sendmsg, [b"x"], [(IPPROTO_IP, 999, bytes(4))])
+
+
+def timestamps():
+    for name in SO_TIMESTAMP, SO_TIMESTAMPNS:
+        a, b = udp_pair()
+        yield b.setsockopt(SOL_SOCKET, name, 1), write(a)
+        yield [(kind, abs(struct.unpack("qq", data)[0] - time.time()) < 60) for _, kind, data in b.recvmsg(9, 99)[1]]
+
+
+def shared_port():
+    for option in SO_REUSEADDR, SO_REUSEPORT:
+        with bound(SOCK_DGRAM, "0.0.0.0") as free:
+            port = free.getsockname()[1]
+        wildcard, specific = _socket(), _socket()
+        for sock, host in (specific, LOOPBACK), (wildcard, "0.0.0.0"):
+            sock.setsockopt(SOL_SOCKET, option, 1)
+            sock.bind((host, port))
+        yield (
+            attempt(_socket().bind, (LOOPBACK, port)),
+            [_socket().sendto(b"x", (to, port)) for to in (LOOPBACK, ADDRESS)],
+        )
+        yield wait_for(specific), wait_for(wildcard)
+
+
+def options():
+    sock = udp_pair()[0]
+    for option in [
+        *((IPPROTO_IP, name) for name in (IP_MTU_DISCOVER, IP_FREEBIND, IP_RECVORIGDSTADDR, IP_MULTICAST_TTL)),
+        *((SOL_SOCKET, name) for name in (SO_RXQ_OVFL, SO_BROADCAST)),
+        (IPPROTO_UDP, UDP_GRO),
+        (IPPROTO_TCP, TCP_NODELAY),
+    ]:
+        yield option, attempt(sock.getsockopt, *option), attempt(sock.setsockopt, *option, 1)
+        yield attempt(sock.getsockopt, *option)
+    yield attempt(sock.getsockopt, IPPROTO_IP, IP_MTU), attempt(sock.setsockopt, IPPROTO_IP, IP_MULTICAST_IF, bytes(4))
