@@ -115,8 +115,7 @@ def devices():
 
 def pseudo_files():
     for path in PSEUDO_FILES.split():
-        if not os.access(path, os.R_OK) or not contents(path):
-            yield "missing", path
+        yield path, os.access(path, os.R_OK), attempt(lambda: bool(contents(path)))
     yield "cpu0" in os.listdir("/sys/devices/system/cpu")
 
 

@@ -335,7 +335,7 @@ static void *receive_until_flag(void *unused) {
 
 static void busy_neighbour(void) {
     pthread_t thread = start(receive_until_flag, 0);
-    SHOW(usleep(20000));
+    SHOW(usleep(5000));
     flag = 1;
     join(thread);
 }

@@ -70,7 +70,7 @@ def loop_on_process_times():
 @each("recv", "read", "poll", "epoll", "select", "yield", "waitpid")
 def loop_until_another_process_acts(kind):
     (a, b), (r, w), shared = tcp_pair(), os.pipe2(os.O_NONBLOCK), mmap.mmap(-1, 1)
-    epoll, child = watching(r), fork(lambda: (time.sleep(0.02), write(a), write(w), shared.write(b"x")))
+    epoll, child = watching(r), fork(lambda: (time.sleep(0.005), write(a), write(w), shared.write(b"x")))
     done = {
         "recv": lambda: attempt(b.recv, 1, MSG_DONTWAIT) != "EAGAIN",
         "read": lambda: read(r) != "EAGAIN",

@@ -89,14 +89,15 @@ def outcomes(options, module, backend):
         "nodes": 1,
         "command": ["sh", "-c", script, options.python, "{here}/cpython.py", "--in-node", "--skip", skip, module],
         "port": 6379,
-        "ready": {"within": "10m", "log": "Server initialized"},
+        "ready": {"log": "Server initialized"},
         "client": {"redis": {"read": "GET {key}", "write": "SET {key} {value}"}},
     }
-    scenario = {"target": target, "workload": {"kind": "register", "rate": 20}, "duration": "1s", "faults": "none"}
+    scenario = {"target": target, "workload": {"kind": "register", "rate": 20}, "faults": "none"}
     with tempfile.TemporaryDirectory() as directory:
         Path(directory, "cpython.py").write_text(Path(__file__).read_text())
         Path(directory, "s.yaml").write_text(json.dumps(scenario))
         command = [options.duress, "run", f"{directory}/s.yaml", "--backend", backend, "--seed", "1", "--no-report"]
+        command += ["--duration", "1s", "--set", "target.ready.within=10m"]
         run = subprocess.run([*command, "--runs-dir", directory], capture_output=True, text=True, check=False)
         if run.returncode:
             print(f"{module} on {backend} exited with {run.returncode}:\n{run.stdout}{run.stderr}", file=sys.stderr)
