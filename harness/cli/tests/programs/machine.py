@@ -113,6 +113,7 @@ def randomness():
 
 def system():
     names = ["uptime", "stat", "meminfo", "loadavg", "self/stat", "self/statm", "self/status", "self/maps", "self/mountinfo"]
+    names += ["1/stat", "self/fdinfo/1", "self/io", "self/limits", "self/smaps_rollup", "net/dev", "vmstat"]
     return os.cpu_count(), os.sched_getaffinity(0), libc.sched_getcpu(), [read(f"/proc/{name}") for name in names]
 
 

@@ -20,6 +20,8 @@ mod logs;
 #[cfg(target_arch = "x86_64")]
 mod origin;
 #[cfg(target_arch = "x86_64")]
+mod output_hash;
+#[cfg(target_arch = "x86_64")]
 mod output_limit;
 #[cfg(target_arch = "x86_64")]
 mod process;

@@ -69,7 +69,7 @@ pub fn simulate(
     }
 
     let mut record = SimulationRecord {
-        trace_hash: format!("{:016x}", report.stop_hash),
+        trace_hash: format!("{:016x}", crate::output_hash::fold_output(report.stop_hash, directory)?),
         message_hash: format!("{:016x}", report.message_hash),
         stops: report.stops,
         virtual_ns: report.virtual_time,

@@ -52,12 +52,23 @@ pub(crate) fn repeats(name: &str, first: &RunDir, second: &RunDir) -> Check {
     let result = match program_sim::compare_stops([first, second]) {
         None => {
             second.discard();
-            Ok("a second run has the same trace hash".into())
+            Ok(format!("a second run has the same trace hash{}", hardware_note()))
         }
         Some(divergence) => Err(Diagnosis::new(
             divergence,
-            "Hunts still work. `duress explain simulation` lists the inputs that the simulator does not control",
+            format!(
+                "Hunts still work. `duress explain simulation` lists the inputs that the simulator does not control{}",
+                hardware_note()
+            ),
         )),
     };
     Check::required(name, REPLAY, result)
+}
+
+/// The simulator can hide the CPU's random number generator only by trapping `cpuid`.
+fn hardware_note() -> &'static str {
+    match std::fs::read_to_string("/proc/cpuinfo").is_ok_and(|text| text.contains(" cpuid_fault")) {
+        true => "",
+        false => "; this CPU cannot trap `cpuid`, so a program that uses `rdrand` may still vary",
+    }
 }

@@ -15,6 +15,15 @@ const SYSTEM_PATH: [&str; 6] = ["/usr/local/sbin", "/usr/local/bin", "/usr/sbin"
 const LAUNCHERS: [&str; 4] = ["sh", "find", "sync", "unshare"];
 /// The variables that the controller reads.
 const HARNESS_VARIABLES: [&str; 2] = ["DURESS_LOG", "DURESS_TEST_SABOTAGE"];
+const DEFAULTS: [(&str, &str); 5] = [
+    ("HOME", HOME),
+    ("LANG", "C.UTF-8"),
+    ("TZ", "UTC"),
+    // Cached bytecode would make the second run differ from the first.
+    ("PYTHONDONTWRITEBYTECODE", "1"),
+    // Hides `rdrand` and `rdseed` from OpenSSL and its forks, also on CPUs that cannot trap `cpuid`.
+    ("OPENSSL_ia32cap", "~0x4000000000000000:~0x40000"),
+];
 
 /// Builds the environment for a scenario. `inherited` looks up a variable of the user.
 pub(super) fn for_scenario(
@@ -27,8 +36,7 @@ pub(super) fn for_scenario(
     let mut environment: BTreeMap<String, String> =
         names.filter_map(|name| Some((name.into(), inherited(name)?))).collect();
     environment.retain(|name, _| !["PWD", "OLDPWD", "TMPDIR", "_"].contains(&name.as_str()));
-    // Cached bytecode would make the second run differ from the first.
-    for (name, value) in [("HOME", HOME), ("LANG", "C.UTF-8"), ("TZ", "UTC"), ("PYTHONDONTWRITEBYTECODE", "1")] {
+    for (name, value) in DEFAULTS {
         environment.entry(name.into()).or_insert_with(|| value.into());
     }
     environment.insert("PATH".into(), search_path(&commands, &inherited("PATH").unwrap_or_default()));

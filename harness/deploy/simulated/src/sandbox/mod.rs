@@ -8,6 +8,7 @@
 mod cpu;
 mod environment;
 mod files;
+mod kernel;
 mod root;
 
 use std::ffi::OsString;
@@ -172,6 +173,8 @@ impl Sandbox {
 }
 
 fn become_supervisor(output: File, supervise: impl FnOnce() -> io::Result<(i32, SimulationRecord)>) -> io::Result<i32> {
+    root::mount_proc()?;
+    kernel::cover()?;
     root::enter()?;
     nix::unistd::setsid()?;
     dup2_stdin(File::open("/dev/null")?)?;

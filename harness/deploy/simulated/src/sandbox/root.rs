@@ -21,9 +21,9 @@ pub(super) const HOME: &str = "/duress/home";
 
 /// The mount point of the root until it is entered. It belongs to the sandbox's own `/proc`, so it hides no user's file.
 const STAGING: &str = "/proc/sys";
-/// Directories that would expose the machine's load, or sockets of name services outside the simulation.
-const HIDDEN: [&str; 4] = ["/sys/fs/cgroup", "/run/nscd", "/run/systemd", "/var/lib/sss"];
-const NONE: Option<&str> = None;
+/// Directories with sockets of name services outside the simulation.
+const HIDDEN: [&str; 3] = ["/run/nscd", "/run/systemd", "/var/lib/sss"];
+pub(super) const NONE: Option<&str> = None;
 
 /// The location of a path of the simulation for a process that has not [entered](enter) the root.
 pub(super) fn staged(path: impl AsRef<Path>) -> PathBuf {
@@ -40,7 +40,7 @@ pub(super) fn create(named: &BTreeSet<PathBuf>) -> io::Result<()> {
         mount_tmpfs(directory, "mode=755")?;
     }
     mount_tmpfs("/tmp", "mode=1777")?;
-    fs::create_dir(staged("/proc"))?;
+    ["/proc", "/sys"].into_iter().try_for_each(|directory| fs::create_dir(staged(directory)))?;
     if std::env::current_exe().and_then(|executable| bind(&executable, EXECUTABLE.as_ref())).is_err() {
         // The file has been replaced since this process started.
         fs::copy("/proc/self/exe", staged(EXECUTABLE))?;
@@ -69,11 +69,15 @@ pub(super) fn create(named: &BTreeSet<PathBuf>) -> io::Result<()> {
     Ok(())
 }
 
-/// Moves the calling process, the first of its PID namespace, into the root.
-pub(super) fn enter() -> io::Result<()> {
+/// Gives the calling process, the first of its PID namespace, a mount namespace in which the root has a `/proc`.
+pub(super) fn mount_proc() -> io::Result<()> {
     unshare(CloneFlags::CLONE_NEWNS)?;
     let flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV | MsFlags::MS_NOEXEC;
-    mount(Some("proc"), &staged("/proc"), Some("proc"), flags, NONE)?;
+    Ok(mount(Some("proc"), &staged("/proc"), Some("proc"), flags, NONE)?)
+}
+
+/// Moves the calling process into the root, after [`mount_proc`].
+pub(super) fn enter() -> io::Result<()> {
     std::env::set_current_dir(STAGING)?;
     // A plain chroot would forbid the user namespaces of `root: false`, and pivot_root fails on an initramfs.
     mount(Some("."), "/", NONE, MsFlags::MS_MOVE, NONE)?;
@@ -99,7 +103,7 @@ pub(super) fn bind(source: &Path, target: &Path) -> io::Result<()> {
         .map_err(|errno| io::Error::other(format!("cannot bind {}: {errno}", source.display())))
 }
 
-fn mount_tmpfs(target: &str, options: &str) -> io::Result<()> {
+pub(super) fn mount_tmpfs(target: &str, options: &str) -> io::Result<()> {
     fs::create_dir_all(staged(target))?;
     Ok(mount(Some("tmpfs"), &staged(target), Some("tmpfs"), MsFlags::MS_NOSUID, Some(options))?)
 }

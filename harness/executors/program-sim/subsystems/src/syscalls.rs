@@ -1,13 +1,16 @@
 //! Deterministic system calls for simulated programs: time, randomness, system information, file metadata and
 //! blocking I/O. Sockets and data directories have modules of their own.
 
+mod cpuid;
 mod entropy;
 mod files;
-mod identity;
+pub(crate) mod identity;
 mod io;
+pub(crate) mod iocb;
 mod machine;
+mod processes;
 mod procfs;
-mod results;
+pub(crate) mod results;
 mod system;
 mod time;
 
@@ -23,11 +26,13 @@ pub use time::control::VirtualClocks;
 /// must come before [`Io`] and any other subsystem that completes calls on files.
 pub fn subsystems() -> Vec<Box<dyn Subsystem>> {
     let clocks = Rc::new(time::clocks::ClockTable::default());
+    let processes = Rc::new(processes::Processes::default());
     vec![
         Box::new(time::Time::new(clocks.clone())),
         Box::new(time::tsc::TimeStampCounter),
-        Box::new(entropy::Entropy::default()),
-        Box::new(system::System),
-        Box::new(files::Files::new(clocks)),
+        Box::new(cpuid::Cpuid::default()),
+        Box::new(entropy::Entropy),
+        Box::new(system::System::new(processes.clone())),
+        Box::new(files::Files::new(clocks, processes)),
     ]
 }

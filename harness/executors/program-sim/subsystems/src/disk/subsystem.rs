@@ -2,68 +2,43 @@
 
 use std::collections::BTreeMap;
 use std::mem::take;
-use std::ops::Range;
 use std::time::Duration;
 
 use duress_deploy_api::Error;
-use duress_deploy_api::disks::{DiskEffect, DiskRule, MAX_PROBE_DELAY};
+use duress_deploy_api::disks::{DiskEffect, MAX_PROBE_DELAY};
 use duress_disk::{FuseDisk, Latency, VirtualClock};
-use duress_supervisor::{Call, Context, Errno, Host, Interrupt, Nanos, Outcome, Rule, Subsystem, Tid, Wait, control};
-use nix::sys::stat::{fstat, stat};
+use duress_supervisor::{
+    Call, Context, Errno, Host, Interrupt, Nanos, Outcome, Pid, Rule, Subsystem, Tid, Wait, control,
+};
+use nix::fcntl::{FcntlArg, fcntl};
+use nix::sys::stat::stat;
 
+use crate::disk::aio::{self, Aio};
+use crate::disk::mount::{Mount, Mounts, SYNC_LATENCY, draw_latency, mount_of};
 use crate::disk::protocol::{Operation, Reply, Request, SUBSYSTEM};
 use crate::disk::worker::Worker;
+use crate::syscalls::identity;
 
-/// The duration of a sync on a healthy disk.
-const SYNC_LATENCY: Range<Nanos> = 500_000..2_000_000;
 /// The time between two writebacks of mapped pages: the default of `vm.dirty_expire_centisecs`.
 const WRITEBACK_INTERVAL: Nanos = 30_000_000_000;
 
 const SYNCS: [i64; 4] = [libc::SYS_fsync, libc::SYS_fdatasync, libc::SYS_syncfs, libc::SYS_sync];
-const TRANSFERS: [i64; 10] = [
-    libc::SYS_read,
-    libc::SYS_readv,
-    libc::SYS_pread64,
-    libc::SYS_preadv,
-    libc::SYS_preadv2,
-    libc::SYS_write,
-    libc::SYS_writev,
-    libc::SYS_pwrite64,
-    libc::SYS_pwritev,
-    libc::SYS_pwritev2,
-];
+const READS: [i64; 5] = [libc::SYS_read, libc::SYS_readv, libc::SYS_pread64, libc::SYS_preadv, libc::SYS_preadv2];
+const WRITES: [i64; 5] = [libc::SYS_write, libc::SYS_writev, libc::SYS_pwrite64, libc::SYS_pwritev, libc::SYS_pwritev2];
 
 /// Disk latency and disk faults in virtual time. It must precede the subsystems that complete reads and writes.
 #[derive(Debug, Default)]
 pub struct DiskSubsystem {
     clock: VirtualClock,
-    mounts: BTreeMap<Host, Mount>,
+    mounts: Mounts,
+    aio: Aio,
+    /// Whether a program has opened a file with `O_SYNC` or `O_DSYNC`. Until then, writes need no check of the flags.
+    has_synchronous_files: bool,
     /// The threads that wait for a slow disk, with the delays that rules gave their calls.
     slowed: BTreeMap<Tid, Latency>,
     /// The delay that the controller's latest call was spared, because waiting would postpone the next fault.
     probe_delay: Duration,
     next_writeback: Nanos,
-}
-
-#[derive(Debug)]
-struct Mount {
-    worker: Worker,
-    /// The `st_dev` of its files.
-    device: u64,
-    /// The additional latency of each read, write and sync.
-    slow: Duration,
-    /// The rules that delay calls.
-    delays: Vec<DiskRule>,
-}
-
-impl Mount {
-    fn is_slow(&self) -> bool {
-        !self.slow.is_zero() || !self.delays.is_empty()
-    }
-}
-
-fn nanos(duration: Duration) -> Nanos {
-    duration.as_nanos().try_into().unwrap_or(Nanos::MAX)
 }
 
 impl DiskSubsystem {
@@ -73,10 +48,16 @@ impl DiskSubsystem {
         if matches!(call.number, libc::SYS_sync | libc::SYS_msync) {
             return Some((self.mounts.get(&call.host)?, None));
         }
-        let status = fstat(cx.borrow_argument(call, 0).ok()?).ok()?;
-        let is_stored = matches!(status.st_mode & libc::S_IFMT, libc::S_IFREG | libc::S_IFDIR);
-        let mount = self.mounts.values().find(|mount| is_stored && mount.device == status.st_dev)?;
-        Some((mount, (call.number != libc::SYS_syncfs).then_some(status.st_ino)))
+        let file = identity::of_argument(cx, call, 0).ok()?;
+        let mount = mount_of(&self.mounts, file.id.0).filter(|_| matches!(file.kind, libc::S_IFREG | libc::S_IFDIR))?;
+        Some((mount, (call.number != libc::SYS_syncfs).then_some(file.id.1)))
+    }
+
+    /// Whether a write to a regular file includes a sync.
+    fn is_synchronous(&self, cx: &Context, call: &Call) -> bool {
+        let flags = || fcntl(&*cx.borrow_argument(call, 0).ok()?, FcntlArg::F_GETFL).ok();
+        call.number == libc::SYS_pwritev2 && call.args[5] as i32 & (libc::RWF_DSYNC | libc::RWF_SYNC) != 0
+            || self.has_synchronous_files && flags().is_some_and(|flags| flags & libc::O_DSYNC != 0)
     }
 
     /// The latency that a slow disk adds to a call.
@@ -94,28 +75,25 @@ impl DiskSubsystem {
         let mut latency = match earlier {
             Some(latency) => latency,
             // Rules decide once, when the call begins.
-            None if call.woken.is_none() && !mount.delays.is_empty() => {
-                mount.worker.run(move |disk| disk.rule_latency(inode))?
-            }
+            None if call.woken.is_none() => mount.rule_latency(inode)?,
             None => Latency::default(),
         };
-        latency.shorten(mount.slow, &mount.delays);
-        let added = latency.total().max(mount.slow);
-        if added.is_zero() {
+        let added = mount.added_latency(&mut latency);
+        if added == 0 {
             return Ok(0);
         }
         if !is_counted {
             mount.worker.run(FuseDisk::count_slowed)?;
         }
         self.slowed.insert(call.tid, latency);
-        Ok(nanos(added))
+        Ok(added)
     }
 
     /// Parks a call until its latency has passed. A power loss meanwhile finds none of its effects on the disk.
     fn delay(&mut self, cx: &mut Context, call: &Call, is_sync: bool) -> Result<Outcome, Error> {
         let base = match call.woken {
             _ if !is_sync || call.pid == cx.controller() => 0,
-            None => SYNC_LATENCY.start + cx.random("sync", call.host.into()) % (SYNC_LATENCY.end - SYNC_LATENCY.start),
+            None => draw_latency(cx, call.host, SYNC_LATENCY),
             Some(_) => call.progress,
         };
         let added = self.fault_latency(cx, call)?;
@@ -130,7 +108,7 @@ impl DiskSubsystem {
         }
         self.slowed.remove(&call.tid);
         if !matches!(call.number, libc::SYS_sync | libc::SYS_syncfs) {
-            return Ok(Outcome::Next);
+            return Ok(Outcome::Native);
         }
         // Linux passes neither call to a FUSE server, and the machine's real disks need no flush.
         let can_fail = call.number == libc::SYS_syncfs;
@@ -164,6 +142,7 @@ impl DiskSubsystem {
                 // A stall ends when its fault is healed.
                 self.slowed.retain(|tid, _| cx.pid(*tid).is_some());
                 self.slowed.keys().for_each(|tid| cx.wake(*tid));
+                self.aio.faults_changed(mount);
                 mount.worker.apply(operation)
             }
             (Some(mount), _) => mount.worker.apply(operation),
@@ -177,17 +156,28 @@ impl Subsystem for DiskSubsystem {
     }
 
     fn rules(&self) -> Vec<Rule> {
-        SYNCS.into_iter().chain(TRANSFERS).chain([libc::SYS_msync]).map(Rule::Stop).collect()
+        let others = [libc::SYS_msync, libc::SYS_open, libc::SYS_openat];
+        SYNCS.into_iter().chain(READS).chain(WRITES).chain(aio::CALLS).chain(others).map(Rule::Stop).collect()
     }
 
     fn syscall(&mut self, cx: &mut Context, call: &Call) -> Result<Outcome, Errno> {
+        let is_regular = || identity::of_argument(cx, call, 0).is_ok_and(|file| file.kind == libc::S_IFREG);
         let is_sync = match call.number {
-            libc::SYS_msync => call.args[2] as i32 & libc::MS_SYNC != 0,
-            number => SYNCS.contains(&number),
+            libc::SYS_open | libc::SYS_openat => {
+                let flags = call.args[if call.number == libc::SYS_open { 1 } else { 2 }];
+                self.has_synchronous_files |= flags as i32 & libc::O_DSYNC != 0;
+                return Ok(Outcome::Next);
+            }
+            libc::SYS_msync if call.args[2] as i32 & libc::MS_SYNC != 0 => true,
+            number if SYNCS.contains(&number) => true,
+            number if READS.contains(&number) && is_regular() => false,
+            number if WRITES.contains(&number) && is_regular() => self.is_synchronous(cx, call),
+            number if aio::CALLS.contains(&number) => {
+                self.clock.set(cx.now());
+                return self.aio.syscall(cx, call, &self.mounts);
+            }
+            _ => return Ok(Outcome::Next),
         };
-        if !is_sync && (self.mounts.is_empty() || !TRANSFERS.contains(&call.number)) {
-            return Ok(Outcome::Next);
-        }
         self.clock.set(cx.now());
         Ok(self.delay(cx, call, is_sync).unwrap_or_else(|error| cx.unsupported(call, &error.to_string())))
     }
@@ -197,7 +187,25 @@ impl Subsystem for DiskSubsystem {
         control::serve(request, |request| self.serve(cx, request))
     }
 
+    fn interrupted(&mut self, _: &mut Context, call: &Call) {
+        self.aio.stop_waiting(call.tid);
+    }
+
+    fn exec(&mut self, _: &mut Context, pid: Pid) {
+        self.aio.forget(pid);
+    }
+
+    fn exit(&mut self, _: &mut Context, pid: Pid, _: i32) {
+        self.aio.forget(pid);
+    }
+
+    fn next_deadline(&self) -> Option<Nanos> {
+        self.aio.next_deadline()
+    }
+
     fn settle(&mut self, cx: &mut Context) {
+        self.clock.set(cx.now());
+        self.aio.complete_due(cx);
         if cx.now() < self.next_writeback {
             return;
         }
@@ -215,6 +223,7 @@ impl Subsystem for DiskSubsystem {
 
     /// Leaves ordinary directories behind if the controller did not get to unmount them.
     fn finish(&mut self, cx: &mut Context) {
+        self.aio = Aio::default();
         for mount in take(&mut self.mounts).into_values() {
             if let Err(error) = mount.worker.apply(Operation::Unmount) {
                 cx.abort(error.to_string());

@@ -1,7 +1,5 @@
 //! Randomness from the seed: `getrandom`, `/dev/random`, `/dev/urandom` and `AT_RANDOM`. Each host has its own stream.
 
-use std::collections::BTreeMap;
-
 use duress_supervisor::{Call, Context, Errno, Host, Outcome, Pid, Rule, Subsystem, Tid};
 
 use crate::syscalls::identity;
@@ -9,33 +7,16 @@ use crate::syscalls::procfs;
 
 /// Longer reads are cut short, as they were before Linux 5.18.
 const MAX_READ: u64 = (32 << 20) - 1;
-/// After this many other reads, a process is checked for whether it still has a random device open.
-const RECHECK_READS: u32 = 256;
+/// `GRND_INSECURE | GRND_NONBLOCK`. Higher values have unknown or contradictory flags.
+const MAX_FLAGS: u32 = 5;
 
 /// The subsystem for randomness.
-#[derive(Debug, Default)]
-pub(crate) struct Entropy {
-    /// The processes that may have a random device open, with the number of their other reads since the last check.
-    /// `dup` and `close` do not stop, so every read of these processes is examined.
-    readers: BTreeMap<Pid, u32>,
-}
+#[derive(Debug)]
+pub(crate) struct Entropy;
 
-impl Entropy {
-    fn reads_device(&mut self, cx: &Context, call: &Call, fd: u64) -> bool {
-        let Some(other_reads) = self.readers.get_mut(&call.pid) else { return false };
-        if is_device(cx, call.tid, fd as i32) {
-            return true;
-        }
-        *other_reads = (*other_reads + 1) % RECHECK_READS;
-        if *other_reads == 0 && !procfs::descriptors(call.tid).any(|fd| is_device(cx, call.tid, fd)) {
-            self.readers.remove(&call.pid);
-        }
-        false
-    }
-}
-
-fn is_device(cx: &Context, tid: Tid, fd: i32) -> bool {
-    identity::of_descriptor(cx, tid, fd)
+/// Whether argument `index` of a call is a descriptor of a random device.
+fn is_device(cx: &Context, call: &Call, index: usize) -> bool {
+    identity::of_argument(cx, call, index)
         .is_ok_and(|file| file.kind == libc::S_IFCHR && matches!(file.special, (1, 8 | 9)))
 }
 
@@ -66,8 +47,6 @@ impl Subsystem for Entropy {
     fn rules(&self) -> Vec<Rule> {
         [
             libc::SYS_getrandom,
-            libc::SYS_open,
-            libc::SYS_openat,
             libc::SYS_pread64,
             libc::SYS_preadv,
             libc::SYS_preadv2,
@@ -83,23 +62,15 @@ impl Subsystem for Entropy {
     fn syscall(&mut self, cx: &mut Context, call: &Call) -> Result<Outcome, Errno> {
         let [first, second, third, ..] = call.args;
         let length = match call.number {
+            libc::SYS_getrandom if third as u32 > MAX_FLAGS => return Err(Errno(libc::EINVAL)),
             libc::SYS_getrandom => fill(cx, call.tid, call.host, [first, second])?,
-            libc::SYS_read | libc::SYS_pread64 if self.reads_device(cx, call, first) => {
+            libc::SYS_read | libc::SYS_pread64 if is_device(cx, call, 0) => {
                 fill(cx, call.tid, call.host, [second, third])?
             }
-            libc::SYS_readv | libc::SYS_preadv | libc::SYS_preadv2 if self.reads_device(cx, call, first) => {
-                fill_vector(cx, call)?
-            }
+            libc::SYS_readv | libc::SYS_preadv | libc::SYS_preadv2 if is_device(cx, call, 0) => fill_vector(cx, call)?,
             // Some kernels refuse these too, so programs fall back to `read`.
-            libc::SYS_splice if self.reads_device(cx, call, first) => return Err(Errno(libc::EINVAL)),
-            libc::SYS_sendfile if self.reads_device(cx, call, second) => return Err(Errno(libc::EINVAL)),
-            libc::SYS_open | libc::SYS_openat => {
-                let path = if call.number == libc::SYS_open { first } else { second };
-                if cx.read_string(call.tid, path).is_ok_and(|path| path.ends_with(b"random")) {
-                    self.readers.insert(call.pid, 0);
-                }
-                return Ok(Outcome::Next);
-            }
+            libc::SYS_splice if is_device(cx, call, 0) => return Err(Errno(libc::EINVAL)),
+            libc::SYS_sendfile if is_device(cx, call, 1) => return Err(Errno(libc::EINVAL)),
             _ => return Ok(Outcome::Next),
         };
         Ok(Outcome::Return(length as i64))
@@ -110,15 +81,5 @@ impl Subsystem for Entropy {
         if let Err(error) = procfs::auxiliary_value(pid, libc::AT_RANDOM).and_then(|at| fill(cx, pid, host, [at, 16])) {
             cx.abort(format!("cannot replace AT_RANDOM in process {pid}: {error}"));
         }
-    }
-
-    fn fork(&mut self, _cx: &mut Context, parent: Pid, child: Pid) {
-        if self.readers.contains_key(&parent) {
-            self.readers.insert(child, 0);
-        }
-    }
-
-    fn exit(&mut self, _cx: &mut Context, pid: Pid, _status: i32) {
-        self.readers.remove(&pid);
     }
 }

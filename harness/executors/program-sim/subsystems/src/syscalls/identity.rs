@@ -1,12 +1,14 @@
 //! Identifies real files without asking their file system, which may be a volume with injected faults.
 #![expect(unsafe_code, reason = "the standard library has no `statx` with flags")]
 
+use std::cell::RefCell;
 use std::ffi::{CStr, CString};
-use std::os::fd::AsRawFd;
+use std::os::fd::{AsRawFd, OwnedFd};
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
+use std::rc::{Rc, Weak};
 
-use duress_supervisor::{Context, Errno, Plain, Tid};
+use duress_supervisor::{Call, Context, Errno, Plain};
 
 const AT_STATX_DONT_SYNC: i32 = 0x4000;
 const STATX_TYPE_AND_INO: u32 = 0x101;
@@ -71,8 +73,15 @@ pub(crate) struct Identity {
     pub(crate) special: (u32, u32),
 }
 
-pub(crate) fn of_descriptor(cx: &Context, tid: Tid, fd: i32) -> Result<Identity, Errno> {
-    of_file(&cx.borrow(tid, fd)?)
+/// The file behind a descriptor argument. Every subsystem identifies the file of a read or write through this function,
+/// which asks the kernel once for each borrowed descriptor.
+pub(crate) fn of_argument(cx: &Context, call: &Call, index: usize) -> Result<Identity, Errno> {
+    thread_local!(static LATEST: RefCell<Option<(Weak<OwnedFd>, Identity)>> = const { RefCell::new(None) });
+    let file = cx.borrow_argument(call, index)?;
+    LATEST.with_borrow_mut(|latest| match latest {
+        Some((known, identity)) if known.as_ptr() == Rc::as_ptr(&file) => Ok(*identity),
+        _ => Ok(latest.insert((Rc::downgrade(&file), of_file(&*file)?)).1),
+    })
 }
 
 /// The file behind a borrowed descriptor.
@@ -80,10 +89,17 @@ pub(crate) fn of_file(file: &impl AsRawFd) -> Result<Identity, Errno> {
     statx(file.as_raw_fd(), c"", libc::AT_EMPTY_PATH)
 }
 
-/// Looks up an absolute path in a thread's mount namespace. `flags` may be `AT_SYMLINK_NOFOLLOW`.
-pub(crate) fn of_path(tid: Tid, path: &Path, flags: i32) -> Result<Identity, Errno> {
-    let path = [format!("/proc/{tid}/root").as_bytes(), path.as_os_str().as_bytes()].concat();
-    statx(libc::AT_FDCWD, &CString::new(path).map_err(|_| Errno(libc::EINVAL))?, flags)
+/// Looks up a path of the supervisor. `flags` may be `AT_SYMLINK_NOFOLLOW`.
+pub(crate) fn of_path(directory: i32, path: &Path, flags: i32) -> Result<Identity, Errno> {
+    statx(directory, &CString::new(path.as_os_str().as_bytes()).map_err(|_| Errno(libc::EINVAL))?, flags)
+}
+
+/// All attributes of a file. Unlike the other functions, this one asks the file system.
+pub(crate) fn status(file: &impl AsRawFd) -> Result<Stat, Errno> {
+    let mut status = Stat::default();
+    // SAFETY: `status` has the kernel's layout.
+    let result = unsafe { libc::syscall(libc::SYS_fstat, file.as_raw_fd(), &raw mut status) };
+    if result < 0 { Err(Errno::last()) } else { Ok(status) }
 }
 
 fn statx(directory: i32, path: &CStr, flags: i32) -> Result<Identity, Errno> {

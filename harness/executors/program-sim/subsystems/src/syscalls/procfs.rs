@@ -1,11 +1,8 @@
 //! Reads the real state of traced processes from `/proc`.
 
-use std::ffi::OsString;
 use std::fs;
-use std::os::unix::ffi::OsStringExt;
-use std::path::PathBuf;
 
-use duress_supervisor::{Context, Errno, Pid, Tid};
+use duress_supervisor::{Errno, Pid, Tid};
 
 /// The value of an `AT_*` entry in the auxiliary vector; see getauxval(3).
 pub(crate) fn auxiliary_value(pid: Pid, key: u64) -> Result<u64, Errno> {
@@ -27,15 +24,4 @@ pub(crate) fn is_in_signal_sets(tid: Tid, names: &[&str], signal: i32) -> bool {
     let status = String::from_utf8_lossy(&status);
     let mut sets = status.lines().filter_map(|line| line.split_once(':')).filter(|(name, _)| names.contains(name));
     sets.any(|(_, set)| u64::from_str_radix(set.trim(), 16).is_ok_and(|set| (set >> (signal - 1)) & 1 != 0))
-}
-
-/// Makes the path argument of an `*at` call absolute, without following links.
-pub(crate) fn absolute_path(cx: &Context, tid: Tid, directory: i32, address: u64) -> Option<PathBuf> {
-    let path = PathBuf::from(OsString::from_vec(cx.read_string(tid, address).ok()?));
-    let base = match directory {
-        _ if path.is_absolute() => return Some(path),
-        libc::AT_FDCWD => format!("/proc/{tid}/cwd"),
-        fd => format!("/proc/{tid}/fd/{fd}"),
-    };
-    Some(fs::read_link(base).ok()?.join(path).components().collect())
 }

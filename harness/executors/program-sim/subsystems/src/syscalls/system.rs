@@ -1,10 +1,12 @@
 //! System information, credentials, resource limits and scheduling parameters.
 
-use duress_supervisor::{Call, Context, Errno, Outcome, Rule, Subsystem};
+use std::rc::Rc;
 
-use crate::syscalls::machine::{FREE_MEMORY_KB, MEMORY_KB};
-use crate::syscalls::results::put_optional;
-use crate::syscalls::time::clocks::UPTIME;
+use duress_supervisor::{Call, Context, Errno, Outcome, Pid, Rule, Subsystem, Tid};
+
+use crate::syscalls::machine::{FREE_MEMORY_KB, MEMORY_KB, uptime};
+use crate::syscalls::processes::{LIMITS, Processes};
+use crate::syscalls::results::{checked, put_optional};
 use crate::syscalls::time::units::SECOND;
 
 const EMULATED: &[i64] = &[
@@ -21,6 +23,7 @@ const EMULATED: &[i64] = &[
     libc::SYS_sched_setaffinity,
     libc::SYS_sched_setparam,
     libc::SYS_sched_setscheduler,
+    libc::SYS_setgroups,
     libc::SYS_setpriority,
     libc::SYS_sysinfo,
 ];
@@ -51,7 +54,6 @@ const HARMLESS: &[i64] = &[
     libc::SYS_setfsgid,
     libc::SYS_setfsuid,
     libc::SYS_setgid,
-    libc::SYS_setgroups,
     libc::SYS_sethostname,
     libc::SYS_setns,
     libc::SYS_setregid,
@@ -103,17 +105,93 @@ const PRIVILEGED: &[i64] = &[
     libc::SYS_syslog,
 ];
 
-/// The reported values of the resource limits that depend on the real machine. Changing them has no effect.
-#[allow(clippy::allow_attributes, clippy::unnecessary_cast, reason = "the constants are signed in musl")]
-const FIXED_LIMITS: [(u32, u64); 3] = [
-    (libc::RLIMIT_NPROC as u32, 32_768),
-    (libc::RLIMIT_SIGPENDING as u32, 32_768),
-    (libc::RLIMIT_MEMLOCK as u32, 64 << 10),
-];
+/// `IOPRIO_WHO_PROCESS`.
+const IO_PRIORITY_OF_THREAD: u32 = 1;
 
 /// The subsystem for system information.
 #[derive(Debug)]
-pub(crate) struct System;
+pub(crate) struct System {
+    processes: Rc<Processes>,
+}
+
+impl System {
+    pub(crate) fn new(processes: Rc<Processes>) -> System {
+        System { processes }
+    }
+
+    /// Calls that read or set a thread's priority. Priorities are hints: the seed schedules threads whatever they are.
+    /// Real-time classes would be guarantees, so they are refused, as in a container.
+    fn scheduling(&self, cx: &Context, call: &Call) -> Result<i64, Errno> {
+        let [first, second, third, ..] = call.args;
+        let who = match (call.number, first as u32) {
+            (libc::SYS_getpriority | libc::SYS_setpriority, 0)
+            | (libc::SYS_ioprio_get | libc::SYS_ioprio_set, IO_PRIORITY_OF_THREAD) => second,
+            // A process group or a user.
+            (libc::SYS_getpriority, 1 | 2) | (libc::SYS_ioprio_get, 2 | 3) => 0,
+            (libc::SYS_setpriority, 1 | 2) | (libc::SYS_ioprio_set, 2 | 3) => return Err(Errno(libc::EPERM)),
+            (libc::SYS_getpriority | libc::SYS_setpriority | libc::SYS_ioprio_get | libc::SYS_ioprio_set, _) => {
+                return Err(Errno(libc::EINVAL));
+            }
+            _ => first,
+        };
+        let (pid, tid) = target(cx, call, who)?;
+        let mut process = self.processes.get(pid);
+        let mut priority = process.priority(pid, tid);
+        match call.number {
+            // The kernel returns 20 minus the nice value.
+            libc::SYS_getpriority => return Ok((20 - priority.nice).into()),
+            libc::SYS_ioprio_get => return Ok(priority.io.into()),
+            libc::SYS_sched_getscheduler => return Ok(priority.policy.into()),
+            libc::SYS_sched_getaffinity if (second as u32) < 8 || second % 8 != 0 => return Err(Errno(libc::EINVAL)),
+            libc::SYS_sched_getaffinity => return cx.put(call.tid, third, &1_u64).map(|()| 8),
+            libc::SYS_sched_getparam => return cx.put(call.tid, second, &0_u32).map(|()| 0),
+            libc::SYS_sched_rr_get_interval => return cx.put(call.tid, second, &[0_u64; 2]).map(|()| 0),
+            libc::SYS_sched_setaffinity if cx.get::<u8>(call.tid, third)? & 1 == 0 => return Err(Errno(libc::EINVAL)),
+            libc::SYS_sched_setparam if cx.get::<u32>(call.tid, second)? != 0 => return Err(Errno(libc::EINVAL)),
+            libc::SYS_setpriority => priority.nice = (third as i32).clamp(-20, 19),
+            libc::SYS_ioprio_set => match third as u16 >> 13 {
+                0 | 2 | 3 => priority.io = third as u16,
+                1 => return Err(Errno(libc::EPERM)),
+                _ => return Err(Errno(libc::EINVAL)),
+            },
+            libc::SYS_sched_setscheduler => {
+                match (second as i32 & !libc::SCHED_RESET_ON_FORK, cx.get::<u32>(call.tid, third)?) {
+                    (libc::SCHED_OTHER | libc::SCHED_BATCH | libc::SCHED_IDLE, 0) => priority.policy = second as i32,
+                    (libc::SCHED_FIFO | libc::SCHED_RR, 1..=99) => return Err(Errno(libc::EPERM)),
+                    _ => return Err(Errno(libc::EINVAL)),
+                }
+            }
+            // The only CPU and the only static priority are already set.
+            _ => return Ok(0),
+        }
+        process.set_priority(cx, pid, tid, priority);
+        Ok(0)
+    }
+
+    /// `prlimit64`. The kernel keeps the limits that do not depend on the real machine.
+    fn resource_limit(&self, cx: &Context, call: &Call, [who, resource, new, old]: [u64; 4]) -> Result<Outcome, Errno> {
+        let Some(index) = LIMITS.iter().position(|limit| limit.resource == resource as u32) else {
+            return Ok(Outcome::Next);
+        };
+        let limit = &mut self.processes.get(target(cx, call, who)?.0).limits[index];
+        let previous = *limit;
+        if new != 0 {
+            *limit = match cx.get::<[u64; 2]>(call.tid, new)? {
+                [soft, hard] if soft > hard => return Err(Errno(libc::EINVAL)),
+                [_, hard] if hard > previous[1] => return Err(Errno(libc::EPERM)),
+                new => new,
+            };
+        }
+        put_optional(cx, call, old, &previous).map(|()| Outcome::Return(0))
+    }
+}
+
+/// The process and the thread that an argument names. 0 is the caller.
+fn target(cx: &Context, call: &Call, who: u64) -> Result<(Pid, Tid), Errno> {
+    let tid = if who as Tid == 0 { call.tid } else { who as Tid };
+    // Process 1 is the supervisor.
+    Ok((cx.pid(tid).or((tid == 1).then_some(1)).ok_or(Errno(libc::ESRCH))?, tid))
+}
 
 impl Subsystem for System {
     fn name(&self) -> &'static str {
@@ -126,7 +204,7 @@ impl Subsystem for System {
         rules.extend(ABSENT.iter().map(|number| Rule::Fail(*number, libc::ENOSYS)));
         rules.extend(PRIVILEGED.iter().map(|number| Rule::Fail(*number, libc::EPERM)));
         for (number, argument) in [(libc::SYS_getrlimit, 0), (libc::SYS_setrlimit, 0), (libc::SYS_prlimit64, 1)] {
-            rules.extend(FIXED_LIMITS.map(|(resource, _)| Rule::StopIf(number, argument, resource)));
+            rules.extend(LIMITS.map(|limit| Rule::StopIf(number, argument, limit.resource)));
         }
         rules
     }
@@ -134,34 +212,38 @@ impl Subsystem for System {
     fn syscall(&mut self, cx: &mut Context, call: &Call) -> Result<Outcome, Errno> {
         let [first, second, third, fourth, ..] = call.args;
         match call.number {
-            libc::SYS_getrlimit => return resource_limit(cx, call, first, second),
-            libc::SYS_setrlimit => return resource_limit(cx, call, first, 0),
-            libc::SYS_prlimit64 => return resource_limit(cx, call, second, fourth),
+            libc::SYS_getrlimit => return self.resource_limit(cx, call, [0, first, 0, second]),
+            libc::SYS_setrlimit => return self.resource_limit(cx, call, [0, first, second, 0]),
+            libc::SYS_prlimit64 => return self.resource_limit(cx, call, [first, second, third, fourth]),
             libc::SYS_getcpu => [first, second].into_iter().try_for_each(|at| put_optional(cx, call, at, &0_u32))?,
-            libc::SYS_sched_getaffinity if (second as u32) < 8 => return Err(Errno(libc::EINVAL)),
-            libc::SYS_sched_getaffinity => return cx.put(call.tid, third, &1_u64).map(|()| Outcome::Return(8)),
-            libc::SYS_sched_setaffinity if cx.get::<u8>(call.tid, third)? & 1 == 0 => return Err(Errno(libc::EINVAL)),
-            libc::SYS_sched_getparam => cx.put(call.tid, second, &0_u32)?,
-            libc::SYS_sched_rr_get_interval => cx.put(call.tid, second, &[0_u64; 2])?,
-            libc::SYS_personality => return Ok(Outcome::Return(libc::ADDR_NO_RANDOMIZE.into())),
-            // The kernel returns 20 minus the nice value.
-            libc::SYS_getpriority => return Ok(Outcome::Return(20)),
+            // Any other personality would randomize addresses.
+            libc::SYS_personality => match first as i32 {
+                -1 | libc::ADDR_NO_RANDOMIZE => return Ok(Outcome::Return(libc::ADDR_NO_RANDOMIZE.into())),
+                _ => return Err(Errno(libc::EPERM)),
+            },
+            // The groups of the user who started the run stay hidden.
+            libc::SYS_getgroups if self.processes.get(call.pid).has_set_groups => return Ok(Outcome::Native),
+            libc::SYS_getgroups => {}
+            libc::SYS_setgroups => {
+                checked(cx.execute_call(call))?;
+                self.processes.get(call.pid).has_set_groups = true;
+            }
             libc::SYS_sysinfo => {
-                let (uptime, processes, unit) = (UPTIME / SECOND + cx.now() / SECOND, 1, 1);
+                let (uptime, processes, unit) = (uptime(cx) / SECOND, 1, 1);
                 let [total, free] = [MEMORY_KB << 10, FREE_MEMORY_KB << 10];
                 cx.put(call.tid, first, &[uptime, 0, 0, 0, total, free, 0, 0, 0, 0, processes, 0, 0, unit])?;
             }
-            // There are no supplementary groups, and the seed schedules threads whatever their priorities are.
-            number if EMULATED.contains(&number) => {}
+            number if EMULATED.contains(&number) => return self.scheduling(cx, call).map(Outcome::Return),
             _ => return Ok(Outcome::Next),
         }
         Ok(Outcome::Return(0))
     }
-}
 
-fn resource_limit(cx: &Context, call: &Call, resource: u64, output: u64) -> Result<Outcome, Errno> {
-    match FIXED_LIMITS.iter().find(|(fixed, _)| *fixed == resource as u32) {
-        Some((_, limit)) => put_optional(cx, call, output, &[*limit; 2]).map(|()| Outcome::Return(0)),
-        None => Ok(Outcome::Next),
+    fn exec(&mut self, _cx: &mut Context, pid: Pid) {
+        self.processes.exec(pid);
+    }
+
+    fn fork(&mut self, cx: &mut Context, parent: Pid, child: Pid) {
+        self.processes.fork(cx, parent, child);
     }
 }

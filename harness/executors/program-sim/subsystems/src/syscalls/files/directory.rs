@@ -6,10 +6,13 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{Seek, SeekFrom};
 use std::os::fd::AsRawFd;
+use std::path::Path;
 
 use duress_supervisor::{Call, Context, Errno, Pid};
 
 use super::inodes::Inodes;
+use super::kernel_tree::{self, Node};
+use super::path;
 use crate::syscalls::identity::{self, FileId};
 
 /// The offset of `d_name` in a `linux_dirent64`.
@@ -29,15 +32,19 @@ pub(super) struct Listings(BTreeMap<(Pid, i32), (FileId, Vec<Entry>)>);
 impl Listings {
     pub(super) fn getdents64(&mut self, cx: &Context, call: &Call, inodes: &mut Inodes) -> Result<i64, Errno> {
         let (fd, capacity) = (call.args[0] as i32, call.args[2] as u32 as usize);
-        let file = identity::of_descriptor(cx, call.tid, fd)?;
+        let mut directory = File::from(cx.borrow(call.tid, fd)?);
+        let file = identity::of_file(&directory)?;
         if file.kind != libc::S_IFDIR {
             return Err(Errno(libc::ENOTDIR));
         }
-        let mut directory = File::from(cx.borrow(call.tid, fd)?);
+        let in_proc = inodes.is_proc(file.id.0).then(|| path::of_file(&directory)).flatten();
         let mut position = directory.stream_position()?;
         let entries = match self.0.remove(&(call.pid, fd)) {
             Some((id, entries)) if id == file.id && position > 0 => entries,
-            _ => read_sorted(&mut directory)?,
+            _ => match &in_proc {
+                Some(path) => simulated_entries(cx, path, read_sorted(&mut directory)?),
+                None => read_sorted(&mut directory)?,
+            },
         };
         let mut output = Vec::new();
         for entry in entries.iter().skip(position as usize) {
@@ -47,7 +54,8 @@ impl Listings {
                 break;
             }
             position += 1;
-            output.extend_from_slice(&inodes.translate((file.id.0, entry.inode)).1.to_ne_bytes());
+            let inode = if in_proc.is_some() { entry.inode } else { inodes.translate((file.id.0, entry.inode)).1 };
+            output.extend_from_slice(&inode.to_ne_bytes());
             output.extend_from_slice(&position.to_ne_bytes());
             output.extend_from_slice(&(length as u16).to_ne_bytes());
             output.push(entry.kind);
@@ -66,6 +74,27 @@ impl Listings {
     pub(super) fn exit(&mut self, pid: Pid) {
         self.0.retain(|(owner, _), _| *owner != pid);
     }
+}
+
+/// The entries of a directory of `/proc`, given the real ones. As on Linux, numbers come last, in ascending order.
+fn simulated_entries(cx: &Context, directory: &Path, real: Vec<Entry>) -> Vec<Entry> {
+    let generated = kernel_tree::generated_names().map(|name| (name.to_owned(), None));
+    let real = real.into_iter().filter_map(|entry| Some((String::from_utf8(entry.name).ok()?, Some(entry.kind))));
+    let names: BTreeMap<_, _> =
+        generated.chain(real).map(|(name, kind)| ((name.parse::<u32>().ok(), name), kind)).collect();
+    let entry = |((_, name), kind): ((Option<u32>, String), Option<u8>)| {
+        let path = match name.as_str() {
+            "." => directory.to_owned(),
+            ".." => directory.parent()?.to_owned(),
+            name => directory.join(name),
+        };
+        let kind = match kernel_tree::classify(cx, path.to_str()?).ok()? {
+            Node::Generated(_) => libc::DT_REG,
+            _ => kind?,
+        };
+        Some(Entry { name: name.into(), inode: kernel_tree::inode(&path), kind })
+    };
+    names.into_iter().filter_map(entry).collect()
 }
 
 #[expect(unsafe_code, reason = "the standard library cannot list an open descriptor")]

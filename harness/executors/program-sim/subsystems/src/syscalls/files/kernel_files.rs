@@ -1,129 +1,170 @@
-//! The contents of `/proc` and `/sys`. A file that is not listed here does not exist, so that no figure of the real
-//! machine can reach a program.
+//! The text of the generated files of `/proc` and `/sys`; see proc(5).
 
+use std::collections::BTreeMap;
 use std::fs;
 
-use duress_supervisor::{Call, Context, Tid};
+use duress_supervisor::{Call, Context, Host, Nanos, Pid, Tid};
 
-use super::process_files;
-use crate::syscalls::machine::{CPU_GHZ, FREE_MEMORY_KB, MEMORY_KB};
+use super::inodes::Inodes;
+use super::process_files::{self, Task};
+use crate::syscalls::identity;
+use crate::syscalls::machine::{BLOCK_SIZE, CPU_GHZ, DISK_BLOCKS, FREE_MEMORY_KB, MEMORY_KB, uptime};
+use crate::syscalls::processes::Processes;
 use crate::syscalls::time::clocks::{EPOCH_NS, UPTIME};
 use crate::syscalls::time::units::{SECOND, TICK};
 
-const MOUNTS: &str = "/dev/root / ext4 rw 0 0\nproc /proc proc rw 0 0\ntmpfs /dev/shm tmpfs rw 0 0\n";
-const MOUNT_INFO: &str = "1 1 0:1 / / rw - ext4 /dev/root rw\n2 1 0:2 / /proc rw - proc proc rw\n\
-                          3 1 0:3 / /dev/shm rw - tmpfs tmpfs rw\n";
+const NETWORK_DEVICES: &str = "\
+Inter-|   Receive                                                |  Transmit
+ face |bytes    packets errs drop fifo frame compressed multicast|bytes    packets errs drop fifo colls carrier compressed
+    lo: 0 0 0 0 0 0 0 0 0 0 0 0 0 0 0 0
+  eth0: 0 0 0 0 0 0 0 0 0 0 0 0 0 0 0 0
+";
 
-/// The result of opening a path.
-pub(super) enum Content {
-    /// The kernel's file is deterministic.
-    Real,
-    Text(String),
-    Missing,
+/// The state behind the generated files.
+#[derive(Debug, Default)]
+pub(super) struct KernelFiles {
+    /// The latest CPU time of each process that a host has had, so that the host's total never decreases.
+    cpu_times: BTreeMap<Host, BTreeMap<Pid, Nanos>>,
 }
 
-/// Looks up an absolute path.
-pub(super) fn lookup(cx: &mut Context, call: &Call, path: &str) -> Content {
-    let parts: Vec<_> = path.split('/').filter(|part| !matches!(*part, "" | ".")).collect();
-    let text = match parts[..] {
-        ["proc", "self", ref rest @ ..] => return process(cx, call.pid, false, rest),
-        ["proc", "thread-self", ref rest @ ..] => return process(cx, call.tid, true, rest),
-        ["proc", "net" | "version" | "sysvipc", ..]
-        | ["proc", "sys", "kernel", "cap_last_cap" | "hostname" | "osrelease" | "ostype"] => return Content::Real,
-        ["proc", first, ref rest @ ..] => match first.parse() {
-            Ok(pid) => return process(cx, pid, false, rest),
-            Err(_) => machine(cx, call, &parts[1..].join("/")),
-        },
-        ["sys", ref rest @ ..] => sysfs(&rest.join("/")).map(|line| format!("{line}\n")),
-        _ => return Content::Real,
+impl KernelFiles {
+    /// The text of a generated file, or `None` if its process is gone.
+    pub(super) fn text(
+        &mut self,
+        cx: &mut Context,
+        call: &Call,
+        path: &str,
+        processes: &Processes,
+        inodes: &mut Inodes,
+    ) -> Option<String> {
+        let parts: Vec<&str> = path.split('/').skip(1).collect();
+        let (id, is_thread, rest) = match parts[..] {
+            ["sys", .., "address"] => return Some(hardware_address(call.host)),
+            ["proc", "sys", .., "boot_id"] => return Some(uuid([cx.seed(), call.host.into()])),
+            ["proc", "sys", .., "uuid"] => return Some(uuid([(); 2].map(|()| cx.random("uuid", call.host.into())))),
+            ["proc", name] => return self.machine(cx, call.host, name),
+            ["proc", _, "task", id, ref rest @ ..] => (id, true, rest),
+            ["proc", id, ref rest @ ..] => (id, false, rest),
+            _ => return None,
+        };
+        let tid: Tid = id.parse().ok()?;
+        let pid = cx.pid(tid).unwrap_or(tid);
+        let read = |path: &str| fs::read(path).ok().map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
+        let real = || read(&format!("/proc/{tid}/{}", rest.join("/")));
+        let process = processes.get(pid);
+        let task = Task {
+            process: &process,
+            priority: process.priority(pid, tid),
+            cpu_time: if is_thread { cx.thread_cpu_time(tid) } else { cx.cpu_time(tid) },
+            is_running: tid == call.tid,
+            is_stopped: cx.is_stopped(tid),
+        };
+        Some(match *rest {
+            ["cgroup"] => "0::/\n".into(),
+            ["mounts"] => inodes.mount_table(tid, false),
+            ["mountinfo"] => inodes.mount_table(tid, true),
+            ["net", "dev"] => NETWORK_DEVICES.into(),
+            ["net", _] => real().unwrap_or_default(),
+            [name] if tid == 1 => process_files::init(name),
+            ["fdinfo", fd] => {
+                let file = identity::of_file(&cx.borrow(tid, fd.parse().ok()?).ok()?).ok()?;
+                let (device, inode) = inodes.translate(file.id);
+                process_files::descriptor(&real()?, inodes.mount_id(tid, device), inode)
+            }
+            ["io"] => process_files::io(&process),
+            ["limits"] => process_files::limits(&real()?, &process),
+            ["maps"] => process_files::maps(&cx.maps(tid), false),
+            ["smaps"] => process_files::maps(&cx.maps(tid), true),
+            ["smaps_rollup"] => process_files::rollup(&cx.maps(tid))?,
+            // The value that the simulation has inherited reads as 0.
+            [name @ ("oom_adj" | "oom_score_adj")] => {
+                real().filter(|own| Some(own) != read(&format!("/proc/1/{name}")).as_ref()).unwrap_or("0\n".into())
+            }
+            ["oom_score"] => "0\n".into(),
+            ["schedstat"] => format!("{} 0 0\n", task.cpu_time),
+            ["stat"] => task.stat(&real()?)?,
+            ["statm"] => process_files::statm(&real()?),
+            ["status"] => task.status(&real()?),
+            ["wchan"] => "0".into(),
+            _ => return None,
+        })
+    }
+
+    /// The ticks for which a host's CPU has been busy and idle.
+    fn cpu_ticks(&mut self, cx: &Context, host: Host) -> [u64; 2] {
+        let times = self.cpu_times.entry(host).or_default();
+        times.extend(cx.processes().into_iter().filter(|pid| cx.host(*pid) == host).map(|pid| (pid, cx.cpu_time(pid))));
+        let busy: Nanos = times.values().sum();
+        [busy / TICK, uptime(cx).saturating_sub(busy) / TICK]
+    }
+
+    /// A file directly in `/proc`.
+    fn machine(&mut self, cx: &Context, host: Host, name: &str) -> Option<String> {
+        Some(match name {
+            "cmdline" => "root=/dev/sda rw\n".into(),
+            "cpuinfo" => format!(
+                "processor\t: 0\nvendor_id\t: Simulated\ncpu family\t: 6\nmodel\t\t: 0\nmodel name\t: Simulated CPU\n\
+                 stepping\t: 0\ncpu MHz\t\t: {CPU_GHZ}000.000\ncache size\t: 8192 KB\nphysical id\t: 0\nsiblings\t: 1\n\
+                 core id\t\t: 0\ncpu cores\t: 1\napicid\t\t: 0\nfpu\t\t: yes\n\
+                 flags\t\t: fpu tsc cx8 cmov mmx fxsr sse sse2 lm pni ssse3 cx16 sse4_1 sse4_2 popcnt\n\
+                 bogomips\t: {}000.00\ncache_alignment\t: 64\n\n",
+                2 * CPU_GHZ
+            ),
+            "diskstats" => format!("   8       0 sda{}\n", " 0".repeat(17)),
+            "filesystems" => "nodev\tsysfs\nnodev\ttmpfs\nnodev\tproc\n\text4\nnodev\tfuse\n".into(),
+            "loadavg" => "0.00 0.00 0.00 1/1 1\n".into(),
+            "meminfo" => memory(),
+            "partitions" => {
+                format!("major minor  #blocks  name\n\n   8        0 {:>10} sda\n", DISK_BLOCKS * BLOCK_SIZE / 1024)
+            }
+            "stat" => {
+                let [busy, idle] = self.cpu_ticks(cx, host);
+                format!(
+                    "cpu  {busy} 0 0 {idle} 0 0 0 0 0 0\ncpu0 {busy} 0 0 {idle} 0 0 0 0 0 0\nintr 0\nctxt 0\nbtime {}\n\
+                     processes 1\nprocs_running 1\nprocs_blocked 0\nsoftirq{}\n",
+                    (EPOCH_NS - UPTIME) / SECOND,
+                    " 0".repeat(11)
+                )
+            }
+            "swaps" => "Filename\t\t\t\tType\t\tSize\t\tUsed\t\tPriority\n".into(),
+            "uptime" => {
+                let (up, [_, idle]) = (uptime(cx) / TICK, self.cpu_ticks(cx, host));
+                format!("{}.{:02} {}.{:02}\n", up / 100, up % 100, idle / 100, idle % 100)
+            }
+            "vmstat" => format!(
+                "nr_free_pages {}\npgpgin 0\npgpgout 0\npswpin 0\npswpout 0\npgfault 0\npgmajfault 0\noom_kill 0\n",
+                FREE_MEMORY_KB / 4
+            ),
+            _ => return None,
+        })
+    }
+}
+
+fn memory() -> String {
+    let used = MEMORY_KB - FREE_MEMORY_KB;
+    let names = "MemTotal MemFree MemAvailable Buffers Cached SwapCached Active Inactive Active(anon) Inactive(anon) \
+                 Active(file) Inactive(file) SwapTotal SwapFree Dirty Writeback AnonPages Mapped Shmem Slab SReclaimable \
+                 SUnreclaim CommitLimit Committed_AS HugePages_Total HugePages_Free Hugepagesize";
+    let line = |name: &str| {
+        let size = match name {
+            "MemTotal" | "CommitLimit" => MEMORY_KB,
+            "MemFree" | "MemAvailable" => FREE_MEMORY_KB,
+            "Active" | "Active(anon)" | "AnonPages" | "Committed_AS" => used,
+            "Hugepagesize" => 2048,
+            _ => 0,
+        };
+        format!("{:<16}{size:>8}{}\n", format!("{name}:"), if name.starts_with("HugePages") { "" } else { " kB" })
     };
-    text.map_or(Content::Missing, Content::Text)
+    names.split(' ').map(line).collect()
 }
 
-fn process(cx: &Context, tid: Tid, is_thread: bool, parts: &[&str]) -> Content {
-    let real =
-        |name| fs::read(format!("/proc/{tid}/{name}")).ok().map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
-    let cpu_time = || if is_thread { cx.thread_cpu_time(tid) } else { cx.cpu_time(tid) };
-    let text = match *parts {
-        ["cgroup"] => Some("0::/\n".into()),
-        // Process 1 is the supervisor, whose arguments and memory differ between runs.
-        _ if tid == 1 => None,
-        ["task", tid, ref rest @ ..] => {
-            return tid.parse().map_or(Content::Missing, |tid| process(cx, tid, true, rest));
-        }
-        [] | ["task"] | ["cwd" | "fd" | "net" | "ns" | "root", ..] => return Content::Real,
-        ["auxv" | "children" | "cmdline" | "comm" | "coredump_filter" | "environ" | "exe" | "mem"] => {
-            return Content::Real;
-        }
-        ["gid_map" | "setgroups" | "uid_map"] => return Content::Real,
-        ["mounts"] => Some(MOUNTS.into()),
-        ["mountinfo"] => Some(MOUNT_INFO.into()),
-        ["oom_adj" | "oom_score" | "oom_score_adj"] => Some("0\n".into()),
-        ["limits"] => real("limits").map(|text| process_files::limits(&text)),
-        ["maps" | "smaps"] => real("maps").map(|_| process_files::maps(&cx.maps(tid))),
-        ["stat"] => real("stat").and_then(|text| process_files::stat(&text, cpu_time(), cx.is_stopped(tid))),
-        ["statm"] => real("statm").map(|text| process_files::statm(&text)),
-        ["status"] => real("status").map(|text| process_files::status(&text, cx.is_stopped(tid))),
-        _ => None,
-    };
-    text.map_or(Content::Missing, Content::Text)
-}
-
-/// A file below `/proc` that belongs to no process.
-fn machine(cx: &mut Context, call: &Call, path: &str) -> Option<String> {
-    let ticks = UPTIME / TICK + cx.now() / TICK;
-    Some(match path {
-        "cpuinfo" => format!(
-            "processor\t: 0\nmodel name\t: Simulated CPU\ncpu MHz\t\t: {CPU_GHZ}000.000\nphysical id\t: 0\n\
-             siblings\t: 1\ncore id\t\t: 0\ncpu cores\t: 1\nflags\t\t: fpu tsc cx8 cmov mmx fxsr sse sse2 lm\n\n"
-        ),
-        "filesystems" => "nodev\tproc\nnodev\ttmpfs\n\text4\n".into(),
-        "loadavg" => "0.00 0.00 0.00 1/1 1\n".into(),
-        "meminfo" => {
-            let sizes = [("MemTotal:", MEMORY_KB), ("MemFree:", FREE_MEMORY_KB), ("MemAvailable:", FREE_MEMORY_KB)];
-            let unused = ["Buffers:", "Cached:", "Active:", "Inactive:", "SwapTotal:", "SwapFree:", "Shmem:"];
-            let lines = sizes.into_iter().chain(unused.map(|name| (name, 0)));
-            lines.map(|(name, size)| format!("{name:<16}{size:>8} kB\n")).collect()
-        }
-        "mounts" => MOUNTS.into(),
-        "stat" => format!(
-            "cpu  0 0 0 {ticks} 0 0 0 0 0 0\ncpu0 0 0 0 {ticks} 0 0 0 0 0 0\nintr 0\nctxt 0\nbtime {}\nprocesses 1\n\
-             procs_running 1\nprocs_blocked 0\n",
-            (EPOCH_NS - UPTIME) / SECOND
-        ),
-        "uptime" => format!("{0}.{1:02} {0}.{1:02}\n", ticks / 100, ticks % 100),
-        "sys/kernel/random/boot_id" => uuid([cx.seed(), call.host.into()]),
-        "sys/kernel/random/uuid" => uuid([(); 2].map(|()| cx.random("uuid", call.host.into()))),
-        _ => format!("{}\n", sysctl(path.strip_prefix("sys/")?)?),
-    })
+/// The address of `eth0`, as netlink reports it until the host is renumbered.
+fn hardware_address(host: Host) -> String {
+    format!("02:00:0a:56:00:{:02x}\n", host as u8)
 }
 
 /// Formats a version 4 UUID.
 fn uuid([high, low]: [u64; 2]) -> String {
     let hex = format!("{high:016x}{low:016x}");
     format!("{}-{}-4{}-8{}-{}\n", &hex[..8], &hex[8..12], &hex[13..16], &hex[17..20], &hex[20..])
-}
-
-fn sysctl(path: &str) -> Option<&'static str> {
-    Some(match path {
-        "fs/file-max" | "fs/nr_open" | "fs/pipe-max-size" | "vm/max_map_count" => "1048576",
-        "kernel/ngroups_max" => "65536",
-        "kernel/overflowgid" | "kernel/overflowuid" => "65534",
-        "kernel/pid_max" => "4194304",
-        "kernel/random/entropy_avail" | "kernel/random/poolsize" => "256",
-        "kernel/threads-max" => "32768",
-        "net/core/somaxconn" => "4096",
-        "net/ipv4/ip_local_port_range" => "32768\t60999",
-        "vm/overcommit_memory" | "vm/swappiness" => "1",
-        _ => return None,
-    })
-}
-
-fn sysfs(path: &str) -> Option<&'static str> {
-    Some(match path {
-        "devices/system/clocksource/clocksource0/current_clocksource" => "tsc",
-        "devices/system/cpu/online" | "devices/system/cpu/possible" | "devices/system/cpu/present" => "0",
-        "kernel/mm/transparent_hugepage/enabled" => "always madvise [never]",
-        _ => return None,
-    })
 }

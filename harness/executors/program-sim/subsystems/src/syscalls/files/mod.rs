@@ -1,114 +1,223 @@
 //! File metadata, directory order, and the files of `/proc` and `/sys`.
 
 mod directory;
+mod generated;
 mod inodes;
 mod kernel_files;
+mod kernel_tree;
 mod modification;
+mod mounts;
+mod path;
 mod process_files;
 mod stat;
 
-use std::collections::BTreeMap;
-use std::fs::File;
-use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::rc::Rc;
 
-use duress_supervisor::{Call, Context, Errno, Host, Outcome, Pid, Rule, Subsystem, Tid};
+use duress_supervisor::{Call, Context, Errno, Outcome, Pid, Rule, Subsystem};
 
 use self::directory::Listings;
-use self::inodes::Inodes;
-use self::kernel_files::Content;
-use self::modification::Modifications;
+use self::inodes::{Inodes, Timestamp};
+use self::kernel_files::KernelFiles;
+use self::kernel_tree::Node;
+use self::modification::{ATTRIBUTE_CALLS, NAME_CALLS};
+use self::path::PathArgument;
 use crate::syscalls::identity;
-use crate::syscalls::procfs::{absolute_path, auxiliary_value};
+use crate::syscalls::processes::Processes;
 use crate::syscalls::results::checked;
 use crate::syscalls::time::clocks::ClockTable;
+use crate::syscalls::time::units::Format;
 
-const CALLS: [i64; 18] = [
-    libc::SYS_creat,
-    libc::SYS_fstat,
-    libc::SYS_fstatfs,
-    libc::SYS_futimesat,
-    libc::SYS_getdents64,
-    libc::SYS_lstat,
-    libc::SYS_mount,
-    libc::SYS_newfstatat,
-    libc::SYS_open,
-    libc::SYS_openat,
-    libc::SYS_readlink,
-    libc::SYS_readlinkat,
-    libc::SYS_stat,
-    libc::SYS_statfs,
-    libc::SYS_statx,
-    libc::SYS_utime,
-    libc::SYS_utimensat,
-    libc::SYS_utimes,
+/// The calls that look up a file.
+#[rustfmt::skip]
+const LOOKUPS: &[i64] = &[
+    libc::SYS_access, libc::SYS_chdir, libc::SYS_creat, libc::SYS_faccessat, libc::SYS_faccessat2, libc::SYS_fstat,
+    libc::SYS_fstatfs, libc::SYS_lstat, libc::SYS_newfstatat, libc::SYS_open, libc::SYS_openat, libc::SYS_readlink,
+    libc::SYS_readlinkat, libc::SYS_stat, libc::SYS_statfs, libc::SYS_statx,
 ];
+/// The calls that move data. Later subsystems or the kernel complete them.
+#[rustfmt::skip]
+const TRANSFERS: &[i64] = &[
+    libc::SYS_copy_file_range, libc::SYS_pread64, libc::SYS_preadv, libc::SYS_preadv2, libc::SYS_pwrite64,
+    libc::SYS_pwritev, libc::SYS_pwritev2, libc::SYS_read, libc::SYS_readv, libc::SYS_sendfile, libc::SYS_splice,
+    libc::SYS_write, libc::SYS_writev,
+];
+const OTHERS: &[i64] =
+    &[libc::SYS_fallocate, libc::SYS_getdents64, libc::SYS_io_submit, libc::SYS_mount, libc::SYS_msync];
 
 /// The subsystem for file metadata.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Files {
     clocks: Rc<ClockTable>,
+    processes: Rc<Processes>,
     inodes: Inodes,
     listings: Listings,
-    modifications: Modifications,
-    /// The effective user and group of each process, in its own user namespace.
-    owners: BTreeMap<Pid, [u32; 2]>,
+    kernel_files: KernelFiles,
 }
 
 impl Files {
-    pub(crate) fn new(clocks: Rc<ClockTable>) -> Files {
-        Files { clocks, ..Files::default() }
+    pub(crate) fn new(clocks: Rc<ClockTable>, processes: Rc<Processes>) -> Files {
+        let (listings, kernel_files) = Default::default();
+        Files { clocks, processes, inodes: Inodes::new(), listings, kernel_files }
     }
 
-    fn open(&mut self, cx: &mut Context, call: &Call, directory: i32, name: u64, flags: i32) -> Result<Outcome, Errno> {
-        let Some(path) = absolute_path(cx, call.tid, directory, name) else { return Ok(Outcome::Next) };
-        if !path.starts_with("/proc") && !path.starts_with("/sys") {
-            self.modifications.open(&mut self.inodes, call.tid, path, flags, self.clocks.wall_time(cx, call.host));
-            return Ok(Outcome::Next);
+    fn now(&self, cx: &Context, call: &Call) -> Timestamp {
+        Format::Timespec.encode(self.clocks.wall_time(cx, call.host))
+    }
+
+    /// Decides whether a path leads into `/proc` or `/sys`. For most paths, that takes no system call.
+    fn resolve(&self, cx: &Context, call: &Call, path: &PathArgument, follow: bool) -> Result<Node, Errno> {
+        let is_relative = path.name.is_relative() && !path.name.as_os_str().is_empty();
+        let may_enter =
+            kernel_tree::may_enter(&path.name) || is_relative && self.processes.get(call.pid).browses_kernel_files;
+        match may_enter.then(|| path.absolute(cx)).flatten() {
+            Some(path) => kernel_tree::resolve(cx, call, &path, follow),
+            None => Ok(Node::Ordinary),
         }
-        match kernel_files::lookup(cx, call, &path.to_string_lossy()) {
-            Content::Real => Ok(Outcome::Next),
-            Content::Missing => Err(Errno(libc::ENOENT)),
-            Content::Text(_) if flags & libc::O_DIRECTORY != 0 => Err(Errno(libc::ENOTDIR)),
-            Content::Text(text) => {
-                let flags = if flags & libc::O_CLOEXEC == 0 { 0 } else { libc::MFD_CLOEXEC.into() };
-                let fd = checked(cx.execute(call.tid, libc::SYS_memfd_create, [name, flags, 0, 0, 0, 0]))?;
-                File::from(cx.borrow(call.tid, fd as i32)?).write_all_at(text.as_bytes(), 0)?;
-                Ok(Outcome::Return(fd))
+    }
+
+    /// Handles one of [`LOOKUPS`].
+    fn look_up(&mut self, cx: &mut Context, call: &Call) -> Result<Outcome, Errno> {
+        let (path, next) = match call.number {
+            libc::SYS_fstat | libc::SYS_fstatfs => (PathArgument::descriptor(call), 1),
+            libc::SYS_faccessat
+            | libc::SYS_faccessat2
+            | libc::SYS_newfstatat
+            | libc::SYS_openat
+            | libc::SYS_readlinkat
+            | libc::SYS_statx => (PathArgument::at(cx, call, 1)?, 2),
+            _ => (PathArgument::plain(cx, call, 0)?, 1),
+        };
+        let (first, second) = (call.args[next], call.args[next + 1]);
+        let follows = |flags: i32| flags & libc::AT_SYMLINK_NOFOLLOW == 0;
+        match call.number {
+            libc::SYS_creat => self.open(cx, call, &path, libc::O_WRONLY | libc::O_CREAT | libc::O_TRUNC),
+            libc::SYS_open | libc::SYS_openat => self.open(cx, call, &path, first as i32),
+            libc::SYS_chdir => self.open(cx, call, &path, libc::O_DIRECTORY),
+            libc::SYS_readlink | libc::SYS_readlinkat => self.readlink(cx, call, &path, [first, second]),
+            libc::SYS_access | libc::SYS_faccessat | libc::SYS_faccessat2 => {
+                let follow = call.number != libc::SYS_faccessat2 || follows(second as i32);
+                let Node::Generated(path) = self.resolve(cx, call, &path, follow)? else { return Ok(Outcome::Next) };
+                let denied = if generated::is_writable(&path) { libc::X_OK } else { libc::X_OK | libc::W_OK };
+                if first as i32 & denied == 0 { Ok(Outcome::Return(0)) } else { Err(Errno(libc::EACCES)) }
+            }
+            libc::SYS_statfs | libc::SYS_fstatfs => {
+                let node = self.resolve(cx, call, &path, true)?;
+                stat::statfs(cx, call, &mut self.inodes, (&path, node)).map(|()| Outcome::Return(0))
+            }
+            _ => {
+                let node = self.resolve(cx, call, &path, follows(stat::arguments(call).0))?;
+                let owner = self.processes.get(call.pid).owner;
+                stat::stat(cx, call, &mut self.inodes, (&path, node), owner).map(|()| Outcome::Return(0))
             }
         }
     }
 
-    /// Rewrites the inode number in a link such as `pipe:[1234]`. Returns `None` for any other link.
-    fn anonymous_link(&mut self, cx: &Context, call: &Call, directory: i32, name: u64) -> Option<String> {
-        let path = absolute_path(cx, call.tid, directory, name)?;
-        let (owner, rest) = path.to_str()?.strip_prefix("/proc/")?.split_once('/')?;
-        let path = format!("/proc/{}/{rest}", owner.parse().ok().or(owner.ends_with("self").then_some(call.tid))?);
-        let target = std::fs::read_link(&path).ok()?;
-        let (kind, number) = target.to_str()?.strip_suffix(']')?.split_once(":[")?;
-        let file = identity::of_path(call.tid, Path::new(&path), 0).ok()?;
-        (number.parse() == Ok(file.id.1)).then(|| format!("{kind}:[{}]", self.inodes.translate(file.id).1))
+    fn open(&mut self, cx: &mut Context, call: &Call, path: &PathArgument, flags: i32) -> Result<Outcome, Errno> {
+        match self.resolve(cx, call, path, flags & libc::O_NOFOLLOW == 0)? {
+            Node::Ordinary => {
+                let now = self.now(cx, call);
+                modification::open(cx, call, &mut self.inodes, (path, flags), now)
+            }
+            Node::Real(path) => {
+                self.processes.get(call.pid).browses_kernel_files |= Path::new(&path).is_dir();
+                Ok(Outcome::Next)
+            }
+            Node::Generated(path) if flags & libc::O_ACCMODE != libc::O_RDONLY && generated::is_writable(&path) => {
+                Ok(Outcome::Next)
+            }
+            Node::Generated(path) => generated::open(cx, call, &path, flags).map(Outcome::Return),
+        }
     }
 
-    fn readlink(&mut self, cx: &Context, call: &Call, directory: i32, arguments: [u64; 3]) -> Result<Outcome, Errno> {
-        let [name, buffer, capacity] = arguments;
-        let link = self.anonymous_link(cx, call, directory, name).filter(|_| capacity as i32 > 0);
+    fn readlink(&mut self, cx: &Context, call: &Call, path: &PathArgument, output: [u64; 2]) -> Result<Outcome, Errno> {
+        let [buffer, capacity] = output;
+        // `/dev/fd` is a link to the caller's descriptors.
+        let node = match path.name.strip_prefix("/dev/fd") {
+            Ok(fd) if !fd.as_os_str().is_empty() => Node::Real(format!("/proc/{}/fd/{}", call.pid, fd.display())),
+            _ => self.resolve(cx, call, path, false)?,
+        };
+        let link = match node {
+            Node::Generated(_) => return Err(Errno(libc::EINVAL)),
+            Node::Real(path) if capacity as i32 > 0 => self.simulated_link(path.as_ref()),
+            _ => None,
+        };
         let Some(link) = link else { return Ok(Outcome::Next) };
         let length = link.len().min(capacity as u32 as usize);
         cx.write(call.tid, buffer, &link.as_bytes()[..length]).map(|()| Outcome::Return(length as i64))
     }
 
+    /// The target of a link to a generated file, or of one such as `pipe:[1234]`. Returns `None` for any other link.
+    fn simulated_link(&mut self, path: &Path) -> Option<String> {
+        let target = std::fs::read_link(path).ok()?;
+        if let Some(path) = generated::path_in_link(target.to_str()?) {
+            return Some(path.into());
+        }
+        let (kind, number) = target.to_str()?.strip_suffix(']')?.split_once(":[")?;
+        let file = identity::of_path(libc::AT_FDCWD, path, 0).ok()?;
+        (number.parse() == Ok(file.id.1)).then(|| format!("{kind}:[{}]", self.inodes.translate(file.id).1))
+    }
+
+    /// Observes one of [`TRANSFERS`].
+    fn transfer(&mut self, cx: &mut Context, call: &Call) -> Result<(), Errno> {
+        let (source, destination) = match call.number {
+            libc::SYS_read | libc::SYS_readv | libc::SYS_pread64 | libc::SYS_preadv | libc::SYS_preadv2 => {
+                (Some(0), None)
+            }
+            libc::SYS_sendfile => (Some(1), Some(0)),
+            libc::SYS_copy_file_range | libc::SYS_splice => (Some(0), Some(2)),
+            _ => (None, Some(0)),
+        };
+        for (index, is_write) in [(source, false), (destination, true)] {
+            let Some(index) = index else { continue };
+            let Some(file) = identity::of_argument(cx, call, index).ok().filter(|file| file.kind == libc::S_IFREG)
+            else {
+                continue;
+            };
+            if file.id.0 == self.inodes.memfd_device {
+                let file = cx.borrow_argument(call, index)?;
+                match generated::path_of(&*file) {
+                    Some(_) if is_write => return Err(Errno(libc::EBADF)),
+                    Some(path) => {
+                        let has_offset =
+                            matches!(call.number, libc::SYS_pread64 | libc::SYS_preadv | libc::SYS_preadv2);
+                        let offset = Some(call.args[3]).filter(|offset| has_offset && *offset != u64::MAX);
+                        let text = || self.kernel_files.text(cx, call, &path, &self.processes, &mut self.inodes);
+                        generated::refresh(&file, offset, text)?;
+                        continue;
+                    }
+                    None => {}
+                }
+            }
+            let now = self.now(cx, call);
+            let (inode, mut process) = (self.inodes.get(file.id), self.processes.get(call.pid));
+            let transfers = if is_write {
+                inode.modify(now);
+                &mut process.writes
+            } else {
+                inode.access(now);
+                &mut process.reads
+            };
+            if call.woken.is_none() {
+                let is_single =
+                    matches!(call.number, libc::SYS_read | libc::SYS_pread64 | libc::SYS_write | libc::SYS_pwrite64);
+                transfers.calls += 1;
+                transfers.bytes = transfers.bytes.saturating_add(if is_single { call.args[2] } else { 0 });
+            }
+        }
+        Ok(())
+    }
+
     fn mount(&mut self, cx: &mut Context, call: &Call) -> Result<(), Errno> {
-        let [_, target, kind, flags, ..] = call.args;
+        let [_, _, kind, flags, ..] = call.args;
         checked(cx.execute_call(call))?;
         let existing = libc::MS_BIND | libc::MS_MOVE | libc::MS_REMOUNT | libc::MS_REC;
         if kind != 0
             && flags & existing == 0
-            && let Some(path) = absolute_path(cx, call.tid, libc::AT_FDCWD, target)
-            && let Ok(root) = identity::of_path(call.tid, &path, 0)
+            && let Ok(path) = PathArgument::plain(cx, call, 1)
+            && let (Ok(root), Some(point)) = (path.identify(cx, 0), path.absolute(cx))
         {
-            self.inodes.forget_device(root.id.0);
+            self.inodes.add_mount(call.tid, root.id.0, point.to_string_lossy().into());
         }
         Ok(())
     }
@@ -121,53 +230,35 @@ impl Subsystem for Files {
 
     fn rules(&self) -> Vec<Rule> {
         let absent = [libc::SYS_getdents, libc::SYS_openat2].map(|number| Rule::Fail(number, libc::ENOSYS));
-        CALLS.into_iter().chain(modification::CALLS).map(Rule::Stop).chain(absent).collect()
+        let stopped = [LOOKUPS, TRANSFERS, NAME_CALLS, ATTRIBUTE_CALLS, OTHERS].concat();
+        stopped.into_iter().map(Rule::Stop).chain(absent).collect()
     }
 
     fn syscall(&mut self, cx: &mut Context, call: &Call) -> Result<Outcome, Errno> {
-        let [first, second, third, fourth, ..] = call.args;
+        let now = self.now(cx, call);
         let inodes = &mut self.inodes;
         match call.number {
-            libc::SYS_creat => return self.open(cx, call, libc::AT_FDCWD, first, libc::O_CREAT | libc::O_TRUNC),
-            libc::SYS_open => return self.open(cx, call, libc::AT_FDCWD, first, second as i32),
-            libc::SYS_openat => return self.open(cx, call, first as i32, second, third as i32),
-            libc::SYS_readlink => return self.readlink(cx, call, libc::AT_FDCWD, [first, second, third]),
-            libc::SYS_readlinkat => return self.readlink(cx, call, first as i32, [second, third, fourth]),
+            number if TRANSFERS.contains(&number) => return self.transfer(cx, call).map(|()| Outcome::Next),
+            number if LOOKUPS.contains(&number) => return self.look_up(cx, call),
+            number if NAME_CALLS.contains(&number) => modification::change_names(cx, call, inodes, now)?,
+            number if ATTRIBUTE_CALLS.contains(&number) => modification::change_attributes(cx, call, inodes, now)?,
             libc::SYS_getdents64 => return self.listings.getdents64(cx, call, inodes).map(Outcome::Return),
-            libc::SYS_stat | libc::SYS_lstat | libc::SYS_fstat | libc::SYS_newfstatat | libc::SYS_statx => {
-                stat::stat(cx, call, inodes, self.owners.get(&call.pid).copied().unwrap_or_default())?;
-            }
-            libc::SYS_statfs | libc::SYS_fstatfs => stat::statfs(cx, call)?,
-            libc::SYS_utime | libc::SYS_utimes | libc::SYS_futimesat | libc::SYS_utimensat => {
-                let now = self.clocks.wall_time(cx, call.host);
-                modification::set_times(cx, call, inodes, now)?;
-            }
+            libc::SYS_fallocate => modification::allocate(cx, call, inodes, now)?,
             libc::SYS_mount => self.mount(cx, call)?,
-            number => {
-                if modification::CALLS.contains(&number) {
-                    self.modifications.observe(cx, call, inodes, self.clocks.wall_time(cx, call.host));
-                }
+            libc::SYS_io_submit | libc::SYS_msync if call.woken.is_none() => {
+                let written = match call.number {
+                    libc::SYS_msync => modification::written_by_mappings(cx, call),
+                    _ => modification::written_by_requests(cx, call),
+                };
+                written.into_iter().for_each(|file| inodes.get(file).modify(now));
                 return Ok(Outcome::Next);
             }
+            _ => return Ok(Outcome::Next),
         }
         Ok(Outcome::Return(0))
     }
 
-    fn exec(&mut self, _cx: &mut Context, pid: Pid) {
-        self.owners
-            .insert(pid, [libc::AT_EUID, libc::AT_EGID].map(|key| auxiliary_value(pid, key).unwrap_or(0) as u32));
-    }
-
-    fn fork(&mut self, _cx: &mut Context, parent: Pid, child: Pid) {
-        self.owners.insert(child, self.owners.get(&parent).copied().unwrap_or_default());
-    }
-
     fn exit(&mut self, _cx: &mut Context, pid: Pid, _status: i32) {
-        self.owners.remove(&pid);
         self.listings.exit(pid);
-    }
-
-    fn after_stop(&mut self, _cx: &mut Context, _tid: Tid, _host: Host) {
-        self.modifications.finish(&mut self.inodes);
     }
 }

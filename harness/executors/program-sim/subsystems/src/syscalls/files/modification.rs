@@ -1,130 +1,194 @@
-//! Records when files and directories are modified. Writes through a memory mapping are not seen.
+//! Runs the calls that change names and attributes, and records their effects on times, owners and sizes.
 
-use std::path::{Path, PathBuf};
+use duress_supervisor::{Call, Context, Errno, Outcome};
+use libc::{AT_SYMLINK_NOFOLLOW, FALLOC_FL_KEEP_SIZE, FALLOC_FL_PUNCH_HOLE, FALLOC_FL_ZERO_RANGE};
 
-use duress_supervisor::{Call, Context, Errno, Tid};
-
-use super::inodes::Inodes;
-use crate::syscalls::identity;
-use crate::syscalls::procfs::absolute_path;
+use super::inodes::{Inodes, Timestamp};
+use super::mounts::FileSystem;
+use super::path::PathArgument;
+use crate::syscalls::identity::{self, FileId};
+use crate::syscalls::iocb::Iocb;
+use crate::syscalls::machine::{BLOCK_SIZE, FREE_DISK_BLOCKS};
 use crate::syscalls::results::checked;
-use crate::syscalls::time::units::Format;
 
-/// The calls that [`Modifications::observe`] needs to see.
-pub(super) const CALLS: [i64; 23] = [
-    libc::SYS_copy_file_range,
-    libc::SYS_fallocate,
-    libc::SYS_ftruncate,
-    libc::SYS_link,
-    libc::SYS_linkat,
-    libc::SYS_mkdir,
-    libc::SYS_mkdirat,
-    libc::SYS_pwrite64,
-    libc::SYS_pwritev,
-    libc::SYS_pwritev2,
-    libc::SYS_rename,
-    libc::SYS_renameat,
-    libc::SYS_renameat2,
-    libc::SYS_rmdir,
-    libc::SYS_sendfile,
-    libc::SYS_splice,
-    libc::SYS_symlink,
-    libc::SYS_symlinkat,
-    libc::SYS_truncate,
-    libc::SYS_unlink,
-    libc::SYS_unlinkat,
-    libc::SYS_write,
-    libc::SYS_writev,
+/// The calls for [`change_names`].
+#[rustfmt::skip]
+pub(super) const NAME_CALLS: &[i64] = &[
+    libc::SYS_link, libc::SYS_linkat, libc::SYS_mkdir, libc::SYS_mkdirat, libc::SYS_rename, libc::SYS_renameat,
+    libc::SYS_renameat2, libc::SYS_rmdir, libc::SYS_symlink, libc::SYS_symlinkat, libc::SYS_unlink, libc::SYS_unlinkat,
 ];
+/// The calls for [`change_attributes`].
+#[rustfmt::skip]
+pub(super) const ATTRIBUTE_CALLS: &[i64] = &[
+    libc::SYS_chmod, libc::SYS_chown, libc::SYS_fchmod, libc::SYS_fchmodat, libc::SYS_fchown, libc::SYS_fchownat,
+    libc::SYS_fremovexattr, libc::SYS_fsetxattr, libc::SYS_ftruncate, libc::SYS_futimesat, libc::SYS_lchown,
+    libc::SYS_lremovexattr, libc::SYS_lsetxattr, libc::SYS_removexattr, libc::SYS_setxattr, libc::SYS_truncate,
+    libc::SYS_utime, libc::SYS_utimensat, libc::SYS_utimes,
+];
+/// The requests of one `io_submit` beyond this number leave the times of their files unchanged.
+const MAX_REQUESTS: u64 = 4096;
 
-/// Watches calls that other subsystems or the kernel complete.
-#[derive(Debug, Default)]
-pub(super) struct Modifications {
-    /// A file that the running call creates, with the time. It has no inode before the call ends.
-    created: Option<(Tid, PathBuf, u64)>,
+fn touch_parent(cx: &Context, inodes: &mut Inodes, path: &PathArgument, now: Timestamp) {
+    if let Ok(directory) = path.parent().identify(cx, 0) {
+        inodes.get(directory.id).modify(now);
+    }
 }
 
-impl Modifications {
-    /// Records the effect of one of [`CALLS`] at the wall-clock time `now`.
-    pub(super) fn observe(&mut self, cx: &Context, call: &Call, inodes: &mut Inodes, now: u64) -> Option<()> {
-        let tid = call.tid;
-        let path = |index: usize| absolute_path(cx, tid, libc::AT_FDCWD, call.args[index]);
-        let path_at = |index: usize| absolute_path(cx, tid, call.args[index - 1] as i32, call.args[index]);
-        let mut change_entries = |existing: PathBuf, new: Option<PathBuf>| {
-            identity::of_path(tid, &existing, libc::AT_SYMLINK_NOFOLLOW).ok()?;
-            touch(inodes, tid, existing.parent()?, now);
-            touch(inodes, tid, new?.parent()?, now)
-        };
-        match call.number {
-            libc::SYS_unlink | libc::SYS_rmdir => change_entries(path(0)?, None),
-            libc::SYS_unlinkat => change_entries(path_at(1)?, None),
-            libc::SYS_rename => change_entries(path(0)?, path(1)),
-            libc::SYS_renameat | libc::SYS_renameat2 => change_entries(path_at(1)?, path_at(3)),
-            libc::SYS_link | libc::SYS_symlink => touch(inodes, tid, path(1)?.parent()?, now),
-            libc::SYS_linkat => touch(inodes, tid, path_at(3)?.parent()?, now),
-            libc::SYS_symlinkat => touch(inodes, tid, path_at(2)?.parent()?, now),
-            libc::SYS_truncate => touch(inodes, tid, &path(0)?, now),
-            libc::SYS_mkdir => path(0).map(|path| self.open(inodes, tid, path, libc::O_CREAT, now)),
-            libc::SYS_mkdirat => path_at(1).map(|path| self.open(inodes, tid, path, libc::O_CREAT, now)),
-            number => {
-                let output = if matches!(number, libc::SYS_copy_file_range | libc::SYS_splice) { 2 } else { 0 };
-                let file = identity::of_file(&*cx.borrow_argument(call, output).ok()?).ok()?;
-                (file.kind == libc::S_IFREG).then(|| inodes.set_modified(file.id, now))
+/// Opens an ordinary path. Only a call that creates a file is run here, because opening a named pipe may block.
+pub(super) fn open(
+    cx: &mut Context,
+    call: &Call,
+    inodes: &mut Inodes,
+    (path, flags): (&PathArgument, i32),
+    now: Timestamp,
+) -> Result<Outcome, Errno> {
+    let has = |wanted: i32| flags & wanted == wanted;
+    if !has(libc::O_TMPFILE) && !has(libc::O_CREAT | libc::O_EXCL) {
+        match (has(libc::O_CREAT) || has(libc::O_TRUNC)).then(|| path.identify(cx, 0)) {
+            Some(Err(Errno(libc::ENOENT))) if has(libc::O_CREAT) => {}
+            Some(Ok(file)) if has(libc::O_TRUNC) && file.kind == libc::S_IFREG => {
+                inodes.get(file.id).truncate(0, now);
+                return Ok(Outcome::Next);
+            }
+            _ => return Ok(Outcome::Next),
+        }
+    }
+    let fd = checked(cx.execute_call(call))?;
+    inodes.get(identity::of_file(&cx.borrow(call.tid, fd as i32)?)?.id).create(now);
+    if !has(libc::O_TMPFILE) {
+        touch_parent(cx, inodes, path, now);
+    }
+    Ok(Outcome::Return(fd))
+}
+
+pub(super) fn change_names(cx: &mut Context, call: &Call, inodes: &mut Inodes, now: Timestamp) -> Result<(), Errno> {
+    let plain = |index| PathArgument::plain(cx, call, index).map(Some);
+    let at = |index| PathArgument::at(cx, call, index).map(Some);
+    let (old, new) = match call.number {
+        libc::SYS_unlink | libc::SYS_rmdir => (plain(0)?, None),
+        libc::SYS_unlinkat => (at(1)?, None),
+        libc::SYS_rename | libc::SYS_link => (plain(0)?, plain(1)?),
+        libc::SYS_renameat | libc::SYS_renameat2 | libc::SYS_linkat => (at(1)?, at(3)?),
+        libc::SYS_mkdir => (None, plain(0)?),
+        libc::SYS_mkdirat => (None, at(1)?),
+        libc::SYS_symlink => (None, plain(1)?),
+        _ => (None, at(2)?),
+    };
+    let identify = |cx: &Context, path: &Option<PathArgument>| path.as_ref()?.identify(cx, AT_SYMLINK_NOFOLLOW).ok();
+    let removed = if new.is_none() { identify(cx, &old) } else { None };
+    checked(cx.execute_call(call))?;
+    match removed.or_else(|| identify(cx, &new)) {
+        Some(file) if old.is_none() => inodes.get(file.id).create(now),
+        Some(file) => inodes.get(file.id).changed = Some(now),
+        None => {}
+    }
+    let old = old.filter(|_| !matches!(call.number, libc::SYS_link | libc::SYS_linkat));
+    old.iter().chain(&new).for_each(|path| touch_parent(cx, inodes, path, now));
+    Ok(())
+}
+
+pub(super) fn change_attributes(
+    cx: &mut Context,
+    call: &Call,
+    inodes: &mut Inodes,
+    now: Timestamp,
+) -> Result<(), Errno> {
+    checked(cx.execute_call(call))?;
+    // The file, its flags, and the index of the first argument after the file.
+    let (path, flags, next) = match call.number {
+        libc::SYS_fchmod | libc::SYS_fchown | libc::SYS_fremovexattr | libc::SYS_fsetxattr | libc::SYS_ftruncate => {
+            (PathArgument::descriptor(call), 0, 1)
+        }
+        libc::SYS_lchown | libc::SYS_lremovexattr | libc::SYS_lsetxattr => {
+            (PathArgument::plain(cx, call, 0)?, AT_SYMLINK_NOFOLLOW, 1)
+        }
+        libc::SYS_fchmodat | libc::SYS_futimesat => (PathArgument::at(cx, call, 1)?, 0, 2),
+        libc::SYS_fchownat => (PathArgument::at(cx, call, 1)?, call.args[4] as i32, 2),
+        libc::SYS_utimensat => (PathArgument::at(cx, call, 1)?, call.args[3] as i32, 2),
+        _ => (PathArgument::plain(cx, call, 0)?, 0, 1),
+    };
+    let Ok(file) = path.identify(cx, flags & AT_SYMLINK_NOFOLLOW) else { return Ok(()) };
+    let (inode, value) = (inodes.get(file.id), call.args[next]);
+    match call.number {
+        libc::SYS_truncate | libc::SYS_ftruncate => inode.truncate(value, now),
+        libc::SYS_chown | libc::SYS_fchown | libc::SYS_fchownat | libc::SYS_lchown => {
+            for (owner, id) in inode.owner.iter_mut().zip(&call.args[next..]) {
+                *owner = Some(*id as u32).filter(|id| *id != u32::MAX).or(*owner);
             }
         }
-    }
-
-    /// Records the effect of opening a file with `flags`.
-    pub(super) fn open(&mut self, inodes: &mut Inodes, tid: Tid, path: PathBuf, flags: i32, now: u64) {
-        if flags & (libc::O_CREAT | libc::O_TRUNC) == 0 {
-            return;
+        libc::SYS_utime | libc::SYS_utimes | libc::SYS_futimesat | libc::SYS_utimensat => {
+            let times: [Timestamp; 2] = match call.number {
+                _ if value == 0 => [now; 2],
+                libc::SYS_utime => cx.get::<[u64; 2]>(call.tid, value)?.map(|seconds| [seconds, 0]),
+                libc::SYS_utimensat => cx.get(call.tid, value)?,
+                _ => cx.get::<[[u64; 2]; 2]>(call.tid, value)?.map(|[seconds, micros]| [seconds, micros * 1000]),
+            };
+            if times.iter().all(|time| time[1] as i64 == libc::UTIME_OMIT) {
+                return Ok(());
+            }
+            for (field, time) in [&mut inode.accessed, &mut inode.modified].into_iter().zip(times) {
+                match time[1] as i64 {
+                    libc::UTIME_OMIT => {}
+                    libc::UTIME_NOW => *field = Some(now),
+                    _ => *field = Some(time),
+                }
+            }
         }
-        match identity::of_path(tid, &path, 0) {
-            Ok(file) if flags & libc::O_TRUNC != 0 => inodes.set_modified(file.id, now),
-            Ok(_) => {}
-            Err(_) => self.created = Some((tid, path, now)),
-        }
+        _ => {}
     }
-
-    /// Records a file that the previous call has created.
-    pub(super) fn finish(&mut self, inodes: &mut Inodes) -> Option<()> {
-        let (tid, path, time) = self.created.take()?;
-        touch(inodes, tid, &path, time)?;
-        touch(inodes, tid, path.parent()?, time)
-    }
-}
-
-/// Returns `None` if the file does not exist.
-fn touch(inodes: &mut Inodes, tid: Tid, path: &Path, time: u64) -> Option<()> {
-    identity::of_path(tid, path, 0).ok().map(|file| inodes.set_modified(file.id, time))
-}
-
-/// Runs a call of the `utime` family.
-pub(super) fn set_times(cx: &mut Context, call: &Call, inodes: &mut Inodes, now: u64) -> Result<(), Errno> {
-    checked(cx.execute_call(call))?;
-    let [first, second, third, fourth, ..] = call.args;
-    let (directory, path, times, flags) = match call.number {
-        libc::SYS_utimensat => (first as i32, second, third, fourth as i32 & libc::AT_SYMLINK_NOFOLLOW),
-        libc::SYS_futimesat => (first as i32, second, third, 0),
-        _ => (libc::AT_FDCWD, first, second, 0),
-    };
-    let time = match call.number {
-        _ if times == 0 => Ok(now),
-        libc::SYS_utime => Format::Timespec.decode([cx.get(call.tid, times + 8)?, 0]),
-        libc::SYS_utimensat => match cx.get::<[u64; 2]>(call.tid, times + 16)? {
-            [_, nanos] if nanos == libc::UTIME_OMIT as u64 => return Ok(()),
-            [_, nanos] if nanos == libc::UTIME_NOW as u64 => Ok(now),
-            time => Format::Timespec.decode(time),
-        },
-        _ => Format::Timeval.decode(cx.get(call.tid, times + 16)?),
-    };
-    let file = match absolute_path(cx, call.tid, directory, path) {
-        Some(path) => identity::of_path(call.tid, &path, flags),
-        None => identity::of_descriptor(cx, call.tid, directory),
-    };
-    if let Ok(file) = file {
-        // A time before 1970 becomes 1970.
-        inodes.set_modified(file.id, time.unwrap_or(0));
-    }
+    inode.changed = Some(now);
     Ok(())
+}
+
+/// `fallocate`. A tmpfs would fill the range with pages of zeros, so the reservation is only recorded. It also lacks
+/// `FALLOC_FL_ZERO_RANGE`. A disk with faults is sparse by itself.
+pub(super) fn allocate(cx: &mut Context, call: &Call, inodes: &mut Inodes, now: Timestamp) -> Result<(), Errno> {
+    const PUNCH: i32 = FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE;
+    let ([fd, _, offset, length, ..], mode) = (call.args, call.args[1] as i32);
+    let file = identity::of_argument(cx, call, 0)?;
+    let range = offset..offset.saturating_add(length);
+    let is_emulated = mode & !(FALLOC_FL_KEEP_SIZE | FALLOC_FL_ZERO_RANGE) == 0
+        && file.kind == libc::S_IFREG
+        && inodes.device(file.id.0).1 == FileSystem::Memory;
+    if !is_emulated || length == 0 || range.end > i64::MAX as u64 {
+        checked(cx.execute_call(call))?;
+        if mode == PUNCH {
+            inodes.get(file.id).release(range);
+        }
+    } else {
+        let size = identity::status(&*cx.borrow_argument(call, 0)?)?.size;
+        // Punching beyond the end changes nothing, but fails if the descriptor is not writable.
+        let zeroed = if mode & FALLOC_FL_ZERO_RANGE == 0 { [size, 1] } else { [offset, length] };
+        checked(cx.execute(call.tid, libc::SYS_fallocate, [fd, PUNCH as u64, zeroed[0], zeroed[1], 0, 0]))?;
+        if length > FREE_DISK_BLOCKS * BLOCK_SIZE {
+            return Err(Errno(libc::ENOSPC));
+        }
+        if mode & FALLOC_FL_KEEP_SIZE == 0 && range.end > size {
+            checked(cx.execute(call.tid, libc::SYS_ftruncate, [fd, range.end, 0, 0, 0, 0]))?;
+        }
+        inodes.get(file.id).reserve(range);
+    }
+    inodes.get(file.id).modify(now);
+    Ok(())
+}
+
+/// The files that a call of `io_submit` writes to.
+pub(super) fn written_by_requests(cx: &Context, call: &Call) -> Vec<FileId> {
+    let requests = (0..call.args[1].min(MAX_REQUESTS)).map_while(|index| Iocb::read(cx, call, index).ok());
+    let file = |iocb: Iocb| identity::of_file(&cx.borrow(call.tid, iocb.descriptor).ok()?).ok();
+    requests.filter(|(_, iocb)| iocb.is_write()).filter_map(|(_, iocb)| Some(file(iocb)?.id)).collect()
+}
+
+/// The files with shared writable mappings in the range of an `msync`. Writes to memory are not seen, and POSIX lets
+/// the times of the file change as late as this call.
+pub(super) fn written_by_mappings(cx: &Context, call: &Call) -> Vec<FileId> {
+    let hex = |(first, second)| Some((u64::from_str_radix(first, 16).ok()?, u64::from_str_radix(second, 16).ok()?));
+    let maps = cx.maps(call.tid);
+    let files = maps.lines().filter(|line| line.contains(" rw-s ")).filter_map(|line| {
+        let [range, _, _, device, inode, ..] = line.split(' ').collect::<Vec<_>>()[..] else { return None };
+        let ((start, end), (major, minor)) = (hex(range.split_once('-')?)?, hex(device.split_once(':')?)?);
+        let overlaps = start < call.args[0].saturating_add(call.args[1]) && call.args[0] < end;
+        overlaps.then_some((libc::makedev(major as u32, minor as u32), inode.parse().ok()?))
+    });
+    files.collect()
 }

@@ -1,0 +1,59 @@
+//! A mounted disk, and the time that its requests take.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::time::Duration;
+
+use duress_deploy_api::Error;
+use duress_deploy_api::disks::DiskRule;
+use duress_disk::Latency;
+use duress_supervisor::{Context, Host, Nanos};
+
+use crate::disk::worker::Worker;
+
+/// The duration of a sync on a healthy disk.
+pub(super) const SYNC_LATENCY: Range<Nanos> = 500_000..2_000_000;
+/// The duration of an asynchronous read or write on a healthy disk.
+pub(super) const DIRECT_LATENCY: Range<Nanos> = 100_000..300_000;
+
+pub(super) type Mounts = BTreeMap<Host, Mount>;
+
+#[derive(Debug)]
+pub(super) struct Mount {
+    pub(super) worker: Worker,
+    /// The `st_dev` of its files.
+    pub(super) device: u64,
+    /// The additional latency of each read, write and sync.
+    pub(super) slow: Duration,
+    /// The rules that delay calls.
+    pub(super) delays: Vec<DiskRule>,
+}
+
+impl Mount {
+    pub(super) fn is_slow(&self) -> bool {
+        !self.slow.is_zero() || !self.delays.is_empty()
+    }
+
+    /// Decides which rules delay a request for an inode, or for the whole disk.
+    pub(super) fn rule_latency(&self, inode: Option<u64>) -> Result<Latency, Error> {
+        if self.delays.is_empty() {
+            Ok(Latency::default())
+        } else {
+            self.worker.run(move |disk| disk.rule_latency(inode))
+        }
+    }
+
+    /// The time that the active faults add to a request. Rules that have been healed are removed from `latency`.
+    pub(super) fn added_latency(&self, latency: &mut Latency) -> Nanos {
+        latency.shorten(self.slow, &self.delays);
+        latency.total().max(self.slow).as_nanos().try_into().unwrap_or(Nanos::MAX)
+    }
+}
+
+pub(super) fn mount_of(mounts: &Mounts, device: u64) -> Option<&Mount> {
+    mounts.values().find(|mount| mount.device == device)
+}
+
+pub(super) fn draw_latency(cx: &mut Context, host: Host, range: Range<Nanos>) -> Nanos {
+    range.start + cx.random("sync", host.into()) % (range.end - range.start)
+}

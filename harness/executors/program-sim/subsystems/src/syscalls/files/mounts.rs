@@ -1,0 +1,75 @@
+//! The mounts that programs see. All file systems of the real machine appear as one, the root.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+
+use duress_supervisor::Tid;
+
+/// The type of a file system.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum FileSystem {
+    #[default]
+    Root,
+    Proc,
+    Sys,
+    Memory,
+    /// A disk with faults.
+    Fuse,
+}
+
+impl FileSystem {
+    /// The source and the type in a mount table.
+    pub(super) fn names(self) -> [&'static str; 2] {
+        match self {
+            FileSystem::Root => ["/dev/sda", "ext4"],
+            FileSystem::Proc => ["proc"; 2],
+            FileSystem::Sys => ["sysfs"; 2],
+            FileSystem::Memory => ["tmpfs"; 2],
+            FileSystem::Fuse => ["duress-disk", "fuse.duress"],
+        }
+    }
+
+    /// The `f_type` of `statfs`.
+    pub(super) fn magic(self) -> u64 {
+        match self {
+            FileSystem::Root => 0xef53,
+            FileSystem::Proc => 0x9fa0,
+            FileSystem::Sys => 0x6265_6572,
+            FileSystem::Memory => 0x0102_1994,
+            FileSystem::Fuse => 0x6573_5546,
+        }
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct Mount {
+    /// The real device number.
+    pub(super) device: u64,
+    pub(super) file_system: FileSystem,
+    /// `ro` or `rw`.
+    pub(super) access: &'static str,
+}
+
+/// The visible mounts in a thread's namespace, by mount point. `own` has the mount points of the programs themselves.
+pub(super) fn visible(tid: Tid, own: &BTreeSet<String>) -> BTreeMap<String, Mount> {
+    let mount = |line: &str| {
+        let (fields, rest) = line.split_once(" - ")?;
+        let [_, _, device, _, point, options, ..] = fields.split(' ').collect::<Vec<_>>()[..] else { return None };
+        let file_system = match (point, rest.split(' ').next()?) {
+            ("/", _) => FileSystem::Root,
+            ("/proc" | "/proc/sys", _) => FileSystem::Proc,
+            ("/sys", _) => FileSystem::Sys,
+            ("/dev/shm" | "/duress/home" | "/duress/run" | "/tmp", "tmpfs") => FileSystem::Memory,
+            (_, "tmpfs") if own.contains(point) => FileSystem::Memory,
+            (_, "fuse.duress") => FileSystem::Fuse,
+            _ => return None,
+        };
+        let (major, minor) = device.split_once(':')?;
+        let device = libc::makedev(major.parse().ok()?, minor.parse().ok()?);
+        let access = if options.starts_with("ro") { "ro" } else { "rw" };
+        Some((point.to_owned(), Mount { device, file_system, access }))
+    };
+    let table = fs::read(format!("/proc/{tid}/mountinfo")).unwrap_or_default();
+    // A later mount covers an earlier one.
+    String::from_utf8_lossy(&table).lines().filter_map(mount).collect()
+}
