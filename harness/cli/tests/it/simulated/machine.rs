@@ -3,11 +3,12 @@
 use std::fs;
 
 use duress_testkit::requires;
+use serde_json::Value;
 
 use super::runtimes::tool;
-use crate::support::{Workspace, assert_verdict, root};
+use crate::support::{Workspace, assert_verdict, finish, root};
 
-fn redis_scenario(command: &str, rest: &str) -> String {
+pub(super) fn redis_scenario(command: &str, rest: &str) -> String {
     format!(
         "target:\n  kind: exec\n  nodes: 1\n  port: 6379\n  \
          command: [sh, -c, '{command} && exec redis-server --bind {{address}} --protected-mode no']\n  \
@@ -17,7 +18,7 @@ fn redis_scenario(command: &str, rest: &str) -> String {
 }
 
 /// Simulates `s.yaml` and returns the node's log. A fault that is not verified would make the run unknown.
-fn simulate(workspace: &Workspace, seed: u64) -> String {
+pub(super) fn simulate(workspace: &Workspace, seed: u64) -> String {
     let (code, run) = workspace.run(&format!("run s.yaml --backend sim --json --seed {seed}"));
     assert_eq!(code, 0, "{run:#}");
     assert_verdict(&run["results"], "linearizable", "valid");
@@ -53,4 +54,22 @@ fn clock_faults_are_verified_and_reach_child_processes() {
     let mut days: Vec<_> = log.lines().filter_map(|line| Some(line.split_once("day=")?.1)).collect();
     days.dedup();
     assert_eq!(days, ["2030-01-01", "2030-01-03", "2030-01-01"]);
+}
+
+/// The outside file stands for any input that the simulator does not control, such as `rdrand`.
+#[requires("userns", "redis-server")]
+#[test]
+fn runs_that_differ_only_in_a_log_have_different_hashes() {
+    let (workspace, outside) = (Workspace::new(), Workspace::new());
+    workspace.write("s.yaml", &redis_scenario("cat $OUTSIDE/input", "duration: 1s\nfaults: []"));
+    let [first, second] = ["one\n", "two\n"].map(|text| {
+        outside.write("input", text);
+        let mut command = workspace.command("run s.yaml --backend sim --json --seed 1");
+        command.env("OUTSIDE", outside.path(""));
+        let run: Value = serde_json::from_slice(&finish(command).stdout).unwrap();
+        assert!(workspace.read("duress-runs/s/latest/nodes/n1/log").contains(text));
+        run["simulation"].clone()
+    });
+    assert_eq!([&first["stops"], &first["message_hash"]], [&second["stops"], &second["message_hash"]]);
+    assert_ne!(first["trace_hash"], second["trace_hash"]);
 }

@@ -12,3 +12,4 @@ mod network;
 mod runtimes;
 mod sandbox;
 mod search;
+mod storage;
