@@ -83,9 +83,26 @@ pub(crate) fn manual(directory: &Path) -> Result<ExitCode, Failure> {
 
 /// Reads the command line.
 pub(crate) fn parse() -> Result<Cli, clap::Error> {
+    if let Some(command) = helper_command() {
+        return Ok(Cli { command, color: Colour::Auto, verbose: false });
+    }
     let mut command = command();
     let matches = command.try_get_matches_from_mut(std::env::args_os())?;
     Cli::from_arg_matches(&matches).map_err(|error| error.format(&mut command))
+}
+
+/// Recognizes the command line of a process that a run starts many times. Building clap's commands would take a third
+/// of its start-up time.
+fn helper_command() -> Option<Command> {
+    let args: Vec<_> = std::env::args_os().skip(1).collect();
+    let [name, first, config, second, number] = &args[..] else { return None };
+    let command = match name.to_str().filter(|_| first == "--config" && second == "--control-fd")? {
+        "attend" => Command::Monitor,
+        "clients" => Command::Clients,
+        "run-step" => Command::RunStep,
+        _ => return None,
+    };
+    Some(command(internal::InternalArgs { config: config.clone(), control_fd: Some(number.to_str()?.parse().ok()?) }))
 }
 
 const EXAMPLES: &str = "\
