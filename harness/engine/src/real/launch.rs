@@ -58,6 +58,8 @@ pub fn execute(
     crate::files::write(&directory.path().join(RunDir::BACKEND), format!("{}\n", backend.name()).as_bytes())?;
     let (mut status, stops) = run_controller(engine, backend, directory.path(), options)?;
     if let Some(record) = program_sim::record(directory) {
+        duress_real_run::recover_history(&directory.history())
+            .map_err(|e| Failure::infrastructure("cannot complete the history", e))?;
         RunFingerprint::store(directory, &record)?;
         if record.aborted.is_some() || record.stopped {
             // The supervisor ended the controller, and the results will give the reason.

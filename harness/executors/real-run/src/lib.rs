@@ -30,6 +30,7 @@ mod recorder;
 mod scheduler;
 mod self_test;
 mod setup;
+mod spool;
 mod target;
 mod tasks;
 
@@ -41,6 +42,7 @@ pub use plan::{RealRunSummary, RunPlan, SelfTest, StopSignal};
 pub use progress::{Progress, Snapshot};
 pub use recorder::{OnlineCheck, Recorder};
 pub use setup::run;
+pub use spool::recover_history;
 pub use target::{
     AddressChange, ClientReport, GracefulStop, LineReader, LogObserver, NodeMessage, ProcessPlan, Tampered, Target,
     TargetError,

@@ -13,6 +13,8 @@ use duress_core::history::{Event, EventKind, Time, jsonl};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
+use crate::spool::Spool;
+
 /// Receives every recorded event, and returns true to end the main phase. Runs on the writer thread.
 pub type OnlineCheck = Box<dyn FnMut(&Event) -> bool + Send>;
 
@@ -48,7 +50,7 @@ enum Sink {
     /// The queue of the writer thread.
     Writer(Sender<Event>),
     /// The file, or the first error in writing to it.
-    File(io::Result<File>),
+    File(io::Result<Spool>),
 }
 
 impl Recorder {
@@ -64,7 +66,7 @@ impl Recorder {
     pub(crate) fn create_synchronous(path: &Path) -> io::Result<Recorder> {
         Ok(Recorder {
             shared: Arc::new(Shared {
-                queue: Mutex::new(Some(Sink::File(Ok(File::create_new(path)?)))),
+                queue: Mutex::new(Some(Sink::File(Ok(Spool::create(path)?)))),
                 started: Instant::now(),
                 stop: watch::channel(false).1,
                 queued: Arc::default(),
@@ -145,8 +147,7 @@ impl Recorder {
                 // A writer that is gone has met an error, which `finish` reports.
                 Some(Sink::Writer(sender)) => drop(sender.send(event)),
                 Some(Sink::File(Ok(file))) => {
-                    let mut line = Vec::new();
-                    if let Err(error) = jsonl::write(&event, &mut line).and_then(|()| file.write_all(&line)) {
+                    if let Err(error) = file.write(&event) {
                         *queue = Some(Sink::File(Err(error)));
                         self.shared.broken.send_replace(true);
                     }
@@ -163,7 +164,7 @@ impl Recorder {
     /// When some of it could not be written.
     pub fn finish(&self) -> io::Result<()> {
         if let Some(Sink::File(file)) = self.shared.queue.lock().take() {
-            return file.map(drop);
+            return file.and_then(Spool::finish);
         }
         let writer = self.shared.writer.lock().take();
         match writer.map(JoinHandle::join) {
