@@ -21,7 +21,7 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 use thiserror::Error;
-use tokio::io::AsyncWriteExt;
+use tokio::net::unix::pipe;
 use tokio::sync::{Semaphore, mpsc};
 use tracing::warn;
 
@@ -242,14 +242,18 @@ fn run_erased(
     let runtime =
         tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(system("start a runtime"))?;
     runtime.block_on(async {
-        control.set_nonblocking(true).map_err(system("use the control channel"))?;
-        let stream = tokio::net::UnixStream::from_std(control).map_err(system("use the control channel"))?;
-        run(client(), stream).await
+        let (reading, writing) = control::split(control).map_err(system("use the control channel"))?;
+        // Unlike the runtime's main future, a task is woken without a system call.
+        let ended = tokio::spawn(run(client(), reading, writing)).await;
+        ended.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()))
     })
 }
 
-async fn run(client: Box<dyn DynClient>, stream: tokio::net::UnixStream) -> Result<(), ClientHostError> {
-    let (reading, mut writing) = stream.into_split();
+async fn run(
+    client: Box<dyn DynClient>,
+    reading: pipe::Receiver,
+    mut writing: control::Writer,
+) -> Result<(), ClientHostError> {
     let (completions, mut queue) = mpsc::channel::<Completion>(QUEUE_CAPACITY);
     let writer = async move {
         let mut batch = Vec::new();

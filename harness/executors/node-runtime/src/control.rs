@@ -4,8 +4,9 @@
 //! little-endian `u32` length followed by a postcard payload. A node sends [`RuntimeMessage`] and receives [`NodeCommand`]. A client
 //! host uses the types in [`client_host`](crate::client_host).
 
-use std::io::Read;
+use std::io::{self, Read, Write};
 use std::net::SocketAddr;
+use std::os::unix::net::UnixStream;
 use std::time::Duration;
 
 use duress_target_api::wal::Encode;
@@ -13,6 +14,7 @@ use duress_target_api::{NodeId, Observation, Status, Tamper};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
+use tokio::net::unix::pipe;
 
 pub use crate::frame::{FrameError, FrameReader};
 
@@ -107,6 +109,34 @@ pub fn decode<T: DeserializeOwned>(payload: &[u8]) -> Result<T, FrameError> {
     Ok(postcard::from_bytes(payload)?)
 }
 
+/// Splits a control channel into its directions, in a tokio runtime.
+///
+/// Tokio's own socket always asks for write readiness, which wakes the process each time that the controller reads a frame.
+pub fn split(socket: UnixStream) -> io::Result<(pipe::Receiver, Writer)> {
+    socket.set_nonblocking(true)?;
+    Ok((pipe::Receiver::from_owned_fd_unchecked(socket.try_clone()?.into())?, Writer(socket)))
+}
+
+/// The sending direction of a control channel. It watches the socket only while that is full.
+#[derive(Debug)]
+pub struct Writer(UnixStream);
+
+impl Writer {
+    /// Writes encoded frames. Not cancel-safe.
+    pub async fn write_all(&mut self, mut bytes: &[u8]) -> io::Result<()> {
+        while !bytes.is_empty() {
+            match self.0.write(bytes) {
+                Ok(written) => bytes = &bytes[written..],
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
+                    pipe::Sender::from_owned_fd_unchecked(self.0.try_clone()?.into())?.writable().await?;
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(())
+    }
+}
+
 /// Reads the frames of an asynchronous stream.
 pub fn reader<S: AsyncRead + Unpin>(stream: S) -> FrameReader<S> {
     FrameReader::new(stream, MAX_FRAME)
@@ -127,7 +157,7 @@ pub fn read_blocking<T: DeserializeOwned>(stream: &mut impl Read) -> Result<Opti
             Ok(0) if filled == 0 => return Ok(None),
             Ok(0) => return Err(FrameError::Truncated),
             Ok(n) => filled += n,
-            Err(error) if error.kind() == std::io::ErrorKind::Interrupted => {}
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
             Err(error) => return Err(error.into()),
         }
     }
@@ -146,6 +176,18 @@ pub fn read_blocking<T: DeserializeOwned>(stream: &mut impl Read) -> Result<Opti
 mod tests {
     use super::*;
     use duress_target_api::Role;
+
+    #[tokio::test]
+    async fn a_frame_larger_than_the_socket_buffer_arrives_whole() {
+        let (ours, theirs) = UnixStream::pair().unwrap();
+        let ((_unused, mut writer), (reading, _writer)) = (split(ours).unwrap(), split(theirs).unwrap());
+        let (text, mut frames) = ("x".repeat(2 << 20), reader(reading));
+        let frame = encode(&text).unwrap();
+        let both = async { tokio::join!(writer.write_all(&frame), frames.next::<String>()) };
+        let (written, read) = tokio::time::timeout(Duration::from_secs(60), both).await.unwrap();
+        written.unwrap();
+        assert!(read.unwrap() == Some(text));
+    }
 
     #[test]
     fn blocking_and_buffered_readers_agree() {

@@ -8,7 +8,7 @@ use std::fs::File;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::os::unix::fs::FileExt;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, LazyLock};
 use std::time::{Duration, SystemTime};
 
@@ -30,6 +30,11 @@ const MAX_QUEUED: usize = 100_000;
 /// The receive buffer that a socket asks for, in bytes. The kernel may grant less.
 const RECEIVE_BUFFER: usize = 4 << 20;
 const PING_INTERVAL: Duration = Duration::from_millis(50);
+/// A full receive buffer holds more datagrams than this.
+const MIN_BUFFERED: u64 = 32;
+
+/// The datagrams that this host has received since [`overflows`] last counted.
+static RECEIVED: AtomicU64 = AtomicU64::new(0);
 
 /// The sending end of a link.
 #[derive(Debug)]
@@ -128,6 +133,7 @@ impl Shared {
         let (mut buffer, mut reassembly) = (vec![0; 2 * MAX_PAYLOAD], Reassembly::default());
         while let Ok(length) = self.socket.recv(&mut buffer).await {
             self.peer_is_up.store(true, Ordering::Relaxed);
+            RECEIVED.fetch_add(1, Ordering::Relaxed);
             match Datagram::decode(&buffer[..length]) {
                 Some(Datagram::Data { sequence, index, count, wants_ack, payload }) => {
                     if let Some(batch) = reassembly.add(sequence, index, count, payload) {
@@ -147,8 +153,13 @@ impl Shared {
     }
 }
 
-/// How many datagrams the kernel has dropped because a link's receive buffer on this host was full.
-pub(crate) fn overflows() -> u64 {
+/// How many datagrams the kernel has dropped because a link's receive buffer on this host was full. `None` if too
+/// few have arrived since the last count to have filled a buffer: reading the kernel's table is slow.
+pub(crate) fn overflows() -> Option<u64> {
+    if RECEIVED.load(Ordering::Relaxed) < MIN_BUFFERED {
+        return None;
+    }
+    RECEIVED.store(0, Ordering::Relaxed);
     // `procfs_core` does not expose the `drops` column.
     let drops = |socket: &str| {
         let (_, port) = socket.split_whitespace().nth(1)?.split_once(':')?;
@@ -163,7 +174,7 @@ pub(crate) fn overflows() -> u64 {
     {
         table.extend_from_slice(&page[..length]);
     }
-    String::from_utf8_lossy(&table).lines().filter_map(drops).sum()
+    Some(String::from_utf8_lossy(&table).lines().filter_map(drops).sum())
 }
 
 #[cfg(test)]

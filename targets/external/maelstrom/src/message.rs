@@ -1,10 +1,12 @@
 //! Message envelopes, and JSON parsing that keeps integers of any size exact.
 
 use std::collections::BTreeMap;
+use std::fmt;
 
-use serde::Deserialize;
-use serde::de::IgnoredAny;
+use serde::de::{IgnoredAny, MapAccess, Visitor};
+use serde::{Deserialize, Deserializer};
 use serde_json::{Map, Value as Json, json};
+use smol_str::SmolStr;
 
 /// Builds a map by insertion. `collect` would compile a sort for each type of iterator.
 pub(crate) fn object(entries: impl Iterator<Item = (String, Json)>) -> Map<String, Json> {
@@ -16,14 +18,35 @@ pub(crate) fn object(entries: impl Iterator<Item = (String, Json)>) -> Map<Strin
 /// The addressing of a message. Relays forward the line itself, so that its body arrives byte for byte.
 #[derive(Debug, Deserialize)]
 pub(crate) struct Envelope {
-    pub(crate) src: String,
-    pub(crate) dest: String,
-    /// Only checked to be an object.
+    pub(crate) src: SmolStr,
+    pub(crate) dest: SmolStr,
     #[serde(rename = "body")]
-    _body: BTreeMap<String, IgnoredAny>,
+    _body: AnyObject,
     /// All other top-level fields. Maelstrom allows only `id`.
     #[serde(flatten)]
     pub(crate) other: BTreeMap<String, IgnoredAny>,
+}
+
+/// A value that is only checked to be an object.
+#[derive(Debug)]
+struct AnyObject;
+
+impl<'de> Deserialize<'de> for AnyObject {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<AnyObject, D::Error> {
+        deserializer.deserialize_map(AnyObject)
+    }
+}
+
+impl<'de> Visitor<'de> for AnyObject {
+    type Value = AnyObject;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a map")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<AnyObject, A::Error> {
+        IgnoredAny.visit_map(map).map(|_| AnyObject)
+    }
 }
 
 impl Envelope {
@@ -55,12 +78,19 @@ pub(crate) struct Message {
     pub(crate) body: Json,
 }
 
+/// Every integer with fewer digits fits in 64 bits.
+const WIDE_DIGITS: usize = 19;
 const WIDE_OPEN: &str = r##"{"#edn":""##;
 const WIDE_CLOSE: &str = r#""}"#;
 
 impl Message {
     pub(crate) fn parse(line: &str) -> serde_json::Result<Message> {
-        serde_json::from_str(&wrap_wide_integers(line))
+        let mut digits = 0;
+        let may_be_wide = line.bytes().any(|byte| {
+            digits = if byte.is_ascii_digit() { digits + 1 } else { 0 };
+            digits == WIDE_DIGITS
+        });
+        if may_be_wide { serde_json::from_str(&wrap_wide_integers(line)) } else { serde_json::from_str(line) }
     }
 
     /// The reply to this message.
@@ -72,7 +102,8 @@ impl Message {
     /// The message as a line of JSON, including the newline.
     pub(crate) fn line(&self) -> String {
         let (src, dest, body) = (json!(self.src), json!(self.dest), &self.body);
-        unwrap_wide_integers(&format!("{{\"src\":{src},\"dest\":{dest},\"body\":{body}}}\n"))
+        let line = format!("{{\"src\":{src},\"dest\":{dest},\"body\":{body}}}\n");
+        if line.contains('#') { unwrap_wide_integers(&line) } else { line }
     }
 }
 

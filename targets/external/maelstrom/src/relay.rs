@@ -3,7 +3,7 @@
 //! Clients connect over TCP. Other nodes and the services are reached over [`Link`]s. The relay also initializes the
 //! node, counts its messages and reports output that violates the protocol.
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::net::UnixStream;
@@ -19,6 +19,7 @@ use duress_node_runtime::tasks::spawn;
 use duress_process::send_json;
 use parking_lot::Mutex;
 use serde_json::{Value as Json, json};
+use smol_str::SmolStr;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::unix::pipe;
 use tokio::net::{TcpListener, TcpStream};
@@ -47,9 +48,9 @@ const REPORT_INTERVAL: Duration = Duration::from_millis(250);
 /// Runs the relay until the controller closes the control channel.
 pub(crate) fn run(config: RelayConfig, control: UnixStream) -> io::Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    runtime.block_on(async {
-        control.set_nonblocking(true)?;
-        let (mut commands, mut controller) = tokio::net::UnixStream::from_std(control)?.into_split();
+    // Unlike the runtime's main future, a task is woken without a system call.
+    let relay = runtime.spawn(async {
+        let (mut commands, mut controller) = duress_node_runtime::control::split(control)?;
         let (reports, mut pending) = mpsc::channel(64);
         let closed = async {
             let mut ignored = [0; 1024];
@@ -66,7 +67,8 @@ pub(crate) fn run(config: RelayConfig, control: UnixStream) -> io::Result<()> {
             end = forward => end,
             end = Relay::new(config, reports)?.serve() => end,
         }
-    })
+    });
+    runtime.block_on(relay).unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()))
 }
 
 struct Relay {
@@ -75,9 +77,9 @@ struct Relay {
     /// Messages for the program.
     mailbox: Mailbox,
     /// By the index of the peer in `config.hosts`.
-    links: OnceLock<HashMap<usize, Link>>,
+    links: OnceLock<BTreeMap<usize, Link>>,
     /// The connection on which each client sent its last request.
-    clients: Mutex<HashMap<String, mpsc::Sender<String>>>,
+    clients: Mutex<BTreeMap<SmolStr, mpsc::Sender<String>>>,
     /// The `msg_id` of the setup request in progress, and the receiver of its reply.
     setup_reply: Mutex<Option<(Json, oneshot::Sender<Json>)>>,
     /// The start of what the program has printed since the last setup request.
@@ -131,7 +133,7 @@ impl Relay {
         };
         // Queued before the links open, so that it is the first message that the node reads.
         let init = self.request(json!({"type": "init", "msg_id": 1, "node_id": self.name(), "node_ids": names}));
-        let mut links = HashMap::new();
+        let mut links = BTreeMap::new();
         for peer in (0..hosts.len()).filter(|peer| peer != node) {
             let relay = self.clone();
             links.insert(peer, Link::open(hosts, *node, peer, move |line| relay.receive(line))?);
@@ -230,11 +232,12 @@ impl Relay {
     }
 
     async fn report_counters(self: Arc<Self>) {
-        let mut reported = (0, 0);
+        let (mut reported, mut overflows) = ((0, 0), 0);
         loop {
             sleep(REPORT_INTERVAL).await;
             let messages = self.messages.load(Ordering::Relaxed);
-            let dropped = self.dropped.load(Ordering::Relaxed) + link::overflows();
+            overflows = link::overflows().unwrap_or(overflows);
+            let dropped = self.dropped.load(Ordering::Relaxed) + overflows;
             if messages != reported.0 {
                 let _ = self.reports.send(MonitorReport::Sent(messages)).await;
             }
@@ -257,7 +260,12 @@ impl Relay {
 
     /// Queues a message for the program.
     fn receive(&self, line: &str) {
-        let Ok(envelope) = Envelope::parse(line) else { return };
+        if let Ok(envelope) = Envelope::parse(line) {
+            self.deliver(&envelope, line);
+        }
+    }
+
+    fn deliver(&self, envelope: &Envelope, line: &str) {
         self.messages.fetch_add(u64::from(is_service(&envelope.src)), Ordering::Relaxed);
         // Maelstrom numbers the messages that it delivers, and some nodes require the field.
         let id = self.received.fetch_add(1, Ordering::Relaxed);
@@ -322,7 +330,7 @@ impl Relay {
         })?;
         let Envelope { src, dest, other, .. } = &envelope;
         for (field, name) in [("src", src), ("dest", dest)] {
-            if !(names.contains(name) || is_client(name) || is_service(name)) {
+            if !(names.iter().any(|known| known == name.as_str()) || is_client(name) || is_service(name)) {
                 return Err(format!("`{field}` is not a node, client or service"));
             }
         }
@@ -334,8 +342,8 @@ impl Relay {
             let link = self.links.get().and_then(|links| links.get(&peer));
             self.count_if_dropped(link.is_some_and(|link| link.send(line.to_owned())));
         };
-        match names.iter().position(|name| name == dest) {
-            Some(peer) if peer == *node => self.receive(line),
+        match names.iter().position(|name| name == dest.as_str()) {
+            Some(peer) if peer == *node => self.deliver(&envelope, line),
             Some(peer) => send(peer),
             None if is_service(dest) => send(names.len()),
             None if dest == SETUP_CLIENT => {
@@ -374,8 +382,8 @@ impl Relay {
         let mut requests = BufReader::new(reading).lines();
         while let Ok(Some(line)) = requests.next_line().await {
             let Ok(envelope) = Envelope::parse(&line) else { continue };
+            self.deliver(&envelope, &(line + "\n"));
             self.clients.lock().insert(envelope.src, connection.clone());
-            self.receive(&(line + "\n"));
         }
         self.clients.lock().retain(|_, other| !other.same_channel(&connection));
     }

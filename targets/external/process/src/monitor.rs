@@ -16,7 +16,7 @@ use duress_adapter::{LogObserver, MonitorNotice, MonitorReport, NodePlacement};
 use duress_core::history::observed::SHARD;
 use duress_core::history::{Fact, Host};
 use duress_invariants::observed::{MAX_RECORDS, ready_fact, start_fact};
-use duress_node_runtime::control;
+use duress_node_runtime::control::{self, Writer as ControlWriter};
 use procfs_core::net::{TcpNetEntries, TcpState};
 use procfs_core::{ExplicitSystemInfo, FromReadSI};
 use serde::{Deserialize, Serialize};
@@ -68,8 +68,7 @@ pub struct NodeMonitor {
 pub(crate) fn run(monitor: NodeMonitor, control: UnixStream) -> io::Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     LocalSet::new().block_on(&runtime, async {
-        control.set_nonblocking(true)?;
-        let (mut reader, writer) = tokio::net::UnixStream::from_std(control)?.into_split();
+        let (mut reader, writer) = control::split(control)?;
         let writer = Rc::new(Mutex::new(writer));
         // The controller sends no commands, so the channel is read only to detect EOF.
         let closed = async {
@@ -84,16 +83,13 @@ pub(crate) fn run(monitor: NodeMonitor, control: UnixStream) -> io::Result<()> {
     })
 }
 
-/// The write half of the control channel.
-pub(crate) type ControlWriter = tokio::net::unix::OwnedWriteHalf;
-
 /// Sends a JSON message to the controller.
 ///
 /// # Errors
 /// Fails if the control channel is closed.
 pub async fn send_json(writer: &mut ControlWriter, message: &impl Serialize) -> io::Result<()> {
     let text = serde_json::to_string(message).map_err(io::Error::other)?;
-    control::write(writer, &text).await.map_err(io::Error::other)
+    writer.write_all(&control::encode(&text).map_err(io::Error::other)?).await
 }
 
 /// Sends a message on a control channel that several tasks share.
