@@ -66,7 +66,11 @@ impl PrivateTmp {
         let current_dir = std::env::current_dir().unwrap_or_else(|_| "/".into());
         // An inherited directory may be one that this user can't enter again.
         let inherited = if current_dir.join(".").is_dir() { current_dir.as_path() } else { Path::new("/") };
-        let mut names = self.named_entries(spec, &current_dir);
+        // Resolving paths takes many system calls, and the `/tmp` of a simulation is usually empty.
+        let is_visible =
+            |entry: io::Result<fs::DirEntry>| entry.is_ok_and(|entry| self.visible.contains(&entry.file_name()));
+        let sees_all = fs::read_dir(&self.machine).is_ok_and(|mut entries| entries.all(is_visible));
+        let mut names = if sees_all { BTreeSet::new() } else { self.named_entries(spec, &current_dir) };
         let size = |name: &OsString| {
             fs::metadata(self.machine.join(name)).ok().filter(Metadata::is_file).map(|file| file.len())
         };
