@@ -139,7 +139,7 @@ fn check_key<'h>(
                     element.known = Some((end, Some(*at)));
                 }
             }
-            (Function::Read, Outcome::Ok) => {
+            (Function::Read, Outcome::Ok) if operation.completed.is_some() => {
                 let Some(read) = operations::elements(history, operation)? else { continue };
                 let mut read: Vec<&Value> = read.iter().collect();
                 read.sort_unstable();
@@ -155,24 +155,28 @@ fn check_key<'h>(
         elements.entry(element).or_default().known = Some((Moment { index: 0, time_ns: None, line: 0 }, None));
     }
     let mut unexpected: SortedMap<&Value, usize> = SortedMap::new();
-    for (at, read) in &reads {
-        let operation = &history.operations[*at];
-        let Some(end) = operation.completed else { continue };
-        for element in read {
-            // An element cannot be read before its add is invoked.
-            let added = elements.get(*element).and_then(|element| element.added);
-            let possible = added.is_some_and(|add| history.operations[add].invoked.index < end.index);
-            if possible || may_be_initial(initial, key, element) {
-                let element = elements.entry(element).or_default();
-                if element.known.is_none_or(|(known, _)| end.index < known.index) {
-                    element.known = Some((end, Some(*at)));
+    for (number, (at, read)) in reads.iter().enumerate() {
+        let Some(end) = history.operations[*at].completed else { continue };
+        for value in read {
+            let element = match elements.get_mut(*value) {
+                Some(element) => element,
+                None if may_be_initial(initial, key, value) => elements.entry(value).or_default(),
+                None => {
+                    unexpected.entry(value).or_insert(*at);
+                    continue;
                 }
-            } else {
-                unexpected.entry(element).or_insert(*at);
+            };
+            element.present = Some(number);
+            // An element cannot be read before its add is invoked.
+            let possible = element.added.is_some_and(|add| history.operations[add].invoked.index < end.index);
+            if !(possible || may_be_initial(initial, key, value)) {
+                unexpected.entry(value).or_insert(*at);
+            } else if element.known.is_none_or(|(known, _)| end.index < known.index) {
+                element.known = Some((end, Some(*at)));
             }
         }
     }
-    last_reads(&reads, &mut elements);
+    last_absences(&reads, &mut elements);
     report_unexpected(history, key, &unexpected, &failed, findings);
     totals.attempted += elements.values().filter(|element| element.added.is_some()).count()
         + failed.iter().filter(|element| !elements.contains_key(*element)).count();
@@ -229,16 +233,11 @@ fn check_key<'h>(
     Ok(())
 }
 
-/// Sets `present` and `absent` for each element. Scans the reads backwards while keeping their intersection, which is
+/// Sets `absent` for each element, given `present`. Scans the reads backwards while keeping their intersection, which is
 /// linear in their total size.
-fn last_reads<'h>(reads: &[(usize, Vec<&'h Value>)], elements: &mut SortedMap<&'h Value, SetElement>) {
+fn last_absences<'h>(reads: &[(usize, Vec<&'h Value>)], elements: &mut SortedMap<&'h Value, SetElement>) {
     let mut everywhere: Option<Vec<&Value>> = None;
     for (number, (_, read)) in reads.iter().enumerate().rev() {
-        for value in read {
-            if let Some(element) = elements.get_mut(*value) {
-                element.present = element.present.max(Some(number));
-            }
-        }
         everywhere = Some(match everywhere {
             None => {
                 for element in elements.values_mut().filter(|element| element.present != Some(number)) {
@@ -247,8 +246,12 @@ fn last_reads<'h>(reads: &[(usize, Vec<&'h Value>)], elements: &mut SortedMap<&'
                 read.clone()
             }
             Some(before) => {
-                let (kept, missing): (Vec<&Value>, Vec<&Value>) =
-                    before.into_iter().partition(|value| read.binary_search(value).is_ok());
+                // Both lists are sorted.
+                let mut rest = read.iter().peekable();
+                let (kept, missing): (Vec<&Value>, Vec<&Value>) = before.into_iter().partition(|value| {
+                    while rest.next_if(|other| *other < value).is_some() {}
+                    rest.peek().is_some_and(|other| *other == value)
+                });
                 for value in missing {
                     if let Some(element) = elements.get_mut(value) {
                         element.absent = Some(number);
