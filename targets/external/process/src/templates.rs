@@ -31,7 +31,7 @@ pub(crate) static SCENARIO_TEMPLATES: &[ScenarioTemplate] = &[
         kind: "redis",
         about: "Redis with Sentinel, three nodes",
         folder: "examples/systems/",
-        files: &[example!("systems", "redis.yaml"), example!("systems", "redis.py")],
+        files: &[example!("systems", "redis.yaml"), example!("systems", "redis.py"), example!("systems", "resp.py")],
     },
     ScenarioTemplate {
         kind: "postgres",
