@@ -33,19 +33,19 @@ target:
       sentinel known-replica main {n2} 6379
       sentinel known-replica main {n3} 6379
   setup:
-    - {run: [redis-cli, -h, "{n2}", replicaof, "{n1}", "6379"]}
-    - {run: [redis-cli, -h, "{n3}", replicaof, "{n1}", "6379"]}
-    - {run: [redis-cli, -h, "{n2}", config, rewrite]}
-    - {run: [redis-cli, -h, "{n3}", config, rewrite]}
+    - {on: n2, redis: "REPLICAOF {n1} 6379"}
+    - {on: n2, redis: CONFIG REWRITE}
+    - {on: n3, redis: "REPLICAOF {n1} 6379"}
+    - {on: n3, redis: CONFIG REWRITE}
   observe:
-    - command: [redis-cli, -h, "{address}", info, replication]
+    - redis: INFO replication
       pattern: '(?s)role:(?<role>\w+).*master_replid:(?<id>\w+).*master_repl_offset:(?<offset>\d+)'
       interval: 1s
   invariants:                       # each promotion starts a new replication ID
     one-master: {one_node_per: id, where: {role: master}}
     offset: {never_decreases: offset, by: id, where: {role: master}}
   settle: 3s                        # sentinels exchange their configurations every 2 s
-  client: {command: [python3, "{here}/redis.py", "{address}"]}
+  client: {command: [python3, -S, "{here}/redis.py", "{address}"]}      # -S starts faster, without site-packages
 
 workload: {kind: set, rate: 200}
 

@@ -3,7 +3,9 @@ import socket
 
 
 def ask(host, port, *words, timeout=1):
-    with socket.create_connection((host, port), timeout=timeout) as server:
+    with socket.socket() as server:
+        server.settimeout(timeout)
+        server.connect((host, int(port)))
         parts = [str(word).encode() for word in words]
         server.sendall(b"*%d\r\n" % len(parts) + b"".join(b"$%d\r\n%s\r\n" % (len(part), part) for part in parts))
         return answer(server.makefile("rb"))

@@ -70,5 +70,9 @@ pub use host::run;
 pub use mongodb::{check_mongodb_command, mongodb_command};
 pub use options::CLIENT;
 pub use plan::{ClientPlan, clients, clients_with_ports, server};
-pub use server::Server;
+#[cfg(feature = "redis")]
+pub use redis::redis_command;
+#[cfg(not(feature = "redis"))]
+pub use server::redis_command;
+pub use server::{Server, redis_words};
 pub use unused::warnings;

@@ -179,7 +179,7 @@ pub fn server(
 ) -> SettingResult<Server> {
     let nodes = placeholders.nodes;
     let node = nodes.iter().position(|(_, known)| *known == address.ip()).unwrap_or(placeholders.node);
-    let client = options.group("client").filter(|client| !client.groups(protocol).is_empty());
+    let client = options.group("client").filter(|client| unused::kinds(client).any(|kind| kind == protocol));
     let planner = client.map(|client| Planner { options, client, nodes, ports: &[], kind: protocol });
     let planner = planner.filter(|planner| planner.client_port().or(placeholders.port) == Some(address.port()));
     let tls = planner.and_then(|planner| Some(planner.tls(planner.client.group("tls")?))).transpose()?;

@@ -40,3 +40,17 @@ impl Server {
         }
     }
 }
+
+/// Splits the Redis command of a step into words, as `redis-cli` does.
+pub fn redis_words(command: &str) -> Result<Vec<String>, String> {
+    match cfg!(feature = "redis") {
+        true => crate::placeholders::words(command),
+        false => Err("this build does not include the `redis` client".into()),
+    }
+}
+
+/// Always fails, because this build does not include the Redis client.
+#[cfg(not(feature = "redis"))]
+pub async fn redis_command(_: &Server, _: &[String]) -> io::Result<Result<String, String>> {
+    Err(io::ErrorKind::Unsupported.into())
+}

@@ -78,13 +78,23 @@ pub(crate) fn call(
         duress_clients::server(options, placeholders, protocol, (address, port).into())
     };
     let command = expand_list(placeholders, step, command_key, &at(command_key))?;
-    let choices = format!("set one of `{command_key}`, `http` and `mongodb`");
-    match (command.is_empty(), text("http")?, text("mongodb")?, text("body")?) {
-        (true, None, None, _) => Err(OptionError::at(path, format!("target.{path} has no command")).suggest(choices)),
-        (_, None, _, Some(_)) => at_option(at("body"), Err("only an `http` request has a body".into())),
-        (false, None, None, _) if port(step).is_some() => at_option(at("port"), Err("a command has no port".into())),
-        (false, None, None, _) => Ok(Call::Command(command)),
-        (true, Some(line), None, body) => {
+    let choices = format!("set one of `{command_key}`, `http`, `mongodb` and `redis`");
+    match (command.is_empty(), text("http")?, text("mongodb")?, step.maybe_text("redis"), text("body")?) {
+        (true, None, None, None, _) => {
+            Err(OptionError::at(path, format!("target.{path} has no command")).suggest(choices))
+        }
+        (_, None, _, _, Some(_)) => at_option(at("body"), Err("only an `http` request has a body".into())),
+        (false, None, None, None, _) if port(step).is_some() => {
+            at_option(at("port"), Err("a command has no port".into()))
+        }
+        (false, None, None, None, _) => Ok(Call::Command(command)),
+        (true, None, None, Some(line), _) => {
+            // The value of a placeholder stays one word.
+            let words = at_option(at("redis"), duress_clients::redis_words(line))?;
+            let words = words.iter().map(|word| at_option(at("redis"), placeholders.fill(word)));
+            Ok(Call::Redis { words: words.collect::<SettingResult<_>>()?, server: server("redis")? })
+        }
+        (true, Some(line), None, None, body) => {
             let Some((method, path)) = line.split_once(' ').filter(|(_, path)| path.starts_with('/')) else {
                 return at_option(at("http"), Err("expected a method and a path, as in `POST /compact`".into()));
             };
@@ -92,7 +102,7 @@ pub(crate) fn call(
             at_option(at("http"), http_request(method, path, &body))?;
             Ok(Call::Http { server: server("http")?, method: method.into(), path: path.into(), body })
         }
-        (true, None, Some(command), _) => {
+        (true, None, Some(command), None, _) => {
             at_option(at("mongodb"), duress_clients::check_mongodb_command(&command))?;
             Ok(Call::Mongodb { server: server("mongodb")?, command })
         }

@@ -136,9 +136,9 @@ fn values(entry: &Opts, path: &str) -> SettingResult<Vec<SmolStr>> {
             None => groups("log", pattern),
         };
     }
-    if !["http", "command", "mongodb"].into_iter().any(is_set) {
+    if !["http", "command", "mongodb", "redis"].into_iter().any(is_set) {
         let problem = OptionError::at(path, format!("target.{path} has no source"));
-        return Err(problem.suggest("set one of `log`, `http`, `command` and `mongodb`"));
+        return Err(problem.suggest("set one of `log`, `http`, `command`, `mongodb` and `redis`"));
     }
     match (entry.maybe_text("pattern"), entry.pairs("values")) {
         (Some(pattern), []) => groups("pattern", pattern),

@@ -6,6 +6,7 @@ use duress_core::plugin::{Opt, Shrink};
 const HTTP: Opt = Opt::phrase("http", "An HTTP request in place of a command, as in `POST /path`. It must return 2xx.");
 const BODY: Opt = Opt::phrase("body", "The body of the HTTP request.");
 const MONGODB: Opt = Opt::phrase("mongodb", "A MongoDB command as JSON, in place of a program.");
+const REDIS: Opt = Opt::phrase("redis", "A Redis command in place of a program, as in `INFO replication`.");
 const REQUEST_PORT: Opt =
     Opt::integer("port", 1..=65_535, 1, "The port of the request. The default is the node's `port`.").unset();
 
@@ -14,6 +15,7 @@ const STEP: &[Opt] = &[
     HTTP,
     BODY,
     MONGODB,
+    REDIS,
     REQUEST_PORT,
     Opt::phrase("match", "A regular expression that the output must match. Its first group is the step's value."),
 ];
@@ -63,6 +65,7 @@ const SETUP: &[Opt] = &[
     HTTP,
     BODY,
     MONGODB,
+    REDIS,
     REQUEST_PORT,
     Opt::phrase("on", "Where the command runs: a node, a group or `each`. The default is the first node."),
     Opt::flag("again", false, "Whether the command also runs after every restart of the node."),
@@ -122,6 +125,7 @@ const SOURCE: &[Opt] = &[
     REQUEST_PORT,
     Opt::words("command", "A command to poll."),
     MONGODB,
+    REDIS,
     Opt::pairs("values", "A JSON pointer into the reply for each value, by name."),
     Opt::phrase("pattern", "A regular expression for the reply, in place of `values`. Each match is a record."),
     Opt::millis("interval", 10..=600_000, 250, "The pause between two polls. The default is 250 ms.").unset(),

@@ -1,4 +1,4 @@
-//! Executes one step of a scenario: a command, an HTTP request or a MongoDB command.
+//! Executes one step of a scenario: a command, an HTTP request, or a MongoDB or Redis command.
 //!
 //! The steps of actions, membership changes and final checks each run in a short-lived process on a node's host, which
 //! reports the result over its control channel. That works the same on every backend.
@@ -39,6 +39,7 @@ pub(crate) enum Call {
     Command(Vec<String>),
     Http { server: Server, method: String, path: String, body: String },
     Mongodb { server: Server, command: String },
+    Redis { server: Server, words: Vec<String> },
 }
 
 impl Call {
@@ -69,12 +70,19 @@ impl Call {
                     // A rejected command is indistinguishable from a broken connection.
                     Err(why) => finished(StepStatus::NoReply, "failed", String::new(), &why.to_string()),
                 },
+                Call::Redis { server, words } => match duress_clients::redis_command(server, words).await {
+                    Ok(Ok(reply)) => finished(StepStatus::Succeeded, "succeeded", reply, ""),
+                    Ok(Err(error)) => finished(StepStatus::Failed, "failed", String::new(), &error),
+                    Err(e) => {
+                        StepResult::new(StepStatus::NoReply, format!("got no reply from {}: {e}", server.address))
+                    }
+                },
             }
         };
         let late = |_| StepResult::new(StepStatus::NoReply, format!("timed out after {} ms", limit.as_millis()));
         let result = timeout(limit, attempt).await.unwrap_or_else(late);
         let call = match self {
-            Call::Command(words) => words.join(" "),
+            Call::Command(words) | Call::Redis { words, .. } => words.join(" "),
             Call::Http { method, path, .. } => format!("{method} {path}"),
             Call::Mongodb { command, .. } => command.clone(),
         };

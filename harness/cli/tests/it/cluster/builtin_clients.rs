@@ -21,6 +21,8 @@ target:
       command: [redis-server, "{files}/sentinel.conf", --sentinel]
       files: {sentinel.conf: "protected-mode no\nsentinel monitor main {n2} 6379 1\n"}
       port: 26379
+  final_checks:
+    array: {run: {redis: "EVAL 'return {1, ARGV[1]}' 0 'on {name}'", match: '^1\non n[12]$'}, expect: success}
   client:
     sentinel: {master: main, on: [sentinel]}
     redis: {add: "SADD {key} {value}", remove: "SREM {key} {value}", contains: "SISMEMBER {key} {value}"}
@@ -46,6 +48,7 @@ fn the_history_names_the_master_that_a_sentinel_chose() {
     let read = |name: &str| std::fs::read_to_string(folder.path().join("scenario/latest").join(name)).unwrap();
     let results: Value = serde_json::from_str(&read("results.json")).unwrap();
     assert_verdict(&results, "set", "valid");
+    assert_verdict(&results, "final-checks", "valid");
 
     let events: Vec<Value> = read("history.jsonl").lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     let acknowledged: Vec<&Value> = events.iter().filter(|event| event["outcome"] == "ok").collect();

@@ -8,6 +8,7 @@ mod pubsub;
 mod resp;
 mod script;
 mod sentinel;
+mod step;
 #[cfg(test)]
 mod tests;
 
@@ -18,6 +19,7 @@ use duress_core::history::{Function, Op, Value};
 
 pub(crate) use self::command::Command;
 use self::resp::Connection;
+pub use self::step::redis_command;
 use crate::call::{Call, steps};
 use crate::endpoint::Endpoint;
 use crate::failure::Failure;
