@@ -41,6 +41,12 @@ fn gdb_shows_the_backtrace_of_every_thread_in_a_core_dump() {
     let workspace = tokio_node();
     simulate(&workspace, "tokio", 1);
     let (_, replay) = workspace.run(&format!("{REPLAY} --until 1s --core n1"));
+    // The stopped controller could not write its last batch of events.
+    let history = workspace.read("duress-runs/tokio/latest/history.jsonl");
+    let is_early =
+        |line: &&str| serde_json::from_str::<serde_json::Value>(line).unwrap()["time"].as_u64() < Some(1_000_000_000);
+    let stopped = workspace.read("replays/tokio-replay/latest/history.jsonl");
+    assert_eq!(Vec::from_iter(stopped.lines()), Vec::from_iter(history.lines().take_while(is_early)));
     let [core] = replay["simulation"]["cores"].as_array().unwrap().as_slice() else { panic!("{replay:#}") };
     let [executable, file] = ["executable", "file"].map(|key| core[key].as_str().unwrap());
     assert!(fs::metadata(workspace.path(file)).unwrap().len() < 8 << 20, "unused stack pages were dumped");
