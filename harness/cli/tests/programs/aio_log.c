@@ -68,6 +68,10 @@ int main(void)
     struct stat status;
     assert(fallocate(log, 0, 0, LOG_SIZE) == 0 && fsync(log) == 0 && fsync(open(".", O_RDONLY)) == 0);
     assert(fstat(log, &status) == 0 && status.st_size == LOG_SIZE && status.st_blocks * 512 >= LOG_SIZE);
+    int marker = open("marker", O_WRONLY | O_CREAT | O_DSYNC, 0600);
+    long opened = microseconds();
+    assert(write(marker, "x", 1) == 1);
+    printf("took %ld\n", microseconds() - opened);
     while (number < LOG_SIZE / BLOCK) {
         long began = microseconds();
         block[0] = number + 1;

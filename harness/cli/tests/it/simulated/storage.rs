@@ -29,7 +29,7 @@ fn numbers(log: &str, label: &str) -> Vec<u64> {
 
 #[requires("userns", "cc", "redis-server")]
 #[test]
-fn preallocation_is_sparse_and_a_synchronous_request_takes_the_time_of_a_sync() {
+fn preallocation_is_sparse_and_synchronous_writes_take_the_time_of_a_sync() {
     let log = run("[]");
     let latencies = numbers(&log, "took");
     // The ring has 127 slots.

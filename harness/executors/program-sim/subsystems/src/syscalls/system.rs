@@ -142,7 +142,9 @@ impl System {
             libc::SYS_getpriority => return Ok((20 - priority.nice).into()),
             libc::SYS_ioprio_get => return Ok(priority.io.into()),
             libc::SYS_sched_getscheduler => return Ok(priority.policy.into()),
-            libc::SYS_sched_getaffinity if (second as u32) < 8 || second % 8 != 0 => return Err(Errno(libc::EINVAL)),
+            libc::SYS_sched_getaffinity if (second as u32) < 8 || !second.is_multiple_of(8) => {
+                return Err(Errno(libc::EINVAL));
+            }
             libc::SYS_sched_getaffinity => return cx.put(call.tid, third, &1_u64).map(|()| 8),
             libc::SYS_sched_getparam => return cx.put(call.tid, second, &0_u32).map(|()| 0),
             libc::SYS_sched_rr_get_interval => return cx.put(call.tid, second, &[0_u64; 2]).map(|()| 0),

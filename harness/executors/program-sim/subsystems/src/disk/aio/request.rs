@@ -2,11 +2,12 @@
 
 use std::fs::{self, File};
 use std::io::{self, Write};
-use std::os::fd::AsRawFd;
+use std::os::fd::{AsFd, AsRawFd};
 use std::os::unix::fs::FileExt;
 
 use duress_supervisor::{Call, Context, Errno, Pid, Tid};
 use nix::fcntl::{FcntlArg, fcntl};
+use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 
 use super::ring::Ring;
 use crate::syscalls::identity::{self, FileId};
@@ -30,9 +31,11 @@ impl Notifier {
         if link.as_os_str() == "anon_inode:[eventfd]" { Ok(Notifier(file)) } else { Err(Errno(libc::EINVAL)) }
     }
 
-    /// Like the kernel, loses the signal if the counter is full.
+    /// Like the kernel, loses the signal if the counter is full. A write might block then.
     fn signal(mut self) {
-        let _ = self.0.write(&1_u64.to_ne_bytes());
+        if poll(&mut [PollFd::new(self.0.as_fd(), PollFlags::POLLOUT)], PollTimeout::ZERO) != Ok(0) {
+            let _ = self.0.write(&1_u64.to_ne_bytes());
+        }
     }
 }
 

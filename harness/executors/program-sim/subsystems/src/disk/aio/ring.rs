@@ -1,5 +1,5 @@
-//! The completion ring of an AIO context, in the program's memory. Its layout is the kernel's `struct aio_ring`, because
-//! libaio, fio and Seastar read events from it and advance its head without a system call.
+//! The completion ring of an AIO context, in the program's memory. Its layout is the kernel's `struct aio_ring`,
+//! because libaio, fio and Seastar read events from it and advance its head without a system call.
 
 use duress_supervisor::{Context, Errno, Tid};
 

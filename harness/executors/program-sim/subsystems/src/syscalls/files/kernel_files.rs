@@ -15,7 +15,8 @@ use crate::syscalls::time::units::{SECOND, TICK};
 
 const NETWORK_DEVICES: &str = "\
 Inter-|   Receive                                                |  Transmit
- face |bytes    packets errs drop fifo frame compressed multicast|bytes    packets errs drop fifo colls carrier compressed
+ face |bytes    packets errs drop fifo frame compressed multicast|\
+bytes    packets errs drop fifo colls carrier compressed
     lo: 0 0 0 0 0 0 0 0 0 0 0 0 0 0 0 0
   eth0: 0 0 0 0 0 0 0 0 0 0 0 0 0 0 0 0
 ";
@@ -143,8 +144,8 @@ impl KernelFiles {
 fn memory() -> String {
     let used = MEMORY_KB - FREE_MEMORY_KB;
     let names = "MemTotal MemFree MemAvailable Buffers Cached SwapCached Active Inactive Active(anon) Inactive(anon) \
-                 Active(file) Inactive(file) SwapTotal SwapFree Dirty Writeback AnonPages Mapped Shmem Slab SReclaimable \
-                 SUnreclaim CommitLimit Committed_AS HugePages_Total HugePages_Free Hugepagesize";
+                 Active(file) Inactive(file) SwapTotal SwapFree Dirty Writeback AnonPages Mapped Shmem Slab \
+                 SReclaimable SUnreclaim CommitLimit Committed_AS HugePages_Total HugePages_Free Hugepagesize";
     let line = |name: &str| {
         let size = match name {
             "MemTotal" | "CommitLimit" => MEMORY_KB,
