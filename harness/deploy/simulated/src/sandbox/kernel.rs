@@ -1,8 +1,8 @@
 //! Replaces `/sys` and `/proc/sys` with read-only trees that describe the simulated machine.
 
-use std::fs::{self, File, Permissions};
-use std::io;
-use std::os::unix::fs::PermissionsExt;
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
 use nix::mount::{MsFlags, mount};
@@ -30,9 +30,10 @@ pub(super) fn cover() -> io::Result<()> {
         }
         let (name, value) = line.split_once(' ').unwrap_or((line, ""));
         let path = staged(directory.join(name));
-        path.parent().map_or(Ok(()), fs::create_dir_all)?;
-        fs::write(&path, format!("{value}\n"))?;
-        fs::set_permissions(path, Permissions::from_mode(0o444))?;
+        let create = || File::options().write(true).create_new(true).mode(0o444).open(&path);
+        let mut file =
+            create().or_else(|_| path.parent().map_or(Ok(()), fs::create_dir_all).and_then(|()| create()))?;
+        file.write_all(format!("{value}\n").as_bytes())?;
     }
     for name in REAL {
         let point = staged("/proc/sys/kernel").join(name);

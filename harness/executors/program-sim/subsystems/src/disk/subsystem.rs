@@ -32,13 +32,18 @@ pub struct DiskSubsystem {
     clock: VirtualClock,
     mounts: Mounts,
     aio: Aio,
-    /// Whether a program has opened a file with `O_SYNC` or `O_DSYNC`. Until then, writes need no check of the flags.
-    has_synchronous_files: bool,
     /// The threads that wait for a slow disk, with the delays that rules gave their calls.
     slowed: BTreeMap<Tid, Latency>,
     /// The delay that the controller's latest call was spared, because waiting would postpone the next fault.
     probe_delay: Duration,
     next_writeback: Nanos,
+}
+
+/// Whether a write includes a sync. `O_DSYNC`, which `O_SYNC` includes, is fixed when a file is opened.
+fn is_synchronous(cx: &Context, call: &Call) -> bool {
+    let flags = || fcntl(&*cx.borrow_argument(call, 0).ok()?, FcntlArg::F_GETFL).ok();
+    call.number == libc::SYS_pwritev2 && call.args[5] as i32 & (libc::RWF_DSYNC | libc::RWF_SYNC) != 0
+        || flags().is_some_and(|flags| flags & libc::O_DSYNC != 0)
 }
 
 impl DiskSubsystem {
@@ -51,13 +56,6 @@ impl DiskSubsystem {
         let file = identity::of_argument(cx, call, 0).ok()?;
         let mount = mount_of(&self.mounts, file.id.0).filter(|_| matches!(file.kind, libc::S_IFREG | libc::S_IFDIR))?;
         Some((mount, (call.number != libc::SYS_syncfs).then_some(file.id.1)))
-    }
-
-    /// Whether a write to a regular file includes a sync.
-    fn is_synchronous(&self, cx: &Context, call: &Call) -> bool {
-        let flags = || fcntl(&*cx.borrow_argument(call, 0).ok()?, FcntlArg::F_GETFL).ok();
-        call.number == libc::SYS_pwritev2 && call.args[5] as i32 & (libc::RWF_DSYNC | libc::RWF_SYNC) != 0
-            || self.has_synchronous_files && flags().is_some_and(|flags| flags & libc::O_DSYNC != 0)
     }
 
     /// The latency that a slow disk adds to a call.
@@ -156,22 +154,23 @@ impl Subsystem for DiskSubsystem {
     }
 
     fn rules(&self) -> Vec<Rule> {
-        let others = [libc::SYS_msync, libc::SYS_open, libc::SYS_openat];
-        SYNCS.into_iter().chain(READS).chain(WRITES).chain(aio::CALLS).chain(others).map(Rule::Stop).collect()
+        SYNCS
+            .into_iter()
+            .chain(READS)
+            .chain(WRITES)
+            .chain(aio::CALLS)
+            .chain([libc::SYS_msync])
+            .map(Rule::Stop)
+            .collect()
     }
 
     fn syscall(&mut self, cx: &mut Context, call: &Call) -> Result<Outcome, Errno> {
         let is_regular = || identity::of_argument(cx, call, 0).is_ok_and(|file| file.kind == libc::S_IFREG);
         let is_sync = match call.number {
-            libc::SYS_open | libc::SYS_openat => {
-                let flags = call.args[if call.number == libc::SYS_open { 1 } else { 2 }];
-                self.has_synchronous_files |= flags as i32 & libc::O_DSYNC != 0;
-                return Ok(Outcome::Next);
-            }
             libc::SYS_msync if call.args[2] as i32 & libc::MS_SYNC != 0 => true,
             number if SYNCS.contains(&number) => true,
             number if READS.contains(&number) && is_regular() => false,
-            number if WRITES.contains(&number) && is_regular() => self.is_synchronous(cx, call),
+            number if WRITES.contains(&number) && is_regular() => is_synchronous(cx, call),
             number if aio::CALLS.contains(&number) => {
                 self.clock.set(cx.now());
                 return self.aio.syscall(cx, call, &self.mounts);

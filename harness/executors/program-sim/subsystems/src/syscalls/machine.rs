@@ -1,9 +1,5 @@
 //! The hardware that every simulated host reports. It has one CPU, because runtimes spin when they see more.
 
-use duress_supervisor::{Context, Nanos};
-
-use crate::syscalls::time::clocks::UPTIME;
-
 /// The frequency of the CPU and of its time-stamp counter.
 pub(crate) const CPU_GHZ: u64 = 2;
 pub(crate) const MEMORY_KB: u64 = 4 << 20;
@@ -14,8 +10,3 @@ pub(crate) const BLOCK_SIZE: u64 = 4096;
 /// The size of every file system.
 pub(crate) const DISK_BLOCKS: u64 = (64 << 30) / BLOCK_SIZE;
 pub(crate) const FREE_DISK_BLOCKS: u64 = DISK_BLOCKS / 4 * 3;
-
-/// The time since boot, in `/proc` and `sysinfo`. Clock faults do not affect it.
-pub(crate) fn uptime(cx: &Context) -> Nanos {
-    UPTIME + cx.now()
-}

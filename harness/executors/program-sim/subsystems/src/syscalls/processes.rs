@@ -6,12 +6,16 @@ use std::path::Path;
 
 use duress_supervisor::{Context, Nanos, Pid, Tid};
 
-use crate::syscalls::machine::uptime;
 use crate::syscalls::procfs::auxiliary_value;
 use crate::syscalls::time::clocks::UPTIME;
 
 /// The records of reaped processes are dropped whenever the number of records is a multiple of this.
 const PRUNE_INTERVAL: usize = 1024;
+
+/// The time since boot, in `/proc` and `sysinfo`. Clock faults do not affect it.
+pub(crate) fn uptime(cx: &Context) -> Nanos {
+    UPTIME + cx.now()
+}
 
 /// A resource limit whose real value depends on the machine.
 #[derive(Clone, Copy, Debug)]

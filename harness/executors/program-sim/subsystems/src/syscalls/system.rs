@@ -4,8 +4,8 @@ use std::rc::Rc;
 
 use duress_supervisor::{Call, Context, Errno, Outcome, Pid, Rule, Subsystem, Tid};
 
-use crate::syscalls::machine::{FREE_MEMORY_KB, MEMORY_KB, uptime};
-use crate::syscalls::processes::{LIMITS, Processes};
+use crate::syscalls::machine::{FREE_MEMORY_KB, MEMORY_KB};
+use crate::syscalls::processes::{LIMITS, Processes, uptime};
 use crate::syscalls::results::{checked, put_optional};
 use crate::syscalls::time::units::SECOND;
 

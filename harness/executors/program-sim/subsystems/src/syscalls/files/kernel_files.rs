@@ -8,8 +8,8 @@ use duress_supervisor::{Call, Context, Host, Nanos, Pid, Tid};
 use super::inodes::Inodes;
 use super::process_files::{self, Task};
 use crate::syscalls::identity;
-use crate::syscalls::machine::{BLOCK_SIZE, CPU_GHZ, DISK_BLOCKS, FREE_MEMORY_KB, MEMORY_KB, uptime};
-use crate::syscalls::processes::Processes;
+use crate::syscalls::machine::{BLOCK_SIZE, CPU_GHZ, DISK_BLOCKS, FREE_MEMORY_KB, MEMORY_KB};
+use crate::syscalls::processes::{Processes, uptime};
 use crate::syscalls::time::clocks::{EPOCH_NS, UPTIME};
 use crate::syscalls::time::units::{SECOND, TICK};
 
