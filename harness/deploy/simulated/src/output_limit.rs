@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use duress_supervisor::{Context, Host, Pid, Subsystem, Tid};
+use duress_supervisor::{Context, Pid, Subsystem};
 use nix::sys::statvfs::statvfs;
 
 use crate::logs::Logs;
@@ -12,17 +12,18 @@ const MAX_LOG_BYTES: u64 = 256 << 20;
 /// The maximum size of the run directory, which includes the nodes' data: the memory of the simulated machine.
 const MAX_DIRECTORY_BYTES: u64 = 4 << 30;
 /// The number of stops between two checks. Counting stops ends every replay at the same point.
-const CHECK_INTERVAL: u64 = 256;
+const CHECK_INTERVAL: u64 = 1024;
 
 pub(crate) struct OutputLimit {
     directory: PathBuf,
     logs: Logs,
-    stops: u64,
+    /// The number of stops at which the next check is due.
+    next_check: u64,
 }
 
 impl OutputLimit {
     pub(crate) fn new(directory: &Path) -> OutputLimit {
-        OutputLimit { directory: directory.to_owned(), logs: Logs::new(directory), stops: 0 }
+        OutputLimit { directory: directory.to_owned(), logs: Logs::new(directory), next_check: 0 }
     }
 
     /// The limit that has been reached, if any.
@@ -50,12 +51,10 @@ impl Subsystem for OutputLimit {
         }
     }
 
-    fn after_stop(&mut self, cx: &mut Context, _: Tid, _: Host) {
-        self.stops += 1;
-        if self.stops.is_multiple_of(CHECK_INTERVAL)
-            && let Some(reason) = self.excess()
-        {
-            cx.abort(reason);
+    fn settle(&mut self, cx: &mut Context) {
+        if cx.stops() >= self.next_check {
+            self.next_check = cx.stops() + CHECK_INTERVAL;
+            self.excess().into_iter().for_each(|reason| cx.abort(reason));
         }
     }
 }

@@ -44,7 +44,8 @@ pub fn simulate(
     mask: Option<TraceMask>,
 ) -> io::Result<(i32, SimulationRecord)> {
     let directory = Path::new(RUN_DIRECTORY);
-    let mut network = Network::new(seed)?;
+    let mut network = Network::new(seed);
+    let sockets = network.tables();
     let (debugger, cores) = Debugger::new(options, mask, directory, &mut network);
     let shared = sandbox.coverage.as_ref().map(File::try_clone).transpose()?;
     let coverage = shared.map(|shared| Coverage::new(shared, debugger.shared_origin.clone()));
@@ -54,7 +55,7 @@ pub fn simulate(
         vec![Box::new(debugger), Box::new(loaded.clone()), Box::new(ProcessControl::default()), Box::new(network)];
     subsystems.push(Box::new(OutputLimit::new(directory)));
     subsystems.push(Box::new(StormWatch::new(directory)));
-    subsystems.extend(duress_subsystems::syscalls::subsystems());
+    subsystems.extend(duress_subsystems::syscalls::subsystems(sockets));
     subsystems.push(Box::new(DiskSubsystem::default()));
     subsystems.push(Box::new(duress_subsystems::syscalls::Io::default()));
     subsystems.extend(coverage.clone().map(|coverage| Box::new(coverage) as Box<dyn Subsystem>));
@@ -62,7 +63,8 @@ pub fn simulate(
     // The file exists with and without the option, so that descriptor and inode numbers do not depend on it.
     let stops = File::create(directory.join(STOPS_FILE))?;
     let (trace, _unused) = if options.stops { (Some(stops), None) } else { (None, Some(stops)) };
-    let config = Config { args: args.into(), env: sandbox.environment(), seed, trace, ..Config::new(program) };
+    let (args, env, shim) = (args.into(), sandbox.environment(), !options.isolated);
+    let config = Config { args, env, seed, trace, shim, ..Config::new(program) };
     let report = duress_supervisor::run(config, subsystems)?;
     if !options.stops {
         fs::remove_file(directory.join(STOPS_FILE))?;

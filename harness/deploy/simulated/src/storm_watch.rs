@@ -10,7 +10,7 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use duress_core::history::{Event, EventKind, Phase, Stage};
-use duress_supervisor::{Context, Host, Nanos, Subsystem, Tid};
+use duress_supervisor::{Context, Nanos, Subsystem};
 
 /// The number of stops between two checks.
 const CHECK_INTERVAL: u64 = 512;
@@ -46,7 +46,8 @@ pub(crate) struct StormWatch {
     history: Option<File>,
     /// The bytes of the history after its last line break.
     partial: Vec<u8>,
-    stops: u64,
+    /// The number of stops at which the next check is due.
+    next_check: u64,
     main_phase: Point,
     /// The rate before the first fault, once there has been one.
     healthy_rate: Option<u64>,
@@ -117,10 +118,10 @@ impl Subsystem for StormWatch {
         "storm watch"
     }
 
-    fn after_stop(&mut self, cx: &mut Context, _: Tid, _: Host) {
-        self.stops += 1;
-        if self.stops.is_multiple_of(CHECK_INTERVAL) {
-            let now = Point { time: cx.now(), stops: self.stops };
+    fn settle(&mut self, cx: &mut Context) {
+        if cx.stops() >= self.next_check {
+            self.next_check = cx.stops() + CHECK_INTERVAL;
+            let now = Point { time: cx.now(), stops: cx.stops() };
             self.read_history(now);
             if let Some(reason) = self.storm(now) {
                 cx.abort(reason);

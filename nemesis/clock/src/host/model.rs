@@ -58,6 +58,12 @@ impl ClockModel {
         if self.setting.active { self.setting.skewed_time(now) } else { now }
     }
 
+    /// The time by which the clock is ahead, if that is constant.
+    pub fn constant_offset(&self) -> Option<i64> {
+        let ClockSetting { base, value, rate, period, active, .. } = self.setting;
+        if active { (rate == 0 && period == 0 && value >= 0).then(|| value - base) } else { Some(0) }
+    }
+
     /// How far the clock advances in `duration` of true time, rounded down.
     #[inline]
     pub fn advance(&self, duration: i64) -> i64 {

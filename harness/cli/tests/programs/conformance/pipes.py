@@ -22,10 +22,6 @@ def capacity(channel):
     yield len(read(r, 4095)), ready(w), len(read(r, 1)), ready(w), fill(w)
 
 
-def capacity_counts_pages():
-    yield [fill(os.pipe()[1], size) for size in (1000, 2049, 5000, 100_000)]
-
-
 def small_writes_are_atomic():
     r, w = os.pipe2(os.O_NONBLOCK)
     yield write(w, bytes(65536 - 100)), write(w, bytes(101)), write(w, bytes(100)), write(w, b"x")

@@ -7,7 +7,6 @@
 //! The subsystem adds no recorded stop, charges no time and draws no random number. A file that cannot be covered runs
 //! unchanged.
 
-mod mapping;
 mod selection;
 mod store;
 
@@ -15,6 +14,7 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io;
+use std::os::fd::AsFd;
 use std::path::Path;
 use std::rc::Rc;
 
@@ -67,7 +67,9 @@ impl Coverage {
     }
 
     fn arm(&mut self, cx: &mut Context, tid: Tid, image: Rc<Image>, path: &str) {
-        if let (Ok(address), Some(pid)) = (mapping::replace(cx, tid, path, &image), cx.pid(tid)) {
+        let address =
+            cx.with_descriptor(tid, image.copy.as_fd(), |cx, copy| cx.replace_code(tid, path, &image.pages, copy));
+        if let (Ok(address), Some(pid)) = (address, cx.pid(tid)) {
             self.processes.entry(pid).or_default().push((address, image));
         }
     }
@@ -97,7 +99,7 @@ impl Coverage {
         }
         // A page that has been written to no longer follows the copy.
         if is_armed() {
-            cx.patch_code(tid, address, original).map_err(|Errno(errno)| io::Error::from_raw_os_error(errno))?;
+            cx.write_code(tid, address, &[original]).map_err(|Errno(errno)| io::Error::from_raw_os_error(errno))?;
         }
         Ok(true)
     }

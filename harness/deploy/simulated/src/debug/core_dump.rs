@@ -92,7 +92,10 @@ pub(super) fn write(pid: i32, threads: &[i32], path: &Path) -> io::Result<()> {
     let mut dump = File::create(path)?;
     dump.write_all(&[0; PAGE as usize])?;
     let mut segments = Vec::new();
-    for mapping in mappings.iter().filter(|mapping| mapping.flags != 0) {
+    for mapping in mappings
+        .iter()
+        .filter(|mapping| mapping.flags != 0 && !duress_supervisor::is_simulator_memory(mapping.addresses.start))
+    {
         segments.extend(copy(mapping, &memory, &mut dump)?);
     }
 

@@ -13,7 +13,7 @@ use std::{fs, io};
 
 use duress_program_sim_api::{CoreDump, RAW_TRACE_FILE, SimulationOptions, TIMELINE_FILE, TraceMask};
 use duress_subsystems::network::Network;
-use duress_supervisor::{Call, Context, Errno, Host, Nanos, Outcome, Pid, Rule, Subsystem, Tid, control};
+use duress_supervisor::{Call, Context, Errno, Nanos, Outcome, Pid, Rule, Subsystem, Tid, control};
 
 use self::timeline::Timeline;
 use self::trace::Trace;
@@ -40,8 +40,8 @@ pub(crate) struct Debugger {
     logs: Logs,
     trace: Rc<RefCell<Trace>>,
     timeline: Rc<RefCell<Timeline>>,
-    /// Whether a program has written to its standard output or error since the logs were last read.
-    has_logged: bool,
+    /// The time of a write that may have reached a log since the logs were last read.
+    logged_at: Option<Nanos>,
     halted: bool,
     cores: CoreDumps,
     pub(crate) shared_origin: Origin,
@@ -72,7 +72,7 @@ impl Debugger {
             logs: Logs::new(directory),
             trace,
             timeline,
-            has_logged: false,
+            logged_at: None,
             halted: false,
             cores: cores.clone(),
             shared_origin: Origin::default(),
@@ -88,18 +88,19 @@ impl Debugger {
     }
 
     fn read_logs(&mut self, cx: &mut Context, flush: bool) {
+        let Some(time) = self.logged_at.take().or(flush.then(|| cx.now())) else { return };
         let result = self.logs.read(flush, |source, line| {
             if self.options.trace {
-                self.trace.borrow_mut().log_line(cx.now(), source, line);
+                self.trace.borrow_mut().log_line(time, source, line);
             }
             if self.options.timeline {
-                self.timeline.borrow_mut().log_line(cx.now(), source, line);
+                self.timeline.borrow_mut().log_line(time, source, line);
             }
         });
         abort_on_error(cx, "read a log", result);
     }
 
-    fn dump_cores(&self, cx: &Context) -> io::Result<()> {
+    fn dump_cores(&self, cx: &mut Context) -> io::Result<()> {
         let executable = |tid: Tid| fs::read_link(format!("/proc/{tid}/exe"));
         let harness = executable(cx.controller())?;
         for (host, name) in (1..).zip(&self.hosts) {
@@ -115,6 +116,7 @@ impl Debugger {
                 // The node's monitor or relay is not part of the target.
                 if executable != harness {
                     let file = folder.join(format!("core.{pid}"));
+                    cx.stop_threads(pid);
                     core_dump::write(pid, &threads, &self.directory.join(&file))?;
                     self.cores.borrow_mut().push(CoreDump { file, executable });
                 }
@@ -138,7 +140,7 @@ impl Subsystem for Debugger {
     /// The disk subsystem stops these calls in every run.
     fn rules(&self) -> Vec<Rule> {
         let calls = [libc::SYS_write, libc::SYS_writev, libc::SYS_fsync, libc::SYS_fdatasync];
-        calls.into_iter().filter(|_| self.options.timeline).map(Rule::Stop).collect()
+        calls.into_iter().filter(|_| self.options.timeline || self.options.trace).map(Rule::Stop).collect()
     }
 
     fn syscall(&mut self, _: &mut Context, call: &Call) -> Result<Outcome, Errno> {
@@ -146,7 +148,10 @@ impl Subsystem for Debugger {
         if let Some(host) = host.filter(|_| call.woken.is_none()) {
             match call.number {
                 libc::SYS_fsync | libc::SYS_fdatasync => self.timeline.borrow_mut().sync(host, call),
-                _ => self.has_logged |= matches!(call.args[0] as i32, libc::STDOUT_FILENO | libc::STDERR_FILENO),
+                _ if self.options.trace || matches!(call.args[0] as i32, libc::STDOUT_FILENO | libc::STDERR_FILENO) => {
+                    self.logged_at = Some(call.started);
+                }
+                _ => {}
             }
         }
         Ok(Outcome::Next)
@@ -171,17 +176,12 @@ impl Subsystem for Debugger {
         Some(self.origin?.saturating_add(self.options.until_ns?))
     }
 
-    fn settle(&mut self, cx: &mut Context) {
-        if std::mem::take(&mut self.has_logged) {
-            self.read_logs(cx, false);
-        }
-        self.halt_if_due(cx);
+    fn before_call(&mut self, cx: &mut Context) {
+        self.read_logs(cx, false);
     }
 
-    fn after_stop(&mut self, cx: &mut Context, _: Tid, _: Host) {
-        if self.options.trace {
-            self.read_logs(cx, false);
-        }
+    fn settle(&mut self, cx: &mut Context) {
+        self.read_logs(cx, false);
         self.halt_if_due(cx);
     }
 

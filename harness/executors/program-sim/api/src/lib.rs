@@ -42,6 +42,8 @@ pub struct SimulationOptions {
     pub core: Option<String>,
     /// An existing directory in which runs share the basic blocks that their nodes have reached.
     pub coverage: Option<PathBuf>,
+    /// Whether to keep the simulator's state out of the programs' reach. Every call then stops, which is slower.
+    pub isolated: bool,
 }
 
 /// The supervisor's account of a run.

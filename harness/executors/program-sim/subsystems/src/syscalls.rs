@@ -16,15 +16,31 @@ mod time;
 
 use std::rc::Rc;
 
-use duress_supervisor::Subsystem;
+use duress_supervisor::{Context, Host, Subsystem};
 
 pub use io::Io;
+pub(crate) use io::descriptor::{Descriptor, WOULD_BLOCK, socket_timeout, wait_for_file};
 pub use time::clocks::EPOCH_NS;
 pub use time::control::VirtualClocks;
 
+/// The network's part of `/proc`.
+pub trait SocketTables {
+    /// The text of a host's file in `/proc/net`.
+    fn text(&self, cx: &mut Context, host: Host, name: &str) -> Option<String>;
+
+    /// The inode number of the socket whose placeholder has this real device and inode.
+    fn inode(&self, placeholder: (u64, u64)) -> Option<u64>;
+}
+
+impl std::fmt::Debug for dyn SocketTables {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("SocketTables")
+    }
+}
+
 /// The subsystems for time, randomness, system information and file metadata. They observe reads and writes, so they
 /// must come before [`Io`] and any other subsystem that completes calls on files.
-pub fn subsystems() -> Vec<Box<dyn Subsystem>> {
+pub fn subsystems(sockets: Rc<dyn SocketTables>) -> Vec<Box<dyn Subsystem>> {
     let clocks = Rc::new(time::clocks::ClockTable::default());
     let processes = Rc::new(processes::Processes::default());
     vec![
@@ -33,6 +49,6 @@ pub fn subsystems() -> Vec<Box<dyn Subsystem>> {
         Box::new(cpuid::Cpuid::default()),
         Box::new(entropy::Entropy),
         Box::new(system::System::new(processes.clone())),
-        Box::new(files::Files::new(clocks, processes)),
+        Box::new(files::Files::new(clocks, processes, sockets)),
     ]
 }

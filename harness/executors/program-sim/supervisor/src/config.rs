@@ -26,6 +26,9 @@ pub struct Config {
     pub spin_limit: Duration,
     /// The number of stops by which the programs may exceed 200,000 per virtual second before the simulation aborts.
     pub stop_burst: u64,
+    /// Whether calls may run inside the programs. The run is the same without the shim, but slower, and no program can
+    /// overwrite the kernel. A [`trace`](Self::trace) turns the shim off.
+    pub shim: bool,
 }
 
 impl Config {
@@ -40,6 +43,7 @@ impl Config {
             time_limit: None,
             spin_limit: Duration::from_secs(20),
             stop_burst: 1_000_000,
+            shim: true,
         }
     }
 }

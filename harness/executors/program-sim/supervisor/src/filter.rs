@@ -1,10 +1,15 @@
 //! Compiles the subsystems' rules to a seccomp filter.
 
 use std::collections::BTreeMap;
+use std::mem::offset_of;
 
-use duress_linux::seccomp::{self, ALLOW, Instruction, TRACE, action, load_low, skip_if_equal};
+use duress_kernel::shim;
+use duress_linux::seccomp::{self, ALLOW, Instruction, TRACE, action, and, load_low, skip_if_equal};
 
 use crate::Rule;
+
+/// The calls that the shim makes. They come first in the filter, which is a linear search.
+const SHIM_CALLS: [i64; 5] = [libc::SYS_futex, libc::SYS_tgkill, libc::SYS_close, libc::SYS_fcntl, libc::SYS_ioctl];
 
 /// The rules for each call number, each with the index of its subsystem, in the order of the subsystems.
 #[derive(Default)]
@@ -13,8 +18,7 @@ pub(crate) struct Rules(BTreeMap<i64, Vec<(usize, Rule)>>);
 impl Rules {
     pub(crate) fn add(&mut self, subsystem: usize, rules: Vec<Rule>) {
         for rule in rules {
-            let (Rule::Stop(number) | Rule::StopIf(number, ..) | Rule::Fail(number, _) | Rule::Pass(number)) = rule;
-            self.0.entry(number).or_default().push((subsystem, rule));
+            self.0.entry(rule.number()).or_default().push((subsystem, rule));
         }
     }
 
@@ -25,24 +29,42 @@ impl Rules {
         Some(by_subsystem.filter_map(move |rules| Some(rules.iter().find(stops)?.0)))
     }
 
+    /// The error with which a call fails if no subsystem handles it.
+    pub(crate) fn refusal(&self, number: i64) -> Option<i32> {
+        match self.0.get(&number)?.iter().map(|(_, rule)| *rule).min()? {
+            Rule::Fail(_, errno) => Some(errno),
+            _ => None,
+        }
+    }
+
     pub(crate) fn compile(&self) -> Vec<Instruction> {
-        let rules = self.0.iter().map(|(&number, rules)| (number, compile_call(rules)));
-        seccomp::filter(action(libc::SECCOMP_RET_KILL_PROCESS), rules, TRACE)
+        let mut calls: Vec<_> = self.0.iter().map(|(&number, rules)| (number, compile_call(number, rules))).collect();
+        calls.sort_by_key(|(number, _)| !SHIM_CALLS.contains(number));
+        seccomp::filter(action(libc::SECCOMP_RET_KILL_PROCESS), calls, TRACE)
     }
 }
 
-fn compile_call(rules: &[(usize, Rule)]) -> Vec<Instruction> {
+fn compile_call(number: i64, rules: &[(usize, Rule)]) -> Vec<Instruction> {
     let mut rules: Vec<Rule> = rules.iter().map(|&(_, rule)| rule).collect();
     rules.sort();
-    let mut block = Vec::new();
+    rules.dedup();
+    let mut block = if SHIM_CALLS.contains(&number) { allow_shim().to_vec() } else { Vec::new() };
     for rule in rules {
         match rule {
-            Rule::Stop(_) => block.push(TRACE),
+            Rule::Stop(_) | Rule::Fail(..) => block.push(TRACE),
             Rule::StopIf(_, index, value) => block.extend([load_low(index.into()), skip_if_equal(value, 0, 1), TRACE]),
-            Rule::Fail(_, errno) => block.push(action(libc::SECCOMP_RET_ERRNO | errno as u32)),
+            Rule::Absent(_) => block.push(action(libc::SECCOMP_RET_ERRNO | libc::ENOSYS as u32)),
             Rule::Pass(_) => {}
         }
     }
     block.push(ALLOW);
     block
+}
+
+/// Lets a call pass if the shim's code makes it.
+fn allow_shim() -> [Instruction; 6] {
+    let load =
+        |offset| Instruction { k: offset_of!(libc::seccomp_data, instruction_pointer) as u32 + offset, ..load_low(0) };
+    let (high, low) = ((shim::BASE >> 32) as u32, shim::BASE as u32);
+    [load(4), skip_if_equal(high, 0, 4), load(0), and(!(shim::CODE_BYTES as u32 - 1)), skip_if_equal(low, 0, 1), ALLOW]
 }

@@ -13,6 +13,11 @@ pub(crate) fn read(tid: Tid, name: &str) -> String {
     String::from_utf8_lossy(&bytes).into_owned()
 }
 
+/// The name of a process's program.
+pub(crate) fn name(pid: Pid) -> String {
+    read(pid, "comm").lines().next().unwrap_or("a program").to_owned()
+}
+
 /// The rest of the line that starts with `label`.
 pub(crate) fn field<'a>(text: &'a str, label: &str) -> &'a str {
     text.lines().find_map(|line| line.strip_prefix(label)).unwrap_or_default().trim()

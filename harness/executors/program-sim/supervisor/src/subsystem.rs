@@ -1,7 +1,7 @@
 //! The interface between the supervisor and the code that simulates system calls.
 
 use crate::context::calls;
-use crate::{Call, Context, Errno, Host, Nanos, Outcome, Pid, Rule, Tid};
+use crate::{Call, Context, Errno, Nanos, Outcome, Pid, Rule, Tid};
 
 /// A simulated part of the kernel. All traced threads are stopped while a method runs.
 #[expect(unused_variables, reason = "the default methods name their parameters")]
@@ -17,7 +17,11 @@ pub trait Subsystem {
     /// Runs once, before the first process starts.
     fn start(&mut self, cx: &mut Context) {}
 
-    /// Handles a stopped call. Subsystems are asked in order, and before the supervisor's own handlers.
+    /// Precedes each call that reaches the subsystems. Linux has finished the previous one.
+    fn before_call(&mut self, cx: &mut Context) {}
+
+    /// Handles a call that the kernel has passed on. Subsystems are asked in order, and before the supervisor's own
+    /// handlers.
     ///
     /// # Errors
     /// The error with which the call fails.
@@ -61,15 +65,9 @@ pub trait Subsystem {
         None
     }
 
-    /// Fires due timers and serves the subsystem's own descriptors. Runs before the descriptors of parked threads are
-    /// polled: when no thread is runnable, when time jumps to a subsystem's deadline, and every 100 µs under load.
+    /// Fires due timers and catches up with the programs. Runs at the subsystems' deadlines, within 100 µs of a call
+    /// that Linux has run or that has changed a socket, and about every thousand stops.
     fn settle(&mut self, cx: &mut Context) {}
-
-    /// A thread is about to run its own code.
-    fn before_resume(&mut self, cx: &mut Context, tid: Tid, host: Host) {}
-
-    /// The thread has stopped again or has died.
-    fn after_stop(&mut self, cx: &mut Context, tid: Tid, host: Host) {}
 
     /// The simulation is over. The remaining processes are killed afterwards.
     fn finish(&mut self, cx: &mut Context) {}

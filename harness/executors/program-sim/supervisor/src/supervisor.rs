@@ -1,11 +1,10 @@
-//! The main loop: picks a thread, runs it from stop to stop, and dispatches its calls to the subsystems.
+//! The main loop: follows the kernel's schedule, and dispatches the calls that stop to the kernel and the subsystems.
 
 use std::io;
 
-use crate::context::process::Process;
-use crate::context::spin::Stop;
-use crate::context::thread::{State, Thread};
-use crate::context::trace::{Cause, Trace};
+use duress_kernel::{CLOCK_TRAP, Cause, Next, SUSTAINABLE_RATE, State};
+
+use crate::context::run::Stop;
 use crate::context::{Event, calls};
 use crate::filter::Rules;
 use crate::names::CONTROL_CALL;
@@ -15,20 +14,17 @@ use crate::{
     sys, syscall_name,
 };
 
-/// The virtual time that a stop takes. Computation between stops takes none.
-const STOP_COST: Nanos = 1_000;
-/// The interval at which descriptors are polled while threads are runnable.
-const SETTLE_INTERVAL: Nanos = 100_000;
 /// The time for which a spinning thread is descheduled. It doubles up to about a second while the spin lasts, because
 /// each detection costs tens of real milliseconds.
 const SPIN_BACKOFF: Nanos = 1_000_000;
 const MAX_SPIN_DOUBLINGS: u32 = 10;
+const CPUID: [u8; 2] = [0x0f, 0xa2];
 
 /// Simulates a program and its descendants until the program exits, and then kills the remaining processes.
 ///
 /// For repeatable process IDs, the caller must be PID 1 of a new PID namespace, with that namespace's /proc mounted.
-/// It should be pinned to one core. The supervisor takes over `SIGALRM` and `SIGSEGV`, and reaps all children of the
-/// calling thread.
+/// It should be pinned to one core. The supervisor takes over `SIGALRM`, `SIGCHLD`, `SIGSEGV` and `SIGUSR1`, and reaps
+/// all children of the calling thread.
 ///
 /// # Errors
 /// If the program cannot be started and traced, or the trace cannot be written.
@@ -42,24 +38,24 @@ pub fn run(mut config: Config, mut subsystems: Vec<Box<dyn Subsystem>>) -> io::R
     }
     switching::prepare();
     let pid = launch::launch(&config, &rules.compile())?;
-    let mut supervisor = Supervisor { cx, subsystems, rules, settled: 0, unsettled: false };
+    let (time_limit, stop_burst) = (config.time_limit, config.stop_burst);
+    let mut supervisor = Supervisor { cx, subsystems, rules, time_limit, stop_burst };
     if let Err(errno) = supervisor.adopt(pid) {
         supervisor.cx.kill(pid);
         return Err(io::Error::other(format!("cannot execute {}: {errno}", config.program.display())));
     }
     switching::trap_rdtsc(true);
-    let end = supervisor.simulate(config.time_limit.unwrap_or(Nanos::MAX));
+    let end = supervisor.simulate();
     switching::trap_rdtsc(false);
     supervisor.each(|subsystem, cx| subsystem.finish(cx));
     let cx = &mut supervisor.cx;
     // A subsystem may abort while it finishes.
     let end = cx.end.take().filter(|_| !matches!(end, End::Aborted(_))).unwrap_or(end);
-    for pid in cx.processes() {
-        cx.kill(pid);
-    }
+    cx.kill_all();
     cx.trace.flush()?;
-    let Trace { stop_hash, message_hash, stops, messages, .. } = cx.trace;
-    Ok(Report { end, stop_hash, message_hash, stops, messages, virtual_time: cx.now })
+    let (stop_hash, stops) = (cx.kernel.trace.hash, cx.stops());
+    let (message_hash, messages) = (cx.trace.message_hash, cx.trace.messages);
+    Ok(Report { end, stop_hash, message_hash, stops, messages, virtual_time: cx.now() })
 }
 
 fn is_protection_fault(info: &sys::SignalInfo) -> bool {
@@ -70,10 +66,8 @@ struct Supervisor {
     cx: Context,
     subsystems: Vec<Box<dyn Subsystem>>,
     rules: Rules,
-    /// The last instant at which no descriptor or subsystem had unnoticed work.
-    settled: Nanos,
-    /// Whether a thread has run or a process has changed since then.
-    unsettled: bool,
+    time_limit: Option<Nanos>,
+    stop_burst: u64,
 }
 
 impl Supervisor {
@@ -85,70 +79,66 @@ impl Supervisor {
 
     /// Completes the `execve` of the first process. That stop is not recorded: its addresses are the supervisor's.
     fn adopt(&mut self, pid: Pid) -> Result<(), Errno> {
-        let mut thread = Thread::new(pid, pid, 0);
-        thread.at_entry = true;
-        let call = thread.decode_call(0);
-        self.cx.controller = pid;
-        self.cx.threads.insert(pid, thread);
-        self.cx.processes.insert(pid, Process::new(pid, 0, 0, pid)?);
+        let call = self.cx.add_controller(pid)?;
         calls::lifecycle::exec(&mut self.cx, &call)?;
         self.publish_events();
         Ok(())
     }
 
-    fn simulate(&mut self, time_limit: Nanos) -> End {
+    fn simulate(&mut self) -> End {
         loop {
-            let now = self.cx.now;
-            if now > time_limit {
-                self.cx.abort(format!(
-                    "the simulation exceeded its limit of {} virtual seconds",
-                    time_limit / 1_000_000_000
-                ));
-            }
             if let Some(end) = self.cx.end.take() {
                 return end;
             }
-            if self.unsettled && (self.cx.queues.is_idle() || now - self.settled >= SETTLE_INTERVAL)
-                || self.subsystem_deadline().is_some_and(|deadline| deadline <= now)
-            {
-                self.settle();
-            }
-            self.cx.expire_deadlines();
-            if let Some((tid, stops)) = self.cx.next_turn() {
-                self.unsettled = true;
-                if let Err(errno) = self.turn(tid, stops)
-                    && self.cx.pid(tid).is_some()
-                {
-                    self.cx.abort_thread(tid, &format!("cannot be traced: {errno}"));
+            let deadlines = self.subsystems.iter().filter_map(|subsystem| subsystem.next_deadline());
+            self.cx.kernel.alarm = deadlines.min().unwrap_or(Nanos::MAX);
+            match self.cx.kernel.schedule() {
+                Next::Settle => self.settle(),
+                Next::Deadlock => self.abort_deadlock(),
+                Next::Thread(id) => {
+                    let tid = self.cx.kernel.thread(id).tid;
+                    if let Err(errno) = self.step(tid)
+                        && self.cx.pid(tid).is_some()
+                    {
+                        self.cx.abort_thread(tid, &format!("cannot be traced: {errno}"));
+                    }
+                    self.publish_events();
                 }
-                self.publish_events();
-            } else if !self.unsettled {
-                self.jump();
             }
         }
     }
 
-    fn subsystem_deadline(&self) -> Option<Nanos> {
-        self.subsystems.iter().filter_map(|subsystem| subsystem.next_deadline()).min()
-    }
-
     fn settle(&mut self) {
-        (self.settled, self.unsettled) = (self.cx.now, false);
+        self.cx.kernel.begin_settling();
+        self.check_limits();
+        self.cx.close_files();
         self.each(|subsystem, cx| subsystem.settle(cx));
         self.publish_events();
-        self.cx.poll_descriptors();
+        self.cx.collect_events();
     }
 
-    /// Advances time to the next deadline, when all threads wait.
-    fn jump(&mut self) {
-        assert!(self.cx.queues.is_idle(), "time jumps past a runnable thread");
-        let Some(next) = self.subsystem_deadline().into_iter().chain(self.cx.queues.next_deadline()).min() else {
-            let call = self.cx.threads.values().find_map(|thread| thread.call);
-            let example = call.map(|call| format!("; thread {} waits in {}", call.tid, syscall_name(call.number)));
-            return self.cx.abort(format!("all threads are blocked without a timeout{}", example.unwrap_or_default()));
-        };
-        let next = next.max(self.cx.now + 1);
-        (self.cx.now, self.settled) = (next, next);
+    /// The limits count stops and virtual time, so a replay ends at the same point.
+    fn check_limits(&mut self) {
+        let (cx, burst) = (&mut self.cx, self.stop_burst);
+        if cx.kernel.is_exhausted {
+            cx.abort("the programs exceed the simulator's limits on threads, descriptors or buffered data");
+        } else if let Some(limit) = self.time_limit.filter(|limit| cx.now() > *limit) {
+            cx.abort(format!("the simulation exceeded its limit of {} virtual seconds", limit / 1_000_000_000));
+        } else if cx.kernel.trace.excess(cx.now()) > burst {
+            // The latencies of such a run would measure the simulator.
+            let busiest = cx.threads.keys().copied().max_by_key(|tid| cx.thread_cpu_time(*tid));
+            let predicate = format!(
+                "is the busiest in a storm of system calls: the programs exceeded {SUSTAINABLE_RATE} calls per virtual \
+                 second by {burst} calls; look for a loop that never waits, lower the request rate, or use real processes"
+            );
+            cx.abort_thread(busiest.unwrap_or(cx.controller), &predicate);
+        }
+    }
+
+    fn abort_deadlock(&mut self) {
+        let call = self.cx.threads.values().find_map(|thread| self.cx.kernel.thread(thread.id).call);
+        let example = call.map(|call| format!("; thread {} waits in {}", call.tid, syscall_name(call.number)));
+        self.cx.abort(format!("all threads are blocked without a timeout{}", example.unwrap_or_default()));
     }
 
     fn publish_events(&mut self) {
@@ -159,78 +149,74 @@ impl Supervisor {
                 Event::Exit { pid, status, .. } => subsystem.exit(cx, pid, status),
             });
             self.cx.events.pop_front();
-            self.unsettled = true;
+            self.cx.kernel.disturb();
         }
     }
 
-    /// Runs a thread until it blocks or has stopped `stops` times. Preemption precedes the dispatch of a call, so a
-    /// descriptor that a handler found ready is still ready when the kernel runs the call.
-    fn turn(&mut self, tid: Tid, stops: u64) -> Result<(), Errno> {
-        let mut remaining = stops;
-        while self.cx.has_turn(tid) {
-            let thread = self.cx.thread_mut(tid)?;
-            if remaining == 0 && thread.signal == 0 {
-                self.cx.enqueue(tid);
-            } else if let Some(call) = thread.call.take() {
-                self.dispatch(&call)?;
-                self.publish_events();
-            } else {
-                remaining = remaining.saturating_sub(1);
-                self.resume(tid)?;
-            }
+    /// Takes the next step of the thread that has the turn.
+    fn step(&mut self, tid: Tid) -> Result<(), Errno> {
+        let thread = self.cx.thread(tid)?;
+        let (id, has_signal) = (thread.id, thread.signal != 0);
+        if self.cx.kernel.thread(id).frame.is_some() {
+            return self.resume(tid);
         }
-        Ok(())
-    }
-
-    /// Runs a thread to its next stop.
-    fn resume(&mut self, tid: Tid) -> Result<(), Errno> {
-        let (host, resumed) = (self.cx.host(tid), self.cx.now);
-        self.each(|subsystem, cx| subsystem.before_resume(cx, tid, host));
-        if self.cx.end.is_some() {
+        if !has_signal && self.cx.kernel.preempt(id) {
             return Ok(());
         }
-        let stop = self.run_past_breakpoints(tid);
-        self.each(|subsystem, cx| subsystem.after_stop(cx, tid, host));
+        if let Some(call) = self.cx.kernel.thread(id).call {
+            return self.dispatch(&call);
+        }
+        self.cx.publish_clocks(id);
+        self.resume(tid)
+    }
+
+    /// Lets the programs run, starting with the thread `tid`, until one stops or the shim hands the turn back.
+    fn resume(&mut self, tid: Tid) -> Result<(), Errno> {
+        let Some((tid, stop)) = self.run_past_breakpoints(tid)? else { return Ok(()) };
         let cx = &mut self.cx;
-        cx.charge(STOP_COST);
-        cx.spend_stop();
-        let now = cx.now;
         let thread = cx.thread_mut(tid)?;
-        thread.cpu_time += now - resumed;
-        let registers = thread.registers;
-        match stop? {
+        let (id, registers) = (thread.id, thread.registers);
+        match stop {
             Stop::Call => {
-                let call = thread.decode_call(now);
-                (thread.call, thread.spins) = (Some(call), 0);
-                cx.record_stop(tid, Cause::Call(call.number), &registers);
-                cx.throttle_polling(&call);
+                thread.spins = 0;
+                // Otherwise the shim has recorded the call, and left it to the supervisor.
+                if cx.kernel.thread(id).call.is_none() {
+                    cx.begin_stopped_call(tid)?;
+                }
             }
             Stop::Signal(signal) => {
-                cx.record_stop(tid, Cause::Signal(signal), &registers);
                 let info = sys::signal_info(tid);
                 if is_protection_fault(&info) && self.subsystems.iter_mut().any(|subsystem| subsystem.trap(cx, tid)) {
+                    let reads_clock = cx.get(tid, registers.rip) != Ok(CPUID);
+                    cx.record_stop(
+                        tid,
+                        if reads_clock { Cause::Call(CLOCK_TRAP) } else { Cause::Signal(signal) },
+                        &registers,
+                    )?;
                     cx.undo_fault(tid)?;
                 } else {
+                    cx.record_stop(tid, Cause::Signal(signal), &registers)?;
                     cx.deliver(tid, signal, info)?;
                 }
             }
             Stop::Spin => {
                 let backoff = SPIN_BACKOFF << thread.spins.min(MAX_SPIN_DOUBLINGS);
                 thread.spins += 1;
-                cx.record_stop(tid, Cause::Spin, &registers);
-                cx.set_state(tid, State::Held(Some(now + backoff)));
+                cx.record_stop(tid, Cause::Spin, &registers)?;
+                cx.set_state(tid, State::Held(Some(cx.now() + backoff)));
             }
         }
         Ok(())
     }
 
-    fn run_past_breakpoints(&mut self, tid: Tid) -> Result<Stop, Errno> {
+    fn run_past_breakpoints(&mut self, mut tid: Tid) -> Result<Option<(Tid, Stop)>, Errno> {
         loop {
             let stop = self.cx.run_until_stop(tid)?;
-            let is_breakpoint = matches!(stop, Stop::Signal(libc::SIGSEGV))
-                && is_protection_fault(&sys::signal_info(tid))
-                && self.subsystems.iter_mut().any(|subsystem| subsystem.breakpoint(&mut self.cx, tid));
-            if !is_breakpoint {
+            let Some((stopped, Stop::Signal(libc::SIGSEGV))) = stop else { return Ok(stop) };
+            tid = stopped;
+            if !is_protection_fault(&sys::signal_info(tid))
+                || !self.subsystems.iter_mut().any(|subsystem| subsystem.breakpoint(&mut self.cx, tid))
+            {
                 return Ok(stop);
             }
             self.cx.undo_fault(tid)?;
@@ -238,48 +224,60 @@ impl Supervisor {
     }
 
     fn dispatch(&mut self, call: &Call) -> Result<(), Errno> {
-        let (mut outcome, mut handler) = (Ok(Outcome::Next), 0);
-        if call.number == CONTROL_CALL {
-            // A subsystem may start threads, which would inherit the trap.
-            switching::trap_rdtsc(false);
-            outcome = control::answer(&mut self.cx, &mut self.subsystems, call);
-            switching::trap_rdtsc(true);
-        } else if let Some(handlers) = self.rules.handlers(call.number) {
-            for index in handlers {
-                (outcome, handler) = (self.subsystems[index].syscall(&mut self.cx, call), index);
-                if !matches!(outcome, Ok(Outcome::Next)) {
-                    break;
-                }
+        let (outcome, handler) = match self.cx.dispatch_to_kernel(call) {
+            Ok(Outcome::Next) => self.dispatch_to_subsystems(call),
+            outcome => {
+                self.cx.count_call_site(call);
+                (outcome, None)
             }
-        } else {
-            outcome = Ok(self.cx.unsupported(call, ""));
-        }
-        self.cx.first_argument.take();
+        };
         match outcome {
-            Ok(Outcome::Next | Outcome::Native) if self.cx.has_turn(call.tid) => self.cx.move_to_entry(call.tid)?,
-            // The handler has preempted the thread, and the call might block by the thread's next turn.
-            Ok(Outcome::Next | Outcome::Native) => {
-                let value = self.cx.execute_call(call);
-                self.cx.complete(call, value);
+            Ok(Outcome::Next | Outcome::Native) => self.cx.run_natively(call)?,
+            Ok(Outcome::Executed(value)) => {
+                self.cx.kernel.finish_call(call.thread);
+                self.cx.skip_call(call.tid, value);
             }
-            Ok(Outcome::Executed(value)) => self.cx.skip_call(call.tid, value),
             Ok(Outcome::Return(value)) => self.cx.complete(call, value),
-            Ok(Outcome::Park(wait)) => self.park(handler, Call { progress: wait.progress, ..*call }, wait)?,
+            Ok(Outcome::Park(wait)) => self.park(handler, call, wait),
             Err(Errno(errno)) => self.cx.complete(call, (-errno).into()),
         }
         Ok(())
     }
 
-    fn park(&mut self, handler: usize, call: Call, wait: Wait) -> Result<(), Errno> {
-        if self.cx.is_interrupted(call.tid, &wait) {
-            self.subsystems[handler].interrupted(&mut self.cx, &call);
-            self.cx.set_state(call.tid, State::Running);
-            self.cx.interrupt(&call, &wait);
-        } else {
-            let thread = self.cx.thread_mut(call.tid)?;
-            (thread.call, thread.yields, thread.polls) = (Some(call), 0, 0);
-            self.cx.set_state(call.tid, State::Parked(wait));
+    /// Also returns the index of the subsystem that has decided.
+    fn dispatch_to_subsystems(&mut self, call: &Call) -> (Result<Outcome, Errno>, Option<usize>) {
+        self.each(|subsystem, cx| subsystem.before_call(cx));
+        if call.number == CONTROL_CALL {
+            // A subsystem may start threads, which would inherit the trap.
+            switching::trap_rdtsc(false);
+            let outcome = control::answer(&mut self.cx, &mut self.subsystems, call);
+            switching::trap_rdtsc(true);
+            self.cx.kernel.disturb();
+            return (outcome, None);
         }
-        Ok(())
+        let Some(handlers) = self.rules.handlers(call.number) else { return (Ok(self.cx.unsupported(call, "")), None) };
+        self.cx.prepare_descriptors(call);
+        self.cx.has_executed = false;
+        let mut decisions = handlers.map(|index| (self.subsystems[index].syscall(&mut self.cx, call), Some(index)));
+        let decision = decisions.find(|(outcome, _)| !matches!(outcome, Ok(Outcome::Next)));
+        self.cx.first_argument.take();
+        if self.cx.has_executed || matches!(decision, None | Some((Ok(Outcome::Native), _))) {
+            self.cx.kernel.disturb();
+        }
+        decision.unwrap_or_else(|| match self.rules.refusal(call.number) {
+            Some(errno) => (Err(self.cx.refuse(call, "", errno)), None),
+            None => (Ok(Outcome::Native), None),
+        })
+    }
+
+    fn park(&mut self, handler: Option<usize>, call: &Call, wait: Wait) {
+        if !self.cx.is_interrupted(call.tid, &wait) {
+            return self.cx.kernel.park(call, wait);
+        }
+        match handler {
+            Some(index) => self.subsystems[index].interrupted(&mut self.cx, call),
+            None => self.cx.interrupted_in_kernel(call),
+        }
+        self.cx.interrupt(call, &wait);
     }
 }

@@ -7,10 +7,10 @@
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
 use std::time::Duration;
 
+use duress_kernel::{Plain, zeroed};
 use duress_linux::ptrace;
 pub(crate) use duress_linux::ptrace::{Resume, Status, event_thread, interrupt, poke, resume, seize};
 
-use crate::plain::{Plain, zeroed};
 use crate::{Errno, Pid, Tid};
 
 pub(crate) type Registers = libc::user_regs_struct;
@@ -119,17 +119,90 @@ pub(crate) fn cpu_time(pid: Pid) -> Duration {
     Duration::new(time.tv_sec as u64, time.tv_nsec as u32)
 }
 
-/// Makes `signal` fail the calling thread's blocking call with `EINTR`, and turns off the `SIGCHLD` of every stop.
-pub(crate) fn prepare_signals(signal: i32) {
+/// Makes `signal` fail the calling thread's blocking call with `EINTR`.
+pub(crate) fn interrupt_calls_with(signal: i32) {
     extern "C" fn handler(_: i32) {}
-    // SAFETY: a zeroed `sigaction` is the default action with an empty mask, and the handler does nothing.
+    // SAFETY: a zeroed `sigaction` has an empty mask, and the handler does nothing.
     unsafe {
         let mut action: libc::sigaction = std::mem::zeroed();
-        action.sa_flags = libc::SA_NOCLDSTOP;
-        libc::sigaction(libc::SIGCHLD, &action, std::ptr::null_mut());
         action.sa_sigaction = handler as extern "C" fn(i32) as usize;
         libc::sigaction(signal, &action, std::ptr::null_mut());
         libc::sigaddset(&mut action.sa_mask, signal);
         libc::pthread_sigmask(libc::SIG_UNBLOCK, &action.sa_mask, std::ptr::null_mut());
     }
+}
+
+/// Blocks a set of signals, in which bit 0 is signal 1, in the calling thread and its future threads.
+pub(crate) fn block_signals(set: u64) {
+    // SAFETY: the call reads eight bytes.
+    unsafe { libc::syscall(libc::SYS_rt_sigprocmask, libc::SIG_BLOCK, &raw const set, 0usize, 8usize) };
+}
+
+/// Waits for one of a set of blocked signals, and returns its number.
+pub(crate) fn wait_for_signal(set: u64) -> Result<i32, Errno> {
+    // SAFETY: the call reads eight bytes.
+    check(unsafe { libc::syscall(libc::SYS_rt_sigtimedwait, &raw const set, 0usize, 0usize, 8usize) })
+        .map(|signal| signal as i32)
+}
+
+/// The process, or the negated process group, to which a file sends its signal, and the number of that signal.
+pub(crate) fn signal_owner(file: &OwnedFd) -> Option<(Pid, i32)> {
+    const F_GETSIG: i32 = 11;
+    // SAFETY: the calls take no pointers.
+    let [owner, signal] = [libc::F_GETOWN, F_GETSIG].map(|command| unsafe { libc::fcntl(file.as_raw_fd(), command) });
+    (owner != 0).then_some((owner, if signal > 0 { signal } else { libc::SIGIO }))
+}
+
+/// The number of bytes in a pipe.
+pub(crate) fn unread(pipe: &OwnedFd) -> Result<usize, Errno> {
+    let mut count = 0i32;
+    // SAFETY: the request writes one int.
+    check(unsafe { libc::ioctl(pipe.as_raw_fd(), libc::FIONREAD, &raw mut count) }.into()).map(|_| count as usize)
+}
+
+/// Whether two descriptors refer to the same open file.
+pub(crate) fn is_same_file(one: &OwnedFd, other: &OwnedFd) -> Result<bool, Errno> {
+    const KCMP_FILE: i32 = 0;
+    let pid = std::process::id();
+    // SAFETY: the call takes no pointers.
+    Ok(check(unsafe { libc::syscall(libc::SYS_kcmp, pid, pid, KCMP_FILE, one.as_raw_fd(), other.as_raw_fd()) })? == 0)
+}
+
+/// The attributes of a real file that never change.
+#[derive(Clone, Copy, Debug)]
+pub struct Identity {
+    /// The device and inode numbers.
+    pub id: (u64, u64),
+    /// One of `libc::S_IF*`.
+    pub kind: u32,
+    /// The major and minor number of a device file.
+    pub special: (u32, u32),
+}
+
+/// Identifies a file without asking its file system, which may be a volume with injected faults.
+pub(crate) fn identity(file: &OwnedFd) -> Result<Identity, Errno> {
+    const AT_STATX_DONT_SYNC: i32 = 0x4000;
+    const STATX_TYPE_AND_INO: u32 = 0x101;
+    let (mut words, flags) = ([0u32; 64], libc::AT_EMPTY_PATH | AT_STATX_DONT_SYNC);
+    // SAFETY: the path is terminated, and `words` has the size of a `struct statx`.
+    check(unsafe {
+        libc::syscall(libc::SYS_statx, file.as_raw_fd(), c"".as_ptr(), flags, STATX_TYPE_AND_INO, &raw mut words)
+    })?;
+    let id = (libc::makedev(words[34], words[35]), u64::from(words[9]) << 32 | u64::from(words[8]));
+    Ok(Identity { id, kind: words[7] & libc::S_IFMT, special: (words[32], words[33]) })
+}
+
+/// Splits the control data of a `msghdr` into the level and type, and the data, of each message. A bad length gives
+/// `EINVAL`.
+pub fn control_messages(mut bytes: &[u8]) -> impl Iterator<Item = Result<((i32, i32), &[u8]), Errno>> {
+    const HEADER: usize = 16;
+    std::iter::from_fn(move || {
+        let (length, rest) = bytes.split_first_chunk()?;
+        let (level, rest) = rest.split_first_chunk()?;
+        let kind = (i32::from_ne_bytes(*level), i32::from_ne_bytes(*rest.first_chunk()?));
+        let length = usize::from_ne_bytes(*length);
+        let data = bytes.get(HEADER..length);
+        bytes = data.and_then(|_| bytes.get(length.next_multiple_of(8)..)).unwrap_or_default();
+        Some(data.map(|data| (kind, data)).ok_or(Errno(libc::EINVAL)))
+    })
 }

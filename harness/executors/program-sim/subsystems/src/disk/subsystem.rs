@@ -7,9 +7,7 @@ use std::time::Duration;
 use duress_deploy_api::Error;
 use duress_deploy_api::disks::{DiskEffect, MAX_PROBE_DELAY};
 use duress_disk::{FuseDisk, Latency, VirtualClock};
-use duress_supervisor::{
-    Call, Context, Errno, Host, Interrupt, Nanos, Outcome, Pid, Rule, Subsystem, Tid, Wait, control,
-};
+use duress_supervisor::{Call, Context, Errno, Interrupt, Nanos, Outcome, Pid, Rule, Subsystem, Tid, Wait, control};
 use nix::fcntl::{FcntlArg, fcntl};
 use nix::sys::stat::stat;
 
@@ -216,7 +214,7 @@ impl Subsystem for DiskSubsystem {
         }
     }
 
-    fn before_resume(&mut self, cx: &mut Context, _: Tid, _: Host) {
+    fn before_call(&mut self, cx: &mut Context) {
         self.clock.set(cx.now());
     }
 

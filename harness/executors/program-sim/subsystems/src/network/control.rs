@@ -93,7 +93,7 @@ pub(crate) fn serve(model: &mut Model, request: Request) -> Result<Reply, Error>
             Reply::Results(wire.burst(now, &links, spec, port))
         }
         Request::Listen(host) => open(model, &host, |model, id| model.listen(id, 1))?,
-        Request::Connect(host, address) => open(model, &host, |model, id| model.connect(id, address))?,
+        Request::Connect(host, address) => open(model, &host, |model, id| model.connect(id, address.into()))?,
         Request::Accept(id) => Reply::Socket(model.socket(id).map_err(Error::failed)?.accept_queue.pop_front()),
         Request::Write(id) => {
             model.write(id, b"connection probe");
@@ -104,7 +104,7 @@ pub(crate) fn serve(model: &mut Model, request: Request) -> Result<Reply, Error>
             Reply::Status(SocketStatus {
                 phase: socket.phase,
                 port: socket.local.port(),
-                has_data: !socket.unread().is_empty(),
+                has_data: socket.unread() > 0,
                 was_reset: matches!(socket.error, Some(Errno::ECONNRESET | Errno::ECONNREFUSED)),
             })
         }
@@ -120,7 +120,7 @@ fn open(
     host: &str,
     start: impl FnOnce(&mut Model, SocketId) -> Result<(), Errno>,
 ) -> Result<Reply, Error> {
-    let id = model.create(model.wire.host(host)?, Protocol::Tcp);
+    let id = model.create(model.wire.host(host)?, Protocol::Tcp, false);
     if let Err(error) = start(model, id) {
         model.close(id, true);
         return Err(Error::failed(format!("cannot open a probe socket on {host}: {error}")));

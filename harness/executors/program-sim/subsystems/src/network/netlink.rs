@@ -1,84 +1,189 @@
-//! Answers the rtnetlink(7) queries behind `getifaddrs`. Every host has the interfaces `lo` and `eth0`.
+//! Answers the queries of rtnetlink(7) and sock_diag(7). Nothing changes, so subscribers get no notifications.
 
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, Ipv6Addr};
 
-use crate::network::model::MTU;
+use super::address::octets;
+use super::interfaces::{Interface, QUEUE_LENGTH};
+use super::model::Protocol;
+use super::tables::Row;
 
-/// The port ID of every netlink socket.
-pub(crate) const PORT: u32 = 1;
 const HEADER: usize = 16;
+const SOCK_DIAG_BY_FAMILY: u16 = 20;
+/// Linux knows no routing message with a higher type.
+const MAX_ROUTE_TYPE: u16 = 123;
+
+/// The type and the body of each reply, or an error number.
+type Replies = Result<Vec<(u16, Vec<u8>)>, i32>;
 
 /// A `sockaddr_nl`. The kernel's port is 0.
-pub(crate) fn address(port: u32) -> Vec<u8> {
-    [libc::AF_NETLINK as u32, port, 0].map(u32::to_le_bytes).concat()
+pub(super) fn address(port: u32) -> Vec<u8> {
+    [libc::AF_NETLINK as u32, port, 0].map(u32::to_ne_bytes).concat()
 }
 
-/// The datagrams that answer a request on the host with the address `own`.
-pub(crate) fn answer(request: &[u8], own: Ipv4Addr) -> Vec<Vec<u8>> {
-    let Some((header, body)) = request.split_first_chunk::<HEADER>() else { return Vec::new() };
-    let message = |kind: u16, body: Vec<u8>| {
-        let flags = if kind == libc::NLMSG_ERROR as u16 { 0 } else { libc::NLM_F_MULTI as u16 };
-        let (length, sequence) = ((HEADER + body.len()) as u32, &header[8..12]);
-        [&length.to_le_bytes()[..], &kind.to_le_bytes(), &flags.to_le_bytes(), sequence, &PORT.to_le_bytes(), &body]
+/// The datagrams that answer the requests of the socket with `port`. `answer` gets the type and the body of each
+/// request, and whether it asks for all objects.
+pub(super) fn serve(mut requests: &[u8], port: u32, answer: impl Fn(u16, &[u8], bool) -> Replies) -> Vec<Vec<u8>> {
+    let mut datagrams = Vec::new();
+    while let Some(header) = requests.first_chunk::<HEADER>() {
+        let length = u32::from_ne_bytes([header[0], header[1], header[2], header[3]]) as usize;
+        let Some(body) = requests.get(HEADER..length) else { break };
+        let [kind, flags] = [4, 6].map(|at| u16::from_ne_bytes([header[at], header[at + 1]]));
+        let is_dump = i32::from(flags) & libc::NLM_F_DUMP != 0;
+        let message = |flags: i32, (kind, body): (u16, Vec<u8>)| {
+            let length = ((HEADER + body.len()) as u32).to_ne_bytes();
+            [
+                &length[..],
+                &kind.to_ne_bytes(),
+                &(flags as u16).to_ne_bytes(),
+                &header[8..12],
+                &port.to_ne_bytes(),
+                &body,
+            ]
             .concat()
-    };
-    if u16::from_le_bytes([header[6], header[7]]) & libc::NLM_F_DUMP as u16 == 0 {
-        return vec![message(libc::NLMSG_ERROR as u16, [&(-libc::EOPNOTSUPP).to_le_bytes()[..], header].concat())];
-    }
-    let interfaces = [
-        Interface { index: 1, name: b"lo\0", ip: Ipv4Addr::LOCALHOST },
-        Interface { index: 2, name: b"eth0\0", ip: own },
-    ];
-    let entries = match u16::from_le_bytes([header[4], header[5]]) {
-        libc::RTM_GETLINK => Some(interfaces.map(|interface| message(libc::RTM_NEWLINK, interface.link()))),
-        libc::RTM_GETADDR if body.first() != Some(&(libc::AF_INET6 as u8)) => {
-            Some(interfaces.map(|interface| message(libc::RTM_NEWADDR, interface.address())))
-        }
-        _ => None,
-    };
-    entries.map(|entries| entries.concat()).into_iter().chain([message(libc::NLMSG_DONE as u16, vec![0; 4])]).collect()
-}
-
-struct Interface {
-    index: u32,
-    name: &'static [u8],
-    ip: Ipv4Addr,
-}
-
-impl Interface {
-    /// An `ifinfomsg` with its attributes.
-    fn link(&self) -> Vec<u8> {
-        let [a, b, c, d] = self.ip.octets();
-        let (hardware, flag, mac) = match self.ip.is_loopback() {
-            true => (libc::ARPHRD_LOOPBACK, libc::IFF_LOOPBACK, [0; 6]),
-            false => (libc::ARPHRD_ETHER, 0, [2, 0, a, b, c, d]),
         };
-        let flags = (libc::IFF_UP | libc::IFF_RUNNING | flag) as u32;
-        [
-            [u32::from(hardware) << 16, self.index, flags, 0].map(u32::to_le_bytes).concat(),
-            attribute(libc::IFLA_IFNAME, self.name),
-            attribute(libc::IFLA_MTU, &(MTU as u32).to_le_bytes()),
-            attribute(libc::IFLA_ADDRESS, &mac),
-        ]
-        .concat()
+        let status =
+            |errno: i32| message(0, (libc::NLMSG_ERROR as u16, [&(-errno).to_ne_bytes()[..], header].concat()));
+        match answer(kind, body, is_dump) {
+            Err(errno) => datagrams.push(status(errno)),
+            Ok(replies) if is_dump => {
+                let parts: Vec<_> = replies.into_iter().map(|reply| message(libc::NLM_F_MULTI, reply)).collect();
+                // A datagram fits the smallest usual buffer.
+                datagrams.extend(parts.chunks(16).map(<[_]>::concat));
+                datagrams.push(message(libc::NLM_F_MULTI, (libc::NLMSG_DONE as u16, vec![0; 4])));
+            }
+            Ok(replies) => {
+                datagrams.extend(replies.into_iter().map(|reply| message(0, reply)));
+                datagrams.extend((i32::from(flags) & libc::NLM_F_ACK != 0).then(|| status(0)));
+            }
+        }
+        requests = requests.get(length.next_multiple_of(4)..).unwrap_or_default();
     }
+    datagrams
+}
 
-    /// An `ifaddrmsg` with its attributes.
-    fn address(&self) -> Vec<u8> {
-        let (prefix, scope) =
-            if self.ip.is_loopback() { (8, libc::RT_SCOPE_HOST) } else { (16, libc::RT_SCOPE_UNIVERSE) };
-        [
-            [[libc::AF_INET as u8, prefix, libc::IFA_F_PERMANENT as u8, scope], self.index.to_le_bytes()].concat(),
-            attribute(libc::IFA_ADDRESS, &self.ip.octets()),
-            attribute(libc::IFA_LOCAL, &self.ip.octets()),
-            attribute(libc::IFA_LABEL, self.name),
-        ]
-        .concat()
+/// Answers a routing request on the host with the address `own`.
+pub(super) fn route(own: Ipv4Addr, kind: u16, body: &[u8], is_dump: bool) -> Replies {
+    let interfaces @ [loopback, ethernet] = Interface::all(own);
+    let has_family = |family: i32| body.first().is_none_or(|wanted| [0, family].contains(&(*wanted).into()));
+    let all = |kind: u16, bodies: Vec<Vec<u8>>| Ok(bodies.into_iter().map(|body| (kind, body)).collect());
+    match (kind, is_dump) {
+        (libc::RTM_GETLINK, true) => all(libc::RTM_NEWLINK, interfaces.map(link).into()),
+        (libc::RTM_GETLINK, false) => {
+            let by_index = interfaces.into_iter().find(|one| body.get(4..8) == Some(&one.index.to_ne_bytes()));
+            let found = by_index.or_else(|| Interface::named(own, find_attribute(body.get(16..)?, libc::IFLA_IFNAME)?));
+            all(libc::RTM_NEWLINK, vec![link(found.ok_or(libc::ENODEV)?)])
+        }
+        (libc::RTM_GETADDR, true) => {
+            let ipv4 = interfaces.map(ipv4_address).into_iter().filter(|_| has_family(libc::AF_INET));
+            all(libc::RTM_NEWADDR, ipv4.chain(has_family(libc::AF_INET6).then(|| ipv6_address(loopback))).collect())
+        }
+        (libc::RTM_GETROUTE, true) => {
+            let subnet = route_entry(ethernet, own & ethernet.mask(), ethernet.prefix());
+            all(libc::RTM_NEWROUTE, Vec::from_iter(has_family(libc::AF_INET).then_some(subnet)))
+        }
+        (libc::RTM_GETROUTE, false) => {
+            let destination = body.get(12..).and_then(|attributes| find_attribute(attributes, libc::RTA_DST));
+            let to = destination
+                .and_then(|bytes| <[u8; 4]>::try_from(bytes).ok())
+                .map(Ipv4Addr::from)
+                .ok_or(libc::ENETUNREACH)?;
+            let interface = interfaces.into_iter().find(|one| to & one.mask() == one.ip & one.mask());
+            all(libc::RTM_NEWROUTE, vec![route_entry(interface.ok_or(libc::ENETUNREACH)?, to, 32)])
+        }
+        _ if kind > MAX_ROUTE_TYPE => Err(libc::EOPNOTSUPP),
+        // The types come in groups of four: new, delete, get and set. There are no neighbours, rules or queues to get.
+        (_, true) if kind % 4 == 2 => Ok(Vec::new()),
+        _ => Err(if kind % 4 == 2 { libc::EOPNOTSUPP } else { libc::EPERM }),
     }
+}
+
+/// Answers a request for the IP sockets among `rows`. Callers apply their filters themselves too.
+pub(super) fn diagnose(rows: &[Row], kind: u16, body: &[u8], is_dump: bool) -> Replies {
+    let (SOCK_DIAG_BY_FAMILY, &[family, protocol, _, _, a, b, c, d, ..], true) = (kind, body, is_dump) else {
+        return Err(libc::EINVAL);
+    };
+    let protocol = match (family.into(), protocol.into()) {
+        (libc::AF_INET | libc::AF_INET6, libc::IPPROTO_TCP) => Protocol::Tcp,
+        (libc::AF_INET | libc::AF_INET6, libc::IPPROTO_UDP) => Protocol::Udp,
+        // As on a kernel without the module.
+        _ => return Err(libc::ENOENT),
+    };
+    let (is_ipv6, states) = (i32::from(family) == libc::AF_INET6, u32::from_ne_bytes([a, b, c, d]));
+    let describe = |row: &Row| {
+        let ip = |ip| [octets(ip, is_ipv6), vec![0; 12]].concat()[..16].to_vec();
+        let ports = [row.local.port(), row.remote.port()].map(u16::to_be_bytes).concat();
+        // The interface, the cookie, the timer, the queues, the owner and the inode.
+        let numbers =
+            [0, row.inode as u32, 0, 0, row.unread, row.unsent, 0, row.inode as u32].map(u32::to_ne_bytes).concat();
+        (kind, [vec![family, row.state, 0, 0], ports, ip(row.local.ip()), ip(row.remote.ip()), numbers].concat())
+    };
+    let is_wanted = |row: &&Row| (row.protocol, row.is_ipv6) == (protocol, is_ipv6) && states >> row.state & 1 != 0;
+    Ok(rows.iter().filter(is_wanted).map(describe).collect())
+}
+
+/// An `ifinfomsg` with its attributes.
+fn link(interface: Interface) -> Vec<u8> {
+    const OPERATION_UNKNOWN: u8 = 0;
+    const OPERATION_UP: u8 = 6;
+    let ((kind, hardware), is_loopback) = (interface.hardware(), interface.is_loopback());
+    [
+        [u32::from(kind) << 16, interface.index, interface.flags(), 0].map(u32::to_ne_bytes).concat(),
+        attribute(libc::IFLA_IFNAME, &[interface.name.as_bytes(), &[0]].concat()),
+        attribute(libc::IFLA_TXQLEN, &QUEUE_LENGTH.to_ne_bytes()),
+        attribute(libc::IFLA_OPERSTATE, &[if is_loopback { OPERATION_UNKNOWN } else { OPERATION_UP }]),
+        attribute(libc::IFLA_MTU, &interface.mtu().to_ne_bytes()),
+        attribute(libc::IFLA_ADDRESS, &hardware),
+        attribute(libc::IFLA_BROADCAST, &[if is_loopback { 0 } else { 0xff }; 6]),
+    ]
+    .concat()
+}
+
+/// An `ifaddrmsg` with its attributes.
+fn ipv4_address(interface: Interface) -> Vec<u8> {
+    let scope = if interface.is_loopback() { libc::RT_SCOPE_HOST } else { libc::RT_SCOPE_UNIVERSE };
+    [
+        [[libc::AF_INET as u8, interface.prefix(), libc::IFA_F_PERMANENT as u8, scope], interface.index.to_ne_bytes()]
+            .concat(),
+        attribute(libc::IFA_ADDRESS, &interface.ip.octets()),
+        attribute(libc::IFA_LOCAL, &interface.ip.octets()),
+        attribute(libc::IFA_LABEL, &[interface.name.as_bytes(), &[0]].concat()),
+    ]
+    .concat()
+}
+
+fn ipv6_address(loopback: Interface) -> Vec<u8> {
+    let header =
+        [[libc::AF_INET6 as u8, 128, libc::IFA_F_PERMANENT as u8, libc::RT_SCOPE_HOST], loopback.index.to_ne_bytes()];
+    [header.concat(), attribute(libc::IFA_ADDRESS, &Ipv6Addr::LOCALHOST.octets())].concat()
+}
+
+/// An `rtmsg` with its attributes.
+fn route_entry(interface: Interface, destination: Ipv4Addr, prefix: u8) -> Vec<u8> {
+    let (table, origin, scope) = (libc::RT_TABLE_MAIN, libc::RTPROT_KERNEL, libc::RT_SCOPE_LINK);
+    [
+        vec![libc::AF_INET as u8, prefix, 0, 0, table, origin, scope, libc::RTN_UNICAST, 0, 0, 0, 0],
+        attribute(libc::RTA_TABLE, &u32::from(table).to_ne_bytes()),
+        attribute(libc::RTA_DST, &destination.octets()),
+        attribute(libc::RTA_PREFSRC, &interface.ip.octets()),
+        attribute(libc::RTA_OIF, &interface.index.to_ne_bytes()),
+    ]
+    .concat()
 }
 
 fn attribute(kind: u16, value: &[u8]) -> Vec<u8> {
-    let mut bytes = [&(4 + value.len() as u16).to_le_bytes(), &kind.to_le_bytes(), value].concat();
+    let mut bytes = [&(4 + value.len() as u16).to_ne_bytes(), &kind.to_ne_bytes(), value].concat();
     bytes.resize(bytes.len().next_multiple_of(4), 0);
     bytes
+}
+
+fn find_attribute(mut attributes: &[u8], wanted: u16) -> Option<&[u8]> {
+    loop {
+        let [a, b, c, d] = *attributes.first_chunk()?;
+        let length = usize::from(u16::from_ne_bytes([a, b]));
+        let value = attributes.get(4..length)?;
+        if u16::from_ne_bytes([c, d]) == wanted {
+            return Some(value);
+        }
+        attributes = attributes.get(length.next_multiple_of(4)..)?;
+    }
 }

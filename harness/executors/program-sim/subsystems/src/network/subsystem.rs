@@ -1,32 +1,50 @@
 //! Connects the network to the supervisor.
 
+use std::cell::RefCell;
+use std::rc::Rc;
+
 use duress_core::seed::Seed;
-use duress_supervisor::{Call, Context, Errno, Nanos, Outcome, Rule, Subsystem, Tid};
+use duress_supervisor::{Call, Context, Errno, Host, Nanos, Outcome, Rule, Subsystem, Tid};
 
 use crate::network::bridge::Bridge;
 use crate::network::model::{Model, Packet};
-use crate::network::{calls, control};
+use crate::network::{calls, control, tables};
+use crate::syscalls::SocketTables;
 
 type Tap = Box<dyn FnMut(&Packet)>;
 
-/// The subsystem that simulates IP sockets. It must precede the subsystem that makes reads and writes wait.
+/// The subsystem that simulates IP sockets. It must precede the other subsystems that handle reads and writes.
 pub struct Network {
-    bridge: Bridge,
+    bridge: Rc<RefCell<Bridge>>,
     taps: Vec<Tap>,
 }
 
 impl Network {
     /// Creates a network with only the controller's host.
-    ///
-    /// # Errors
-    /// If the process is out of descriptors.
-    pub fn new(seed: u64) -> std::io::Result<Network> {
-        Ok(Network { bridge: Bridge::new(Model::new(Seed(seed)))?, taps: Vec::new() })
+    pub fn new(seed: u64) -> Network {
+        Network { bridge: Rc::new(RefCell::new(Bridge::new(Model::new(Seed(seed))))), taps: Vec::new() }
     }
 
     /// Passes every packet to `tap`. This does not change the run.
     pub fn add_tap(&mut self, tap: Tap) {
         self.taps.push(tap);
+    }
+
+    /// The network's part of `/proc`.
+    pub fn tables(&self) -> Rc<dyn SocketTables> {
+        self.bridge.clone()
+    }
+}
+
+impl SocketTables for RefCell<Bridge> {
+    fn text(&self, cx: &mut Context, host: Host, name: &str) -> Option<String> {
+        let mut bridge = self.borrow_mut();
+        bridge.synchronize(cx).ok()?;
+        Some(tables::text(name, bridge.model.wire.address(host as usize), &bridge.rows(host as usize)))
+    }
+
+    fn inode(&self, placeholder: (u64, u64)) -> Option<u64> {
+        self.borrow().inode(placeholder)
     }
 }
 
@@ -40,23 +58,26 @@ impl Subsystem for Network {
     }
 
     fn syscall(&mut self, cx: &mut Context, call: &Call) -> Result<Outcome, Errno> {
-        calls::handle(&mut self.bridge, cx, call).map_err(|failure| Errno(failure.0))
+        calls::handle(&mut self.bridge.borrow_mut(), cx, call)
     }
 
     fn control(&mut self, cx: &mut Context, _: Tid, request: &[u8]) -> Result<Vec<u8>, Errno> {
         self.settle(cx);
-        duress_supervisor::control::serve(request, |request| control::serve(&mut self.bridge.model, request))
+        duress_supervisor::control::serve(request, |request| {
+            control::serve(&mut self.bridge.borrow_mut().model, request)
+        })
     }
 
     fn next_deadline(&self) -> Option<Nanos> {
-        self.bridge.model.next_event()
+        self.bridge.borrow().model.next_event()
     }
 
     fn settle(&mut self, cx: &mut Context) {
-        if let Err(error) = self.bridge.synchronize(cx.now()) {
+        let mut bridge = self.bridge.borrow_mut();
+        if let Err(error) = bridge.synchronize(cx) {
             cx.abort(format!("the virtual network failed: {error}"));
         }
-        let wire = &mut self.bridge.model.wire;
+        let wire = &mut bridge.model.wire;
         for packet in std::mem::take(&mut wire.trace) {
             if !packet.dropped {
                 let [from, to] = [&packet.from, &packet.to].map(|(name, _)| wire.host(name).unwrap_or(0) as u32);

@@ -1,13 +1,12 @@
 //! Identifies real files without asking their file system, which may be a volume with injected faults.
 #![expect(unsafe_code, reason = "the standard library has no `statx` with flags")]
 
-use std::cell::RefCell;
 use std::ffi::{CStr, CString};
-use std::os::fd::{AsRawFd, OwnedFd};
+use std::os::fd::AsRawFd;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
-use std::rc::{Rc, Weak};
 
+pub(crate) use duress_supervisor::Identity;
 use duress_supervisor::{Call, Context, Errno, Plain};
 
 const AT_STATX_DONT_SYNC: i32 = 0x4000;
@@ -63,25 +62,10 @@ unsafe impl Plain for Stat {}
 /// A device number and an inode number.
 pub(crate) type FileId = (u64, u64);
 
-/// The attributes of a file that never change.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Identity {
-    pub(crate) id: FileId,
-    /// One of `libc::S_IF*`.
-    pub(crate) kind: u32,
-    /// The major and minor number of a device file.
-    pub(crate) special: (u32, u32),
-}
-
-/// The file behind a descriptor argument. Every subsystem identifies the file of a read or write through this function,
-/// which asks the kernel once for each borrowed descriptor.
+/// The file behind a descriptor argument. The supervisor knows it for every read and write.
 pub(crate) fn of_argument(cx: &Context, call: &Call, index: usize) -> Result<Identity, Errno> {
-    thread_local!(static LATEST: RefCell<Option<(Weak<OwnedFd>, Identity)>> = const { RefCell::new(None) });
-    let file = cx.borrow_argument(call, index)?;
-    LATEST.with_borrow_mut(|latest| match latest {
-        Some((known, identity)) if known.as_ptr() == Rc::as_ptr(&file) => Ok(*identity),
-        _ => Ok(latest.insert((Rc::downgrade(&file), of_file(&*file)?)).1),
-    })
+    let known = cx.kernel().lookup(cx.kernel().thread(call.thread).process, call.args[index] as i32);
+    known.and_then(|file| cx.identity(file)).map_or_else(|| of_file(&*cx.borrow_argument(call, index)?), Ok)
 }
 
 /// The file behind a borrowed descriptor.

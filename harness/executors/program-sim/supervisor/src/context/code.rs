@@ -1,8 +1,13 @@
 //! Replaces the code of a process, and hides the protection faults that the supervisor handles.
 
+use std::io::IoSlice;
 use std::ops::Range;
+use std::os::fd::{AsRawFd, BorrowedFd};
+
+use nix::sys::socket::{ControlMessage, MsgFlags, sendmsg};
 
 use super::inject::result;
+use super::patch::is_simulator_memory;
 use super::signals::{SignalSets, bit};
 use crate::procfs::{self, Mapping};
 use crate::{Call, Context, Errno, Tid, sys};
@@ -39,7 +44,8 @@ impl Context {
         Ok(address)
     }
 
-    /// The text of `/proc/PID/maps`, in which [replaced code](Self::replace_code) has its original path.
+    /// The text of `/proc/PID/maps`, without the simulator's own mappings. [Replaced code](Self::replace_code) has
+    /// its original path.
     pub fn maps(&self, tid: Tid) -> String {
         let aliases = self.process(tid).map_or(&[][..], |process| &process.aliases);
         let restore = |line: &str| {
@@ -47,14 +53,71 @@ impl Context {
             let alias = aliases.iter().rfind(|alias| alias.copy == (mapping.device, mapping.inode))?;
             Some(format!("{}{}", &line[..line.find('/')?], alias.path))
         };
-        procfs::read(tid, "maps").lines().map(|line| restore(line).unwrap_or_else(|| line.into()) + "\n").collect()
+        let is_visible =
+            |line: &&str| Mapping::parse(line).is_none_or(|mapping| !is_simulator_memory(mapping.range.start));
+        let text = procfs::read(tid, "maps");
+        text.lines().filter(is_visible).map(|line| restore(line).unwrap_or_else(|| line.into()) + "\n").collect()
     }
 
-    /// Overwrites one byte of a thread's code.
-    pub fn patch_code(&self, tid: Tid, address: u64, byte: u8) -> Result<(), Errno> {
-        let mut word = sys::peek(tid, address & !7)?;
-        word[(address & 7) as usize] = byte;
-        Ok(sys::poke(tid, address & !7, word)?)
+    /// Overwrites memory of a stopped thread, even if it is read-only.
+    pub fn write_code(&self, tid: Tid, mut address: u64, mut bytes: &[u8]) -> Result<(), Errno> {
+        while !bytes.is_empty() {
+            let offset = (address % 8) as usize;
+            let (part, rest) = bytes.split_at(bytes.len().min(8 - offset));
+            let mut word = if part.len() < 8 { sys::peek(tid, address & !7)? } else { [0; 8] };
+            word[offset..][..part.len()].copy_from_slice(part);
+            sys::poke(tid, address & !7, word)?;
+            (address, bytes) = (address + part.len() as u64, rest);
+        }
+        Ok(())
+    }
+
+    /// Calls `work` with a new descriptor of a stopped thread for the supervisor's `file`. The thread's descriptors and
+    /// stack are as before afterwards. It needs neither a path to the file nor the right to open it.
+    pub fn with_descriptor<T>(
+        &mut self,
+        tid: Tid,
+        file: BorrowedFd<'_>,
+        work: impl FnOnce(&mut Context, i32) -> Result<T, Errno>,
+    ) -> Result<T, Errno> {
+        // The sizes of a `msghdr` and of a control message with one descriptor, and the descriptor's offset in that.
+        const HEADER: u64 = 56;
+        const CONTROL: u64 = 24;
+        const DESCRIPTOR: u64 = 16;
+        let close = |cx: &mut Context, fd: i32| cx.execute(tid, libc::SYS_close, [fd as u64, 0, 0, 0, 0, 0]);
+        let fd = self.with_scratch::<{ (HEADER + CONTROL) as usize }, _>(tid, |cx, scratch| {
+            result(cx.execute(
+                tid,
+                libc::SYS_socketpair,
+                [libc::AF_UNIX as u64, libc::SOCK_DGRAM as u64, 0, scratch, 0, 0],
+            ))?;
+            let [sender, receiver]: [i32; 2] = cx.get(tid, scratch)?;
+            let mut receive = || {
+                let rights = [ControlMessage::ScmRights(&[file.as_raw_fd()])];
+                sendmsg::<()>(
+                    cx.borrow(tid, sender)?.as_raw_fd(),
+                    &[IoSlice::new(&[0])],
+                    &rights,
+                    MsgFlags::empty(),
+                    None,
+                )?;
+                cx.put(tid, scratch, &[0, 0, 0, 0, scratch + HEADER, CONTROL, 0, 0, 0, u64::MAX])?;
+                result(cx.execute(
+                    tid,
+                    libc::SYS_recvmsg,
+                    [receiver as u64, scratch, libc::MSG_DONTWAIT as u64, 0, 0, 0],
+                ))?;
+                // At its limit of open files, the process receives no descriptor, and the number stays invalid.
+                cx.get::<i32>(tid, scratch + HEADER + DESCRIPTOR)
+            };
+            let fd = receive();
+            close(cx, sender);
+            close(cx, receiver);
+            fd
+        })?;
+        let result = work(self, fd);
+        close(self, fd);
+        result
     }
 
     /// Calls `work` with the address of `N` bytes on a thread's stack, and restores them afterwards.

@@ -1,6 +1,8 @@
 //! Runs system calls in a stopped thread, and completes the thread's own call.
 
-use super::thread::{NO_CALL, State, arguments};
+use duress_kernel::State;
+
+use super::thread::{NO_CALL, arguments};
 use crate::names::CONTROL_CALL;
 use crate::sys::{self, Registers, Resume, SYSCALL, Status};
 use crate::{Call, Context, Errno, Tid};
@@ -8,8 +10,6 @@ use crate::{Call, Context, Errno, Tid};
 // The kernel's internal results for a call that a signal interrupts. Signal delivery replaces them.
 /// Restarts the call unless a handler without `SA_RESTART` runs.
 pub(crate) const ERESTARTSYS: i64 = 512;
-/// Always restarts the call.
-pub(crate) const ERESTARTNOINTR: i64 = 513;
 /// Restarts the call unless a handler runs.
 pub(crate) const ERESTARTNOHAND: i64 = 514;
 const ERESTART_RESTARTBLOCK: i64 = 516;
@@ -37,6 +37,7 @@ impl Context {
     /// Lets a thread run a call up to its exit or its first ptrace event.
     pub(crate) fn begin_call(&mut self, tid: Tid, number: i64, args: [u64; 6]) -> Result<(), Errno> {
         self.move_to_entry(tid)?;
+        self.has_executed = true;
         let thread = self.thread_mut(tid)?;
         if thread.dirty || thread.registers.orig_rax != number as u64 || arguments(&thread.registers) != args {
             let [rdi, rsi, rdx, r10, r8, r9] = args;
@@ -65,11 +66,12 @@ impl Context {
 
     /// Brings a thread to the entry of a call, at which its registers select the call that runs.
     pub(crate) fn move_to_entry(&mut self, tid: Tid) -> Result<(), Errno> {
+        self.stop_thread(tid)?;
         let thread = self.thread(tid)?;
         if thread.at_entry {
             return Ok(());
         }
-        if matches!(thread.state, State::Vforking) || thread.signal != 0 {
+        if matches!(self.kernel.thread(thread.id).state(), State::Vforking) || thread.signal != 0 {
             return Err(Errno(libc::EBUSY));
         }
         let registers = thread.registers;
@@ -113,14 +115,31 @@ impl Context {
         }
     }
 
+    /// Lets Linux run a call that the handlers have left unchanged.
+    pub(crate) fn run_natively(&mut self, call: &Call) -> Result<(), Errno> {
+        self.kernel.finish_call(call.thread);
+        if self.has_turn(call.tid) && !self.kernel.needs_supervisor() {
+            return self.move_to_entry(call.tid);
+        }
+        // The call might block by the time that the thread continues.
+        let value = self.execute_call(call);
+        self.set_result(call, value);
+        Ok(())
+    }
+
     /// Gives a thread the result of a call that the kernel has run. Such results are not recorded.
     pub(crate) fn skip_call(&mut self, tid: Tid, value: i64) {
         self.set_registers(tid, Registers { rax: value as u64, orig_rax: NO_CALL, ..self.registers(tid) });
     }
 
-    /// Sets the result that a thread sees when it continues.
+    /// Ends a call with a simulated result.
     pub(crate) fn complete(&mut self, call: &Call, value: i64) {
         self.record_result(call, value);
+        self.set_result(call, value);
+    }
+
+    /// Sets the result that a thread sees when it continues.
+    fn set_result(&mut self, call: &Call, value: i64) {
         let (mut rax, mut orig_rax) = (value as u64, NO_CALL);
         if (-ERESTART_RESTARTBLOCK..=-ERESTARTSYS).contains(&value) {
             // The kernel restarts only a call that has not been skipped. `restart_syscall` would wait in real time.

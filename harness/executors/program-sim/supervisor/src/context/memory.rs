@@ -1,8 +1,8 @@
 //! Access to the memory of traced processes. A bad address gives `EFAULT`, as it does in the kernel.
 
+use duress_kernel::{Plain, bytes_of, bytes_of_mut, zeroed};
 use duress_linux::ptrace;
 
-use crate::plain::{Plain, bytes_of, bytes_of_mut, zeroed};
 use crate::{Context, Errno, Tid};
 
 pub(crate) const PAGE: u64 = 4096;
@@ -70,7 +70,7 @@ impl Context {
         }
     }
 
-    /// The address of `length` unused bytes on a thread's stack. Goroutines have only a few hundred to spare.
+    /// The address of `length` unused bytes on a stopped thread's stack. Goroutines have only a few hundred to spare.
     pub fn scratch(&self, tid: Tid, length: usize) -> u64 {
         self.registers(tid).rsp.saturating_sub(RED_ZONE).saturating_sub(length as u64) & !15
     }

@@ -1,38 +1,42 @@
 //! The state of a simulation, with its clock and randomness. The submodules add methods by topic.
 
 pub(crate) mod calls;
+mod clocks;
 mod code;
+mod files;
 mod inject;
+mod machine;
 mod memory;
+mod patch;
 pub(crate) mod process;
+mod refusal;
+pub(crate) mod run;
 mod scheduler;
 mod signals;
-pub(crate) mod spin;
-mod storm;
+mod spin;
 pub(crate) mod thread;
 pub(crate) mod trace;
 mod watchdog;
 
 use std::cell::OnceCell;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
 use std::os::fd::OwnedFd;
 use std::rc::Rc;
 use std::time::Duration;
 
+use duress_kernel::{Kernel, mix, zeroed};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use self::calls::futex::Futexes;
+pub use self::clocks::HostClocks;
+use self::files::RealFiles;
+pub use self::patch::is_simulator_memory;
 use self::process::Process;
-use self::scheduler::Queues;
-use self::storm::StopBudget;
-use self::thread::{State, Thread};
-use self::trace::{Trace, mix};
+use self::thread::Thread;
+use self::trace::Trace;
 use self::watchdog::Watchdog;
-use crate::plain::zeroed;
-use crate::{
-    Call, Config, End, Errno, Host, HostClocks, Nanos, Outcome, Pid, Tid, Wait, Wake, procfs, sys, syscall_name,
-};
+use crate::shared::SharedKernel;
+use crate::{Call, Config, End, Errno, Host, Nanos, Outcome, Pid, Tid, procfs, sys, syscall_name};
 
 /// A change that the subsystems have not been notified of yet.
 #[derive(Clone, Copy)]
@@ -46,12 +50,13 @@ pub(crate) enum Event {
 ///
 /// A process ID is valid wherever a thread ID is. Operations on a thread that is gone fail with `ESRCH` or do nothing.
 pub struct Context {
-    pub(crate) now: Nanos,
+    pub(crate) kernel: SharedKernel,
     pub(crate) threads: BTreeMap<Tid, Box<Thread>>,
     pub(crate) processes: BTreeMap<Pid, Process>,
     pub(crate) controller: Pid,
-    pub(crate) queues: Queues,
-    pub(crate) futexes: Futexes,
+    /// The device and inode of the first process's executable.
+    harness: Option<(u64, u64)>,
+    files: RealFiles,
     pub(crate) events: VecDeque<Event>,
     pub(crate) trace: Trace,
     pub(crate) watchdog: Watchdog,
@@ -59,8 +64,10 @@ pub struct Context {
     pub(crate) end: Option<End>,
     /// The first argument of the call that is being dispatched, once a subsystem has borrowed it.
     pub(crate) first_argument: OnceCell<Result<Rc<OwnedFd>, Errno>>,
-    stop_budget: StopBudget,
-    seed: u64,
+    /// Whether Linux has run a call in a program since the flag was cleared.
+    pub(crate) has_executed: bool,
+    /// The refused calls that a process has survived.
+    survived: BTreeSet<String>,
     /// The number of values drawn from each random stream, by the hash of its name and key.
     draws: BTreeMap<u64, u64>,
     clocks: Option<Rc<dyn HostClocks>>,
@@ -68,21 +75,23 @@ pub struct Context {
 
 impl Context {
     pub(crate) fn new(config: &mut Config) -> io::Result<Self> {
+        let mut kernel = SharedKernel::create(config.shim && config.trace.is_none())?;
+        kernel.seed = config.seed;
         Ok(Self {
-            now: 0,
+            kernel,
             threads: BTreeMap::new(),
             processes: BTreeMap::new(),
             controller: 0,
-            queues: Queues::default(),
-            futexes: Futexes::default(),
+            harness: None,
+            files: RealFiles::new()?,
             events: VecDeque::new(),
             trace: Trace::new(config.trace.take()),
             watchdog: Watchdog::start()?,
             spin_limit: config.spin_limit,
             end: None,
             first_argument: OnceCell::new(),
-            stop_budget: StopBudget::new(config.stop_burst),
-            seed: config.seed,
+            has_executed: false,
+            survived: BTreeSet::new(),
             draws: BTreeMap::new(),
             clocks: None,
         })
@@ -96,7 +105,17 @@ impl Context {
         self.threads.get_mut(&tid).map(Box::as_mut).ok_or(Errno(libc::ESRCH))
     }
 
-    /// The general registers with which a thread will continue.
+    /// The scheduler and the descriptor tables.
+    pub fn kernel(&self) -> &Kernel {
+        &self.kernel
+    }
+
+    /// The scheduler and the descriptor tables, for a change.
+    pub fn kernel_mut(&mut self) -> &mut Kernel {
+        &mut self.kernel
+    }
+
+    /// The general registers with which a [stopped](Self::stop_threads) thread will continue.
     pub fn registers(&self, tid: Tid) -> libc::user_regs_struct {
         self.thread(tid).map_or_else(|_| zeroed(), |thread| thread.registers)
     }
@@ -121,50 +140,25 @@ impl Context {
 
     /// The current virtual time.
     pub fn now(&self) -> Nanos {
-        self.now
+        self.kernel.now
     }
 
-    /// Advances virtual time by the cost of an operation.
-    pub fn charge(&mut self, cost: Nanos) {
-        self.now = self.now.saturating_add(cost);
-    }
-
-    /// Installs the hosts' clocks. By default, every clock reads virtual time.
-    pub fn set_clocks(&mut self, clocks: Rc<dyn HostClocks>) {
-        self.clocks = Some(clocks);
-    }
-
-    /// The deadline of an absolute timeout; see [`HostClocks::instant`].
-    pub fn deadline_at(&self, host: Host, clock: i32, reading: u64) -> Nanos {
-        self.clocks.as_ref().map_or(reading, |clocks| clocks.instant(host, clock, reading))
-    }
-
-    /// The deadline of a call's relative timeout.
-    pub fn deadline_after(&self, call: &Call, duration: u64) -> Nanos {
-        match &self.clocks {
-            Some(clocks) => clocks.after(call.host, call.started, duration),
-            None => call.started.saturating_add(duration),
-        }
-    }
-
-    /// Dispatches a host's timed waits again, so that they compute new deadlines.
-    pub fn clocks_changed(&mut self, host: Host) {
-        self.unpark_all(Wake::Recheck, |thread| {
-            thread.host == host && matches!(thread.state, State::Parked(Wait { deadline: Some(_), .. }))
-        });
+    /// The number of stops so far, including the calls in the shim.
+    pub fn stops(&self) -> u64 {
+        self.kernel.trace.stops
     }
 
     /// The simulation's seed.
     pub fn seed(&self) -> u64 {
-        self.seed
+        self.kernel.seed
     }
 
     /// Draws the next value of the stream with this name and key. Streams do not affect each other.
     pub fn random(&mut self, stream: &'static str, key: u64) -> u64 {
-        let stream = mix(xxh3_64_with_seed(stream.as_bytes(), self.seed), [key]);
+        let stream = mix(xxh3_64_with_seed(stream.as_bytes(), self.seed()), [key]);
         let draws = self.draws.entry(stream).or_default();
         *draws += 1;
-        mix(stream, [*draws, self.seed])
+        mix(stream, [*draws, self.kernel.seed])
     }
 
     /// Fills a buffer from one draw of a [stream](Self::random).
@@ -189,9 +183,7 @@ impl Context {
 
     /// Aborts with a sentence whose subject is a thread. Returns an error that unwinds the current operation.
     pub(crate) fn abort_thread(&mut self, tid: Tid, predicate: &str) -> Errno {
-        let name = procfs::read(self.pid(tid).unwrap_or(tid), "comm");
-        let name = name.lines().next().unwrap_or("a program");
-        self.abort(format!("{name} (thread {tid}) {predicate}"));
+        self.abort(format!("{} (thread {tid}) {predicate}", procfs::name(self.pid(tid).unwrap_or(tid))));
         Errno(libc::ESRCH)
     }
 

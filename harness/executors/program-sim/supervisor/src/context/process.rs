@@ -1,22 +1,21 @@
 //! Processes: their hosts and descriptors, pausing, throttling and death.
 
-use std::fs::File;
+use std::cell::RefCell;
 use std::os::fd::OwnedFd;
 use std::rc::Rc;
 
+use duress_kernel::{ProcessId, ThreadId};
+
 use super::code::Alias;
-use super::thread::State;
+use super::patch::Patches;
+use super::refusal::Refusal;
+use super::thread::{Thread, arguments};
 use crate::context::Event;
 use crate::sys::{self, Resume, Status};
-use crate::{Call, Context, End, Errno, Host, Nanos, Pid, Tid, Wake};
-
-/// The supervisor's end of a simulated signalfd.
-pub(crate) struct SignalPipe {
-    pub writer: File,
-    pub signals: u64,
-}
+use crate::{Call, Context, End, Errno, Host, Nanos, Pid, Tid, procfs};
 
 pub(crate) struct Process {
+    pub id: ProcessId,
     /// The threads in the order of their creation.
     pub threads: Vec<Tid>,
     pub parent: Pid,
@@ -28,54 +27,69 @@ pub(crate) struct Process {
     pub vforked: bool,
     /// The signal to send when `creator` exits, or 0.
     pub parent_death_signal: i32,
-    pub signal_pipes: Vec<SignalPipe>,
-    /// Whether a signal has stopped the process.
-    pub group_stopped: bool,
+    /// Whether the process adopts the orphans among its descendants.
+    pub is_subreaper: bool,
+    /// Whether the process runs the same executable as the first one.
+    pub is_harness: bool,
     /// The stop signal or `SIGCONT` that the parent has not waited for yet.
     pub job_change: Option<i32>,
     /// The `struct sigaction` of `SIGSEGV`.
     pub fault_action: [u64; 4],
     pub(super) aliases: Vec<Alias>,
-    paused: bool,
-    /// The time for which the process runs at the start of each period, and the period, which is positive.
-    duty_cycle: Option<(Nanos, Nanos)>,
+    /// Shared by the processes that share their memory.
+    pub(super) patches: Rc<RefCell<Patches>>,
+    /// The recent refusals of the process and of its children that have failed.
+    pub(super) refusals: Vec<Refusal>,
     /// The virtual CPU time of the threads that have exited.
     exited_cpu_time: Nanos,
-    pidfd: OwnedFd,
+    pub(super) pidfd: OwnedFd,
 }
 
 impl Process {
-    pub(crate) fn new(pid: Pid, parent: Pid, creator: Tid, family: Pid) -> Result<Self, Errno> {
+    pub(crate) fn new(id: ProcessId, pid: Pid, parent: Pid, creator: Tid, family: Pid) -> Result<Self, Errno> {
         Ok(Self {
+            id,
             threads: vec![pid],
             parent,
             creator,
             family,
             vforked: false,
             parent_death_signal: 0,
-            signal_pipes: Vec::new(),
-            group_stopped: false,
+            is_subreaper: false,
+            is_harness: false,
             job_change: None,
             fault_action: [0; 4],
             aliases: Vec::new(),
-            paused: false,
-            duty_cycle: None,
+            patches: Rc::default(),
+            refusals: Vec::new(),
             exited_cpu_time: 0,
             pidfd: sys::pidfd_open(pid)?,
         })
     }
-
-    /// The state in which runnable threads wait, if the process may not run now.
-    pub(crate) fn hold(&self, now: Nanos) -> Option<State> {
-        if self.paused || self.group_stopped {
-            return Some(State::Held(None));
-        }
-        let (run, period) = self.duty_cycle?;
-        (now % period >= run).then(|| State::Held(Some(now - now % period + period)))
-    }
 }
 
 impl Context {
+    /// Records the first process, which is stopped at its `execve`, and returns that call.
+    pub(crate) fn add_controller(&mut self, pid: Pid) -> Result<Call, Errno> {
+        let id = self.kernel.create_process(pid, 0, None, false)?;
+        self.controller = pid;
+        self.processes.insert(pid, Process::new(id, pid, 0, 0, pid)?);
+        let thread = self.add_thread(pid, pid, false)?;
+        self.thread_mut(pid)?.at_entry = true;
+        let (number, args) = (libc::SYS_execve, arguments(&self.registers(pid)));
+        Ok(Call { thread, tid: pid, pid, host: 0, number, args, started: 0, woken: None, progress: 0 })
+    }
+
+    /// Records a stopped thread of a known process, and queues it.
+    pub(crate) fn add_thread(&mut self, tid: Tid, pid: Pid, signalled: bool) -> Result<ThreadId, Errno> {
+        let process = self.processes.get(&pid).ok_or(Errno(libc::ESRCH))?.id;
+        let id =
+            self.kernel.create_thread(tid, process).map_err(|_| self.abort_thread(tid, "is one thread too many"))?;
+        self.kernel.thread_mut(id).signalled = signalled;
+        self.threads.insert(tid, Thread::new(id, tid, pid));
+        Ok(id)
+    }
+
     pub(crate) fn process(&self, tid: Tid) -> Result<&Process, Errno> {
         self.processes.get(&self.thread(tid)?.pid).ok_or(Errno(libc::ESRCH))
     }
@@ -117,15 +131,10 @@ impl Context {
     /// The host of a live thread or of the process whose exit is being reported, and 0 otherwise.
     pub fn host(&self, tid: Tid) -> Host {
         match (self.thread(tid), self.events.front()) {
-            (Ok(thread), _) => thread.host,
+            (Ok(thread), _) => self.kernel.process_of(thread.id).host,
             (_, Some(&Event::Exit { pid, host, .. })) if pid == tid => host,
             _ => 0,
         }
-    }
-
-    /// Moves a process to a host.
-    pub fn set_host(&mut self, pid: Pid, host: Host) {
-        self.threads.values_mut().filter(|thread| thread.pid == pid).for_each(|thread| thread.host = host);
     }
 
     /// Sets the host of the processes that a thread forks from now on.
@@ -149,7 +158,7 @@ impl Context {
 
     /// The virtual time for which a thread has run.
     pub fn thread_cpu_time(&self, tid: Tid) -> Nanos {
-        self.thread(tid).map_or(0, |thread| thread.cpu_time)
+        self.scheduled(tid).map_or(0, |thread| thread.cpu_time)
     }
 
     /// The virtual time for which the past and present threads of a process have run.
@@ -174,24 +183,33 @@ impl Context {
 
     /// Whether a process is paused or stopped by a signal.
     pub fn is_paused(&self, pid: Pid) -> bool {
-        self.process(pid).is_ok_and(|process| process.paused || process.group_stopped)
+        self.id(pid).map(|id| self.kernel.process_of(id)).is_some_and(|process| process.paused || process.group_stopped)
     }
 
     /// Whether a process is [paused](Self::is_paused) or in the idle part of its duty cycle.
     pub fn is_stopped(&self, pid: Pid) -> bool {
-        self.process(pid).is_ok_and(|process| process.hold(self.now).is_some())
+        self.id(pid).is_some_and(|id| self.kernel.process_of(id).hold(self.now()).is_some())
     }
 
     /// Applies a change that may stop or continue a process.
-    pub(crate) fn reschedule(&mut self, pid: Pid, change: impl FnOnce(&mut Process)) {
-        let Ok(process) = self.process_mut(pid) else { return };
-        change(process);
-        for tid in self.threads(pid) {
-            if self.has_turn(tid) {
-                self.enqueue(tid);
+    pub(crate) fn reschedule(&mut self, pid: Pid, change: impl FnOnce(&mut duress_kernel::Process)) {
+        let Ok(&Process { id, .. }) = self.process(pid) else { return };
+        change(self.kernel.process_mut(id));
+        for id in self.processes[&self.kernel.process(id).pid].threads.iter().map(|tid| self.threads[tid].id) {
+            if self.kernel.has_turn(id) {
+                self.kernel.enqueue(id);
             }
-            self.release(tid);
+            self.kernel.release_thread(id);
         }
+    }
+
+    /// Kills all processes when the simulation is over. The kernel may be corrupt, so it is left alone.
+    pub(crate) fn kill_all(&mut self) {
+        self.processes.keys().for_each(|pid| sys::kill(*pid, libc::SIGKILL));
+        for process in std::mem::take(&mut self.processes).into_values() {
+            process.threads.into_iter().rev().for_each(|tid| _ = self.reap_thread(tid));
+        }
+        while sys::wait(-1, libc::WNOHANG).is_ok() {}
     }
 
     /// Kills a process. Its descriptors are closed when this returns.
@@ -215,20 +233,27 @@ impl Context {
 
     /// Waits until a dying process is gone. The kernel notifies the parent only then, at a deterministic point.
     pub(crate) fn reap(&mut self, pid: Pid) {
-        let Ok(&Process { parent, .. }) = self.process(pid) else { return };
+        let Ok(process @ &Process { id, parent, .. }) = self.process(pid) else { return };
+        let program = if process.refusals.is_empty() { String::new() } else { procfs::name(pid) };
         let (host, threads) = (self.host(pid), self.threads(pid));
+        // One of these gets a SIGCHLD.
+        let mut receivers = self.select_processes(|other, process| other != pid && process.is_subreaper);
+        receivers.insert(0, parent);
+        receivers.iter().for_each(|receiver| self.stop_threads(*receiver));
         let mut status = 0;
         // The kernel reports the first thread only after all others have been reaped.
         for &tid in threads.iter().rev() {
             status = self.reap_thread(tid);
         }
         self.end_vfork(pid);
+        self.check_refusals(pid, status, &program);
         self.processes.remove(&pid);
         self.events.push_back(Event::Exit { pid, host, status });
         for tid in threads {
             self.forget_thread(tid);
         }
         assert!(self.threads.values().all(|thread| thread.pid != pid), "a thread outlives process {pid}");
+        self.kernel.remove_process(id);
         // As PID 1, the supervisor inherits the process's zombie children.
         while let Ok((tid, _)) = sys::wait(-1, libc::WNOHANG) {
             if self.threads.contains_key(&tid) {
@@ -236,7 +261,7 @@ impl Context {
             }
         }
         self.recheck_shared_futexes();
-        self.child_changed(parent);
+        receivers.into_iter().for_each(|receiver| self.child_changed(receiver));
         if pid == self.controller {
             self.end.get_or_insert(End::Exited(status));
         }
@@ -244,22 +269,18 @@ impl Context {
 
     /// Wakes the threads of a process that wait for children or handle `SIGCHLD`.
     pub(crate) fn child_changed(&mut self, parent: Pid) {
-        self.unpark_all(Wake::Recheck, |thread| {
-            thread.pid == parent
-                && thread.call.is_some_and(|call| matches!(call.number, libc::SYS_wait4 | libc::SYS_waitid))
-        });
+        self.recheck(|_, call| call.pid == parent && matches!(call.number, libc::SYS_wait4 | libc::SYS_waitid));
         self.signal_sent(parent);
     }
 
     /// Removes the record of a reaped thread.
     pub(crate) fn forget_thread(&mut self, tid: Tid) {
-        self.set_state(tid, State::Exited);
-        if let Some(thread) = self.threads.remove(&tid)
-            && let Some(process) = self.processes.get_mut(&thread.pid)
-        {
+        let Some(thread) = self.threads.remove(&tid) else { return };
+        if let Some(process) = self.processes.get_mut(&thread.pid) {
             process.threads.retain(|&other| other != tid);
-            process.exited_cpu_time += thread.cpu_time;
+            process.exited_cpu_time += self.kernel.thread(thread.id).cpu_time;
         }
+        self.kernel.remove_thread(thread.id);
         for child in self.select_processes(|_, child| child.creator == tid && child.parent_death_signal != 0) {
             self.signal(child, self.process(child).map_or(0, |child| child.parent_death_signal));
         }

@@ -1,12 +1,13 @@
 //! Signal delivery.
 //!
-//! The kernel keeps masks, handlers and pending signals. Signals are only sent while their receivers are stopped, so
+//! The kernel keeps masks, handlers and pending signals. Signals are only sent while ptrace has stopped their receivers, so
 //! a thread takes one at a deterministic point: when it continues or unblocks the signal. The supervisor wakes a
 //! parked receiver and interrupts its call. It also replaces `SIGKILL` and stop signals, which would act on several
 //! threads concurrently.
 
+use duress_kernel::State;
+
 use super::inject::{ERESTARTNOHAND, ERESTARTSYS};
-use super::thread::{State, Thread};
 use crate::sys::{self, Resume, SignalInfo};
 use crate::{Call, Context, Errno, Interrupt, Pid, Tid, Wait, Wake, procfs};
 
@@ -49,6 +50,7 @@ impl Context {
     /// Sends a signal to a process.
     pub fn signal(&mut self, pid: Pid, signal: i32) {
         if let Some(pid) = self.pid(pid) {
+            self.stop_threads(pid);
             sys::kill(pid, kernel_signal(signal));
             self.apply_signal(pid, None, signal);
         }
@@ -56,15 +58,16 @@ impl Context {
 
     /// Sends a signal to one thread.
     pub fn signal_thread(&mut self, tid: Tid, signal: i32) {
-        if let Some(pid) = self.pid(tid) {
+        if let (Some(pid), Ok(())) = (self.pid(tid), self.stop_thread(tid)) {
             sys::kill_thread(pid, tid, kernel_signal(signal));
             self.apply_signal(pid, Some(tid), signal);
         }
     }
 
-    /// Wakes the receivers of signals that the caller has queued for a process or any of its threads.
+    /// Wakes the receivers of signals that the caller has queued for a [stopped](Self::stop_threads) process or any of
+    /// its threads.
     pub fn signal_sent(&mut self, pid: Pid) {
-        self.wake_receivers(pid, &self.threads(pid));
+        self.wake_receivers(&self.threads(pid));
     }
 
     /// Does the supervisor's part of sending a signal, after the kernel was sent its [`kernel_signal`].
@@ -77,26 +80,46 @@ impl Context {
             _ => {}
         }
         match thread {
-            Some(tid) => self.wake_receivers(pid, &[tid]),
+            Some(tid) => self.wake_receivers(&[tid]),
             None => self.signal_sent(pid),
         }
     }
 
     /// Stops a process, or continues it on `SIGCONT`.
     fn job_control(&mut self, pid: Pid, signal: i32) {
-        let Ok(process) = self.process(pid) else { return };
+        let Some(process) = self.processes.get_mut(&pid) else { return };
         let (parent, stop) = (process.parent, signal != libc::SIGCONT);
-        if process.group_stopped != stop {
-            self.reschedule(pid, |process| (process.group_stopped, process.job_change) = (stop, Some(signal)));
+        if self.kernel.process(process.id).group_stopped != stop {
+            process.job_change = Some(signal);
+            self.reschedule(pid, |process| process.group_stopped = stop);
             self.child_changed(parent);
+            self.threads(pid).into_iter().for_each(|tid| self.interrupt_by_stop(tid));
         }
     }
 
-    fn wake_receivers(&mut self, pid: Pid, candidates: &[Tid]) {
+    /// Fails the calls that Linux does not resume after a stop; see signal(7).
+    fn interrupt_by_stop(&mut self, tid: Tid) {
+        let Some((State::Parked(wait), Some(call))) = self.scheduled(tid).map(|thread| (thread.state(), thread.call))
+        else {
+            return;
+        };
+        let is_resumed = match call.number {
+            libc::SYS_poll | libc::SYS_ppoll | libc::SYS_select | libc::SYS_pselect6 | libc::SYS_futex => true,
+            libc::SYS_nanosleep | libc::SYS_clock_nanosleep | libc::SYS_pause | libc::SYS_rt_sigsuspend => true,
+            libc::SYS_msgsnd | libc::SYS_msgrcv | libc::SYS_io_getevents => true,
+            _ => wait.interrupt != Interrupt::Fail,
+        };
+        if !is_resumed && self.stop_thread(tid).is_ok() {
+            self.enqueue(tid);
+            self.complete(&call, (-libc::EINTR).into());
+        }
+    }
+
+    fn wake_receivers(&mut self, candidates: &[Tid]) {
         let mut assigned = 0;
         for &tid in candidates {
-            let Ok(thread) = self.thread_mut(tid) else { continue };
-            thread.signalled = true;
+            let (Some(id), Ok(())) = (self.id(tid), self.stop_thread(tid)) else { continue };
+            self.kernel.thread_mut(id).signalled = true;
             let sets = SignalSets::of(tid);
             let accepted = sets.pending & self.accepted_signals(tid, &sets);
             if accepted == 0 {
@@ -113,21 +136,19 @@ impl Context {
             }
             assigned |= accepted;
         }
-        if let Some(&tid) = candidates.first() {
-            self.fill_signal_pipes(pid, tid, assigned);
-        }
+        self.notify_signalfds();
     }
 
     /// The signals on which a thread would act if it ran now.
     fn accepted_signals(&self, tid: Tid, sets: &SignalSets) -> u64 {
-        match self.thread(tid) {
-            Err(_) | Ok(Thread { state: State::Vforking | State::Exited, .. }) => 0,
-            Ok(Thread { state: State::Parked(wait), call, .. }) => {
+        match self.scheduled(tid).map(|thread| (thread.state(), thread.call)) {
+            None | Some((State::Vforking | State::Exited, _)) => 0,
+            Some((State::Parked(wait), call)) => {
                 let sigwait = call.filter(|call| call.number == libc::SYS_rt_sigtimedwait);
                 let awaited = sigwait.and_then(|call| self.get(tid, call.args[0]).ok()).unwrap_or(0u64);
-                awaited | self.interrupting_signals(tid, wait, sets)
+                awaited | self.interrupting_signals(tid, &wait, sets)
             }
-            Ok(_) => !sys::signal_mask(tid) & !sets.ignored,
+            Some(_) => !sys::signal_mask(tid) & !sets.ignored,
         }
     }
 
@@ -142,10 +163,10 @@ impl Context {
 
     /// Whether a pending signal interrupts the wait that a thread is about to begin.
     pub(crate) fn is_interrupted(&mut self, tid: Tid, wait: &Wait) -> bool {
-        let Ok(thread @ Thread { signalled: true, .. }) = self.thread_mut(tid) else { return false };
+        let Some(id) = self.id(tid).filter(|id| self.kernel.thread(*id).signalled) else { return false };
         let sets = SignalSets::of(tid);
-        thread.signalled = sets.pending != 0;
-        thread.signalled && sets.pending & self.interrupting_signals(tid, wait, &sets) != 0
+        self.kernel.thread_mut(id).signalled = sets.pending != 0;
+        sets.pending != 0 && sets.pending & self.interrupting_signals(tid, wait, &sets) != 0
     }
 
     /// Ends a call so that the kernel delivers the pending signal, and then fails or restarts the call.
@@ -165,9 +186,10 @@ impl Context {
     /// Acts on the signal at whose delivery a thread has stopped.
     pub(crate) fn deliver(&mut self, tid: Tid, signal: i32, info: SignalInfo) -> Result<(), Errno> {
         let sets = SignalSets::of(tid);
+        let id = self.thread(tid)?.id;
+        self.kernel.thread_mut(id).signalled = sets.pending != 0;
         let thread = self.thread_mut(tid)?;
         let pid = thread.pid;
-        thread.signalled = sets.pending != 0;
         if (sets.caught | sets.ignored) & bit(signal) != 0 {
             sys::set_signal_info(tid, without_cpu_times(info));
             thread.signal = signal;

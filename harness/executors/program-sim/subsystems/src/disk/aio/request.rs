@@ -25,8 +25,10 @@ const WRITE_FLAGS: i32 = libc::RWF_DSYNC | libc::RWF_SYNC | libc::RWF_APPEND;
 struct Notifier(File);
 
 impl Notifier {
-    fn borrow(cx: &Context, tid: Tid, fd: i32) -> Result<Notifier, Errno> {
-        let file = File::from(cx.borrow(tid, fd)?);
+    fn borrow(cx: &mut Context, call: &Call, fd: i32) -> Result<Notifier, Errno> {
+        let simulated = cx.resolve(call, fd)?;
+        cx.hand_over(simulated);
+        let file = File::from(cx.borrow(call.tid, fd)?);
         let link = fs::read_link(format!("/proc/self/fd/{}", file.as_raw_fd()))?;
         if link.as_os_str() == "anon_inode:[eventfd]" { Ok(Notifier(file)) } else { Err(Errno(libc::EINVAL)) }
     }
@@ -64,7 +66,7 @@ impl Request {
         let (address, iocb) = Iocb::read(cx, call, index)?;
         let descriptor = File::from(cx.borrow(call.tid, iocb.descriptor)?);
         let has_notifier = iocb.flags & iocb::FLAG_RESFD != 0;
-        let notifier = has_notifier.then(|| Notifier::borrow(cx, call.tid, iocb.eventfd)).transpose()?;
+        let notifier = has_notifier.then(|| Notifier::borrow(cx, call, iocb.eventfd)).transpose()?;
         let file = identity::of_file(&descriptor)?;
         let flags = fcntl(&descriptor, FcntlArg::F_GETFL).map_err(io::Error::from)?;
         let (is_sync, is_direct) = (matches!(iocb.opcode, iocb::FSYNC | iocb::FDSYNC), flags & libc::O_DIRECT != 0);

@@ -1,55 +1,46 @@
-//! The system calls on simulated sockets. Calls on other descriptors go to the next subsystem.
+//! The system calls on simulated sockets that the kernel has passed on. Calls on other descriptors go to the next
+//! subsystem.
 
+mod ancillary;
 mod connections;
 mod create;
+mod datagram;
 mod memory;
 mod options;
-mod transfer;
+mod splice;
+mod stream;
 
-use std::os::fd::OwnedFd;
-use std::rc::Rc;
-use std::time::Duration;
-
-use duress_supervisor::{Call, Context, Interrupt, Outcome, Rule, Wait};
-use nix::errno::Errno;
-use nix::fcntl::{FcntlArg, fcntl};
-use nix::sys::socket::{getsockopt, sockopt};
+use duress_supervisor::{Call, Context, Errno, FileId, Outcome, Rule};
 
 use crate::network::bridge::Bridge;
-use crate::network::model::{Socket, SocketId, nanos};
+use crate::network::interfaces;
+use crate::network::model::{Protocol, Socket, SocketId};
+use crate::syscalls::wait_for_file;
 
-/// The error number with which a call fails.
-pub(crate) struct CallError(pub(crate) i32);
-
-impl From<Errno> for CallError {
-    fn from(error: Errno) -> CallError {
-        CallError(error as i32)
-    }
-}
-
-impl From<duress_supervisor::Errno> for CallError {
-    fn from(error: duress_supervisor::Errno) -> CallError {
-        CallError(error.0)
-    }
-}
-
-type CallResult<T = Outcome> = Result<T, CallError>;
+type CallResult<T = Outcome> = Result<T, Errno>;
 
 const SUCCESS: CallResult = Ok(Outcome::Return(0));
 /// Above every system call number.
 const MAX_CALL: i64 = 512;
+const SIOCOUTQNSD: u64 = 0x894b;
+/// The requests for the lengths of a socket's queues.
+const QUEUE_REQUESTS: [u64; 3] = [libc::FIONREAD as u64, libc::TIOCOUTQ as u64, SIOCOUTQNSD];
 
-/// A call whose first argument is a simulated socket.
+/// A call on a simulated socket.
 struct SocketCall<'a> {
     bridge: &'a mut Bridge,
     cx: &'a mut Context,
     call: &'a Call,
+    file: FileId,
     id: SocketId,
-    /// The program's end of the socket pair.
-    descriptor: Rc<OwnedFd>,
+    /// The protocol and the port of a netlink socket.
+    netlink: Option<(i32, u32)>,
 }
 
-fn handler<'a>(number: i64) -> Option<fn(&mut SocketCall<'a>) -> CallResult> {
+type Handler<'a> = fn(&mut SocketCall<'a>) -> CallResult;
+
+/// The handler of a call whose first argument is a socket.
+fn handler<'a>(number: i64) -> Option<Handler<'a>> {
     Some(match number {
         libc::SYS_bind => SocketCall::bind,
         libc::SYS_listen => SocketCall::listen,
@@ -60,85 +51,100 @@ fn handler<'a>(number: i64) -> Option<fn(&mut SocketCall<'a>) -> CallResult> {
         libc::SYS_getpeername => SocketCall::peer_address,
         libc::SYS_getsockopt => SocketCall::get_option,
         libc::SYS_setsockopt => SocketCall::set_option,
-        libc::SYS_read | libc::SYS_readv | libc::SYS_recvfrom | libc::SYS_recvmsg | libc::SYS_recvmmsg => {
-            SocketCall::receive
-        }
-        libc::SYS_write | libc::SYS_writev | libc::SYS_sendto | libc::SYS_sendmsg | libc::SYS_sendmmsg => {
-            SocketCall::send
-        }
+        libc::SYS_read | libc::SYS_readv | libc::SYS_preadv2 => SocketCall::receive,
+        libc::SYS_recvfrom | libc::SYS_recvmsg | libc::SYS_recvmmsg => SocketCall::receive,
+        libc::SYS_write | libc::SYS_writev | libc::SYS_pwritev2 => SocketCall::send,
+        libc::SYS_sendto | libc::SYS_sendmsg | libc::SYS_sendmmsg => SocketCall::send,
+        libc::SYS_sendfile => SocketCall::send_file,
+        libc::SYS_splice => SocketCall::splice_to_pipe,
         _ => return None,
     })
 }
 
 pub(crate) fn rules() -> Vec<Rule> {
-    let on_sockets = (0..MAX_CALL).filter(|number| handler(*number).is_some());
-    let stopped = on_sockets.chain([libc::SYS_socket, libc::SYS_open, libc::SYS_openat]).map(Rule::Stop);
-    stopped.chain([Rule::StopIf(libc::SYS_ioctl, 1, libc::FIONREAD as u32)]).collect()
+    let stopped = (0..MAX_CALL).filter(|number| handler(*number).is_some()).chain([libc::SYS_socket]).map(Rule::Stop);
+    let requests = QUEUE_REQUESTS.into_iter().chain(interfaces::REQUESTS);
+    stopped.chain(requests.map(|request| Rule::StopIf(libc::SYS_ioctl, 1, request as u32))).collect()
 }
 
 pub(crate) fn handle(bridge: &mut Bridge, cx: &mut Context, call: &Call) -> CallResult {
-    let handler = match (call.number, handler(call.number)) {
-        (_, Some(handler)) => handler,
-        (libc::SYS_ioctl, _) if call.args[1] as u32 == libc::FIONREAD as u32 => SocketCall::readable_bytes,
+    let request = u64::from(call.args[1] as u32);
+    let (handler, index) = match (call.number, handler(call.number)) {
         (libc::SYS_socket, _) => return create::socket(bridge, cx, call),
-        (libc::SYS_open, _) => return create::listener_table(bridge, cx, call, call.args[0]),
-        (libc::SYS_openat, _) => return create::listener_table(bridge, cx, call, call.args[1]),
+        (libc::SYS_ioctl, _) if interfaces::REQUESTS.contains(&request) => {
+            return interfaces::ioctl(cx, call, bridge.model.wire.address(call.host as usize));
+        }
+        (libc::SYS_ioctl, _) if QUEUE_REQUESTS.contains(&request) => (SocketCall::queue_length as Handler<'_>, 0),
+        (libc::SYS_splice, _) if cx.file(call, 2).is_ok_and(|file| bridge.entry(file).is_some()) => {
+            (SocketCall::splice_from_pipe as Handler<'_>, 2)
+        }
+        (_, Some(handler)) => (handler, 0),
         _ => return Ok(Outcome::Next),
     };
-    let Ok(descriptor) = cx.borrow_argument(call, 0) else { return Ok(Outcome::Next) };
-    let Some(id) = bridge.identify(&descriptor) else { return Ok(Outcome::Next) };
-    // `close` does not stop a thread, so a port may have been released unnoticed.
-    let needs_port = matches!(call.number, libc::SYS_bind | libc::SYS_listen | libc::SYS_connect);
-    match needs_port || bridge.model.next_event().is_some_and(|at| at <= cx.now()) {
-        true => bridge.synchronize(cx.now())?,
-        false => bridge.model.advance(cx.now()),
-    }
-    handler(&mut SocketCall { bridge, cx, call, id, descriptor })
+    let Ok(file) = cx.file(call, index) else { return Ok(Outcome::Next) };
+    let Some(&super::bridge::Entry { id, netlink, .. }) = bridge.entry(file) else { return Ok(Outcome::Next) };
+    bridge.synchronize(cx)?;
+    let mut call = SocketCall { bridge, cx, call, file, id, netlink };
+    let outcome = handler(&mut call);
+    call.synchronize().and(outcome)
 }
 
 impl SocketCall<'_> {
-    fn socket(&mut self) -> Result<&mut Socket, Errno> {
-        self.bridge.socket(self.id)
+    fn socket(&mut self) -> CallResult<&mut Socket> {
+        Ok(self.bridge.model.socket(self.id)?)
     }
 
-    fn has_ended(&mut self) -> bool {
-        self.bridge.flags(self.id).is_none()
+    /// Lets the socket's changes take effect. Within a host, that includes the peer's reaction.
+    fn synchronize(&mut self) -> CallResult<()> {
+        self.bridge.model.changed.insert(self.id);
+        self.bridge.synchronize(self.cx)
     }
 
-    fn is_netlink(&mut self) -> bool {
-        self.bridge.flags(self.id).is_some_and(|flags| flags.netlink)
+    /// Whether a call that also works on files has no bytes to transfer. Linux then does not look at the socket.
+    fn is_empty(&self) -> CallResult<bool> {
+        Ok(duress_kernel::message_flags(self.call).is_none() && self.message(0)?.length() == 0)
     }
 
-    fn is_blocking(&self) -> CallResult<bool> {
-        Ok(fcntl(&self.descriptor, FcntlArg::F_GETFL)? & libc::O_NONBLOCK == 0)
-    }
-
-    /// Takes the pending error, and clears the Unix socket's own.
-    fn take_error(&mut self) -> CallResult<Option<Errno>> {
-        getsockopt(&self.descriptor, sockopt::SocketError)?;
-        Ok(self.socket()?.error.take())
-    }
-
-    /// Parks the call until the socket has `event`. Fails with `error` if it is non-blocking or its timeout has passed.
-    fn wait(&mut self, event: i16, error: Errno) -> CallResult {
-        if !self.is_blocking()? {
-            return Err(error.into());
+    fn send(&mut self) -> CallResult {
+        if self.call.number != libc::SYS_write && self.is_empty()? {
+            return SUCCESS;
         }
-        let timeout = match event {
-            libc::POLLIN => getsockopt(&self.descriptor, sockopt::ReceiveTimeout)?,
-            _ => getsockopt(&self.descriptor, sockopt::SendTimeout)?,
-        };
-        let timeout = nanos(Duration::new(timeout.tv_sec() as u64, timeout.tv_usec() as u32 * 1000));
-        let deadline = (timeout > 0).then(|| self.cx.deadline_after(self.call, timeout));
-        if deadline.is_some_and(|deadline| deadline <= self.cx.now()) {
-            return Err(error.into());
+        match (self.socket()?.protocol, self.has_flag(libc::MSG_OOB)) {
+            (Protocol::Udp, true) => Err(Errno(libc::EOPNOTSUPP)),
+            (Protocol::Udp, false) => self.send_datagrams(),
+            (Protocol::Tcp, true) => Ok(self.cx.unsupported(self.call, "urgent data")),
+            (Protocol::Tcp, false) => self.send_stream(),
         }
-        let interrupt = if deadline.is_some() { Interrupt::Fail } else { Interrupt::Restart };
-        Ok(Outcome::Park(Wait {
-            descriptors: vec![(self.descriptor.clone(), event)],
-            deadline,
-            interrupt,
-            ..Wait::default()
-        }))
+    }
+
+    fn receive(&mut self) -> CallResult {
+        if self.is_empty()? {
+            return SUCCESS;
+        }
+        match self.socket()?.protocol {
+            Protocol::Udp => self.receive_datagrams(),
+            Protocol::Tcp => self.receive_stream(),
+        }
+    }
+
+    /// Fails with the pending error, which is reported once.
+    fn check_error(&mut self) -> CallResult<()> {
+        self.socket()?.error.take().map_or(Ok(()), |error| Err(error.into()))
+    }
+
+    /// Whether the call must not wait. A call that has begun to wait is not affected by a change of `O_NONBLOCK`.
+    fn is_nonblocking(&self) -> bool {
+        self.cx.kernel().file(self.file).is_nonblocking && self.call.woken.is_none()
+            || self.has_flag(libc::MSG_DONTWAIT)
+    }
+
+    /// Parks a call that has transferred `done` bytes or messages until the socket has a new `event`. If the call must
+    /// not wait or its timeout has passed, it returns `done` or fails with `EAGAIN`.
+    fn wait(&mut self, event: i16, done: u64) -> CallResult {
+        let option = if event == libc::POLLIN { libc::SO_RCVTIMEO } else { libc::SO_SNDTIMEO };
+        let timeout = if self.is_nonblocking() { Some(0) } else { self.socket()?.options.timeout(option) };
+        // The call's own effects must not end the wait before it begins.
+        self.synchronize()?;
+        wait_for_file(self.cx, self.call, (self.file, event), timeout, done)
     }
 }

@@ -1,7 +1,6 @@
 //! Probe bursts. Their datagrams meet the same rules as the programs' traffic, but on a copy of the links, so a burst
 //! takes no virtual time and never delays the next fault.
 
-use std::net::SocketAddrV4;
 use std::time::Duration;
 
 use duress_deploy_api::links::{BurstResult, BurstSpec};
@@ -27,7 +26,7 @@ impl Wire {
         let mut copy = self.without_frames();
         for number in 0..count {
             for (link, &(from, to)) in links.iter().enumerate() {
-                let end = |host, port| Endpoint { host, address: SocketAddrV4::new(self.address(host), port) };
+                let end = |host, port| Endpoint { host, address: (self.address(host), port).into() };
                 let (from, to) = (end(from, port.unwrap_or(PROBE_PORT)), end(to, PROBE_PORT));
                 let header = Header::Probe { link, number };
                 copy.send(send_time(number), Frame { from, to, header, payload: payload.clone() });

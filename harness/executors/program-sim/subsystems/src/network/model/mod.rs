@@ -15,19 +15,22 @@ use std::collections::{BTreeMap, BTreeSet};
 use duress_core::seed::Seed;
 use nix::errno::Errno;
 
-pub(crate) use operations::MAX_DATAGRAM;
-pub(crate) use options::DEFAULT_BUFFER;
+pub(crate) use operations::MAX_PACKET;
 use packet::{Frame, Header, Segment, SegmentKind};
-pub(crate) use packet::{MTU, SocketId};
+pub(crate) use packet::{IpHeader, LOOPBACK_MTU, MTU, SocketId};
 pub use packet::{Packet, PacketKind, Protocol};
-pub(crate) use socket::{Phase, Socket, UNBOUND};
-use tcp::{Connection, State};
+pub(crate) use socket::{Datagram, Phase, Socket};
+pub(crate) use tcp::MSS;
+use tcp::{Connection, SECOND, State};
 use wire::Wire;
-pub(crate) use wire::nanos;
+
+/// The bytes of a refused datagram that ICMP returns.
+const ICMP_PAYLOAD: usize = 520;
+const MAX_QUEUED_ERRORS: usize = 256;
 
 pub(crate) struct Model {
     pub(crate) wire: Wire,
-    /// The sockets that a frame or a timer has affected, until the caller takes them.
+    /// The sockets that may have changed, until the caller takes them.
     pub(crate) changed: BTreeSet<SocketId>,
     pub(crate) now: u64,
     last_id: u64,
@@ -73,27 +76,54 @@ impl Model {
                     self.receive(frame);
                 }
             } else if let Some((_, id)) = self.timers.pop_first() {
-                self.changed.insert(id);
-                self.drive(id, Connection::expire);
+                // The timer may also be that of a deferred accept.
+                self.drive(id, |connection, now| {
+                    if connection.deadline().is_some_and(|at| at <= now) {
+                        connection.expire(now);
+                    }
+                });
             }
         }
         self.now = self.now.max(until);
     }
 
     fn receive(&mut self, frame: Frame) {
+        let (from, to, arrived_at) = (frame.from.address, frame.to.address, self.now);
+        let is_local = frame.from.host == frame.to.host;
         match frame.header {
             Header::Tcp(id, segment) => self.receive_segment(id, segment, frame),
-            Header::Udp => match self.receiver(&frame, Protocol::Udp) {
+            Header::Udp(header) => match self.receiver(&frame, Protocol::Udp) {
                 Some((id, socket)) => {
-                    socket.push_datagram(frame.from.address, frame.payload);
+                    let (drops, payload) = (socket.drops, frame.payload);
+                    socket.push_datagram(Datagram { from, to, is_local, header, arrived_at, drops, payload });
                     self.changed.insert(id);
                 }
-                None => self.wire.send(self.now, frame.reply(Header::PortUnreachable)),
+                None => {
+                    let payload = frame.payload[..frame.payload.len().min(ICMP_PAYLOAD)].to_vec();
+                    self.wire.send(self.now, Frame { payload, ..frame.reply(Header::PortUnreachable) });
+                }
             },
             Header::PortUnreachable => {
-                if let Some((id, socket)) =
-                    self.receiver(&frame, Protocol::Udp).filter(|(_, socket)| socket.remote.is_some())
-                {
+                let Some((id, socket)) = self.receiver(&frame, Protocol::Udp) else { return };
+                let option = if from.is_ipv4() {
+                    (libc::IPPROTO_IP, libc::IP_RECVERR)
+                } else {
+                    (libc::IPPROTO_IPV6, libc::IPV6_RECVERR)
+                };
+                let is_queued = socket.options.is_on(option.0, option.1);
+                if is_queued && socket.error_queue.len() < MAX_QUEUED_ERRORS {
+                    let (header, payload) = (IpHeader::DEFAULT, frame.payload);
+                    socket.error_queue.push_back(Datagram {
+                        from,
+                        to,
+                        is_local,
+                        header,
+                        arrived_at,
+                        drops: 0,
+                        payload,
+                    });
+                }
+                if is_queued || socket.remote.is_some() {
                     socket.error = Some(Errno::ECONNREFUSED);
                     socket.arrivals += 1;
                     self.changed.insert(id);
@@ -107,18 +137,19 @@ impl Model {
     fn receive_segment(&mut self, id: SocketId, segment: Segment, frame: Frame) {
         let now = self.now;
         if self.sockets.get(&id).is_some_and(|socket| socket.remote == Some(frame.from)) {
-            self.changed.insert(id);
             self.drive(id, |connection, now| connection.receive(now, segment, frame.payload));
         } else if segment.kind == SegmentKind::Syn
             && let Some((listener_id, listener)) = self.receiver(&frame, Protocol::Tcp)
         {
             // A listener with a full queue ignores the request, and the client retries.
             if listener.accept_queue.len() <= listener.backlog {
-                let mut socket = listener.snapshot();
-                (socket.local, socket.remote, socket.listener) =
-                    (frame.to.address, Some(frame.from), Some(listener_id));
+                let mut socket = listener.offspring();
+                let deferral = socket.options.number(libc::IPPROTO_TCP, libc::TCP_DEFER_ACCEPT).unwrap_or(0);
+                (socket.local, socket.remote) = (frame.to.address, Some(frame.from));
+                socket.listener = Some((listener_id, now + u64::from(deferral) * SECOND));
                 socket.connection =
-                    Some(Box::new(Connection::open(now, State::SynReceived, socket.options.timeouts())));
+                    Some(Box::new(Connection::open(now, State::SynReceived, socket.options.settings())));
+                self.ports.insert((socket.host, Protocol::Tcp, socket.local.port(), id));
                 self.sockets.insert(id, socket);
                 self.drive(id, |_, _| {});
             }
@@ -136,10 +167,11 @@ impl Model {
     fn receiver(&mut self, frame: &Frame, protocol: Protocol) -> Option<(SocketId, &mut Socket)> {
         let rank = |socket: &Socket| {
             let exact = socket.local == frame.to.address;
-            let matches = (exact || socket.local.ip().is_unspecified())
+            let matches = socket.covers(socket.local.ip(), frame.to.address.ip())
+                && socket.may_use(frame.from.host, frame.to.address.ip())
                 && socket.remote.is_none_or(|remote| remote == frame.from)
                 && (protocol == Protocol::Udp || socket.phase == Phase::Listening);
-            matches.then_some((socket.remote.is_some(), exact))
+            matches.then_some((socket.remote.is_some(), exact, !socket.is_ipv6))
         };
         let bound = || self.bound_to(frame.to.host, protocol, frame.to.address.port());
         let best = bound().filter_map(|(_, socket)| rank(socket)).max()?;
@@ -170,11 +202,16 @@ impl Model {
             self.sockets.remove(&id);
             return;
         }
-        socket.timer = connection.deadline();
+        let (state, is_finished) = (connection.state, connection.is_finished());
+        let is_idle = state == State::Established && connection.unread() == 0 && !connection.peer_finished();
+        let deferred_until = socket.listener.map(|(_, until)| until).filter(|until| is_idle && *until > self.now);
+        socket.timer = connection.deadline().into_iter().chain(deferred_until).min();
         self.timers.extend(socket.timer.map(|at| (at, id)));
-        let state = connection.state;
-        socket.update_phase(state);
-        if let Some(listener_id) = socket.listener.take_if(|_| state != State::SynReceived) {
+        socket.update_phase(state, is_finished);
+        self.changed.insert(id);
+        if let Some((listener_id, _)) =
+            socket.listener.take_if(|_| state != State::SynReceived && deferred_until.is_none())
+        {
             match self.sockets.get_mut(&listener_id).filter(|_| state == State::Established) {
                 Some(listener) => {
                     listener.accept_queue.push_back(id);

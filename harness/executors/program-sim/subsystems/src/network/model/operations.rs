@@ -1,23 +1,27 @@
 //! The socket interface of the model. Nothing blocks.
 
-use std::net::{Ipv4Addr, SocketAddrV4};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::ops::RangeInclusive;
 
+use libc::{IPPROTO_IP, IPPROTO_IPV6, SOL_SOCKET};
 use nix::errno::Errno;
 
 use super::Model;
-use super::packet::{Endpoint, Frame, Header, Protocol, SocketId};
-use super::socket::{Phase, Socket, UNBOUND};
+use super::packet::{Endpoint, Frame, Header, IpHeader, MTU, Protocol, SocketId};
+use super::socket::{Datagram, Phase, Socket};
 use super::tcp::{Connection, State};
 
 const EPHEMERAL_PORTS: RangeInclusive<u16> = 32_768..=60_999;
 const MAX_BACKLOG: usize = 4096;
-pub(crate) const MAX_DATAGRAM: usize = 65_507;
+/// The sizes of the UDP and IPv4 headers, and of the largest IP packet.
+const UDP_HEADER: usize = 8;
+const IP_HEADER: usize = 20;
+pub(crate) const MAX_PACKET: usize = 65_535;
 
 impl Model {
-    pub(crate) fn create(&mut self, host: usize, protocol: Protocol) -> SocketId {
+    pub(crate) fn create(&mut self, host: usize, protocol: Protocol, is_ipv6: bool) -> SocketId {
         let id = SocketId(self.new_id());
-        self.sockets.insert(id, Socket::new(host, protocol));
+        self.sockets.insert(id, Socket::new(host, protocol, is_ipv6));
         id
     }
 
@@ -25,24 +29,55 @@ impl Model {
         self.sockets.get_mut(&id).ok_or(Errno::EINVAL)
     }
 
-    pub(crate) fn set_option(&mut self, id: SocketId, level: i32, name: i32, value: &[u8]) -> Result<(), Errno> {
+    /// The sockets of a host that `/proc/net` lists.
+    pub(crate) fn visible(&self, host: usize) -> impl Iterator<Item = (SocketId, &Socket)> {
+        let is_visible = move |socket: &Socket| match socket.protocol {
+            Protocol::Tcp => socket.host == host && !matches!(socket.phase, Phase::Idle | Phase::Closed),
+            Protocol::Udp => socket.host == host && socket.local.port() != 0,
+        };
+        self.sockets.iter().filter(move |(_, socket)| is_visible(socket)).map(|(id, socket)| (*id, socket))
+    }
+
+    /// Sets an option to a value that the caller has checked.
+    pub(crate) fn set_option(&mut self, id: SocketId, level: i32, name: i32, value: Vec<u8>) -> Result<(), Errno> {
         let options = &mut self.socket(id)?.options;
-        options.set(level, name, value)?;
-        let timeouts = options.timeouts();
-        self.drive(id, |connection, _| connection.timeouts = timeouts);
+        options.set(level, name, value);
+        let settings = options.settings();
+        self.drive(id, |connection, _| connection.settings = settings);
         Ok(())
     }
 
-    pub(crate) fn bind(&mut self, id: SocketId, mut address: SocketAddrV4) -> Result<(), Errno> {
-        let Socket { host, protocol, local, .. } = *self.socket(id)?;
-        if local.port() != 0 {
+    pub(crate) fn bind(&mut self, id: SocketId, address: SocketAddr) -> Result<(), Errno> {
+        let (socket, ip) = (self.sockets.get(&id).ok_or(Errno::EINVAL)?, address.ip());
+        let is_free = socket.options.is_on(IPPROTO_IP, libc::IP_FREEBIND)
+            || socket.options.is_on(IPPROTO_IPV6, libc::IPV6_FREEBIND);
+        if ip.is_ipv4() && socket.is_ipv6_only() {
             return Err(Errno::EINVAL);
         }
-        if !address.ip().is_unspecified() && !self.wire.owns(host, *address.ip()) {
+        if !ip.is_unspecified() && !is_free && !self.wire.owns(socket.host, ip) {
             return Err(Errno::EADDRNOTAVAIL);
         }
+        if socket.local.port() != 0 || socket.phase != Phase::Idle {
+            return Err(Errno::EINVAL);
+        }
+        if address.port() != 0 || !socket.options.is_on(IPPROTO_IP, libc::IP_BIND_ADDRESS_NO_PORT) {
+            self.occupy(id, address)?;
+        }
+        let socket = self.socket(id)?;
+        socket.local.set_ip(ip);
+        socket.requested = Some(address);
+        Ok(())
+    }
+
+    /// Gives a socket an address, with a free port if it has none.
+    fn occupy(&mut self, id: SocketId, mut address: SocketAddr) -> Result<(), Errno> {
+        let Socket { host, protocol, .. } = *self.socket(id)?;
         if address.port() == 0 {
-            address.set_port(self.free_port(host, protocol)?);
+            let after = self.last_ports.get(&host).map_or(*EPHEMERAL_PORTS.start(), |last| last + 1);
+            let mut candidates = (after..=*EPHEMERAL_PORTS.end()).chain(EPHEMERAL_PORTS);
+            let port = candidates.find(|port| self.bound_to(host, protocol, *port).next().is_none());
+            address.set_port(port.ok_or(Errno::EADDRINUSE)?);
+            self.last_ports.insert(host, address.port());
         }
         self.check_conflicts(id, address)?;
         self.socket(id)?.local = address;
@@ -50,22 +85,13 @@ impl Model {
         Ok(())
     }
 
-    fn free_port(&mut self, host: usize, protocol: Protocol) -> Result<u16, Errno> {
-        let after = self.last_ports.get(&host).map_or(*EPHEMERAL_PORTS.start(), |last| last + 1);
-        let mut candidates = (after..=*EPHEMERAL_PORTS.end()).chain(EPHEMERAL_PORTS);
-        let port =
-            candidates.find(|port| self.bound_to(host, protocol, *port).next().is_none()).ok_or(Errno::EADDRINUSE)?;
-        self.last_ports.insert(host, port);
-        Ok(port)
-    }
-
-    fn check_conflicts(&self, id: SocketId, address: SocketAddrV4) -> Result<(), Errno> {
+    fn check_conflicts(&self, id: SocketId, address: SocketAddr) -> Result<(), Errno> {
         let socket = &self.sockets[&id];
         let conflicts = |(other_id, other): (SocketId, &Socket)| {
-            let both = |option| socket.options.is_on(option) && other.options.is_on(option);
+            let both = |option| socket.options.is_on(SOL_SOCKET, option) && other.options.is_on(SOL_SOCKET, option);
             let shared = both(libc::SO_REUSEPORT) || (both(libc::SO_REUSEADDR) && other.phase != Phase::Listening);
             let (ours, theirs) = (address.ip(), other.local.ip());
-            other_id != id && !shared && (ours == theirs || ours.is_unspecified() || theirs.is_unspecified())
+            other_id != id && !shared && (socket.covers(ours, theirs) || other.covers(theirs, ours))
         };
         match self.bound_to(socket.host, socket.protocol, address.port()).any(conflicts) {
             true => Err(Errno::EADDRINUSE),
@@ -74,9 +100,10 @@ impl Model {
     }
 
     /// The socket's address, after binding it to a free port if it has none.
-    fn ensure_bound(&mut self, id: SocketId) -> Result<SocketAddrV4, Errno> {
-        if self.socket(id)?.local.port() == 0 {
-            self.bind(id, UNBOUND)?;
+    fn ensure_bound(&mut self, id: SocketId) -> Result<SocketAddr, Errno> {
+        let local = self.socket(id)?.local;
+        if local.port() == 0 {
+            self.occupy(id, local)?;
         }
         Ok(self.socket(id)?.local)
     }
@@ -91,75 +118,112 @@ impl Model {
         self.check_conflicts(id, local)?;
         let socket = self.socket(id)?;
         (socket.phase, socket.backlog) = (Phase::Listening, backlog.min(MAX_BACKLOG));
+        (socket.shut_read, socket.shut_write) = (false, false);
         Ok(())
     }
 
-    /// The addresses of a host's listeners.
-    pub(crate) fn listening(&self, host: usize) -> impl Iterator<Item = SocketAddrV4> {
-        self.sockets
-            .values()
-            .filter(move |socket| socket.host == host && socket.phase == Phase::Listening)
-            .map(|socket| socket.local)
-    }
-
-    /// The source and destination of a socket's packets to an address.
-    fn route(&mut self, id: SocketId, mut address: SocketAddrV4) -> Result<(Endpoint, Endpoint), Errno> {
+    /// The source and destination of a socket's packets to an address. `source` overrides the socket's own address.
+    fn route(
+        &mut self,
+        id: SocketId,
+        source: Option<IpAddr>,
+        mut address: SocketAddr,
+    ) -> Result<(Endpoint, Endpoint), Errno> {
+        let loopback: IpAddr = if address.is_ipv4() { Ipv4Addr::LOCALHOST.into() } else { Ipv6Addr::LOCALHOST.into() };
+        let socket = self.sockets.get(&id).ok_or(Errno::EINVAL)?;
+        let (host, bound) = (socket.host, source.or(Some(socket.local.ip())).filter(|ip| !ip.is_unspecified()));
         if address.ip().is_unspecified() {
-            address.set_ip(Ipv4Addr::LOCALHOST);
+            address.set_ip(bound.filter(|ip| ip.is_ipv4() == address.is_ipv4()).unwrap_or(loopback));
         }
-        let host = self.socket(id)?.host;
-        let to = Endpoint { host: self.wire.route(host, *address.ip()).ok_or(Errno::ENETUNREACH)?, address };
-        let mut local = self.ensure_bound(id)?;
-        if local.ip().is_unspecified() {
-            local.set_ip(if address.ip().is_loopback() { Ipv4Addr::LOCALHOST } else { self.wire.address(host) });
-        } else if local.ip().is_loopback() && to.host != host {
+        let is_allowed =
+            |to: &usize| socket.may_use(*to, address.ip()) && !(address.is_ipv4() && socket.is_ipv6_only());
+        let to = Endpoint {
+            host: self.wire.route(host, address.ip()).filter(is_allowed).ok_or(Errno::ENETUNREACH)?,
+            address,
+        };
+        let ip = bound.unwrap_or(if address.ip().is_loopback() { loopback } else { self.wire.address(host).into() });
+        if ip.is_ipv4() != address.is_ipv4() || source.is_some_and(|ip| !self.wire.owns(host, ip)) {
+            return Err(Errno::ENETUNREACH);
+        }
+        if ip.is_loopback() && to.host != host {
             return Err(Errno::EINVAL);
         }
-        Ok((Endpoint { host, address: local }, to))
+        Ok((Endpoint { host, address: SocketAddr::new(ip, self.ensure_bound(id)?.port()) }, to))
     }
 
     /// Starts the handshake of an idle TCP socket, or sets the peer of a UDP socket.
-    pub(crate) fn connect(&mut self, id: SocketId, address: SocketAddrV4) -> Result<(), Errno> {
-        let ((from, to), now) = (self.route(id, address)?, self.now);
+    pub(crate) fn connect(&mut self, id: SocketId, address: SocketAddr) -> Result<(), Errno> {
+        let ((from, to), now) = (self.route(id, None, address)?, self.now);
         let socket = self.socket(id)?;
         (socket.local, socket.remote) = (from.address, Some(to));
         if socket.protocol == Protocol::Tcp {
-            socket.connection = Some(Box::new(Connection::open(now, State::SynSent, socket.options.timeouts())));
+            (socket.shut_read, socket.shut_write, socket.error) = (false, false, None);
+            socket.connection = Some(Box::new(Connection::open(now, State::SynSent, socket.options.settings())));
             self.drive(id, |_, _| {});
         }
         Ok(())
     }
 
-    /// Makes a UDP socket, or a TCP socket whose handshake failed, ready for another peer.
-    pub(crate) fn disconnect(&mut self, id: SocketId) -> Result<(), Errno> {
-        let socket = self.socket(id)?;
-        (socket.remote, socket.connection, socket.phase) = (None, None, Phase::Idle);
-        if EPHEMERAL_PORTS.contains(&socket.local.port()) {
-            socket.local.set_ip(Ipv4Addr::UNSPECIFIED);
+    /// Resets a socket's connections, and replaces it by an idle one with the address that `bind` asked for. Returns
+    /// the new socket. Late segments of the old connection cannot reach it.
+    pub(crate) fn disconnect(&mut self, id: SocketId) -> Result<SocketId, Errno> {
+        let new_id = SocketId(self.new_id());
+        let old = self.socket(id)?;
+        let mut new = old.offspring();
+        let port = new.local.port();
+        new.local = new.requested.unwrap_or(new.unbound());
+        new.error =
+            old.error.or(matches!(old.phase, Phase::Connected | Phase::Connecting).then_some(Errno::ECONNRESET));
+        if new.protocol == Protocol::Udp {
+            std::iter::from_fn(|| old.pop_datagram()).for_each(|datagram| new.push_datagram(datagram));
         }
-        Ok(())
+        self.close(id, true);
+        if new.local.port() != 0 {
+            self.ports.insert((new.host, new.protocol, port, new_id));
+        }
+        self.sockets.insert(new_id, new);
+        self.changed.insert(new_id);
+        Ok(new_id)
     }
 
+    /// Shuts down either direction of a socket that is neither listening nor connecting. As in Linux, this takes
+    /// effect even if it fails.
+    pub(crate) fn shut_down(&mut self, id: SocketId, reads: bool, writes: bool) -> Result<(), Errno> {
+        let socket = self.socket(id)?;
+        socket.shut_read |= reads;
+        socket.shut_write |= writes;
+        let (is_connected, shut_read) = (socket.remote.is_some() && socket.phase != Phase::Closed, socket.shut_read);
+        if socket.shut_write {
+            self.drive(id, |connection, now| connection.finish(now, shut_read));
+        }
+        if is_connected { Ok(()) } else { Err(Errno::ENOTCONN) }
+    }
+
+    /// Sends a datagram. `source` overrides the socket's own address.
     pub(crate) fn send_datagram(
         &mut self,
         id: SocketId,
-        to: Option<SocketAddrV4>,
+        (source, to): (Option<IpAddr>, SocketAddr),
+        header: IpHeader,
         payload: Vec<u8>,
     ) -> Result<(), Errno> {
-        let socket = self.socket(id)?;
-        if let Some(error) = socket.error.take() {
-            return Err(error);
+        let (from, to) = self.route(id, source, to)?;
+        let discovery = self.socket(id)?.options.number(IPPROTO_IP, libc::IP_MTU_DISCOVER).map(|mode| mode as i32);
+        let is_whole =
+            from.host != to.host && matches!(discovery, Some(libc::IP_PMTUDISC_DO | libc::IP_PMTUDISC_PROBE));
+        let size = payload.len() + UDP_HEADER + if to.address.is_ipv4() { IP_HEADER } else { 0 };
+        if size > if is_whole { MTU } else { MAX_PACKET } {
+            return Err(Errno::EMSGSIZE);
         }
-        let address = to.or(socket.peer()).ok_or(Errno::EDESTADDRREQ)?;
-        let (from, to) = self.route(id, address)?;
-        self.wire.send(self.now, Frame { from, to, header: Header::Udp, payload });
+        self.wire.send(self.now, Frame { from, to, header: Header::Udp(header), payload });
         Ok(())
     }
 
     /// Queues a datagram that the socket's own kernel has produced.
     pub(crate) fn queue_reply(&mut self, id: SocketId, payload: Vec<u8>) -> Result<(), Errno> {
-        self.socket(id)?.push_datagram(UNBOUND, payload);
-        self.changed.insert(id);
+        let (arrived_at, socket) = (self.now, self.socket(id)?);
+        let (from, to, header) = (socket.local, socket.local, IpHeader::DEFAULT);
+        socket.push_datagram(Datagram { from, to, is_local: true, header, arrived_at, drops: 0, payload });
         Ok(())
     }
 
@@ -167,14 +231,9 @@ impl Model {
         self.drive(id, |connection, now| connection.write(now, bytes));
     }
 
-    /// Removes the first `count` of a stream's unread bytes.
-    pub(crate) fn consume(&mut self, id: SocketId, count: usize) {
-        self.drive(id, |connection, now| connection.consume(now, count));
-    }
-
-    /// Ends the outgoing stream.
-    pub(crate) fn finish(&mut self, id: SocketId) {
-        self.drive(id, Connection::finish);
+    /// Sets how many of the bytes that were [taken](Socket::take_received) from a stream are still unread.
+    pub(crate) fn set_unread(&mut self, id: SocketId, count: usize) {
+        self.drive(id, |connection, now| connection.set_unread(now, count));
     }
 
     /// Releases a socket. Its connection still delivers the buffered data, unless `abort` resets it.
@@ -185,9 +244,12 @@ impl Model {
             let abort = abort || socket.options.resets_on_close();
             return self.drive(id, |connection, now| connection.close(now, abort));
         }
-        for queued in std::mem::take(&mut socket.accept_queue) {
-            self.close(queued, true);
+        let is_pending = |socket: &Socket| socket.listener.is_some_and(|(listener, _)| listener == id);
+        let mut children = std::mem::take(&mut socket.accept_queue);
+        if socket.phase == Phase::Listening {
+            children.extend(self.sockets.iter().filter(|(_, socket)| is_pending(socket)).map(|(id, _)| *id));
         }
         self.sockets.remove(&id);
+        children.into_iter().for_each(|child| self.close(child, true));
     }
 }

@@ -1,9 +1,10 @@
 //! The packets that cross links, and their record in the trace.
 
-use std::net::SocketAddrV4;
+use std::net::SocketAddr;
 
 /// The largest IP packet on a link, in bytes.
 pub(crate) const MTU: usize = 1500;
+pub(crate) const LOOPBACK_MTU: usize = 65_536;
 const ETHERNET_HEADER: usize = 14;
 
 /// Identifies a socket for the whole run. Created sockets are even, and accepted sockets odd.
@@ -21,7 +22,7 @@ impl SocketId {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Endpoint {
     pub(super) host: usize,
-    pub(super) address: SocketAddrV4,
+    pub(super) address: SocketAddr,
 }
 
 #[derive(Clone, Debug)]
@@ -34,8 +35,8 @@ pub(super) struct Frame {
 
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Header {
-    Udp,
-    /// ICMP's reply to a datagram for a closed port.
+    Udp(IpHeader),
+    /// ICMP's reply to a datagram for a closed port, with the start of that datagram.
     PortUnreachable,
     /// A segment for the given socket.
     Tcp(SocketId, Segment),
@@ -44,6 +45,17 @@ pub(super) enum Header {
         link: usize,
         number: u32,
     },
+}
+
+/// The fields of a datagram's IP header that programs can set and receive.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct IpHeader {
+    pub(crate) traffic_class: u8,
+    pub(crate) hop_limit: u8,
+}
+
+impl IpHeader {
+    pub(crate) const DEFAULT: IpHeader = IpHeader { traffic_class: 0, hop_limit: 64 };
 }
 
 /// A TCP header. Stream positions start at 0, and a FIN occupies one.
@@ -97,7 +109,7 @@ impl Frame {
     /// The frame's protocol and kind in the trace, which omits acknowledgements and probes.
     pub(super) fn traced_as(&self) -> Option<(Protocol, PacketKind)> {
         match self.header {
-            Header::Udp => Some((Protocol::Udp, PacketKind::Data)),
+            Header::Udp(_) => Some((Protocol::Udp, PacketKind::Data)),
             Header::Tcp(_, segment) => match segment.kind {
                 SegmentKind::Syn => Some((Protocol::Tcp, PacketKind::Connect)),
                 SegmentKind::Data if !self.payload.is_empty() => Some((Protocol::Tcp, PacketKind::Data)),

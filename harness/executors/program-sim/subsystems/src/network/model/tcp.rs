@@ -12,11 +12,10 @@ pub(crate) const SECOND: u64 = 1_000_000_000;
 pub(crate) const MSS: u64 = 1448;
 /// The payload of one frame. As with segmentation offload, a fault affects all of its packets.
 const MAX_SEGMENT: u64 = 8 * MSS;
-/// The capacity of the send buffer and of the receive buffer, in bytes.
-const BUFFER: u64 = 256 << 10;
+/// The default capacity of the send buffer and of the receive buffer, and the largest congestion window, in bytes.
+pub(super) const DEFAULT_BUFFER: u64 = 256 << 10;
 const MIN_RTO: u64 = SECOND / 5;
 const MAX_RTO: u64 = 120 * SECOND;
-const MAX_SYN_RETRIES: u32 = 6;
 const MAX_RETRIES: u32 = 15;
 /// How long a closed socket waits for its peer's FIN.
 const FIN_TIMEOUT: u64 = 60 * SECOND;
@@ -30,19 +29,22 @@ pub(super) enum State {
     Failed(Errno),
 }
 
-/// The timeouts that socket options select, in nanoseconds.
+/// The values that socket options select. Times are in nanoseconds.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Timeouts {
+pub(super) struct Settings {
     /// The idle time, the interval between probes, and the number of probes.
     pub(super) keep_alive: Option<(u64, u64, u32)>,
     /// How long data may stay unacknowledged.
-    pub(super) user: Option<u64>,
+    pub(super) user_timeout: Option<u64>,
+    pub(super) syn_retries: u32,
+    /// The capacity of the receive buffer, in bytes.
+    pub(super) receive_buffer: u64,
 }
 
 #[derive(Default)]
 pub(super) struct Connection {
     pub(super) state: State,
-    pub(super) timeouts: Timeouts,
+    pub(super) settings: Settings,
     /// Segments to put on the wire.
     pub(super) output: Vec<(Segment, Vec<u8>)>,
     /// Whether the program has closed the socket.
@@ -60,14 +62,18 @@ pub(super) struct Connection {
     slow_start_threshold: u64,
     duplicate_acks: u32,
     /// The smoothed round-trip time and its variation.
-    round_trip: Option<(u64, u64)>,
+    pub(super) round_trip: Option<(u64, u64)>,
     retransmit_at: Option<u64>,
     /// Retransmissions or keep-alive probes without an answer.
     retries: u32,
     waiting_since: u64,
 
-    /// The incoming bytes that the program has not taken.
-    pub(super) received: VecDeque<u8>,
+    /// Whether further incoming data causes a reset.
+    refuses_data: bool,
+    /// The incoming bytes that the caller has not taken.
+    received: Vec<u8>,
+    /// The number of bytes that the caller has taken and the program has not read.
+    held: usize,
     expected: u64,
     /// Payloads beyond `expected`, by position.
     out_of_order: BTreeMap<u64, Vec<u8>>,
@@ -78,12 +84,12 @@ pub(super) struct Connection {
 
 impl Connection {
     /// Starts the handshake, in the state `SynSent` or `SynReceived`.
-    pub(super) fn open(now: u64, state: State, timeouts: Timeouts) -> Connection {
+    pub(super) fn open(now: u64, state: State, settings: Settings) -> Connection {
         let mut connection = Connection {
             state,
-            timeouts,
+            settings,
             congestion_window: 10 * MSS,
-            slow_start_threshold: BUFFER,
+            slow_start_threshold: DEFAULT_BUFFER,
             waiting_since: now,
             ..Connection::default()
         };
@@ -91,9 +97,31 @@ impl Connection {
         connection
     }
 
-    /// The free space in the send buffer.
-    pub(super) fn room(&self) -> usize {
-        (BUFFER as usize).saturating_sub(self.unacknowledged.len())
+    pub(super) fn unacknowledged(&self) -> usize {
+        self.unacknowledged.len()
+    }
+
+    pub(super) fn unread(&self) -> usize {
+        self.held + self.received.len()
+    }
+
+    /// Whether both ends have ended their streams, and everything has arrived.
+    pub(super) fn is_finished(&self) -> bool {
+        self.peer_finished() && self.fin.is_some_and(|fin| self.acknowledged > fin)
+    }
+
+    /// Linux's number for the state.
+    pub(super) fn linux_state(&self) -> u8 {
+        match (self.state, self.fin.map(|fin| self.acknowledged > fin), self.peer_finished()) {
+            (State::Failed(_), ..) | (_, Some(true), true) => 7,
+            (State::SynSent, ..) => 2,
+            (State::SynReceived, ..) => 3,
+            (_, None, false) => 1,
+            (_, Some(false), false) => 4,
+            (_, Some(true), false) => 5,
+            (_, None, true) => 8,
+            (_, Some(false), true) => 9,
+        }
     }
 
     /// Whether the peer has ended its stream, and all of it has arrived.
@@ -115,16 +143,22 @@ impl Connection {
         self.transmit(now);
     }
 
-    /// Ends the outgoing stream.
-    pub(super) fn finish(&mut self, now: u64) {
+    /// Ends the outgoing stream. If the program `refuses_data` too, any that arrives causes a reset.
+    pub(super) fn finish(&mut self, now: u64, refuses_data: bool) {
+        self.refuses_data = refuses_data;
         self.fin.get_or_insert(self.acknowledged + self.unacknowledged.len() as u64);
         self.transmit(now);
     }
 
-    /// Removes bytes that the program has taken.
-    pub(super) fn consume(&mut self, now: u64, count: usize) {
-        self.received.drain(..count);
-        if self.state == State::Established && self.window_end() >= self.advertised + BUFFER / 4 {
+    pub(super) fn take_received(&mut self) -> Vec<u8> {
+        self.held += self.received.len();
+        std::mem::take(&mut self.received)
+    }
+
+    /// Notes that the program has read all but `count` of the bytes that were taken.
+    pub(super) fn set_unread(&mut self, now: u64, count: usize) {
+        self.held = count;
+        if self.state == State::Established && self.window_end() >= self.advertised + self.settings.receive_buffer / 4 {
             self.emit(now, SegmentKind::Ack, None);
         }
     }
@@ -133,14 +167,14 @@ impl Connection {
     pub(super) fn close(&mut self, now: u64, abort: bool) {
         (self.orphaned, self.last_heard) = (true, now);
         match self.state {
-            State::Established if !abort && self.received.is_empty() => self.finish(now),
+            State::Established if !abort && self.unread() == 0 => self.finish(now, true),
             State::Failed(_) => {}
             _ => self.abort(now, Errno::ECONNABORTED),
         }
     }
 
     fn abort(&mut self, now: u64, error: Errno) {
-        if self.state != State::SynSent {
+        if self.state != State::SynSent && !self.is_finished() {
             self.emit(now, SegmentKind::Reset, None);
         }
         self.state = State::Failed(error);
@@ -151,11 +185,16 @@ impl Connection {
             (State::Failed(_), SegmentKind::Reset) | (State::Established, SegmentKind::Syn) => {}
             (State::Failed(_), _) => self.emit(now, SegmentKind::Reset, None),
             (State::SynSent, SegmentKind::Reset) => self.state = State::Failed(Errno::ECONNREFUSED),
-            (_, SegmentKind::Reset) if self.peer_finished() => self.state = State::Failed(Errno::EPIPE),
+            (_, SegmentKind::Reset) if self.peer_finished() && self.fin.is_none() => {
+                self.state = State::Failed(Errno::EPIPE)
+            }
             (_, SegmentKind::Reset) => self.state = State::Failed(Errno::ECONNRESET),
             (_, SegmentKind::Syn) => self.emit(now, SegmentKind::SynAck, None),
-            _ if self.orphaned && segment.sequence + payload.len() as u64 > self.expected && !payload.is_empty() => {
-                self.abort(now, Errno::ECONNABORTED);
+            _ if self.refuses_data
+                && segment.sequence + payload.len() as u64 > self.expected
+                && !payload.is_empty() =>
+            {
+                self.abort(now, Errno::ECONNRESET);
             }
             _ => {
                 if self.state != State::Established {
@@ -202,7 +241,7 @@ impl Connection {
             self.next = self.next.max(self.acknowledged);
             let window = self.congestion_window;
             let growth = if window < self.slow_start_threshold { count.min(window) } else { MSS * count / window };
-            self.congestion_window = (window + growth).min(BUFFER);
+            self.congestion_window = (window + growth).min(DEFAULT_BUFFER);
             (self.retries, self.duplicate_acks, self.retransmit_at) = (0, 0, None);
         } else if self.next == self.acknowledged {
             self.retries = 0;
@@ -270,10 +309,10 @@ impl Connection {
     pub(super) fn deadline(&self) -> Option<u64> {
         match (self.state, self.retransmit_at) {
             (State::Failed(_), _) => None,
-            (_, Some(at)) => Some(self.timeouts.user.map_or(at, |limit| at.min(self.waiting_since + limit))),
+            (_, Some(at)) => Some(self.settings.user_timeout.map_or(at, |limit| at.min(self.waiting_since + limit))),
             _ if self.orphaned => Some(self.last_heard + FIN_TIMEOUT),
             _ => self
-                .timeouts
+                .settings
                 .keep_alive
                 .map(|(idle, interval, _)| self.last_heard + idle + interval * u64::from(self.retries)),
         }
@@ -282,16 +321,24 @@ impl Connection {
     pub(super) fn expire(&mut self, now: u64) {
         self.retries += 1;
         if self.retransmit_at.is_some() {
-            let max_retries = if self.state == State::Established { MAX_RETRIES } else { MAX_SYN_RETRIES };
-            match self.timeouts.user.map_or(self.retries > max_retries, |limit| now >= self.waiting_since + limit) {
+            let max_retries = if self.state == State::Established { MAX_RETRIES } else { self.settings.syn_retries };
+            match self
+                .settings
+                .user_timeout
+                .map_or(self.retries > max_retries, |limit| now >= self.waiting_since + limit)
+            {
                 true => self.state = State::Failed(Errno::ETIMEDOUT),
                 false => self.retransmit(now),
             }
         } else if self.orphaned {
             self.state = State::Failed(Errno::ETIMEDOUT);
         } else {
-            let exhausted = self.timeouts.keep_alive.is_none_or(|(_, _, probes)| self.retries > probes);
-            match self.timeouts.user.map_or(exhausted, |limit| self.retries > 1 && now >= self.last_heard + limit) {
+            let exhausted = self.settings.keep_alive.is_none_or(|(_, _, probes)| self.retries > probes);
+            match self
+                .settings
+                .user_timeout
+                .map_or(exhausted, |limit| self.retries > 1 && now >= self.last_heard + limit)
+            {
                 true => self.abort(now, Errno::ETIMEDOUT),
                 false => self.emit(now, SegmentKind::Data, None),
             }
@@ -299,7 +346,7 @@ impl Connection {
     }
 
     fn window_end(&self) -> u64 {
-        self.expected + BUFFER - self.received.len() as u64
+        (self.expected + self.settings.receive_buffer).saturating_sub(self.unread() as u64).max(self.advertised)
     }
 
     fn segment(&mut self, now: u64, kind: SegmentKind, echo: Option<u64>) -> Segment {

@@ -1,12 +1,10 @@
 //! Tests of TCP under link faults.
 
-use std::net::SocketAddrV4;
 use std::time::Duration;
 
 use duress_deploy_api::flows::FlowRule;
 use duress_deploy_api::links::{DelayDistribution, Rule};
 
-use super::tcp::SECOND;
 use super::*;
 
 const PORT: u16 = 80;
@@ -23,8 +21,8 @@ impl Pair {
         for name in ["a", "b"] {
             model.wire.add_host(name.into()).unwrap();
         }
-        let address = SocketAddrV4::new(model.wire.address(2), PORT);
-        let (client, listener) = (model.create(1, Protocol::Tcp), model.create(2, Protocol::Tcp));
+        let address = (model.wire.address(2), PORT).into();
+        let (client, listener) = (model.create(1, Protocol::Tcp, false), model.create(2, Protocol::Tcp, false));
         model.bind(listener, address).unwrap();
         model.listen(listener, 1).unwrap();
         model.connect(client, address).unwrap();
@@ -47,11 +45,8 @@ impl Pair {
     fn run(&mut self) -> Vec<u8> {
         let mut read = Vec::new();
         for _ in 0..100_000 {
-            while let Ok(bytes @ [_, ..]) = self.model.socket(self.client.peer()).map(|socket| socket.unread()) {
-                read.extend_from_slice(bytes);
-                let count = bytes.len();
-                self.model.consume(self.client.peer(), count);
-            }
+            read.extend(self.model.socket(self.client.peer()).map(Socket::take_received).unwrap_or_default());
+            self.model.set_unread(self.client.peer(), 0);
             let Some(at) = self.model.next_event() else { return read };
             self.model.advance(at);
         }
@@ -83,9 +78,9 @@ fn a_stream_arrives_intact_unless_corruption_is_undetected() {
         let mut pair = Pair::connected(seed);
         pair.set(rule);
         pair.model.write(pair.client, &data);
-        pair.model.finish(pair.client);
+        pair.model.shut_down(pair.client, false, true).unwrap();
         assert_eq!(pair.run() == data, rule.corrupt_unnoticed == 0, "{rule}, seed {seed}");
-        assert!(pair.model.socket(pair.client.peer()).unwrap().is_at_end(), "{rule}, seed {seed}");
+        assert!(pair.model.socket(pair.client.peer()).unwrap().peer_finished(), "{rule}, seed {seed}");
     }
 }
 
@@ -102,7 +97,7 @@ fn a_partition_times_connections_out_as_in_linux() {
     ] {
         let mut pair = Pair::connected(0);
         pair.set(Rule::CUT);
-        pair.model.set_option(pair.client, level, name, &i32::to_ne_bytes(value)).unwrap();
+        pair.model.set_option(pair.client, level, name, i32::to_ne_bytes(value).into()).unwrap();
         pair.model.write(pair.client, data.as_bytes());
         assert_eq!(pair.outcome(), (Some(Errno::ETIMEDOUT), seconds));
     }
@@ -115,7 +110,8 @@ fn a_closed_window_reopens_although_the_update_is_lost() {
     pair.model.advance(3600 * SECOND);
     assert_eq!(pair.model.socket(pair.client).unwrap().room(), 0);
     pair.set(Rule::CUT);
-    pair.model.consume(pair.client.peer(), 256 << 10);
+    pair.model.socket(pair.client.peer()).unwrap().take_received();
+    pair.model.set_unread(pair.client.peer(), 0);
     pair.set(Rule::OPEN);
     assert_eq!(pair.run().len(), 768 << 10);
 }

@@ -1,7 +1,7 @@
 //! Hosts, their addresses, and the frames in flight between them. Faults use the same decisions as the fabric.
 
 use std::collections::BTreeMap;
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 
 use duress_core::seed::Seed;
@@ -16,7 +16,6 @@ use super::packet::{Frame, Header, Packet, Segment, SegmentKind, SocketId};
 
 /// The one-way latency of a healthy link is between this and twice this, in nanoseconds.
 const LATENCY: u64 = 100_000;
-const LOOPBACK_LATENCY: u64 = 10_000;
 /// Frames beyond this many bytes in flight are dropped, and counted as overflowed.
 const MAX_BYTES_IN_FLIGHT: usize = 256 << 20;
 const MAX_HOSTS: usize = 250;
@@ -155,27 +154,28 @@ impl Wire {
         Ok(*address)
     }
 
-    pub(super) fn owns(&self, host: usize, address: Ipv4Addr) -> bool {
+    pub(super) fn owns(&self, host: usize, address: IpAddr) -> bool {
         address.is_loopback() || address == self.address(host)
     }
 
     /// The host that has, or once had, an address as seen from the host `from`.
-    pub(super) fn route(&self, from: usize, address: Ipv4Addr) -> Option<usize> {
-        let [a, b, _, host] = address.octets();
-        if address.is_loopback() {
-            return Some(from);
-        }
+    pub(super) fn route(&self, from: usize, address: IpAddr) -> Option<usize> {
+        let [a, b, _, host] = match address {
+            _ if address.is_loopback() => return Some(from),
+            IpAddr::V4(address) => address.octets(),
+            IpAddr::V6(_) => return None,
+        };
         Some(usize::from(host)).filter(|host| [a, b] == PREFIX && *host < self.hosts.len())
     }
 
     /// Applies the link's rule to a frame and queues the result.
     pub(super) fn send(&mut self, now: u64, frame: Frame) {
         let (from, to) = (frame.from.host, frame.to.host);
-        if !self.owns(from, *frame.from.address.ip()) {
+        if !self.owns(from, frame.from.address.ip()) {
             return self.record(now, &frame, true);
         }
         if from == to {
-            return self.queue(now + LOOPBACK_LATENCY, frame);
+            return self.queue(now, frame);
         }
         let link = self.links.entry((from, to)).or_default();
         let (number, rule) = (link.next_frame, link.rule_for(&frame));
@@ -271,7 +271,7 @@ impl Wire {
             link.counters.frames += 1;
             link.counters.bytes += frame.wire_size() as u64;
         }
-        let dropped = is_cut || !self.owns(frame.to.host, *frame.to.address.ip());
+        let dropped = is_cut || !self.owns(frame.to.host, frame.to.address.ip());
         self.record(now, &frame, dropped);
         (!dropped).then_some(frame)
     }

@@ -3,11 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::path::Path;
+use std::rc::Rc;
 
 use duress_supervisor::Tid;
 use nix::sys::memfd::{MFdFlags, memfd_create};
 
 use super::mounts::{self, FileSystem};
+use crate::syscalls::SocketTables;
 use crate::syscalls::identity::{self, FileId};
 
 /// Each real device has its own range of inode numbers, so that a new file in one of the machine's directories does not
@@ -96,10 +98,12 @@ pub(super) struct Inodes {
     pub(super) sandbox_device: u64,
     pub(super) proc_device: u64,
     pub(super) memfd_device: u64,
+    /// The network numbers its own sockets.
+    pub(super) sockets: Rc<dyn SocketTables>,
 }
 
 impl Inodes {
-    pub(super) fn new() -> Inodes {
+    pub(super) fn new(sockets: Rc<dyn SocketTables>) -> Inodes {
         let device = |path: &str| identity::of_path(libc::AT_FDCWD, Path::new(path), 0).map_or(0, |file| file.id.0);
         let memfd = memfd_create("", MFdFlags::MFD_CLOEXEC).ok().and_then(|file| identity::of_file(&file).ok());
         Inodes {
@@ -110,6 +114,7 @@ impl Inodes {
             sandbox_device: device("/"),
             proc_device: device("/proc"),
             memfd_device: memfd.map_or(0, |file| file.id.0),
+            sockets,
         }
     }
 
@@ -140,6 +145,9 @@ impl Inodes {
 
     /// The virtual numbers of a file.
     pub(super) fn translate(&mut self, file: FileId) -> FileId {
+        if let Some(inode) = self.sockets.inode(file) {
+            return (self.device(file.0).0, inode);
+        }
         let Device { inodes, last_inode, .. } = self.devices.entry(file.0).or_default();
         if *last_inode == 0 {
             self.inode_ranges += 1;

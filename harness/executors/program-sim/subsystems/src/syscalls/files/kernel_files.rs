@@ -65,7 +65,7 @@ impl KernelFiles {
             ["mounts"] => inodes.mount_table(tid, false),
             ["mountinfo"] => inodes.mount_table(tid, true),
             ["net", "dev"] => NETWORK_DEVICES.into(),
-            ["net", _] => real().unwrap_or_default(),
+            ["net", name] => inodes.sockets.text(cx, cx.host(tid), name)?,
             [name] if tid == 1 => process_files::init(name),
             ["fdinfo", fd] => {
                 let file = identity::of_file(&cx.borrow(tid, fd.parse().ok()?).ok()?).ok()?;

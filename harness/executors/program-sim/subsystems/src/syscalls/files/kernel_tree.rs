@@ -27,7 +27,7 @@ const REAL_PROCESS_FILES: &[&str] = &[
 ];
 /// Process 1 is the supervisor, whose arguments and memory differ between runs. It poses as an idle init process.
 const INIT_FILES: &[&str] = &["cgroup", "cmdline", "comm", "mountinfo", "mounts", "stat", "statm", "status"];
-/// The network subsystem opens all of these but `dev`.
+/// The network subsystem generates all of these but `dev`.
 const NETWORK_FILES: &[&str] = &["dev", "if_inet6", "route", "tcp", "tcp6", "udp", "udp6"];
 
 /// The meaning of a path. The strings are absolute paths without links.

@@ -22,11 +22,11 @@ use self::kernel_files::KernelFiles;
 use self::kernel_tree::Node;
 use self::modification::{ATTRIBUTE_CALLS, NAME_CALLS};
 use self::path::PathArgument;
-use crate::syscalls::identity;
 use crate::syscalls::processes::Processes;
 use crate::syscalls::results::checked;
 use crate::syscalls::time::clocks::ClockTable;
 use crate::syscalls::time::units::Format;
+use crate::syscalls::{SocketTables, identity};
 
 /// The calls that look up a file.
 #[rustfmt::skip]
@@ -56,9 +56,9 @@ pub(crate) struct Files {
 }
 
 impl Files {
-    pub(crate) fn new(clocks: Rc<ClockTable>, processes: Rc<Processes>) -> Files {
+    pub(crate) fn new(clocks: Rc<ClockTable>, processes: Rc<Processes>, sockets: Rc<dyn SocketTables>) -> Files {
         let (listings, kernel_files) = Default::default();
-        Files { clocks, processes, inodes: Inodes::new(), listings, kernel_files }
+        Files { clocks, processes, inodes: Inodes::new(sockets), listings, kernel_files }
     }
 
     fn now(&self, cx: &Context, call: &Call) -> Timestamp {

@@ -19,13 +19,9 @@ const STOPPED: &[i64] = &[
     libc::SYS_sendmsg,
     libc::SYS_sendmmsg,
     libc::SYS_connect,
-    libc::SYS_epoll_wait,
-    libc::SYS_epoll_pwait,
-    libc::SYS_epoll_pwait2,
-    libc::SYS_poll,
-    libc::SYS_ppoll,
-    libc::SYS_select,
-    libc::SYS_pselect6,
+    libc::SYS_bind,
+    libc::SYS_getsockname,
+    libc::SYS_getpeername,
     libc::SYS_sendfile,
     libc::SYS_splice,
     libc::SYS_tee,
@@ -44,21 +40,8 @@ const STOPPED: &[i64] = &[
 /// Calls that never wait for another thread. Other subsystems stop some of them.
 const PASSED: &[i64] = &[
     // Descriptors
-    libc::SYS_close,
-    libc::SYS_close_range,
-    libc::SYS_dup,
-    libc::SYS_dup2,
-    libc::SYS_dup3,
     libc::SYS_ioctl,
-    libc::SYS_pipe,
-    libc::SYS_pipe2,
-    libc::SYS_socketpair,
-    libc::SYS_eventfd,
-    libc::SYS_eventfd2,
     libc::SYS_memfd_create,
-    libc::SYS_epoll_create,
-    libc::SYS_epoll_create1,
-    libc::SYS_epoll_ctl,
     libc::SYS_inotify_init,
     libc::SYS_inotify_init1,
     libc::SYS_inotify_add_watch,
@@ -127,9 +110,8 @@ const PASSED: &[i64] = &[
     libc::SYS_fremovexattr,
 ];
 
-/// Calls that fail as on a kernel without them. Asynchronous I/O would complete in real time.
+/// Calls that fail as on a kernel without them. io_uring would complete in real time.
 const ABSENT: &[i64] = &[
-    libc::SYS_io_setup,
     libc::SYS_io_uring_setup,
     libc::SYS_io_uring_enter,
     libc::SYS_io_uring_register,

@@ -15,7 +15,7 @@ pub(super) fn splice(cx: &mut Context, call: &Call) -> Result<Outcome, Errno> {
         _ => (0, 1, call.args[3]),
     };
     let (source, sink) = (Descriptor::argument(cx, call, source)?, Descriptor::argument(cx, call, sink)?);
-    if source.is_external() || sink.is_external() {
+    if source.is_external(cx) || sink.is_external(cx) {
         // The length would depend on a process outside the simulation. Callers fall back to `read` and `write`.
         return Err(Errno(libc::EINVAL));
     }
@@ -24,7 +24,7 @@ pub(super) fn splice(cx: &mut Context, call: &Call) -> Result<Outcome, Errno> {
     if result != WOULD_BLOCK || flags & NONBLOCK != 0 || !fd.is_blocking() {
         return Ok(Outcome::Return(result));
     }
-    Ok(fd.wait_after_attempt(cx, call, events, 0))
+    fd.wait_after_attempt(cx, call, events, 0)
 }
 
 /// `vmsplice`, which ignores `O_NONBLOCK`.
@@ -33,8 +33,8 @@ pub(super) fn vmsplice(cx: &mut Context, call: &Call) -> Result<Outcome, Errno> 
     let events = if pipe.is_write_only() { POLLOUT } else { POLLIN };
     let mut args = call.args;
     args[3] |= NONBLOCK;
-    Ok(match cx.execute(call.tid, call.number, args) {
+    match cx.execute(call.tid, call.number, args) {
         WOULD_BLOCK if args != call.args => pipe.wait_after_attempt(cx, call, events, 0),
-        result => Outcome::Return(result),
-    })
+        result => Ok(Outcome::Return(result)),
+    }
 }

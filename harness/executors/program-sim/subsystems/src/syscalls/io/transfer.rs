@@ -1,5 +1,6 @@
 //! Reads and writes in all their forms, and connections between Unix sockets.
 
+use duress_kernel::message_flags;
 use duress_supervisor::{Call, Context, Errno, Outcome};
 use libc::{POLLIN, POLLOUT};
 use nix::sys::socket::SockType;
@@ -16,36 +17,45 @@ type Buffer = (u64, u64);
 
 /// The `read`, `recv` and `accept` families.
 pub(super) fn receive(cx: &mut Context, call: &Call) -> Result<Outcome, Errno> {
-    let Some(fd) = blocking_descriptor(cx, call)? else { return Ok(Outcome::Native) };
+    let Some(fd) = blocking_descriptor(cx, call)? else {
+        // The kernel slows a thread down that keeps failing with `EAGAIN`, so it must see the result.
+        return Ok(Outcome::Return(cx.execute_call(call)));
+    };
     let flags = message_flags(call).unwrap_or(0);
+    // As in Linux, a Unix socket peeks at whatever has arrived.
     if flags & (libc::MSG_WAITALL | libc::MSG_PEEK) == libc::MSG_WAITALL && fd.socket_type() == Some(SockType::Stream) {
         let buffers = buffers(cx, call)?;
-        return Ok(in_pieces(cx, call, fd, POLLIN, &buffers));
+        return in_pieces(cx, call, fd, POLLIN, &buffers);
     }
-    if fd.is_ready(POLLIN) {
+    if cx.events(call, fd.file) & POLLIN as u32 != 0 || fd.is_external(cx) {
         return Ok(Outcome::Native);
     }
-    let needs_no_data = match call.number {
-        libc::SYS_read | libc::SYS_readv | libc::SYS_preadv2 => fd.is_write_only() || length(&buffers(cx, call)?) == 0,
-        _ => flags & libc::MSG_OOB != 0 || fd.socket_type().is_none(),
-    };
-    Ok(if needs_no_data || fd.is_external() { Outcome::Native } else { fd.wait(cx, call, POLLIN, 0) })
+    // Linux may refuse the call at once, as for a listener, a write-only file or a buffer that is too short.
+    match fd.without_blocking(|| cx.execute_call(call)) {
+        WOULD_BLOCK if flags & libc::MSG_ERRQUEUE == 0 => fd.wait(cx, call, POLLIN, 0),
+        result => Ok(Outcome::Return(result)),
+    }
 }
 
 /// The `write` and `send` families.
 pub(super) fn send(cx: &mut Context, call: &Call) -> Result<Outcome, Errno> {
-    let Some(fd) = blocking_descriptor(cx, call)? else { return Ok(Outcome::Native) };
+    let Some(fd) = blocking_descriptor(cx, call)? else { return Ok(Outcome::Return(cx.execute_call(call))) };
+    // A writer that waits gets the error of a peer that closes with unread data.
+    if let Some(errno) = call.woken.and_then(|_| fd.take_error()) {
+        return if call.progress > 0 { Ok(Outcome::Return(call.progress as i64)) } else { Err(errno) };
+    }
     let buffers = buffers(cx, call)?;
     let has_destination = match call.number {
         libc::SYS_sendto => call.args[4] != 0,
         libc::SYS_sendmsg => cx.get::<u64>(call.tid, call.args[1])? != 0,
         _ => false,
     };
-    let fits = !has_destination && fd.is_ready(POLLOUT) && (length(&buffers) <= ALWAYS_FITS || fd.is_seekable());
-    if call.progress == 0 && (fits || fd.is_external()) {
+    // An eventfd takes eight bytes, and may block although it is writable.
+    let fits = !has_destination && fd.is_ready(POLLOUT) && length(&buffers) <= ALWAYS_FITS && length(&buffers) != 8;
+    if call.progress == 0 && (fits || fd.is_external(cx)) {
         return Ok(Outcome::Native);
     }
-    Ok(in_pieces(cx, call, fd, POLLOUT, &buffers))
+    in_pieces(cx, call, fd, POLLOUT, &buffers)
 }
 
 /// `connect`, `sendmmsg` and `recvmmsg`. The latter two return as soon as they have transferred one message.
@@ -58,14 +68,14 @@ pub(super) fn attempt(cx: &mut Context, call: &Call, events: i16) -> Result<Outc
     let Some(fd) = blocking_descriptor(cx, call)? else {
         return Ok(Outcome::Return(cx.execute(call.tid, call.number, args)));
     };
-    Ok(match fd.without_blocking(|| cx.execute(call.tid, call.number, args)) {
+    match fd.without_blocking(|| cx.execute(call.tid, call.number, args)) {
         WOULD_BLOCK => fd.wait_after_attempt(cx, call, events, 0),
-        result => Outcome::Return(result),
-    })
+        result => Ok(Outcome::Return(result)),
+    }
 }
 
 /// Borrows the descriptor of a call, unless its flags or those of the call rule out blocking.
-fn blocking_descriptor(cx: &Context, call: &Call) -> Result<Option<Descriptor>, Errno> {
+fn blocking_descriptor(cx: &mut Context, call: &Call) -> Result<Option<Descriptor>, Errno> {
     let never_blocks = match call.number {
         // Only files accept an offset.
         libc::SYS_preadv2 | libc::SYS_pwritev2 => {
@@ -76,20 +86,11 @@ fn blocking_descriptor(cx: &Context, call: &Call) -> Result<Option<Descriptor>, 
     if never_blocks {
         return Ok(None);
     }
-    Ok(Some(Descriptor::argument(cx, call, 0)?).filter(|fd| fd.is_blocking() || call.progress > 0))
-}
-
-/// The `MSG_*` flags, for calls that have them.
-fn message_flags(call: &Call) -> Option<i32> {
-    match call.number {
-        libc::SYS_sendmsg | libc::SYS_recvmsg => Some(call.args[2] as i32),
-        libc::SYS_sendto | libc::SYS_recvfrom | libc::SYS_sendmmsg | libc::SYS_recvmmsg => Some(call.args[3] as i32),
-        _ => None,
-    }
+    Ok(Some(Descriptor::argument(cx, call, 0)?).filter(|fd| fd.is_blocking() || call.woken.is_some()))
 }
 
 /// Transfers as much as possible, and parks the call until all buffers are done.
-fn in_pieces(cx: &mut Context, call: &Call, fd: Descriptor, events: i16, buffers: &[Buffer]) -> Outcome {
+fn in_pieces(cx: &mut Context, call: &Call, fd: Descriptor, events: i16, buffers: &[Buffer]) -> Result<Outcome, Errno> {
     let flags = message_flags(call);
     let number = match (events, flags) {
         (POLLIN, _) => libc::SYS_recvfrom,
@@ -109,7 +110,7 @@ fn in_pieces(cx: &mut Context, call: &Call, fd: Descriptor, events: i16, buffers
         };
         match result {
             WOULD_BLOCK => return fd.wait_after_attempt(cx, call, events, done),
-            ..=0 => return Outcome::Return(if done > 0 { done as i64 } else { result }),
+            ..=0 => return Ok(Outcome::Return(if done > 0 { done as i64 } else { result })),
             1.. => done += result as u64,
         }
         if done < length(buffers) && !fd.is_ready(events) {

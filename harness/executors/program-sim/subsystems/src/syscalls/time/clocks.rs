@@ -3,19 +3,15 @@
 //! Skew has the same meaning as on the local backend: it affects readings and absolute deadlines, while relative
 //! timeouts, `CLOCK_MONOTONIC_RAW` and `CLOCK_TAI` stay true.
 
-use std::cell::{Cell, RefCell, RefMut};
+use std::cell::{RefCell, RefMut};
 use std::collections::BTreeMap;
 
 use duress_clock::{Change, Clock, ClockError, ClockModel, ClockState};
+pub use duress_kernel::EPOCH_NS;
+pub(crate) use duress_kernel::UPTIME;
+use duress_kernel::{ClockPage, READ_COST};
 use duress_supervisor::{Call, Context, Errno, Host, HostClocks, Nanos, Pid, Tid};
 
-use super::units::SECOND;
-use super::vdso::{Page, READ_COST};
-
-/// The wall-clock time at which every simulation starts: 2030-01-01 00:00:00 UTC, in nanoseconds.
-pub const EPOCH_NS: u64 = 1_893_456_000 * SECOND;
-/// The uptime of every host at the start. Programs subtract timeouts from it, so it must not be small.
-pub(crate) const UPTIME: Nanos = 86_400 * SECOND;
 /// The shortest interval at which a deadline on a CPU clock is checked.
 const CPU_POLL_INTERVAL: Nanos = 4_000_000;
 
@@ -82,8 +78,6 @@ struct HostState {
 #[derive(Debug, Default)]
 pub(crate) struct ClockTable {
     hosts: RefCell<BTreeMap<Host, HostState>>,
-    /// The time of the latest stop or change, for [`HostClocks`], which has no context.
-    now: Cell<Nanos>,
 }
 
 impl ClockTable {
@@ -135,48 +129,47 @@ impl ClockTable {
         }
     }
 
-    /// The vDSO's data for a thread of `host` that resumes at `now`.
-    pub(super) fn page(&self, host: Host, now: Nanos) -> Page {
-        self.now.set(now);
-        let mut page = Page { times: [now.saturating_add(UPTIME); 4], steps: [READ_COST; 4], ..Page::default() };
-        for (clock, model) in Clock::ALL.into_iter().zip(&self.host(host).models) {
-            page.times[clock as usize] = model.time(true_time(clock, now)) as u64;
-            page.steps[clock as usize] = model.advance(READ_COST as i64) as u64;
-        }
-        page
-    }
-
-    pub(super) fn count_reads(&self, host: Host, reads: &[u64]) {
-        self.host(host).reads.iter_mut().zip(reads).for_each(|(total, new)| *total += new);
-    }
-
     pub(super) fn change(
         &self,
+        cx: &mut Context,
         host: Host,
         restart: bool,
         changes: &[(Clock, Change)],
-        now: Nanos,
     ) -> Result<(), ClockError> {
-        self.now.set(now);
-        let models = &mut self.host(host).models;
-        Clock::ALL
+        let now = cx.now();
+        // A heal moves only the deadlines that were computed during the fault, so the model must know the earlier ones.
+        cx.wall_deadlines(host).for_each(|reading| _ = self.skewed_expiry(host, Clock::Realtime, reading, now));
+        let mut state = self.host(host);
+        let result = Clock::ALL
             .into_iter()
-            .try_for_each(|clock| models[clock as usize].change(restart, changes, true_time(clock, now)))
+            .try_for_each(|clock| state.models[clock as usize].change(restart, changes, true_time(clock, now)));
+        let [realtime, monotonic, boottime] = state.models.each_ref().map(ClockModel::constant_offset);
+        cx.clocks_changed(host, realtime.zip(monotonic).zip(boottime).map(|((a, b), c)| [a, b, c]));
+        result
     }
 
-    pub(super) fn state(&self, host: Host, now: Nanos) -> ClockState {
-        let HostState { models, reads } = &*self.host(host);
-        let reading = |clock| models[clock as usize].reading(true_time(clock, now), reads[clock as usize]);
+    pub(super) fn state(&self, cx: &Context, host: Host) -> ClockState {
+        let (HostState { models, reads }, vdso_reads) = (&*self.host(host), cx.kernel().hosts[host as usize].reads);
+        let reads = |clock| reads[clock as usize] + vdso_reads[clock as usize];
+        let reading = |clock| models[clock as usize].reading(true_time(clock, cx.now()), reads(clock));
         ClockState { replaced: true, clocks: Clock::ALL.map(reading) }
     }
 }
 
 impl HostClocks for ClockTable {
-    fn instant(&self, host: Host, clock: i32, reading: u64) -> Nanos {
-        self.skewed_expiry(host, skewable(clock).unwrap_or(Clock::Monotonic), reading, self.now.get())
+    fn instant(&self, host: Host, clock: i32, reading: u64, now: Nanos) -> Nanos {
+        // The kernel's only other clock is `CLOCK_TAI`.
+        skewable(clock).map_or(reading.saturating_sub(EPOCH_NS), |clock| self.skewed_expiry(host, clock, reading, now))
     }
 
-    fn after(&self, _host: Host, start: Nanos, duration: u64) -> Nanos {
-        start.saturating_add(duration)
+    fn wall_clock(&self, host: Host, now: Nanos) -> u64 {
+        self.host(host).models[Clock::Realtime as usize].time(true_time(Clock::Realtime, now)) as u64
+    }
+
+    fn fill(&self, host: Host, now: Nanos, page: &mut ClockPage) {
+        for (clock, model) in Clock::ALL.into_iter().zip(&self.host(host).models) {
+            page.times[clock as usize] = model.time(true_time(clock, now)) as u64;
+            page.steps[clock as usize] = model.advance(READ_COST as i64) as u64;
+        }
     }
 }

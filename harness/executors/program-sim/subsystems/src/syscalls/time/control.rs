@@ -35,13 +35,12 @@ pub(super) fn serve(cx: &mut Context, clocks: &ClockTable, timers: &mut Timers, 
         return Reply::Gone(pid);
     }
     if process.is_none() || !changes.is_empty() {
-        if let Err(error) = clocks.change(host, process.is_none(), &changes, cx.now()) {
+        if let Err(error) = clocks.change(cx, host, process.is_none(), &changes) {
             return Reply::Invalid(error.to_string());
         }
         timers.reschedule(cx);
-        cx.clocks_changed(host);
     }
-    Reply::State(clocks.state(host, cx.now()))
+    Reply::State(clocks.state(cx, host))
 }
 
 /// The controller's handle to the clocks of simulated hosts.

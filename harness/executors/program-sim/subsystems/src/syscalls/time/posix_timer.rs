@@ -47,6 +47,7 @@ impl PosixTimer {
         }
         (self.overruns, self.sent) = (count - 1, true);
         let [low, high] = [self.value as i32, (self.value >> 32) as i32];
+        cx.stop_threads(pid);
         let mut info = [0; 32];
         info[..8].copy_from_slice(&[signal, 0, libc::SI_TIMER, 0, id, self.overruns, low, high]);
         // SAFETY: `info` has the layout of a `siginfo_t`. If the thread has exited, the signal is lost, as in Linux.

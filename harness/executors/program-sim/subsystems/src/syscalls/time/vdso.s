@@ -1,5 +1,5 @@
-// A complete ELF image that replaces the kernel's vDSO. Its functions read the `Page` of vdso.rs. Programs fall
-// back to system calls for the functions that it lacks, such as getrandom.
+// A complete ELF image that replaces the kernel's vDSO. Its functions read the kernel's `ClockPage`. Programs
+// fall back to system calls for the functions that it lacks, such as getrandom.
     .pushsection .rodata.duress_vdso, "a", @progbits
     .balign 16
     .globl duress_vdso
@@ -68,10 +68,19 @@ duress_vdso:
 
     // ecx: slot -> rax: seconds, rdx: nanoseconds. Clears the carry flag if the caller must make the system call.
 .Lvdso_read:
-    mov r8, qword ptr [rip + .Lvdso_page]
+    movabs r8, {page}
+    lea rax, [rsp + 8]                          // the stack pointer of the caller's system call
+    cmp rax, qword ptr [r8 + {stack}]
+    je 3f
+    mov qword ptr [r8 + {stack}], rax
+    mov qword ptr [r8 + {repeats}], 0
+3:  mov rax, qword ptr [r8 + {repeats}]
+    cmp rax, qword ptr [r8 + {max_repeats}]
+    jae 2f
     mov rax, qword ptr [r8 + {total}]
     cmp rax, {max_reads}
     jae 2f
+    inc qword ptr [r8 + {repeats}]
     inc rax
     mov qword ptr [r8 + {total}], rax
     inc qword ptr [r8 + rcx * 8 + {reads}]
@@ -144,8 +153,5 @@ duress_vdso:
     mov dword ptr [rsi], eax
 3:  ret
 
-    // The address of the page in this process.
-    .org duress_vdso + {size} - 8
-.Lvdso_page:
-    .quad 0
+    .org duress_vdso + {size}
     .popsection

@@ -1,12 +1,19 @@
 //! Calls that create, replace and end threads. Each runs to completion before any other thread continues.
 
+use std::cell::RefCell;
+use std::os::unix::fs::MetadataExt;
+use std::rc::Rc;
+
+use duress_kernel::{FutexKey, State};
+
 use crate::context::Event;
 use crate::context::inject::result;
 use crate::context::process::Process;
-use crate::context::thread::{State, Thread};
 use crate::sys::{self, Resume, Status};
-use crate::{Call, Context, Errno, Outcome};
+use crate::{Call, Context, Errno, Nanos, Outcome, Pid, Tid};
 
+/// The virtual time that the calibration loops of a program may take.
+const CALIBRATION_BUDGET: Nanos = 20_000_000;
 /// The code segment selector of 64-bit programs.
 const LONG_MODE: u64 = 0x33;
 
@@ -27,28 +34,17 @@ pub(super) fn clone(cx: &mut Context, call: &Call, flags: i32) -> Result<Outcome
         return Err(cx.lost(child));
     }
 
-    let mut thread = if has(libc::CLONE_THREAD) {
+    if has(libc::CLONE_THREAD) {
         cx.process_mut(call.pid)?.threads.push(child);
-        Thread::new(child, call.pid, call.host)
     } else {
-        let caller = cx.process(call.pid)?;
-        let family = if call.pid == cx.controller { child } else { caller.family };
-        let parent = if has(libc::CLONE_PARENT) { caller.parent } else { call.pid };
-        let inherited = (caller.fault_action, caller.aliases.clone());
-        let mut process = Process::new(child, parent, call.tid, family)
+        add_child(cx, call, child, flags)
             .map_err(|errno| cx.abort_thread(child, &format!("cannot be traced: {errno}")))?;
-        (process.fault_action, process.aliases) = inherited;
-        process.vforked = has(libc::CLONE_VFORK);
-        cx.processes.insert(child, process);
-        cx.events.push_back(Event::Fork { parent: call.pid, child });
-        Thread::new(child, child, cx.thread(call.tid)?.child_host.unwrap_or(call.host))
-    };
-    thread.signalled = cx.thread(call.tid)?.signalled;
-    if has(libc::CLONE_CHILD_CLEARTID) {
-        thread.clear_tid = call.args[3];
     }
-    cx.threads.insert(child, thread);
-    cx.enqueue(child);
+    let signalled = cx.kernel.thread(call.thread).signalled;
+    cx.add_thread(child, if has(libc::CLONE_THREAD) { call.pid } else { child }, signalled)?;
+    if has(libc::CLONE_CHILD_CLEARTID) {
+        cx.thread_mut(child)?.clear_tid = call.args[3];
+    }
 
     if has(libc::CLONE_VFORK) {
         cx.set_state(call.tid, State::Vforking);
@@ -56,6 +52,25 @@ pub(super) fn clone(cx: &mut Context, call: &Call, flags: i32) -> Result<Outcome
         cx.finish_call(call.tid)?;
     }
     Ok(Outcome::Return(child.into()))
+}
+
+fn add_child(cx: &mut Context, call: &Call, child: Pid, flags: i32) -> Result<(), Errno> {
+    let has = |flag| flags & flag != 0;
+    let (host, parent_id) = (cx.thread(call.tid)?.child_host.unwrap_or(call.host), cx.process(call.pid)?.id);
+    let id = cx.kernel.create_process(child, host, Some(parent_id), has(libc::CLONE_FILES))?;
+    let caller = cx.process(call.pid)?;
+    let family = if call.pid == cx.controller { child } else { caller.family };
+    let parent = if has(libc::CLONE_PARENT) { caller.parent } else { call.pid };
+    let patches = match has(libc::CLONE_VM) {
+        true => caller.patches.clone(),
+        false => Rc::new(RefCell::new(caller.patches.borrow().clone())),
+    };
+    let mut process = Process::new(id, child, parent, call.tid, family)?;
+    (process.fault_action, process.aliases) = (caller.fault_action, caller.aliases.clone());
+    (process.patches, process.is_harness, process.vforked) = (patches, caller.is_harness, has(libc::CLONE_VFORK));
+    cx.processes.insert(child, process);
+    cx.events.push_back(Event::Fork { parent: call.pid, child });
+    Ok(())
 }
 
 pub(crate) fn exec(cx: &mut Context, call: &Call) -> Result<Outcome, Errno> {
@@ -71,28 +86,52 @@ pub(crate) fn exec(cx: &mut Context, call: &Call) -> Result<Outcome, Errno> {
         }
     }
     cx.finish_call(pid)?;
+    let signalled = cx.kernel.thread(call.thread).signalled;
     for other in cx.threads(pid).into_iter().filter(|&other| other != pid) {
         cx.forget_thread(other);
     }
-    let process = cx.process_mut(pid)?;
-    process.aliases.clear();
-    // An ignored signal stays ignored.
-    process.fault_action = [u64::from(process.fault_action[0] == libc::SIG_IGN as u64), 0, 0, 0];
-    cx.set_state(pid, State::Running);
-    let thread = cx.thread_mut(pid)?;
-    *thread = Thread { cpu_time: thread.cpu_time, signalled: true, ..*Thread::new(pid, pid, call.host) };
-    if thread.registers.cs != LONG_MODE {
+    replace_program(cx, pid, signalled)
+        .map_err(|errno| cx.abort_thread(pid, &format!("cannot be simulated: {errno}")))?;
+    if cx.registers(pid).cs != LONG_MODE {
         return Ok(cx.unsupported(call, "32-bit program"));
     }
-    cx.enqueue(pid);
+    cx.attach_shim(pid)
+        .map_err(|errno| cx.abort_thread(pid, &format!("cannot map the simulator's memory: {errno}")))?;
     cx.end_vfork(pid);
     cx.events.push_back(Event::Exec(pid));
     Ok(Outcome::Return(0))
 }
 
+/// Forgets everything about a process that does not survive `execve`. It has one thread.
+fn replace_program(cx: &mut Context, pid: Tid, signalled: bool) -> Result<(), Errno> {
+    let executable = std::fs::metadata(format!("/proc/{pid}/exe")).ok().map(|file| (file.dev(), file.ino()));
+    let is_harness = cx.harness.get_or_insert(executable.unwrap_or_default()) == &executable.unwrap_or_default();
+    let (old, process) = (cx.thread(pid)?.id, cx.process_mut(pid)?);
+    process.aliases.clear();
+    (process.patches, process.is_harness) = (Rc::default(), is_harness);
+    // An ignored signal stays ignored.
+    process.fault_action = [u64::from(process.fault_action[0] == libc::SIG_IGN as u64), 0, 0, 0];
+    let id = process.id;
+    cx.kernel.process_mut(id).calibration_budget = if is_harness { 0 } else { CALIBRATION_BUDGET };
+    let cpu_time = cx.kernel.thread(old).cpu_time;
+    cx.kernel.remove_thread(old);
+    let new = cx.add_thread(pid, pid, signalled)?;
+    cx.kernel.thread_mut(new).cpu_time = cpu_time;
+    cx.drop_closed_descriptors(pid, true)
+}
+
+/// `unshare` with `CLONE_FILES`. The threads of a process must share one table.
+pub(super) fn unshare_descriptors(cx: &mut Context, call: &Call) -> Result<Outcome, Errno> {
+    if cx.threads(call.pid).len() > 1 {
+        return Ok(cx.unsupported(call, "CLONE_FILES in a process with several threads"));
+    }
+    result(cx.execute_call(call))?;
+    cx.drop_closed_descriptors(call.pid, true).map(|()| Outcome::Return(0))
+}
+
 pub(super) fn exit_thread(cx: &mut Context, call: &Call) -> Result<Outcome, Errno> {
-    let alive = cx.threads.values().filter(|thread| thread.pid == call.pid && !matches!(thread.state, State::Exited));
-    if alive.count() == 1 {
+    let is_alive = |tid: &Tid| cx.scheduled(*tid).is_some_and(|thread| !matches!(thread.state(), State::Exited));
+    if cx.threads(call.pid).into_iter().filter(is_alive).count() == 1 {
         return exit_process(cx, call);
     }
     let clear_tid = cx.thread(call.tid)?.clear_tid;
@@ -106,7 +145,7 @@ pub(super) fn exit_thread(cx: &mut Context, call: &Call) -> Result<Outcome, Errn
         cx.reap_thread(call.tid);
         cx.forget_thread(call.tid);
     }
-    cx.wake_joiner(call.pid, clear_tid);
+    cx.kernel.wake_futex(FutexKey::Private { pid: call.pid, address: clear_tid }, u32::MAX, 1);
     cx.recheck_shared_futexes();
     Ok(Outcome::Return(0))
 }
@@ -125,7 +164,11 @@ pub(super) fn prctl(cx: &mut Context, call: &Call) -> Result<Outcome, Errno> {
         // The supervisor must keep its access to the process's memory.
         (libc::PR_SET_DUMPABLE, 0) => {}
         // A second filter could reject injected calls.
-        (libc::PR_SET_SECCOMP, _) => return Err(Errno(libc::EINVAL)),
+        (libc::PR_SET_SECCOMP, _) => return Err(cx.refuse(call, "PR_SET_SECCOMP", libc::EINVAL)),
+        (libc::PR_SET_CHILD_SUBREAPER, value) => {
+            cx.process_mut(call.pid)?.is_subreaper = value != 0;
+            return Ok(Outcome::Native);
+        }
         _ => return Ok(Outcome::Next),
     }
     Ok(Outcome::Return(0))

@@ -1,21 +1,19 @@
 //! The system calls that the supervisor handles itself.
 #![expect(non_upper_case_globals, reason = "patterns use libc's names of system calls")]
 
-pub(crate) mod futex;
+mod descriptors;
 pub(crate) mod lifecycle;
 mod signal;
-mod signalfd;
 mod wait;
 
 use libc::*;
 
-use crate::context::thread::State;
-use crate::{Call, Context, Errno, Nanos, Outcome, Rule};
+use crate::{Call, Context, Errno, Outcome, Rule};
 
 #[rustfmt::skip]
 const STOPPED: &[i64] = &[
     SYS_clone, SYS_fork, SYS_vfork, SYS_execve, SYS_execveat, SYS_exit, SYS_exit_group, SYS_wait4, SYS_waitid,
-    SYS_set_tid_address, SYS_unshare, SYS_futex, SYS_sched_yield, SYS_kill, SYS_tkill, SYS_tgkill,
+    SYS_set_tid_address, SYS_unshare, SYS_kill, SYS_tkill, SYS_tgkill,
     SYS_rt_sigqueueinfo, SYS_rt_tgsigqueueinfo, SYS_pidfd_send_signal, SYS_pause, SYS_rt_sigsuspend,
     SYS_rt_sigtimedwait, SYS_signalfd, SYS_signalfd4, SYS_mincore,
 ];
@@ -26,26 +24,25 @@ const PASSED: &[i64] = &[
     SYS_munlock, SYS_mlockall, SYS_munlockall, SYS_rt_sigaction, SYS_rt_sigprocmask, SYS_rt_sigpending,
     SYS_rt_sigreturn, SYS_restart_syscall, SYS_sigaltstack, SYS_set_robust_list, SYS_get_robust_list, SYS_arch_prctl,
     SYS_getpid, SYS_gettid, SYS_getppid, SYS_getpgid, SYS_getpgrp, SYS_getsid, SYS_setsid, SYS_setpgid,
-    SYS_pidfd_open, SYS_pidfd_getfd,
+    SYS_pidfd_open,
 ];
 
-/// Optional features that would reveal the real machine or bypass the supervisor. Programs fall back without them.
+/// Optional features that would reveal the real machine or bypass the supervisor. Most programs fall back without them.
 #[rustfmt::skip]
 const ABSENT: &[i64] = &[
-    SYS_clone3, SYS_rseq, SYS_membarrier, SYS_futex_waitv, SYS_seccomp, SYS_userfaultfd, SYS_get_mempolicy,
+    SYS_pidfd_getfd, SYS_membarrier, SYS_futex_waitv, SYS_seccomp, SYS_userfaultfd, SYS_get_mempolicy,
     SYS_set_mempolicy, SYS_mbind, SYS_move_pages, SYS_migrate_pages, SYS_pkey_alloc, SYS_pkey_free, SYS_pkey_mprotect,
     SYS_mseal,
 ];
 
-/// The time for which a yield deschedules a thread. It doubles with every fourth yield, up to about a millisecond, so
-/// that a long wait in a yielding loop takes few stops.
-const YIELD_BACKOFF: Nanos = 5_000;
-const MAX_YIELD_DOUBLINGS: u32 = 8;
-
 pub(crate) fn rules() -> Vec<Rule> {
-    let options = [PR_SET_PDEATHSIG, PR_GET_PDEATHSIG, PR_SET_DUMPABLE, PR_SET_SECCOMP];
+    let options = [PR_SET_PDEATHSIG, PR_GET_PDEATHSIG, PR_SET_DUMPABLE, PR_SET_SECCOMP, PR_SET_CHILD_SUBREAPER];
     let mut rules = options.map(|option| Rule::StopIf(SYS_prctl, 0, option as u32)).to_vec();
     rules.push(Rule::StopIf(SYS_rt_sigaction, 0, SIGSEGV as u32));
+    rules.extend(duress_kernel::CALLS.map(Rule::Stop));
+    rules.extend(duress_kernel::COMMANDS.map(|(number, command)| Rule::StopIf(number, 1, command)));
+    rules.extend(descriptors::rules());
+    rules.extend([SYS_clone3, SYS_rseq].map(Rule::Absent));
     rules.extend(STOPPED.iter().map(|&number| Rule::Stop(number)));
     rules.extend(PASSED.iter().map(|&number| Rule::Pass(number)));
     rules.extend(ABSENT.iter().map(|&number| Rule::Fail(number, ENOSYS)));
@@ -54,8 +51,7 @@ pub(crate) fn rules() -> Vec<Rule> {
 
 pub(crate) fn handle(cx: &mut Context, call: &Call) -> Result<Outcome, Errno> {
     match call.number {
-        SYS_futex => futex::futex(cx, call),
-        SYS_sched_yield => yield_turn(cx, call),
+        SYS_futex => Err(cx.refuse(call, &format!("operation {}", call.args[1] as i32 & FUTEX_CMD_MASK), ENOSYS)),
         SYS_clone => lifecycle::clone(cx, call, call.args[0] as i32),
         SYS_fork => lifecycle::clone(cx, call, 0),
         SYS_vfork => lifecycle::clone(cx, call, CLONE_VFORK),
@@ -67,6 +63,7 @@ pub(crate) fn handle(cx: &mut Context, call: &Call) -> Result<Outcome, Errno> {
             Ok(Outcome::Native)
         }
         SYS_unshare if call.args[0] as i32 & CLONE_NEWPID != 0 => Ok(cx.unsupported(call, "CLONE_NEWPID")),
+        SYS_unshare if call.args[0] as i32 & CLONE_FILES != 0 => lifecycle::unshare_descriptors(cx, call),
         SYS_prctl => lifecycle::prctl(cx, call),
         SYS_wait4 => wait::wait4(cx, call),
         SYS_waitid => wait::waitid(cx, call),
@@ -74,20 +71,10 @@ pub(crate) fn handle(cx: &mut Context, call: &Call) -> Result<Outcome, Errno> {
         SYS_tgkill | SYS_rt_tgsigqueueinfo => signal::send(cx, call, 2),
         SYS_pause | SYS_rt_sigsuspend => signal::suspend(cx, call),
         SYS_rt_sigtimedwait => signal::timed_wait(cx, call),
-        SYS_signalfd => signalfd::create(cx, call, 0),
-        SYS_signalfd4 => signalfd::create(cx, call, call.args[3]),
         SYS_rt_sigaction => cx.record_fault_action(call).map(|()| Outcome::Native),
         SYS_mincore => residency(cx, call),
-        _ => Ok(Outcome::Next),
+        _ => descriptors::handle(cx, call),
     }
-}
-
-fn yield_turn(cx: &mut Context, call: &Call) -> Result<Outcome, Errno> {
-    let thread = cx.thread_mut(call.tid)?;
-    let backoff = YIELD_BACKOFF << (thread.yields / 4).min(MAX_YIELD_DOUBLINGS);
-    thread.yields = thread.yields.saturating_add(1);
-    cx.set_state(call.tid, State::Held(Some(cx.now + backoff)));
-    Ok(Outcome::Return(0))
 }
 
 /// Reports all mapped pages as resident, whatever the real page cache holds.

@@ -18,22 +18,26 @@ pub(super) fn send(cx: &mut Context, call: &Call, position: usize) -> Result<Out
         }
         return Ok(Outcome::Return(0));
     }
-    let mut args = call.args;
-    args[position] = kernel_signal(signal) as u64;
-    result(cx.execute(call.tid, call.number, args))?;
     let (processes, thread) = match call.number {
         libc::SYS_kill if receiver <= 0 => (cx.select_processes(|pid, _| selects(receiver, call.pid, pid)), None),
         libc::SYS_kill | libc::SYS_rt_sigqueueinfo => (Vec::from_iter(cx.pid(receiver)), None),
         libc::SYS_pidfd_send_signal => (Vec::from_iter(procfs::pidfd_target(call.tid, receiver)), None),
         _ => (Vec::from_iter(cx.pid(receiver)), Some(receiver)),
     };
+    match thread.filter(|_| !processes.is_empty()) {
+        Some(tid) => cx.stop_thread(tid)?,
+        None => processes.iter().for_each(|pid| cx.stop_threads(*pid)),
+    }
+    let mut args = call.args;
+    args[position] = kernel_signal(signal) as u64;
+    result(cx.execute(call.tid, call.number, args))?;
     for pid in processes {
         cx.apply_signal(pid, thread, signal);
     }
     Ok(Outcome::Return(0))
 }
 
-pub(super) fn read_set(cx: &Context, call: &Call, address: u64, size: u64) -> Result<u64, Errno> {
+fn read_set(cx: &Context, call: &Call, address: u64, size: u64) -> Result<u64, Errno> {
     if size == 8 { cx.get(call.tid, address) } else { Err(Errno(libc::EINVAL)) }
 }
 
@@ -57,7 +61,7 @@ pub(super) fn timed_wait(cx: &mut Context, call: &Call) -> Result<Outcome, Errno
     }
     let deadline =
         if timeout == 0 { None } else { Some(cx.deadline_after(call, cx.read_timespec(call.tid, timeout)?)) };
-    if deadline.is_some_and(|deadline| deadline <= cx.now) {
+    if deadline.is_some_and(|deadline| deadline <= cx.now()) {
         return Err(Errno(libc::EAGAIN));
     }
     Ok(Outcome::Park(Wait { deadline, interrupt: Interrupt::Fail, ..Wait::default() }))

@@ -1,0 +1,119 @@
+//! The clocks of all hosts, and the page from which the vDSO reads them.
+
+use crate::abi::{CLOCK_BOOTTIME, CLOCK_MONOTONIC, CLOCK_REALTIME, SECOND};
+use crate::{Call, Errno, Kernel, Machine, Nanos, ThreadId};
+
+/// The wall-clock time at which every simulation starts: 2030-01-01 00:00:00 UTC, in nanoseconds.
+pub const EPOCH_NS: u64 = 1_893_456_000 * SECOND;
+/// The uptime of every host at the start. Programs subtract timeouts from it, so it must not be small.
+pub const UPTIME: Nanos = 86_400 * SECOND;
+/// The virtual time that one read of a clock takes. It stands for the computation between two reads.
+pub const READ_COST: Nanos = 1_000;
+/// After this many reads in a row the vDSO makes a system call, which lets other threads run.
+pub const MAX_READS: u64 = 200;
+
+/// More reads than this from one place, with no other call between them, may be a calibration loop.
+const FREE_REPEATS: u64 = 12;
+/// The delay of the first read beyond those. Each further read takes four times as long.
+const FIRST_DELAY: Nanos = 4_000;
+
+/// The data of the vDSO. Only one thread runs at a time, so one page serves all hosts. The slots are the realtime,
+/// monotonic, boottime and raw clocks.
+#[repr(C, align(4096))]
+pub struct ClockPage {
+    /// The reads of all clocks since the thread resumed.
+    pub total: u64,
+    /// The reads of each clock since the thread resumed.
+    pub reads: [u64; 4],
+    /// The nanoseconds on each clock when the thread resumed.
+    pub times: [u64; 4],
+    /// The nanoseconds that each clock advances in [`READ_COST`].
+    pub steps: [u64; 4],
+    /// The stack pointer at the latest read.
+    pub stack: u64,
+    /// The number of consecutive reads with that stack pointer.
+    pub repeats: u64,
+    /// The number of repeats from which the vDSO makes a system call.
+    pub max_repeats: u64,
+}
+
+/// A thread's copy of [`ClockPage::stack`] and [`ClockPage::repeats`].
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Reads {
+    stack: u64,
+    repeats: u64,
+}
+
+/// The realtime, monotonic and boottime clocks of a host.
+#[repr(C)]
+pub struct HostClock {
+    /// The nanoseconds by which each clock is ahead.
+    pub offsets: [i64; 3],
+    /// The number of times that programs have read each clock through the vDSO.
+    pub reads: [u64; 3],
+    /// The number of values that the scheduler has drawn for this host.
+    pub(crate) draws: u64,
+    /// Whether an offset changes over time. The supervisor then fills in the page, and the shim is not used.
+    pub is_drifting: bool,
+    /// Whether a clock was ever changed. The supervisor then converts absolute deadlines, which a heal may move.
+    pub was_changed: bool,
+}
+
+impl Kernel {
+    /// Fills in the page for a thread that is about to run its own code.
+    pub fn publish_clocks(&mut self, id: ThreadId) {
+        let (process, reads) = (self.process_of(id), self.threads[id].reads);
+        let max_repeats = if process.calibration_budget > 0 { FREE_REPEATS } else { u64::MAX };
+        let [realtime, monotonic, boottime] = self.hosts[process.host as usize].offsets;
+        let time = |start: u64, offset: i64| self.now.saturating_add(start).saturating_add_signed(offset);
+        let times = [time(EPOCH_NS, realtime), time(UPTIME, monotonic), time(UPTIME, boottime), time(UPTIME, 0)];
+        let page = &mut self.clock_page;
+        (page.total, page.reads, page.times, page.steps) = (0, [0; 4], times, [READ_COST; 4]);
+        (page.stack, page.repeats, page.max_repeats) = (reads.stack, reads.repeats, max_repeats);
+    }
+
+    /// Counts the reads of a thread that has stopped, and returns the time that they took.
+    pub(crate) fn collect_reads(&mut self, id: ThreadId) -> Nanos {
+        let page = &mut self.clock_page;
+        let reads = core::mem::take(&mut page.reads).map(|reads| reads.min(MAX_READS));
+        self.threads[id].reads = Reads { stack: page.stack, repeats: page.repeats };
+        let host = self.process_of(id).host as usize;
+        self.hosts[host].reads.iter_mut().zip(reads).for_each(|(total, new)| *total += new);
+        reads.iter().sum::<u64>() * READ_COST
+    }
+
+    /// The time that a call takes in addition if it reads a clock with the stack pointer `sp`.
+    ///
+    /// A calibration loop times ever larger batches of computation until one takes long enough. Computation takes no
+    /// virtual time, so the reads themselves must take ever longer. The budget limits the effect on other loops.
+    pub(crate) fn calibration_delay(&mut self, id: ThreadId, sp: Option<u64>) -> Nanos {
+        let thread = &mut self.threads[id];
+        let repeats = if sp == Some(thread.reads.stack) { thread.reads.repeats } else { 0 };
+        thread.reads = sp.map_or(Reads::default(), |stack| Reads { stack, repeats: repeats.saturating_add(1) });
+        let Some(excess) = repeats.checked_sub(FREE_REPEATS) else { return 0 };
+        let budget = &mut self.processes[thread.process].calibration_budget;
+        let delay = (FIRST_DELAY << (2 * excess.min(16))).min(*budget);
+        *budget -= delay;
+        delay
+    }
+
+    /// The instant at which the caller's `clock` reads `reading` nanoseconds.
+    pub fn deadline_at(
+        &mut self,
+        machine: &impl Machine,
+        call: &Call,
+        clock: i32,
+        reading: u64,
+    ) -> Result<Nanos, Errno> {
+        let host = &self.hosts[call.host as usize];
+        let instant = |start: u64, slot: usize| reading.saturating_sub(start.saturating_add_signed(host.offsets[slot]));
+        let deadline = match clock {
+            CLOCK_REALTIME if !host.was_changed => instant(EPOCH_NS, 0),
+            CLOCK_MONOTONIC if !host.is_drifting => instant(UPTIME, 1),
+            CLOCK_BOOTTIME if !host.is_drifting => instant(UPTIME, 2),
+            _ => machine.instant(call.host, clock, reading, self.now)?,
+        };
+        self.threads[call.thread].wall_deadline = (clock == CLOCK_REALTIME).then_some(reading);
+        Ok(deadline)
+    }
+}

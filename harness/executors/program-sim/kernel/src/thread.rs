@@ -1,0 +1,196 @@
+//! Threads and processes.
+
+use core::sync::atomic::Ordering;
+
+use crate::clock::Reads;
+use crate::files::{Table, Watch};
+use crate::slab::Id;
+use crate::{Call, Errno, FileId, Host, Kernel, Nanos, Pid, ProcessId, ThreadId, Tid, Wait};
+
+/// The scheduling state of a thread. Only [`Kernel::set_state`] changes it.
+#[derive(Clone, Copy, Debug)]
+pub enum State {
+    /// The thread has the turn.
+    Running,
+    /// Queued with this rank. The lowest rank runs first.
+    Ready(u64),
+    /// Blocked in a call.
+    Parked(Wait),
+    /// Runnable, but paused, throttled or backing off from a busy wait, possibly until an instant.
+    Held(Option<Nanos>),
+    /// Waiting until a `vfork` child executes a program or exits.
+    Vforking,
+    /// A first thread that exited before the others. It stays stopped so that its ID still gives access to the
+    /// process's memory and descriptors.
+    Exited,
+}
+
+/// The identity of a futex word. The order of keys must not affect the simulation, since inode numbers are real.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum FutexKey {
+    /// A word in the memory of one process.
+    Private { pid: Pid, address: u64 },
+    /// A word in a shared mapping.
+    Shared { device: u64, inode: u64, offset: u64 },
+}
+
+/// A thread's place in the queue of a futex.
+#[derive(Clone, Copy)]
+pub(crate) struct FutexWaiter {
+    pub(crate) key: FutexKey,
+    pub(crate) bits: u32,
+    pub(crate) next: Option<ThreadId>,
+}
+
+/// A thread of a simulated program.
+pub struct Thread {
+    /// The real thread ID.
+    pub tid: Tid,
+    /// The thread's process.
+    pub process: ProcessId,
+    pub(crate) state: State,
+    /// The call that the thread has made, until it completes.
+    pub call: Option<Call>,
+    /// The result of the latest call that has completed.
+    pub result: i64,
+    /// The registers of a thread that sleeps in the shim, in the order in which the shim saves them. `None` for a
+    /// thread that ptrace has stopped.
+    pub frame: Option<[u64; 10]>,
+    /// Whether a signal may be pending. Such a thread stays out of the shim.
+    pub signalled: bool,
+    /// The virtual time for which the thread has run.
+    pub cpu_time: Nanos,
+    /// The reading of the wall clock for which the call waits, if any.
+    pub wall_deadline: Option<u64>,
+    /// The file to which a blocked call refers, even if its descriptor is closed meanwhile.
+    pub(crate) pinned: Option<FileId>,
+    /// The start of the list of the thread's watches.
+    pub(crate) watches: Option<Id<Watch>>,
+    pub(crate) futex: Option<FutexWaiter>,
+    /// The number of yields since the thread was last parked.
+    pub(crate) yields: u32,
+    /// The number of consecutive calls without any effect, since the thread was last parked.
+    pub(crate) polls: u64,
+    pub(crate) reads: Reads,
+}
+
+impl Thread {
+    /// The scheduling state.
+    pub fn state(&self) -> State {
+        self.state
+    }
+
+    /// Whether the thread waits in the queue of a futex.
+    pub fn waits_for_futex(&self) -> bool {
+        self.futex.is_some()
+    }
+}
+
+/// A process of a simulated program.
+pub struct Process {
+    /// The real process ID.
+    pub pid: Pid,
+    /// The machine on which the process runs.
+    pub host: Host,
+    /// Whether a fault has paused the process.
+    pub paused: bool,
+    /// Whether a signal has stopped the process.
+    pub group_stopped: bool,
+    /// The time for which the process runs at the start of each period, and the period, which is positive.
+    pub duty_cycle: Option<(Nanos, Nanos)>,
+    /// The virtual time that calibration loops may still take.
+    pub calibration_budget: Nanos,
+    pub(crate) table: Id<Table>,
+}
+
+impl Process {
+    /// The state in which runnable threads wait, if the process may not run now.
+    pub fn hold(&self, now: Nanos) -> Option<State> {
+        if self.paused || self.group_stopped {
+            return Some(State::Held(None));
+        }
+        let (run, period) = self.duty_cycle?;
+        (now % period >= run).then(|| State::Held(Some(now - now % period + period)))
+    }
+}
+
+impl Kernel {
+    /// Creates a process without threads. It inherits the descriptors of `parent`, or shares its table.
+    pub fn create_process(
+        &mut self,
+        pid: Pid,
+        host: Host,
+        parent: Option<ProcessId>,
+        shares_table: bool,
+    ) -> Result<ProcessId, Errno> {
+        let calibration_budget = parent.map_or(0, |parent| self.processes[parent].calibration_budget);
+        let table = self.inherit_table(parent.map(|parent| self.processes[parent].table), shares_table)?;
+        let process =
+            Process { pid, host, paused: false, group_stopped: false, duty_cycle: None, calibration_budget, table };
+        let id = self.processes.insert(process);
+        self.allocated(id)
+    }
+
+    /// Removes a process whose threads are gone, and closes its descriptors.
+    pub fn remove_process(&mut self, id: ProcessId) {
+        self.release_table(self.processes[id].table);
+        self.processes.remove(id);
+    }
+
+    /// Creates a thread, and queues it.
+    pub fn create_thread(&mut self, tid: Tid, process: ProcessId) -> Result<ThreadId, Errno> {
+        let id = self.threads.insert(Thread {
+            tid,
+            process,
+            state: State::Held(None),
+            call: None,
+            result: 0,
+            frame: None,
+            signalled: false,
+            cpu_time: 0,
+            wall_deadline: None,
+            pinned: None,
+            watches: None,
+            futex: None,
+            yields: 0,
+            polls: 0,
+            reads: Reads::default(),
+        });
+        let id = self.allocated(id)?;
+        self.turns[id.index()].store(0, Ordering::Relaxed);
+        self.enqueue(id);
+        Ok(id)
+    }
+
+    /// Removes a thread that no longer exists in Linux.
+    pub fn remove_thread(&mut self, id: ThreadId) {
+        self.set_state(id, State::Exited);
+        self.finish_call(id);
+        self.threads.remove(id);
+    }
+
+    /// A live thread.
+    pub fn thread(&self, id: ThreadId) -> &Thread {
+        &self.threads[id]
+    }
+
+    /// A live thread, for a change other than that of its state.
+    pub fn thread_mut(&mut self, id: ThreadId) -> &mut Thread {
+        &mut self.threads[id]
+    }
+
+    /// A live process.
+    pub fn process(&self, id: ProcessId) -> &Process {
+        &self.processes[id]
+    }
+
+    /// A live process, for a change.
+    pub fn process_mut(&mut self, id: ProcessId) -> &mut Process {
+        &mut self.processes[id]
+    }
+
+    /// The process of a thread.
+    pub fn process_of(&self, thread: ThreadId) -> &Process {
+        &self.processes[self.threads[thread].process]
+    }
+}

@@ -1,0 +1,165 @@
+//! The start and the end of calls: the virtual time that they take, the hash that identifies a run, and the limits on
+//! programs that never wait.
+
+use crate::abi::{self, EAGAIN};
+use crate::{Call, Kernel, Nanos, State, ThreadId};
+
+/// The virtual time that a stop takes. Computation between stops takes none.
+const STOP_COST: Nanos = 1_000;
+/// The number of stops per virtual second above which they count towards [`Trace::excess`].
+pub const SUSTAINABLE_RATE: u64 = 200_000;
+const STOP_INTERVAL: Nanos = abi::SECOND / SUSTAINABLE_RATE;
+/// After this many calls without any effect, each further call takes a step longer, up to the maximum.
+const FREE_POLLS: u64 = 1_000;
+const POLL_BACKOFF_STEP: Nanos = 1_000;
+const MAX_POLL_BACKOFF: Nanos = 1_000_000;
+
+/// The number under which the emulation of `rdtsc` counts as a call.
+pub const CLOCK_TRAP: i64 = -1;
+
+/// Folds `words` into a running hash, with the finalizer of SplitMix64.
+pub fn mix<const N: usize>(hash: u64, words: [u64; N]) -> u64 {
+    words.into_iter().fold(hash, |hash, word| {
+        let mut hash = hash.wrapping_add(0x9e37_79b9_7f4a_7c15) ^ word;
+        hash = (hash ^ hash >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        hash = (hash ^ hash >> 27).wrapping_mul(0x94d0_49bb_1331_11eb);
+        hash ^ hash >> 31
+    })
+}
+
+/// The reason why a thread stopped running its own code.
+#[derive(Clone, Copy, Debug)]
+pub enum Cause {
+    /// The system call with this number, or [`CLOCK_TRAP`].
+    Call(i64),
+    /// The delivery of this signal.
+    Signal(i32),
+    /// A loop that waits for another thread without any call.
+    Spin,
+}
+
+/// The summary of all stops so far.
+#[repr(C)]
+pub struct Trace {
+    /// A hash of every stop's thread, time, cause, instruction and stack pointers, and simulated result.
+    pub hash: u64,
+    /// The number of stops.
+    pub stops: u64,
+    /// The instant at which the sustainable rate will have caught up with the stops so far.
+    repaid_at: Nanos,
+}
+
+impl Trace {
+    fn count(&mut self, now: Nanos) {
+        self.stops += 1;
+        self.repaid_at = self.repaid_at.max(now).saturating_add(STOP_INTERVAL);
+    }
+
+    /// The number of stops in excess of the [`SUSTAINABLE_RATE`]. Idle time saves no stops.
+    pub fn excess(&self, now: Nanos) -> u64 {
+        self.repaid_at.saturating_sub(now) / STOP_INTERVAL
+    }
+}
+
+fn reads_clock(number: i64) -> bool {
+    matches!(number, CLOCK_TRAP | abi::CLOCK_GETTIME | abi::GETTIMEOFDAY | abi::TIME | abi::TIMES | abi::GETRUSAGE)
+}
+
+/// Whether a call that does not block changes nothing that matters.
+fn is_query(number: i64) -> bool {
+    let is_epoll = matches!(number, abi::EPOLL_WAIT | abi::EPOLL_PWAIT | abi::EPOLL_PWAIT2);
+    let is_poll = matches!(number, abi::POLL | abi::PPOLL | abi::SELECT | abi::PSELECT6);
+    let is_status = matches!(number, abi::GETSOCKOPT | abi::IOCTL | abi::FCNTL | abi::WAIT4 | abi::WAITID);
+    reads_clock(number) || is_epoll || is_poll || is_status || matches!(number, abi::FUTEX | abi::IO_GETEVENTS)
+}
+
+/// Whether a call has no effect if it fails with `EAGAIN`.
+fn is_transfer(number: i64) -> bool {
+    let receives = matches!(number, abi::READ | abi::READV | abi::RECVFROM | abi::RECVMSG | abi::RECVMMSG);
+    receives || matches!(number, abi::WRITE | abi::WRITEV | abi::SENDTO | abi::SENDMSG | abi::ACCEPT | abi::ACCEPT4)
+}
+
+impl Kernel {
+    /// Counts a stop of the thread that has the turn, at the given instruction and stack pointers. A thread in a busy
+    /// wait loses its turn, because it would otherwise take a million stops per virtual second.
+    pub fn record_stop(&mut self, id: ThreadId, cause: Cause, ip: u64, sp: u64) {
+        let cost = STOP_COST + self.collect_reads(id);
+        self.now = self.now.saturating_add(cost);
+        self.trace.count(self.now);
+        self.count_stop();
+        let (code, number) = match cause {
+            Cause::Call(number) => (number, Some(number)),
+            Cause::Signal(signal) => (CLOCK_TRAP - i64::from(signal), None),
+            Cause::Spin => (i64::MIN, None),
+        };
+        let thread = &mut self.threads[id];
+        thread.cpu_time += cost;
+        self.trace.hash = mix(self.trace.hash, [self.now, thread.tid as u64, code as u64, ip, sp]);
+        let Some(number) = number else { return };
+        thread.polls = if is_query(number) || is_transfer(number) { thread.polls + 1 } else { 0 };
+        let excess = thread.polls.saturating_sub(FREE_POLLS);
+        let backoff = (excess * POLL_BACKOFF_STEP).min(MAX_POLL_BACKOFF);
+        let delay = backoff + self.calibration_delay(id, reads_clock(number).then_some(sp));
+        if delay > 0 {
+            self.set_state(id, State::Held(Some(self.now + delay)));
+        }
+    }
+
+    /// Records the call at which a thread has stopped.
+    pub fn begin_call(&mut self, id: ThreadId, number: i64, args: [u64; 6], ip: u64, sp: u64) {
+        self.record_stop(id, Cause::Call(number), ip, sp);
+        let (tid, process, started) = (self.threads[id].tid, self.process_of(id), self.now);
+        let (pid, host) = (process.pid, process.host);
+        self.threads[id].call =
+            Some(Call { thread: id, tid, pid, host, number, args, started, woken: None, progress: 0 });
+    }
+
+    /// Ends a thread's call with a simulated result.
+    pub fn complete_call(&mut self, id: ThreadId, result: i64) {
+        let thread = &mut self.threads[id];
+        self.trace.hash = mix(self.trace.hash, [self.now, thread.tid as u64, result as u64]);
+        let (polls, number) = (thread.polls, thread.call.map(|call| call.number));
+        self.finish_call(id);
+        let thread = &mut self.threads[id];
+        thread.result = result;
+        if result == -i64::from(EAGAIN.0) {
+            thread.polls = polls;
+        } else if number == Some(abi::FUTEX) && result > 0 {
+            thread.polls = 0;
+        }
+    }
+
+    /// Ends a thread's call, whose result comes from Linux.
+    pub fn finish_call(&mut self, id: ThreadId) {
+        let thread = &mut self.threads[id];
+        if thread.call.take().is_some_and(|call| is_transfer(call.number)) {
+            thread.polls = 0;
+        }
+        thread.wall_deadline = None;
+        let pinned = thread.pinned.take();
+        self.clear_watches(id);
+        if let Some(file) = pinned {
+            self.release(file);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_sustained_rate_is_an_excess() {
+        let first_excess = |time_of: fn(u64) -> Nanos| {
+            let mut trace = Trace { hash: 0, stops: 0, repaid_at: 0 };
+            (0..10_000).find(|stop| {
+                trace.count(time_of(*stop));
+                trace.excess(time_of(*stop)) > 100
+            })
+        };
+        assert_eq!(first_excess(|stop| stop * STOP_INTERVAL), None);
+        assert_eq!(first_excess(|stop| stop / 100 * 100 * STOP_INTERVAL), None, "bursts");
+        assert_eq!(first_excess(|stop| stop * STOP_INTERVAL / 2), Some(200));
+        assert_eq!(first_excess(|stop| stop.min(1) << 40), Some(101), "idle time saves no stops");
+    }
+}

@@ -1,0 +1,173 @@
+//! Lets the programs run their own code, and moves threads between the shim and ptrace stops.
+
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use duress_kernel::shim;
+
+use super::patch::is_shim_code;
+use super::spin::{FIRST_PROBE, Progress};
+use super::watchdog::Waited;
+use crate::sys::{self, Resume, Status};
+use crate::{Context, Errno, Pid, Tid, shared};
+
+/// The reason why a thread stopped running its own code.
+#[derive(Clone, Copy)]
+pub(crate) enum Stop {
+    Call,
+    Signal(i32),
+    Spin,
+}
+
+/// A thread that has made no call for at least a tick of the watchdog.
+struct Computation {
+    /// The thread, and the number of all stops.
+    progress: (Tid, u64),
+    /// The real CPU time of its process at the first tick.
+    started: Duration,
+    /// The CPU time after which the thread is probed next, and the length of that probe.
+    next_probe: (Duration, usize),
+}
+
+impl Context {
+    /// Resumes the thread that has the turn, and waits until it or a successor stops. Returns `None` if the shim hands
+    /// the turn to the supervisor instead.
+    pub(crate) fn run_until_stop(&mut self, tid: Tid) -> Result<Option<(Tid, Stop)>, Errno> {
+        let id = self.thread(tid)?.id;
+        let may_hand_over = self.kernel.is_shim_enabled && self.process(tid)?.patches.borrow().has_stubs();
+        self.kernel.running.store(tid, Ordering::Relaxed);
+        match self.kernel.thread(id).frame {
+            Some(_) => shared::wake(self.kernel.turn_word(id)),
+            None => self.thread_mut(tid)?.resume(Resume::Continue),
+        }
+        let (mut blocked, mut computation) = (Duration::ZERO, None);
+        let stop = loop {
+            let (tid, status, is_interrupting) = match self.wait_for_programs(may_hand_over, &mut blocked)? {
+                Waited::HandedOver => return Ok(None),
+                Waited::Stopped(tid, Status::Interrupted) => {
+                    sys::resume(tid, Resume::Continue, 0);
+                    continue;
+                }
+                Waited::Stopped(tid, status) => (tid, status, false),
+                Waited::Tick => match self.inspect(&mut computation)? {
+                    Some(stop) => stop,
+                    None => continue,
+                },
+            };
+            if let Some(stop) = self.accept_stop(tid, status, is_interrupting)? {
+                break (tid, stop);
+            }
+        };
+        self.kernel.running.store(0, Ordering::Relaxed);
+        Ok(Some(stop))
+    }
+
+    /// Probes the running thread for a spin loop if it has computed for long. Returns the thread and its status if it
+    /// is stopped afterwards, and whether an interruption is still pending.
+    fn inspect(&mut self, computation: &mut Option<Computation>) -> Result<Option<(Tid, Status, bool)>, Errno> {
+        let progress @ (tid, _) = self.kernel.progress();
+        let Some(cpu_time) = self.pid(tid).map(sys::cpu_time) else { return Ok(None) };
+        computation.take_if(|computation| computation.progress != progress);
+        let computation =
+            computation.get_or_insert(Computation { progress, started: cpu_time, next_probe: FIRST_PROBE });
+        let (used, (due, steps)) = (cpu_time.saturating_sub(computation.started), computation.next_probe);
+        if used < due.min(self.spin_limit) {
+            return Ok(None);
+        }
+        sys::interrupt(tid);
+        match self.wait_in_kernel(tid, tid)?.1 {
+            Status::Interrupted => {}
+            status => return Ok(Some((tid, status, true))),
+        }
+        if self.kernel.progress() == progress && !is_shim_code(sys::registers(tid).rip) {
+            match self.probe(tid, steps) {
+                Ok(()) => return Ok(Some((tid, Status::Interrupted, false))),
+                Err(Progress::Stopped(status)) => return Ok(Some((tid, status, false))),
+                Err(Progress::Failed(errno)) => return Err(errno),
+                Err(Progress::Computing) if used >= self.spin_limit => return Err(self.abort_spin(tid)),
+                Err(Progress::Computing) => computation.next_probe = (due * 2, steps * 2),
+            }
+        }
+        sys::resume(tid, Resume::Continue, 0);
+        Ok(None)
+    }
+
+    /// Records the registers of a thread that has stopped. Returns `None` if the thread has been resumed.
+    fn accept_stop(&mut self, tid: Tid, status: Status, is_interrupting: bool) -> Result<Option<Stop>, Errno> {
+        self.load_registers(tid, status == Status::Seccomp)?;
+        let ip = self.thread(tid)?.registers.rip;
+        match status {
+            Status::Seccomp => {
+                if is_interrupting {
+                    // The interruption came too late, and could make the call fail with EINTR. Any stop clears it.
+                    self.leave_entry(tid);
+                }
+                Ok(Some(Stop::Call))
+            }
+            Status::Signal(libc::SIGSEGV | libc::SIGBUS) if ip == shim::COPY => {
+                self.set_registers(tid, sys::Registers { rip: shim::COPY_FAULT, ..self.registers(tid) });
+                self.undo_fault(tid)?;
+                self.thread_mut(tid)?.resume(Resume::Continue);
+                Ok(None)
+            }
+            Status::Signal(signal) if is_shim_code(ip) => {
+                let predicate =
+                    format!("got signal {signal} in the simulator's code; it may have overwritten its state");
+                Err(self.abort_thread(tid, &predicate))
+            }
+            Status::Signal(signal) => Ok(Some(Stop::Signal(signal))),
+            Status::Interrupted => Ok(Some(Stop::Spin)),
+            Status::Dead(status) if libc::WTERMSIG(status) == libc::SIGSYS => {
+                Err(self.abort_thread(tid, "made an unsupported 32-bit system call"))
+            }
+            _ => Err(self.lost(tid)),
+        }
+    }
+
+    /// Reads the registers of a stopped thread. A call in a stub appears to have been made at its original place.
+    fn load_registers(&mut self, tid: Tid, is_at_entry: bool) -> Result<(), Errno> {
+        let registers = sys::registers(tid);
+        let site = self.process(tid)?.patches.borrow().original_address(registers.rip);
+        let thread = self.thread_mut(tid)?;
+        (thread.at_entry, thread.dirty) = (is_at_entry, site.is_some());
+        thread.registers = site.map_or(registers, |site| sys::Registers { rip: site, rcx: site, ..registers });
+        Ok(())
+    }
+
+    /// Brings a thread that sleeps in the shim to a ptrace stop, as if its call had never been in the shim.
+    pub(crate) fn stop_thread(&mut self, tid: Tid) -> Result<(), Errno> {
+        let id = self.thread(tid)?.id;
+        if self.kernel.thread(id).frame.is_none() {
+            return Ok(());
+        }
+        shared::wake(self.kernel.turn_word(id));
+        loop {
+            match self.wait_in_kernel(tid, tid)?.1 {
+                Status::Seccomp => break,
+                Status::Interrupted => sys::resume(tid, Resume::Continue, 0),
+                _ => return Err(self.lost(tid)),
+            }
+        }
+        self.load_registers(tid, true)?;
+        if let duress_kernel::Thread { call: None, result, .. } = *self.kernel.thread(id) {
+            self.skip_call(tid, result);
+        }
+        Ok(())
+    }
+
+    /// Brings all threads of a process to ptrace stops. This must precede a real signal, which would wake a thread in
+    /// the shim, and any access to their registers.
+    pub fn stop_threads(&mut self, pid: Pid) {
+        for tid in self.threads(pid) {
+            // A failure has aborted the simulation.
+            let _ = self.stop_thread(tid);
+        }
+    }
+
+    /// Handles all further calls in the supervisor. This is necessary once Linux may send signals by itself.
+    pub fn disable_shim(&mut self) {
+        if std::mem::take(&mut self.kernel.is_shim_enabled) {
+            self.processes().into_iter().for_each(|pid| self.stop_threads(pid));
+        }
+    }
+}
