@@ -33,7 +33,9 @@ fn odd_systems_run_as_processes() {
 #[test]
 fn examples_have_their_verdicts_under_real_faults() {
     for (system, also_broken) in [("erasure", true), ("clock-sync", true), ("pubsub", false), ("hash-ring", false)] {
-        let example = || real(&format!("examples/textbook/{system}.yaml"));
+        // On a busy disk, storing the first object can take over a second.
+        let later = if system == "erasure" { "--set faults.0.at=3s --duration 4s" } else { "" };
+        let example = || real(&format!("examples/textbook/{system}.yaml {later}"));
         example().valid(checker(system));
         if let Some((settings, _)) = commands(system).iter().find(|(_, fails)| *fails && also_broken) {
             settings.split_whitespace().fold(example(), |run, setting| run.set(setting)).invalid(checker(system));

@@ -50,7 +50,7 @@ impl TestRun {
     #[track_caller]
     pub(crate) fn invalid(self, checker: &str) -> FinishedRun {
         let goal = format!("a violation of {checker} in `duress run {}`", self.args.join(" "));
-        let attempt = |_| Some(self.execute()).filter(|run| run.verdict(checker) != "valid");
+        let attempt = |_| Some(self.execute()).filter(|run| run.verdict(checker) == "invalid");
         retry(&goal, self.max_attempts, attempt).expect(1, checker, "invalid")
     }
 

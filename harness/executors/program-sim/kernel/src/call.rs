@@ -124,3 +124,12 @@ pub enum Interrupt {
     /// The signal stays pending until the call completes, as in disk I/O.
     Never,
 }
+
+/// The identity of a futex word. The order of keys must not affect the simulation, since inode numbers are real.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum FutexKey {
+    /// A word in the memory of one process.
+    Private { pid: Pid, address: u64 },
+    /// A word in a shared mapping.
+    Shared { device: u64, inode: u64, offset: u64 },
+}

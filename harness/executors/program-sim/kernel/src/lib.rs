@@ -25,14 +25,14 @@ mod trace;
 
 use core::sync::atomic::{AtomicI32, AtomicU32};
 
-pub use call::{Call, Errno, Host, Interrupt, Nanos, Outcome, Pid, Tid, Wait, Wake};
+pub use call::{Call, Errno, FutexKey, Host, Interrupt, Nanos, Outcome, Pid, Tid, Wait, Wake};
 pub use calls::{CALLS, COMMANDS, message_flags};
 pub use clock::{ClockPage, EPOCH_NS, HostClock, MAX_READS, READ_COST, UPTIME};
 pub use files::{Channel, Epoll, File, Kind, MAX_DESCRIPTORS, Socket};
 pub use machine::Machine;
 pub use plain::{Plain, bytes_of, bytes_of_mut, zeroed};
 pub use scheduler::Next;
-pub use thread::{FutexKey, Process, State, Thread};
+pub use thread::{Process, State, Thread};
 pub use trace::{CLOCK_TRAP, Cause, SUSTAINABLE_RATE, Trace, mix};
 
 use crate::slab::{Id, Ranking, Slab};

@@ -5,7 +5,7 @@ use core::sync::atomic::Ordering;
 use crate::clock::Reads;
 use crate::files::{Table, Watch};
 use crate::slab::Id;
-use crate::{Call, Errno, FileId, Host, Kernel, Nanos, Pid, ProcessId, ThreadId, Tid, Wait};
+use crate::{Call, Errno, FileId, FutexKey, Host, Kernel, Nanos, Pid, ProcessId, ThreadId, Tid, Wait};
 
 /// The scheduling state of a thread. Only [`Kernel::set_state`] changes it.
 #[derive(Clone, Copy, Debug)]
@@ -23,15 +23,6 @@ pub enum State {
     /// A first thread that exited before the others. It stays stopped so that its ID still gives access to the
     /// process's memory and descriptors.
     Exited,
-}
-
-/// The identity of a futex word. The order of keys must not affect the simulation, since inode numbers are real.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum FutexKey {
-    /// A word in the memory of one process.
-    Private { pid: Pid, address: u64 },
-    /// A word in a shared mapping.
-    Shared { device: u64, inode: u64, offset: u64 },
 }
 
 /// A thread's place in the queue of a futex.

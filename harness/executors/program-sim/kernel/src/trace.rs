@@ -45,6 +45,8 @@ pub struct Trace {
     pub hash: u64,
     /// The number of stops.
     pub stops: u64,
+    /// The largest number of stops by which the programs have exceeded the [`SUSTAINABLE_RATE`]. Idle time saves none.
+    pub excess: u64,
     /// The instant at which the sustainable rate will have caught up with the stops so far.
     repaid_at: Nanos,
 }
@@ -53,11 +55,7 @@ impl Trace {
     fn count(&mut self, now: Nanos) {
         self.stops += 1;
         self.repaid_at = self.repaid_at.max(now).saturating_add(STOP_INTERVAL);
-    }
-
-    /// The number of stops in excess of the [`SUSTAINABLE_RATE`]. Idle time saves no stops.
-    pub fn excess(&self, now: Nanos) -> u64 {
-        self.repaid_at.saturating_sub(now) / STOP_INTERVAL
+        self.excess = self.excess.max((self.repaid_at - now) / STOP_INTERVAL);
     }
 }
 
@@ -151,10 +149,10 @@ mod tests {
     #[test]
     fn only_a_sustained_rate_is_an_excess() {
         let first_excess = |time_of: fn(u64) -> Nanos| {
-            let mut trace = Trace { hash: 0, stops: 0, repaid_at: 0 };
+            let mut trace = Trace { hash: 0, stops: 0, excess: 0, repaid_at: 0 };
             (0..10_000).find(|stop| {
                 trace.count(time_of(*stop));
-                trace.excess(time_of(*stop)) > 100
+                trace.excess > 100
             })
         };
         assert_eq!(first_excess(|stop| stop * STOP_INTERVAL), None);

@@ -124,7 +124,7 @@ impl Supervisor {
             cx.abort("the programs exceed the simulator's limits on threads, descriptors or buffered data");
         } else if let Some(limit) = self.time_limit.filter(|limit| cx.now() > *limit) {
             cx.abort(format!("the simulation exceeded its limit of {} virtual seconds", limit / 1_000_000_000));
-        } else if cx.kernel.trace.excess(cx.now()) > burst {
+        } else if cx.kernel.trace.excess > burst {
             // The latencies of such a run would measure the simulator.
             let busiest = cx.threads.keys().copied().max_by_key(|tid| cx.thread_cpu_time(*tid));
             let predicate = format!(

@@ -138,6 +138,15 @@ pub(crate) fn block_signals(set: u64) {
     unsafe { libc::syscall(libc::SYS_rt_sigprocmask, libc::SIG_BLOCK, &raw const set, 0usize, 8usize) };
 }
 
+/// Undoes [`block_signals`], without delivering the signals that are pending.
+pub(crate) fn discard_and_unblock_signals(set: u64) {
+    // SAFETY: the calls read the set and a `timespec`.
+    unsafe {
+        while libc::syscall(libc::SYS_rt_sigtimedwait, &raw const set, 0usize, &[0u64; 2], 8usize) > 0 {}
+        libc::syscall(libc::SYS_rt_sigprocmask, libc::SIG_UNBLOCK, &raw const set, 0usize, 8usize);
+    }
+}
+
 /// Waits for one of a set of blocked signals, and returns its number.
 pub(crate) fn wait_for_signal(set: u64) -> Result<i32, Errno> {
     // SAFETY: the call reads eight bytes.

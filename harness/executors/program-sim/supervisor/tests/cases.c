@@ -174,6 +174,7 @@ int main(int argc, char **argv) {
     CASE("suspend") suspend();
     CASE("synchronous-signals") synchronous_signals();
     CASE("job-control") job_control();
+    CASE("storm") for (;;) close(-1);
     CASE("spawn") spawn();
     CASE("bad-arguments") bad_arguments();
     CASE("exec-in-thread") { start(idle, NULL); start(replace, NULL); idle(NULL); }

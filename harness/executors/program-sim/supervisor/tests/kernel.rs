@@ -36,7 +36,7 @@ fn simulate(case: &str, config: Config) -> Report {
 
 #[requires("ptrace")]
 #[test]
-fn programs_behave_as_on_linux_and_repeat() {
+fn programs_behave_as_on_linux_and_repeat_without_the_shim() {
     let program = compile();
     let seeded = |case, seed| simulate(case, Config { seed, ..Config::new(&program) });
     for case in [
@@ -57,7 +57,8 @@ fn programs_behave_as_on_linux_and_repeat() {
         for seed in 0..2 {
             let report = seeded(case, seed);
             assert_eq!(report.end, End::Exited(0), "{case}, seed {seed}");
-            assert_eq!(report, seeded(case, seed), "{case}, seed {seed}");
+            let without_shim = simulate(case, Config { seed, shim: false, ..Config::new(&program) });
+            assert_eq!(report, without_shim, "{case}, seed {seed}");
         }
     }
     let schedules: BTreeSet<_> = (0..5).map(|seed| seeded("mutex", seed).virtual_time).collect();
@@ -81,6 +82,6 @@ fn hangs_and_unsupported_calls_abort_with_their_cause() {
         let end = simulate(case, Config { spin_limit: Duration::from_millis(100), ..Config::new(&program) }).end;
         assert!(matches!(&end, End::Aborted(reason) if reason.contains(cause)), "{case}: {end:?}");
     }
-    let end = simulate("mutex", Config { stop_burst: 10, ..Config::new(&program) }).end;
+    let end = simulate("storm", Config { stop_burst: 10_000, ..Config::new(&program) }).end;
     assert!(matches!(&end, End::Aborted(reason) if reason.contains("storm of system calls")), "{end:?}");
 }

@@ -160,7 +160,9 @@ impl Context {
     pub fn stop_threads(&mut self, pid: Pid) {
         for tid in self.threads(pid) {
             // A failure has aborted the simulation.
-            let _ = self.stop_thread(tid);
+            if let Ok(thread) = self.stop_thread(tid).and_then(|()| self.thread_mut(tid)) {
+                thread.store_registers();
+            }
         }
     }
 

@@ -48,10 +48,15 @@ impl Thread {
         })
     }
 
-    pub(crate) fn resume(&mut self, how: Resume) {
+    /// Brings Linux's copy of the registers up to date.
+    pub(crate) fn store_registers(&mut self) {
         if std::mem::take(&mut self.dirty) {
             sys::set_registers(self.tid, self.registers);
         }
+    }
+
+    pub(crate) fn resume(&mut self, how: Resume) {
+        self.store_registers();
         self.at_entry = false;
         sys::resume(self.tid, how, std::mem::take(&mut self.signal));
     }

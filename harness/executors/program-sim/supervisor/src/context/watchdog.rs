@@ -62,6 +62,12 @@ impl Watchdog {
     }
 }
 
+impl Drop for Watchdog {
+    fn drop(&mut self) {
+        sys::discard_and_unblock_signals(EVENTS);
+    }
+}
+
 impl Context {
     /// Makes a blocking call, and returns `None` if it lasts for two ticks.
     fn briefly<T>(&self, call: impl FnOnce() -> Result<T, Errno>) -> Result<Option<T>, Errno> {
