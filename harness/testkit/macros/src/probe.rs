@@ -12,6 +12,7 @@ pub(crate) const PACKAGED: &[(&str, &str)] = &[
     ("/usr/lib/galera/libgalera_smm.so", "galera-4"),
     ("/usr/lib/postgresql/*/bin/initdb", "postgresql"),
     ("/usr/lib/rabbitmq/bin/rabbitmq-server", "rabbitmq-server"),
+    ("/usr/sbin/nginx", "nginx"),
     ("/usr/share/java/zookeeper.jar", "zookeeper"),
     ("aarch64-linux-gnu-gcc", "gcc-aarch64-linux-gnu libc6-dev-arm64-cross"),
     ("cc", "gcc"),

@@ -126,3 +126,15 @@ fn assertions_of_the_python_sdk_are_checked_in_a_real_maelstrom_node() {
     let violation = &crate::support::stored_results(&workspace.latest("node"))["violations"][0];
     assert_eq!((&violation["signature"], &violation["other_signatures"]), (&json!("first"), &json!(["second"])));
 }
+
+#[requires("userns")]
+#[test]
+fn a_node_is_not_blamed_for_dying_of_a_refused_call() {
+    let workspace = store();
+    let run = "run store.yaml --backend sim --no-report --duration 5s --set target.environment.DEFECT";
+    let refused = workspace.json(&format!("{run}=needs-uring"), 2);
+    assert_verdict(&refused["results"], "simulation", "unknown");
+    assert!(report(&refused["results"], "simulation").to_string().contains("io_uring_setup"), "{refused:#}");
+    let crashed = workspace.json(&format!("{run}=tries-uring"), 1);
+    assert_verdict(&crashed["results"], "node-ends", "invalid");
+}

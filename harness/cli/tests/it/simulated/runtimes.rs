@@ -123,6 +123,15 @@ fn etcd() {
     assert_deterministic(&workspace_with("examples/systems", &["etcd.yaml"]), "etcd", "linearizable");
 }
 
+#[requires("userns", "/usr/sbin/nginx")]
+#[test]
+fn nginx() {
+    let workspace = test_node(&["nginx.yaml"]);
+    let [first, again] = [(); 2].map(|()| workspace.json("run nginx.yaml --backend sim --seed 1 --no-report", 0));
+    assert_verdict(&first["results"], "linearizable", "valid");
+    assert_eq!(first["simulation"]["trace_hash"], again["simulation"]["trace_hash"]);
+}
+
 #[requires("userns", "perl")]
 #[test]
 fn an_unsupported_call_is_named_and_makes_the_run_unknown() {

@@ -158,6 +158,13 @@ def nested():
     yield blocks(lambda: wait_for(middle), lambda: write(w)), inner.close(), reported(middle)
 
 
+def nesting_is_limited():
+    for is_outer in True, False:
+        chain = [select.epoll() for _ in range(9)]
+        links = list(zip(chain, chain[1:]))
+        yield "ELOOP" in [_control(outer, ADD, inner) for outer, inner in (reversed(links) if is_outer else links)]
+
+
 def several_waiters():
     for trigger in 0, EDGE, ONESHOT:
         fd = os.eventfd(0)

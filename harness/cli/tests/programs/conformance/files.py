@@ -55,6 +55,12 @@ def timestamps():
     yield write(fd), os.fstat(fd).st_mtime > 9
 
 
+def new_nodes_have_times():
+    os.utime(".", (5, 9))
+    yield os.mkfifo("fifo"), attempt(os.mkfifo, "fifo"), os.stat(".").st_mtime > 9
+    yield -1 < time.time() - os.stat("fifo").st_mtime < 60
+
+
 def mappings():
     fd = create(data=bytes(8192))
     os.utime("file", (5, 9))

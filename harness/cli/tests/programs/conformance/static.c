@@ -340,6 +340,19 @@ static void busy_neighbour(void) {
     join(thread);
 }
 
+// The bytes of `mov $1, %r8d` end with those of `mov $1, %eax`.
+static void load_before_call(void) {
+    for (int round = 0; round < 3; round++) {
+        register long r8 __asm__("r8") = 8;
+        long result = SYS_write;
+        __asm__ volatile("mov $1, %%r8d; syscall"
+                         : "+a"(result), "+r"(r8)
+                         : "D"(ends[1]), "S"(&byte), "d"(1L)
+                         : "rcx", "r11", "memory");
+        printf("%ld %ld\n", result, r8);
+    }
+}
+
 #define CHECK(name) {#name, name}
 
 static const struct {
@@ -352,6 +365,7 @@ static const struct {
     CHECK(condition_variable), CHECK(robust_mutex),     CHECK(priority_inheritance),
     CHECK(main_thread_exits), CHECK(calibration),       CHECK(cycle_counter),
     CHECK(spin),              CHECK(counting_spin),     CHECK(busy_neighbour),
+    CHECK(load_before_call),
 };
 
 int main(int argc, char **argv) {

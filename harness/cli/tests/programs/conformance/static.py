@@ -6,6 +6,7 @@ from support import *
 @once
 @each(
     "registers",
+    "load_before_call",
     "small_stack",
     "raw_clone",
     "vfork_and_spawn",

@@ -22,6 +22,7 @@ IN, PRI, OUT, ERR, HUP, NVAL, RDHUP = 1, 2, 4, 8, 0x10, 0x20, 0x2000
 EXCLUSIVE, ONESHOT, EDGE = 1 << 28, 1 << 30, 1 << 31
 EVENTS = {"IN": IN, "PRI": PRI, "OUT": OUT, "ERR": ERR, "HUP": HUP, "NVAL": NVAL, "RDHUP": RDHUP}
 FIONREAD, FIONBIO, FIONCLEX, FIOCLEX, SIOCOUTQ = 0x541B, 0x5421, 0x5450, 0x5451, 0x5411
+MSG_WAITFORONE = 0x10000
 MS = 1_000_000
 buffer = ctypes.create_string_buffer
 
@@ -83,6 +84,15 @@ def ints(*values):
 
 def iovec(*buffers):
     return longs(*(field for each in buffers for field in (ctypes.addressof(each), len(each))))
+
+
+def batch(buffers):
+    """Returns an array of `mmsghdr` with one buffer each."""
+    vectors = iovec(*buffers)
+    at = ctypes.addressof(vectors)
+    headers = longs(*(field for number in range(len(buffers)) for field in (0, 0, at + 16 * number, 1, 0, 0, 0, 0)))
+    headers.referenced = vectors, buffers
+    return headers
 
 
 def sockaddr(address):

@@ -312,3 +312,17 @@ def other_options():
     yield attempt(sock.setsockopt, 6, TCP_CONGESTION, b"reno"), attempt(sock.getsockopt, 6, TCP_CONGESTION, 4)
     yield [attempt(sock.setsockopt, 1, SO_BINDTODEVICE, device) for device in (b"missing", b"lo")]
     yield attempt(sock.getsockopt, 1, SO_BINDTODEVICE, 16)
+
+
+def batches():
+    a, b = tcp_pair()
+    sent, parts = batch([buffer(b"ab", 2), buffer(b"cde", 3)]), [buffer(2) for _ in range(4)]
+    received = batch(parts)
+    yield C.sendmmsg(a, sent, 2, 0), sent[7], sent[15], eventually(lambda: ioctl_int(b, FIONREAD) == 5)
+    yield C.recvmmsg(b, received, 4, MSG_WAITFORONE, None), received[7::8], [part.raw for part in parts]
+    yield C.recvmmsg(b, received, 4, MSG_DONTWAIT, None), write(a, b"12")
+    yield blocks(lambda: C.recvmmsg(b, received, 2, 0, None), lambda: write(a, b"34")), parts[0].raw, parts[1].raw
+    a.setsockopt(SOL_SOCKET, SO_SNDBUF, 32768)
+    large = batch([buffer(DATA, len(DATA)) for _ in range(2)])
+    sender = Background(C.sendmmsg, a, large, 2, 0)
+    yield read_all(b, 2 * len(DATA)) == 2 * DATA, sender.result(), large[7::8]

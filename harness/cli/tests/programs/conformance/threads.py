@@ -147,3 +147,14 @@ def semaphores():
 
     yield blocks(lambda: add(-1), lambda: add(1)), lasts(0.001, add, -1, longs(0, 10 * MS))
     yield blocks(lambda: add(-1), lambda: C.semctl(semaphore, 0, 0))
+
+
+def ipc_status_has_times():
+    def ages(*words):
+        return [status[word] and -2 < time.time() - status[word] < 60 for word in words]
+
+    semaphore, segment, queue = C.semget(0, 1, 0o600), C.shmget(0, 4096, 0o600), C.msgget(0, 0o600)
+    status, remove, stat = longs(*[0] * 16), 0, 2
+    yield C.semctl(semaphore, 0, stat, status), ages(6, 8), C.semctl(semaphore, 0, remove)
+    yield C.shmctl(segment, stat, status), status[6], ages(7, 8, 9), C.shmctl(segment, remove, None)
+    yield C.msgctl(queue, stat, status), ages(6, 7, 8), C.msgctl(queue, remove, None)

@@ -5,20 +5,10 @@ from support import *
 IP_PKTINFO, IP_MTU_DISCOVER, IP_RECVERR, IP_RECVTTL, IP_MTU, IP_FREEBIND, IP_RECVORIGDSTADDR = 8, 10, 11, 12, 14, 15, 20
 SO_TIMESTAMP, SO_TIMESTAMPNS, SO_RXQ_OVFL = 29, 35, 40
 UDP_CORK, UDP_SEGMENT, UDP_GRO = 1, 103, 104
-MSG_WAITFORONE = 0x10000
 
 
 def _socket():
     return socket(type=SOCK_DGRAM)
-
-
-def _batch(buffers):
-    """Returns an array of `mmsghdr` with one buffer each."""
-    vectors = iovec(*buffers)
-    at = ctypes.addressof(vectors)
-    headers = longs(*(field for number in range(len(buffers)) for field in (0, 0, at + 16 * number, 1, 0, 0, 0, 0)))
-    headers.referenced = vectors, buffers
-    return headers
 
 
 def unconnected():
@@ -92,13 +82,13 @@ def full_buffer_drops():
 
 def batches():
     a, b = udp_pair()
-    sent, buffers = _batch([buffer(text, len(text)) for text in (b"a", b"bb", b"long")]), [buffer(3) for _ in range(4)]
-    received = _batch(buffers)
+    sent, buffers = batch([buffer(text, len(text)) for text in (b"a", b"bb", b"long")]), [buffer(3) for _ in range(4)]
+    received = batch(buffers)
     yield C.recvmmsg(b, received, 4, MSG_DONTWAIT, None), C.sendmmsg(a, sent, 3, 0), sent[7::8]
     yield C.recvmmsg(b, received, 3, 0, None), received[7::8], received[6::8], [each.raw for each in buffers]
     yield blocks(lambda: C.recvmmsg(b, received, 4, MSG_WAITFORONE, None), lambda: write(a))
     yield write(a), blocks(lambda: C.recvmmsg(b, received, 2, 0, None), lambda: write(a))
-    yield C.sendmmsg(a, _batch([buffer(1), buffer(70000)]), 2, 0), C.sendmmsg(a, sent, 0, 0)
+    yield C.sendmmsg(a, batch([buffer(1), buffer(70000)]), 2, 0), C.sendmmsg(a, sent, 0, 0)
 
 
 def corked():
@@ -167,3 +157,11 @@ def options():
         yield option, attempt(sock.getsockopt, *option), attempt(sock.setsockopt, *option, 1)
         yield attempt(sock.getsockopt, *option)
     yield attempt(sock.getsockopt, IPPROTO_IP, IP_MTU), attempt(sock.setsockopt, IPPROTO_IP, IP_MULTICAST_IF, bytes(4))
+
+
+def multicast_needs_an_interface():
+    sock, group = _socket(), "239.1.2.3"
+    yield attempt(sock.setsockopt, IPPROTO_IP, IP_ADD_MEMBERSHIP, inet_aton(group) + bytes(4))
+    yield attempt(_socket().bind, (group, 0)), sock.setsockopt(SOL_SOCKET, SO_BROADCAST, 1)
+    for host in group, "255.255.255.255", "10.255.255.255":
+        yield attempt(sock.sendto, b"x", (host, 9)), attempt(sock.connect, (host, 9))

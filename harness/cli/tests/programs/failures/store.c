@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 enum { MAX_KEYS = 500, MAX_CONNECTIONS = 200 };
@@ -51,6 +52,8 @@ int main(void) {
     disk = mmap(0, sizeof *disk, PROT_READ | PROT_WRITE, MAP_SHARED, file, 0);
     disk->starts++;
     if (has("panics")) fputs("thread 'a' panicked at a.rs:1:1:\none\nthread 'b' panicked at a.rs:2:1:\ntwo\n", stderr);
+    if (has("needs-uring") && syscall(SYS_io_uring_setup, 1, (char[120]){0}) < 0) return 1;
+    if (has("tries-uring")) syscall(SYS_io_uring_setup, 1, (char[120]){0}), alarm(3);
     if (has("exits")) return fputs("fatal: segment 7 is corrupt\n", stderr), 1;
     if (has("retries")) retry(-1, 0);
     if (has("catches-up")) retry(50, 0);

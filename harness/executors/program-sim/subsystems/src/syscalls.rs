@@ -48,7 +48,7 @@ pub fn subsystems(sockets: Rc<dyn SocketTables>) -> Vec<Box<dyn Subsystem>> {
         Box::new(time::tsc::TimeStampCounter),
         Box::new(cpuid::Cpuid::default()),
         Box::new(entropy::Entropy),
-        Box::new(system::System::new(processes.clone())),
+        Box::new(system::System::new(clocks.clone(), processes.clone())),
         Box::new(files::Files::new(clocks, processes, sockets)),
     ]
 }

@@ -32,7 +32,7 @@ impl Kernel {
         {
             return Err(EINVAL);
         }
-        if operation == ADD && is_nested && self.is_too_nested(epoll, file, 1) {
+        if operation == ADD && is_nested && self.is_too_nested(epoll, file, self.height(file)) {
             return Err(ELOOP);
         }
         let is_entry = |id: &Id<Watch>| matches!(self.watches[*id].owner, Owner::Epoll { epoll: owner, fd: own, .. } if (owner, own) == (epoll, fd));
@@ -59,7 +59,16 @@ impl Kernel {
         Ok(Outcome::Return(0))
     }
 
-    /// Whether `epoll` is watched by `member`, or by too long a chain of instances.
+    /// The length of the longest chain of instances that starts with `epoll`.
+    fn height(&self, epoll: FileId) -> u32 {
+        let members = self.watches.keys().filter_map(|id| self.watches.get(id)).filter(|watch| {
+            matches!(watch.owner, Owner::Epoll { epoll: owner, .. } if owner == epoll)
+                && matches!(self.files[watch.file].kind, Kind::Epoll(_))
+        });
+        1 + members.map(|watch| self.height(watch.file)).max().unwrap_or(0)
+    }
+
+    /// Whether `epoll` is watched by `member`, or by too long a chain of instances. `depth` instances are below it.
     fn is_too_nested(&self, epoll: FileId, member: FileId, depth: u32) -> bool {
         depth > MAX_NESTING
             || self.watches_of(epoll).any(|watch| match self.watches[watch].owner {

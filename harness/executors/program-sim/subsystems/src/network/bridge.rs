@@ -117,6 +117,10 @@ impl Bridge {
         let Some(&Entry { id, placeholder, .. }) = self.entries.get(&file) else { return };
         let mut written = Vec::new();
         cx.kernel_mut().take_output(file, |bytes| written.extend_from_slice(bytes));
+        // The file's events must not change before `push`, which would then miss that it becomes writable.
+        if let Kind::Socket(socket) = &mut cx.kernel_mut().file_mut(file).kind {
+            socket.unacknowledged += written.len() as u32;
+        }
         self.model.set_unread(id, cx.kernel().file(file).unread());
         if !written.is_empty() {
             self.model.write(id, &written);

@@ -12,11 +12,6 @@ use crate::syscalls::time::clocks::UPTIME;
 /// The records of reaped processes are dropped whenever the number of records is a multiple of this.
 const PRUNE_INTERVAL: usize = 1024;
 
-/// The time since boot, in `/proc` and `sysinfo`. Clock faults do not affect it.
-pub(crate) fn uptime(cx: &Context) -> Nanos {
-    UPTIME + cx.now()
-}
-
 /// A resource limit whose real value depends on the machine.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Limit {
@@ -97,12 +92,12 @@ impl Processes {
         RefMut::map(self.0.borrow_mut(), |processes| processes.entry(pid).or_insert_with(first))
     }
 
-    pub(crate) fn fork(&self, cx: &Context, parent: Pid, child: Pid) {
+    pub(crate) fn fork(&self, parent: Pid, child: Pid, started: Nanos) {
         let inherited = self.get(parent).clone();
         let priorities = [(child, inherited.priority(parent, parent))].into();
         let [reads, writes] = [Transfers::default(); 2];
         let mut processes = self.0.borrow_mut();
-        processes.insert(child, Process { started: uptime(cx), priorities, reads, writes, ..inherited });
+        processes.insert(child, Process { started, priorities, reads, writes, ..inherited });
         if processes.len().is_multiple_of(PRUNE_INTERVAL) {
             processes.retain(|pid, _| Path::new(&format!("/proc/{pid}")).exists());
         }

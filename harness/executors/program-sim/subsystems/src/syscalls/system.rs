@@ -5,8 +5,9 @@ use std::rc::Rc;
 use duress_supervisor::{Call, Context, Errno, Outcome, Pid, Rule, Subsystem, Tid};
 
 use crate::syscalls::machine::{FREE_MEMORY_KB, MEMORY_KB};
-use crate::syscalls::processes::{LIMITS, Processes, uptime};
+use crate::syscalls::processes::{LIMITS, Processes};
 use crate::syscalls::results::{checked, put_optional};
+use crate::syscalls::time::clocks::ClockTable;
 use crate::syscalls::time::units::SECOND;
 
 const EMULATED: &[i64] = &[
@@ -105,18 +106,27 @@ const PRIVILEGED: &[i64] = &[
     libc::SYS_syslog,
 ];
 
+/// The calls that report the status of a System V IPC object, the index of their command, the commands that do so, and
+/// the offsets of the times in the result.
+const IPC_STATUS: [(i64, u8, [u32; 3], &[u64]); 3] = [
+    (libc::SYS_msgctl, 1, [2, 11, 13], &[48, 56, 64]),
+    (libc::SYS_semctl, 2, [2, 18, 20], &[48, 64]),
+    (libc::SYS_shmctl, 1, [2, 13, 15], &[56, 64, 72]),
+];
+
 /// `IOPRIO_WHO_PROCESS`.
 const IO_PRIORITY_OF_THREAD: u32 = 1;
 
 /// The subsystem for system information.
 #[derive(Debug)]
 pub(crate) struct System {
+    clocks: Rc<ClockTable>,
     processes: Rc<Processes>,
 }
 
 impl System {
-    pub(crate) fn new(processes: Rc<Processes>) -> System {
-        System { processes }
+    pub(crate) fn new(clocks: Rc<ClockTable>, processes: Rc<Processes>) -> System {
+        System { clocks, processes }
     }
 
     /// Calls that read or set a thread's priority. Priorities are hints: the seed schedules threads whatever they are.
@@ -170,6 +180,17 @@ impl System {
         Ok(0)
     }
 
+    /// Runs one of [`IPC_STATUS`]. Its times would be real, so those that are set read as the present.
+    fn ipc_status(&self, cx: &mut Context, call: &Call, output: u64, times: &[u64]) -> Result<Outcome, Errno> {
+        let (result, now) = (checked(cx.execute_call(call))?, self.clocks.wall_time(cx, call.host) / SECOND);
+        for offset in times {
+            if cx.get::<u64>(call.tid, output + offset)? != 0 {
+                cx.put(call.tid, output + offset, &now)?;
+            }
+        }
+        Ok(Outcome::Return(result))
+    }
+
     /// `prlimit64`. The kernel keeps the limits that do not depend on the real machine.
     fn resource_limit(&self, cx: &Context, call: &Call, [who, resource, new, old]: [u64; 4]) -> Result<Outcome, Errno> {
         let Some(index) = LIMITS.iter().position(|limit| limit.resource == resource as u32) else {
@@ -208,11 +229,17 @@ impl Subsystem for System {
         for (number, argument) in [(libc::SYS_getrlimit, 0), (libc::SYS_setrlimit, 0), (libc::SYS_prlimit64, 1)] {
             rules.extend(LIMITS.map(|limit| Rule::StopIf(number, argument, limit.resource)));
         }
+        for (number, argument, commands, _) in IPC_STATUS {
+            rules.extend(commands.map(|command| Rule::StopIf(number, argument, command)));
+        }
         rules
     }
 
     fn syscall(&mut self, cx: &mut Context, call: &Call) -> Result<Outcome, Errno> {
         let [first, second, third, fourth, ..] = call.args;
+        if let Some((_, argument, _, times)) = IPC_STATUS.iter().find(|(number, ..)| *number == call.number) {
+            return self.ipc_status(cx, call, call.args[usize::from(*argument) + 1], times);
+        }
         match call.number {
             libc::SYS_getrlimit => return self.resource_limit(cx, call, [0, first, 0, second]),
             libc::SYS_setrlimit => return self.resource_limit(cx, call, [0, first, second, 0]),
@@ -231,7 +258,7 @@ impl Subsystem for System {
                 self.processes.get(call.pid).has_set_groups = true;
             }
             libc::SYS_sysinfo => {
-                let (uptime, processes, unit) = (uptime(cx) / SECOND, 1, 1);
+                let (uptime, processes, unit) = (self.clocks.uptime(cx, call.host) / SECOND, 1, 1);
                 let [total, free] = [MEMORY_KB << 10, FREE_MEMORY_KB << 10];
                 cx.put(call.tid, first, &[uptime, 0, 0, 0, total, free, 0, 0, 0, 0, processes, 0, 0, unit])?;
             }
@@ -246,6 +273,6 @@ impl Subsystem for System {
     }
 
     fn fork(&mut self, cx: &mut Context, parent: Pid, child: Pid) {
-        self.processes.fork(cx, parent, child);
+        self.processes.fork(parent, child, self.clocks.uptime(cx, cx.host(parent)));
     }
 }

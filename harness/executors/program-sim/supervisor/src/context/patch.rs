@@ -160,7 +160,9 @@ impl Context {
             self.read_vec(call.tid, start, ((place + REACH + 16).min(mapping.range.end) - start) as usize).ok()?;
         let end = (place - start) as usize;
         let before = code[..end].strip_suffix(&SYSCALL)?;
-        if before.strip_suffix(&(call.number as u32).to_le_bytes()).is_some_and(|before| before.ends_with(&[MOV_EAX])) {
+        // With a REX prefix, the instruction would set `r8d`.
+        let sets_eax = |before: &[u8]| matches!(before, [.., prefix, MOV_EAX] if prefix & 0xf1 != 0x41);
+        if before.strip_suffix(&(call.number as u32).to_le_bytes()).is_some_and(sets_eax) {
             let target = self.add_stub(call, place)? + WITH_NUMBER;
             return self
                 .write_code(call.tid, place - 7, &[&[JUMP], &displacement(place - 2, target)[..]].concat())

@@ -88,6 +88,10 @@ impl Request {
             }
         }
         let length = buffers.iter().map(|[_, length]| *length as usize).sum::<usize>();
+        if iocb.is_write() && iocb.offset as u64 + length as u64 > file_size_limit(call.pid) {
+            cx.unsupported(call, "a write beyond RLIMIT_FSIZE");
+            return Err(Errno(libc::EFBIG));
+        }
         let mut data = vec![0; length + ALIGNMENT];
         let start = data.as_ptr().addr().wrapping_neg() % ALIGNMENT;
         data.truncate(start + length);
@@ -157,6 +161,15 @@ fn buffers(cx: &Context, tid: Tid, iocb: &Iocb, flags: i32) -> Result<Vec<[u64; 
         room -= *length;
     }
     Ok(buffers)
+}
+
+/// The soft `RLIMIT_FSIZE` of a process, which does not apply to the supervisor's writes.
+#[expect(unsafe_code, reason = "nix has no `prlimit`")]
+fn file_size_limit(pid: Pid) -> u64 {
+    let mut limit = libc::rlimit { rlim_cur: u64::MAX, rlim_max: u64::MAX };
+    // SAFETY: the pointer refers to one limit, which stays unchanged if the call fails.
+    unsafe { libc::prlimit(pid, libc::RLIMIT_FSIZE, std::ptr::null(), &raw mut limit) };
+    limit.rlim_cur
 }
 
 #[expect(unsafe_code, reason = "the standard library has no `pwritev2`")]

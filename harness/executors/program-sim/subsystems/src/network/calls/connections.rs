@@ -15,9 +15,6 @@ impl SocketCall<'_> {
         let bytes = self.read_address(self.call.args[1], self.call.args[2])?;
         if self.netlink.is_none() {
             let address = address::decode(&bytes, self.socket()?.is_ipv6)?;
-            if address.ip().is_multicast() {
-                return Ok(self.cx.unsupported(self.call, "IP multicast"));
-            }
             self.bridge.model.bind(self.id, address)?;
         }
         SUCCESS
@@ -99,7 +96,11 @@ impl SocketCall<'_> {
     pub(super) fn destination(&mut self, bytes: &[u8]) -> CallResult<SocketAddr> {
         let socket = self.socket()?;
         let takes_ipv4 = socket.protocol == Protocol::Udp && address::family(bytes)? == libc::AF_INET;
-        Ok(address::decode(bytes, socket.is_ipv6 && !takes_ipv4)?)
+        let to = address::decode(bytes, socket.is_ipv6 && !takes_ipv4)?;
+        if socket.would_broadcast(to.ip()) {
+            self.cx.unsupported(self.call, "IP multicast or broadcast");
+        }
+        Ok(to)
     }
 
     pub(super) fn shutdown(&mut self) -> CallResult {

@@ -1,6 +1,6 @@
 //! Sending and receiving over UDP and netlink.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 
 use duress_supervisor::{Errno, Interrupt, Outcome, Wait};
 
@@ -50,10 +50,6 @@ impl SocketCall<'_> {
             return self.socket()?.peer().ok_or(Errno(libc::EDESTADDRREQ));
         }
         let to = self.destination(&self.read_address(message.name, message.name_length)?)?;
-        let is_broadcast = matches!(to.ip(), IpAddr::V4(ip) if ip.octets()[2..] == [u8::MAX; 2]);
-        if to.ip().is_multicast() || is_broadcast {
-            self.cx.unsupported(self.call, "IP multicast or broadcast");
-        }
         if to.port() == 0 { Err(Errno(libc::EINVAL)) } else { Ok(to) }
     }
 

@@ -145,7 +145,12 @@ impl SocketCall<'_> {
         Ok(())
     }
 
-    /// Transfers the call's messages. Returns the number of bytes, or for a batch the number of messages.
+    /// Stores the number of bytes that a message of a batch has transferred.
+    pub(super) fn store_length(&self, message: &Message, length: usize) -> CallResult<()> {
+        self.cx.put(self.call.tid, message.header + offset_of!(mmsghdr, msg_len) as u64, &(length as u32))
+    }
+
+    /// Transfers the call's datagrams. Returns the number of bytes, or for a batch the number of messages.
     pub(super) fn each_message(&mut self, transfer: fn(&mut Self, &Message) -> CallResult<usize>) -> CallResult<u64> {
         let Some(size) = self.batch_size() else {
             let message = self.message(0)?;
@@ -153,8 +158,8 @@ impl SocketCall<'_> {
         };
         for index in self.call.progress..size {
             let result = self.message(index).and_then(|message| {
-                let length = transfer(self, &message)? as u32;
-                self.cx.put(self.call.tid, message.header + offset_of!(mmsghdr, msg_len) as u64, &length)
+                let length = transfer(self, &message)?;
+                self.store_length(&message, length)
             });
             if let Err(error) = result {
                 return if index == 0 { Err(error) } else { Ok(index) };

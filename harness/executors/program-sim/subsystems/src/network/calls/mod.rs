@@ -112,8 +112,8 @@ impl SocketCall<'_> {
         match (self.socket()?.protocol, self.has_flag(libc::MSG_OOB)) {
             (Protocol::Udp, true) => Err(Errno(libc::EOPNOTSUPP)),
             (Protocol::Udp, false) => self.send_datagrams(),
-            (Protocol::Tcp, true) => Ok(self.cx.unsupported(self.call, "urgent data")),
-            (Protocol::Tcp, false) => self.send_stream(),
+            (Protocol::Tcp, true) => Err(self.cx.refuse(self.call, "urgent data", libc::EOPNOTSUPP)),
+            (Protocol::Tcp, false) => self.each_stream_message(Self::send_stream),
         }
     }
 
@@ -123,7 +123,7 @@ impl SocketCall<'_> {
         }
         match self.socket()?.protocol {
             Protocol::Udp => self.receive_datagrams(),
-            Protocol::Tcp => self.receive_stream(),
+            Protocol::Tcp => self.each_stream_message(Self::receive_stream),
         }
     }
 

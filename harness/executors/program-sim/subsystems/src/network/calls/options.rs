@@ -3,6 +3,7 @@
 //! Linux checks and rounds each value on the socket's placeholder, and supplies the defaults. An option that the model
 //! lacks is refused.
 
+use std::ops::Range;
 use std::os::fd::AsRawFd;
 
 use duress_supervisor::{Errno, Outcome};
@@ -147,10 +148,10 @@ impl SocketCall<'_> {
         let given = self.cx.read_vec(self.call.tid, self.call.args[3], length.min(MAX_VALUE))?;
         let Socket { protocol, local, is_ipv6, .. } = *self.socket()?;
         let (name, value) = match (level, name) {
-            (IPPROTO_IP, IP_ADD_MEMBERSHIP | IP_ADD_SOURCE_MEMBERSHIP | MCAST_JOIN_GROUP | MCAST_JOIN_SOURCE_GROUP)
-            | (IPPROTO_IPV6, IPV6_ADD_MEMBERSHIP | MCAST_JOIN_GROUP | MCAST_JOIN_SOURCE_GROUP) => {
-                return Ok(self.cx.unsupported(self.call, "IP multicast"));
-            }
+            (IPPROTO_IP, IP_ADD_MEMBERSHIP) => return self.join_group(4..length.clamp(8, 12)),
+            (IPPROTO_IP, IP_ADD_SOURCE_MEMBERSHIP) => return self.join_group(4..8),
+            (IPPROTO_IPV6, IPV6_ADD_MEMBERSHIP) => return self.join_group(16..20),
+            (IPPROTO_IP | IPPROTO_IPV6, MCAST_JOIN_GROUP | MCAST_JOIN_SOURCE_GROUP) => return self.join_group(0..4),
             (IPPROTO_IPV6, IPV6_V6ONLY) if local.port() != 0 => return Err(Errno(EINVAL)),
             (SOL_SOCKET, SO_SNDBUF | SO_SNDBUFFORCE) => (SO_SNDBUF, buffer_size(&given, 4608)?),
             (SOL_SOCKET, SO_RCVBUF | SO_RCVBUFFORCE) => (SO_RCVBUF, buffer_size(&given, 2304)?),
@@ -181,6 +182,16 @@ impl SocketCall<'_> {
             self.uncork(&sending)?;
         }
         SUCCESS
+    }
+
+    /// Handles a request to join a multicast group, which names an interface in the given bytes. Without one, it fails as
+    /// on any host without a default route. A program that went on after another failure could form a cluster by itself.
+    fn join_group(&mut self, interface: Range<usize>) -> CallResult {
+        let request = self.cx.read_vec(self.call.tid, self.call.args[3], interface.end)?;
+        match request[interface].iter().all(|byte| *byte == 0) {
+            true => Err(self.cx.refuse(self.call, "IP multicast", ENODEV)),
+            false => Ok(self.cx.unsupported(self.call, "IP multicast")),
+        }
     }
 
     #[expect(unsafe_code, reason = "nix has no getsockopt for any option")]

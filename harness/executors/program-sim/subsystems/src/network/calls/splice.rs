@@ -29,7 +29,7 @@ impl SocketCall<'_> {
         let [_, fd, offset_address, count, ..] = self.call.args;
         self.check_ends(1, libc::S_IFREG)?;
         let (tid, mut file) = (self.call.tid, File::from(self.cx.borrow(self.call.tid, fd as i32)?));
-        self.write_stream(count.min(MAX_TRANSFER) as usize, |call, _, length| {
+        self.write_stream(self.call.progress as usize, count.min(MAX_TRANSFER) as usize, |call, _, length| {
             let offset =
                 if offset_address == 0 { file.stream_position()? } else { call.cx.get(tid, offset_address)? };
             let mut bytes = vec![0; length];
@@ -58,7 +58,7 @@ impl SocketCall<'_> {
             return self.await_pipe(pipe, libc::POLLIN);
         }
         let mut reader = File::from(pipe.fd.try_clone()?);
-        self.write_stream(self.call.args[4].min(MAX_TRANSFER) as usize, |_, _, length| {
+        self.write_stream(self.call.progress as usize, self.call.args[4].min(MAX_TRANSFER) as usize, |_, _, length| {
             let mut bytes = vec![0; if pipe.is_ready(libc::POLLIN) { length } else { 0 }];
             let length = reader.read(&mut bytes)?;
             bytes.truncate(length);

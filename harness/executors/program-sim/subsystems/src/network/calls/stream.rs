@@ -1,7 +1,8 @@
 //! Sending and receiving over TCP, with the order of checks of Linux's `tcp_sendmsg` and `tcp_recvmsg`.
 
-use duress_supervisor::{Errno, Outcome};
+use duress_supervisor::{Errno, Interrupt, Outcome, Wait};
 
+use super::memory::Message;
 use super::{CallResult, SocketCall};
 use crate::network::model::Phase;
 
@@ -9,24 +10,59 @@ use crate::network::model::Phase;
 const MAX_PIECE: usize = 256 << 10;
 
 impl SocketCall<'_> {
-    pub(super) fn send_stream(&mut self) -> CallResult {
+    /// Transfers the call's messages. `transfer` gets each one with the number of its bytes that are done. The progress
+    /// of a batch has the index of the message in its upper half.
+    pub(super) fn each_stream_message(&mut self, transfer: fn(&mut Self, &Message, usize) -> CallResult) -> CallResult {
+        let (first, mut done) = (self.call.progress >> 32, self.call.progress as u32 as usize);
+        let step = |call: &mut Self, index, done: usize| {
+            let message = call.message(index)?;
+            // The program may have shortened the buffers of a blocked call.
+            transfer(call, &message, done.min(message.length())).map(|outcome| (message, outcome))
+        };
+        let Some(size) = self.batch_size() else { return step(self, 0, done).map(|(_, outcome)| outcome) };
+        let is_sending = self.call.number == libc::SYS_sendmmsg;
+        let waits_for_one = !is_sending && (self.has_flag(libc::MSG_WAITFORONE) || self.call.args[4] != 0);
+        for index in first..size {
+            match step(self, index, std::mem::take(&mut done)) {
+                Ok((message, Outcome::Return(length))) => {
+                    self.store_length(&message, length as usize)?;
+                    if is_sending && (length as usize) < message.length() {
+                        return Ok(Outcome::Return(index as i64 + 1));
+                    }
+                }
+                Ok((message, Outcome::Park(wait))) => {
+                    let count = (index + u64::from(wait.progress > 0)) as i64;
+                    if wait.progress > 0 {
+                        self.store_length(&message, wait.progress as usize)?;
+                    }
+                    if waits_for_one && index > 0 {
+                        return Ok(Outcome::Return(count));
+                    }
+                    let interrupt = if count > 0 { Interrupt::Return(count) } else { wait.interrupt };
+                    return Ok(Outcome::Park(Wait { progress: index << 32 | wait.progress, interrupt, ..wait }));
+                }
+                Err(errno) if index == 0 => return Err(errno),
+                _ => return Ok(Outcome::Return(index as i64)),
+            }
+        }
+        Ok(Outcome::Return(size as i64))
+    }
+
+    pub(super) fn send_stream(&mut self, message: &Message, done: usize) -> CallResult {
         if self.has_flag(libc::MSG_FASTOPEN) {
             return Err(self.cx.refuse(self.call, "MSG_FASTOPEN", libc::EOPNOTSUPP));
         }
-        if self.batch_size().is_some() {
-            return Ok(self.cx.unsupported(self.call, "on a TCP socket"));
-        }
-        let message = self.message(0)?;
-        self.write_stream(message.length(), |call, start, length| call.gather(&message, start, length))
+        self.write_stream(done, message.length(), |call, start, length| call.gather(message, start, length))
     }
 
-    /// Sends `length` bytes. `source` gets the position and the length of each piece, and may return fewer bytes.
+    /// Sends `length` bytes, of which some are `done`. `source` gets the position and the length of each piece, and may
+    /// return fewer bytes.
     pub(super) fn write_stream(
         &mut self,
+        mut done: usize,
         length: usize,
         mut source: impl FnMut(&mut Self, usize, usize) -> CallResult<Vec<u8>>,
     ) -> CallResult {
-        let mut done = self.call.progress as usize;
         let partial = |done: usize, error: Errno| if done > 0 { Ok(Outcome::Return(done as i64)) } else { Err(error) };
         loop {
             let socket = self.socket()?;
@@ -62,22 +98,18 @@ impl SocketCall<'_> {
         error
     }
 
-    pub(super) fn receive_stream(&mut self) -> CallResult {
+    pub(super) fn receive_stream(&mut self, message: &Message, done: usize) -> CallResult {
         if self.has_flag(libc::MSG_ERRQUEUE | libc::MSG_OOB) {
             return Err(Errno(if self.has_flag(libc::MSG_OOB) { libc::EINVAL } else { libc::EAGAIN }));
         }
-        if self.batch_size().is_some() {
-            return Ok(self.cx.unsupported(self.call, "on a TCP socket"));
-        }
-        let (message, peeks) = (self.message(0)?, self.has_flag(libc::MSG_PEEK));
-        let length = message.length();
+        let (length, peeks) = (message.length(), self.has_flag(libc::MSG_PEEK));
         let target =
             if self.has_flag(libc::MSG_WAITALL) { length } else { self.socket()?.options.low_water().min(length) };
-        let mut done = if peeks { 0 } else { self.call.progress as usize };
+        let mut done = if peeks { 0 } else { done };
         loop {
             let bytes = self.peek(length - done);
             if !self.has_flag(libc::MSG_TRUNC) {
-                self.scatter(&message, done, &bytes)?;
+                self.scatter(message, done, &bytes)?;
             }
             done += bytes.len();
             if peeks || bytes.is_empty() {
@@ -91,7 +123,7 @@ impl SocketCall<'_> {
             true => Outcome::Return(done as i64),
             false => self.await_input(done)?,
         };
-        self.finish_message(&message, &[], &[], 0).and(Ok(outcome))
+        self.finish_message(message, &[], &[], 0).and(Ok(outcome))
     }
 
     /// Up to `limit` of the unread bytes.

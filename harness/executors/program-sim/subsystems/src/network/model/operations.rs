@@ -54,7 +54,7 @@ impl Model {
         if ip.is_ipv4() && socket.is_ipv6_only() {
             return Err(Errno::EINVAL);
         }
-        if !ip.is_unspecified() && !is_free && !self.wire.owns(socket.host, ip) {
+        if !ip.is_unspecified() && !ip.is_multicast() && !is_free && !self.wire.owns(socket.host, ip) {
             return Err(Errno::EADDRNOTAVAIL);
         }
         if socket.local.port() != 0 || socket.phase != Phase::Idle {

@@ -9,6 +9,7 @@ use nix::errno::Errno;
 use super::options::Options;
 use super::packet::{Endpoint, IpHeader, Protocol, SocketId};
 use super::tcp::{Connection, State};
+use super::wire::PREFIX;
 
 /// The buffer space that a datagram takes beyond its payload, in bytes.
 const DATAGRAM_OVERHEAD: usize = 256;
@@ -136,6 +137,19 @@ impl Socket {
             Some([_, ..]) => !ip.is_loopback(),
             _ => true,
         }
+    }
+
+    /// Whether Linux would send the socket's packets for `ip` to several hosts. A host has no default route, so a group
+    /// is unreachable unless the socket has chosen an interface.
+    pub(crate) fn would_broadcast(&self, ip: IpAddr) -> bool {
+        let IpAddr::V4(ip) = ip else { return false };
+        let is_set =
+            |level, name| self.options.get(level, name).is_some_and(|value| value.iter().any(|byte| *byte != 0));
+        let has_interface = !self.local.ip().is_unspecified()
+            || is_set(libc::IPPROTO_IP, libc::IP_MULTICAST_IF)
+            || is_set(libc::SOL_SOCKET, libc::SO_BINDTODEVICE);
+        let is_subnet = ip.octets() == [PREFIX[0], PREFIX[1], u8::MAX, u8::MAX];
+        self.protocol == Protocol::Udp && (is_subnet || has_interface && (ip.is_multicast() || ip.is_broadcast()))
     }
 
     /// The bytes that the program has yet to read.

@@ -67,6 +67,8 @@ pub(super) struct Connection {
     /// Retransmissions or keep-alive probes without an answer.
     retries: u32,
     waiting_since: u64,
+    /// The time of the latest keep-alive probe.
+    probed_at: u64,
 
     /// Whether further incoming data causes a reset.
     refuses_data: bool,
@@ -311,10 +313,8 @@ impl Connection {
             (State::Failed(_), _) => None,
             (_, Some(at)) => Some(self.settings.user_timeout.map_or(at, |limit| at.min(self.waiting_since + limit))),
             _ if self.orphaned => Some(self.last_heard + FIN_TIMEOUT),
-            _ => self
-                .settings
-                .keep_alive
-                .map(|(idle, interval, _)| self.last_heard + idle + interval * u64::from(self.retries)),
+            _ if self.retries == 0 => self.settings.keep_alive.map(|(idle, ..)| self.last_heard + idle),
+            _ => self.settings.keep_alive.map(|(_, interval, _)| self.probed_at + interval),
         }
     }
 
@@ -333,6 +333,7 @@ impl Connection {
         } else if self.orphaned {
             self.state = State::Failed(Errno::ETIMEDOUT);
         } else {
+            self.probed_at = now;
             let exhausted = self.settings.keep_alive.is_none_or(|(_, _, probes)| self.retries > probes);
             match self
                 .settings

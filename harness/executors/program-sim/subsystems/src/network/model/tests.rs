@@ -104,6 +104,15 @@ fn a_partition_times_connections_out_as_in_linux() {
 }
 
 #[test]
+fn keep_alive_waits_for_answers_on_a_connection_that_was_idle_before() {
+    let mut pair = Pair::connected(0);
+    pair.model.advance(86_400 * SECOND);
+    pair.model.set_option(pair.client, libc::SOL_SOCKET, libc::SO_KEEPALIVE, 1_i32.to_ne_bytes().into()).unwrap();
+    pair.model.advance(2 * 86_400 * SECOND);
+    assert_eq!(pair.model.socket(pair.client).unwrap().error, None);
+}
+
+#[test]
 fn a_closed_window_reopens_although_the_update_is_lost() {
     let mut pair = Pair::connected(0);
     pair.model.write(pair.client, &vec![0; 1 << 20]);

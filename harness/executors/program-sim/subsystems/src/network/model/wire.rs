@@ -20,7 +20,7 @@ const LATENCY: u64 = 100_000;
 const MAX_BYTES_IN_FLIGHT: usize = 256 << 20;
 const MAX_HOSTS: usize = 250;
 /// An address is this prefix, the number of times that the host was renumbered, and the host's index.
-const PREFIX: [u8; 2] = [10, 86];
+pub(super) const PREFIX: [u8; 2] = [10, 86];
 
 /// Converts to nanoseconds, capped at a century so that sums cannot overflow.
 pub(crate) fn nanos(duration: Duration) -> u64 {

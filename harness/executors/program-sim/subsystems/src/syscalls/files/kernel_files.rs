@@ -9,8 +9,8 @@ use super::inodes::Inodes;
 use super::process_files::{self, Task};
 use crate::syscalls::identity;
 use crate::syscalls::machine::{BLOCK_SIZE, CPU_GHZ, DISK_BLOCKS, FREE_MEMORY_KB, MEMORY_KB};
-use crate::syscalls::processes::{Processes, uptime};
-use crate::syscalls::time::clocks::{EPOCH_NS, UPTIME};
+use crate::syscalls::processes::Processes;
+use crate::syscalls::time::clocks::{ClockTable, UPTIME};
 use crate::syscalls::time::units::{SECOND, TICK};
 
 const NETWORK_DEVICES: &str = "\
@@ -35,7 +35,7 @@ impl KernelFiles {
         cx: &mut Context,
         call: &Call,
         path: &str,
-        processes: &Processes,
+        (clocks, processes): (&ClockTable, &Processes),
         inodes: &mut Inodes,
     ) -> Option<String> {
         let parts: Vec<&str> = path.split('/').skip(1).collect();
@@ -43,7 +43,7 @@ impl KernelFiles {
             ["sys", .., "address"] => return Some(hardware_address(call.host)),
             ["proc", "sys", .., "boot_id"] => return Some(uuid([cx.seed(), call.host.into()])),
             ["proc", "sys", .., "uuid"] => return Some(uuid([(); 2].map(|()| cx.random("uuid", call.host.into())))),
-            ["proc", name] => return self.machine(cx, call.host, name),
+            ["proc", name] => return self.machine(cx, clocks, call.host, name),
             ["proc", _, "task", id, ref rest @ ..] => (id, true, rest),
             ["proc", id, ref rest @ ..] => (id, false, rest),
             _ => return None,
@@ -96,11 +96,11 @@ impl KernelFiles {
         let times = self.cpu_times.entry(host).or_default();
         times.extend(cx.processes().into_iter().filter(|pid| cx.host(*pid) == host).map(|pid| (pid, cx.cpu_time(pid))));
         let busy: Nanos = times.values().sum();
-        [busy / TICK, uptime(cx).saturating_sub(busy) / TICK]
+        [busy / TICK, (UPTIME + cx.now()).saturating_sub(busy) / TICK]
     }
 
     /// A file directly in `/proc`.
-    fn machine(&mut self, cx: &Context, host: Host, name: &str) -> Option<String> {
+    fn machine(&mut self, cx: &Context, clocks: &ClockTable, host: Host, name: &str) -> Option<String> {
         Some(match name {
             "cmdline" => "root=/dev/sda rw\n".into(),
             "cpuinfo" => format!(
@@ -123,13 +123,13 @@ impl KernelFiles {
                 format!(
                     "cpu  {busy} 0 0 {idle} 0 0 0 0 0 0\ncpu0 {busy} 0 0 {idle} 0 0 0 0 0 0\nintr 0\nctxt 0\nbtime {}\n\
                      processes 1\nprocs_running 1\nprocs_blocked 0\nsoftirq{}\n",
-                    (EPOCH_NS - UPTIME) / SECOND,
+                    clocks.wall_time(cx, host).saturating_sub(clocks.uptime(cx, host)) / SECOND,
                     " 0".repeat(11)
                 )
             }
             "swaps" => "Filename\t\t\t\tType\t\tSize\t\tUsed\t\tPriority\n".into(),
             "uptime" => {
-                let (up, [_, idle]) = (uptime(cx) / TICK, self.cpu_ticks(cx, host));
+                let (up, [_, idle]) = (clocks.uptime(cx, host) / TICK, self.cpu_ticks(cx, host));
                 format!("{}.{:02} {}.{:02}\n", up / 100, up % 100, idle / 100, idle % 100)
             }
             "vmstat" => format!(

@@ -182,7 +182,8 @@ impl Files {
                         let has_offset =
                             matches!(call.number, libc::SYS_pread64 | libc::SYS_preadv | libc::SYS_preadv2);
                         let offset = Some(call.args[3]).filter(|offset| has_offset && *offset != u64::MAX);
-                        let text = || self.kernel_files.text(cx, call, &path, &self.processes, &mut self.inodes);
+                        let tables = (&*self.clocks, &*self.processes);
+                        let text = || self.kernel_files.text(cx, call, &path, tables, &mut self.inodes);
                         generated::refresh(&file, offset, text)?;
                         continue;
                     }
@@ -240,6 +241,10 @@ impl Subsystem for Files {
         match call.number {
             number if TRANSFERS.contains(&number) => return self.transfer(cx, call).map(|()| Outcome::Next),
             number if LOOKUPS.contains(&number) => return self.look_up(cx, call),
+            libc::SYS_mknod | libc::SYS_mknodat => {
+                // `Io` must hear of named pipes, and completes the call.
+                return modification::change_names(cx, call, inodes, now).map(|()| Outcome::Next);
+            }
             number if NAME_CALLS.contains(&number) => modification::change_names(cx, call, inodes, now)?,
             number if ATTRIBUTE_CALLS.contains(&number) => modification::change_attributes(cx, call, inodes, now)?,
             libc::SYS_getdents64 => return self.listings.getdents64(cx, call, inodes).map(Outcome::Return),

@@ -16,6 +16,7 @@ use crate::syscalls::results::checked;
 pub(super) const NAME_CALLS: &[i64] = &[
     libc::SYS_link, libc::SYS_linkat, libc::SYS_mkdir, libc::SYS_mkdirat, libc::SYS_rename, libc::SYS_renameat,
     libc::SYS_renameat2, libc::SYS_rmdir, libc::SYS_symlink, libc::SYS_symlinkat, libc::SYS_unlink, libc::SYS_unlinkat,
+    libc::SYS_mknod, libc::SYS_mknodat,
 ];
 /// The calls for [`change_attributes`].
 #[rustfmt::skip]
@@ -69,8 +70,8 @@ pub(super) fn change_names(cx: &mut Context, call: &Call, inodes: &mut Inodes, n
         libc::SYS_unlinkat => (at(1)?, None),
         libc::SYS_rename | libc::SYS_link => (plain(0)?, plain(1)?),
         libc::SYS_renameat | libc::SYS_renameat2 | libc::SYS_linkat => (at(1)?, at(3)?),
-        libc::SYS_mkdir => (None, plain(0)?),
-        libc::SYS_mkdirat => (None, at(1)?),
+        libc::SYS_mkdir | libc::SYS_mknod => (None, plain(0)?),
+        libc::SYS_mkdirat | libc::SYS_mknodat => (None, at(1)?),
         libc::SYS_symlink => (None, plain(1)?),
         _ => (None, at(2)?),
     };

@@ -97,9 +97,10 @@ impl Subsystem for Io {
             libc::SYS_semop | libc::SYS_semtimedop => locks::semaphore(cx, call),
             libc::SYS_msgsnd | libc::SYS_msgrcv => Ok(locks::message_queue(cx, call)),
             libc::SYS_open | libc::SYS_openat => self.fifos.open(cx, call),
+            // The subsystem for file metadata has run the call.
             libc::SYS_mknod | libc::SYS_mknodat => {
                 self.fifos.enable();
-                Ok(Outcome::Next)
+                Ok(Outcome::Return(0))
             }
             number => transfer_handler(number).map_or(Ok(Outcome::Next), |handler| self.transfer(cx, call, handler)),
         }

@@ -91,6 +91,11 @@ impl ClockTable {
         self.time(cx, Source::Host(host, Clock::Realtime))
     }
 
+    /// The time since a host has booted, in nanoseconds.
+    pub(crate) fn uptime(&self, cx: &Context, host: Host) -> u64 {
+        self.time(cx, Source::Host(host, Clock::Boottime))
+    }
+
     /// The value of a clock, in nanoseconds.
     pub(super) fn time(&self, cx: &Context, source: Source) -> u64 {
         match source {
