@@ -322,9 +322,11 @@ static void spin(void) {
     SHOW(join(thread));
 }
 
-static void counting_spin(void) {
+static void bounded_spins(void) {
     pthread_t thread = start(write_later, 0);
-    for (volatile long spins = 0; !flag; spins++) {}
+    while (!flag) {
+        for (volatile long spins = 0; spins < 10000 && !flag; spins++) __builtin_ia32_pause();
+    }
     SHOW(join(thread));
 }
 
@@ -364,7 +366,7 @@ static const struct {
     CHECK(jump_from_handler), CHECK(alternate_stack),   CHECK(signals_under_traffic),
     CHECK(condition_variable), CHECK(robust_mutex),     CHECK(priority_inheritance),
     CHECK(main_thread_exits), CHECK(calibration),       CHECK(cycle_counter),
-    CHECK(spin),              CHECK(counting_spin),     CHECK(busy_neighbour),
+    CHECK(spin),              CHECK(bounded_spins),     CHECK(busy_neighbour),
     CHECK(load_before_call),
 };
 

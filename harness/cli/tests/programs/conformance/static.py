@@ -22,7 +22,7 @@ from support import *
     "calibration",
     "cycle_counter",
     "spin",
-    "counting_spin",
+    "bounded_spins",
     "busy_neighbour",
 )
 def program(name):

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use duress_kernel::{CLOCK_TRAP, Cause, Next, SUSTAINABLE_RATE, State};
+use duress_kernel::{CLOCK_TRAP, Cause, Next, SUSTAINABLE_RATE};
 
 use crate::context::run::Stop;
 use crate::context::{Event, calls};
@@ -14,10 +14,6 @@ use crate::{
     sys, syscall_name,
 };
 
-/// The time for which a spinning thread is descheduled. It doubles up to about a second while the spin lasts, because
-/// each detection costs tens of real milliseconds.
-const SPIN_BACKOFF: Nanos = 1_000_000;
-const MAX_SPIN_DOUBLINGS: u32 = 10;
 const CPUID: [u8; 2] = [0x0f, 0xa2];
 
 /// Simulates a program and its descendants until the program exits, and then kills the remaining processes.
@@ -166,6 +162,9 @@ impl Supervisor {
         if let Some(call) = self.cx.kernel.thread(id).call {
             return self.dispatch(&call);
         }
+        if self.cx.keeps_spinning(tid) {
+            return Ok(());
+        }
         self.cx.publish_clocks(id);
         self.resume(tid)
     }
@@ -174,11 +173,10 @@ impl Supervisor {
     fn resume(&mut self, tid: Tid) -> Result<(), Errno> {
         let Some((tid, stop)) = self.run_past_breakpoints(tid)? else { return Ok(()) };
         let cx = &mut self.cx;
-        let thread = cx.thread_mut(tid)?;
+        let thread = cx.thread(tid)?;
         let (id, registers) = (thread.id, thread.registers);
         match stop {
             Stop::Call => {
-                thread.spins = 0;
                 // Otherwise the shim has recorded the call, and left it to the supervisor.
                 if cx.kernel.thread(id).call.is_none() {
                     cx.begin_stopped_call(tid)?;
@@ -199,27 +197,26 @@ impl Supervisor {
                     cx.deliver(tid, signal, info)?;
                 }
             }
-            Stop::Spin => {
-                let backoff = SPIN_BACKOFF << thread.spins.min(MAX_SPIN_DOUBLINGS);
-                thread.spins += 1;
-                cx.record_stop(tid, Cause::Spin, &registers)?;
-                cx.set_state(tid, State::Held(Some(cx.now() + backoff)));
-            }
+            Stop::Spin => cx.back_off(tid)?,
+            Stop::Breakpoint => unreachable!("breakpoints have been passed"),
         }
         Ok(())
     }
 
-    fn run_past_breakpoints(&mut self, mut tid: Tid) -> Result<Option<(Tid, Stop)>, Errno> {
+    fn run_past_breakpoints(&mut self, tid: Tid) -> Result<Option<(Tid, Stop)>, Errno> {
+        let mut stop = self.cx.run_until_stop(tid)?;
         loop {
-            let stop = self.cx.run_until_stop(tid)?;
-            let Some((stopped, Stop::Signal(libc::SIGSEGV))) = stop else { return Ok(stop) };
-            tid = stopped;
-            if !is_protection_fault(&sys::signal_info(tid))
-                || !self.subsystems.iter_mut().any(|subsystem| subsystem.breakpoint(&mut self.cx, tid))
-            {
-                return Ok(stop);
-            }
-            self.cx.undo_fault(tid)?;
+            stop = match stop {
+                Some((tid, Stop::Breakpoint)) => self.cx.pass_breakpoint(tid)?,
+                Some((tid, Stop::Signal(libc::SIGSEGV)))
+                    if is_protection_fault(&sys::signal_info(tid))
+                        && self.subsystems.iter_mut().any(|subsystem| subsystem.breakpoint(&mut self.cx, tid)) =>
+                {
+                    self.cx.undo_fault(tid)?;
+                    self.cx.run_until_stop(tid)?
+                }
+                _ => return Ok(stop),
+            };
         }
     }
 

@@ -163,6 +163,36 @@ static void bad_arguments(void) {
     assert(wait(NULL) == -1 && errno == ECHILD);
 }
 
+static volatile int requests, replies;
+
+// Waits as the I/O threads of Redis do, with all signals blocked.
+static void *serve(void *unused) {
+    static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;
+    sigset_t mask;
+    sigfillset(&mask);
+    pthread_sigmask(SIG_SETMASK, &mask, NULL);
+    while (!flag) {
+        for (int polls = 0; polls < 100000 && requests == replies; polls++) {}
+        pthread_mutex_lock(&mutex);
+        pthread_mutex_unlock(&mutex);
+        if (requests != replies) close(-1), replies++;
+    }
+    pthread_sigmask(SIG_SETMASK, NULL, &mask);
+    assert(sigismember(&mask, SIGSEGV) && sigismember(&mask, SIGTRAP));
+    return NULL;
+}
+
+// The time limit of a second leaves no room for a backoff after each request.
+static void nested_spins(void) {
+    pthread_t server = start(serve, NULL);
+    for (int round = 0; round < 10; round++) {
+        for (int naps = 0; naps < 28; naps++) nap();
+        for (requests++; replies != requests;) {}
+    }
+    flag = 1;
+    pthread_join(server, NULL);
+}
+
 int main(int argc, char **argv) {
 #define CASE(name) else if (strcmp(argv[1], name) == 0)
     if (argc != 2) return 2;
@@ -180,6 +210,8 @@ int main(int argc, char **argv) {
     CASE("exec-in-thread") { start(idle, NULL); start(replace, NULL); idle(NULL); }
     CASE("main-exits-first") { start(outlive, (void *)pthread_self()); pthread_exit(NULL); }
     CASE("spin") { start(set_flag, NULL); while (!flag) {} }
+    CASE("nested-spins") nested_spins();
+    CASE("scanning-spin") { start(set_flag, NULL); for (int slot = 0; !flag; slot = (slot + 1) % 8) {} }
     CASE("counting-spin") { start(set_flag, NULL); while (!flag) counter++; }
     // The registers repeat, and only memory shows the progress.
     CASE("computation") __asm__ volatile("1: lock incq %0; testq $1 << 24, %0; jz 1b" : "+m"(counter) : : "cc");

@@ -52,6 +52,8 @@ fn programs_behave_as_on_linux_and_repeat_without_the_shim() {
         "exec-in-thread",
         "main-exits-first",
         "spin",
+        "nested-spins",
+        "scanning-spin",
     ] {
         assert!(Command::new(&program).arg(case).status().unwrap().success(), "{case} on Linux");
         for seed in 0..2 {

@@ -1,5 +1,7 @@
 //! The state of a simulation, with its clock and randomness. The submodules add methods by topic.
 
+mod backoff;
+mod breakpoint;
 pub(crate) mod calls;
 mod clocks;
 mod code;
@@ -14,8 +16,10 @@ pub(crate) mod run;
 mod scheduler;
 mod signals;
 mod spin;
+mod spinner;
 pub(crate) mod thread;
 pub(crate) mod trace;
+mod walk;
 mod watchdog;
 
 use std::cell::OnceCell;

@@ -15,6 +15,7 @@ use std::ops::Range;
 
 use duress_kernel::{Kernel, shim};
 
+use super::breakpoint::Breakpoint;
 use super::inject::result;
 use super::memory::PAGE;
 use crate::sys::SYSCALL;
@@ -63,6 +64,7 @@ pub(crate) struct Patches {
     calls: BTreeMap<u64, u8>,
     /// The place of each stub, by area.
     stubs: [Vec<u64>; 3],
+    pub(super) breakpoints: BTreeMap<u64, Breakpoint>,
 }
 
 impl Patches {

@@ -5,8 +5,10 @@ use std::time::Duration;
 
 use duress_kernel::shim;
 
+use super::breakpoint::Owner;
 use super::patch::is_shim_code;
-use super::spin::{FIRST_PROBE, Progress};
+use super::spin::probe_time;
+use super::walk::Progress;
 use super::watchdog::Waited;
 use crate::sys::{self, Resume, Status};
 use crate::{Context, Errno, Pid, Tid, shared};
@@ -17,6 +19,8 @@ pub(crate) enum Stop {
     Call,
     Signal(i32),
     Spin,
+    /// The thread has hit a breakpoint of the supervisor. The simulation does not see this stop.
+    Breakpoint,
 }
 
 /// A thread that has made no call for at least a tick of the watchdog.
@@ -25,8 +29,8 @@ struct Computation {
     progress: (Tid, u64),
     /// The real CPU time of its process at the first tick.
     started: Duration,
-    /// The CPU time after which the thread is probed next, and the length of that probe.
-    next_probe: (Duration, usize),
+    /// The number of probes so far.
+    probes: u32,
 }
 
 impl Context {
@@ -62,16 +66,31 @@ impl Context {
         Ok(Some(stop))
     }
 
+    /// Like [`run_until_stop`](Self::run_until_stop), for a thread that has hit a breakpoint.
+    pub(crate) fn pass_breakpoint(&mut self, tid: Tid) -> Result<Option<(Tid, Stop)>, Errno> {
+        if self.has_breakpoint(tid, self.registers(tid).rip, Owner::Spin) && self.spins_again(tid)? {
+            return Ok(Some((tid, Stop::Spin)));
+        }
+        match self.step_over_breakpoint(tid)? {
+            None => self.run_until_stop(tid),
+            Some(status) => {
+                // The fault is the instruction's own.
+                self.load_registers(tid, false)?;
+                let Status::Signal(signal) = status else { return Err(self.lost(tid)) };
+                Ok(Some((tid, Stop::Signal(signal))))
+            }
+        }
+    }
+
     /// Probes the running thread for a spin loop if it has computed for long. Returns the thread and its status if it
     /// is stopped afterwards, and whether an interruption is still pending.
     fn inspect(&mut self, computation: &mut Option<Computation>) -> Result<Option<(Tid, Status, bool)>, Errno> {
         let progress @ (tid, _) = self.kernel.progress();
         let Some(cpu_time) = self.pid(tid).map(sys::cpu_time) else { return Ok(None) };
         computation.take_if(|computation| computation.progress != progress);
-        let computation =
-            computation.get_or_insert(Computation { progress, started: cpu_time, next_probe: FIRST_PROBE });
-        let (used, (due, steps)) = (cpu_time.saturating_sub(computation.started), computation.next_probe);
-        if used < due.min(self.spin_limit) {
+        let computation = computation.get_or_insert(Computation { progress, started: cpu_time, probes: 0 });
+        let used = cpu_time.saturating_sub(computation.started);
+        if used < probe_time(computation.probes).min(self.spin_limit) {
             return Ok(None);
         }
         sys::interrupt(tid);
@@ -80,12 +99,12 @@ impl Context {
             status => return Ok(Some((tid, status, true))),
         }
         if self.kernel.progress() == progress && !is_shim_code(sys::registers(tid).rip) {
-            match self.probe(tid, steps) {
+            match self.probe(tid, computation.probes) {
                 Ok(()) => return Ok(Some((tid, Status::Interrupted, false))),
-                Err(Progress::Stopped(status)) => return Ok(Some((tid, status, false))),
+                Err(Progress::Stopped(status)) => return Ok(Some((tid, status, true))),
                 Err(Progress::Failed(errno)) => return Err(errno),
                 Err(Progress::Computing) if used >= self.spin_limit => return Err(self.abort_spin(tid)),
-                Err(Progress::Computing) => computation.next_probe = (due * 2, steps * 2),
+                Err(Progress::Computing) => computation.probes += 1,
             }
         }
         sys::resume(tid, Resume::Continue, 0);
@@ -115,6 +134,10 @@ impl Context {
                     format!("got signal {signal} in the simulator's code; it may have overwritten its state");
                 Err(self.abort_thread(tid, &predicate))
             }
+            Status::Signal(libc::SIGSEGV) if self.has_hit_breakpoint(tid, ip) => {
+                self.undo_fault(tid)?;
+                Ok(Some(Stop::Breakpoint))
+            }
             Status::Signal(signal) => Ok(Some(Stop::Signal(signal))),
             Status::Interrupted => Ok(Some(Stop::Spin)),
             Status::Dead(status) if libc::WTERMSIG(status) == libc::SIGSYS => {
@@ -125,7 +148,7 @@ impl Context {
     }
 
     /// Reads the registers of a stopped thread. A call in a stub appears to have been made at its original place.
-    fn load_registers(&mut self, tid: Tid, is_at_entry: bool) -> Result<(), Errno> {
+    pub(super) fn load_registers(&mut self, tid: Tid, is_at_entry: bool) -> Result<(), Errno> {
         let registers = sys::registers(tid);
         let site = self.process(tid)?.patches.borrow().original_address(registers.rip);
         let thread = self.thread_mut(tid)?;

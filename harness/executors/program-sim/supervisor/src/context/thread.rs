@@ -2,6 +2,7 @@
 
 use duress_kernel::ThreadId;
 
+use super::spinner::{Backoff, Hits};
 use crate::sys::{self, Registers, Resume};
 use crate::{Host, Pid, Tid};
 
@@ -24,8 +25,8 @@ pub(crate) struct Thread {
     pub clear_tid: u64,
     /// The host of processes that the thread forks, if not its own.
     pub child_host: Option<Host>,
-    /// The number of spin loops detected since the thread last stopped at a call.
-    pub spins: u32,
+    pub backoff: Option<Backoff>,
+    pub hits: Hits,
     /// A reply that exceeded the buffer of the last control call.
     pub control_reply: Vec<u8>,
 }
@@ -43,7 +44,8 @@ impl Thread {
             signal: 0,
             clear_tid: 0,
             child_host: None,
-            spins: 0,
+            backoff: None,
+            hits: Hits::default(),
             control_reply: Vec::new(),
         })
     }

@@ -1,0 +1,102 @@
+//! Breakpoints and single steps, which the simulation does not record.
+//!
+//! A breakpoint is a `hlt` instruction. It raises a protection fault at its own address, and costs a quarter of a debug
+//! trap in a virtual machine.
+
+use super::signals::bit;
+use crate::sys::{self, Resume, Status};
+use crate::{Context, Errno, Tid};
+
+const HLT: u8 = 0xf4;
+
+/// The purpose of a breakpoint. One address can serve several.
+#[derive(Clone, Copy)]
+pub(super) enum Owner {
+    /// An exit of a loop that a probe runs at full speed.
+    Probe = 1,
+    /// The place at which a thread has been found spinning.
+    Spin = 2,
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct Breakpoint {
+    original: u8,
+    /// A non-empty set of [`Owner`]s.
+    owners: u8,
+    /// The cost of the hits since the last one that found a spin.
+    pub waste: u32,
+}
+
+impl Context {
+    fn breakpoint(&self, tid: Tid, address: u64) -> Option<Breakpoint> {
+        self.process(tid).ok()?.patches.borrow().breakpoints.get(&address).copied()
+    }
+
+    pub(super) fn has_breakpoint(&self, tid: Tid, address: u64, owner: Owner) -> bool {
+        self.breakpoint(tid, address).is_some_and(|breakpoint| breakpoint.owners & owner as u8 != 0)
+    }
+
+    /// Whether the `SIGSEGV` at which a thread has stopped comes from a breakpoint.
+    pub(super) fn has_hit_breakpoint(&self, tid: Tid, address: u64) -> bool {
+        self.breakpoint(tid, address).is_some()
+            && sys::signal_info(tid)[2] == libc::SI_KERNEL
+            && self.get(tid, address) == Ok(HLT)
+    }
+
+    pub(super) fn insert_breakpoint(&self, tid: Tid, address: u64, owner: Owner) -> Result<(), Errno> {
+        let original = self.get(tid, address)?;
+        self.write_code(tid, address, &[HLT])?;
+        // The code of an earlier breakpoint may have been unmapped or overwritten.
+        let earlier = self.breakpoint(tid, address).filter(|_| original == HLT);
+        let mut breakpoint = earlier.unwrap_or(Breakpoint { original, owners: 0, waste: 0 });
+        breakpoint.owners |= owner as u8;
+        self.process(tid)?.patches.borrow_mut().breakpoints.insert(address, breakpoint);
+        Ok(())
+    }
+
+    pub(super) fn remove_breakpoint(&self, tid: Tid, address: u64, owner: Owner) -> Result<(), Errno> {
+        let breakpoints = &mut self.process(tid)?.patches.borrow_mut().breakpoints;
+        let Some(breakpoint) = breakpoints.get_mut(&address) else { return Ok(()) };
+        breakpoint.owners &= !(owner as u8);
+        if let Breakpoint { owners: 0, original, .. } = *breakpoint {
+            breakpoints.remove(&address);
+            if self.get(tid, address) == Ok(HLT) {
+                self.write_code(tid, address, &[original])?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Like [`step`](Self::step), for the instruction that a breakpoint replaces.
+    pub(super) fn step_over_breakpoint(&mut self, tid: Tid) -> Result<Option<Status>, Errno> {
+        let address = self.registers(tid).rip;
+        let Some(Breakpoint { original, .. }) = self.breakpoint(tid, address) else { return self.step(tid) };
+        self.write_code(tid, address, &[original])?;
+        let status = self.step(tid)?;
+        self.write_code(tid, address, &[HLT])?;
+        Ok(status)
+    }
+
+    /// Runs one instruction, which is neither `syscall` nor `pushf`. Returns the status of a thread that has reached a
+    /// stop of its own instead.
+    pub(super) fn step(&mut self, tid: Tid) -> Result<Option<Status>, Errno> {
+        // A step raises SIGTRAP. If the signal were blocked, the kernel would reset its handler.
+        let mask = Some(sys::signal_mask(tid)).filter(|mask| mask & bit(libc::SIGTRAP) != 0);
+        mask.into_iter().for_each(|mask| sys::set_signal_mask(tid, mask & !bit(libc::SIGTRAP)));
+        let status = self.resume_and_wait(tid, Resume::Step)?;
+        mask.into_iter().for_each(|mask| sys::set_signal_mask(tid, mask));
+        let is_done = status == Status::Signal(libc::SIGTRAP) && sys::signal_info(tid)[2] == libc::TRAP_TRACE;
+        Ok((!is_done).then_some(status))
+    }
+
+    /// Resumes a thread that will stop at once. An interruption may be left over from a probe.
+    fn resume_and_wait(&mut self, tid: Tid, how: Resume) -> Result<Status, Errno> {
+        loop {
+            self.thread_mut(tid)?.resume(how);
+            match self.wait_in_kernel(tid, tid)?.1 {
+                Status::Interrupted => {}
+                status => return Ok(status),
+            }
+        }
+    }
+}
