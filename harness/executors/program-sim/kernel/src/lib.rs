@@ -90,7 +90,7 @@ pub struct Kernel {
     leaves: Slab<files::Leaf, 16_384>,
     files: Slab<File, 131_072>,
     watches: Slab<files::Watch, 262_144>,
-    chunks: Slab<files::Chunk, 131_072>,
+    chunks: Slab<files::Chunk, 65_536>,
 }
 
 impl Kernel {

@@ -45,6 +45,8 @@ pub struct Trace {
     pub hash: u64,
     /// The number of stops.
     pub stops: u64,
+    /// The number of those that were calls in the shim.
+    pub shim_calls: u64,
     /// The largest number of stops by which the programs have exceeded the [`SUSTAINABLE_RATE`]. Idle time saves none.
     pub excess: u64,
     /// The instant at which the sustainable rate will have caught up with the stops so far.
@@ -149,7 +151,7 @@ mod tests {
     #[test]
     fn only_a_sustained_rate_is_an_excess() {
         let first_excess = |time_of: fn(u64) -> Nanos| {
-            let mut trace = Trace { hash: 0, stops: 0, excess: 0, repaid_at: 0 };
+            let mut trace = Trace { hash: 0, stops: 0, shim_calls: 0, excess: 0, repaid_at: 0 };
             (0..10_000).find(|stop| {
                 trace.count(time_of(*stop));
                 trace.excess > 100

@@ -70,6 +70,8 @@ pub struct Report {
     pub message_hash: u64,
     /// The number of stops.
     pub stops: u64,
+    /// The number of those that were calls in the shim.
+    pub shim_calls: u64,
     /// The number of messages.
     pub messages: u64,
     /// The virtual time at the end.

@@ -41,7 +41,7 @@ pub(crate) fn launch(config: &Config, filter: &[Instruction]) -> io::Result<Pid>
             if libc::read(gate.as_raw_fd(), [0u8].as_mut_ptr().cast(), 1) == 1
                 && libc::personality(libc::ADDR_NO_RANDOMIZE as _) >= 0
                 && libc::prctl(libc::PR_SET_NO_NEW_PRIVS, 1usize, 0usize, 0usize, 0usize) == 0
-                && seccomp::install(filter, 0).is_ok()
+                && seccomp::install(filter, libc::SECCOMP_FILTER_FLAG_SPEC_ALLOW).is_ok()
             {
                 libc::execve(argv[0], argv.as_ptr(), envp.as_ptr());
             }

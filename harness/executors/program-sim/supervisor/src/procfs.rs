@@ -18,6 +18,17 @@ pub(crate) fn name(pid: Pid) -> String {
     read(pid, "comm").lines().next().unwrap_or("a program").to_owned()
 }
 
+/// The signals that are pending for a thread and for its process, and those that are blocked, ignored and caught. Every
+/// breakpoint needs them, so this avoids parsing the rest of the file.
+pub(crate) fn signal_sets(tid: Tid) -> Option<[u64; 5]> {
+    let mut bytes = [0; 4096];
+    let length = File::open(format!("/proc/{tid}/status")).and_then(|mut file| file.read(&mut bytes)).ok()?;
+    let status = &bytes[..length];
+    // Five lines follow each other, each with a label of 8 bytes and 16 digits.
+    let lines = status[memchr::memmem::find(status, b"\nSigPnd:")? + 1..].as_chunks::<25>().0.first_chunk::<5>()?;
+    Some(lines.map(|line| str::from_utf8(&line[8..24]).ok().and_then(hex).unwrap_or(0)))
+}
+
 /// The rest of the line that starts with `label`.
 pub(crate) fn field<'a>(text: &'a str, label: &str) -> &'a str {
     text.lines().find_map(|line| line.strip_prefix(label)).unwrap_or_default().trim()

@@ -49,9 +49,9 @@ pub fn run(mut config: Config, mut subsystems: Vec<Box<dyn Subsystem>>) -> io::R
     let end = cx.end.take().filter(|_| !matches!(end, End::Aborted(_))).unwrap_or(end);
     cx.kill_all();
     cx.trace.flush()?;
-    let (stop_hash, stops) = (cx.kernel.trace.hash, cx.stops());
+    let duress_kernel::Trace { hash: stop_hash, stops, shim_calls, .. } = cx.kernel.trace;
     let (message_hash, messages) = (cx.trace.message_hash, cx.trace.messages);
-    Ok(Report { end, stop_hash, message_hash, stops, messages, virtual_time: cx.now() })
+    Ok(Report { end, stop_hash, message_hash, stops, shim_calls, messages, virtual_time: cx.now() })
 }
 
 fn is_protection_fault(info: &sys::SignalInfo) -> bool {

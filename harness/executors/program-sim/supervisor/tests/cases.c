@@ -194,6 +194,14 @@ static void nested_spins(void) {
 }
 
 int main(int argc, char **argv) {
+// Closes a bad descriptor 100 times with the given code. One-byte no-ops keep all other padding out of reach.
+#define CALL_SITE(code) \
+    do for (int i = 0; i < 100; i++) { \
+        long result = SYS_close; \
+        __asm__ volatile(".fill 160, 1, 0x90;" code "; .fill 160, 1, 0x90" : "+a"(result) : "D"(-1) : "rcx", "r11", "cc"); \
+        assert(result == -EBADF); \
+    } while (0)
+
 #define CASE(name) else if (strcmp(argv[1], name) == 0)
     if (argc != 2) return 2;
     CASE("nothing") {}
@@ -204,6 +212,9 @@ int main(int argc, char **argv) {
     CASE("suspend") suspend();
     CASE("synchronous-signals") synchronous_signals();
     CASE("job-control") job_control();
+    CASE("site-after-mov") CALL_SITE("mov $3, %%eax; syscall");
+    CASE("site-before-cmp") CALL_SITE("syscall; cmp $-4095, %%rax; jae 1f; ud2; 1:");
+    CASE("site-near-padding") CALL_SITE("syscall; .byte 0x0f, 0x1f, 0x84, 0, 0, 0, 0, 0");
     CASE("storm") for (;;) close(-1);
     CASE("spawn") spawn();
     CASE("bad-arguments") bad_arguments();

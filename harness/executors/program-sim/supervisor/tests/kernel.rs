@@ -60,11 +60,21 @@ fn programs_behave_as_on_linux_and_repeat_without_the_shim() {
             let report = seeded(case, seed);
             assert_eq!(report.end, End::Exited(0), "{case}, seed {seed}");
             let without_shim = simulate(case, Config { seed, shim: false, ..Config::new(&program) });
-            assert_eq!(report, without_shim, "{case}, seed {seed}");
+            assert_eq!(Report { shim_calls: 0, ..report }, without_shim, "{case}, seed {seed}");
         }
     }
     let schedules: BTreeSet<_> = (0..5).map(|seed| seeded("mutex", seed).virtual_time).collect();
     assert!(schedules.len() > 1, "the seed does not change the schedule");
+}
+
+#[requires("ptrace")]
+#[test]
+fn each_kind_of_call_site_is_patched() {
+    let program = compile();
+    for case in ["site-after-mov", "site-before-cmp", "site-near-padding"] {
+        let report = simulate(case, Config::new(&program));
+        assert!(report.end == End::Exited(0) && report.shim_calls >= 90, "{case}: {report:?}");
+    }
 }
 
 #[requires("ptrace")]

@@ -79,7 +79,7 @@ impl Kernel {
         let Some(id) = self.file_of(call).filter(|_| call.progress == 0) else { return Ok(None) };
         let is_socket = match self.files[id].kind {
             Kind::Channel(end) => end.is_socket(),
-            Kind::Socket(socket) if socket.is_open => true,
+            Kind::Socket(socket) if socket.is_open || socket.has_ended => true,
             Kind::Counter { .. } => false,
             _ => return Ok(None),
         };
@@ -113,6 +113,7 @@ impl Kernel {
             _ if buffers.length == 0 => {
                 Ok(if message_flags(call).is_some() { Outcome::Next } else { Outcome::Return(0) })
             }
+            Kind::Socket(socket) if socket.has_ended => self.receive_bytes(machine, call, id, buffers),
             _ if file.input.len() == 0 => self.wait_for_input(call, id),
             _ => self.receive_bytes(machine, call, id, buffers),
         }
@@ -208,7 +209,7 @@ impl Kernel {
                 }
                 partial(done, result)
             }
-            Kind::Socket(socket) if buffers.length <= self.files[id].room(&socket) => {
+            Kind::Socket(socket) if socket.is_open && buffers.length <= self.files[id].room(&socket) => {
                 let before = self.files[id].unsent();
                 let result = buffers.iter(machine).try_for_each(|buffer| {
                     let (address, length) = buffer?;

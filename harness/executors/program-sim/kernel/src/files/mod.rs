@@ -92,6 +92,8 @@ pub struct Socket {
     pub events: u32,
     /// Whether this is an established stream that is open in both directions. Other sockets need the supervisor.
     pub is_open: bool,
+    /// Whether the peer has ended the stream, so that reads take the remaining bytes and then return 0.
+    pub has_ended: bool,
     /// Whether the socket accepts connections.
     pub is_listening: bool,
     /// Whether the socket transfers datagrams.

@@ -83,6 +83,7 @@ extern "C" fn run(frame: &mut Frame, word: *const AtomicU32) -> HandOver {
             let Some(id) = current else { return RETURN };
             // SAFETY: a stub is readable.
             let site = unsafe { ((frame[RCX] & !(super::STUB_BYTES - 1)) as *const u64).read() };
+            kernel.trace.shim_calls += 1;
             kernel.begin_call(id, number, args, site, frame[RSP]);
             id
         }

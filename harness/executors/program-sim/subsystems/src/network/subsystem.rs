@@ -69,7 +69,7 @@ impl Subsystem for Network {
     }
 
     fn next_deadline(&self) -> Option<Nanos> {
-        self.bridge.borrow().model.next_event()
+        self.bridge.borrow().model.next_noticeable_event()
     }
 
     fn settle(&mut self, cx: &mut Context) {

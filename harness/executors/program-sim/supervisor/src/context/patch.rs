@@ -19,7 +19,7 @@ use super::breakpoint::Breakpoint;
 use super::inject::result;
 use super::memory::PAGE;
 use crate::sys::SYSCALL;
-use crate::{Call, Context, Errno, Pid, procfs};
+use crate::{Call, Context, Errno, Pid, Tid, procfs};
 
 /// A place is patched at this many calls. Short-lived processes would not recoup the cost of a patch.
 const HOT_CALLS: u8 = 4;
@@ -62,6 +62,8 @@ fn stub_area(address: u64) -> Option<usize> {
 #[derive(Clone, Default)]
 pub(crate) struct Patches {
     calls: BTreeMap<u64, u8>,
+    /// The mappings in which places have been patched.
+    ranges: Vec<Range<u64>>,
     /// The place of each stub, by area.
     stubs: [Vec<u64>; 3],
     pub(super) breakpoints: BTreeMap<u64, Breakpoint>,
@@ -155,11 +157,9 @@ impl Context {
     }
 
     fn patch(&mut self, call: &Call, place: u64) -> Option<()> {
-        // Generated code could reuse the padding, and a shared mapping would change the file.
-        let mapping = procfs::mapping_at(call.tid, place).filter(|mapping| mapping.inode != 0 && !mapping.shared)?;
-        let start = place.saturating_sub(REACH + 8).max(mapping.range.start);
-        let code =
-            self.read_vec(call.tid, start, ((place + REACH + 16).min(mapping.range.end) - start) as usize).ok()?;
+        let range = self.patchable_range(call.tid, place)?;
+        let start = place.saturating_sub(REACH + 8).max(range.start);
+        let code = self.read_vec(call.tid, start, ((place + REACH + 16).min(range.end) - start) as usize).ok()?;
         let end = (place - start) as usize;
         let before = code[..end].strip_suffix(&SYSCALL)?;
         // With a REX prefix, the instruction would set `r8d`.
@@ -178,6 +178,16 @@ impl Context {
         let jump = padding + prefix.len() as u64;
         self.write_code(call.tid, padding, &[prefix, &[JUMP], &displacement(jump + 5, target)].concat()).ok()?;
         self.write_code(call.tid, place - 2, &[SHORT_JUMP, jump.wrapping_sub(place) as u8]).ok()
+    }
+
+    /// The mapping around a place, if it is a private one of a file. Generated code could reuse the padding, and a
+    /// shared mapping would change the file.
+    fn patchable_range(&self, tid: Tid, place: u64) -> Option<Range<u64>> {
+        let ranges = &mut self.process(tid).ok()?.patches.borrow_mut().ranges;
+        if !ranges.iter().any(|range| range.contains(&place)) {
+            ranges.push(procfs::mapping_at(tid, place).filter(|mapping| mapping.inode != 0 && !mapping.shared)?.range);
+        }
+        ranges.iter().find(|range| range.contains(&place)).cloned()
     }
 
     /// Replaces the six bytes of the comparison at a place by a jump to a copy of it. The jump's operand starts with the

@@ -30,11 +30,8 @@ pub(crate) struct SignalSets {
 
 impl SignalSets {
     pub(crate) fn of(tid: Tid) -> Self {
-        let status = procfs::read(tid, "status");
-        let set = |label| procfs::hex(procfs::field(&status, label)).unwrap_or(0);
-        let caught = set("SigCgt:");
-        let ignored = set("SigIgn:") | IGNORED_BY_DEFAULT & !caught;
-        Self { pending: set("SigPnd:") | set("ShdPnd:"), caught, ignored }
+        let [own, shared, _blocked, ignored, caught] = procfs::signal_sets(tid).unwrap_or_default();
+        Self { pending: own | shared, caught, ignored: ignored | IGNORED_BY_DEFAULT & !caught }
     }
 }
 

@@ -63,8 +63,20 @@ impl Model {
     }
 
     /// The time of the next arrival or timer.
-    pub(crate) fn next_event(&self) -> Option<u64> {
+    fn next_event(&self) -> Option<u64> {
         self.wire.next_arrival().into_iter().chain(self.timers.first().map(|(at, _)| *at)).min()
+    }
+
+    /// The time of the next event that a program could notice. Most acknowledgements can be processed later, because
+    /// every event takes effect at its own time.
+    pub(crate) fn next_noticeable_event(&self) -> Option<u64> {
+        let can_wait = |frame: &Frame| {
+            let Header::Tcp(id, segment) = &frame.header else { return None };
+            let socket = self.sockets.get(id).filter(|socket| socket.remote == Some(frame.from))?;
+            Some(socket.connection.as_ref()?.barely_notices(segment, socket.options.buffer(libc::SO_SNDBUF) as usize))
+        };
+        let arrival = self.wire.arrivals().find(|(_, frame)| can_wait(frame) != Some(true)).map(|(at, _)| at);
+        arrival.into_iter().chain(self.timers.first().map(|(at, _)| *at)).min()
     }
 
     /// Processes all events up to the time `until`.

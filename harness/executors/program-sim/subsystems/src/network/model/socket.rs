@@ -232,6 +232,7 @@ impl Socket {
         duress_kernel::Socket {
             events: self.events() as u32,
             is_open: self.phase == Phase::Connected && !is_shut && self.options.low_water() == 1,
+            has_ended: self.peer_finished(),
             is_listening: self.phase == Phase::Listening,
             is_datagram: self.protocol == Protocol::Udp,
             is_local: self.remote.is_some_and(|remote| remote.host == self.host),

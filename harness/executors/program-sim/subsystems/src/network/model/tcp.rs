@@ -112,6 +112,13 @@ impl Connection {
         self.peer_finished() && self.fin.is_some_and(|fin| self.acknowledged > fin)
     }
 
+    /// Whether a segment would only free a small part of the send buffer.
+    pub(super) fn barely_notices(&self, segment: &Segment, send_buffer: usize) -> bool {
+        let end = self.acknowledged + self.unacknowledged.len() as u64;
+        let is_plain = self.state == State::Established && self.fin.is_none() && segment.kind == SegmentKind::Ack;
+        is_plain && (self.next, segment.acknowledged) == (end, end) && self.unacknowledged.len() < send_buffer / 4
+    }
+
     /// Linux's number for the state.
     pub(super) fn linux_state(&self) -> u8 {
         match (self.state, self.fin.map(|fin| self.acknowledged > fin), self.peer_finished()) {

@@ -254,6 +254,11 @@ impl Wire {
         self.in_flight.insert((due, self.queued), frame);
     }
 
+    /// The frames in flight with their times of arrival, from the earliest on.
+    pub(super) fn arrivals(&self) -> impl Iterator<Item = (u64, &Frame)> {
+        self.in_flight.iter().map(|((due, _), frame)| (*due, frame))
+    }
+
     pub(super) fn next_arrival(&self) -> Option<u64> {
         self.in_flight.first_key_value().map(|((due, _), _)| *due)
     }

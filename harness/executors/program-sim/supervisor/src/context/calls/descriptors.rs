@@ -42,6 +42,9 @@ pub(super) fn handle(cx: &mut Context, call: &Call) -> Result<Outcome, Errno> {
         libc::SYS_dup => duplicate(cx, call, -1),
         libc::SYS_dup2 | libc::SYS_dup3 => duplicate(cx, call, second as i32),
         _ if is_command(&[libc::F_DUPFD, libc::F_DUPFD_CLOEXEC]) => duplicate(cx, call, -1),
+        libc::SYS_close_range if third as u32 & libc::CLOSE_RANGE_UNSHARE != 0 && cx.threads(call.pid).len() > 1 => {
+            Ok(cx.unsupported(call, "CLOSE_RANGE_UNSHARE in a process with several threads"))
+        }
         libc::SYS_close_range => {
             result(cx.execute_call(call))?;
             cx.drop_closed_descriptors(call.pid, third as u32 & libc::CLOSE_RANGE_UNSHARE != 0)
