@@ -9,6 +9,9 @@
 #
 #   duress run examples/systems/mongodb.yaml --set "target.client.mongodb.add.command='{
 #     \"insert\": \"set\", \"documents\": [{\"_id\": {value}}], \"writeConcern\": {\"w\": 1}}'"
+#
+# For `--backend sim`, add `--setParameter=featureFlagReduceMajorityWriteLatency=false` to the command. Otherwise a new
+# primary spins in a loop that counts.
 
 target:
   kind: exec

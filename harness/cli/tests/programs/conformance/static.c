@@ -355,6 +355,33 @@ static void load_before_call(void) {
     }
 }
 
+static unsigned long count_at_depth(int depth) {
+    volatile char frame[16] = {0};
+    return depth ? count_at_depth(depth - 1) + frame[0] : __rdtsc();
+}
+
+// Computation that times itself is no busy wait, which the simulator would slow down.
+static void timed_computation(void) {
+    struct timespec began, ended;
+    clock_gettime(CLOCK_MONOTONIC, &began);
+    for (int round = 0; round < 4000; round++) count_at_depth(round % 20);
+    clock_gettime(CLOCK_MONOTONIC, &ended);
+    SHOW(ended.tv_sec - began.tv_sec < 2);
+}
+
+// Like .NET, doubles a batch until it takes more than a microsecond, many times over.
+static void repeated_calibration(void) {
+    for (int round = 0; round < 40; round++) {
+        long began, size = 8;
+        do {
+            began = now();
+            for (volatile long step = size *= 2; step > 0;) step--;
+        } while (now() - began <= 1000 && size < 1 << 20);
+        flag |= size >= 1 << 20;
+    }
+    SHOW(flag);
+}
+
 #define CHECK(name) {#name, name}
 
 static const struct {
@@ -367,7 +394,7 @@ static const struct {
     CHECK(condition_variable), CHECK(robust_mutex),     CHECK(priority_inheritance),
     CHECK(main_thread_exits), CHECK(calibration),       CHECK(cycle_counter),
     CHECK(spin),              CHECK(bounded_spins),     CHECK(busy_neighbour),
-    CHECK(load_before_call),
+    CHECK(load_before_call),  CHECK(timed_computation), CHECK(repeated_calibration),
 };
 
 int main(int argc, char **argv) {

@@ -7,8 +7,9 @@ use crate::{Call, Errno, Kernel, Machine, Nanos, ThreadId};
 pub const EPOCH_NS: u64 = 1_893_456_000 * SECOND;
 /// The uptime of every host at the start. Programs subtract timeouts from it, so it must not be small.
 pub const UPTIME: Nanos = 86_400 * SECOND;
-/// The virtual time that one read of a clock takes. It stands for the computation between two reads.
-pub const READ_COST: Nanos = 1_000;
+/// The virtual time that one read of a clock takes. It stands for the computation between two reads. .NET
+/// repeats a measurement until it exceeds a microsecond.
+pub const READ_COST: Nanos = 1_024;
 /// After this many reads in a row the vDSO makes a system call, which lets other threads run.
 pub const MAX_READS: u64 = 200;
 

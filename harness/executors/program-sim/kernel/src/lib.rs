@@ -33,7 +33,7 @@ pub use machine::Machine;
 pub use plain::{Plain, bytes_of, bytes_of_mut, zeroed};
 pub use scheduler::Next;
 pub use thread::{Process, State, Thread};
-pub use trace::{CLOCK_TRAP, Cause, SUSTAINABLE_RATE, Trace, mix};
+pub use trace::{CLOCK_TRAP, Cause, STOP_COST, SUSTAINABLE_RATE, Trace, mix};
 
 use crate::slab::{Id, Ranking, Slab};
 

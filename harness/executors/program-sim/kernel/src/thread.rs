@@ -62,6 +62,8 @@ pub struct Thread {
     pub(crate) yields: u32,
     /// The number of consecutive calls without any effect, since the thread was last parked.
     pub(crate) polls: u64,
+    /// The latest distinct stack pointers at which the thread has executed `rdtsc`.
+    pub(crate) counter_stacks: [u64; 8],
     pub(crate) reads: Reads,
 }
 
@@ -145,6 +147,7 @@ impl Kernel {
             futex: None,
             yields: 0,
             polls: 0,
+            counter_stacks: [0; 8],
             reads: Reads::default(),
         });
         let id = self.allocated(id)?;

@@ -5,7 +5,7 @@ use crate::abi::{self, EAGAIN};
 use crate::{Call, Kernel, Nanos, State, ThreadId};
 
 /// The virtual time that a stop takes. Computation between stops takes none.
-const STOP_COST: Nanos = 1_000;
+pub const STOP_COST: Nanos = 1_000;
 /// The number of stops per virtual second above which they count towards [`Trace::excess`].
 pub const SUSTAINABLE_RATE: u64 = 200_000;
 const STOP_INTERVAL: Nanos = abi::SECOND / SUSTAINABLE_RATE;
@@ -97,6 +97,11 @@ impl Kernel {
         self.trace.hash = mix(self.trace.hash, [self.now, thread.tid as u64, code as u64, ip, sp]);
         let Some(number) = number else { return };
         thread.polls = if is_query(number) || is_transfer(number) { thread.polls + 1 } else { 0 };
+        // A busy wait reads the counter in a few places. Computation that times itself, as in MySQL, keeps reaching others.
+        if number == CLOCK_TRAP && !thread.counter_stacks.contains(&sp) {
+            thread.counter_stacks.copy_within(1.., 0);
+            (thread.counter_stacks[7], thread.polls) = (sp, 0);
+        }
         let excess = thread.polls.saturating_sub(FREE_POLLS);
         let backoff = (excess * POLL_BACKOFF_STEP).min(MAX_POLL_BACKOFF);
         let delay = backoff + self.calibration_delay(id, reads_clock(number).then_some(sp));

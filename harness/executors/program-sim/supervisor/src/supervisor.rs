@@ -2,7 +2,7 @@
 
 use std::io;
 
-use duress_kernel::{CLOCK_TRAP, Cause, Next, SUSTAINABLE_RATE};
+use duress_kernel::{CLOCK_TRAP, Cause, MAX_HOSTS, Next, STOP_COST, SUSTAINABLE_RATE};
 
 use crate::context::run::Stop;
 use crate::context::{Event, calls};
@@ -35,7 +35,7 @@ pub fn run(mut config: Config, mut subsystems: Vec<Box<dyn Subsystem>>) -> io::R
     switching::prepare();
     let pid = launch::launch(&config, &rules.compile())?;
     let (time_limit, stop_burst) = (config.time_limit, config.stop_burst);
-    let mut supervisor = Supervisor { cx, subsystems, rules, time_limit, stop_burst };
+    let mut supervisor = Supervisor { cx, subsystems, rules, time_limit, stop_burst, max_excess: stop_burst };
     if let Err(errno) = supervisor.adopt(pid) {
         supervisor.cx.kill(pid);
         return Err(io::Error::other(format!("cannot execute {}: {errno}", config.program.display())));
@@ -64,6 +64,8 @@ struct Supervisor {
     rules: Rules,
     time_limit: Option<Nanos>,
     stop_burst: u64,
+    /// The excess of stops at which the simulation ends. Invariant: max_excess >= stop_burst.
+    max_excess: u64,
 }
 
 impl Supervisor {
@@ -115,7 +117,10 @@ impl Supervisor {
 
     /// The limits count stops and virtual time, so a replay ends at the same point.
     fn check_limits(&mut self) {
-        let (cx, burst) = (&mut self.cx, self.stop_burst);
+        if self.cx.kernel.trace.excess > self.max_excess {
+            self.max_excess = self.max_excess.max(self.bursts_of_hosts());
+        }
+        let (cx, burst) = (&mut self.cx, self.max_excess);
         if cx.kernel.is_exhausted {
             cx.abort("the programs exceed the simulator's limits on threads, descriptors or buffered data");
         } else if let Some(limit) = self.time_limit.filter(|limit| cx.now() > *limit) {
@@ -129,6 +134,15 @@ impl Supervisor {
             );
             cx.abort_thread(busiest.unwrap_or(cx.controller), &predicate);
         }
+    }
+
+    /// The stops of all hosts, up to one burst each. Nodes that start together must fit if each one does.
+    fn bursts_of_hosts(&self) -> u64 {
+        let mut stops = [0; MAX_HOSTS];
+        for pid in self.cx.processes() {
+            stops[self.cx.host(pid) as usize] += self.cx.cpu_time(pid) / STOP_COST;
+        }
+        stops.into_iter().map(|stops| stops.min(self.stop_burst)).sum()
     }
 
     fn abort_deadlock(&mut self) {

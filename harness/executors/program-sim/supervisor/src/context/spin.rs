@@ -33,6 +33,7 @@ const MAX_PERIOD: Duration = Duration::from_secs(1);
 const MAX_WASTE: u32 = 256;
 /// The number of hits for which a hash of the memory counts.
 const HASH_WASTE: u32 = 16;
+const PAUSE: [u8; 2] = [0xf3, 0x90];
 
 /// The CPU time of a computation at which the probe with this index is due.
 pub(super) fn probe_time(index: u32) -> Duration {
@@ -51,10 +52,15 @@ fn probe_limits(index: u32) -> Limits {
 
 /// Chooses among the positions at the least visited addresses of a cycle. The choice does not depend on where the walk
 /// started or on its limits, as long as those addresses were not hot.
-fn canonical(cycle: &[Position], visits: &BTreeMap<u64, usize>, max_visits: usize) -> Option<Position> {
+fn canonical(
+    cycle: &[Position],
+    visits: &BTreeMap<u64, usize>,
+    max_visits: usize,
+    is_preferred: impl Fn(u64) -> bool,
+) -> Option<Position> {
     let fewest = visits.values().min().filter(|&&fewest| fewest <= max_visits)?;
     let mut rare: Vec<_> = cycle.iter().filter(|position| visits[&position.ip] == *fewest).collect();
-    rare.sort_unstable();
+    rare.sort_by_cached_key(|position| (!is_preferred(position.ip), *position));
     // Equal positions differ in their memory.
     rare.chunk_by(|a, b| a == b).find(|equal| equal.len() == 1).map(|equal| equal[0].clone())
 }
@@ -97,7 +103,8 @@ impl Context {
                 cycle.push(walk.position.clone());
             }
             if self.memory_hash(tid) == Some(memory) {
-                let point = canonical(&cycle, &walk.visits, limits.visits).ok_or(Progress::Computing)?;
+                let point = canonical(&cycle, &walk.visits, limits.visits, |ip| self.follows_pause(tid, ip));
+                let point = point.ok_or(Progress::Computing)?;
                 walk.restart(limits);
                 while walk.position != point {
                     walk.advance(self)?;
@@ -107,6 +114,11 @@ impl Context {
             inner.extend(walk.visits.keys());
         }
         Err(Progress::Computing)
+    }
+
+    /// Whether an address is behind a `pause`, with which a program declares that it waits.
+    fn follows_pause(&self, tid: Tid, address: u64) -> bool {
+        self.get(tid, address.wrapping_sub(2)) == Ok(PAUSE)
     }
 
     /// Generated code gets no breakpoint, because its program may move it.
@@ -127,7 +139,9 @@ impl Context {
             *hits = Hits { cpu_time, ..Hits::default() };
         }
         let earlier = hits.positions.get(&position).copied();
-        let memory = earlier.and_then(|_| self.memory_hash(tid));
+        // Hits are deterministic, so the hash only protects computation from delays. It is slow for a large process.
+        let memory =
+            earlier.and_then(|_| if self.follows_pause(tid, address) { Some(0) } else { self.memory_hash(tid) });
         self.thread_mut(tid)?.hits.positions.insert(position, memory);
         let is_spin = memory.is_some() && earlier == Some(memory);
 
