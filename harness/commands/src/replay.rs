@@ -1,6 +1,7 @@
 //! `duress replay`: repeats a finding, exactly in the simulator or approximately on a real cluster.
 
 mod branches;
+mod gdb;
 mod nearby;
 mod programs;
 mod simulated;
@@ -30,7 +31,9 @@ Examples:
   # After editing a program, check whether the bug is gone
   duress replay set.repro.yaml --allow-programs --search 1m
   # Stop simulated programs at a time of the history, and dump a node for gdb
-  duress replay set.repro.yaml --allow-programs --until 8.5s --core n2";
+  duress replay set.repro.yaml --allow-programs --until 8.5s --core n2
+  # Attach gdb to that node instead, and continue from there
+  duress replay set.repro.yaml --allow-programs --until 8.5s --gdb n2";
 
 #[derive(Debug, Args)]
 pub(crate) struct ReplayArgs {

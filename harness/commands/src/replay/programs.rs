@@ -28,13 +28,17 @@ pub(super) struct DebugArgs {
     /// The node that gets a core dump [default: every node]
     #[arg(long, value_name = "NODE", requires = "until")]
     core: Option<String>,
+    /// Serve a process of this node to gdb instead of writing core dumps; the run continues under gdb's control
+    #[arg(long, value_name = "NODE[:PID]", requires = "until", conflicts_with = "core")]
+    gdb: Option<String>,
 }
 
 impl DebugArgs {
     /// Refuses these options in any other replay.
     pub(super) fn refuse(&self) -> Result<(), Failure> {
+        let option = if self.gdb.is_some() { "--gdb" } else { "--until" };
         match self.until {
-            Some(_) => Err(Failure::Usage("--until applies only to a replay of programs in the simulator".into())),
+            Some(_) => Err(Failure::Usage(format!("{option} applies only to a replay of programs in the simulator"))),
             None => Ok(()),
         }
     }
@@ -42,14 +46,15 @@ impl DebugArgs {
 
 fn options(args: &ReplayArgs, scenario: &Scenario) -> Result<SimulationOptions, Failure> {
     args.refuse_branch()?;
-    let DebugArgs { until, core } = &args.debug;
+    let DebugArgs { until, core, gdb } = &args.debug;
     let nodes = scenario.node_names();
     if let Some(name) = core.as_ref().filter(|name| !nodes.iter().any(|node| node == *name)) {
         return Err(Failure::Usage(format!("--core {name}: no such node; the nodes are {}", nodes.join(", "))));
     }
+    let gdb = gdb.as_ref().map(|text| super::gdb::target(text, scenario)).transpose()?;
     let until = until.as_ref().map(|text| duration("--until", text)).transpose()?;
     let until_ns = until.map(|time| time.as_nanos().try_into().unwrap_or(u64::MAX));
-    Ok(SimulationOptions { trace: args.trace, until_ns, core: core.clone(), ..SimulationOptions::default() })
+    Ok(SimulationOptions { trace: args.trace, until_ns, core: core.clone(), gdb, ..SimulationOptions::default() })
 }
 
 pub(super) fn replay(repro: &ProgramRepro, args: &ReplayArgs) -> Result<ExitCode, Failure> {
@@ -60,15 +65,22 @@ pub(super) fn replay(repro: &ProgramRepro, args: &ReplayArgs) -> Result<ExitCode
     if !args.json {
         println!("{}, simulated\n", describe(scenario));
     }
-    let replay = repro.replay(&batch, args.times, &options, &|number, directory, summary| {
-        if args.times > 1 && !args.json {
-            println!("{number:>4} of {}: {summary}   {}", args.times, directory.path().display());
-        }
-    })?;
+    let run = || {
+        repro.replay(&batch, args.times, &options, &|number, directory, summary| {
+            if args.times > 1 && !args.json {
+                println!("{number:>4} of {}: {summary}   {}", args.times, directory.path().display());
+            }
+        })
+    };
+    let replay = if options.gdb.is_some() { super::gdb::announce_during(&batch, run) } else { run() }?;
     let ProgramReplay { directory, checked, .. } = &replay;
     directory.make_latest(engine());
     let record = program_sim::record(directory).unwrap_or_default();
-    if let Some(until) = args.debug.until.as_ref().filter(|_| !record.stopped && record.aborted.is_none()) {
+    if let Some(target) = &options.gdb {
+        if let Some(reason) = record.aborted.as_ref().filter(|reason| reason.starts_with(&target.error(""))) {
+            return Err(Failure::Usage(reason.clone()));
+        }
+    } else if let Some(until) = args.debug.until.as_ref().filter(|_| !record.stopped && record.aborted.is_none()) {
         let end = checked.stored.events.last().map(|event| event.time).unwrap_or_default();
         return Err(Failure::Usage(format!("--until {until}: the run ends at {end}")));
     }

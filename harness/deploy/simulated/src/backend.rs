@@ -103,6 +103,7 @@ impl Simulator {
 
         let mut sandbox = Sandbox::create(scenario)?;
         sandbox.coverage = options.coverage.as_ref().and_then(|shared| File::open(shared).ok());
+        sandbox.real_directory = options.gdb.as_ref().map(|_| File::open(&directory)).transpose()?;
         sandbox.add_input(SCENARIO_FILE, yaml.as_bytes())?;
         if let Some(script) = read_if_present(&directory.join(SCRIPT_FILE))? {
             sandbox.add_input(SCRIPT_FILE, &script)?;

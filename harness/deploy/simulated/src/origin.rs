@@ -21,6 +21,10 @@ impl Origin {
         Some(self.0.get()?.0)
     }
 
+    pub(crate) fn host(&self, name: &str) -> Option<Host> {
+        (1..).zip(&self.0.get()?.1).find(|(_, host)| *host == name).map(|(host, _)| host)
+    }
+
     /// Whether a host belongs to a node that has been started, and not to clients or the controller.
     pub(crate) fn is_node(&self, host: Host) -> bool {
         let name = self.0.get().and_then(|(_, hosts)| hosts.get((host as usize).checked_sub(1)?));

@@ -14,7 +14,7 @@ use duress_subsystems::network::Network;
 use duress_supervisor::{Config, End, Subsystem};
 
 use crate::coverage::Coverage;
-use crate::debug::Debugger;
+use crate::debug::{Debugger, GdbServer};
 pub(crate) use crate::deployment::deploy;
 use crate::loaded_files::LoadedFiles;
 use crate::output_limit::OutputLimit;
@@ -49,6 +49,10 @@ pub fn simulate(
     let (debugger, cores) = Debugger::new(options, mask, directory, &mut network);
     let shared = sandbox.coverage.as_ref().map(File::try_clone).transpose()?;
     let coverage = shared.map(|shared| Coverage::new(shared, debugger.shared_origin.clone()));
+    let directory_for_gdb = sandbox.real_directory.as_ref().map(File::try_clone).transpose()?;
+    let gdb = options.gdb.clone().zip(directory_for_gdb).map(|(target, directory)| {
+        GdbServer::new(target, options.until_ns.unwrap_or(0), debugger.shared_origin.clone(), directory)
+    });
     let loaded = LoadedFiles::default();
     // The first subsystem that claims a call handles it, so generic I/O comes last.
     let mut subsystems: Vec<Box<dyn Subsystem>> =
@@ -59,11 +63,13 @@ pub fn simulate(
     subsystems.push(Box::new(DiskSubsystem::default()));
     subsystems.push(Box::new(duress_subsystems::syscalls::Io::default()));
     subsystems.extend(coverage.clone().map(|coverage| Box::new(coverage) as Box<dyn Subsystem>));
+    // gdb sees a new program after all others have prepared it.
+    subsystems.extend(gdb.map(|gdb| Box::new(gdb) as Box<dyn Subsystem>));
 
     // The file exists with and without the option, so that descriptor and inode numbers do not depend on it.
     let stops = File::create(directory.join(STOPS_FILE))?;
     let (trace, _unused) = if options.stops { (Some(stops), None) } else { (None, Some(stops)) };
-    let (args, env, shim) = (args.into(), sandbox.environment(), !options.isolated);
+    let (args, env, shim) = (args.into(), sandbox.environment(), !options.isolated && options.gdb.is_none());
     let config = Config { args, env, seed, trace, shim, ..Config::new(program) };
     let report = duress_supervisor::run(config, subsystems)?;
     if !options.stops {

@@ -102,6 +102,11 @@ impl<'a> Batch<'a> {
         self.active.clone()
     }
 
+    /// The directories of the active runs.
+    pub fn active_directories(&self) -> Vec<PathBuf> {
+        lock(&self.active.runs).keys().cloned().collect()
+    }
+
     /// Whether the batch was interrupted.
     pub fn is_stopped(&self) -> bool {
         self.active.stops.load(Ordering::SeqCst) > 0

@@ -5,6 +5,7 @@ mod coverage;
 mod debugging;
 mod disks;
 mod failures;
+mod gdb;
 mod hunts;
 mod invariants;
 mod machine;

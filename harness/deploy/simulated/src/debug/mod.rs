@@ -3,6 +3,7 @@
 //! It stops no additional system call, charges no time and writes its files only after the last stop.
 
 mod core_dump;
+mod gdb;
 mod timeline;
 mod trace;
 
@@ -13,8 +14,9 @@ use std::{fs, io};
 
 use duress_program_sim_api::{CoreDump, RAW_TRACE_FILE, SimulationOptions, TIMELINE_FILE, TraceMask};
 use duress_subsystems::network::Network;
-use duress_supervisor::{Call, Context, Errno, Nanos, Outcome, Pid, Rule, Subsystem, Tid, control};
+use duress_supervisor::{Call, Context, Errno, Host, Nanos, Outcome, Pid, Rule, Subsystem, Tid, control};
 
+pub(crate) use self::gdb::GdbServer;
 use self::timeline::Timeline;
 use self::trace::Trace;
 use crate::logs::Logs;
@@ -101,29 +103,31 @@ impl Debugger {
     }
 
     fn dump_cores(&self, cx: &mut Context) -> io::Result<()> {
-        let executable = |tid: Tid| fs::read_link(format!("/proc/{tid}/exe"));
-        let harness = executable(cx.controller())?;
         for (host, name) in (1..).zip(&self.hosts) {
             let folder = Path::new("nodes").join(name);
             let is_node = self.directory.join(&folder).is_dir();
             if !is_node || self.options.core.as_ref().is_some_and(|chosen| chosen != name) {
                 continue;
             }
-            for pid in cx.processes() {
-                let threads = cx.threads(pid);
-                let Some(thread) = threads.first().filter(|thread| cx.host(**thread) == host) else { continue };
-                let executable = executable(*thread)?;
-                // The node's monitor or relay is not part of the target.
-                if executable != harness {
-                    let file = folder.join(format!("core.{pid}"));
-                    cx.stop_threads(pid);
-                    core_dump::write(pid, &threads, &self.directory.join(&file))?;
-                    self.cores.borrow_mut().push(CoreDump { file, executable });
-                }
+            for pid in target_processes(cx, host) {
+                let file = folder.join(format!("core.{pid}"));
+                cx.stop_threads(pid);
+                core_dump::write(pid, &cx.threads(pid), &self.directory.join(&file))?;
+                self.cores.borrow_mut().push(CoreDump { file, executable: executable(pid)? });
             }
         }
         Ok(())
     }
+}
+
+fn executable(pid: Pid) -> io::Result<PathBuf> {
+    fs::read_link(format!("/proc/{pid}/exe"))
+}
+
+/// The processes of a host, except for the node's monitor or relay.
+fn target_processes(cx: &Context, host: Host) -> Vec<Pid> {
+    let harness = executable(cx.controller()).ok();
+    cx.processes().into_iter().filter(|&pid| cx.host(pid) == host && executable(pid).ok() != harness).collect()
 }
 
 fn abort_on_error(cx: &mut Context, action: &str, result: io::Result<()>) {
@@ -173,7 +177,7 @@ impl Subsystem for Debugger {
     }
 
     fn next_deadline(&self) -> Option<Nanos> {
-        Some(self.origin?.saturating_add(self.options.until_ns?))
+        Some(self.origin?.saturating_add(self.options.until_ns.filter(|_| self.options.gdb.is_none())?))
     }
 
     fn before_call(&mut self, cx: &mut Context) {

@@ -20,7 +20,7 @@ use std::time::Duration;
 
 use duress_deploy_api::{Error, SandboxHandle};
 use duress_local::PidFd;
-use duress_program_sim_api::{RECORD_FILE, RelocatedScenario, SimulationRecord};
+use duress_program_sim_api::{GDB_SOCKET, RECORD_FILE, RelocatedScenario, SimulationRecord};
 use nix::sched::{CloneFlags, unshare};
 use nix::sys::resource::{RLIM_INFINITY, Resource, UsageWho, getrlimit, getrusage, setrlimit};
 use nix::sys::signal::{Signal, kill};
@@ -88,6 +88,8 @@ pub struct Sandbox {
     umask: Mode,
     /// The directory of the hunt's coverage, to which the simulation may have no path.
     pub(crate) coverage: Option<File>,
+    /// The real run directory, if it is to get a socket for gdb.
+    pub(crate) real_directory: Option<File>,
 }
 
 impl Sandbox {
@@ -105,7 +107,7 @@ impl Sandbox {
         files::stage(&scenario)?;
         root::finish()?;
         let environment = environment.into_iter().map(|(name, value)| (name.into(), value.into())).collect();
-        Ok(Sandbox { scenario, environment, umask, coverage: None })
+        Ok(Sandbox { scenario, environment, umask, coverage: None, real_directory: None })
     }
 
     /// The environment variables of the first program.
@@ -142,6 +144,8 @@ impl Sandbox {
         let output = String::from_utf8_lossy(&output).replace(RUN_DIRECTORY, &directory.to_string_lossy());
         // The reader of standard error may be gone.
         let _ = io::stderr().write_all(output.as_bytes());
+        // An interrupted supervisor leaves its socket behind.
+        let _ = fs::remove_file(directory.join(GDB_SOCKET));
         umask(self.umask);
         files::copy_tree(&root::staged(RUN_DIRECTORY), directory)?;
         fs::write(directory.join(RECORD_FILE), serde_json::to_string_pretty(&self.record(code)?)? + "\n")?;

@@ -26,6 +26,9 @@ pub const STOPS_FILE: &str = "stops.log";
 /// One line per message and log entry, in virtual time.
 pub const TRACE_FILE: &str = "trace.log";
 
+/// The Unix socket of [`SimulationOptions::gdb`]. It exists while the run waits for gdb.
+pub const GDB_SOCKET: &str = "gdb.sock";
+
 /// Debugging options. None of them changes the course of the run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(default)]
@@ -40,10 +43,29 @@ pub struct SimulationOptions {
     pub until_ns: Option<u64>,
     /// The node whose processes get a core dump at `until_ns`. `None` stands for every node.
     pub core: Option<String>,
+    /// The process to serve to gdb at `until_ns`. The run then continues, and has no core dumps.
+    pub gdb: Option<GdbTarget>,
     /// An existing directory in which runs share the basic blocks that their nodes have reached.
     pub coverage: Option<PathBuf>,
     /// Whether to keep the simulator's state out of the programs' reach. Every call then stops, which is slower.
     pub isolated: bool,
+}
+
+/// A process of a node.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+pub struct GdbTarget {
+    /// The node's name.
+    pub node: String,
+    /// The process's ID in the simulation. `None` stands for the node's only process.
+    pub pid: Option<i32>,
+}
+
+impl GdbTarget {
+    /// The message with which a run is aborted if the process cannot be served.
+    pub fn error(&self, reason: &str) -> String {
+        let pid = self.pid.map(|pid| format!(":{pid}")).unwrap_or_default();
+        format!("--gdb {}{pid}: {reason}", self.node)
+    }
 }
 
 /// The supervisor's account of a run.

@@ -1,7 +1,7 @@
 //! The interface between the supervisor and the code that simulates system calls.
 
 use crate::context::calls;
-use crate::{Call, Context, Errno, Nanos, Outcome, Pid, Rule, Tid};
+use crate::{Call, Context, Errno, Nanos, Outcome, Pause, Pid, Rule, Tid};
 
 /// A simulated part of the kernel. All traced threads are stopped while a method runs.
 #[expect(unused_variables, reason = "the default methods name their parameters")]
@@ -54,6 +54,9 @@ pub trait Subsystem {
     fn breakpoint(&mut self, cx: &mut Context, tid: Tid) -> bool {
         false
     }
+
+    /// Lets a debugger inspect the programs, after [`Context::report_pauses`].
+    fn pause(&mut self, cx: &mut Context, pause: Pause) {}
 
     /// An instruction raised a general protection fault, as a trapped `rdtsc` does. Returns whether it was emulated.
     fn trap(&mut self, cx: &mut Context, tid: Tid) -> bool {

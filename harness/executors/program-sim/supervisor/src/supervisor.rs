@@ -10,8 +10,8 @@ use crate::filter::Rules;
 use crate::names::CONTROL_CALL;
 use crate::subsystem::Builtin;
 use crate::{
-    Call, Config, Context, End, Errno, Nanos, Outcome, Pid, Report, Subsystem, Tid, Wait, control, launch, switching,
-    sys, syscall_name,
+    Call, Config, Context, End, Errno, Nanos, Outcome, Pause, Pid, Report, Subsystem, Tid, Wait, control, launch,
+    switching, sys, syscall_name,
 };
 
 const CPUID: [u8; 2] = [0x0f, 0xa2];
@@ -75,6 +75,12 @@ impl Supervisor {
         }
     }
 
+    fn pause(&mut self, pause: Pause) {
+        if self.cx.debugging.is_enabled {
+            self.each(|subsystem, cx| subsystem.pause(cx, pause));
+        }
+    }
+
     /// Completes the `execve` of the first process. That stop is not recorded: its addresses are the supervisor's.
     fn adopt(&mut self, pid: Pid) -> Result<(), Errno> {
         let call = self.cx.add_controller(pid)?;
@@ -90,7 +96,9 @@ impl Supervisor {
             }
             let deadlines = self.subsystems.iter().filter_map(|subsystem| subsystem.next_deadline());
             self.cx.kernel.alarm = deadlines.min().unwrap_or(Nanos::MAX);
-            match self.cx.kernel.schedule() {
+            let next = self.cx.kernel.schedule();
+            self.pause(Pause::Idle);
+            match next {
                 Next::Settle => self.settle(),
                 Next::Deadlock => self.abort_deadlock(),
                 Next::Thread(id) => {
@@ -207,12 +215,13 @@ impl Supervisor {
                     )?;
                     cx.undo_fault(tid)?;
                 } else {
-                    cx.record_stop(tid, Cause::Signal(signal), &registers)?;
-                    cx.deliver(tid, signal, info)?;
+                    self.pause(Pause::Signal(tid, signal));
+                    self.cx.record_stop(tid, Cause::Signal(signal), &registers)?;
+                    self.cx.deliver(tid, signal, info)?;
                 }
             }
             Stop::Spin => cx.back_off(tid)?,
-            Stop::Breakpoint => unreachable!("breakpoints have been passed"),
+            Stop::Breakpoint | Stop::Stepped => unreachable!("hidden stops have been passed"),
         }
         Ok(())
     }
@@ -221,7 +230,17 @@ impl Supervisor {
         let mut stop = self.cx.run_until_stop(tid)?;
         loop {
             stop = match stop {
-                Some((tid, Stop::Breakpoint)) => self.cx.pass_breakpoint(tid)?,
+                Some((tid, Stop::Breakpoint)) => {
+                    if self.cx.must_pause(tid) {
+                        self.pause(Pause::Breakpoint(tid));
+                    }
+                    self.cx.pass_breakpoint(tid)?
+                }
+                Some((tid, Stop::Stepped)) => {
+                    self.cx.request_step(None);
+                    self.pause(Pause::Stepped(tid));
+                    self.cx.run_until_stop(tid)?
+                }
                 Some((tid, Stop::Signal(libc::SIGSEGV)))
                     if is_protection_fault(&sys::signal_info(tid))
                         && self.subsystems.iter_mut().any(|subsystem| subsystem.breakpoint(&mut self.cx, tid)) =>

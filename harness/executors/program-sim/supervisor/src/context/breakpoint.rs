@@ -3,11 +3,14 @@
 //! A breakpoint is a `hlt` instruction. It raises a protection fault at its own address, and costs a quarter of a debug
 //! trap in a virtual machine.
 
-use super::signals::bit;
-use crate::sys::{self, Resume, Status};
+use super::inject::is_restarting;
+use super::signals::{SignalSets, bit};
+use crate::sys::{self, Registers, Resume, SYSCALL, Status};
 use crate::{Context, Errno, Tid};
 
 const HLT: u8 = 0xf4;
+pub(super) const PUSHF: u8 = 0x9c;
+const TRAP_FLAG: u16 = 1 << 8;
 
 /// The purpose of a breakpoint. One address can serve several.
 #[derive(Clone, Copy)]
@@ -16,6 +19,8 @@ pub(super) enum Owner {
     Probe = 1,
     /// The place at which a thread has been found spinning.
     Spin = 2,
+    /// A request of an interactive debugger.
+    Debugger = 4,
 }
 
 #[derive(Clone, Copy)]
@@ -39,6 +44,7 @@ impl Context {
     /// Whether the `SIGSEGV` at which a thread has stopped comes from a breakpoint.
     pub(super) fn has_hit_breakpoint(&self, tid: Tid, address: u64) -> bool {
         self.breakpoint(tid, address).is_some()
+            && self.lifted_breakpoint != Some((tid, address))
             && sys::signal_info(tid)[2] == libc::SI_KERNEL
             && self.get(tid, address) == Ok(HLT)
     }
@@ -67,13 +73,57 @@ impl Context {
         Ok(())
     }
 
-    /// Like [`step`](Self::step), for the instruction that a breakpoint replaces.
-    pub(super) fn step_over_breakpoint(&mut self, tid: Tid) -> Result<Option<Status>, Errno> {
+    /// Like [`read`](Self::read), with the original bytes in place of breakpoints.
+    pub fn read_without_breakpoints(&self, tid: Tid, address: u64, buffer: &mut [u8]) -> Result<(), Errno> {
+        self.read(tid, address, buffer)?;
+        let patches = self.process(tid)?.patches.borrow();
+        for (at, breakpoint) in patches.breakpoints.range(address..address + buffer.len() as u64) {
+            buffer[(at - address) as usize] = breakpoint.original;
+        }
+        Ok(())
+    }
+
+    /// Restores the instruction at which a thread has stopped, until [`replace_lifted`](Self::replace_lifted). If that
+    /// instruction stops in turn, its handler sees the original code.
+    pub(super) fn lift_breakpoint(&mut self, tid: Tid) -> Result<(), Errno> {
         let address = self.registers(tid).rip;
-        let Some(Breakpoint { original, .. }) = self.breakpoint(tid, address) else { return self.step(tid) };
-        self.write_code(tid, address, &[original])?;
+        let Some(Breakpoint { original, .. }) = self.breakpoint(tid, address) else { return Ok(()) };
+        self.lifted_breakpoint = Some((tid, address));
+        self.write_code(tid, address, &[original])
+    }
+
+    pub(super) fn replace_lifted(&mut self) {
+        if let Some((tid, address)) = self.lifted_breakpoint.take()
+            && self.breakpoint(tid, address).is_some()
+        {
+            // The instruction may have unmapped itself.
+            let _ = self.write_code(tid, address, &[HLT]);
+        }
+    }
+
+    /// Like [`step`](Self::step), for any instruction and for a thread that is about to take a signal. The trap flag
+    /// stays hidden from the program.
+    pub(super) fn step_any(&mut self, tid: Tid) -> Result<Option<Status>, Errno> {
+        let (registers, signal) = (self.registers(tid), self.thread(tid)?.signal);
+        if signal != 0 && SignalSets::of(tid).caught & bit(signal) != 0 {
+            // Linux reports the entry of the handler without raising a signal.
+            let status = self.resume_and_wait(tid, Resume::Step)?;
+            return Ok(Some(status).filter(|status| *status != Status::Signal(libc::SIGTRAP)));
+        }
+        let code = self.get(tid, registers.rip);
+        if code == Ok(SYSCALL) || is_restarting(&registers) {
+            // The call stops at its entry, and then in the filter or at its exit.
+            let mut status = self.resume_and_wait(tid, Resume::UntilSyscall)?;
+            if status == Status::Syscall {
+                status = self.resume_and_wait(tid, Resume::UntilSyscall)?;
+            }
+            return Ok(Some(status).filter(|status| *status != Status::Syscall));
+        }
         let status = self.step(tid)?;
-        self.write_code(tid, address, &[HLT])?;
+        if let (None, Ok([PUSHF, _] | [0x66, PUSHF])) = (status, code) {
+            let Registers { rsp, .. } = sys::registers(tid);
+            self.put(tid, rsp, &(self.get::<u16>(tid, rsp)? & !TRAP_FLAG))?;
+        }
         Ok(status)
     }
 
@@ -85,12 +135,17 @@ impl Context {
         mask.into_iter().for_each(|mask| sys::set_signal_mask(tid, mask & !bit(libc::SIGTRAP)));
         let status = self.resume_and_wait(tid, Resume::Step)?;
         mask.into_iter().for_each(|mask| sys::set_signal_mask(tid, mask));
+        // After a step over `popf`, Linux takes its trap flag for the program's.
+        let registers = sys::registers(tid);
+        if registers.eflags & u64::from(TRAP_FLAG) != 0 {
+            sys::set_registers(tid, Registers { eflags: registers.eflags ^ u64::from(TRAP_FLAG), ..registers });
+        }
         let is_done = status == Status::Signal(libc::SIGTRAP) && sys::signal_info(tid)[2] == libc::TRAP_TRACE;
         Ok((!is_done).then_some(status))
     }
 
     /// Resumes a thread that will stop at once. An interruption may be left over from a probe.
-    fn resume_and_wait(&mut self, tid: Tid, how: Resume) -> Result<Status, Errno> {
+    pub(super) fn resume_and_wait(&mut self, tid: Tid, how: Resume) -> Result<Status, Errno> {
         loop {
             self.thread_mut(tid)?.resume(how);
             match self.wait_in_kernel(tid, tid)?.1 {

@@ -19,6 +19,11 @@ pub(crate) fn result(raw: i64) -> Result<i64, Errno> {
     if (-4095..0).contains(&raw) { Err(Errno(-raw as i32)) } else { Ok(raw) }
 }
 
+/// Whether a thread will take a signal or repeat its call before it runs another instruction.
+pub(super) fn is_restarting(registers: &Registers) -> bool {
+    registers.orig_rax != NO_CALL && (-ERESTART_RESTARTBLOCK..=-ERESTARTSYS).contains(&(registers.rax as i64))
+}
+
 impl Context {
     /// Makes a thread run a system call, and returns the value or the negated error number. The thread's registers
     /// are preserved. The call must not block, or create, replace or end a thread.

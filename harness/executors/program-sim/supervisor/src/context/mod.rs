@@ -5,6 +5,7 @@ mod breakpoint;
 pub(crate) mod calls;
 mod clocks;
 mod code;
+mod debugger;
 mod files;
 mod inject;
 mod machine;
@@ -33,6 +34,8 @@ use duress_kernel::{Kernel, mix, zeroed};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 pub use self::clocks::HostClocks;
+use self::debugger::Debugging;
+pub use self::debugger::Pause;
 use self::files::RealFiles;
 pub use self::patch::is_simulator_memory;
 use self::process::Process;
@@ -65,6 +68,9 @@ pub struct Context {
     pub(crate) trace: Trace,
     pub(crate) watchdog: Watchdog,
     pub(crate) spin_limit: Duration,
+    pub(crate) debugging: Debugging,
+    /// A thread and the address of a breakpoint that is absent from its code until a thread runs again.
+    lifted_breakpoint: Option<(Tid, u64)>,
     pub(crate) end: Option<End>,
     /// The first argument of the call that is being dispatched, once a subsystem has borrowed it.
     pub(crate) first_argument: OnceCell<Result<Rc<OwnedFd>, Errno>>,
@@ -92,6 +98,8 @@ impl Context {
             trace: Trace::new(config.trace.take()),
             watchdog: Watchdog::start()?,
             spin_limit: config.spin_limit,
+            debugging: Debugging::default(),
+            lifted_breakpoint: None,
             end: None,
             first_argument: OnceCell::new(),
             has_executed: false,

@@ -21,6 +21,8 @@ pub(crate) enum Stop {
     Spin,
     /// The thread has hit a breakpoint of the supervisor. The simulation does not see this stop.
     Breakpoint,
+    /// The thread has completed a step of a debugger, which the simulation does not see either.
+    Stepped,
 }
 
 /// A thread that has made no call for at least a tick of the watchdog.
@@ -37,6 +39,10 @@ impl Context {
     /// Resumes the thread that has the turn, and waits until it or a successor stops. Returns `None` if the shim hands
     /// the turn to the supervisor instead.
     pub(crate) fn run_until_stop(&mut self, tid: Tid) -> Result<Option<(Tid, Stop)>, Errno> {
+        self.replace_lifted();
+        if self.debugging.is_stepping(tid) {
+            return Ok(self.continue_step(tid)?.map(|stop| (tid, stop)));
+        }
         let id = self.thread(tid)?.id;
         let may_hand_over = self.kernel.is_shim_enabled && self.process(tid)?.patches.borrow().has_stubs();
         self.kernel.running.store(tid, Ordering::Relaxed);
@@ -71,14 +77,10 @@ impl Context {
         if self.has_breakpoint(tid, self.registers(tid).rip, Owner::Spin) && self.spins_again(tid)? {
             return Ok(Some((tid, Stop::Spin)));
         }
-        match self.step_over_breakpoint(tid)? {
-            None => self.run_until_stop(tid),
-            Some(status) => {
-                // The fault is the instruction's own.
-                self.load_registers(tid, false)?;
-                let Status::Signal(signal) = status else { return Err(self.lost(tid)) };
-                Ok(Some((tid, Stop::Signal(signal))))
-            }
+        self.lift_breakpoint(tid)?;
+        match self.step_any(tid)? {
+            None => self.load_registers(tid, false).and_then(|()| self.run_until_stop(tid)),
+            Some(status) => Ok(self.accept_stop(tid, status, false)?.map(|stop| (tid, stop))),
         }
     }
 
@@ -112,7 +114,12 @@ impl Context {
     }
 
     /// Records the registers of a thread that has stopped. Returns `None` if the thread has been resumed.
-    fn accept_stop(&mut self, tid: Tid, status: Status, is_interrupting: bool) -> Result<Option<Stop>, Errno> {
+    pub(super) fn accept_stop(
+        &mut self,
+        tid: Tid,
+        status: Status,
+        is_interrupting: bool,
+    ) -> Result<Option<Stop>, Errno> {
         self.load_registers(tid, status == Status::Seccomp)?;
         let ip = self.thread(tid)?.registers.rip;
         match status {

@@ -7,7 +7,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::breakpoint::Owner;
+use super::breakpoint::{Owner, PUSHF};
 use super::patch::is_simulator_memory;
 use super::spinner::Position;
 use super::watchdog::Waited;
@@ -16,7 +16,6 @@ use crate::{Context, Errno, Tid};
 
 /// The number of consecutive steps at hot addresses after which a loop runs at full speed.
 const MIN_STREAK: usize = 16;
-const PUSHF: u8 = 0x9c;
 const MAX_INSTRUCTION_BYTES: u64 = 15;
 
 /// The reason why a probe ended without finding a spin.
