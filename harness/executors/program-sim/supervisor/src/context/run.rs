@@ -80,7 +80,13 @@ impl Context {
         self.lift_breakpoint(tid)?;
         match self.step_any(tid)? {
             None => self.load_registers(tid, false).and_then(|()| self.run_until_stop(tid)),
-            Some(status) => Ok(self.accept_stop(tid, status, false)?.map(|stop| (tid, stop))),
+            Some(status) => {
+                // A call may end the thread or copy its memory.
+                if status == Status::Seccomp {
+                    self.replace_lifted();
+                }
+                Ok(self.accept_stop(tid, status, false)?.map(|stop| (tid, stop)))
+            }
         }
     }
 

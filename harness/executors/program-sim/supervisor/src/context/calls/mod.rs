@@ -54,7 +54,7 @@ pub(crate) fn handle(cx: &mut Context, call: &Call) -> Result<Outcome, Errno> {
         SYS_futex => Err(cx.refuse(call, &format!("operation {}", call.args[1] as i32 & FUTEX_CMD_MASK), ENOSYS)),
         SYS_clone => lifecycle::clone(cx, call, call.args[0] as i32),
         SYS_fork => lifecycle::clone(cx, call, 0),
-        SYS_vfork => lifecycle::clone(cx, call, CLONE_VFORK),
+        SYS_vfork => lifecycle::clone(cx, call, CLONE_VFORK | CLONE_VM),
         SYS_execve | SYS_execveat => lifecycle::exec(cx, call),
         SYS_exit => lifecycle::exit_thread(cx, call),
         SYS_exit_group => lifecycle::exit_process(cx, call),
