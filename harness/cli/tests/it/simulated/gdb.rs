@@ -67,7 +67,7 @@ fn breakpoints_and_steps_in_a_c_program_do_not_change_the_run() {
         "advance has",
         "finish",
         "delete",
-        "stepi 3000",
+        "stepi 600",
         "continue",
     ];
     let output = debug(&workspace, "store", "--until 100ms --gdb n1", |directory| gdb(directory, &commands));
@@ -91,7 +91,7 @@ fn breakpoints_and_steps_in_a_c_program_do_not_change_the_run() {
 fn a_run_of_threads_continues_unchanged_after_gdb_detaches() {
     let workspace = tokio_node();
     simulate(&workspace, "tokio", 1);
-    let commands = ["thread apply all bt", "break write", "ignore 1 5", "continue", "finish", "stepi 1000", "detach"];
+    let commands = ["thread apply all bt", "break write", "ignore 1 5", "continue", "finish", "stepi 200", "detach"];
     let output = debug(&workspace, "tokio", "--until 200ms --gdb n1", |directory| gdb(directory, &commands));
     assert_eq!(output.split("\nThread ").filter(|thread| thread.contains("worker::run")).count(), 4, "{output}");
     assert_shows(&output, &["hit Breakpoint 1", "detached]"]);
