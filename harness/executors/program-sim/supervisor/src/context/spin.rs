@@ -118,7 +118,8 @@ impl Context {
 
     /// Whether an address is behind a `pause`, with which a program declares that it waits.
     fn follows_pause(&self, tid: Tid, address: u64) -> bool {
-        self.get(tid, address.wrapping_sub(2)) == Ok(PAUSE)
+        let mut code = [0; 2];
+        self.read_without_breakpoints(tid, address.wrapping_sub(2), &mut code).is_ok() && code == PAUSE
     }
 
     /// Generated code gets no breakpoint, because its program may move it.
