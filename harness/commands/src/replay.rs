@@ -43,10 +43,10 @@ pub(crate) struct ReplayArgs {
     #[arg(long)]
     pub(crate) trace: bool,
     /// Plot the share of N random futures that still fail from each moment, and name the step after which all do
-    /// [default: 40]
-    #[arg(long, value_name = "N", num_args = 0..=1, require_equals = true, default_missing_value = "40")]
+    /// [default: 40 for state machines, 10 for programs]
+    #[arg(long, value_name = "N", num_args = 0..=1, require_equals = true)]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=10_000))]
-    pub(crate) branch: Option<u32>,
+    pub(crate) branch: Option<Option<u32>>,
     /// Use sim for an exact replay, or a backend such as local to inject the faults on a real cluster [default: sim, or
     /// the default backend for a finding on real processes]
     #[arg(long, alias = "world", value_name = "NAME", value_parser = backends::any())]
@@ -62,7 +62,7 @@ pub(crate) struct ReplayArgs {
     #[arg(long, value_name = "FACTOR", value_parser = clap::value_parser!(u32).range(1..=100))]
     pub(crate) stretch: Option<u32>,
     /// If the run differs and misses the violation, try nearby runs with the same faults for this long; 0s turns that
-    /// off [default: 5s for state machines, 0s for programs]
+    /// off [default: 5s for state machines; for programs 0s, or 30s if another build of Duress simulated them]
     #[arg(long, value_name = "DURATION")]
     pub(crate) search: Option<String>,
     /// Directory for real runs and new repro files
@@ -73,14 +73,6 @@ pub(crate) struct ReplayArgs {
     pub(crate) json: bool,
     #[command(flatten)]
     debug: programs::DebugArgs,
-}
-
-impl ReplayArgs {
-    /// Refuses `--branch` in a replay of programs or on a real cluster.
-    fn refuse_branch(&self) -> Result<(), Failure> {
-        let message = "--branch applies only to state machines in the simulator";
-        self.branch.map_or(Ok(()), |_| Err(Failure::Usage(message.into())))
-    }
 }
 
 pub(crate) fn replay(args: &ReplayArgs) -> Result<ExitCode, Failure> {
@@ -111,9 +103,9 @@ fn announce(ClusterReplay { scenario, stretch, other_version, .. }: &ClusterRepl
 fn replay_on_cluster(replay: &ClusterReplay, args: &ReplayArgs) -> Result<ExitCode, Failure> {
     let ClusterReplay { scenario, property, .. } = replay;
     args.debug.refuse()?;
-    args.refuse_branch()?;
-    if args.trace {
-        return Err(Failure::Usage("--trace needs the simulator, and this replay runs on a real cluster".into()));
+    if args.trace || args.branch.is_some() {
+        let option = if args.trace { "--trace" } else { "--branch" };
+        return Err(Failure::Usage(format!("{option} needs the simulator, and this replay runs on a real cluster")));
     }
     if args.search.is_some() && replay.stretch.is_some() {
         let message = "--search needs the simulator for a repro of state machines; on a real cluster, use --runs";

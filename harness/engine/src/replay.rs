@@ -3,6 +3,8 @@
 #[cfg(feature = "run")]
 pub mod cluster;
 mod exact;
+#[cfg(feature = "run")]
+mod futures;
 mod header;
 #[cfg(feature = "run")]
 mod plan;

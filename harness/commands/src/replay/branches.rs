@@ -2,24 +2,39 @@
 
 use duress_checker_api::text;
 use duress_engine::Failure;
+use duress_engine::real::Batch;
+use duress_engine::replay::programs::{ProgramReplay, ProgramRepro};
 use duress_engine::simulation::simulator;
 use duress_hunt::{BranchPoint, Branches, Repro, branch, trace};
 
 use crate::frontend::engine;
 use crate::{console, json};
 
+/// The default numbers of futures. A future of programs takes as long as a whole run.
+const MACHINE_FUTURES: u32 = 40;
+const PROGRAM_FUTURES: u32 = 10;
 /// The width of a full bar, in characters.
 const BAR_WIDTH: u32 = 20;
 /// The maximum length of a step's description in the plot, in characters.
 const MAX_LABEL: usize = 76;
 
-pub(super) fn explore(repro: &Repro, futures: u32) -> Result<Branches, Failure> {
-    branch(simulator(engine()).as_mut(), &repro.case, &repro.property, futures).ok_or_else(|| {
-        let property = &repro.property;
-        Failure::Usage(format!(
-            "--branch needs a run that violates {property}, and this one does not; replay it without"
-        ))
-    })
+pub(super) fn of_machines(repro: &Repro, futures: Option<u32>) -> Result<Branches, Failure> {
+    let futures = futures.unwrap_or(MACHINE_FUTURES);
+    branch(simulator(engine()).as_mut(), &repro.case, &repro.property, futures)
+        .ok_or_else(|| no_violation(repro.property.name()))
+}
+
+pub(super) fn of_programs(
+    batch: &Batch<'_>,
+    (repro, replay): (&ProgramRepro, &ProgramReplay),
+    futures: Option<u32>,
+) -> Result<Branches, Failure> {
+    let branches = repro.branch(batch, replay, futures.unwrap_or(PROGRAM_FUTURES))?;
+    branches.ok_or_else(|| no_violation(repro.checker.as_deref().unwrap_or("a property")))
+}
+
+fn no_violation(property: &str) -> Failure {
+    Failure::Usage(format!("--branch needs a run that violates {property}, and this one does not; replay it without"))
 }
 
 /// The description of a point's step, without its time.

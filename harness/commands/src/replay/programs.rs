@@ -3,6 +3,7 @@
 use std::fs::File;
 use std::io::{BufRead, BufReader};
 use std::process::ExitCode;
+use std::time::Duration;
 
 use clap::Args;
 use duress_artifacts::{counterexample, html};
@@ -15,15 +16,18 @@ use duress_engine::{Failure, RunDir, SIM, exit, program};
 use duress_report::text::shell_path;
 use duress_scenario::Scenario;
 
-use super::{ReplayArgs, nearby};
+use super::{ReplayArgs, branches, nearby};
 use crate::frontend::engine;
 use crate::{console, hunt, json, reports};
+
+/// The default of `--search` for a repro of another build.
+const SEARCH_AFTER_UPGRADE: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Simulated programs")]
 pub(super) struct DebugArgs {
     /// Stop the cluster at this time of the history, and write core dumps
-    #[arg(long, value_name = "TIME", conflicts_with_all = ["times", "search"])]
+    #[arg(long, value_name = "TIME", conflicts_with_all = ["times", "search", "branch"])]
     until: Option<String>,
     /// The node that gets a core dump [default: every node]
     #[arg(long, value_name = "NODE", requires = "until")]
@@ -45,7 +49,6 @@ impl DebugArgs {
 }
 
 fn options(args: &ReplayArgs, scenario: &Scenario) -> Result<SimulationOptions, Failure> {
-    args.refuse_branch()?;
     let DebugArgs { until, core, gdb } = &args.debug;
     let nodes = scenario.node_names();
     if let Some(name) = core.as_ref().filter(|name| !nodes.iter().any(|node| node == *name)) {
@@ -60,6 +63,8 @@ fn options(args: &ReplayArgs, scenario: &Scenario) -> Result<SimulationOptions, 
 pub(super) fn replay(repro: &ProgramRepro, args: &ReplayArgs) -> Result<ExitCode, Failure> {
     let (scenario, options) = (&repro.scenario, options(args, &repro.scenario)?);
     let search = nearby::time(args, repro.checker.is_some())?;
+    let searches_by_default = args.search.is_none() && options.until_ns.is_none() && repro.is_from_another_build();
+    let search = search.or(searches_by_default.then_some(SEARCH_AFTER_UPGRADE));
     let batch = Batch::new(engine(), real::backend(engine(), SIM)?, &args.out, None, Keep::Histories);
     hunt::live::interrupt_on_signal(batch.interrupter())?;
     if !args.json {
@@ -89,7 +94,9 @@ pub(super) fn replay(repro: &ProgramRepro, args: &ReplayArgs) -> Result<ExitCode
     let verdict = replay.verdict(args.times)?;
     let is_missed = |anomaly: &_| !replay.is_exact() && !replay.shows(anomaly) && !replay.tally.interrupted;
     let search = search.zip(repro.anomaly().filter(is_missed));
+    let branches = args.branch.map(|futures| branches::of_programs(&batch, (repro, &replay), futures)).transpose()?;
     if !args.json {
+        branches.iter().for_each(branches::print);
         show(repro, &replay, &record, &rerun_command, args)?;
         if !record.stopped {
             show_comparison(repro, &replay, search.is_none().then_some(verdict), args);
@@ -99,6 +106,7 @@ pub(super) fn replay(repro: &ProgramRepro, args: &ReplayArgs) -> Result<ExitCode
     let verdict = search.iter().fold(verdict, |verdict, search| verdict.merge(search.verdict()));
     if args.json {
         let mut output = output(repro, &replay, &record, verdict, args);
+        output.branches = branches.as_ref().map(branches::row);
         search.iter().for_each(|search| nearby::add_to(&mut output, search));
         console::json(Some(scenario), &output);
     } else if let Some(search) = &search {

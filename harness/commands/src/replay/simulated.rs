@@ -24,7 +24,7 @@ pub(super) fn replay(repro: &Repro, source: ReproSource, args: &ReplayArgs) -> R
     if args.trace {
         show_trace(repro, &report.trace);
     }
-    let branches = args.branch.map(|futures| branches::explore(repro, futures)).transpose()?;
+    let branches = args.branch.map(|futures| branches::of_machines(repro, futures)).transpose()?;
     if args.json {
         let result = json::ReplayOutput {
             verdict: Some(report.verdict),

@@ -226,6 +226,8 @@ pub struct RunResult {
     pub undecided: Option<Undecided>,
     /// Whether the simulator met something that it does not model.
     pub is_aborted: bool,
+    /// Whether none of the run's faults took effect. If it is valid, it then says nothing about the failure rate.
+    pub is_undisturbed: bool,
     /// The counts that add up over a search.
     pub measured: Measurements,
     /// The case with its faults spelled out, and the features that the run reached.
@@ -294,6 +296,7 @@ impl RunResult {
             failed: Vec::new(),
             undecided: None,
             is_aborted: false,
+            is_undisturbed: false,
             measured: Measurements::default(),
             features: None,
             kept: KeptRun::Nothing,

@@ -45,7 +45,7 @@ mod tracking;
 mod violation;
 mod wall_clocks;
 
-pub use branch::{BranchPoint, Branches, branch};
+pub use branch::{BranchPoint, Branches, Past, branch};
 pub use case::{Case, ExecutedOp, FilteredGenerator, Gap, Selection};
 pub use cursor::Cursor;
 pub use determinism::Divergence;

@@ -321,7 +321,8 @@ impl Totals {
         self.failed += u64::from(verdict == Verdict::Invalid);
         self.unknown += u64::from(verdict == Verdict::Unknown && !is_broken);
         self.guided |= is_independent && matches!(run.origin, Origin::Derived(_));
-        let is_independent = is_independent && run.origin.recipe().is_none();
+        let is_independent =
+            is_independent && run.origin.recipe().is_none() && !(run.is_undisturbed && verdict == Verdict::Valid);
         self.independent.get_or_insert_default().count(verdict, class, is_independent.into());
         self.count_unchecked_invariants(run);
         let measured = &mut run.measured;

@@ -11,12 +11,12 @@ use super::stored::record;
 use crate::RunDir;
 
 /// The difference between two runs whose trace hashes differ.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct StopDivergence {
     /// The number of the first line that differs, from 1, and its text in both logs. `None` if the logs are equal.
     pub first: Option<(usize, [String; 2])>,
-    /// The logs of all stops.
-    pub logs: [PathBuf; 2],
+    /// The logs of all stops. Empty if the difference did not recur in the runs that wrote them.
+    pub logs: Vec<PathBuf>,
 }
 
 /// Compares two runs that logged their stops. The logs are large, so they are deleted unless the runs differ. Two
@@ -26,7 +26,7 @@ pub fn compare_stops(runs: [&RunDir; 2]) -> Option<StopDivergence> {
     match runs.map(|run| record(run).filter(|record| record.aborted.is_none())) {
         [Some(one), Some(other)] if one.trace_hash == other.trace_hash => {}
         [None, None] => {}
-        _ => return Some(StopDivergence { first: first_difference(&logs), logs }),
+        _ => return Some(StopDivergence { first: first_difference(&logs), logs: logs.into() }),
     }
     logs.iter().for_each(|log| _ = std::fs::remove_file(log));
     None

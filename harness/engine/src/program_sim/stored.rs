@@ -20,6 +20,11 @@ pub fn configure(directory: &RunDir, options: &SimulationOptions) -> Result<(), 
     files::write_json(&directory.path().join(OPTIONS_FILE), options)
 }
 
+/// The options with which a run was started.
+pub(crate) fn options(directory: &RunDir) -> SimulationOptions {
+    files::read_json(&directory.path().join(OPTIONS_FILE)).unwrap_or_default()
+}
+
 /// The supervisor's record, if the run has a readable one.
 pub fn record(directory: &RunDir) -> Option<SimulationRecord> {
     files::read_json(&directory.path().join(RECORD_FILE))

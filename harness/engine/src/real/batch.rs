@@ -12,7 +12,8 @@ use duress_deploy_api::Backend;
 use duress_scenario::{Faults, Scenario};
 
 use super::admission::{Admission, default_jobs, shares_hosts};
-use super::launch::{LaunchOptions, execute};
+use super::isolation::{self, Confirmation};
+use super::launch::{Execution, Launch, LaunchOptions};
 use super::pool::{self, lock};
 use super::preflight::check;
 use crate::assemble::Scope;
@@ -41,6 +42,20 @@ pub struct BatchRun {
     pub elapsed: Duration,
     /// The supervisor's record, if the run was simulated.
     pub simulation: Option<SimulationRecord>,
+    pub(crate) confirmation: Confirmation,
+}
+
+impl BatchRun {
+    /// Whether the run is invalid or aborted, as a corrupted simulator could make it.
+    pub(crate) fn is_suspect(&self) -> bool {
+        self.directory.as_ref().is_some_and(|directory| isolation::is_suspect(directory, &self.outcome))
+    }
+
+    fn new(directory: Option<RunDir>, execution: Result<Execution, Failure>, elapsed: Duration) -> BatchRun {
+        let confirmation = execution.as_ref().map_or(Confirmation::Missing, |execution| execution.confirmation);
+        let simulation = directory.as_ref().and_then(program_sim::record);
+        BatchRun { directory, outcome: execution.and_then(Execution::into_results), elapsed, simulation, confirmation }
+    }
 }
 
 /// A progress notification of [`Batch::run_all`].
@@ -86,6 +101,11 @@ impl<'a> Batch<'a> {
         Batch { written, ..self }
     }
 
+    /// Whether a run of `scenario` need not verify its faults, because a hunt has invented them.
+    pub(crate) fn is_varied(&self, scenario: &Scenario) -> bool {
+        self.written.as_ref().is_some_and(|written| *written != scenario.faults)
+    }
+
     /// Whether the runs are simulated, so that a seed fixes the outcome.
     pub fn is_simulated(&self) -> bool {
         self.backend.name() == SIM
@@ -127,7 +147,9 @@ impl<'a> Batch<'a> {
         pool::for_each(jobs, scenarios.len(), &|index| {
             let Some(_permit) = self.admission.wait(&|| !self.is_stopped()) else { return false };
             notify(BatchEvent::Started { index });
-            let run = self.prune(self.launch(&scenarios[index], &scenarios[index].name, None, &|| false));
+            let (scenario, never) = (&scenarios[index], &|| false);
+            let run = self.launch(scenario, &scenario.name, None, never);
+            let run = self.prune(if run.is_suspect() { self.confirm(scenario, run, never) } else { run });
             notify(BatchEvent::Finished { index, run: &run });
             lock(&finished).insert(index, run);
             true
@@ -162,6 +184,7 @@ impl<'a> Batch<'a> {
 
     /// Runs an [admitted](Batch::admit) scenario in `out/folder`, and keeps all files. A real run ends with its scenario,
     /// but a simulated one can take any time, so it is killed once it `is_overdue`, and then counts as interrupted.
+    /// A violation must be [confirmed](Batch::confirm) before it is reported.
     pub(crate) fn launch(
         &self,
         scenario: &Scenario,
@@ -172,29 +195,60 @@ impl<'a> Batch<'a> {
         let began = Instant::now();
         let directory = match RunDir::create_unlinked(&self.engine, &self.out, folder) {
             Ok(directory) => directory,
-            Err(failure) => {
-                return BatchRun { directory: None, outcome: Err(failure), elapsed: began.elapsed(), simulation: None };
-            }
+            Err(failure) => return BatchRun::new(None, Err(failure), began.elapsed()),
         };
+        let execution = self.supervise(scenario, &directory, is_overdue, &|launch| {
+            files::write(&directory.scenario(), scenario.to_yaml().as_bytes())?;
+            options.map_or(Ok(()), |options| program_sim::configure(&directory, options))?;
+            launch.run()
+        });
+        BatchRun::new(Some(directory), execution, began.elapsed())
+    }
+
+    /// Repeats a simulated run of `scenario` in isolation, unless that is needless. Returns the run that stands.
+    pub(crate) fn confirm(
+        &self,
+        scenario: &Scenario,
+        run: BatchRun,
+        is_overdue: &(dyn Fn() -> bool + Sync),
+    ) -> BatchRun {
+        let (began, Confirmation::Missing, Some(directory)) = (Instant::now(), run.confirmation, &run.directory) else {
+            return run;
+        };
+        let replacement = self.supervise(scenario, directory, is_overdue, &|launch| launch.confirm()).transpose();
+        let elapsed = run.elapsed + began.elapsed();
+        match replacement {
+            Some(execution) => BatchRun::new(run.directory, execution, elapsed),
+            None => BatchRun { confirmation: Confirmation::Confirmed, elapsed, ..run },
+        }
+    }
+
+    /// Calls `work`, and kills the simulations that it starts in `directory` once they are overdue.
+    fn supervise<T>(
+        &self,
+        scenario: &Scenario,
+        directory: &RunDir,
+        is_overdue: &(dyn Fn() -> bool + Sync),
+        work: &dyn Fn(&Launch<'_>) -> T,
+    ) -> T {
         let (path, active, is_simulated) = (directory.path(), &self.active, self.is_simulated());
-        let is_varied = self.written.as_ref().is_some_and(|written| *written != scenario.faults);
-        let launch =
+        let is_varied = self.is_varied(scenario);
+        let options =
             LaunchOptions { scope: if is_varied { Scope::Varied } else { Scope::AsWritten }, ..LaunchOptions::QUIET };
-        let outcome = std::thread::scope(|scope| {
+        let result = std::thread::scope(|scope| {
             let (_running, ended) = mpsc::channel::<()>();
             scope.spawn(move || {
                 while is_simulated && ended.recv_timeout(POLL_INTERVAL) == Err(RecvTimeoutError::Timeout) {
-                    lock(&active.runs).get(path).filter(|_| is_overdue()).map(|run| run.interrupt());
+                    let runs = lock(&active.runs);
+                    let overdue = runs.iter().filter(|(own, _)| own.starts_with(path) && is_overdue());
+                    overdue.for_each(|(_, run)| _ = run.interrupt());
                 }
             });
             // A sandbox dies with the thread that started it, so this thread waits for it.
-            files::write(&directory.scenario(), scenario.to_yaml().as_bytes())
-                .and_then(|()| options.map_or(Ok(()), |options| program_sim::configure(&directory, options)))
-                .and_then(|()| execute(&self.engine, self.backend, &directory, scenario, launch, &mut |_| {}))
+            work(&Launch { engine: &self.engine, backend: self.backend, directory, scenario, options })
         });
-        lock(&self.active.runs).remove(directory.path());
-        let simulation = program_sim::record(&directory);
-        BatchRun { directory: Some(directory), outcome, elapsed: began.elapsed(), simulation }
+        lock(&self.active.runs).retain(|own, _| !own.starts_with(path));
+        result
     }
 
     /// Deletes the files of a valid run that the batch does not keep.

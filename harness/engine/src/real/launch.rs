@@ -12,6 +12,7 @@ use duress_deploy_api::{Backend, SandboxHandle};
 use duress_health::maelstrom::has_uninitialized_node;
 use duress_scenario::Scenario;
 
+use super::isolation::{self, Confirmation};
 use super::program_trace;
 use crate::assemble::Scope;
 use crate::program_sim::{self, RunFingerprint};
@@ -44,7 +45,7 @@ impl LaunchOptions<'_> {
 }
 
 /// Executes and checks the run whose scenario is stored in `directory`. `show` receives the results even if the run
-/// failed.
+/// failed. A simulation that is invalid or aborted is confirmed by an isolated one.
 pub fn execute(
     engine: &Engine,
     backend: &dyn Backend,
@@ -55,85 +56,134 @@ pub fn execute(
 ) -> Result<RunResults, Failure> {
     // The daemon of a long-running cluster did not create its directory, so it holds no lock yet.
     let _active = crate::run_dir::lock_active(directory.path());
-    crate::files::write(&directory.path().join(RunDir::BACKEND), format!("{}\n", backend.name()).as_bytes())?;
-    let (mut status, stops) = run_controller(engine, backend, directory.path(), options)?;
-    if let Some(record) = program_sim::record(directory) {
-        duress_real_run::recover_history(&directory.history())
-            .map_err(|e| Failure::infrastructure("cannot complete the history", e))?;
-        RunFingerprint::store(directory, &record)?;
-        if record.aborted.is_some() || record.stopped {
-            // The supervisor ended the controller, and the results will give the reason.
-            status = ExitStatus::default();
-            // `duress check` recognizes a run by its history.
-            _ = std::fs::File::create_new(directory.history());
-        }
-        program_trace::merge(directory.path()).map_err(|e| Failure::infrastructure("cannot write the trace", e))?;
+    let launch = Launch { engine, backend, directory, scenario, options };
+    let mut execution = launch.run()?;
+    if execution.confirmation == Confirmation::Missing && isolation::is_suspect(directory, &execution.checked) {
+        execution = launch.confirm()?.unwrap_or(execution);
     }
-    if status.code() == Some(exit::USAGE.into()) {
-        stops.finished();
-        let log = directory.log();
-        return Err(Failure::Usage(format!("the run stopped before its workload; see {}", log.display())));
-    }
-    // Check a failed run too, to help with diagnosis.
-    let mut checked = check::store_in_scope(engine, directory, scenario, options.scope);
-    // The first stop request is the normal end of a long-running cluster.
-    let interrupted = stops.finished() > u32::from(options.control_socket.is_some());
-    if let Ok(checked) = &mut checked {
-        checked.interrupted = interrupted;
-        if has_uninitialized_node(&checked.results) {
-            status = ExitStatus::default();
-        }
-        if !status.success() && !interrupted && checked.results.verdict == Verdict::Unknown {
-            // The harness failed, so the unavailability is not the target's fault.
-            checked.decision.results.class = Some(Class::Infrastructure);
-            check::store(engine, directory, &checked.decision);
-        }
-        show(checked);
-    }
-    // A controller that the user killed is not an infrastructure failure.
-    if !status.success() && interrupted {
-        return checked.map_err(|e| Failure::Interrupted(format!("the run was interrupted and has no verdict: {e}")));
-    }
-    if !status.success() {
-        // On a full disk the log is empty, and the controller has printed the error itself.
-        let log = directory.log();
-        let hint = match std::fs::metadata(&log).is_ok_and(|log| log.len() > 0) {
-            true => format!("see {}", log.display()),
-            false => "see the error above".into(),
-        };
-        return Err(Failure::Infrastructure(format!("the run failed (the controller ended with {status}); {hint}")));
-    }
-    checked
+    execution.checked.iter().for_each(show);
+    execution.into_results()
 }
 
-/// Starts the controller in the backend's sandbox, and waits for it.
-fn run_controller(
-    engine: &Engine,
-    backend: &dyn Backend,
-    directory: &Path,
-    options: LaunchOptions<'_>,
-) -> Result<(ExitStatus, Arc<StopRequests>), Failure> {
-    let mut args: Vec<OsString> =
-        vec!["inside".into(), "--run".into(), directory.into(), "--world".into(), backend.name().into()];
-    if options.stop_on_violation {
-        args.push("--stop-on-violation".into());
+/// A run whose scenario is stored in its directory.
+pub(super) struct Launch<'a> {
+    pub(super) engine: &'a Engine,
+    pub(super) backend: &'a dyn Backend,
+    pub(super) directory: &'a RunDir,
+    pub(super) scenario: &'a Scenario,
+    pub(super) options: LaunchOptions<'a>,
+}
+
+/// A run that has ended.
+pub(super) struct Execution {
+    checked: Result<RunResults, Failure>,
+    /// The failure of the controller, after which the results serve only for diagnosis.
+    failure: Option<Failure>,
+    pub(super) confirmation: Confirmation,
+}
+
+impl Execution {
+    pub(super) fn into_results(self) -> Result<RunResults, Failure> {
+        self.failure.map_or(self.checked, Err)
     }
-    if options.pcap {
-        args.push("--pcap".into());
+}
+
+/// The controller's exit status, and the stop requests of its run.
+type Ended = (ExitStatus, Arc<StopRequests>);
+
+impl Launch<'_> {
+    /// Executes and checks the run once.
+    pub(super) fn run(&self) -> Result<Execution, Failure> {
+        let ended = self.run_controller(self.directory)?;
+        self.check(ended, Confirmation::of(self.directory))
     }
-    if let Some(socket) = options.control_socket {
-        args.extend(["--hand".into(), socket.into()]);
+
+    /// Repeats a finished run in isolation. Returns the execution that has replaced it, if the two differ.
+    pub(super) fn confirm(&self) -> Result<Option<Execution>, Failure> {
+        let run = |repetition: &RunDir| self.run_controller(repetition).inspect(|(_, stops)| _ = stops.finished());
+        let ended = isolation::repeat(self.engine, self.directory, run)?;
+        ended.map(|ended| self.check(ended, Confirmation::Replaced)).transpose()
     }
-    // A simulated controller must behave the same with and without a terminal.
-    if options.quiet || backend.name() == SIM || !std::io::stderr().is_terminal() {
-        args.push("--quiet".into());
+
+    fn check(&self, (mut status, stops): Ended, confirmation: Confirmation) -> Result<Execution, Failure> {
+        let &Launch { engine, directory, scenario, options, .. } = self;
+        if let Some(record) = program_sim::record(directory) {
+            duress_real_run::recover_history(&directory.history())
+                .map_err(|e| Failure::infrastructure("cannot complete the history", e))?;
+            RunFingerprint::store(directory, &record)?;
+            if record.aborted.is_some() || record.stopped {
+                // The supervisor ended the controller, and the results will give the reason.
+                status = ExitStatus::default();
+                // `duress check` recognizes a run by its history.
+                _ = std::fs::File::create_new(directory.history());
+            }
+            program_trace::merge(directory.path()).map_err(|e| Failure::infrastructure("cannot write the trace", e))?;
+        }
+        if status.code() == Some(exit::USAGE.into()) {
+            stops.finished();
+            let log = directory.log();
+            return Err(Failure::Usage(format!("the run stopped before its workload; see {}", log.display())));
+        }
+        // Check a failed run too, to help with diagnosis.
+        let mut checked = check::store_in_scope(engine, directory, scenario, options.scope);
+        // The first stop request is the normal end of a long-running cluster.
+        let interrupted = stops.finished() > u32::from(options.control_socket.is_some());
+        if let Ok(checked) = &mut checked {
+            checked.interrupted = interrupted;
+            if has_uninitialized_node(&checked.results) {
+                status = ExitStatus::default();
+            }
+            if !status.success() && !interrupted && checked.results.verdict == Verdict::Unknown {
+                // The harness failed, so the unavailability is not the target's fault.
+                checked.decision.results.class = Some(Class::Infrastructure);
+                check::store(engine, directory, &checked.decision);
+            }
+        }
+        // A controller that the user killed is not an infrastructure failure.
+        if !status.success() && interrupted {
+            checked =
+                checked.map_err(|e| Failure::Interrupted(format!("the run was interrupted and has no verdict: {e}")));
+        }
+        let failure = (!status.success() && !interrupted).then(|| {
+            // On a full disk the log is empty, and the controller has printed the error itself.
+            let log = directory.log();
+            let hint = match std::fs::metadata(&log).is_ok_and(|log| log.len() > 0) {
+                true => format!("see {}", log.display()),
+                false => "see the error above".into(),
+            };
+            Failure::Infrastructure(format!("the run failed (the controller ended with {status}); {hint}"))
+        });
+        Ok(Execution { checked, failure, confirmation })
     }
-    let controller = backend.enter(&args).map_err(|e| Failure::Infrastructure(e.to_string()))?;
-    let stops = Arc::new(StopRequests { controller, count: 0.into(), checking: false.into(), finished: false.into() });
-    engine.frontend().run_started(directory, stops.clone())?;
-    let status = stops.controller.wait().map_err(|e| Failure::infrastructure("cannot wait for the controller", e))?;
-    stops.checking.store(true, Ordering::SeqCst);
-    Ok((status, stops))
+
+    /// Starts the controller in the backend's sandbox, and waits for it.
+    fn run_controller(&self, directory: &RunDir) -> Result<Ended, Failure> {
+        let (&Launch { engine, backend, options, .. }, directory) = (self, directory.path());
+        crate::files::write(&directory.join(RunDir::BACKEND), format!("{}\n", backend.name()).as_bytes())?;
+        let mut args: Vec<OsString> =
+            vec!["inside".into(), "--run".into(), directory.into(), "--world".into(), backend.name().into()];
+        if options.stop_on_violation {
+            args.push("--stop-on-violation".into());
+        }
+        if options.pcap {
+            args.push("--pcap".into());
+        }
+        if let Some(socket) = options.control_socket {
+            args.extend(["--hand".into(), socket.into()]);
+        }
+        // A simulated controller must behave the same with and without a terminal.
+        if options.quiet || backend.name() == SIM || !std::io::stderr().is_terminal() {
+            args.push("--quiet".into());
+        }
+        let controller = backend.enter(&args).map_err(|e| Failure::Infrastructure(e.to_string()))?;
+        let stops =
+            Arc::new(StopRequests { controller, count: 0.into(), checking: false.into(), finished: false.into() });
+        engine.frontend().run_started(directory, stops.clone())?;
+        let status =
+            stops.controller.wait().map_err(|e| Failure::infrastructure("cannot wait for the controller", e))?;
+        stops.checking.store(true, Ordering::SeqCst);
+        Ok((status, stops))
+    }
 }
 
 /// The stop requests of one run.

@@ -54,7 +54,12 @@ impl ProgramRepro {
         Some(Anomaly { checker: self.checker.clone()?, signature: self.signature.clone() })
     }
 
-    /// Runs the scenario `times` times, one run per core. `options` apply to the first run. `finished` receives the
+    /// Whether another build of Duress made the recording, so that an unchanged program may run differently.
+    pub fn is_from_another_build(&self) -> bool {
+        self.recorded.version != crate::program::version()
+    }
+
+    /// Runs the scenario `times` times in isolation, one run per core. `options` apply to the first run. `finished` receives the
     /// number, the directory and a summary of each run.
     pub fn replay(
         &self,
@@ -64,8 +69,8 @@ impl ProgramRepro {
         finished: &(dyn Fn(usize, &RunDir, &str) + Sync),
     ) -> Result<ProgramReplay, Failure> {
         let jobs = batch.validate(&self.scenario)?;
-        let mut each = vec![options.clone()];
-        each.resize(times as usize, SimulationOptions::default());
+        let mut each = vec![SimulationOptions { isolated: true, ..options.clone() }];
+        each.resize(times as usize, SimulationOptions { isolated: true, ..SimulationOptions::default() });
         let progress = Mutex::new(Progress::default());
         batch.repeat(
             &self.scenario,

@@ -62,7 +62,10 @@ fn a_finding_is_shrunk_and_replays_exactly_until_its_program_changes() {
     let text = std::fs::read_to_string(repro).unwrap();
     let idle = text.lines().map(|line| if line.starts_with("  rate:") { "  rate: 0.01" } else { line });
     workspace.write("idle.repro.yaml", &Vec::from_iter(idle).join("\n"));
-    let missed = workspace.json("replay idle.repro.yaml --allow-programs --search 5m", 1);
+    // The search is the default for a repro of another build.
+    workspace
+        .write("idle.repro.yaml", &workspace.read("idle.repro.yaml").replace(r#""version":""#, r#""version":"old "#));
+    let missed = workspace.json("replay idle.repro.yaml --allow-programs", 1);
     assert_eq!((&missed["counts"]["shown"], &missed["still_occurs"]), (&json!(0), &json!(true)), "{missed:#}");
     assert!(std::path::Path::new(missed["search"]["repro"].as_str().unwrap()).is_file());
 
@@ -80,7 +83,7 @@ fn a_finding_is_shrunk_and_replays_exactly_until_its_program_changes() {
 #[test]
 fn a_hunt_shows_where_state_from_outside_makes_two_runs_differ() {
     let outside = Workspace::new();
-    let workspace = broadcast("import os; os.makedirs(os.environ['STATE'] + '/started', exist_ok=True)", "none");
+    let workspace = broadcast("import os; at = os.environ['STATE']; os.mkdir(f'{at}/{len(os.listdir(at))}')", "none");
     let line =
         format!("hunt lossy.yaml --backend sim --runs 1 --set target.environment.STATE={}", outside.path("").display());
     let divergence = &workspace.json(&format!("{line} --jobs 1 --duration 1s"), 0)["nondeterminism"];

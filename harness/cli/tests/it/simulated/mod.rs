@@ -8,6 +8,7 @@ mod failures;
 mod gdb;
 mod hunts;
 mod invariants;
+mod isolation;
 mod machine;
 mod network;
 mod runtimes;

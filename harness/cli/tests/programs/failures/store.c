@@ -2,6 +2,8 @@
 #include <arpa/inet.h>
 #include <fcntl.h>
 #include <poll.h>
+#include <setjmp.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -46,6 +48,20 @@ static void retry(int times, int delay) {
     pause();
 }
 
+static sigjmp_buf refused;
+
+static void give_up(int signal) {
+    siglongjmp(refused, signal);
+}
+
+/* A wild write to the simulator's state, behind its first page. Returns whether the memory was writable. */
+static int overwrite(size_t offset, size_t length) {
+    signal(SIGSEGV, give_up);
+    if (sigsetjmp(refused, 1)) return 0;
+    memset((char *)0x7f0000021000 + offset, 0xa5, length);
+    return 1;
+}
+
 int main(void) {
     int file = open("data", O_RDWR | O_CREAT, 0600), on = 1, open_count = 1;
     if (ftruncate(file, sizeof *disk)) return 1;
@@ -55,6 +71,10 @@ int main(void) {
     if (has("needs-uring") && syscall(SYS_io_uring_setup, 1, (char[120]){0}) < 0) return 1;
     if (has("tries-uring")) syscall(SYS_io_uring_setup, 1, (char[120]){0}), alarm(3);
     if (has("exits")) return fputs("fatal: segment 7 is corrupt\n", stderr), 1;
+    if (has("wrecks")) overwrite(0, 4 << 20);
+    /* This byte is unused, so the lost data stands for the damage. */
+    if (has("scribbles") && overwrite(4 << 20, 1)) disk->count = 0;
+    if (has("forgets")) disk->count = 0;
     if (has("retries")) retry(-1, 0);
     if (has("catches-up")) retry(50, 0);
     if (strstr(getenv("DEFECT"), "chronic")) retry(-1, disk->starts > 1 ? 0 : 700000);

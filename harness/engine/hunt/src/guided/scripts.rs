@@ -3,6 +3,8 @@
 //! A new run gets a script whose triggers wait for role changes and completed operations. A branch knows its parent's
 //! run, so it starts its first faults at the very time of a log line, a sync or a message.
 
+mod handovers;
+
 use std::ops::Range;
 use std::time::Duration;
 
@@ -23,6 +25,8 @@ use crate::recipe::random::Random;
 const OCCURRENCES: u32 = 3;
 /// The maximum number of faults that start at fixed times.
 const MAX_TIMED: usize = 40;
+/// The shares of the new runs and of the branches that consist of [`handovers`].
+const HANDOVER_SHARES: (f64, f64) = (0.45, 0.3);
 /// A link fault starts this long before the message that it is to intercept arrives.
 const INTERCEPT_LEAD: Duration = Duration::from_micros(600);
 
@@ -70,9 +74,11 @@ impl ScriptWriter {
     pub fn start(&self, seed: Seed, failover: Duration, time: Duration, rate: Option<f64>) -> Vec<TimedFault> {
         let mut script = Script::new(self, seed, failover, time, true);
         script.slow_down();
-        script.react_to_roles();
         let first = script.scaled(0.1, 1.0);
-        script.add_episodes(first..time, rate);
+        if !script.add_handovers(first..time, HANDOVER_SHARES.0) {
+            script.react_to_roles();
+            script.add_episodes(first..time, rate);
+        }
         script.faults
     }
 
@@ -88,7 +94,9 @@ impl ScriptWriter {
     ) -> Vec<TimedFault> {
         let mut script = Script::new(self, seed, failover, time, has_disk_faults);
         let next = script.strike(landmark);
-        script.add_episodes(next..time, None);
+        if !script.add_handovers(next..time, HANDOVER_SHARES.1) {
+            script.add_episodes(next..time, None);
+        }
         script.faults
     }
 }
@@ -250,10 +258,15 @@ impl<'a> Script<'a> {
     fn stall_before(&mut self, fault: &Fault, at: Duration) -> Duration {
         let stalls = fault.kind() == Kind::PowerLoss && self.allows(Kind::SlowDisk) && self.random.chance(0.5);
         let Some(selector) = fault.selector().filter(|_| stalls) else { return Duration::ZERO };
-        let (lag, wait) = (Duration::ZERO, self.scaled(0.1, 2.5));
-        let lasts = wait + Duration::from_millis(2);
-        self.push(None, at, Drawn { fault: slow_disk(selector.clone(), 2 * lasts), lag, lasts });
+        let wait = self.scaled(0.1, 2.5);
+        self.stall(selector.clone(), at, wait);
         wait
+    }
+
+    /// Lets no sync complete from `at` until just after `wait` has passed.
+    fn stall(&mut self, selector: Selector, at: Duration, wait: Duration) {
+        let lasts = wait + Duration::from_millis(2);
+        self.push(None, at, Drawn { fault: slow_disk(selector, 2 * lasts), lag: Duration::ZERO, lasts });
     }
 
     /// The same effect around the node that leads when the fault starts.

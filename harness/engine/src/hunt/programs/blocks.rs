@@ -1,17 +1,13 @@
 //! The directory in which the simulated runs of a search collect their coverage of basic blocks.
 //!
-//! Breakpoints change no run, unless the program reads its own code, as an integrity check does. The first seed and the
-//! first violation of each kind are therefore also run without them, and a difference ends the coverage.
+//! Breakpoints change no run, unless the program reads its own code, as an integrity check does. Isolated runs have none,
+//! so a run that differs from its confirmation ends the coverage.
 
-use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::Mutex;
 
-use super::outcome::RunOutcome;
 use crate::Engine;
 use crate::program_sim::PATCHED_CODE_EXTENSION;
-use crate::real::pool::lock;
 
 const DIRECTORY: &str = "blocks";
 /// Exists if the breakpoints have changed a run.
@@ -19,8 +15,6 @@ const DISABLED: &str = "disabled";
 
 pub(super) struct BlockDirectory {
     path: PathBuf,
-    /// The results that a run without breakpoints has confirmed.
-    confirmed: Mutex<BTreeSet<String>>,
 }
 
 impl BlockDirectory {
@@ -28,7 +22,7 @@ impl BlockDirectory {
     pub(super) fn open(hunt: &Path) -> Option<BlockDirectory> {
         let path = std::path::absolute(hunt.join(DIRECTORY)).ok().filter(|path| path.to_str().is_some())?;
         fs::create_dir_all(&path).ok()?;
-        let directory = BlockDirectory { path, confirmed: Mutex::default() };
+        let directory = BlockDirectory { path };
         // A crash of the machine may have damaged them.
         directory.remove_patched_code();
         Some(directory)
@@ -47,17 +41,6 @@ impl BlockDirectory {
                  the hunt continues without coverage",
             );
         }
-    }
-
-    /// Whether a run with breakpoints has a violation of a kind that no run without them has confirmed.
-    pub(super) fn needs_confirmation(&self, outcome: &RunOutcome) -> bool {
-        outcome.blocks().is_some()
-            && !outcome.failed.is_empty()
-            && !lock(&self.confirmed).contains(&outcome.to_string())
-    }
-
-    pub(super) fn confirm(&self, outcome: &RunOutcome) {
-        lock(&self.confirmed).insert(outcome.to_string());
     }
 
     fn remove_patched_code(&self) {

@@ -1,4 +1,7 @@
 //! Executes the runs of a hunt on a backend, and decides which of their files to keep.
+//!
+//! An isolated run confirms the first simulated violation of each kind, and each aborted simulation. If the two differ,
+//! later runs go without coverage, and after another difference they are all isolated.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -8,17 +11,17 @@ use duress_checker_api::text::without_numbers;
 use duress_checker_api::{Class, Verdict};
 use duress_health::antithesis::Assertions;
 use duress_health::liveness::is_reported;
-use duress_hunt::{FailedCheck, Purpose, Undecided};
+use duress_hunt::{Anomaly, FailedCheck, Purpose, Undecided};
 use duress_scenario::{Faults, Scenario};
 
 use super::blocks::BlockDirectory;
 use super::features::RunFeatures;
-use super::outcome::{RunOutcome, failed_checks};
+use super::outcome::{RunOutcome, failed_checks, has_verified_fault};
 use super::trials::{IsOverdue, Runner};
 use super::{assumptions, liveness};
 use crate::program_sim::{SimulationOptions, SimulationRecord};
 use crate::real::pool::lock;
-use crate::real::{Batch, BatchRun};
+use crate::real::{Batch, BatchRun, Confirmation};
 use crate::{Engine, Failure, RunDir, files, node_logs};
 
 /// The number of searched runs with the same result that keep their histories and logs.
@@ -29,6 +32,10 @@ pub(super) struct ClusterRunner<'a> {
     pub(super) batch: Batch<'a>,
     /// Present if the runs are simulated.
     blocks: Option<BlockDirectory>,
+    /// Whether all simulated runs are isolated.
+    is_isolated: AtomicBool,
+    /// The first confirmed run of the search with each anomaly.
+    confirmed: Mutex<BTreeMap<Anomaly, (Scenario, RunOutcome)>>,
     /// The number of runs with each result.
     seen: Mutex<BTreeMap<String, usize>>,
     /// Whether any run got as far as its checkers.
@@ -43,28 +50,69 @@ impl<'a> ClusterRunner<'a> {
             engine,
             blocks: batch.is_simulated().then(|| BlockDirectory::open(hunt.path())).flatten(),
             batch,
+            is_isolated: false.into(),
+            confirmed: Mutex::default(),
             seen: Mutex::default(),
             has_worked: false.into(),
             misconfigured: Mutex::default(),
         }
     }
 
-    /// The options of a simulated run of the search.
-    pub(super) fn search_options(&self) -> SimulationOptions {
-        SimulationOptions {
-            coverage: self.blocks.as_ref().and_then(BlockDirectory::path),
-            timeline: true,
-            ..SimulationOptions::default()
-        }
+    /// The options of a simulated run.
+    pub(super) fn options(&self, purpose: Purpose) -> SimulationOptions {
+        let (isolated, timeline) = (self.is_isolated.load(Ordering::SeqCst), purpose == Purpose::Search);
+        let coverage = self.blocks.as_ref().filter(|_| timeline && !isolated).and_then(BlockDirectory::path);
+        SimulationOptions { coverage, timeline, isolated, ..SimulationOptions::default() }
     }
 
-    /// Removes the coverage from [`search_options`](Self::search_options), because it has changed a run.
+    /// Removes the coverage from later runs, because it may have changed a run.
     pub(super) fn end_coverage(&self) {
         self.blocks.iter().for_each(|blocks| blocks.disable(self.engine));
     }
 
+    /// Isolates all later runs, because one has differed from its confirmation.
+    pub(super) fn isolate(&self) {
+        self.is_isolated.store(true, Ordering::SeqCst);
+    }
+
+    /// A confirmed run that shows an anomaly, with its scenario.
+    pub(super) fn confirmed(&self, anomaly: &Anomaly) -> Option<(Scenario, RunOutcome)> {
+        lock(&self.confirmed).get(anomaly).cloned()
+    }
+
     /// Summarizes a finished run of `scenario`, and deletes its needless files. Returns `None` if it was interrupted.
-    pub(super) fn outcome(&self, scenario: &Scenario, run: BatchRun, purpose: Purpose) -> Option<RunOutcome> {
+    pub(super) fn outcome(&self, scenario: &Scenario, mut run: BatchRun, purpose: Purpose) -> Option<RunOutcome> {
+        let (mut failed, had_coverage) = (self.violations(scenario, &run), has_breakpoints(&run));
+        let is_searched = matches!(purpose, Purpose::Regression | Purpose::Search);
+        let is_new = |check: &FailedCheck| !lock(&self.confirmed).contains_key(&check.anomaly());
+        let is_suspect = if failed.is_empty() { run.is_suspect() } else { failed.iter().any(is_new) };
+        if is_searched && is_suspect && run.confirmation == Confirmation::Missing {
+            // The time limit does not apply, or else a hunt could end as valid after it has seen a violation.
+            run = self.batch.confirm(scenario, run, &|| false);
+            if run.confirmation != Confirmation::Confirmed {
+                failed = self.violations(scenario, &run);
+            }
+        }
+        let is_replaced = run.confirmation == Confirmation::Replaced;
+        let outcome = self.summarize(scenario, run, failed, purpose)?;
+        match (is_replaced, had_coverage) {
+            (true, true) => self.end_coverage(),
+            (true, false) => self.isolate(),
+            (false, _) => {}
+        }
+        for check in outcome.failed.iter().filter(|_| is_searched && !outcome.is_unconfirmed) {
+            lock(&self.confirmed).entry(check.anomaly()).or_insert_with(|| (scenario.clone(), outcome.clone()));
+        }
+        Some(outcome)
+    }
+
+    fn summarize(
+        &self,
+        scenario: &Scenario,
+        run: BatchRun,
+        failed: Vec<FailedCheck>,
+        purpose: Purpose,
+    ) -> Option<RunOutcome> {
         let checked = run.outcome.as_ref().ok().filter(|_| purpose == Purpose::Search);
         let blocks = run.simulation.as_ref().and_then(|record| record.blocks.as_ref());
         let bursts = blocks.map_or(&[][..], |blocks| &blocks.bursts);
@@ -72,7 +120,6 @@ impl<'a> ClusterRunner<'a> {
             checked.map(|checked| RunFeatures::new(scenario, &checked.stored.events, bursts, run.directory.as_ref()));
         let assertions =
             checked.and(run.directory.as_ref()).and_then(|run| node_logs::assertions(run, scenario.limits.check_time));
-        let failed = self.violations(scenario, &run);
         // A run whose only violation is a loop has a valid verdict, but its files are needed.
         let run = if failed.is_empty() { self.batch.prune(run) } else { run };
         let mut outcome = match run.outcome {
@@ -81,6 +128,8 @@ impl<'a> ClusterRunner<'a> {
                 let mut outcome = RunOutcome::new(&checked.decision, &checked.stored.events);
                 outcome.undecided.take_if(|_| !failed.is_empty());
                 outcome.failed = failed;
+                outcome.is_unconfirmed = run.confirmation == Confirmation::Missing;
+                outcome.is_undisturbed = self.batch.is_varied(scenario) && !has_verified_fault(&checked.stored.events);
                 outcome
             }
             Ok(_) | Err(Failure::Interrupted(_)) => {
@@ -156,33 +205,18 @@ impl Runner for ClusterRunner<'_> {
     }
 
     fn execute(&self, scenario: &Scenario, purpose: Purpose, is_overdue: IsOverdue<'_>) -> Option<RunOutcome> {
-        let launch = |options| self.batch.launch(scenario, RunDir::HUNT_RUNS, options, is_overdue);
-        let options = (purpose == Purpose::Search && self.batch.is_simulated()).then(|| self.search_options());
-        let run = launch(options.as_ref());
-        let (directory, outcome) = (run.directory.clone(), self.outcome(scenario, run, purpose)?);
-        let Some(blocks) = self.blocks.as_ref().filter(|blocks| blocks.needs_confirmation(&outcome)) else {
-            return Some(outcome);
-        };
-        let without_coverage = options.clone().map(|options| SimulationOptions { coverage: None, ..options });
-        let rerun = launch(without_coverage.as_ref());
-        let finished = rerun.simulation.as_ref().filter(|record| record.aborted.is_none());
-        match finished.map(|record| Some(record.trace_hash.as_str()) == outcome.trace_hash()) {
-            Some(true) => blocks.confirm(&outcome),
-            Some(false) => {
-                self.end_coverage();
-                directory.inspect(RunDir::discard);
-                return self.outcome(scenario, rerun, purpose);
-            }
-            // The hunt was interrupted, or its time is up.
-            None => {}
-        }
-        rerun.directory.inspect(RunDir::discard);
-        Some(outcome)
+        let options = self.batch.is_simulated().then(|| self.options(purpose));
+        self.outcome(scenario, self.batch.launch(scenario, RunDir::HUNT_RUNS, options.as_ref(), is_overdue), purpose)
     }
 
     fn is_deterministic(&self) -> bool {
         self.batch.is_simulated()
     }
+}
+
+/// Whether a run had native code with coverage breakpoints.
+pub(super) fn has_breakpoints(run: &BatchRun) -> bool {
+    run.simulation.as_ref().and_then(|record| record.blocks.as_ref()).is_some_and(|blocks| blocks.known > 0)
 }
 
 /// The error with which the controller ended.

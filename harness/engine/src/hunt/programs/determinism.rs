@@ -1,57 +1,72 @@
 //! Runs the first seed of a simulated hunt twice, to learn whether its findings will replay exactly.
 
-use std::collections::BTreeMap;
-use std::sync::Mutex;
-
 use duress_hunt::Purpose;
 use duress_scenario::Scenario;
 
-use super::cluster::ClusterRunner;
+use super::cluster::{ClusterRunner, has_breakpoints};
 use super::trials::{IsOverdue, Trials};
 use crate::RunDir;
 use crate::hunt::HuntEvent;
 use crate::program_sim::{self, SimulationOptions, StopDivergence};
-use crate::real::pool::lock;
+use crate::real::{BatchRun, Confirmation};
 
-/// Returns the difference between two runs of `scenario`, and keeps both. If there is none, one of the runs becomes the
-/// first of the search.
+/// Compares a run of `scenario` with an isolated one, as `replay` would make. Returns their difference if the programs
+/// are not deterministic. Otherwise one of the runs becomes the first of the search.
 pub(super) fn check(
     runner: &ClusterRunner<'_>,
     trials: &Trials<'_>,
     scenario: &Scenario,
     is_overdue: IsOverdue<'_>,
 ) -> Option<StopDivergence> {
-    let (batch, searched) = (&runner.batch, SimulationOptions { stops: true, ..runner.search_options() });
-    // A finding is replayed without coverage.
-    let options = [searched.clone(), SimulationOptions { coverage: None, ..searched }];
-    let runs = Mutex::new(BTreeMap::new());
-    batch.repeat(scenario, RunDir::HUNT_RUNS, trials.jobs, &options, is_overdue, &|index, run| {
-        lock(&runs).insert(index, run);
-    });
-    let mut runs = Vec::from_iter(runs.into_inner().ok()?.into_values());
-    if batch.is_stopped() || is_overdue() {
-        runs.iter().flat_map(|run| &run.directory).for_each(RunDir::discard);
+    let (batch, options) = (&runner.batch, runner.options(Purpose::Search));
+    let launch = |options: &SimulationOptions| batch.launch(scenario, RunDir::HUNT_RUNS, Some(options), is_overdue);
+    let discard = |run: &BatchRun| run.directory.iter().for_each(RunDir::discard);
+    let is_cancelled = || batch.is_stopped() || is_overdue();
+    let mut run = launch(&options);
+    let (first_hash, had_coverage) = (hash(&run), has_breakpoints(&run));
+    // Some simulations are aborted by the real clock, so they are not compared.
+    if first_hash.is_some() {
+        run = batch.confirm(scenario, run, is_overdue);
+    }
+    if is_cancelled() {
+        discard(&run);
         return None;
     }
-    let (second, first) = (runs.pop()?.directory?, runs.pop()?);
-    if let Some(divergence) = program_sim::compare_stops([first.directory.as_ref()?, &second]) {
-        if first.simulation.and_then(|record| record.blocks).is_none_or(|blocks| blocks.known == 0) {
-            return Some(divergence);
+    match (run.confirmation, &first_hash) {
+        (Confirmation::Confirmed, Some(hash)) => (trials.notify)(HuntEvent::Repeated(scenario, hash)),
+        (Confirmation::Replaced, _) if had_coverage => {
+            runner.end_coverage();
+            discard(&run);
+            return runner
+                .options(Purpose::Search)
+                .coverage
+                .is_none()
+                .then(|| check(runner, trials, scenario, is_overdue))?;
         }
-        runner.end_coverage();
-        if runner.search_options().coverage.is_some() {
-            return Some(divergence);
+        (Confirmation::Replaced, _) => {
+            runner.isolate();
+            // A wild write is as repeatable as the rest of its run.
+            let again = launch(&options);
+            discard(&again);
+            if again.confirmation == Confirmation::Missing && hash(&again) != first_hash && !is_cancelled() {
+                discard(&run);
+                let stops = SimulationOptions { stops: true, ..SimulationOptions::default() };
+                let (one, other) = (launch(&stops).directory?, launch(&stops).directory?);
+                let located = program_sim::compare_stops([&one, &other]).filter(|_| !is_cancelled());
+                [one, other].iter().filter(|_| located.is_none()).for_each(RunDir::discard);
+                return Some(located.unwrap_or_default());
+            }
         }
-        first.directory.iter().chain([&second]).for_each(RunDir::discard);
-        return check(runner, trials, scenario, is_overdue);
+        _ => {}
     }
-    if let Some(record) = program_sim::record(&second).filter(|record| record.aborted.is_none()) {
-        (trials.notify)(HuntEvent::Repeated(scenario, &record.trace_hash));
-    }
-    second.discard();
     match trials.recorded(Purpose::Search, scenario, 0) {
-        Some(_) => first.directory?.discard(),
-        None => trials.record(Purpose::Search, scenario, 0, &runner.outcome(scenario, first, Purpose::Search)?),
+        Some(_) => discard(&run),
+        None => trials.record(Purpose::Search, scenario, 0, &runner.outcome(scenario, run, Purpose::Search)?),
     }
     None
+}
+
+/// The trace hash of a run that reached its end.
+fn hash(run: &BatchRun) -> Option<String> {
+    run.simulation.as_ref().filter(|record| record.aborted.is_none()).map(|record| record.trace_hash.clone())
 }

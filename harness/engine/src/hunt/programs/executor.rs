@@ -2,7 +2,7 @@
 
 use std::cell::Cell;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, Once};
 use std::time::Instant;
 
 use duress_checker_api::Class;
@@ -46,6 +46,7 @@ pub(in crate::hunt) struct ProgramExecutor<'a> {
     /// Set if two simulations of one seed have differed.
     has_diverged: AtomicBool,
     experience: Mutex<Experience>,
+    rejection_warning: Once,
 }
 
 impl<'a> ProgramExecutor<'a> {
@@ -73,6 +74,7 @@ impl<'a> ProgramExecutor<'a> {
             opened: None,
             has_diverged,
             experience,
+            rejection_warning: Once::new(),
         })
     }
 
@@ -132,6 +134,10 @@ impl<'a> ProgramExecutor<'a> {
 
     fn run(&self, origin: Origin, control: &Control<'_>) -> Option<RunResult> {
         let (scenario, started, result) = (self.scenario(&origin), Cell::new(false), Cell::new(None));
+        if let Some(error) = self.swarm.rejected.get() {
+            let warning = "warning: some varied runs are not valid scenarios, so they run without that variation";
+            self.rejection_warning.call_once(|| self.engine.warn(&format!("{warning}: {error}")));
+        }
         let is_varied = self.swarm.is_simulated && !matches!(origin, Origin::Written(_));
         let (began, limit) = (Instant::now(), lock(&self.experience).run_limit().filter(|_| is_varied));
         let is_runaway = || limit.is_some_and(|limit| began.elapsed() > limit);

@@ -47,8 +47,8 @@ impl ProgramExecutor<'_> {
     /// The record of an example, after shrinking and reruns if `investigates` is set.
     pub(super) fn finding(&self, example: &Example, investigates: bool) -> Option<FindingRecord> {
         let (anomaly, original, trials) = (&example.anomaly, self.scenario(&example.origin), &self.trials());
-        let first = self.outcome_of(example, &original)?;
-        let is_active = || investigates && !self.opened().1.batch.is_stopped();
+        let (runner, first) = (&self.opened().1, self.outcome_of(example, &original)?);
+        let is_active = || investigates && !runner.batch.is_stopped();
         // A limit says nothing about a run with other faults.
         let shrinks = investigates && !Property::from_name(&anomaly.checker).is_limit();
         let time = if shrinks { self.request.options.shrink } else { Duration::ZERO };
@@ -69,8 +69,17 @@ impl ProgramExecutor<'_> {
         let (confirm, mut reruns) = (if investigates { self.request.confirm } else { 0 }, Reruns::default());
         if is_active() && confirm > 0 {
             (self.notify)(HuntEvent::Confirming(anomaly));
-            self.trace(&shrunk);
         }
+        let needs_rerun = is_active() && (confirm > 0 || shrunk.outcome.is_unconfirmed);
+        let isolated = needs_rerun.then(|| self.rerun_isolated(&shrunk)).flatten();
+        let differs = isolated.as_ref().is_some_and(|rerun| rerun.trace_hash() != shrunk.outcome.trace_hash());
+        shrunk.outcome.is_unconfirmed &= isolated.is_none() || differs;
+        let substitute = (shrunk.outcome.is_unconfirmed && differs).then(|| self.substitute(anomaly)).flatten();
+        let is_substituted = substitute.is_some();
+        if let Some((scenario, outcome)) = &substitute {
+            shrunk = ShrunkRun::new(scenario.clone(), outcome.clone());
+        }
+        let (original, first) = substitute.unwrap_or((original, first));
         for rerun in shrinker.confirm(&shrunk.scenario, confirm) {
             reruns.total += 1;
             reruns.reproduced += usize::from(rerun.showing(anomaly).is_some());
@@ -78,6 +87,7 @@ impl ProgramExecutor<'_> {
                 usize::from(rerun.trace_hash().is_some() && rerun.trace_hash() == shrunk.outcome.trace_hash());
         }
         let mut record = self.record(example, (&original, &first), &shrunk, &reruns)?;
+        record.needs_repro |= is_substituted;
         if let Some(directory) = self.directory(&shrunk.outcome).filter(|_| investigates) {
             let mask = self.engine.frontend().credential_mask(&shrunk.scenario.to_yaml());
             let select = |run: &Run<'_>, report: &Report| {
@@ -108,23 +118,36 @@ impl ProgramExecutor<'_> {
         Some(read(&checked.run()?, &Report { summary, ..report }))
     }
 
-    /// Carries out the first rerun of a simulated finding with a trace, which then belongs to the shrunk run too.
-    fn trace(&self, shrunk: &ShrunkRun) {
+    /// Carries out the first rerun of a simulated finding in isolation, and with a trace, which then belongs to the shrunk
+    /// run too.
+    fn rerun_isolated(&self, shrunk: &ShrunkRun) -> Option<RunOutcome> {
         let (trials, runner, scenario) = (self.trials(), &self.opened().1, &shrunk.scenario);
-        if !runner.batch.is_simulated() || trials.recorded(Purpose::Confirm, scenario, 0).is_some() {
-            return;
+        let recorded = || trials.recorded(Purpose::Confirm, scenario, 0);
+        if !runner.batch.is_simulated() || recorded().is_some() {
+            return recorded();
         }
-        let options = SimulationOptions { trace: true, ..SimulationOptions::default() };
-        runner.batch.repeat(scenario, RunDir::HUNT_RUNS, 1, &[options], &|| false, &|_, run| {
-            let is_same = run.simulation.as_ref().map(|record| &*record.trace_hash) == shrunk.outcome.trace_hash();
-            if let Some((from, to)) = run.directory.as_ref().zip(self.directory(&shrunk.outcome)).filter(|_| is_same) {
-                // Without the trace, the finding quotes the logs.
-                let _ = std::fs::rename(from.path().join(TRACE_FILE), to.path().join(TRACE_FILE));
-            }
-            if let Some(outcome) = runner.outcome(scenario, run, Purpose::Confirm) {
-                trials.record(Purpose::Confirm, scenario, 0, &outcome);
-            }
-        });
+        let options = SimulationOptions { trace: true, isolated: true, ..SimulationOptions::default() };
+        let run = runner.batch.launch(scenario, RunDir::HUNT_RUNS, Some(&options), &|| false);
+        let is_same = run.simulation.as_ref().map(|record| &*record.trace_hash) == shrunk.outcome.trace_hash();
+        if let Some((from, to)) = run.directory.as_ref().zip(self.directory(&shrunk.outcome)).filter(|_| is_same) {
+            // Without the trace, the finding quotes the logs.
+            let _ = std::fs::rename(from.path().join(TRACE_FILE), to.path().join(TRACE_FILE));
+        }
+        let outcome = runner.outcome(scenario, run, Purpose::Confirm)?;
+        trials.record(Purpose::Confirm, scenario, 0, &outcome);
+        Some(outcome)
+    }
+
+    /// The confirmed run that stands in for a repro whose isolated rerun has differed.
+    fn substitute(&self, anomaly: &Anomaly) -> Option<(Scenario, RunOutcome)> {
+        let runner = &self.opened().1;
+        runner.isolate();
+        runner.confirmed(anomaly).inspect(|_| {
+            self.engine.warn(&format!(
+                "note: the shrunk run of {anomaly} differed from its repetition in isolation, so the repro has the \
+                 first run that showed it"
+            ));
+        })
     }
 
     fn record(
@@ -217,7 +240,10 @@ impl ProgramExecutor<'_> {
             None => format!("Reproduced in {reproduced} of {total} reruns."),
         };
         let written = matches!(origin, Origin::Written(_)).then(|| "The run is the scenario as written.".into());
-        written.into_iter().chain([format!("{result} ({runs}, up to {tries} per candidate).{end}"), rate]).collect()
+        let doubt = "An isolated run has confirmed this kind of violation, but not this run; `replay` does.";
+        let doubt = shrunk.outcome.is_unconfirmed.then(|| doubt.into());
+        let lines = [format!("{result} ({runs}, up to {tries} per candidate).{end}"), rate];
+        written.into_iter().chain(lines).chain(doubt).collect()
     }
 }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use duress_checker_api::{Class, Decision};
-use duress_core::history::{Event, EventKind, Outcome};
+use duress_core::history::{Event, EventKind, Outcome, Stage};
 use duress_fault::Kind;
 use duress_health::{antithesis, log_patterns};
 use duress_hunt::guided::Recipe;
@@ -38,6 +38,12 @@ pub(super) struct RunOutcome {
     /// The record of a simulated run, without its list of files.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) simulation: Option<SimulationRecord>,
+    /// Whether the run was simulated, and no isolated run has confirmed it.
+    #[serde(default)]
+    pub(super) is_unconfirmed: bool,
+    /// Whether the run had faults, and none of them was verified to take effect.
+    #[serde(default)]
+    pub(super) is_undisturbed: bool,
     /// The coverage of a run of the search.
     #[serde(default)]
     pub(super) features: RunFeatures,
@@ -89,6 +95,7 @@ impl RunOutcome {
             undecided: self.undecided.clone(),
             is_aborted: self.failed.is_empty()
                 && self.simulation.as_ref().is_some_and(|record| record.aborted.is_some()),
+            is_undisturbed: self.is_undisturbed,
             features,
             kept: kept.unwrap_or_default(),
             ..RunResult::new(origin)
@@ -135,6 +142,13 @@ impl RunOutcome {
     pub(super) fn showing(&self, anomaly: &Anomaly) -> Option<&FailedCheck> {
         self.failed.iter().find(|check| check.shows(anomaly))
     }
+}
+
+/// Whether any fault of a run was verified to take effect.
+pub(super) fn has_verified_fault(events: &[Event]) -> bool {
+    events
+        .iter()
+        .any(|event| matches!(&event.kind, EventKind::Evidence(one) if one.proven && one.stage == Stage::Start))
 }
 
 /// The violations of a run. Each distinct crash or assertion is a check of its own, so that none hides another.

@@ -4,6 +4,7 @@
 //! victims, at its own pace. Real processes keep their duration and load, because a run takes wall-clock time anyway.
 //! Simulated runs are [short and light](super::economy), and most of their faults are [aimed](ScriptWriter).
 
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use duress_core::plugin::PluginCatalog;
@@ -37,6 +38,8 @@ pub(super) struct Swarm {
     pub(super) is_simulated: bool,
     /// Present if the runs are simulated, and the plan allows faults to be aimed.
     pub(super) writer: Option<ScriptWriter>,
+    /// The error in the first variation that was not a valid scenario.
+    pub(super) rejected: OnceLock<String>,
 }
 
 /// A scenario as `duress run` would read it from a file. Fails if a change has made it invalid.
@@ -100,6 +103,7 @@ impl Swarm {
             extra,
             is_simulated: false,
             writer: None,
+            rejected: OnceLock::new(),
         })
     }
 
@@ -165,7 +169,8 @@ impl Swarm {
     fn complete(&self, seed: u64, faults: Faults, time: Duration, plugins: &PluginCatalog<'_>) -> Option<Scenario> {
         let mut scenario = Scenario { faults, time, ..self.with_load(seed) };
         scenario.steps.retain(|step| step.at < time);
-        reparse(&scenario, &settings::draw(&scenario.target, Seed(seed).derive("settings")), plugins).ok()
+        let settings = settings::draw(&scenario.target, Seed(seed).derive("settings"));
+        reparse(&scenario, &settings, plugins).inspect_err(|error| _ = self.rejected.set(error.to_string())).ok()
     }
 
     /// The faults and the length of a simulated run.

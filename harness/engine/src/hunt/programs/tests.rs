@@ -134,7 +134,13 @@ fn simulated_runs_are_light_and_dense_within_the_plan() {
     let share = |test: &dyn Fn(&Scenario) -> bool| runs.iter().filter(|run| test(run)).count() * 100 / runs.len();
     assert_eq!(share(&|run| run.workload.rate() <= Some(50.0) && run.time < Duration::from_secs(30)), 100);
     assert_eq!(share(&|run| kinds(run).iter().all(|kind| swarm.kinds().contains(kind))), 100);
-    assert!(share(&|run| schedule(run).iter().any(|timed| timed.when.is_some())) > 50);
+    assert!(share(&|run| schedule(run).iter().any(|timed| timed.when.is_some())) > 25);
+    let hands_over = |run: &Scenario| {
+        let cuts: Vec<_> = schedule(run).into_iter().filter(|timed| timed.fault.kind() == Kind::Partition).collect();
+        cuts.len() > 2 && cuts.windows(2).all(|pair| pair[0].end().abs_diff(pair[1].at) <= Duration::from_millis(1))
+    };
+    assert!(share(&hands_over) > 20);
+    assert_eq!(swarm.rejected.get(), None);
     assert!((5..50).contains(&share(&|run| !run.steps.is_empty())));
     assert!(!swarm.kinds().contains(&Kind::Pause));
 

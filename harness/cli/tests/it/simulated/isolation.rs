@@ -1,0 +1,42 @@
+//! A program that overwrites the simulator's state causes no finding.
+
+use duress_testkit::requires;
+use serde_json::Value;
+
+use super::failures::store;
+use crate::support::{Workspace, finish, printed};
+
+/// Returns the JSON output of a command, and whether an isolated run has replaced another.
+fn simulate(workspace: &Workspace, line: &str, defect: &str, code: i32) -> (Value, bool) {
+    let options = format!("--backend sim --json --no-report --set target.environment.DEFECT={defect}");
+    let output = finish(workspace.command(&format!("{line} {options}")));
+    assert_eq!(output.status.code(), Some(code), "{}", printed(&output));
+    (serde_json::from_slice(&output.stdout).unwrap(), printed(&output).contains("repetition in isolation"))
+}
+
+#[requires("userns")]
+#[test]
+fn a_run_is_invalid_only_if_an_isolated_one_is() {
+    let workspace = store();
+    for (defect, code, is_replaced) in [("forgets", 1, false), ("scribbles", 0, true), ("wrecks", 0, true)] {
+        let (run, was_replaced) = simulate(&workspace, "run store.yaml", defect, code);
+        assert_eq!(was_replaced, is_replaced, "{defect}");
+        assert!(!workspace.path("duress-runs/store/latest/isolated").exists());
+        let replay = workspace.json("replay duress-runs/store/latest --allow-programs", code);
+        assert_eq!(replay["trace_hash"], run["simulation"]["trace_hash"], "{defect}");
+    }
+}
+
+#[requires("userns")]
+#[test]
+fn a_hunt_confirms_its_first_seed_and_its_violations() {
+    let (workspace, hunt) = (store(), "hunt store.yaml --jobs 1 --shrink 0s --confirm 0");
+    let (first_seed, was_replaced) = simulate(&workspace, &format!("{hunt} --runs 1"), "scribbles", 0);
+    assert!(was_replaced && first_seed["nondeterminism"].is_null(), "{first_seed:#}");
+
+    let later = format!("{hunt} --runs 6 --set target.vary.DEFECT.values=[none,scribbles]");
+    assert!(simulate(&workspace, &later, "none", 0).1);
+    let journal = workspace.read("duress-runs/store-hunt/latest/runs.jsonl");
+    let first: Value = serde_json::from_str(journal.lines().next().unwrap()).unwrap();
+    assert!(first["outcome"]["simulation"]["blocks"].is_object(), "the first seed must be harmless");
+}
