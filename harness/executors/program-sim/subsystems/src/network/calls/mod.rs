@@ -22,9 +22,9 @@ type CallResult<T = Outcome> = Result<T, Errno>;
 const SUCCESS: CallResult = Ok(Outcome::Return(0));
 /// Above every system call number.
 const MAX_CALL: i64 = 512;
-const SIOCOUTQNSD: u64 = 0x894b;
+const SIOCOUTQNSD: u32 = 0x894b;
 /// The requests for the lengths of a socket's queues.
-const QUEUE_REQUESTS: [u64; 3] = [libc::FIONREAD as u64, libc::TIOCOUTQ as u64, SIOCOUTQNSD];
+const QUEUE_REQUESTS: [u32; 3] = [libc::FIONREAD as u32, libc::TIOCOUTQ as u32, SIOCOUTQNSD];
 
 /// A call on a simulated socket.
 struct SocketCall<'a> {
@@ -63,15 +63,15 @@ fn handler<'a>(number: i64) -> Option<Handler<'a>> {
 
 pub(crate) fn rules() -> Vec<Rule> {
     let stopped = (0..MAX_CALL).filter(|number| handler(*number).is_some()).chain([libc::SYS_socket]).map(Rule::Stop);
-    let requests = QUEUE_REQUESTS.into_iter().chain(interfaces::REQUESTS);
-    stopped.chain(requests.map(|request| Rule::StopIf(libc::SYS_ioctl, 1, request as u32))).collect()
+    let requests = QUEUE_REQUESTS.into_iter().chain(interfaces::REQUESTS.map(|request| request as u32));
+    stopped.chain(requests.map(|request| Rule::StopIf(libc::SYS_ioctl, 1, request))).collect()
 }
 
 pub(crate) fn handle(bridge: &mut Bridge, cx: &mut Context, call: &Call) -> CallResult {
-    let request = u64::from(call.args[1] as u32);
+    let request = call.args[1] as u32;
     let (handler, index) = match (call.number, handler(call.number)) {
         (libc::SYS_socket, _) => return create::socket(bridge, cx, call),
-        (libc::SYS_ioctl, _) if interfaces::REQUESTS.contains(&request) => {
+        (libc::SYS_ioctl, _) if interfaces::REQUESTS.contains(&request.into()) => {
             return interfaces::ioctl(cx, call, bridge.model.wire.address(call.host as usize));
         }
         (libc::SYS_ioctl, _) if QUEUE_REQUESTS.contains(&request) => (SocketCall::queue_length as Handler<'_>, 0),

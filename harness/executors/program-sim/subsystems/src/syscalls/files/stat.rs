@@ -146,7 +146,7 @@ pub(super) fn statfs(
     const ST_VALID: u64 = 0x20;
     let (mut file_system, mut flags) = (FileSystem::Proc, ST_VALID);
     let is_generated = || generated::path_of(&cx.borrow(call.tid, path.directory).ok()?);
-    if !matches!(node, Node::Generated(_)) && !(path.is_descriptor() && is_generated().is_some()) {
+    if !(matches!(node, Node::Generated(_)) || path.is_descriptor() && is_generated().is_some()) {
         checked(cx.execute_call(call))?;
         let [magic, .., real_flags]: [u64; 11] = cx.get(call.tid, call.args[1])?;
         if magic == FileSystem::Fuse.magic() {
