@@ -382,6 +382,19 @@ static void repeated_calibration(void) {
     SHOW(flag);
 }
 
+// The child's frequent calls are also the parent's, because both share their code.
+static void calls_in_vfork_child(void) {
+    for (int round = 0; round < 8; round++) write(ends[1], "x", 1);
+    pid_t child = vfork();
+    if (!child) {
+        for (int round = 0; round < 8; round++) close(999);
+        _exit(0);
+    }
+    SHOW(reap(child));
+    for (int round = 0; round < 8; round++) poll(NULL, 0, 0);
+    SHOW(close(999) ? errno : 0);
+}
+
 #define CHECK(name) {#name, name}
 
 static const struct {
@@ -394,6 +407,7 @@ static const struct {
     CHECK(condition_variable), CHECK(robust_mutex),     CHECK(priority_inheritance),
     CHECK(main_thread_exits), CHECK(calibration),       CHECK(cycle_counter),
     CHECK(spin),              CHECK(bounded_spins),     CHECK(busy_neighbour),
+    CHECK(calls_in_vfork_child),
     CHECK(load_before_call),  CHECK(timed_computation), CHECK(repeated_calibration),
 };
 

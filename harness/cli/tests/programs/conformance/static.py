@@ -10,6 +10,7 @@ from support import *
     "small_stack",
     "raw_clone",
     "vfork_and_spawn",
+    "calls_in_vfork_child",
     "cancellation",
     "calls_in_handlers",
     "jump_from_handler",
