@@ -161,7 +161,7 @@ def nested():
 def nesting_is_limited():
     for is_outer in True, False:
         chain = [select.epoll() for _ in range(9)]
-        links = list(zip(chain, chain[1:]))
+        links = [chain[at : at + 2] for at in range(8)]
         yield "ELOOP" in [_control(outer, ADD, inner) for outer, inner in (reversed(links) if is_outer else links)]
 
 

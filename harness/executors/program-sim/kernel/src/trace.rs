@@ -97,7 +97,7 @@ impl Kernel {
         self.trace.hash = mix(self.trace.hash, [self.now, thread.tid as u64, code as u64, ip, sp]);
         let Some(number) = number else { return };
         thread.polls = if is_query(number) || is_transfer(number) { thread.polls + 1 } else { 0 };
-        // A busy wait reads the counter in a few places. Computation that times itself, as in MySQL, keeps reaching others.
+        // A busy wait reads the counter in a few places. Computation that times itself keeps reaching others.
         if number == CLOCK_TRAP && !thread.counter_stacks.contains(&sp) {
             thread.counter_stacks.copy_within(1.., 0);
             (thread.counter_stacks[7], thread.polls) = (sp, 0);

@@ -24,7 +24,7 @@ pub struct Config {
     pub time_limit: Option<Nanos>,
     /// The CPU time that a thread may use between two stops before the simulation aborts.
     pub spin_limit: Duration,
-    /// The number of stops by which each host may exceed a total of 200,000 per virtual second. Then the simulation aborts.
+    /// The number of stops by which each host may exceed a total of 200,000 per virtual second without an abort.
     pub stop_burst: u64,
     /// Whether calls may run inside the programs. The run is the same without the shim, but slower, and no program can
     /// overwrite the kernel. A [`trace`](Self::trace) turns the shim off.

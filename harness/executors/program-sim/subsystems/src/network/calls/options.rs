@@ -184,8 +184,9 @@ impl SocketCall<'_> {
         SUCCESS
     }
 
-    /// Handles a request to join a multicast group, which names an interface in the given bytes. Without one, it fails as
-    /// on any host without a default route. A program that went on after another failure could form a cluster by itself.
+    /// Handles a request to join a multicast group, which names an interface in the given bytes. Without one, it fails
+    /// as on any host without a default route. Otherwise the run ends: after a failure, a node could form its own
+    /// cluster.
     fn join_group(&mut self, interface: Range<usize>) -> CallResult {
         let request = self.cx.read_vec(self.call.tid, self.call.args[3], interface.end)?;
         match request[interface].iter().all(|byte| *byte == 0) {
