@@ -17,8 +17,12 @@ target:
   observe: [{log: '^commit (?<entry>\d+) has term (?<entry_term>\d+)'}]
   invariants: {committed-entries: {agree: entry_term, at: entry}}
 workload: {kind: register, concurrency: 6, rate: 30, keys: 1}
-duration: 3400ms
+duration: 7s
 faults:
-  - {at: 1705ms, duration: 406ms, partition: leader-alone}
-  - {at: 2142ms, duration: 700ms, partition: {links: [[n1, n2], [n1, n3]]}}
-seed: 2
+  - {at: 200ms, duration: 1s, partition: leader-alone}
+  - {at: 1200ms, duration: 1s, partition: leader-alone}
+  - {at: 2200ms, duration: 1s, partition: leader-alone}
+  - {at: 3200ms, duration: 1s, partition: leader-alone}
+  - {at: 4200ms, duration: 1s, partition: leader-alone}
+  - {at: 5200ms, duration: 1s, partition: leader-alone}
+seed: 1

@@ -61,9 +61,9 @@ fn gdb_shows_the_backtrace_of_every_thread_in_a_core_dump() {
 #[test]
 fn every_future_fails_once_the_store_is_killed() {
     let workspace = super::failures::store();
-    workspace.json("run store.yaml --backend sim --no-report --set target.environment.DEFECT=exits", 1);
-    let branches = &workspace.json("replay duress-runs/store/latest --allow-programs --branch=3", 1)["branches"];
-    assert!(branches["moments"][0]["failed"].as_u64().unwrap() < 3, "{branches:#}");
+    workspace.json("run store.yaml --backend sim --no-report --duration 1s --set target.environment.DEFECT=panics", 1);
+    let branches = &workspace.json("replay duress-runs/store/latest --allow-programs --branch=2", 1)["branches"];
+    assert!(branches["moments"][0]["failed"].as_u64().unwrap() < 2, "{branches:#}");
     let step = branches["certain_after"]["step"].as_str().unwrap();
     assert!(step.contains("FAULT") && step.contains("n1"), "{branches:#}");
 }
