@@ -1,5 +1,5 @@
 # A three-node ZooKeeper ensemble, with a `sync` before each read.
-# Expected: valid, except for a rare bug in version 3.8 (docs/systems.md).
+# Expected: valid, except for rare stale reads in version 3.8 (docs/systems.md).
 #
 #   apt-get install zookeeper
 #   duress run examples/systems/zookeeper.yaml
