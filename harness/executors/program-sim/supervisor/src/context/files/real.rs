@@ -12,45 +12,45 @@ use duress_kernel::{Channel, Kernel, Kind};
 use nix::fcntl::{FcntlArg, fcntl};
 use nix::sys::epoll::{Epoll, EpollCreateFlags, EpollEvent, EpollFlags, EpollTimeout};
 
-use super::memory::PAGE;
-use super::signals::SignalSets;
+use crate::context::memory::PAGE;
+use crate::context::signals::SignalSets;
 use crate::sys::{self, Identity};
-use crate::{Call, Context, Errno, FileId, Pid, Tid};
+use crate::{Call, Errno, FileId, Pid, Tid};
 
 const BATCH: usize = 64;
 
 /// The number of bytes up to which a pipe is writable: one of its pages must be free.
-pub(super) fn pipe_capacity(pipe: &OwnedFd) -> Result<u32, Errno> {
+pub(crate) fn pipe_capacity(pipe: &OwnedFd) -> Result<u32, Errno> {
     Ok(fcntl(pipe, FcntlArg::F_GETPIPE_SZ)? as u32 - PAGE as u32)
 }
 
 pub(crate) struct RealFiles {
     events: Epoll,
-    duplicates: BTreeMap<FileId, Rc<OwnedFd>>,
+    pub(super) duplicates: BTreeMap<FileId, Rc<OwnedFd>>,
     /// The identity of each plain and foreign file, and of the placeholders that can be found again by it.
-    identities: BTreeMap<FileId, Identity>,
+    pub(super) identities: BTreeMap<FileId, Identity>,
     /// The simulated pipes, which a program can reopen through /proc, and the sockets that it has sent to another.
     /// For lookups only: inode numbers differ between runs.
-    placeholders: BTreeMap<(u64, u64), FileId>,
+    pub(super) placeholders: BTreeMap<(u64, u64), FileId>,
     /// Has an entry for each of those sockets, which Linux removes once the placeholder is closed everywhere.
-    survivors: Epoll,
-    sent: BTreeSet<FileId>,
+    pub(super) survivors: Epoll,
+    pub(super) sent: BTreeSet<FileId>,
     /// The epoll instances that a program has sent to another. They stay open, and have no inode of their own.
-    sent_instances: Vec<(FileId, OwnedFd)>,
+    pub(super) sent_instances: Vec<(FileId, OwnedFd)>,
     /// The signals of each signalfd. Its events depend on the thread that polls it, so its duplicate shows none.
-    signal_masks: BTreeMap<FileId, u64>,
+    pub(super) signal_masks: BTreeMap<FileId, u64>,
     /// Their data arrives asynchronously, unless they are polled.
     terminals: BTreeSet<FileId>,
     /// The receiver and the number of the signal of each file with `O_ASYNC`.
     pub owners: BTreeMap<FileId, (Pid, i32)>,
     /// The processes to which Linux may have sent such a signal.
-    signalled: BTreeSet<Pid>,
+    pub(super) signalled: BTreeSet<Pid>,
     /// The sockets that the network has yet to look at.
-    changed_sockets: Vec<FileId>,
+    pub(super) changed_sockets: Vec<FileId>,
 }
 
 impl RealFiles {
-    pub(super) fn new() -> nix::Result<RealFiles> {
+    pub(crate) fn new() -> nix::Result<RealFiles> {
         Ok(RealFiles {
             events: Epoll::new(EpollCreateFlags::EPOLL_CLOEXEC)?,
             duplicates: BTreeMap::new(),
@@ -68,7 +68,7 @@ impl RealFiles {
     }
 
     /// Enters a descriptor that the caller's table lacks, given its duplicate.
-    pub(super) fn adopt(&mut self, kernel: &mut Kernel, call: &Call, fd: i32, real: OwnedFd) -> Result<FileId, Errno> {
+    pub(crate) fn adopt(&mut self, kernel: &mut Kernel, call: &Call, fd: i32, real: OwnedFd) -> Result<FileId, Errno> {
         let (identity, process) = (sys::identity(&real)?, kernel.thread(call.thread).process);
         let instance = self.sent_instances.iter().find(|(_, other)| sys::is_same_file(&real, other) == Ok(true));
         let file = match self.placeholders.get(&identity.id).copied() {
@@ -143,7 +143,7 @@ impl RealFiles {
     }
 
     /// Moves the contents of a channel or counter to its placeholder, and leaves the file to Linux from now on.
-    pub(super) fn hand_over(&mut self, kernel: &mut Kernel, file: FileId) -> Result<(), Errno> {
+    pub(crate) fn hand_over(&mut self, kernel: &mut Kernel, file: FileId) -> Result<(), Errno> {
         let ends = match kernel.file(file).kind {
             Kind::Counter { value, .. } => {
                 nix::unistd::write(&self.duplicates[&file], &value.to_ne_bytes())?;
@@ -176,7 +176,7 @@ impl RealFiles {
     }
 
     /// The current `poll` events of a foreign file, as the thread `tid` sees them.
-    pub(super) fn events(&self, file: FileId, tid: Tid) -> u32 {
+    pub(crate) fn events(&self, file: FileId, tid: Tid) -> u32 {
         match self.signal_masks.get(&file) {
             Some(mask) => u32::from(SignalSets::of(tid).pending & mask != 0) * libc::POLLIN as u32,
             None => self.poll(file),
@@ -189,7 +189,7 @@ impl RealFiles {
     }
 
     /// Reports the new events of all foreign files, except those of `ignored`.
-    pub(super) fn collect(&mut self, kernel: &mut Kernel, ignored: Option<FileId>) -> Result<(), Errno> {
+    pub(crate) fn collect(&mut self, kernel: &mut Kernel, ignored: Option<FileId>) -> Result<(), Errno> {
         self.terminals.iter().for_each(|terminal| _ = self.poll(*terminal));
         let mut events = Vec::new();
         let mut batch = [EpollEvent::empty(); BATCH];
@@ -209,7 +209,7 @@ impl RealFiles {
         Ok(())
     }
 
-    fn close(&mut self, kernel: &mut Kernel, file: FileId) -> Result<(), Errno> {
+    pub(super) fn close(&mut self, kernel: &mut Kernel, file: FileId) -> Result<(), Errno> {
         self.hand_over(kernel, file)?;
         if let (Some(real), None) = (self.duplicates.remove(&file), self.signal_masks.remove(&file)) {
             self.events.delete(&real)?;
@@ -220,178 +220,18 @@ impl RealFiles {
         Ok(())
     }
 
-    fn forget(&mut self, file: FileId) {
+    pub(super) fn forget(&mut self, file: FileId) {
         self.forget_placeholder(file);
         self.identities.remove(&file);
         self.owners.remove(&file);
     }
 
     /// Releases the sockets that were sent to another process and no longer exist anywhere.
-    fn release_sent(&mut self, kernel: &mut Kernel) -> Result<(), Errno> {
+    pub(super) fn release_sent(&mut self, kernel: &mut Kernel) -> Result<(), Errno> {
         let mut entries = vec![EpollEvent::empty(); self.sent.len()];
         let count = self.survivors.wait(&mut entries, EpollTimeout::ZERO)?;
         let alive: BTreeSet<_> = entries[..count].iter().map(EpollEvent::data).collect();
         self.sent.extract_if(.., |file| !alive.contains(&file.number().into())).for_each(|file| kernel.release(file));
         Ok(())
-    }
-}
-
-impl Context {
-    fn check_files(&mut self, result: Result<(), Errno>) {
-        if let Err(errno) = result {
-            self.abort(format!("cannot keep track of the programs' descriptors: {errno}"));
-        }
-    }
-
-    /// The file behind the descriptor in argument `index` of a call. A call that has blocked keeps its file.
-    pub fn file(&mut self, call: &Call, index: usize) -> Result<FileId, Errno> {
-        match self.kernel.file_of(call).filter(|_| index == 0) {
-            Some(file) => Ok(file),
-            None => self.resolve(call, call.args[index] as i32),
-        }
-    }
-
-    /// The file behind one of the caller's descriptors.
-    pub fn resolve(&mut self, call: &Call, fd: i32) -> Result<FileId, Errno> {
-        self.with_machine(call, |kernel, machine| kernel.resolve(machine, call, fd))
-    }
-
-    /// The identity of a real file. Sockets, pipes and eventfds that are simulated may have none.
-    pub fn identity(&self, file: FileId) -> Option<Identity> {
-        self.files.identities.get(&file).copied()
-    }
-
-    /// The supervisor's duplicate of a foreign file. It must not outlive the current call.
-    pub fn duplicate(&self, file: FileId) -> Option<Rc<OwnedFd>> {
-        self.files.duplicates.get(&file).cloned()
-    }
-
-    /// Creates a simulated file for a new descriptor of the caller, which becomes its placeholder.
-    pub fn simulate_descriptor(
-        &mut self,
-        call: &Call,
-        fd: i32,
-        kind: Kind,
-        is_nonblocking: bool,
-    ) -> Result<FileId, Errno> {
-        let (process, file) = (self.kernel.thread(call.thread).process, self.kernel.create_file(kind, is_nonblocking)?);
-        self.files.forget(file);
-        self.kernel.install(process, fd, Some(file)).map(|()| file)
-    }
-
-    /// Keeps the placeholder of a channel or counter open. A program can find a pipe again by its inode.
-    pub(super) fn keep_placeholder(&mut self, file: FileId, real: OwnedFd, is_pipe: bool) -> Result<(), Errno> {
-        if is_pipe {
-            let identity = sys::identity(&real)?;
-            self.files.identities.insert(file, identity);
-            self.files.placeholders.entry(identity.id).or_insert(file);
-        }
-        self.files.duplicates.insert(file, Rc::new(real));
-        Ok(())
-    }
-
-    /// Leaves a simulated pipe, socket pair or eventfd to Linux from now on. Other files are unaffected.
-    pub fn hand_over(&mut self, file: FileId) {
-        let result = self.files.hand_over(&mut self.kernel, file);
-        self.check_files(result);
-    }
-
-    /// Keeps a socket alive for as long as its placeholder exists, because a program is sending it to another.
-    pub(super) fn keep_sent_socket(&mut self, file: FileId, real: &OwnedFd) -> Result<(), Errno> {
-        if self.files.sent.insert(file) {
-            self.kernel.retain(file);
-            let identity = sys::identity(real)?;
-            self.files.identities.insert(file, identity);
-            self.files.placeholders.insert(identity.id, file);
-            // A socket that is not connected is always writable.
-            self.files.survivors.add(real, EpollEvent::new(EpollFlags::EPOLLOUT, file.number().into()))?;
-        }
-        Ok(())
-    }
-
-    /// Keeps an epoll instance open, because a program is sending it to another.
-    pub(super) fn keep_sent_instance(&mut self, file: FileId, real: OwnedFd) -> Result<(), Errno> {
-        sys::is_same_file(&real, &real)?;
-        if self.files.sent_instances.iter().all(|(other, _)| *other != file) {
-            self.kernel.retain(file);
-            self.files.sent_instances.push((file, real));
-        }
-        Ok(())
-    }
-
-    /// Sets the signals of a signalfd of the caller, which may be new.
-    pub(super) fn set_signalfd(&mut self, call: &Call, fd: i32, mask: u64) -> Result<(), Errno> {
-        let file = match self.kernel.lookup(self.kernel.thread(call.thread).process, fd) {
-            Some(file) => file,
-            None => self.simulate_descriptor(call, fd, Kind::Foreign, false)?,
-        };
-        self.files.duplicates.insert(file, Rc::new(self.borrow(call.tid, fd)?));
-        self.files.signal_masks.insert(file, mask);
-        self.notify_signalfds();
-        Ok(())
-    }
-
-    /// Lets the watchers of all signalfds look for new signals.
-    pub(super) fn notify_signalfds(&mut self) {
-        for file in self.files.signal_masks.keys() {
-            if !self.kernel.file(*file).is_closed() {
-                self.kernel.notify(*file, libc::POLLIN as u32);
-            }
-        }
-    }
-
-    /// The current `poll` events of a foreign file, as the caller sees them.
-    pub fn events(&self, call: &Call, file: FileId) -> u32 {
-        self.files.events(file, call.tid)
-    }
-
-    /// Releases the real files that the programs have closed.
-    pub(crate) fn close_files(&mut self) {
-        if !self.files.sent.is_empty() {
-            let result = self.files.release_sent(&mut self.kernel);
-            self.check_files(result);
-        }
-        while let Some(file) = self.kernel.take_changed() {
-            if let Kind::Socket(_) = self.kernel.file(file).kind {
-                self.files.changed_sockets.push(file);
-            } else {
-                let result = self.files.close(&mut self.kernel, file);
-                self.check_files(result);
-            }
-        }
-    }
-
-    /// Takes the sockets that the programs have read from, written to or closed, in that order. The caller must
-    /// [remove](Self::remove_socket) the closed ones.
-    pub fn take_changed_sockets(&mut self) -> Vec<FileId> {
-        self.close_files();
-        let (mut sockets, mut seen) = (std::mem::take(&mut self.files.changed_sockets), BTreeSet::new());
-        sockets.reverse();
-        sockets.retain(|file| seen.insert(*file));
-        sockets
-    }
-
-    /// Removes a socket that the programs have closed.
-    pub fn remove_socket(&mut self, file: FileId) {
-        self.files.forget(file);
-        self.kernel.remove_file(file);
-    }
-
-    /// Reports new events of a socket to its watchers, and to the owner of its signal.
-    pub fn notify_socket(&mut self, file: FileId, events: u32) {
-        if !self.kernel.file(file).is_closed() {
-            self.kernel.notify(file, events);
-            self.files.owners.get(&file).copied().into_iter().for_each(|(pid, signal)| self.signal(pid, signal));
-        }
-    }
-
-    /// Wakes the threads that wait for foreign files.
-    pub(crate) fn collect_events(&mut self) {
-        self.kernel.forget_stale_events();
-        if !self.files.duplicates.is_empty() {
-            let result = self.files.collect(&mut self.kernel, None);
-            self.check_files(result);
-        }
-        std::mem::take(&mut self.files.signalled).into_iter().for_each(|pid| self.signal_sent(pid));
     }
 }
