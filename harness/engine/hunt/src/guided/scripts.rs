@@ -263,10 +263,12 @@ impl<'a> Script<'a> {
         wait
     }
 
-    /// Lets no sync complete from `at` until just after `wait` has passed.
+    /// Lets no sync complete from `at` until just after `wait` has passed. A slow disk delays writes too, so the delay
+    /// usually lets one write through, which a power loss can then tear.
     fn stall(&mut self, selector: Selector, at: Duration, wait: Duration) {
         let lasts = wait + Duration::from_millis(2);
-        self.push(None, at, Drawn { fault: slow_disk(selector, 2 * lasts), lag: Duration::ZERO, lasts });
+        let by = if self.random.chance(0.8) { self.random.scaled(lasts, 0.52, 0.65) } else { 2 * lasts };
+        self.push(None, at, Drawn { fault: slow_disk(selector, by), lag: Duration::ZERO, lasts });
     }
 
     /// The same effect around the node that leads when the fault starts.

@@ -42,6 +42,7 @@ impl Script<'_> {
     fn rotate_quorums(&mut self, Range { start: mut at, end }: Range<Duration>) {
         let (count, lag) = (self.source.nodes.len(), Duration::ZERO);
         let (restarts, disturbs) = self.random.pick(&[(0.0, 0.0), (0.8, 0.0), (0.8, 0.0), (0.0, 0.8), (0.4, 0.4)]);
+        let repeats = self.random.pick(&[0.0, 0.7]);
         let mut others = self.random.shuffled(count);
         let mut minority = others.split_off(count - (count - 1) / 2);
         for _ in 0..MAX_TIMED {
@@ -57,7 +58,12 @@ impl Script<'_> {
             let returning = std::mem::replace(&mut minority, next);
             if self.random.chance(restarts) {
                 let stall = self.scaled(0.3, 1.2);
-                self.restart(&shared, at, Some(stall));
+                // Only a second restart shows whether the writes that follow a recovery are durable.
+                let earlier = if self.random.chance(repeats) { self.random.scaled(dwell, 0.3, 0.6) } else { lag };
+                self.restart(&shared, at - earlier, Some(stall));
+                if !earlier.is_zero() {
+                    self.restart(&shared, at, None);
+                }
             }
             if self.random.chance(disturbs) {
                 self.disturb(&returning, at);
