@@ -12,7 +12,7 @@ use duress_deploy_api::Backend;
 use duress_scenario::{Faults, Scenario};
 
 use super::admission::{Admission, default_jobs, shares_hosts};
-use super::isolation::{self, Confirmation};
+use super::isolation::{self, Confirmation, Repetition};
 use super::launch::{Execution, Launch, LaunchOptions};
 use super::pool::{self, lock};
 use super::preflight::check;
@@ -215,11 +215,13 @@ impl<'a> Batch<'a> {
         let (began, Confirmation::Missing, Some(directory)) = (Instant::now(), run.confirmation, &run.directory) else {
             return run;
         };
-        let replacement = self.supervise(scenario, directory, is_overdue, &|launch| launch.confirm()).transpose();
+        let is_invalid = isolation::is_invalid(&run.outcome);
+        let repetition = self.supervise(scenario, directory, is_overdue, &|launch| launch.confirm(is_invalid));
         let elapsed = run.elapsed + began.elapsed();
-        match replacement {
-            Some(execution) => BatchRun::new(run.directory, execution, elapsed),
-            None => BatchRun { confirmation: Confirmation::Confirmed, elapsed, ..run },
+        match repetition {
+            Ok(Repetition::Kept(confirmation)) => BatchRun { confirmation, elapsed, ..run },
+            Ok(Repetition::Replaced(execution)) => BatchRun::new(run.directory, Ok(execution), elapsed),
+            Err(failure) => BatchRun::new(run.directory, Err(failure), elapsed),
         }
     }
 

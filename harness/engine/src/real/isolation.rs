@@ -2,7 +2,8 @@
 //!
 //! Programs share the simulator's state, so a wild write can corrupt it. An isolated run is slower and has no such
 //! exposure, nor coverage breakpoints, which a program that reads its own code would notice. It has the same trace hash
-//! unless one of these has changed the first run, and then it takes that run's place.
+//! unless one of these has changed the first run, and then it takes that run's place. A program that is not deterministic
+//! differs in every run, so its violation stands.
 
 use std::path::Path;
 use std::{fs, io};
@@ -24,6 +25,16 @@ pub(crate) enum Confirmation {
     Confirmed,
     /// An isolated run has replaced one that differed from it.
     Replaced,
+    /// The run is invalid, and stands because two isolated runs differ from each other as well.
+    Unrepeatable,
+}
+
+/// The result of [`repeat`].
+pub(super) enum Repetition<T> {
+    /// The first run stands.
+    Kept(Confirmation),
+    /// The isolated run has taken its place.
+    Replaced(T),
 }
 
 impl Confirmation {
@@ -34,10 +45,15 @@ impl Confirmation {
     }
 }
 
+/// Whether a run has shown a violation.
+pub(super) fn is_invalid(checked: &Result<RunResults, Failure>) -> bool {
+    checked.as_ref().is_ok_and(|checked| checked.results.verdict == Verdict::Invalid)
+}
+
 /// Whether a run has ended in a way that a corrupted simulator could cause: with a violation, or aborted for any reason.
 pub(super) fn is_suspect(directory: &RunDir, checked: &Result<RunResults, Failure>) -> bool {
     match checked {
-        Ok(checked) if checked.results.verdict == Verdict::Invalid => true,
+        _ if is_invalid(checked) => true,
         Ok(RunResults { interrupted: true, .. }) | Err(Failure::Interrupted(_)) => false,
         _ => program_sim::record(directory).is_some_and(|record| record.aborted.is_some()),
     }
@@ -48,30 +64,52 @@ pub(super) fn is_suspect(directory: &RunDir, checked: &Result<RunResults, Failur
 pub(super) fn repeat<T>(
     engine: &Engine,
     directory: &RunDir,
-    run: impl FnOnce(&RunDir) -> Result<T, Failure>,
-) -> Result<Option<T>, Failure> {
+    is_invalid: bool,
+    run: impl Fn(&RunDir) -> Result<T, Failure>,
+) -> Result<Repetition<T>, Failure> {
     let failed = |e| Failure::infrastructure("cannot repeat the run in isolation", e);
-    let (repetition, options) = (prepare(directory).map_err(failed)?, program_sim::options(directory));
-    program_sim::configure(&repetition, &SimulationOptions { isolated: true, coverage: None, ..options })?;
-    let result = run(&repetition)?;
-    // A supervisor that has crashed or was interrupted leaves no hash.
-    let ending = |run| program_sim::record(run).map(|record| (record.trace_hash, record.aborted));
-    if let Some(isolated) = ending(&repetition).filter(|(hash, _)| !hash.is_empty()) {
-        if ending(directory) == Some(isolated) {
-            return fs::remove_dir_all(repetition.path()).map(|()| None).map_err(failed);
+    let options = SimulationOptions { isolated: true, coverage: None, ..program_sim::options(directory) };
+    let path = directory.path().join(DIRECTORY);
+    let isolate = || {
+        let repetition = prepare(directory, &path).map_err(failed)?;
+        program_sim::configure(&repetition, &options)?;
+        run(&repetition).map(|result| (result, ending(&repetition)))
+    };
+    let discard = || fs::remove_dir_all(&path).map_err(failed);
+    let (mut result, isolated) = isolate()?;
+    if isolated.is_some() {
+        if ending(directory) == isolated {
+            return discard().map(|()| Repetition::Kept(Confirmation::Confirmed));
+        }
+        if is_invalid {
+            discard()?;
+            let (second_result, second) = isolate()?;
+            if second.is_some() && second != isolated {
+                engine.warn(
+                    "note: the violation cannot be replayed exactly, because a program has an input that the simulator \
+                     does not control",
+                );
+                return discard().map(|()| Repetition::Kept(Confirmation::Unrepeatable));
+            }
+            result = second_result;
         }
         engine.warn(
             "note: a run differed from its repetition in isolation, whose result replaces it. A program overwrites the \
              simulator's memory, notices a hunt's breakpoints, or has an input that the simulator does not control",
         );
     }
-    replace(directory.path(), repetition.path()).map(|()| Some(result)).map_err(failed)
+    replace(directory.path(), &path).map(|()| Repetition::Replaced(result)).map_err(failed)
 }
 
-fn prepare(directory: &RunDir) -> io::Result<RunDir> {
-    let path = directory.path().join(DIRECTORY);
-    fs::create_dir(&path)?;
-    let repetition = RunDir::open(&path)?;
+/// A run's trace hash, and the reason if it was aborted. A supervisor that has crashed or was interrupted leaves no hash.
+fn ending(run: &RunDir) -> Option<(String, Option<String>)> {
+    let record = program_sim::record(run).filter(|record| !record.trace_hash.is_empty())?;
+    Some((record.trace_hash, record.aborted))
+}
+
+fn prepare(directory: &RunDir, path: &Path) -> io::Result<RunDir> {
+    fs::create_dir(path)?;
+    let repetition = RunDir::open(path)?;
     for input in [RunDir::scenario, RunDir::script].into_iter().filter(|input| input(directory).exists()) {
         fs::copy(input(directory), input(&repetition))?;
     }

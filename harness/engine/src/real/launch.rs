@@ -12,7 +12,7 @@ use duress_deploy_api::{Backend, SandboxHandle};
 use duress_health::maelstrom::has_uninitialized_node;
 use duress_scenario::Scenario;
 
-use super::isolation::{self, Confirmation};
+use super::isolation::{self, Confirmation, Repetition};
 use super::program_trace;
 use crate::assemble::Scope;
 use crate::program_sim::{self, RunFingerprint};
@@ -59,7 +59,9 @@ pub fn execute(
     let launch = Launch { engine, backend, directory, scenario, options };
     let mut execution = launch.run()?;
     if execution.confirmation == Confirmation::Missing && isolation::is_suspect(directory, &execution.checked) {
-        execution = launch.confirm()?.unwrap_or(execution);
+        if let Repetition::Replaced(isolated) = launch.confirm(isolation::is_invalid(&execution.checked))? {
+            execution = isolated;
+        }
     }
     execution.checked.iter().for_each(show);
     execution.into_results()
@@ -98,11 +100,13 @@ impl Launch<'_> {
         self.check(ended, Confirmation::of(self.directory))
     }
 
-    /// Repeats a finished run in isolation. Returns the execution that has replaced it, if the two differ.
-    pub(super) fn confirm(&self) -> Result<Option<Execution>, Failure> {
+    /// Repeats a finished run in isolation, and checks the repetition if it replaces the run.
+    pub(super) fn confirm(&self, is_invalid: bool) -> Result<Repetition<Execution>, Failure> {
         let run = |repetition: &RunDir| self.run_controller(repetition).inspect(|(_, stops)| _ = stops.finished());
-        let ended = isolation::repeat(self.engine, self.directory, run)?;
-        ended.map(|ended| self.check(ended, Confirmation::Replaced)).transpose()
+        match isolation::repeat(self.engine, self.directory, is_invalid, run)? {
+            Repetition::Kept(confirmation) => Ok(Repetition::Kept(confirmation)),
+            Repetition::Replaced(ended) => self.check(ended, Confirmation::Replaced).map(Repetition::Replaced),
+        }
     }
 
     fn check(&self, (mut status, stops): Ended, confirmation: Confirmation) -> Result<Execution, Failure> {

@@ -29,6 +29,17 @@ fn a_run_is_invalid_only_if_an_isolated_one_is() {
 
 #[requires("userns")]
 #[test]
+fn the_violation_of_a_program_that_never_repeats_stands() {
+    let (workspace, outside) = (store(), Workspace::new());
+    let runs = format!("store.yaml --set target.environment.RUNS={}", outside.path("runs").display());
+    for command in ["run", "hunt --jobs 1 --shrink 0s --confirm 0 --runs 1"] {
+        outside.write("runs", "");
+        assert!(!simulate(&workspace, &format!("{command} {runs}"), "varies", 1).1, "{command}");
+    }
+}
+
+#[requires("userns")]
+#[test]
 fn a_hunt_confirms_its_first_seed_and_its_violations() {
     let (workspace, hunt) = (store(), "hunt store.yaml --jobs 1 --shrink 0s --confirm 0");
     let (first_seed, was_replaced) = simulate(&workspace, &format!("{hunt} --runs 1"), "scribbles", 0);

@@ -48,6 +48,14 @@ static void retry(int times, int delay) {
     pause();
 }
 
+/* Counts and logs the runs in the file $RUNS, which is outside the simulation. */
+static long count_runs(void) {
+    int file = open(getenv("RUNS"), O_WRONLY | O_APPEND);
+    long runs = write(file, "x", 1) == 1 ? lseek(file, 0, SEEK_CUR) : -1;
+    fprintf(stderr, "run %ld\n", runs);
+    return runs;
+}
+
 static sigjmp_buf refused;
 
 static void give_up(int signal) {
@@ -75,6 +83,7 @@ int main(void) {
     /* This byte is unused, so the lost data stands for the damage. */
     if (has("scribbles") && overwrite(4 << 20, 1)) disk->count = 0;
     if (has("forgets")) disk->count = 0;
+    if (has("varies") && count_runs() == 1) disk->count = 0;
     if (has("retries")) retry(-1, 0);
     if (has("catches-up")) retry(50, 0);
     if (strstr(getenv("DEFECT"), "chronic")) retry(-1, disk->starts > 1 ? 0 : 700000);

@@ -89,7 +89,7 @@ impl<'a> ClusterRunner<'a> {
         if is_searched && is_suspect && run.confirmation == Confirmation::Missing {
             // The time limit does not apply, or else a hunt could end as valid after it has seen a violation.
             run = self.batch.confirm(scenario, run, &|| false);
-            if run.confirmation != Confirmation::Confirmed {
+            if !matches!(run.confirmation, Confirmation::Confirmed | Confirmation::Unrepeatable) {
                 failed = self.violations(scenario, &run);
             }
         }

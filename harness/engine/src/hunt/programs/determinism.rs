@@ -43,7 +43,7 @@ pub(super) fn check(
                 .is_none()
                 .then(|| check(runner, trials, scenario, is_overdue))?;
         }
-        (Confirmation::Replaced, _) => {
+        (Confirmation::Replaced | Confirmation::Unrepeatable, _) => {
             runner.isolate();
             // A wild write is as repeatable as the rest of its run.
             let again = launch(&options);
