@@ -21,8 +21,9 @@ pub(super) fn valid(time: &str, rate: &str, faults: &str) -> String {
 fn one_fault_does_not_spoil_the_proof_of_another() {
     let _machine = share_machine();
     // The probe of the slow disk's heal writes to the file that shows the power loss. The loop starts a node that can't read.
+    // There is no majority until the faults end, so the run needs time afterwards.
     valid(
-        "2s",
+        "4s",
         "50",
         "{at: 0s, lasts: 800ms, slow-disk: {who: n1, by: 5ms}},
          {at: 200ms, lasts: 1200ms, power-loss: n1},

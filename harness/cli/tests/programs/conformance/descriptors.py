@@ -142,7 +142,7 @@ def close_range():
     yield C.syscall(CLOSE_RANGE, 21, 22, CLOSE_RANGE_CLOEXEC), [C.fcntl(fd, F_GETFD) for fd in range(20, 25)]
     yield C.syscall(CLOSE_RANGE, 21, 22, 0), [C.fcntl(fd, F_GETFD) for fd in range(20, 25)]
     yield C.syscall(CLOSE_RANGE, 9, 8, 0), C.syscall(CLOSE_RANGE, 8, 9, 64)
-    yield Background(C.syscall, CLOSE_RANGE, 20, 20, CLOSE_RANGE_UNSHARE).result(), C.fcntl(20, F_GETFD)
+    yield C.syscall(CLOSE_RANGE, 20, 20, CLOSE_RANGE_UNSHARE), C.fcntl(20, F_GETFD)
     yield C.syscall(CLOSE_RANGE, w, 0xFFFFFFFF, 0), read(r)
 
 
