@@ -58,10 +58,11 @@ pub fn execute(
     let _active = crate::run_dir::lock_active(directory.path());
     let launch = Launch { engine, backend, directory, scenario, options };
     let mut execution = launch.run()?;
-    if execution.confirmation == Confirmation::Missing && isolation::is_suspect(directory, &execution.checked) {
-        if let Repetition::Replaced(isolated) = launch.confirm(isolation::is_invalid(&execution.checked))? {
-            execution = isolated;
-        }
+    if execution.confirmation == Confirmation::Missing
+        && isolation::is_suspect(directory, &execution.checked)
+        && let Repetition::Replaced(isolated) = launch.confirm(isolation::is_invalid(&execution.checked))?
+    {
+        execution = isolated;
     }
     execution.checked.iter().for_each(show);
     execution.into_results()
