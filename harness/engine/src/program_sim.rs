@@ -12,8 +12,10 @@ use duress_scenario::Scenario;
 
 pub use self::divergence::{StopDivergence, compare_stops};
 pub use self::fingerprint::RunFingerprint;
+#[cfg(feature = "run")]
+pub(crate) use self::stored::options;
 pub use self::stored::{CHECKER, configure, describe, executed, record};
-pub(crate) use self::stored::{early_end, options, storm};
+pub(crate) use self::stored::{early_end, storm};
 use crate::{Engine, SIM};
 
 /// Whether `--backend sim` stands for the program simulator, and not for the simulator of state machines.

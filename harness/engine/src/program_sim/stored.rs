@@ -21,6 +21,7 @@ pub fn configure(directory: &RunDir, options: &SimulationOptions) -> Result<(), 
 }
 
 /// The options with which a run was started.
+#[cfg(feature = "run")]
 pub(crate) fn options(directory: &RunDir) -> SimulationOptions {
     files::read_json(&directory.path().join(OPTIONS_FILE)).unwrap_or_default()
 }
