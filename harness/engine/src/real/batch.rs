@@ -46,6 +46,10 @@ pub struct BatchRun {
 }
 
 impl BatchRun {
+    pub(crate) fn is_invalid(&self) -> bool {
+        isolation::is_invalid(&self.outcome)
+    }
+
     /// Whether the run is invalid or aborted, as a corrupted simulator could make it.
     pub(crate) fn is_suspect(&self) -> bool {
         self.directory.as_ref().is_some_and(|directory| isolation::is_suspect(directory, &self.outcome))
@@ -215,7 +219,7 @@ impl<'a> Batch<'a> {
         let (began, Confirmation::Missing, Some(directory)) = (Instant::now(), run.confirmation, &run.directory) else {
             return run;
         };
-        let is_invalid = isolation::is_invalid(&run.outcome);
+        let is_invalid = run.is_invalid();
         let repetition = self.supervise(scenario, directory, is_overdue, &|launch| launch.confirm(is_invalid));
         let elapsed = run.elapsed + began.elapsed();
         match repetition {

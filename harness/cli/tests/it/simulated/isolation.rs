@@ -31,10 +31,11 @@ fn a_run_is_invalid_only_if_an_isolated_one_is() {
 #[test]
 fn the_violation_of_a_program_that_never_repeats_stands() {
     let (workspace, outside) = (store(), Workspace::new());
-    let runs = format!("store.yaml --set target.environment.RUNS={}", outside.path("runs").display());
+    let runs = format!("store.yaml --set target.environment.RUNS={}", outside.path("").display());
     for command in ["run", "hunt --jobs 1 --shrink 0s --confirm 0 --runs 1"] {
         outside.write("runs", "");
         assert!(!simulate(&workspace, &format!("{command} {runs}"), "varies", 1).1, "{command}");
+        assert!(outside.read("runs").len() >= 3, "{command}");
     }
 }
 

@@ -48,9 +48,9 @@ static void retry(int times, int delay) {
     pause();
 }
 
-/* Counts and logs the runs in the file $RUNS, which is outside the simulation. */
+/* Counts and logs the runs in the directory $RUNS, which is outside the simulation. */
 static long count_runs(void) {
-    int file = open(getenv("RUNS"), O_WRONLY | O_APPEND);
+    int file = openat(open(getenv("RUNS"), O_DIRECTORY), "runs", O_WRONLY | O_APPEND | O_CREAT, 0600);
     long runs = write(file, "x", 1) == 1 ? lseek(file, 0, SEEK_CUR) : -1;
     fprintf(stderr, "run %ld\n", runs);
     return runs;

@@ -11,7 +11,7 @@ use crate::program_sim::{self, SimulationOptions, StopDivergence};
 use crate::real::{BatchRun, Confirmation};
 
 /// Compares a run of `scenario` with an isolated one, as `replay` would make. Returns their difference if the programs
-/// are not deterministic. Otherwise one of the runs becomes the first of the search.
+/// are not deterministic. One of the runs becomes the first of the search if they are, or if it is invalid.
 pub(super) fn check(
     runner: &ClusterRunner<'_>,
     trials: &Trials<'_>,
@@ -32,11 +32,21 @@ pub(super) fn check(
         discard(&run);
         return None;
     }
+    let keep = |run: BatchRun| match trials.recorded(Purpose::Search, scenario, 0) {
+        Some(_) => discard(&run),
+        None => {
+            if let Some(outcome) = runner.outcome(scenario, run, Purpose::Search) {
+                trials.record(Purpose::Search, scenario, 0, &outcome);
+            }
+        }
+    };
+    // A violation counts even if its run does not repeat.
+    let dismiss = |run: BatchRun| if run.is_invalid() { keep(run) } else { discard(&run) };
     match (run.confirmation, &first_hash) {
         (Confirmation::Confirmed, Some(hash)) => (trials.notify)(HuntEvent::Repeated(scenario, hash)),
         (Confirmation::Replaced, _) if had_coverage => {
             runner.end_coverage();
-            discard(&run);
+            dismiss(run);
             return runner
                 .options(Purpose::Search)
                 .coverage
@@ -47,22 +57,20 @@ pub(super) fn check(
             runner.isolate();
             // A wild write is as repeatable as the rest of its run.
             let again = launch(&options);
-            discard(&again);
             if again.confirmation == Confirmation::Missing && hash(&again) != first_hash && !is_cancelled() {
-                discard(&run);
+                [run, again].into_iter().for_each(dismiss);
                 let stops = SimulationOptions { stops: true, ..SimulationOptions::default() };
-                let (one, other) = (launch(&stops).directory?, launch(&stops).directory?);
-                let located = program_sim::compare_stops([&one, &other]).filter(|_| !is_cancelled());
-                [one, other].iter().filter(|_| located.is_none()).for_each(RunDir::discard);
+                let pair = [launch(&stops), launch(&stops)];
+                let located = program_sim::compare_stops([pair[0].directory.as_ref()?, pair[1].directory.as_ref()?]);
+                let located = located.filter(|_| !is_cancelled());
+                pair.into_iter().filter(|run| located.is_none() || run.is_invalid()).for_each(dismiss);
                 return Some(located.unwrap_or_default());
             }
+            discard(&again);
         }
         _ => {}
     }
-    match trials.recorded(Purpose::Search, scenario, 0) {
-        Some(_) => discard(&run),
-        None => trials.record(Purpose::Search, scenario, 0, &runner.outcome(scenario, run, Purpose::Search)?),
-    }
+    keep(run);
     None
 }
 
