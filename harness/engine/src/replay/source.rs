@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use duress_hunt::{Case, Property, Repro};
 use duress_scenario::Scenario;
 
+use super::ReproHeader;
 use crate::simulation::{simulator, trace};
 use crate::{Engine, Failure, program};
 
@@ -20,13 +21,14 @@ pub enum ReproSource {
     StoredRun,
 }
 
-/// The finding of a hunt's directory, if there is one and no other.
+/// The finding of a hunt's directory, if there is one and no other. Of findings that share a run, it is the first.
 pub fn finding_in(directory: &Path) -> Result<PathBuf, Failure> {
     let entries = std::fs::read_dir(directory);
     let entries = entries.map_err(|e| Failure::Usage(format!("cannot list {}: {e}", directory.display())))?;
     let is_finding = |path: &PathBuf| path.to_string_lossy().ends_with(".repro.yaml");
     let mut found: Vec<PathBuf> = entries.flatten().map(|entry| entry.path()).filter(is_finding).collect();
     found.sort();
+    found.dedup_by(|one, other| scenario_in(one).is_some_and(|scenario| Some(scenario) == scenario_in(other)));
     match (found.len(), found.pop()) {
         (1, Some(one)) => Ok(one),
         (0, _) | (_, None) => Err(Failure::Usage(format!("{} contains no *.repro.yaml file", directory.display()))),
@@ -35,6 +37,13 @@ pub fn finding_in(directory: &Path) -> Result<PathBuf, Failure> {
             Err(Failure::Usage(format!("the directory has several repro files; specify one:\n  {}", all.join("\n  "))))
         }
     }
+}
+
+/// What follows the header in a repro of processes.
+fn scenario_in(repro: &Path) -> Option<String> {
+    let text = std::fs::read_to_string(repro).ok()?;
+    ReproHeader::parse(text.as_bytes())?;
+    text.split_once('\n').map(|(_, scenario)| scenario.to_owned())
 }
 
 /// Whether running a scenario would start programs that it names, so that one from a repro or a bundle needs consent.

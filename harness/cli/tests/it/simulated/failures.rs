@@ -22,6 +22,15 @@ fn hunt(workspace: &Workspace, defect: &str, code: i32) -> Value {
     workspace.json(&format!("{HUNT} --set target.environment.DEFECT={defect}"), code)
 }
 
+#[requires("userns")]
+#[test]
+fn findings_of_one_run_replay_from_their_directory() {
+    let workspace = store();
+    let line = "hunt store.yaml --backend sim --runs 1 --shrink 0s --confirm 0 --set target.environment.DEFECT=forgets";
+    assert_eq!(workspace.json(line, 1)["findings"].as_array().unwrap().len(), 2);
+    assert_eq!(workspace.json("replay duress-runs/store-hunt/latest --allow-programs", 1)["property"], "linearizable");
+}
+
 /// The property and the signature of each finding, sorted.
 fn anomalies(hunt: &Value) -> Vec<String> {
     let name = |one: &Value| format!("{} {}", one["property"].as_str().unwrap(), one["signature"].as_str().unwrap());
