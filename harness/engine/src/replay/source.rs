@@ -21,7 +21,7 @@ pub enum ReproSource {
     StoredRun,
 }
 
-/// The finding of a hunt's directory, if there is one and no other. Of findings that share a run, it is the first.
+/// The only repro file in a hunt's directory. Files with the same scenario count as one, and the first is returned.
 pub fn finding_in(directory: &Path) -> Result<PathBuf, Failure> {
     let entries = std::fs::read_dir(directory);
     let entries = entries.map_err(|e| Failure::Usage(format!("cannot list {}: {e}", directory.display())))?;
@@ -39,7 +39,7 @@ pub fn finding_in(directory: &Path) -> Result<PathBuf, Failure> {
     }
 }
 
-/// What follows the header in a repro of processes.
+/// The scenario text of a repro file, without its header line. Returns `None` for a repro of state machines.
 fn scenario_in(repro: &Path) -> Option<String> {
     let text = std::fs::read_to_string(repro).ok()?;
     ReproHeader::parse(text.as_bytes())?;

@@ -46,7 +46,7 @@ pub(super) fn generated_names() -> impl Iterator<Item = &'static str> {
     [MACHINE_FILES, PROCESS_FILES, NETWORK_FILES].into_iter().flatten().copied()
 }
 
-/// Whether a path may lead into `/proc` or `/sys` from outside. Of the links that do, only `/etc/mtab` is known.
+/// Whether a path may resolve to a file in `/proc` or `/sys`. The only symbolic link that it recognizes is `/etc/mtab`.
 pub(super) fn may_enter(path: &Path) -> bool {
     path.iter().any(|part| matches!(part.as_bytes(), b"proc" | b"sys" | b"mtab"))
 }
