@@ -146,11 +146,21 @@ impl Fault {
             Fault::Admin { selector, effect } => (effect.to_string(), selector, resolver.select_for(effect, selector)?),
         };
         let description = match selector {
-            Selector::Names(_) => format!("{label}: {}", hosts.join(" ")),
-            other => format!("{label}: {} ({})", hosts.join(" "), other.name()),
+            Selector::Names(_) => format!("{label}: {}", list_hosts(&hosts)),
+            other => format!("{label}: {} ({})", list_hosts(&hosts), other.name()),
         };
         Ok(ResolvedFault::on_hosts(self.effect(), hosts, description))
     }
+}
+
+/// Lists sorted groups of names, with n2 before n10.
+fn list_hosts(hosts: &[Host]) -> String {
+    let mut names: Vec<&str> = hosts.iter().map(Host::as_str).collect();
+    let is_digit = |c: char| c.is_ascii_digit();
+    for group in names.chunk_by_mut(|one, other| one.trim_end_matches(is_digit) == other.trim_end_matches(is_digit)) {
+        group.sort_by_key(|name| name.len());
+    }
+    names.join(" ")
 }
 
 type Links = BTreeSet<(Host, Host)>;
@@ -411,7 +421,7 @@ impl Resolver<'_> {
         }
         let middle = bridge.map(|node| format!(", {node} sees both")).unwrap_or_default();
         let (between, suffix) = if one_way { ("->", ", one way") } else { ("|", "") };
-        (links, format!("{} {between} {}{middle} ({name}{suffix})", first.join(" "), second.join(" ")))
+        (links, format!("{} {between} {}{middle} ({name}{suffix})", list_hosts(&first), list_hosts(&second)))
     }
 
     /// Each node reaches only itself and its `reach` nearest neighbours on either side of a ring. With four or more
