@@ -46,10 +46,10 @@ pub(crate) struct ModelArgs {
     /// The target to explore, as an option
     #[arg(id = "named", long = "target", value_name = "TARGET", conflicts_with = "target")]
     named: Option<String>,
-    /// The workload: register or lock [default: the first that the target supports]
+    /// The workload, such as register or lock [default: the first that the target and the model checker support]
     #[arg(long, value_name = "KIND")]
     workload: Option<String>,
-    /// Number of nodes [default: 3, or the target's default if smaller]
+    /// Number of nodes [default: 3, or the fewest above that the target allows, or its default if smaller]
     #[arg(long, value_name = "N")]
     nodes: Option<String>,
     /// Plant a bug (duress list bugs)
@@ -170,11 +170,11 @@ pub(crate) fn model(args: &ModelArgs) -> Result<ExitCode, Failure> {
 
 /// Builds a scenario for the target, so that its options have the same names and defaults as in runs.
 fn scenario(args: &ModelArgs) -> Result<Scenario, Failure> {
-    let with_nodes = |nodes: Option<String>| {
+    let build = |workload: Option<String>, nodes: Option<String>| {
         let options = Options {
             target: args.target.clone().or_else(|| args.named.clone()),
             bug: args.bug.clone(),
-            workload: args.workload.clone(),
+            workload,
             faults: Some("none".into()),
             nodes,
             seed: Some("1".into()),
@@ -183,9 +183,18 @@ fn scenario(args: &ModelArgs) -> Result<Scenario, Failure> {
         };
         resolve(engine(), None, &options)
     };
-    let requested = with_nodes(args.nodes.clone())?;
+    let mut scenario = build(args.workload.clone(), args.nodes.clone())?;
+    let modelled = engine().workloads().iter().filter(|workload| workload.small().is_some());
+    let mut modelled: Vec<&str> = modelled.map(|workload| workload.name()).collect();
+    let mut workload = args.workload.clone();
+    if workload.is_none() && !modelled.contains(&scenario.workload.kind()) {
+        modelled.retain(|name| build(Some((*name).into()), args.nodes.clone()).is_ok());
+        workload = modelled.first().map(|name| (*name).into());
+        scenario = build(workload.clone(), args.nodes.clone())?;
+    }
     // Each additional node multiplies the number of states.
-    if args.nodes.is_none() && requested.target.nodes() > 3 { with_nodes(Some("3".into())) } else { Ok(requested) }
+    let mut sizes = (3..scenario.target.nodes()).filter(|_| args.nodes.is_none());
+    Ok(sizes.find_map(|nodes| build(workload.clone(), Some(nodes.to_string())).ok()).unwrap_or(scenario))
 }
 
 fn describe_target(scenario: &Scenario) -> String {

@@ -51,6 +51,11 @@ pub trait Workload: duress_core::plugin::Workload {
     fn small(&self) -> Option<ModelWorkload> {
         None
     }
+
+    /// Like [`small`](Self::small), for a workload whose options can waive the guarantee that the model checks.
+    fn model(&self, _options: &Opts) -> Option<ModelWorkload> {
+        self.small()
+    }
 }
 
 /// The dimensions of a run that a generator needs.

@@ -72,9 +72,10 @@ fn small(engine: &Engine, scenario: &Scenario) -> Result<ModelWorkload, Failure>
             format!("{} only affects the {other} workload; add --workload {other}, or use `duress hunt`", bug.name);
         return Err(Failure::Usage(message));
     }
-    let small = engine.workload(name).and_then(|workload| workload.small());
+    let small = engine.workload(name).and_then(|workload| workload.model(&scenario.workload.options));
     small.ok_or_else(|| {
         let supported = engine.workloads().iter().filter(|workload| workload.small().is_some());
+        let supported = supported.filter(|workload| workload.name() != name);
         let supported: Vec<&str> = supported.map(|workload| workload.name()).collect();
         Failure::Usage(format!(
             "the {name} workload does not support model checking; use --workload {}",

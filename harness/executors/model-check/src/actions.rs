@@ -71,7 +71,8 @@ impl ModelCluster {
             let next = progress.attempts == 0 && usize::from(progress.ended) < script.len();
             let again = progress.attempts > 0 && state.used.retries < self.bounds.retries;
             if next || again {
-                actions.extend(ids().map(|node| ModelAction::Request { client, node }));
+                let servers = ids().take(self.machines.facts().serving_nodes().into());
+                actions.extend(servers.map(|node| ModelAction::Request { client, node }));
             }
         }
         for node in ids() {

@@ -79,7 +79,11 @@ impl ModelTransition<'_> {
 
     /// Applies an input, and returns whether it had any effect.
     pub(crate) fn input(&mut self, node: NodeId, event: ModelInput<'_>) -> bool {
-        let now = self.reading(node);
+        let mut now = self.reading(node);
+        if matches!(event, ModelInput::Started) {
+            // A node may tell its incarnations apart by their start times.
+            now.wall += Duration::from_nanos(self.state.used.crashes.into());
+        }
         let (history, before) = (self.state.history.clone(), self.state.nodes[usize::from(node.0)].status);
         let op_of =
             |id: RequestId| history.op((id.0 >> 16) as u8, (id.0 >> 8) as u8).cloned().unwrap_or_else(placeholder_op);
