@@ -96,6 +96,12 @@ pub fn describe(scenario: &Scenario) -> String {
             format!("faults: {}", kinds.join(", "))
         }
         Faults::Scripted(faults) => match faults.len() {
+            0 => "no faults".to_string(),
+            _ if scenario.has_default_faults() => {
+                let kinds: Vec<_> =
+                    scenario.target.tolerated_faults().iter().map(|(kind, _)| kind.standard_name()).collect();
+                format!("one fault at a time: {}", kinds.join(", "))
+            }
             1 => "one scripted fault".to_string(),
             n => format!("{n} scripted faults"),
         },

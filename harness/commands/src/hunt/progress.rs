@@ -41,7 +41,7 @@ impl<'a> Progress<'a> {
         let added: Vec<&str> = hunt.additional_faults().iter().map(|kind| kind.standard_name()).collect();
         if !added.is_empty() {
             println!("Additional faults: {}", added.join(", "));
-        } else if let Faults::Scripted(_) = hunt.scenario().faults {
+        } else if matches!(hunt.scenario().faults, Faults::Scripted(_)) && !hunt.scenario().has_default_faults() {
             println!("Every run follows the script. Use --faults or --also for random faults.");
         }
         let is_adaptive =

@@ -7,7 +7,8 @@ use smol_str::SmolStr;
 
 use crate::history::{Event, EventKind, Fact, Host, Value};
 
-const MEMBER: &str = "cluster-member";
+/// The name of a [membership fact](membership_fact).
+pub const MEMBER: &str = "cluster-member";
 const PROVOKED_CRASH: &str = "provoked-crash";
 const FINAL_CHECK: &str = "final-check";
 

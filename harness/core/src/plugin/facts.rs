@@ -41,7 +41,8 @@ pub struct TargetFacts {
     /// The maximum relative clock drift that the guarantees tolerate, in parts per million. `None` if they do not
     /// depend on clock rates.
     pub clock_drift_ppm: Option<u32>,
-    /// Whether the target assumes timely messages and no process pauses. If so, faults are injected only on request.
+    /// Whether the target assumes timely messages and no process pauses. If so, its default faults are only those of
+    /// its [`Tolerance`](super::Tolerance).
     pub synchronous: bool,
     /// The function of availability probes. Each probe uses a new key (`probe-1`, `probe-2`, …) and the value 1.
     pub probe: &'static str,

@@ -49,6 +49,7 @@ mod problem;
 mod registry;
 mod scope;
 pub mod spelling;
+mod tolerance;
 mod traits;
 
 pub use administration::{Administration, DeclaredAction};
@@ -58,4 +59,5 @@ pub use options::{CONCURRENCY, Draft, OPS, Opt, OptionDefault, OptionKind, Opts,
 pub use problem::OptionError;
 pub use registry::{CheckerDescriptor, PluginCatalog};
 pub use scope::{KeySpace, WorkloadScope};
+pub use tolerance::Tolerance;
 pub use traits::{Target, Workload};

@@ -44,6 +44,11 @@ pub trait Target: Sync {
         super::Administration::default()
     }
 
+    /// The faults that the configuration with these options survives one at a time, from which default faults derive.
+    fn tolerance(&self, _options: &Opts) -> Option<super::Tolerance> {
+        None
+    }
+
     /// The names of the [marks](crate::history::marks) in the target's code. A hunt lists those that it never reached.
     fn marks(&self) -> &'static [&'static str] {
         &[]

@@ -67,7 +67,7 @@ pub use simulator::{CaseRunner, RunnerFactory};
 pub use summary::{GuidedSummary, HuntSummary, ProgressSample, ViolationGroup};
 pub use support::unsupported_fault;
 pub use swarm::{ExtraFaults, draw, implied, skews_clocks};
-pub use totals::{ProcessCounts, Totals, UndecidedRuns, WrittenRuns};
+pub use totals::{NoFaults, ProcessCounts, Totals, UndecidedRuns, WrittenRuns};
 pub use trace::{TraceEvent, TraceStep};
 pub use tracking::Searched;
 pub use violation::{BUDGET, Property, RunCheck, Violation, check_run};

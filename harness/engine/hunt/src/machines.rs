@@ -179,7 +179,8 @@ impl MachineWorker<'_> {
             results.extend(machines.result(origin, run, checked).map(|mut result| {
                 result.measured.events -= shared.0;
                 result.measured.simulated -= shared.1;
-                RunResult { features: Some((recipe, features)), ..result }
+                // The runs around one without a verdict would mostly have none either.
+                RunResult { features: result.undecided.is_none().then_some((recipe, features)), ..result }
             }));
             if control.is_wanted() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         });

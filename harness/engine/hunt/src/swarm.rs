@@ -7,9 +7,11 @@
 //! The scenario bounds the cases. Target options that are at their defaults may be randomized within the declared range
 //! ([`Opt::hunted`](duress_core::plugin::Opt::hunted)), for which the target's guarantees hold. The numbers of clients,
 //! keys and client hosts never exceed the scenario's. Only its fault kinds are used, plus the [`implied`] ones.
-//! Scripted faults are all kept, but usually compressed in time.
+//! Scripted faults are all kept, but usually compressed in time. The default script of a synchronous target is
+//! [drawn anew](tolerated).
 
 mod long_run;
+mod tolerated;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -48,11 +50,14 @@ fn is_clock_fault(kind: Kind) -> bool {
 
 /// The extra fault kinds that the scenario's faults imply, which are the default. Clock faults are excluded, because
 /// some configurations guarantee nothing under them. The exception is a target with leases: it gets its declared drift,
-/// unless the scenario already has clock faults.
+/// unless the scenario already has clock faults. The default plan also implies the faults that the target tolerates.
 pub fn implied(scenario: &Scenario) -> ExtraFaults {
     let mut kinds = implied_by_faults(&scenario.faults);
     if scenario.faults != Faults::None && lease_drift(&scenario.target).is_some() && !skews_clocks(scenario) {
         kinds.push(Kind::ClockRate);
+    }
+    if matches!(scenario.faults, Faults::Planned(_)) && scenario.has_default_faults() {
+        kinds.extend(scenario.target.tolerated_faults().into_iter().map(|(kind, _)| kind));
     }
     ExtraFaults { kinds, requested: false }
 }
@@ -93,6 +98,7 @@ mod topic {
     pub(super) const EXTREMES: u64 = 17;
     pub(super) const WALL_CLOCKS: u64 = 18;
     pub(super) const LONG_RUN: u64 = 19;
+    pub(super) const TOLERATED: u64 = 20;
 }
 
 /// The event limit of a run, about 50 times the typical number.
@@ -180,6 +186,13 @@ fn max_latency(target: &Target) -> Duration {
     (detection_time(target) / 4).min(target.attempt_timeout() / 8)
 }
 
+/// The time in which a slow workload invokes enough operations that some succeed despite the faults.
+pub(crate) fn min_time(scenario: &Scenario) -> Duration {
+    const MIN_OPERATIONS: f64 = 10.0;
+    let seconds = scenario.workload.rate().map_or(0.0, |rate| MIN_OPERATIONS / rate);
+    round(Duration::from_secs_f64(seconds.min(scenario.time.as_secs_f64())))
+}
+
 /// Derives the case for `seed`.
 pub fn draw(scenario: &Scenario, extras: &ExtraFaults, seed: Seed) -> Case {
     let draw = Draw { seed: seed.derive("swarm") };
@@ -190,8 +203,12 @@ pub fn draw(scenario: &Scenario, extras: &ExtraFaults, seed: Seed) -> Case {
     case.scenario.clients = draw.biased_to_max(topic::SIZE, 0, 1, u64::from(scenario.clients)) as u16;
     let hosts = if scenario.steps.is_empty() { scripted_clients(&scenario.faults).max(1) } else { scenario.clients };
     case.scenario.clients = case.scenario.clients.max(hosts.min(scenario.clients));
-    let pace = match &scenario.faults {
-        Faults::Scripted(_) => {
+    let is_spaced =
+        matches!(&scenario.faults, Faults::Scripted(faults) if !faults.is_empty()) && scenario.has_default_faults();
+    let spaced = is_spaced.then(|| tolerated::spaced(&case.scenario, &draw));
+    let pace = match (&scenario.faults, &spaced) {
+        (_, Some((_, time))) => time.div_duration_f64(scenario.time),
+        (Faults::Scripted(faults), _) if !faults.is_empty() => {
             // Self-paced workloads wait for fixed periods such as leases, so their scripts are not compressed. Neither
             // are those of synchronous protocols, where overlapping faults would break the assumptions.
             let kept = scenario.time <= SHORT_SCRIPT && draw.decide(topic::PACE, 1).chance(0.5);
@@ -204,11 +221,11 @@ pub fn draw(scenario: &Scenario, extras: &ExtraFaults, seed: Seed) -> Case {
         }
         // One to four seconds, within the scenario's duration.
         _ => {
-            (1.0 + 3.0 * draw.decide(topic::PACE, 0).unit()).min(scenario.time.as_secs_f64())
-                / scenario.time.as_secs_f64()
+            let seconds = (1.0 + 3.0 * draw.decide(topic::PACE, 0).unit()).max(min_time(scenario).as_secs_f64());
+            seconds.min(scenario.time.as_secs_f64()) / scenario.time.as_secs_f64()
         }
     };
-    let pace = if self_paced && pace < 1.0 { (4.0 * pace).min(1.0) } else { pace };
+    let pace = if self_paced && !is_spaced && pace < 1.0 { (4.0 * pace).min(1.0) } else { pace };
     case.scenario.time = round(scenario.time.mul_f64(pace)).max(Duration::from_secs(1)).min(scenario.time);
     for step in &mut case.scenario.steps {
         step.at = Duration::from_millis(step.at.mul_f64(pace).as_millis() as u64).min(case.scenario.time - ms(1));
@@ -220,16 +237,21 @@ pub fn draw(scenario: &Scenario, extras: &ExtraFaults, seed: Seed) -> Case {
     let operations = 60 + draw.decide(topic::SIZE, 2).below(241);
     let uncapped = case.scenario.workload.clone();
     size_workload(&mut case.scenario, &draw, operations);
-    case.schedule = match &scenario.faults {
-        Faults::None => Vec::new(),
-        Faults::Scripted(faults) => script(faults, (pace, operations), &case.scenario, &draw),
-        Faults::Planned(plan) => planned(plan, &case.scenario, &draw),
+    case.schedule = match (&scenario.faults, spaced) {
+        (_, Some((faults, _))) => faults,
+        (Faults::None, _) => Vec::new(),
+        (Faults::Scripted(faults), _) => script(faults, (pace, operations), &case.scenario, &draw),
+        (Faults::Planned(plan), _) => planned(plan, &case.scenario, &draw),
     };
     if case.scenario.limits.heal.is_none() && case.scenario.target.quorum().is_some() {
         let quorum = draw.decide(topic::HEAL, 0).chance(0.5);
         case.scenario.limits.heal = Some(if quorum { Heal::Quorum } else { Heal::All });
     }
-    let mut more = extra(extras, &case.scenario, &draw);
+    let is_tolerated =
+        |kind: &Kind| !extras.requested && scenario.target.tolerated_faults().iter().any(|(one, _)| one == kind);
+    let (single, kinds): (Vec<Kind>, Vec<Kind>) = extras.kinds.iter().copied().partition(is_tolerated);
+    let mut more = extra(&ExtraFaults { kinds, ..*extras }, &case.scenario, &draw);
+    more.extend(tolerated::added(&case.scenario, &single, &draw));
     more.extend(lease_attack(extras, &case, &draw));
     case.schedule.extend(more);
     case.schedule.sort_by_key(|timed| (timed.at, timed.number));

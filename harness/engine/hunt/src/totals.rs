@@ -81,9 +81,23 @@ pub struct Totals {
     /// For each invariant, the number of valid runs in which it had no input. Includes the runs as written.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub unchecked_invariants: BTreeMap<SmolStr, u64>,
+    /// Present if the hunt had no faults to inject.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub no_faults: Option<NoFaults>,
     /// The point from which an unfinished search continues.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cursor: Option<Cursor>,
+}
+
+/// The reason why a hunt injects no faults.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum NoFaults {
+    /// The user asked for none.
+    Requested,
+    /// The target tolerates none, and the user named none. The hunt cannot be valid.
+    NoneTolerated,
 }
 
 /// The further totals of a hunt on real processes or simulated programs.
@@ -165,10 +179,20 @@ impl Totals {
         } else if processes.gave_up {
             searched.mark_gap(Class::Infrastructure);
         }
-        if self.unchecked_invariant().is_some() {
+        if self.unchecked_invariant().is_some() || self.lacks_faults() {
             searched.mark_gap(Class::Inconclusive);
         }
         std::iter::once(searched).chain(self.written_claim().map(|written| written.tally))
+    }
+
+    /// Whether the hunt injected no faults, although the user did not ask for that.
+    pub fn lacks_faults(&self) -> bool {
+        self.no_faults == Some(NoFaults::NoneTolerated)
+    }
+
+    /// The limit of a valid verdict, as a suffix of its line.
+    pub fn qualification(&self) -> &'static str {
+        if self.no_faults.is_some() { " (no faults were injected)" } else { "" }
     }
 
     /// An invariant that had input in none of the valid runs.
@@ -204,6 +228,10 @@ impl Totals {
         if self.processes.as_ref().is_some_and(|counts| counts.aborted > 0) {
             return Some("some runs could not be simulated to their end".into());
         }
+        if self.lacks_faults() {
+            let remedy = "Name some with --faults, or pass `--faults none`";
+            return Some(format!("no faults were injected, because the target tolerates none. {remedy}"));
+        }
         if let Some(name) = self.unchecked_invariant().filter(|_| doubt == Doubt::Unfinished) {
             let remedy = Obligation::Invariant { name: name.to_string() }.remedy();
             return Some(format!("the invariant {name} had no input in any valid run. {remedy}"));
@@ -216,10 +244,15 @@ impl Totals {
         Some(subject + &reason.unwrap_or_default())
     }
 
+    /// Whether the clean runs support no claim about the scenario.
+    fn is_unfounded(&self) -> bool {
+        (self.undecided_as_written().is_some() || self.lacks_faults()) && self.failed == 0
+    }
+
     /// The numbers of failed and of conclusive runs among those that bound the failure rate.
     fn sample(&self) -> (u64, u64) {
         match self.independent {
-            _ if self.undecided_as_written().is_some() && self.failed == 0 => (0, 0),
+            _ if self.is_unfounded() => (0, 0),
             Some(tally) => (tally.invalid, tally.invalid.saturating_add(tally.valid)),
             None if self.guided => (0, 0),
             None => (self.failed, self.failed + self.clean()),
@@ -234,7 +267,7 @@ impl Totals {
 
     /// The failure rate, as a sentence.
     pub fn statistics(&self) -> String {
-        if self.undecided_as_written().is_some() && self.failed == 0 {
+        if self.is_unfounded() {
             return format!("no violation in {}; the failure rate has no bound", count_runs(self.runs));
         }
         statistics::describe_search((self.failed, self.failed + self.clean()), self.sample(), self.guided)
@@ -272,6 +305,7 @@ impl Totals {
             _ => return Err("processes: the other shards used another backend".into()),
         }
         self.runs += other.runs;
+        self.no_faults = self.no_faults.max(other.no_faults);
         self.failed += other.failed;
         self.unknown += other.unknown;
         self.first_unknown_seed = lowest(self.first_unknown_seed, other.first_unknown_seed);

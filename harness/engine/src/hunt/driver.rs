@@ -6,8 +6,8 @@ use std::time::Instant;
 
 use duress_fault::Kind;
 use duress_hunt::guided::Recipe;
-use duress_hunt::{GRACE, HuntProgress, Observer, RunResult, SearchOptions, Totals};
-use duress_scenario::Scenario;
+use duress_hunt::{GRACE, HuntProgress, NoFaults, Observer, RunResult, SearchOptions, Totals};
+use duress_scenario::{Faults, Scenario};
 
 use super::corpus::CorpusDirectory;
 use super::executor::HuntExecutor;
@@ -97,7 +97,10 @@ impl<'a> Hunt<'a> {
             None => options.out.as_deref().map(|out| store::create(engine, out, &scenario, request)).transpose()?,
         };
         let recorded = directory.as_ref().map(|directory| executor.open(directory)).transpose()?.unwrap_or_default();
-        let earlier = stored.map_or_else(|| (executor.empty_totals(), recorded), |totals| (totals, Vec::new()));
+        let mut earlier = stored.map_or_else(|| (executor.empty_totals(), recorded), |totals| (totals, Vec::new()));
+        let has_faults = !scenario.fault_kinds().is_empty() || !executor.additional_faults().is_empty();
+        let reason = if scenario.faults == Faults::None { NoFaults::Requested } else { NoFaults::NoneTolerated };
+        earlier.0.no_faults = (!has_faults).then_some(reason);
         Ok(Hunt { engine, request, notify, scenario, executor, search, runs, seeds, directory, earlier })
     }
 

@@ -169,7 +169,8 @@ impl HuntExecutor for MachineExecutor<'_> {
         Totals {
             coverage: situations.keys().map(|situation| (coverage::key(situation), 0)).collect(),
             marks: scenario.target.plugin.marks().iter().map(|mark| ((*mark).into(), 0)).collect(),
-            assumption: fault_model_caveat(scenario, &extras.kinds).or_else(|| self.clock_assumption()),
+            assumption: fault_model_caveat(scenario, if extras.requested { &extras.kinds } else { &[] })
+                .or_else(|| self.clock_assumption()),
             ..Totals::default()
         }
     }

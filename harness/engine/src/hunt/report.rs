@@ -84,8 +84,15 @@ fn summary(hunt: &FinishedHunt) -> HuntSummary {
     HuntSummary {
         runs: totals.runs,
         failed: totals.failed,
-        unknown: if undecided.is_some() { totals.runs - totals.failed } else { totals.unknown },
-        reasons: undecided.map_or(&totals.reasons, |written| &written.reasons).clone(),
+        unknown: if undecided.is_some() || totals.lacks_faults() {
+            totals.runs - totals.failed
+        } else {
+            totals.unknown
+        },
+        reasons: match totals.doubt().filter(|_| totals.lacks_faults()) {
+            Some(reason) => [(reason, totals.runs)].into(),
+            None => undecided.map_or(&totals.reasons, |written| &written.reasons).clone(),
+        },
         harness_failure: None,
         nondeterminism: hunt.divergence.clone(),
         findings,

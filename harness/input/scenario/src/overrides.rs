@@ -57,7 +57,7 @@ pub struct Options {
     pub bug: Option<String>,
     /// `--workload`
     pub workload: Option<String>,
-    /// `--faults`: kinds with commas between them, or `none`.
+    /// `--faults`: kinds with commas between them, `none` or `default`.
     pub faults: Option<String>,
     /// `--checkers`: names with commas between them.
     pub checkers: Option<String>,
@@ -82,7 +82,7 @@ impl Options {
     /// If a `--set` is not an assignment.
     pub fn overrides(&self) -> Result<Vec<Override>, Error> {
         let faults = self.faults.as_ref().map(|kinds| match kinds.trim() {
-            "none" => "none".to_string(),
+            word @ ("none" | "default") => word.to_string(),
             kinds => format!("[{kinds}]"),
         });
         let checkers = self.checkers.as_ref().map(|names| format!("[{names}]"));

@@ -50,9 +50,9 @@ const SCENARIO: &[Key] = &[
     ("hosts", "a map", "", "Node placement for the `docker`, `vm` and `ssh` [backends](backends.md)."),
     (
         "faults",
-        "`none`, a list of kinds, a plan, or a list of scripted faults",
-        "`[partition, kill, pause]`",
-        "The [faults](faults/README.md) to inject.",
+        "`none`, `default`, a list of kinds, a plan, or a list of scripted faults",
+        "`default`",
+        "The [faults](faults/README.md) to inject. The [default](schedules.md) is `[partition, kill, pause]` for most targets.",
     ),
     (
         "steps",

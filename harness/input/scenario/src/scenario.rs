@@ -217,6 +217,11 @@ impl Scenario {
         }
     }
 
+    /// Whether the faults are those that the target gets if a scenario names none.
+    pub fn has_default_faults(&self) -> bool {
+        self.faults == Faults::default_for(&self.target, self.time)
+    }
+
     /// The size of the quorum that is healed first and must then serve, if requested.
     pub fn heal_first(&self) -> Option<usize> {
         match self.limits.heal {

@@ -21,7 +21,7 @@ const MIN_REPORTED_OUTAGE: Duration = Duration::from_secs(1);
 pub fn caveat(engine: &Engine, checked: &RunResults, directory: &RunDir, scenario: &Scenario) -> Option<String> {
     let facts = scenario.target.facts();
     if checked.results.verdict == Verdict::Invalid && facts.synchronous {
-        if scenario.faults != Faults::None {
+        if scenario.faults != Faults::None && !scenario.has_default_faults() {
             return Some(format!(
                 "The target assumes that {}. Violations are expected under faults that break this assumption.",
                 facts.assumes

@@ -93,7 +93,14 @@ impl SearchSpace<'_> {
                     case.scenario.time += settles;
                     Start { root, case, from: settles, futures: BRANCH_FUTURES, opens_at_leader: true }
                 }
-                None => Start::new(root, case, Duration::ZERO, FRESH_FUTURES),
+                None => {
+                    // Any fault can stop a target without a quorum, and a run in which nothing succeeds has no verdict.
+                    let target = &case.scenario.target;
+                    let is_fragile = target.quorum().is_none() && !target.has_leader();
+                    let lead_in = if is_fragile { target.facts().notice * 2 } else { Duration::ZERO };
+                    let from = lead_in.min(case.scenario.time / 3);
+                    Start::new(root, case, from, FRESH_FUTURES)
+                }
             },
         }
     }
@@ -181,7 +188,8 @@ impl SearchSpace<'_> {
         let longest = self.scenario.time.min((timeout * MAX_TIMEOUTS).max(recipe.time));
         let time = Duration::from_millis(from.as_millis() as u64) + random.scaled(timeout, 2.0, 7.0);
         let last_step = case.scenario.steps.iter().map(|step| step.at + Duration::from_millis(1)).max();
-        case.scenario.time = time.max(MIN_TIME).max(last_step.unwrap_or_default()).min(longest);
+        case.scenario.time =
+            time.max(MIN_TIME).max(swarm::min_time(self.scenario)).max(last_step.unwrap_or_default()).min(longest);
         if self.repertoire.kinds.is_empty() {
             self.splice(&mut case, from, random);
             return Start::unchanged(root, case);

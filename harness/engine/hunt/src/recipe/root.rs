@@ -62,7 +62,8 @@ fn blank(scenario: &Scenario, extras: &ExtraFaults, seed: Seed, genes: u64) -> C
     varied.workload = varied.workload.draw(&varied.target, |range| option(range, load));
     let mut case = swarm::draw(&varied, &ExtraFaults::default(), seed);
     let timeout = case.scenario.target.facts().notice;
-    case.scenario.time = random.scaled(timeout, 4.0, 12.0).max(MIN_TIME).min(scenario.time);
+    case.scenario.time =
+        random.scaled(timeout, 4.0, 12.0).max(MIN_TIME).max(swarm::min_time(scenario)).min(scenario.time);
     case.scenario.clients = scenario.clients;
 
     // Few keys and many clients make a wrong result visible.

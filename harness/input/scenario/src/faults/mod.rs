@@ -6,6 +6,7 @@ mod planned;
 mod script;
 mod single;
 mod support;
+mod tolerated;
 
 use std::time::Duration;
 
@@ -40,20 +41,14 @@ impl Faults {
         }
     }
 
-    /// Reads the `faults` key. If it is absent, the default plan applies, except that a target that assumes synchrony
-    /// gets no faults.
+    /// Reads the `faults` key. If it is absent, the [default](Self::default_for) applies.
     pub(crate) fn read(field: Option<&Field<'_>>, context: &FaultContext<'_>) -> Result<Faults, Problem> {
-        let Some(field) = field else {
-            let none = context.target.facts().synchronous;
-            return Ok(if none {
-                Faults::None
-            } else {
-                Faults::Planned(context.target.complete_plan(Plan::default()))
-            });
-        };
-        let expected = "`none`, a list of fault kinds, a list of scripted faults, or a map";
+        let default = || Faults::default_for(context.target, context.time);
+        let Some(field) = field else { return Ok(default()) };
+        let expected = "`none`, `default`, a list of fault kinds, a list of scripted faults, or a map";
         match &field.node.value {
             document::Value::Scalar { text, .. } if text == "none" => Ok(Faults::None),
+            document::Value::Scalar { text, .. } if text == "default" => Ok(default()),
             document::Value::Scalar { .. } if !field.node.is_null() => context.planned(field),
             document::Value::Scalar { .. } => {
                 let problem = field.problem(format!("faults has no value; it must be {expected}"));
@@ -72,6 +67,8 @@ impl Faults {
         match self {
             Faults::None => "none".into(),
             Faults::Planned(plan) => planned::write(plan),
+            // Unlike `none`, this is not the user's choice.
+            Faults::Scripted(faults) if faults.is_empty() => "default".into(),
             Faults::Scripted(faults) => script::write(faults),
         }
     }
