@@ -1,36 +1,21 @@
 //! The timing of suspicions on a lossless network.
 
-use std::time::Duration;
-
 use duress_core::history::{Function, Op, Value};
-use duress_failure_detector::{Config, Detector, Tick};
-use duress_target_api::{Effect, Input, RequestId, TestNetwork};
+use duress_failure_detector::Detector;
 
-const HEARTBEAT: Duration = Duration::from_millis(50);
+use crate::cluster::{Cluster, ms};
 
-fn cluster(learns: bool) -> TestNetwork<Detector> {
-    let mut network = TestNetwork::new(&Config { nodes: 3, heartbeat: HEARTBEAT, timeout: HEARTBEAT * 4, learns }, 3);
-    network.step((0..3).map(|node| (node, Input::Started { recovered: Vec::new() })));
-    network
+fn cluster(learns: bool) -> Cluster<Detector> {
+    Cluster::new(&format!("nodes=3 heartbeat=50ms timeout=200ms learns={learns}"))
 }
 
-/// Advances time by `heartbeats` intervals.
-fn advance(network: &mut TestNetwork<Detector>, heartbeats: u32) {
-    for _ in 0..heartbeats {
-        network.at += HEARTBEAT;
-        network.step((0..3).map(|node| (node, Input::Timer(Tick))).collect::<Vec<_>>());
-    }
+fn advance(network: &mut Cluster<Detector>, heartbeats: u32) {
+    (0..heartbeats).for_each(|_| network.tick(ms(50), 0..3));
 }
 
 /// The first node's suspects.
-fn suspects(network: &mut TestNetwork<Detector>) -> Vec<String> {
-    let request = Op::new(Function::named("suspects"), Value::Nil);
-    let done = network.step([(0, Input::Request { id: RequestId(0), request })]);
-    let result = done.into_iter().find_map(|(_, effect)| match effect {
-        Effect::Respond { response, .. } => Some(response.result),
-        _ => None,
-    });
-    let result = result.unwrap();
+fn suspects(network: &mut Cluster<Detector>) -> Vec<String> {
+    let result = network.call(0, Op::new(Function::named("suspects"), Value::Nil)).unwrap().unwrap();
     result.as_sequence().unwrap().iter().map(|name| name.as_text().unwrap().to_string()).collect()
 }
 
@@ -66,7 +51,6 @@ fn adaptive_timeout_avoids_repeated_false_suspicion() {
 #[test]
 fn paused_node_suspects_no_peers() {
     let mut network = cluster(false);
-    network.at += HEARTBEAT * 20;
-    network.step([(0, Input::Timer(Tick))]);
+    network.tick(ms(1_000), [0]);
     assert_eq!(suspects(&mut network), [""; 0]);
 }

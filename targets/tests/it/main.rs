@@ -2,6 +2,7 @@
 
 mod broadcast;
 mod client;
+mod cluster;
 mod commit;
 mod consensus;
 mod election;

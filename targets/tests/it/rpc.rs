@@ -1,79 +1,53 @@
 //! Duplicate calls that arrive immediately, after a restart, or after the client's next call.
 
-use std::time::Duration;
-
 use duress_core::history::{Function, Op, Value};
-use duress_rpc::{Config, DedupStorage, Record, Request, RpcServer};
+use duress_rpc::RpcServer;
 use duress_target_api::client::Disposition;
-use duress_target_api::{ClockReading, Effect, Effects, Input, Machine, NodeId, Reply, RequestId, RequestOrigin};
+use duress_target_api::{Reply, RequestOrigin};
 
-const NOW: ClockReading = ClockReading { wall: Duration::ZERO, monotonic: Duration::ZERO };
+use crate::cluster::Cluster;
 
-struct Server {
-    machine: RpcServer,
-    log: Vec<Record>,
+fn increment(server: &mut Cluster<RpcServer>, sequence: u64) -> Reply {
+    let id = server.submit_as(0, RequestOrigin { client: 1, sequence }, Op::on(Function::named("increment"), "c", 1));
+    server.reply(id).expect("the server responds").clone()
 }
 
-impl Server {
-    fn new(remembers: DedupStorage, log: Vec<Record>) -> Server {
-        let mut server = Server { machine: RpcServer::new(&Config { remembers }, NodeId(0)), log: log.clone() };
-        server.step(Input::Started { recovered: log });
-        server
-    }
-
-    fn step(&mut self, input: Input<RpcServer>) -> Option<Reply> {
-        let mut effects = Effects::default();
-        self.machine.step(input, NOW, &mut effects);
-        let mut reply = None;
-        for effect in effects.drain().collect::<Vec<_>>() {
-            match effect {
-                Effect::Append { record } => self.log.push(record),
-                Effect::Sync => reply = self.step(Input::Durable { through: u64::MAX }).or(reply),
-                Effect::Respond { response, .. } => reply = Some(response),
-                _ => {}
-            }
-        }
-        reply
-    }
-
-    fn call(&mut self, sequence: u64, op: Op) -> Reply {
-        let origin = RequestOrigin { client: 1, sequence };
-        self.step(Input::Request { id: RequestId(0), request: Request { who: origin, op } })
-            .expect("the server responds")
-    }
-
-    fn count(&mut self) -> Value {
-        self.call(100, Op::on(Function::Read, "c", Value::Nil)).result
-    }
-}
-
-fn increment() -> Op {
-    Op::on(Function::named("increment"), "c", 1)
+fn count(server: &mut Cluster<RpcServer>) -> Value {
+    server.call(0, Op::on(Function::Read, "c", Value::Nil)).unwrap().unwrap()
 }
 
 #[test]
 fn deduplication_depends_on_storage() {
-    for (remembers, repeated, restarted) in
-        [(DedupStorage::Disk, 1, 1), (DedupStorage::Memory, 1, 2), (DedupStorage::Nothing, 2, 2)]
-    {
-        let mut server = Server::new(remembers, Vec::new());
-        let first = server.call(1, increment());
-        assert_eq!(server.call(1, increment()), first);
-        assert_eq!(server.count(), Value::Int(repeated), "{remembers:?}, repeated");
+    for (remembers, repeated, restarted) in [("disk", 1, 1), ("memory", 1, 2), ("nothing", 2, 2)] {
+        let mut server = Cluster::new(&format!("remembers={remembers}"));
+        assert_eq!(increment(&mut server, 1), increment(&mut server, 1));
+        assert_eq!(count(&mut server), Value::Int(repeated), "{remembers}, repeated");
 
-        let mut server = Server::new(remembers, Vec::new());
-        server.call(1, increment());
-        let mut server = Server::new(remembers, server.log);
-        server.call(1, increment());
-        assert_eq!(server.count(), Value::Int(restarted), "{remembers:?}, after a restart");
+        let mut server = Cluster::new(&format!("remembers={remembers}"));
+        increment(&mut server, 1);
+        server.restart(0);
+        increment(&mut server, 1);
+        assert_eq!(count(&mut server), Value::Int(restarted), "{remembers}, after a restart");
     }
 }
 
 #[test]
 fn superseded_call_is_not_executed() {
-    let mut server = Server::new(DedupStorage::Disk, Vec::new());
-    server.call(1, increment());
-    server.call(2, increment());
-    assert_eq!(server.call(1, increment()).disposition, Disposition::Unknown);
-    assert_eq!(server.count(), Value::Int(2));
+    let mut server = Cluster::new("remembers=disk");
+    increment(&mut server, 1);
+    increment(&mut server, 2);
+    assert_eq!(increment(&mut server, 1).disposition, Disposition::Unknown);
+    assert_eq!(count(&mut server), Value::Int(2));
+}
+
+#[test]
+fn compaction_bounds_the_log_and_keeps_the_state() {
+    let mut server = Cluster::new("compact_after=16");
+    for sequence in 1..=1_000 {
+        increment(&mut server, sequence);
+        assert!(server.logs[0].len() <= 16, "{} records after {sequence} calls", server.logs[0].len());
+    }
+    server.restart(0);
+    increment(&mut server, 1_000);
+    assert_eq!(count(&mut server), Value::Int(1_000));
 }

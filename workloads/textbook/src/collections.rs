@@ -4,11 +4,11 @@ use duress_checker_api::Run;
 use duress_checker_api::text::count;
 use duress_collections::{SharedSort, SortedMap, SortedSet};
 use duress_core::history::{Outcome, Value};
-use duress_core::plugin::{self, Opt, Opts, Shrink};
-use duress_workload_api::FinalOp;
+use duress_core::plugin::{self, Opt, Shrink};
+use duress_workload_api::{FinalOp, ModelWorkload};
 
-use crate::definition::{Definition, Progress, keyed_op, rate};
-use crate::findings::{Entry, Findings, Unreadable, invoked, succeeded};
+use crate::definition::{Definition, ModelCheck, Progress, keyed_op, rate};
+use crate::findings::{Entry, Findings, Unreadable, invoked, member_count, succeeded};
 
 pub(crate) static WORKLOAD: Definition = Definition {
     name: "collections",
@@ -34,7 +34,20 @@ pub(crate) static WORKLOAD: Definition = Definition {
     },
     finale,
     property: "collections",
-    check,
+    check: |run, options| check(run, options.flag("fresh_reads"), options.flag("inspect")),
+    model: |options| options.is_none_or(|options| options.flag("fresh_reads")).then_some(MODEL),
+};
+
+const MODEL: ModelWorkload = ModelWorkload {
+    names: &["insert", "list"],
+    usual: ["insert", "list"],
+    op: |name, number, _| match name {
+        "insert" => keyed_op("insert", 0, number as u64),
+        _ => keyed_op("list", 0, Value::Nil),
+    },
+    promise: "a read contains the elements acknowledged before it",
+    broken: "A read lacks an acknowledged element",
+    judge: &ModelCheck(|run| check(run, true, false)),
 };
 
 fn finale(progress: &Progress) -> Vec<FinalOp> {
@@ -46,7 +59,7 @@ fn finale(progress: &Progress) -> Vec<FinalOp> {
     reads
 }
 
-fn check(run: &Run<'_>, options: &Opts) -> Result<Findings, Unreadable> {
+fn check(run: &Run<'_>, has_fresh_reads: bool, inspects: bool) -> Result<Findings, Unreadable> {
     // The insertions that may have taken effect, by key and element.
     let mut inserts: SortedMap<i64, SortedMap<i64, Entry<'_>>> = SortedMap::new();
     for insert in invoked(run, "insert").into_iter().filter(|insert| insert.operation.outcome != Outcome::Fail) {
@@ -73,7 +86,7 @@ fn check(run: &Run<'_>, options: &Opts) -> Result<Findings, Unreadable> {
         }
         let is_due =
             |insert: &Entry<'_>| insert.operation.outcome == Outcome::Ok && run.precedes(insert.index, read.index);
-        let due = inserts.iter().filter(|(_, insert)| (read.is_final || options.flag("fresh_reads")) && is_due(insert));
+        let due = inserts.iter().filter(|(_, insert)| (read.is_final || has_fresh_reads) && is_due(insert));
         let missing: Vec<_> =
             due.filter(|(element, _)| !elements.contains(element) && reported.insert((key, **element))).collect();
         if let Some((element, insert)) = missing.first() {
@@ -100,17 +113,16 @@ fn check(run: &Run<'_>, options: &Opts) -> Result<Findings, Unreadable> {
         inserts.keys().filter(|key| read_back.contains(key)).count(),
         inserts.len(),
     );
-    if options.flag("inspect") {
+    if inspects {
         // The number of final operations is limited, so the missing ones may never have been invoked.
         let is_needed = |copy: &&Entry<'_>| copy.is_final && copy.key().is_ok_and(|key| inserts.contains_key(&key));
-        let nodes = run.header.as_ref().map_or(0, |header| header.nodes.len());
         findings.cover(
             "copies inspected",
             succeeded(run, "inspect").iter().filter(is_needed).count(),
-            inserts.len() * nodes,
+            inserts.len() * member_count(run),
         );
     }
     let acknowledged = count(succeeded(run, "insert").len(), "acknowledged element");
-    let fresh = if options.flag("fresh_reads") { ", and no read was stale" } else { "" };
+    let fresh = if has_fresh_reads { ", and no read was stale" } else { "" };
     findings.conclude(format!("None of {acknowledged} was lost{fresh}."))
 }

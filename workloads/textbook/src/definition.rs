@@ -6,7 +6,7 @@ use duress_checker_api::{Checker, Report, Run, Settings, check_workload};
 use duress_core::history::{Completion, Function, Op, Outcome, Value};
 use duress_core::plugin::{Opt, OptionDefault, Opts};
 use duress_core::seed::{Decision, Seed};
-use duress_workload_api::{FinalOp, Generator, Next, Slot, Workload, WorkloadSize};
+use duress_workload_api::{FinalOp, Generator, ModelWorkload, Next, Slot, Workload, WorkloadSize};
 
 use crate::findings::{Findings, Unreadable};
 
@@ -24,6 +24,32 @@ pub(crate) struct Definition {
     /// The name of the checker.
     pub(crate) property: &'static str,
     pub(crate) check: fn(&Run<'_>, &Opts) -> Result<Findings, Unreadable>,
+    /// The version for the model checker, which has no final reads.
+    pub(crate) model: fn(Option<&Opts>) -> Option<ModelWorkload>,
+}
+
+/// The checker of a [`ModelWorkload`].
+pub(crate) struct ModelCheck(pub(crate) fn(&Run<'_>) -> Result<Findings, Unreadable>);
+
+impl Checker for ModelCheck {
+    fn name(&self) -> &'static str {
+        "model"
+    }
+
+    fn about(&self) -> &'static str {
+        "checks the history of one state of a model"
+    }
+
+    fn judge(&self, run: &Run<'_>, _settings: &Settings) -> Report {
+        report(self.name(), run, (self.0)(run))
+    }
+}
+
+fn report(checker: &str, run: &Run<'_>, result: Result<Findings, Unreadable>) -> Report {
+    match result {
+        Ok(findings) => findings.into_report(checker, run),
+        Err(unreadable) => unreadable.into_report(checker, run),
+    }
 }
 
 /// The `rate` option, with a default.
@@ -132,6 +158,14 @@ impl Workload for Definition {
     fn judges(&self, options: &Opts) -> Vec<Box<dyn Checker>> {
         vec![Box::new(PropertyChecker { name: self.property, definition: *self, options: options.clone() })]
     }
+
+    fn small(&self) -> Option<ModelWorkload> {
+        (self.model)(None)
+    }
+
+    fn model(&self, options: &Opts) -> Option<ModelWorkload> {
+        (self.model)(Some(options))
+    }
 }
 
 struct PropertyChecker {
@@ -152,12 +186,8 @@ impl Checker for PropertyChecker {
     fn judge(&self, run: &Run<'_>, _settings: &Settings) -> Report {
         check_workload(run, |run| {
             let unsupported = run.operations.iter().position(|one| !self.definition.functions.contains(&one.op.name()));
-            match unsupported
-                .map_or_else(|| (self.definition.check)(run, &self.options), |index| Err(Unreadable(index)))
-            {
-                Ok(findings) => findings.into_report(self.name(), run),
-                Err(unreadable) => unreadable.into_report(self.name(), run),
-            }
+            let check = || (self.definition.check)(run, &self.options);
+            report(self.name(), run, unsupported.map_or_else(check, |index| Err(Unreadable(index))))
         })
     }
 }

@@ -1,24 +1,68 @@
 //! The `download` workload asks peers for the pieces of a file that they have so far. Piece i has the content i.
 
 use duress_checker_api::Run;
+use duress_collections::SortedSet;
 use duress_core::history::Value;
 use duress_core::plugin::{Opt, Opts};
 
 use crate::definition::{Definition, op, rate};
-use crate::findings::{Findings, Unreadable, succeeded};
+use crate::findings::{Entry, Findings, Unreadable, succeeded};
+
+const RECIPROCITY: &str = "reciprocity";
+/// The share of the other peers' progress that free riders may reach.
+const MAX_FREE_RIDER_SHARE: f64 = 0.7;
+/// The number of polls of each kind of peer that a comparison needs.
+const MIN_POLLS: usize = 10;
 
 pub(crate) static WORKLOAD: Definition = Definition {
     name: "download",
     description: "polls the pieces of a download; all peers must finish, with intact pieces",
-    options: &[Opt::concurrency(), rate(10.0), Opt::ops()],
-    functions: &["download"],
+    options: &[
+        Opt::concurrency(),
+        rate(10.0),
+        Opt::ops(),
+        Opt::flag(RECIPROCITY, false, "Whether peers that never upload must download more slowly than the others."),
+    ],
+    functions: &["download", RECIPROCITY],
     next: |_, _| op("download", Value::Nil),
-    finale: |progress| progress.on_each_node("download"),
+    finale: |progress| {
+        let roles = if progress.options.flag(RECIPROCITY) { progress.on_each_node(RECIPROCITY) } else { Vec::new() };
+        [progress.on_each_node("download"), roles].concat()
+    },
     property: "download",
     check,
+    model: |_| None,
 };
 
-fn check(run: &Run<'_>, _: &Opts) -> Result<Findings, Unreadable> {
+/// Compares the mean progress of free riders and of uploading peers, until the last of the latter has finished.
+fn check_reciprocity(run: &Run<'_>, findings: &mut Findings) {
+    findings.cover_nodes(run, RECIPROCITY);
+    let roles = succeeded(run, RECIPROCITY);
+    let free_riders: SortedSet<&str> =
+        roles.iter().filter(|role| *role.result() == Value::Bool(false)).map(|role| role.node()).collect();
+    let progress = |read: &Entry<'_>| {
+        let pieces = read.result().as_sequence().unwrap_or_default();
+        pieces.iter().filter(|piece| !piece.is_nil()).count() as f64 / pieces.len().max(1) as f64
+    };
+    let mut polls = succeeded(run, "download");
+    let last = polls.iter().rposition(|read| !free_riders.contains(&read.node()) && progress(read) < 1.0);
+    polls.truncate(last.map_or(0, |last| last + 1));
+    let (riding, uploading): (Vec<_>, Vec<_>) = polls.into_iter().partition(|read| free_riders.contains(&read.node()));
+    let samples = riding.len().min(uploading.len());
+    findings.cover("polls of free riders and of uploading peers", samples.min(MIN_POLLS), MIN_POLLS);
+    let mean = |polls: &[Entry<'_>]| polls.iter().map(progress).sum::<f64>() / polls.len() as f64;
+    let share = mean(&riding) / mean(&uploading);
+    if samples >= MIN_POLLS && share.is_finite() {
+        findings.metrics.push(("free-rider-share", share));
+        if share > MAX_FREE_RIDER_SHARE {
+            let description =
+                format!("Free riding pays: free riders had {:.0} % of the others' progress.", share * 100.0);
+            findings.violation(description, &riding[riding.len() - 1..]);
+        }
+    }
+}
+
+fn check(run: &Run<'_>, options: &Opts) -> Result<Findings, Unreadable> {
     let mut findings = Findings::default();
     for read in succeeded(run, "download") {
         let (node, pieces) = (read.node(), read.require(read.result().as_sequence())?);
@@ -33,5 +77,8 @@ fn check(run: &Run<'_>, _: &Opts) -> Result<Findings, Unreadable> {
         }
     }
     findings.cover_nodes(run, "download");
+    if options.flag(RECIPROCITY) {
+        check_reciprocity(run, &mut findings);
+    }
     findings.conclude("Every peer has the whole file.".into())
 }

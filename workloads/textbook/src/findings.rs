@@ -2,6 +2,7 @@
 
 use duress_checker_api::{Class, Report, Run, text};
 use duress_collections::{SharedSort, SortedSet};
+use duress_core::history::admin::non_members;
 use duress_core::history::{Operation, Outcome, Phase, Value};
 
 /// The number of violations that a report describes after the first.
@@ -71,6 +72,11 @@ pub(crate) fn succeeded<'a>(run: &'a Run<'_>, function: &str) -> Vec<Entry<'a>> 
     let mut entries = invoked(run, function);
     entries.retain(|entry| entry.operation.outcome == Outcome::Ok);
     entries
+}
+
+/// The number of nodes that are members at the end.
+pub(crate) fn member_count(run: &Run<'_>) -> usize {
+    run.header.as_ref().map_or(0, |header| header.nodes.len()).saturating_sub(non_members(run.events).len())
 }
 
 /// The outcome of a check.

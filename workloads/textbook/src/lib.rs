@@ -13,17 +13,18 @@ mod lookups;
 mod objects;
 mod payments;
 mod purchases;
+mod redundancy;
 mod snapshots;
 mod time;
 mod updates;
 
 use duress_workload_api::Workload;
 
-/// The workloads of this crate.
+/// The workloads of this crate. A target's default is the first one that it serves.
 pub static WORKLOADS: &[&'static dyn Workload] = &[
+    &lookups::WORKLOAD,
     &objects::WORKLOAD,
     &collections::WORKLOAD,
-    &lookups::WORKLOAD,
     &updates::WORKLOAD,
     &events::WORKLOAD,
     &download::WORKLOAD,

@@ -21,6 +21,7 @@ pub(crate) static WORKLOAD: Definition = Definition {
     finale: |progress| progress.on_each_node("events"),
     property: "happens-before",
     check,
+    model: |_| None,
 };
 
 /// The index of a log, and the index of an event in it.

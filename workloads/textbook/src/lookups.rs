@@ -2,16 +2,17 @@
 //!
 //! At the end, each node states its identifier and the keys that it claims. The claims must cover the ring exactly once.
 //! A lookup must return the first live node at or after its key, if the ring was at rest: the only active faults are
-//! crashes, and nothing has changed for the time `within`.
+//! crashes, nothing has changed for the time `within`, and the members are the final ones.
 
 use duress_checker_api::text::count;
 use duress_checker_api::{FaultSpan, Run};
 use duress_collections::SortedMap;
-use duress_core::history::{Phase, Time, Value, takes_down};
+use duress_core::history::admin::MEMBER;
+use duress_core::history::{Event, EventKind, Phase, Time, Value, takes_down};
 use duress_core::plugin::{Opt, Opts};
 
 use crate::definition::{Definition, keyed_op, rate};
-use crate::findings::{Entry, Findings, Unreadable, succeeded};
+use crate::findings::{Entry, Findings, Unreadable, member_count, succeeded};
 
 const RING_SIZE: i64 = 1 << 32;
 const FINAL_LOOKUPS: u64 = 64;
@@ -33,10 +34,16 @@ pub(crate) static WORKLOAD: Definition = Definition {
     },
     property: "ownership",
     check,
+    model: |_| None,
 };
 
 /// The nodes that are down during a lookup, or `None` if the ring was not at rest.
-fn down_during<'a>(run: &'a Run<'_>, lookup: Entry<'_>, within: u64) -> Option<Vec<&'a str>> {
+fn down_during<'a>(
+    run: &'a Run<'_>,
+    lookup: Entry<'_>,
+    within: u64,
+    last_change: Option<Time>,
+) -> Option<Vec<&'a str>> {
     if lookup.is_final {
         return Some(Vec::new());
     }
@@ -44,7 +51,8 @@ fn down_during<'a>(run: &'a Run<'_>, lookup: Entry<'_>, within: u64) -> Option<V
     let is_steady = |fault: &FaultSpan| {
         takes_down(&fault.kind) && fault.start <= Some(from) && fault.end.is_none_or(|end| end > to)
     };
-    let is_at_rest = run.phase_start(Phase::Main) <= Some(from) && run.faults_during(from, to).all(is_steady);
+    let is_at_rest =
+        run.phase_start(Phase::Main).max(last_change) <= Some(from) && run.faults_during(from, to).all(is_steady);
     is_at_rest
         .then(|| run.faults_during(from, to).flat_map(|fault| fault.hosts.iter().map(|host| host.as_str())).collect())
 }
@@ -56,7 +64,7 @@ fn check(run: &Run<'_>, options: &Opts) -> Result<Findings, Unreadable> {
     for claim in succeeded(run, "claim").into_iter().filter(|claim| claim.is_final && !claim.result().is_nil()) {
         ring.insert(claim.field("id")?, claim);
     }
-    let nodes = run.header.as_ref().map_or(0, |header| header.nodes.len());
+    let nodes = member_count(run);
     findings.cover("claims compared", ring.len(), nodes);
     if ring.len() < nodes {
         return Ok(findings);
@@ -72,8 +80,11 @@ fn check(run: &Run<'_>, options: &Opts) -> Result<Findings, Unreadable> {
         }
     }
     let (within, mut checked) = (options.duration("within").as_nanos() as u64, 0);
+    // The claims give the identifiers of the final members only.
+    let is_change = |event: &&Event| matches!(&event.kind, EventKind::Fact(fact) if fact.what == MEMBER);
+    let last_change = run.events.iter().rfind(is_change).map(|event| event.time);
     for lookup in succeeded(run, "lookup") {
-        let Some(down) = down_during(run, lookup, within) else { continue };
+        let Some(down) = down_during(run, lookup, within, last_change) else { continue };
         let (key, answer) = (lookup.key()?, lookup.require(lookup.result().as_text())?);
         let mut clockwise = ring.range(key..).chain(ring.range(..key)).map(|(_, claim)| claim.node());
         if let Some(owner) = clockwise.find(|node| !down.contains(node)).filter(|owner| owner != answer) {

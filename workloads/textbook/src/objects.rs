@@ -4,10 +4,12 @@ use duress_checker_api::Run;
 use duress_checker_api::text::count;
 use duress_collections::{SortedMap, SortedSet};
 use duress_core::history::Value;
-use duress_core::plugin::{Opt, Opts};
+use duress_core::plugin::{self, Opt};
+use duress_workload_api::ModelWorkload;
 
-use crate::definition::{Definition, keyed_op, rate};
-use crate::findings::{Findings, Unreadable, succeeded};
+use crate::definition::{Definition, ModelCheck, keyed_op, rate};
+use crate::findings::{Entry, Findings, Unreadable, succeeded};
+use crate::redundancy::{self, HOLDINGS};
 
 pub(crate) static WORKLOAD: Definition = Definition {
     name: "objects",
@@ -17,22 +19,42 @@ pub(crate) static WORKLOAD: Definition = Definition {
         rate(50.0),
         Opt::ops(),
         Opt::flag("early_fetches", true, "Whether clients also fetch during the main phase, and not only at the end."),
+        Opt::flag(
+            HOLDINGS,
+            false,
+            "Whether each node lists its keys at the end. Every object must have all its copies.",
+        )
+        .or("true if supported", |draft| plugin::Value::Flag(draft.serves(HOLDINGS))),
     ],
-    functions: &["store", "fetch"],
+    functions: &["store", "fetch", HOLDINGS],
     next: |progress, draw| match progress.key_to_read(draw).filter(|_| progress.options.flag("early_fetches")) {
         Some(key) => keyed_op("fetch", key, Value::Nil),
         None => keyed_op("store", draw.unique, draw.decide(2).below(1_000_000)),
     },
-    finale: |progress| progress.on_each_key("fetch", progress.written.iter().cloned()),
+    finale: |progress| {
+        let holdings = if progress.options.flag(HOLDINGS) { progress.on_each_node(HOLDINGS) } else { Vec::new() };
+        [holdings, progress.on_each_key("fetch", progress.written.iter().cloned())].concat()
+    },
     property: "durability",
-    check,
+    check: |run, _| check(run),
+    model: |_| {
+        Some(ModelWorkload {
+            names: &["store", "fetch"],
+            usual: ["store", "fetch"],
+            op: |name, _, _| if name == "store" { keyed_op("store", 0, 7) } else { keyed_op("fetch", 0, Value::Nil) },
+            promise: "an acknowledged object is found",
+            broken: "An acknowledged object was not found",
+            judge: &ModelCheck(check),
+        })
+    },
 };
 
-fn check(run: &Run<'_>, _: &Opts) -> Result<Findings, Unreadable> {
+fn check(run: &Run<'_>) -> Result<Findings, Unreadable> {
     let mut stores = SortedMap::new();
     for store in succeeded(run, "store") {
         // A second value for a key would make the expected result ambiguous.
-        store.require(stores.insert(store.key()?, store).is_none().then_some(()))?;
+        let first: Entry<'_> = *stores.entry(store.key()?).or_insert(store);
+        store.require((first.operation.op.value == store.operation.op.value).then_some(()))?;
     }
     let (mut findings, mut read_back, mut reported) = (Findings::default(), SortedSet::new(), SortedSet::new());
     for fetch in succeeded(run, "fetch") {
@@ -48,6 +70,7 @@ fn check(run: &Run<'_>, _: &Opts) -> Result<Findings, Unreadable> {
             findings.violation(description, &[*store, fetch]);
         }
     }
+    redundancy::check(run, &stores, &mut findings)?;
     findings.cover("objects read back", read_back.len(), stores.len());
     findings.conclude(format!("Every fetch returned the stored object; {} checked.", count(stores.len(), "object")))
 }

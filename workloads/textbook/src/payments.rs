@@ -4,22 +4,37 @@
 use duress_checker_api::Run;
 use duress_checker_api::text::count;
 use duress_collections::{SortedMap, SortedSet};
-use duress_core::history::EventKind;
-use duress_core::plugin::{Opt, Opts};
+use duress_core::history::{EventKind, Value};
+use duress_core::plugin::{self, Opt, Opts};
 
-use crate::definition::{Definition, keyed_op, rate};
-use crate::findings::{Findings, Unreadable, succeeded};
+use crate::definition::{Definition, keyed_op, op, rate};
+use crate::findings::{Entry, Findings, Unreadable, succeeded};
+
+const STAKES: &str = "stakes";
 
 pub(crate) static WORKLOAD: Definition = Definition {
     name: "payments",
     description: "spends each coin twice; one payment may be confirmed, and must stay in every ledger",
-    options: &[Opt::concurrency(), rate(50.0), Opt::ops()],
-    functions: &["pay", "ledger"],
+    options: &[
+        Opt::concurrency(),
+        rate(50.0),
+        Opt::ops(),
+        Opt::flag(STAKES, false, "Whether clients also read the slashed validators. Exactly the accused ones must be.")
+            .or("true if supported", |draft| plugin::Value::Flag(draft.serves(STAKES))),
+    ],
+    functions: &["pay", "ledger", STAKES],
     // Two neighbouring clients, which use different nodes, spend the same coin.
-    next: |_, draw| keyed_op("pay", draw.unique / 2, draw.unique),
-    finale: |progress| progress.on_each_node("ledger"),
+    next: |progress, draw| match progress.options.flag(STAKES) && draw.decide(0).chance(0.2) {
+        true => op(STAKES, Value::Nil),
+        false => keyed_op("pay", draw.unique / 2, draw.unique),
+    },
+    finale: |progress| {
+        let stakes = if progress.options.flag(STAKES) { progress.on_each_node(STAKES) } else { Vec::new() };
+        [progress.on_each_node("ledger"), stakes].concat()
+    },
     property: "ledger",
     check,
+    model: |_| None,
 };
 
 /// Compares the blocks that nodes have reported as final.
@@ -39,9 +54,39 @@ fn check_finality(run: &Run<'_>, findings: &mut Findings) {
     }
 }
 
-fn check(run: &Run<'_>, _: &Opts) -> Result<Findings, Unreadable> {
+/// A validator that was accused during the main phase must be slashed in every final ledger, and an honest one in none.
+fn check_stakes(run: &Run<'_>, findings: &mut Findings) -> Result<(), Unreadable> {
+    fn names<'a>(read: Entry<'a>, field: &str) -> Result<Vec<&'a str>, Unreadable> {
+        let list = read.result().get(field).and_then(Value::as_sequence);
+        read.require(list.and_then(|names| names.iter().map(|name| Some(name.as_text()?.as_str())).collect()))
+    }
+    findings.cover_nodes(run, STAKES);
+    let (finals, polls): (Vec<_>, Vec<_>) = succeeded(run, STAKES).into_iter().partition(|read| read.is_final);
+    let is_honest = |read: &&Entry<'_>| read.result().get("honest") == Some(&Value::Bool(true));
+    let honest: SortedSet<&str> = finals.iter().filter(is_honest).map(|read| read.node()).collect();
+    let (mut accused, mut reported) = (SortedMap::new(), SortedSet::new());
+    for poll in polls {
+        names(poll, "accused")?.into_iter().for_each(|name| _ = accused.entry(name).or_insert(poll));
+    }
+    for read in finals {
+        let (slashed, node) = (names(read, "slashed")?, read.node());
+        for name in slashed.iter().filter(|name| honest.contains(*name) && reported.insert(**name)) {
+            findings.violation(format!("{name} followed the rules, but has lost its stake on {node}."), &[read]);
+        }
+        for (name, poll) in accused.iter().filter(|(name, _)| !slashed.contains(name) && reported.insert(**name)) {
+            findings
+                .violation(format!("{name} cast conflicting votes, but keeps its stake on {node}."), &[*poll, read]);
+        }
+    }
+    Ok(())
+}
+
+fn check(run: &Run<'_>, options: &Opts) -> Result<Findings, Unreadable> {
     let (mut findings, mut confirmed, mut reported) = (Findings::default(), SortedMap::new(), SortedSet::new());
     check_finality(run, &mut findings);
+    if options.flag(STAKES) {
+        check_stakes(run, &mut findings)?;
+    }
     for payment in succeeded(run, "pay") {
         let (coin, payee) = (payment.key()?, payment.require(payment.result().as_int())?);
         let (other, first) = *confirmed.entry(coin).or_insert((payee, payment));

@@ -3,10 +3,10 @@
 use duress_checker_api::Run;
 use duress_checker_api::text::count;
 use duress_core::history::Value;
-use duress_core::plugin::{Opt, Opts};
-use duress_workload_api::FinalOp;
+use duress_core::plugin::Opt;
+use duress_workload_api::{FinalOp, ModelWorkload};
 
-use crate::definition::{Definition, op, rate};
+use crate::definition::{Definition, ModelCheck, op, rate};
 use crate::findings::{Findings, Unreadable, succeeded};
 
 const INITIAL_BALANCE: i128 = 100;
@@ -24,10 +24,20 @@ pub(crate) static WORKLOAD: Definition = Definition {
     },
     finale: |_| vec![FinalOp { node: 0, op: op("snapshot", Value::Nil) }],
     property: "conservation",
-    check,
+    check: |run, _| check(run),
+    model: |_| {
+        Some(ModelWorkload {
+            names: &["remit", "snapshot"],
+            usual: ["remit", "snapshot"],
+            op: |name, _, _| if name == "remit" { op("remit", 1) } else { op("snapshot", Value::Nil) },
+            promise: "a snapshot contains all of the money",
+            broken: "A snapshot has the wrong total",
+            judge: &ModelCheck(check),
+        })
+    },
 };
 
-fn check(run: &Run<'_>, _: &Opts) -> Result<Findings, Unreadable> {
+fn check(run: &Run<'_>) -> Result<Findings, Unreadable> {
     let (mut findings, snapshots) = (Findings::default(), succeeded(run, "snapshot"));
     for snapshot in snapshots.iter().copied() {
         let balances = snapshot.integers(snapshot.result().get("balances"))?;

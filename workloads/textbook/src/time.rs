@@ -28,6 +28,7 @@ pub(crate) static WORKLOAD: Definition = Definition {
     finale: |_| Vec::new(),
     property: "clock-error",
     check,
+    model: |_| None,
 };
 
 /// Bounds on the offset, in nanoseconds, that held at some time of the operation.

@@ -17,6 +17,7 @@ pub(crate) static WORKLOAD: Definition = Definition {
     finale: |progress| progress.on_each_node("updates"),
     property: "dissemination",
     check,
+    model: |_| None,
 };
 
 fn check(run: &Run<'_>, _: &Opts) -> Result<Findings, Unreadable> {

@@ -176,9 +176,7 @@ fn draw_arrow(arrow: &Arrow, scale: &Scale) -> Markup {
         None => (half_way, y1 + 8.0, "message lost", None),
     };
     let took = arrow.received.map_or("not delivered".into(), |at| format!("delivered at {at:.6}"));
-    // If all messages share one type, its `say` field distinguishes them.
-    let what = arrow.text.split_once("say: ").map_or(&*arrow.text, |(_, what)| what);
-    let label = short(what.split(['{', '(', ',', ' ']).next().unwrap_or_default(), 22);
+    let label = short(message_name(&arrow.text), 22);
     let cross = if arrow.received.is_none() { " ✗" } else { "" };
     html! {
         g {
@@ -189,6 +187,18 @@ fn draw_arrow(arrow: &Arrow, scale: &Scale) -> Markup {
             }
         }
     }
+}
+
+/// The name of the variant in a message's debug form, without a wrapper that all of a protocol's messages share.
+fn message_name(text: &str) -> &str {
+    let first_field = text.strip_prefix("Message { ").and_then(|fields| fields.split_once(": "));
+    let inner = text.split_once("say: ").or(first_field).map(|(_, value)| value).or(text.strip_prefix("Overlay("));
+    inner
+        .filter(|inner| inner.starts_with(char::is_uppercase))
+        .unwrap_or(text)
+        .split(['{', '(', ')', ',', ' '])
+        .next()
+        .unwrap_or_default()
 }
 
 fn short(text: &str, max_chars: usize) -> String {

@@ -3,22 +3,23 @@
 //! Like `duress-bundled`, this crate connects protocol crates to the executors.
 
 use duress_adapter::{Machines, TargetAdapter};
+use duress_textbook_common::Node;
 
 /// The algorithms, in the order of `duress list`.
 pub static TARGETS: &[&'static dyn TargetAdapter] = &[
-    &Machines::<duress_mutex::ring::Ring>::new(),
-    &Machines::<duress_mutex::ricart_agrawala::RicartAgrawala>::new(),
-    &Machines::<duress_mutex::coordinator::Coordinator>::new(),
-    &Machines::<duress_mutex::maekawa::Maekawa>::new(),
-    &Machines::<duress_election::Election>::new(),
-    &Machines::<duress_commit::Commitment>::new(),
-    &Machines::<duress_commit::paxos::PaxosCommit>::new(),
-    &Machines::<duress_consensus::synod::Synod>::new(),
-    &Machines::<duress_consensus::ben_or::BenOr>::new(),
-    &Machines::<duress_consensus::generals::Generals>::new(),
-    &Machines::<duress_consensus::pbft::Pbft>::new(),
-    &Machines::<duress_consensus::two_generals::TwoGenerals>::new(),
-    &Machines::<duress_broadcast::Broadcast>::new(),
-    &Machines::<duress_rpc::RpcServer>::new(),
-    &Machines::<duress_failure_detector::Detector>::new(),
+    &Machines::<Node<duress_mutex::ring::Ring>>::new(),
+    &Machines::<Node<duress_mutex::ricart_agrawala::RicartAgrawala>>::new(),
+    &Machines::<Node<duress_mutex::coordinator::Coordinator>>::new(),
+    &Machines::<Node<duress_mutex::maekawa::Maekawa>>::new(),
+    &Machines::<Node<duress_election::Election>>::new(),
+    &Machines::<Node<duress_commit::TwoPhaseCommit>>::new(),
+    &Machines::<Node<duress_commit::PaxosCommit>>::new(),
+    &Machines::<Node<duress_consensus::synod::Synod>>::new(),
+    &Machines::<Node<duress_consensus::ben_or::BenOr>>::new(),
+    &Machines::<Node<duress_consensus::generals::Generals>>::new(),
+    &Machines::<Node<duress_consensus::pbft::Pbft>>::new(),
+    &Machines::<Node<duress_consensus::two_generals::TwoGenerals>>::new(),
+    &Machines::<Node<duress_broadcast::Broadcast>>::new(),
+    &Machines::<Node<duress_rpc::RpcServer>>::new(),
+    &Machines::<Node<duress_failure_detector::Detector>>::new(),
 ];

@@ -3,17 +3,17 @@
 //!
 //! Like `duress-bundled`, this crate connects protocol crates to the simulator and the runtime.
 
-use duress_adapter::{Machines, OpaqueMachines, TargetAdapter};
-use duress_textbook_common::{Node, System};
+use duress_adapter::{Machines, TargetAdapter};
+use duress_textbook_common::{Inspectable, Node};
 
-const fn adapter<S: System>() -> OpaqueMachines<Node<S>> {
-    Machines::without_model_checking()
+const fn adapter<S: Inspectable>() -> Machines<Node<S>> {
+    Machines::new()
 }
 
 /// The systems, in the order of `duress list`.
 pub static TARGETS: &[&'static dyn TargetAdapter] = &[
     &adapter::<duress_naming::Directory>(),
-    &adapter::<duress_naming::Chord>(),
+    &adapter::<duress_naming::Dht<duress_naming::Chord>>(),
     &adapter::<duress_naming::Dht<duress_naming::Kademlia>>(),
     &adapter::<duress_naming::Dht<duress_naming::Can>>(),
     &adapter::<duress_gossip::Gossip>(),

@@ -1,16 +1,18 @@
-//! Demonstrates the result of M. J. Fischer, N. A. Lynch and M. S. Paterson (1985) on [`ben_or`]: an adversary that
+//! Demonstrates the result of M. J. Fischer, N. A. Lynch and M. S. Paterson (1985) on [`BenOr`]: an adversary that
 //! controls delivery order can prevent a decision, unless nodes toss coins.
 //!
 //! Machines are pure, so the adversary tries each message on a copy of its receiver. It delays a message that would
 //! advance a decision for as long as any other is in flight. Every message is eventually delivered.
 
 use std::path::Path;
-use std::time::Duration;
 
-use duress_consensus::api::Request;
-use duress_consensus::ben_or::{BenOr, Config, Message, Payload};
+use duress_consensus::ben_or::{BenOr, Vote};
 use duress_core::seed::Seed;
-use duress_target_api::{ClockReading, Effect, Effects, Input, Machine, NodeId, RequestId};
+use duress_target_api::{Effect, Effects, Input, Machine, NodeId};
+use duress_textbook_common::Node;
+
+use super::proposal;
+use crate::cluster::{Cluster, InFlight};
 
 /// The number of nodes. Three prefer 0, which is enough to decide in the first round.
 const NODES: u16 = 4;
@@ -26,49 +28,35 @@ enum Scheduler {
     Adversary,
 }
 
-type Sent = (NodeId, NodeId, Message);
-
-fn step(node: &mut BenOr, input: Input<BenOr>) -> Vec<(NodeId, Message)> {
-    let now = ClockReading { wall: Duration::ZERO, monotonic: Duration::ZERO };
-    let mut effects = Effects::default();
-    node.step(input, now, &mut effects);
-    // Syncs complete instantly.
-    node.step(Input::Durable { through: u64::MAX }, now, &mut effects);
-    let sent = |effect| if let Effect::Send { to, message } = effect { Some((to, message)) } else { None };
-    effects.drain().filter_map(sent).collect()
+/// Whether a message would make its receiver advance a decision.
+fn is_decisive(cluster: &Cluster<BenOr>, sent: &InFlight<BenOr>) -> bool {
+    let (mut node, mut effects) = (cluster.nodes[sent.to].clone(), Effects::default());
+    let input = Input::Message { from: NodeId(sent.from as u16), message: sent.message.clone() };
+    node.step(input, cluster.clock(), &mut effects);
+    node.step(Input::Durable { through: u64::MAX }, cluster.clock(), &mut effects);
+    effects.drain().any(|effect| matches!(&effect, Effect::Send { message, .. } if Node::<BenOr>::decides(message)))
 }
 
 /// The round of the first decision, if it is within the limit.
 fn decided(coin: bool, order: Scheduler, seed: u64) -> Option<u32> {
-    let config = Config { nodes: NODES, coin, seed, retry_after: Duration::MAX, wait: Duration::from_secs(1) };
-    let mut nodes: Vec<BenOr> = (0..NODES).map(|node| BenOr::new(&config, NodeId(node))).collect();
-    let mut in_flight: Vec<Sent> = Vec::new();
-    let send = |from, sent: Vec<(NodeId, Message)>| sent.into_iter().map(move |(to, message)| (from, to, message));
-    for (number, node) in (0..).zip(&mut nodes) {
-        let request = Request::Propose { thing: "d0".into(), value: i64::from(number == NODES - 1) };
-        in_flight.extend(send(NodeId(number), step(node, Input::Request { id: RequestId(0), request })));
-    }
+    let mut cluster = Cluster::<BenOr>::seeded(&format!("nodes={NODES} coin={coin}"), seed);
+    (0..NODES).for_each(|node| _ = cluster.submit(node.into(), proposal("d0", i64::from(node == NODES - 1))));
     for turn in 0.. {
-        let input = |(from, _, message): &Sent| Input::Message { from: *from, message: message.clone() };
-        let decides = |sent: &Sent| {
-            let outgoing = step(&mut nodes[usize::from(sent.1.0)].clone(), input(sent));
-            outgoing.iter().any(|(_, message)| BenOr::decides(message))
-        };
-        let any = Seed(seed).derive("order").decide(&[turn]).below(in_flight.len() as u64) as usize;
+        let any = Seed(seed).derive("order").decide(&[turn]).below(cluster.in_flight.len() as u64) as usize;
         let next = match order {
             Scheduler::Random => any,
-            Scheduler::Adversary => in_flight.iter().position(|sent| !decides(sent)).unwrap_or(any),
+            Scheduler::Adversary => {
+                cluster.in_flight.iter().position(|sent| !is_decisive(&cluster, sent)).unwrap_or(any)
+            }
         };
-        let sent = in_flight.remove(next);
-        let outgoing = step(&mut nodes[usize::from(sent.1.0)], input(&sent));
-        for (_, message) in &outgoing {
-            match message.say {
-                Payload::Decided(_) => return Some(message.round),
+        cluster.deliver(next, false);
+        for message in cluster.sent.drain(..) {
+            match message.vote {
+                Vote::Decided(_) => return Some(message.round),
                 _ if message.round > MAX_ROUNDS => return None,
                 _ => {}
             }
         }
-        in_flight.extend(send(sent.1, outgoing));
     }
     None
 }

@@ -2,3 +2,9 @@
 
 mod adversary;
 mod messages;
+
+use duress_core::history::{Function, Op};
+
+fn proposal(instance: &str, value: i64) -> Op {
+    Op::on(Function::named("propose"), instance, value)
+}

@@ -3,12 +3,10 @@
 //! Requests are granted in *happened-before* order (L. Lamport, 1978), so a node that has received a request overtakes
 //! it at most once. The algorithm does not guarantee wall-clock order.
 
-use std::time::Duration;
-
-use duress_mutex::ricart_agrawala::{Config, RicartAgrawala};
+use duress_mutex::ricart_agrawala::RicartAgrawala;
 use proptest::prelude::*;
 
-use super::support::Cluster;
+use super::support::Locks;
 
 const NODES: usize = 4;
 
@@ -38,21 +36,19 @@ struct FairnessReport {
 
 /// Runs a schedule of acquisitions, releases and deliveries.
 fn run(merge_clocks: bool, steps: &[(u8, usize)]) -> FairnessReport {
-    let second = Duration::from_secs(1);
-    let config = Config { nodes: NODES as u16, merge_clocks, retry_after: second, wait: second };
-    let mut cluster: Cluster<RicartAgrawala> = Cluster::new(&config, NODES as u16);
+    let mut cluster = Locks::<RicartAgrawala>::new(&format!("nodes={NODES} merge_clocks={merge_clocks}"));
     let mut requests: [Option<LockRequest>; NODES] = Default::default();
     let mut report = FairnessReport::default();
     for (action, choice) in steps {
-        let inside = cluster.holders.len();
+        let inside = cluster.holders().len();
         match action {
             0 | 1 => {
                 let node = choice % NODES;
-                if requests[node].is_none() && cluster.holders.iter().all(|(other, _)| *other != node) {
+                if requests[node].is_none() && cluster.holders().iter().all(|(other, ..)| *other != node) {
                     let after = std::array::from_fn(|other| {
                         requests[other].as_ref().is_some_and(|request| request.received_by[node])
                     });
-                    requests[node] = Some(LockRequest { since: cluster.sent, after, ..LockRequest::default() });
+                    requests[node] = Some(LockRequest { since: cluster.sent.len(), after, ..LockRequest::default() });
                     cluster.acquire(node);
                 }
             }
@@ -64,7 +60,7 @@ fn run(merge_clocks: bool, steps: &[(u8, usize)]) -> FairnessReport {
                 cluster.release();
             }
             _ => {
-                if let Some((from, to, sent)) = cluster.deliver_traced(*choice)
+                if let Some((from, to, sent)) = cluster.deliver_in_order(*choice)
                     && let Some(request) = &mut requests[from]
                 {
                     // The request is the node's first message after `since`, and links are FIFO.
@@ -72,10 +68,10 @@ fn run(merge_clocks: bool, steps: &[(u8, usize)]) -> FairnessReport {
                 }
             }
         }
-        if cluster.holders.len() <= inside {
+        if cluster.holders().len() <= inside {
             continue;
         }
-        let (node, _) = cluster.holders[inside];
+        let (node, ..) = cluster.holders()[inside];
         let Some(own) = requests[node].take() else { continue };
         for (other, request) in requests.iter_mut().enumerate() {
             let Some(request) = request else { continue };

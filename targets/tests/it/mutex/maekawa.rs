@@ -1,16 +1,13 @@
 //! Maekawa's algorithm under arbitrary message reordering.
 
-use std::time::Duration;
-
-use duress_mutex::maekawa::{Config, Maekawa, voters};
+use duress_mutex::maekawa::{Maekawa, voters};
 use duress_target_api::NodeId;
 use proptest::prelude::*;
 
-use super::support::Cluster;
+use super::support::Locks;
 
-fn cluster(nodes: u16, inquire: bool) -> Cluster<Maekawa> {
-    let second = Duration::from_secs(1);
-    Cluster::new(&Config { nodes, inquire, retry_after: second, wait: second }, nodes)
+fn cluster(nodes: u16, inquire: bool) -> Locks<Maekawa> {
+    Locks::new(&format!("nodes={nodes} inquire={inquire}"))
 }
 
 #[test]
@@ -29,13 +26,13 @@ fn entering_and_leaving_takes_three_messages_for_each_voter() {
     for (nodes, others) in [(4, 2), (9, 4)] {
         let mut cluster = cluster(nodes, true);
         for turn in 0..3 {
-            cluster.sent = 0;
+            cluster.sent.clear();
             cluster.acquire(turn);
             cluster.settle();
-            assert_eq!(cluster.holders.len(), 1);
+            assert_eq!(cluster.holders().len(), 1);
             cluster.release();
             cluster.settle();
-            assert_eq!(cluster.sent, 3 * others, "{nodes} nodes");
+            assert_eq!(cluster.sent.len(), 3 * others, "{nodes} nodes");
         }
     }
 }
@@ -55,18 +52,18 @@ proptest! {
                 3 => cluster.deliver_unordered(choice, true),
                 _ => cluster.deliver_unordered(choice, false),
             }
-            prop_assert!(cluster.holders.len() <= 1, "{:?}", cluster.holders);
+            prop_assert!(cluster.holders().len() <= 1, "{:?}", cluster.holders());
         }
         // No request waits forever if all messages are delivered.
         for _ in 0..500 {
             cluster.settle();
-            if cluster.holders.is_empty() {
+            if cluster.holders().is_empty() {
                 break;
             }
             cluster.release();
-            prop_assert!(cluster.holders.len() <= 1, "{:?}", cluster.holders);
+            prop_assert!(cluster.holders().len() <= 1, "{:?}", cluster.holders());
         }
-        prop_assert!(cluster.holders.is_empty());
+        prop_assert!(cluster.holders().is_empty());
     }
 }
 
@@ -77,6 +74,6 @@ fn deadlocks_without_inquiries() {
         // All nodes request at once. Each holds its own vote and needs two that others hold.
         (0..4).for_each(|node| cluster.acquire(node));
         cluster.settle();
-        assert_eq!(cluster.holders.len(), usize::from(inquire));
+        assert_eq!(cluster.holders().len(), usize::from(inquire));
     }
 }

@@ -1,15 +1,12 @@
 //! The Ricart-Agrawala algorithm under arbitrary message interleavings.
 
-use std::time::Duration;
-
-use duress_mutex::ricart_agrawala::{Config, RicartAgrawala};
+use duress_mutex::ricart_agrawala::RicartAgrawala;
 use proptest::prelude::*;
 
-use super::support::Cluster;
+use super::support::Locks;
 
-fn cluster(nodes: u16, merge_clocks: bool) -> Cluster<RicartAgrawala> {
-    let second = Duration::from_secs(1);
-    Cluster::new(&Config { nodes, merge_clocks, retry_after: second, wait: second }, nodes)
+fn cluster(nodes: u16, merge_clocks: bool) -> Locks<RicartAgrawala> {
+    Locks::new(&format!("nodes={nodes} merge_clocks={merge_clocks}"))
 }
 
 #[test]
@@ -17,11 +14,11 @@ fn entering_takes_two_messages_for_each_of_the_others() {
     for nodes in 2..=9 {
         let mut cluster = cluster(nodes, true);
         for turn in 0..3 {
-            cluster.sent = 0;
+            cluster.sent.clear();
             cluster.acquire(turn % usize::from(nodes));
             cluster.settle();
-            assert_eq!(cluster.holders.len(), 1);
-            assert_eq!(cluster.sent, 2 * (usize::from(nodes) - 1), "{nodes} nodes");
+            assert_eq!(cluster.holders().len(), 1);
+            assert_eq!(cluster.sent.len(), 2 * (usize::from(nodes) - 1), "{nodes} nodes");
             cluster.release();
             cluster.settle();
         }
@@ -35,9 +32,9 @@ fn violates_exclusion(merge_clocks: bool, steps: &[(u8, usize)]) -> bool {
         match action {
             0 => cluster.acquire(choice % 3),
             1 => cluster.release(),
-            _ => cluster.deliver(*choice),
+            _ => _ = cluster.deliver_in_order(*choice),
         }
-        if cluster.holders.len() > 1 {
+        if cluster.holders().len() > 1 {
             return true;
         }
     }
@@ -64,10 +61,10 @@ fn unmerged_clocks_violate_exclusion() {
     }
     cluster.acquire(0);
     // n2 replies, then makes its own request with an older timestamp while n1 still waits for n3.
-    cluster.deliver(0);
+    cluster.deliver_in_order(0);
     cluster.acquire(1);
-    cluster.deliver(1);
-    cluster.deliver(1);
+    cluster.deliver_in_order(1);
+    cluster.deliver_in_order(1);
     cluster.settle();
-    assert_eq!(cluster.holders.len(), 2);
+    assert_eq!(cluster.holders().len(), 2);
 }

@@ -7,19 +7,16 @@ use serde::{Deserialize, Serialize};
 /// A transaction id: the coordinator, its incarnation and a sequence number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Transaction {
-    /// The coordinator.
-    pub by: NodeId,
-    pub(crate) life: u32,
+    pub(crate) coordinator: NodeId,
+    pub(crate) incarnation: u32,
     pub(crate) number: u32,
 }
 
 /// An update to an account. Adding zero is a read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Step {
-    /// The account number.
-    pub account: u64,
-    /// The amount to add.
-    pub add: i64,
+    pub(crate) account: u64,
+    pub(crate) add: i64,
 }
 
 /// The wait-die decision for a transaction's lock request.

@@ -2,16 +2,20 @@
 
 use std::collections::VecDeque;
 use std::fmt;
+use std::hash::Hash;
 use std::time::Duration;
 
 use duress_collections::SortedMap;
 use duress_core::history::Value;
+use duress_core::plugin::{NO_BUG, Opts};
 use duress_core::seed::{Decision, Seed};
 use duress_target_api::client::Disposition;
 use duress_target_api::{ClockReading, NodeId, Observation, Reply, RequestId};
 use serde::{Deserialize, Serialize};
 
 use crate::Measurement;
+use crate::bytes::{Bytes, bytes_of};
+use crate::description::RPC_TIMEOUT;
 
 /// Timeouts are counted in sweeps, not in elapsed time, so that a node that resumes from a pause first reads the replies
 /// that wait for it.
@@ -20,6 +24,7 @@ const SWEEPS_PER_RETRANSMISSION: u32 = 3;
 
 /// A protocol's message on the wire.
 #[derive(Clone, Hash, Serialize, Deserialize)]
+#[expect(clippy::derived_hash_with_manual_eq, reason = "equality is defined by the input of the hash")]
 pub struct Envelope<M> {
     pub(crate) message: M,
     pub(crate) kind: Kind,
@@ -31,6 +36,21 @@ pub(crate) enum Kind {
     Call(u32),
     Reply(u32),
 }
+
+impl<M> Envelope<M> {
+    /// The protocol's message.
+    pub fn message(&self) -> &M {
+        &self.message
+    }
+}
+
+impl<M: Hash> PartialEq for Envelope<M> {
+    fn eq(&self, other: &Self) -> bool {
+        bytes_of(&|bytes| self.hash(bytes)) == bytes_of(&|bytes| other.hash(bytes))
+    }
+}
+
+impl<M: Hash> Eq for Envelope<M> {}
 
 // Traces and diagrams show only the protocol's part.
 impl<M: fmt::Debug> fmt::Debug for Envelope<M> {
@@ -45,7 +65,7 @@ pub fn wire_size(message: &impl Serialize) -> usize {
 }
 
 /// The sender of a message, to which a node can [reply](Context::reply) now or later.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Hash)]
 pub struct Caller {
     /// The sending node.
     pub node: NodeId,
@@ -53,10 +73,13 @@ pub struct Caller {
 }
 
 /// Work that a handler has left for its node.
+#[derive(Clone)]
 pub(crate) enum Output<M, R, C> {
     Send(NodeId, Envelope<M>),
     Append(R),
+    AfterSync(C),
     Respond(RequestId, Reply),
+    Expired(RequestId),
     Observe(Observation),
     Alarm(u32, Duration),
     Replied(C, NodeId, Option<M>),
@@ -64,6 +87,7 @@ pub(crate) enum Output<M, R, C> {
 }
 
 /// A call that awaits its reply.
+#[derive(Clone, Hash)]
 struct Pending<M, C> {
     to: NodeId,
     message: M,
@@ -72,11 +96,13 @@ struct Pending<M, C> {
     owner: Owner<C>,
 }
 
+#[derive(Clone, Hash)]
 enum Owner<C> {
     Single(C),
     Group { id: u32, position: usize },
 }
 
+#[derive(Clone, Hash)]
 struct Group<M, C> {
     continuation: C,
     replies: Vec<Option<M>>,
@@ -88,11 +114,14 @@ struct Group<M, C> {
 /// `M` is the message type and `R` the log record. `C` is a *continuation*: the state that a node attaches to a call or
 /// an alarm, and gets back with the result. Messages and client replies leave only when all earlier records are durable.
 /// A node may send to itself.
+#[derive(Clone)]
 pub struct Context<M, R, C> {
     /// This node.
     pub me: NodeId,
     /// The clocks at the current input.
     pub now: ClockReading,
+    generation: u32,
+    bug: &'static str,
     seed: Seed,
     draws: u64,
     next_id: u32,
@@ -107,9 +136,16 @@ pub struct Context<M, R, C> {
 }
 
 impl<M: Clone, R, C> Context<M, R, C> {
-    pub(crate) fn new(me: NodeId, seed: Seed, rpc_timeout: Duration, request_timeout: Duration) -> Self {
+    pub(crate) fn new(me: NodeId, generation: u32, seed: Seed, options: &Opts, timeout_percent: u32) -> Self {
+        let request_timeout = options.duration("attempt_timeout") * timeout_percent / 100;
+        let rpc_timeout = match options.has(RPC_TIMEOUT) {
+            true => options.duration(RPC_TIMEOUT),
+            false => request_timeout.max(Duration::from_millis(1)),
+        };
         Context {
             me,
+            generation,
+            bug: if options.has("bug") { options.choice("bug") } else { NO_BUG },
             now: ClockReading { wall: Duration::ZERO, monotonic: Duration::ZERO },
             seed,
             draws: 0,
@@ -129,6 +165,16 @@ impl<M: Clone, R, C> Context<M, R, C> {
     pub(crate) fn start(&mut self) {
         self.seed = Seed(self.seed.decide(&[self.me.0.into(), self.now.wall.as_nanos() as u64]).bits());
         self.next_id = self.random().bits() as u32;
+    }
+
+    /// How often a membership change has added this node. Each time, it starts with an empty disk.
+    pub fn generation(&self) -> u32 {
+        self.generation
+    }
+
+    /// Whether the option `bug` plants the bug with this name.
+    pub fn has_bug(&self, name: &str) -> bool {
+        self.bug == name
     }
 
     /// This incarnation's next random decision.
@@ -168,6 +214,11 @@ impl<M: Clone, R, C> Context<M, R, C> {
         self.outputs.push_back(Output::Send(to, Envelope { message, kind: Kind::OneWay }));
     }
 
+    /// Sends a message once to each of the nodes.
+    pub fn send_all(&mut self, nodes: impl IntoIterator<Item = NodeId>, message: &M) {
+        nodes.into_iter().for_each(|to| self.send(to, message.clone()));
+    }
+
     /// Sends a message repeatedly, until a reply arrives or `rpc_timeout` expires, and then calls
     /// [`System::replied`](crate::System::replied). The receiver must tolerate duplicates, even late ones.
     pub fn call(&mut self, to: NodeId, message: M, continuation: C) {
@@ -204,6 +255,11 @@ impl<M: Clone, R, C> Context<M, R, C> {
         self.outputs.push_back(Output::Alarm(id, delay));
     }
 
+    /// Calls [`System::alarm`](crate::System::alarm) once all records so far are durable.
+    pub fn after_sync(&mut self, continuation: C) {
+        self.outputs.push_back(Output::AfterSync(continuation));
+    }
+
     /// Completes a client's request successfully.
     pub fn ok(&mut self, request: RequestId, result: impl Into<Value>) {
         self.respond(request, Reply::ok(result));
@@ -212,6 +268,16 @@ impl<M: Clone, R, C> Context<M, R, C> {
     /// Completes a request that definitely had no effect.
     pub fn fail(&mut self, request: RequestId, error: &'static str) {
         self.respond(request, Reply::refused(Disposition::Fail, error));
+    }
+
+    /// Completes a request that had no effect, and that may succeed later or on another node.
+    pub fn retry(&mut self, request: RequestId, error: &'static str) {
+        self.respond(request, Reply::refused(Disposition::Retry, error));
+    }
+
+    /// Completes a request that had no effect, and that the client should repeat on `node` if that is known.
+    pub fn redirect(&mut self, request: RequestId, node: Option<NodeId>, error: &'static str) {
+        self.respond(request, Reply::refused(node.map_or(Disposition::Retry, Disposition::Redirect), error));
     }
 
     /// Completes a request whose outcome is indeterminate. Requests that stay unanswered end this way too.
@@ -227,7 +293,7 @@ impl<M: Clone, R, C> Context<M, R, C> {
     /// Completes a request, unless it has been completed already.
     pub fn respond(&mut self, request: RequestId, reply: Reply) {
         if self.requests.remove(&request).is_some() {
-            self.outputs.push_back(Output::Respond(request, reply.by(self.me, None)));
+            self.outputs.push_back(Output::Respond(request, Reply { node: Some(self.me), ..reply }));
         }
     }
 
@@ -293,10 +359,14 @@ impl<M: Clone, R, C> Context<M, R, C> {
     }
 
     /// Retransmits calls, and ends the calls and requests that have timed out.
-    pub(crate) fn sweep(&mut self) {
-        let mut expired = Vec::new();
+    ///
+    /// A model allows few timers to fire, so there `lateness` is given: a sweep on time retransmits, and a late one
+    /// ends all calls or, if there is none, all requests.
+    pub(crate) fn sweep(&mut self, lateness: Option<Duration>) {
+        let sweeps = lateness.map_or(1, |late| if late.is_zero() { SWEEPS_PER_RETRANSMISSION } else { u32::MAX });
+        let (mut expired, request_sweeps) = (Vec::new(), if self.calls.is_empty() { sweeps } else { 1 });
         for (id, call) in self.calls.iter_mut() {
-            call.sweeps += 1;
+            call.sweeps = call.sweeps.saturating_add(sweeps);
             if call.sweeps > call.max_sweeps {
                 expired.push(*id);
             } else if call.sweeps.is_multiple_of(SWEEPS_PER_RETRANSMISSION) {
@@ -307,15 +377,18 @@ impl<M: Clone, R, C> Context<M, R, C> {
         for id in expired {
             self.end_call(id, None);
         }
-        let mut expired = Vec::new();
         for (request, remaining) in self.requests.iter_mut() {
-            match remaining.checked_sub(1) {
+            match remaining.checked_sub(request_sweeps) {
                 Some(fewer) => *remaining = fewer,
-                None => expired.push(*request),
+                None => self.outputs.push_back(Output::Expired(*request)),
             }
         }
-        for request in expired {
-            self.time_out(request);
-        }
+    }
+}
+
+impl<M: Hash, R, C: Hash> Context<M, R, C> {
+    /// Hashes everything that outlasts a step.
+    pub(crate) fn hash_state(&self, bytes: &mut Bytes) {
+        (self.seed.0, self.draws, self.next_id, &self.calls, &self.groups, &self.alarms, &self.requests).hash(bytes);
     }
 }

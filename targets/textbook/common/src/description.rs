@@ -1,8 +1,10 @@
 //! Describes a target: its name, options, node groups and guarantees.
 
-use duress_core::plugin::{Group, Opt, OptionError, Opts, Target, TargetFacts};
+use std::time::Duration;
+
+use duress_core::plugin::{Administration, Bug, Group, Opt, OptionError, Opts, Shrink, Target, TargetFacts, Tolerance};
 use duress_target_api::NodeId;
-use smol_str::SmolStr;
+use smol_str::{SmolStr, ToSmolStr};
 
 /// The largest cluster that the simulator runs, including helper nodes.
 pub const MAX_NODES: u64 = 1_024;
@@ -10,6 +12,12 @@ pub const MAX_NODES: u64 = 1_024;
 /// The availability probe, which [`Node`](crate::Node) answers itself.
 pub(crate) const PING: &str = "ping";
 pub(crate) const RPC_TIMEOUT: &str = "rpc_timeout";
+pub(crate) const COMPACT_AFTER: &str = "compact_after";
+pub(crate) const DEFAULT_LOG_LENGTH: u64 = 4_096;
+
+/// The option of a target that supports membership changes.
+pub const SPARES: Opt =
+    Opt::integer("spares", 0..=MAX_NODES, 0, "Number of nodes, counted from the last, that are absent until added.");
 
 /// A [`Target`] without planted bugs or administrative operations.
 #[derive(Clone, Copy, Debug)]
@@ -56,6 +64,87 @@ impl Target for Description {
     }
 }
 
+/// A [`Description`] with planted bugs or tolerated faults. It supports membership changes if it has the option
+/// [`SPARES`].
+#[derive(Clone, Copy, Debug)]
+pub struct ExtendedDescription {
+    base: Description,
+    bugs: &'static [Bug],
+    tolerance: fn(&Opts) -> Option<Tolerance>,
+}
+
+impl Description {
+    /// Adds planted bugs, which need the option [`Opt::bug`], and a function that gives the tolerated faults.
+    pub const fn with(self, bugs: &'static [Bug], tolerance: fn(&Opts) -> Option<Tolerance>) -> ExtendedDescription {
+        ExtendedDescription { base: self, bugs, tolerance }
+    }
+
+    /// Like [`with`](Self::with), for a target that tolerates the default plan and no further faults.
+    pub const fn with_bugs(self, bugs: &'static [Bug]) -> ExtendedDescription {
+        self.with(bugs, |_| None)
+    }
+}
+
+impl Target for ExtendedDescription {
+    fn name(&self) -> &'static str {
+        self.base.name
+    }
+
+    fn about(&self) -> &'static str {
+        self.base.about
+    }
+
+    fn family(&self) -> &'static str {
+        self.base.family
+    }
+
+    fn options(&self) -> &'static [Opt] {
+        self.base.options
+    }
+
+    fn facts(&self, options: &Opts) -> Result<TargetFacts, OptionError> {
+        let mut facts = self.base.facts(options)?;
+        if let Some(tolerance) = self.tolerance(options).filter(|_| facts.synchronous) {
+            facts.assumes = format!("{}; {}", facts.assumes, tolerance.assumption()).into();
+        }
+        Ok(facts)
+    }
+
+    fn administration(&self, options: &Opts) -> Administration {
+        let membership = options.has(SPARES.name);
+        let spares = if membership { founders(options)..options.integer("nodes") as u16 } else { 0..0 };
+        Administration {
+            membership,
+            absent: spares.map(|node| NodeId(node).to_smolstr()).collect(),
+            ..Default::default()
+        }
+    }
+
+    fn tolerance(&self, options: &Opts) -> Option<Tolerance> {
+        (self.tolerance)(options)
+    }
+
+    fn bugs(&self) -> Vec<Bug> {
+        self.bugs.to_vec()
+    }
+}
+
+/// A planted bug that the target's default workload exposes.
+pub const fn bug(name: &'static str, about: &'static str) -> Bug {
+    Bug { name, about, workload: None }
+}
+
+/// The number of initial members of a target with [`SPARES`].
+pub fn founders(options: &Opts) -> u16 {
+    options.integer("nodes").saturating_sub(options.integer(SPARES.name)) as u16
+}
+
+/// The option of a [`System`](crate::System) that has a [snapshot](crate::System::snapshot). Hunts try short logs.
+pub const fn compact_after() -> Opt {
+    let doc = "Number of log records at which a node compacts its log, if the log has doubled since the last time.";
+    Opt::integer(COMPACT_AFTER, 1..=1_000_000_000, DEFAULT_LOG_LENGTH, doc).hunted(2, 64).shrunk(Shrink::Less)
+}
+
 /// The option of a [`System`](crate::System) that makes calls. The default is in milliseconds.
 pub const fn rpc_timeout(default: u64) -> Opt {
     Opt::millis(RPC_TIMEOUT, 10..=60_000, default, "Time after which a node gives up a call to another node.")
@@ -82,6 +171,11 @@ pub fn base_facts(options: &Opts, functions: &[&'static str]) -> TargetFacts {
 /// A group of nodes that serve no clients. Their IDs follow those of the preceding groups.
 pub fn helpers(name: &'static str, prefix: &'static str, count: u16) -> Group {
     Group { name: SmolStr::new_static(name), prefix: SmolStr::new_static(prefix), count, serves: false, option: None }
+}
+
+/// The interval at which a protocol with its own retransmissions looks for those that are due.
+pub fn tick_interval(retry_after: Duration) -> Duration {
+    (retry_after / 4).min(Duration::from_millis(25))
 }
 
 /// The first `nodes` nodes, without `me`.

@@ -1,25 +1,29 @@
 //! Runs a [`System`] as a [`Machine`].
 
+use std::collections::VecDeque;
+use std::fmt;
+use std::hash::{Hash, Hasher};
 use std::time::Duration;
 
-use duress_core::history::{Op, Value};
+use duress_core::history::Op;
 use duress_core::plugin::{Opts, Target};
 use duress_core::seed::Seed;
 use duress_target_api::client::Disposition;
 use duress_target_api::{
-    ClockReading, Effect, Effects, Input, Journal, Machine, NodeId, Observation, Protocol, Reply, RequestId,
-    RequestOrigin, Role, Status,
+    ClockReading, Effect, Effects, Input, Journal, Machine, ModelHints, NodeId, Observation, Protocol, Reply,
+    RequestId, RequestOrigin, Role, Status,
 };
 
+use crate::bytes::{Bytes, bytes_of};
 use crate::context::{Caller, Context, Envelope, Kind, Output};
-use crate::description::{PING, RPC_TIMEOUT};
-use crate::{Cx, Request, Settings, System};
+use crate::description::PING;
+use crate::{Cx, Inspectable, Measurement, Request, Settings, System};
 
 /// The maximum number of messages that a node sends to itself in one step. Further ones are lost.
 const MAX_LOCAL_MESSAGES: usize = 100_000;
 
 /// The timers of a [`Node`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Timer {
     /// Calls [`System::tick`].
     Tick,
@@ -34,7 +38,23 @@ pub struct Node<S: System> {
     system: S,
     cx: Cx<S>,
     journal: Journal<Self>,
-    is_sweep_scheduled: bool,
+    /// The continuations that wait for the log to be durable up to a position.
+    unsynced: VecDeque<(u64, S::Continuation)>,
+    state: Bookkeeping,
+}
+
+#[derive(Clone, Copy, Default, Hash)]
+struct Bookkeeping {
+    /// The deadline of [`Timer::Retransmit`], if it is set.
+    next_sweep: Option<Duration>,
+    /// The number of records in the log.
+    records: usize,
+    /// The number of records that the latest compaction left.
+    live_records: usize,
+    compact_after: usize,
+    /// The role and the term of the latest status in the history.
+    reported: Option<(Role, u64)>,
+    is_model: bool,
 }
 
 impl<S: System> Node<S> {
@@ -55,37 +75,81 @@ impl<S: System> Node<S> {
     fn serve(&mut self, id: RequestId, request: &Request) {
         self.cx.open(id);
         if !self.system.is_ready() {
-            self.cx.respond(id, Reply::refused(Disposition::Retry, "unavailable"));
+            self.cx.retry(id, "unavailable");
         } else if request.op.name() == PING {
-            self.cx.ok(id, Value::Nil);
+            self.system.probe(id, &mut self.cx);
         } else if self.system.request(id, request, &mut self.cx).is_none() {
-            self.cx.fail(id, "not-supported");
+            self.cx.respond(id, Reply::refused(Disposition::Fail, "not-supported"));
         }
     }
 
     /// Turns the handlers' outputs into effects, or into further calls of handlers.
     fn flush(&mut self, effects: &mut Effects<Self>) {
         let mut local_messages = 0;
-        while let Some(output) = self.cx.outputs.pop_front() {
+        loop {
+            if self.cx.outputs.is_empty() {
+                self.system.advance(&mut self.cx);
+            }
+            let Some(output) = self.cx.outputs.pop_front() else { return };
             match output {
                 Output::Send(to, message) if to == self.cx.me => {
                     local_messages += 1;
-                    if local_messages <= MAX_LOCAL_MESSAGES {
-                        self.receive(to, message);
+                    if local_messages > MAX_LOCAL_MESSAGES {
+                        continue;
                     }
+                    self.receive(to, message);
                 }
                 Output::Send(to, message) => self.journal.when_durable(Effect::Send { to, message }, effects),
                 Output::Respond(id, response) => self.journal.when_durable(Effect::Respond { id, response }, effects),
-                Output::Append(record) => self.journal.append(record, effects),
+                Output::Append(record) => {
+                    self.state.records += 1;
+                    self.journal.append(record, effects);
+                }
+                Output::AfterSync(then) if self.journal.durable_position() == self.journal.written() => {
+                    self.system.alarm(then, &mut self.cx);
+                }
+                Output::AfterSync(then) => {
+                    self.journal.sync(effects);
+                    self.unsynced.push_back((self.journal.written(), then));
+                }
                 Output::Observe(observation) => effects.observe(observation),
                 Output::Alarm(id, delay) => effects.set_timer(Timer::Alarm(id), delay),
                 Output::Replied(then, peer, reply) => self.system.replied(then, peer, reply, &mut self.cx),
                 Output::Gathered(then, replies) => self.system.gathered(then, replies, &mut self.cx),
+                Output::Expired(id) => {
+                    self.system.expired(id, &mut self.cx);
+                    self.cx.time_out(id);
+                }
             }
         }
-        if let Some(delay) = self.cx.next_sweep().filter(|_| !self.is_sweep_scheduled) {
-            self.is_sweep_scheduled = true;
-            effects.set_timer(Timer::Retransmit, delay);
+    }
+
+    /// Replaces a long log with the system's state. Waiting until the log has doubled keeps the cost per record constant.
+    fn compact(&mut self, effects: &mut Effects<Self>) {
+        let Bookkeeping { records, live_records, compact_after, .. } = self.state;
+        if records < compact_after.max(2 * live_records) {
+            return;
+        }
+        if let Some(snapshot) = self.system.snapshot(&self.cx) {
+            effects.observe(Measurement::new("log-records", records as f64).into_observation());
+            self.state.records = snapshot.len();
+            self.journal.rewrite(snapshot, effects);
+        }
+        self.state.live_records = self.state.records;
+    }
+
+    fn schedule_sweep(&mut self, effects: &mut Effects<Self>) {
+        match (self.cx.next_sweep(), self.state.next_sweep) {
+            (Some(delay), None) => {
+                self.state.next_sweep = Some(self.cx.now.monotonic + delay);
+                effects.set_timer(Timer::Retransmit, delay);
+            }
+            // An idle timer would multiply the states of a model.
+            (None, Some(_)) if self.state.is_model => {
+                self.state.next_sweep = None;
+                effects.push(Effect::CancelTimer { timer: Timer::Retransmit });
+            }
+            _ => {}
         }
     }
 }
@@ -98,18 +162,18 @@ impl<S: System> Machine for Node<S> {
     type Request = Request;
     type Response = Reply;
 
-    fn new(Settings { options, seed, config }: &Settings<S>, me: NodeId) -> Self {
-        // The node responds before the client gives up.
-        let request_timeout = options.duration("attempt_timeout") * 3 / 4;
-        let rpc_timeout = match options.has(RPC_TIMEOUT) {
-            true => options.duration(RPC_TIMEOUT),
-            false => request_timeout.max(Duration::from_millis(1)),
-        };
+    fn new(settings: &Settings<S>, me: NodeId) -> Self {
+        Self::joining(settings, me, 0)
+    }
+
+    fn joining(settings: &Settings<S>, me: NodeId, generation: u32) -> Self {
+        let Settings { options, seed, config, is_model } = settings;
         Node {
             system: S::new(config.clone(), me),
-            cx: Context::new(me, *seed, rpc_timeout, request_timeout),
+            cx: Context::new(me, generation, *seed, options, S::REQUEST_TIMEOUT_PERCENT),
             journal: Journal::default(),
-            is_sweep_scheduled: false,
+            unsynced: VecDeque::new(),
+            state: Bookkeeping { compact_after: settings.compact_after(), is_model: *is_model, ..Default::default() },
         }
     }
 
@@ -118,16 +182,16 @@ impl<S: System> Machine for Node<S> {
         match input {
             Input::Started { recovered } => {
                 self.cx.start();
-                recovered.into_iter().for_each(|record| self.system.apply(record));
+                self.state.records = recovered.len();
+                recovered.into_iter().for_each(|record| self.system.recover(record, &self.cx));
                 self.system.start(&mut self.cx);
                 self.tick(effects);
-                effects.observe(Observation::Status(self.status(now)));
             }
             Input::Message { from, message } => self.receive(from, message),
             Input::Timer(Timer::Tick) => self.tick(effects),
             Input::Timer(Timer::Retransmit) => {
-                self.is_sweep_scheduled = false;
-                self.cx.sweep();
+                let deadline = self.state.next_sweep.take().filter(|_| self.state.is_model);
+                self.cx.sweep(deadline.map(|deadline| now.monotonic.saturating_sub(deadline)));
             }
             Input::Timer(Timer::Alarm(id)) => {
                 if let Some(then) = self.cx.alarms.remove(&id) {
@@ -135,15 +199,32 @@ impl<S: System> Machine for Node<S> {
                 }
             }
             Input::Request { id, request } => self.serve(id, &request),
-            Input::Durable { through } => self.journal.durable(through, effects),
+            Input::Durable { through } => {
+                self.journal.durable(through, effects);
+                let durable = self.unsynced.partition_point(|(position, _)| *position <= through);
+                self.unsynced.drain(..durable).for_each(|(_, then)| self.system.alarm(then, &mut self.cx));
+            }
             Input::Fenced { .. } => {}
         }
         self.flush(effects);
+        self.compact(effects);
+        self.schedule_sweep(effects);
+        let status = self.system.status();
+        if self.state.reported.replace((status.role, status.term)) != Some((status.role, status.term)) {
+            effects.observe(Observation::Status(status));
+        }
     }
 
     fn status(&self, _: ClockReading) -> Status {
-        let (commit_index, digest) = self.system.progress();
-        Status { commit_index, digest, ..Status::from_role(Role::Replica) }
+        self.system.status()
+    }
+
+    fn could_say(&self, envelope: &Self::Message) -> bool {
+        self.system.could_forge(&envelope.message)
+    }
+
+    fn decides(envelope: &Self::Message) -> bool {
+        S::is_decisive(&envelope.message)
     }
 }
 
@@ -162,5 +243,54 @@ impl<S: System> Protocol for Node<S> {
 
     fn reply(_op: &Op, response: &Reply) -> Reply {
         response.clone()
+    }
+
+    fn explored() -> ModelHints<Self> {
+        ModelHints {
+            tamed: |settings| Settings { is_model: true, ..settings.clone() },
+            round: |settings, term| S::round_of(&settings.config, term),
+            wound_up: S::STARTS_ON_TIMEOUT,
+            ..ModelHints::default()
+        }
+    }
+}
+
+impl<S: Inspectable> Node<S> {
+    fn hash_state(&self, bytes: &mut Bytes) {
+        (&self.system, &self.journal, &self.unsynced, self.state).hash(bytes);
+        self.cx.hash_state(bytes);
+    }
+}
+
+impl<S: Inspectable> Hash for Node<S> {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        bytes_of(&|bytes| self.hash_state(bytes)).hash(state);
+    }
+}
+
+impl<S: Inspectable> PartialEq for Node<S> {
+    fn eq(&self, other: &Self) -> bool {
+        bytes_of(&|bytes| self.hash_state(bytes)) == bytes_of(&|bytes| other.hash_state(bytes))
+    }
+}
+
+impl<S: Inspectable> Eq for Node<S> {}
+
+impl<S: Inspectable> Clone for Node<S> {
+    fn clone(&self) -> Self {
+        let Node { system, cx, journal, unsynced, state } = self;
+        Node {
+            system: system.clone(),
+            cx: cx.clone(),
+            journal: journal.clone(),
+            unsynced: unsynced.clone(),
+            state: *state,
+        }
+    }
+}
+
+impl<S: Inspectable> fmt::Debug for Node<S> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.system.fmt(f)
     }
 }

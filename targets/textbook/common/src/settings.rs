@@ -4,18 +4,21 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use duress_core::plugin::{Opt, OptionKind, Opts, Value};
+use duress_core::plugin::{NO_BUG, Opt, OptionKind, Opts, Target, Value};
 use duress_core::seed::Seed;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::System;
+use crate::description::{COMPACT_AFTER, DEFAULT_LOG_LENGTH};
 
 /// The options of a system, with the configuration that it has built from them.
 pub struct Settings<S: System> {
     pub(crate) options: Arc<Opts>,
     pub(crate) seed: Seed,
     pub(crate) config: Arc<S::Config>,
+    /// Whether the nodes run in the model checker.
+    pub(crate) is_model: bool,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -49,7 +52,8 @@ impl Encoded {
         Encoded { seed: seed.0, values: options.iter().map(encode).collect() }
     }
 
-    fn decode(self, declared: &'static [Opt]) -> Option<(Opts, Seed)> {
+    fn decode(self, target: &dyn Target) -> Option<(Opts, Seed)> {
+        let declared = target.options();
         let mut options = Opts::defaults(declared);
         (self.values.len() == declared.len()).then_some(())?;
         for (option, setting) in declared.iter().zip(self.values) {
@@ -60,6 +64,9 @@ impl Encoded {
                 (Setting::Flag(flag), _) => Value::Flag(flag),
                 (Setting::Choice(name), OptionKind::Choice(choices)) => {
                     Value::Name(choices.iter().find(|(choice, _)| *choice == name)?.0)
+                }
+                (Setting::Choice(name), OptionKind::Bug) => {
+                    Value::Name(target.bugs().iter().map(|bug| bug.name).chain([NO_BUG]).find(|bug| *bug == name)?)
                 }
                 (Setting::Choice(_), _) => return None,
                 (Setting::Nothing, _) => Value::Nothing,
@@ -72,13 +79,18 @@ impl Encoded {
 
 impl<S: System> Settings<S> {
     pub(crate) fn new(options: Opts, seed: Seed) -> Settings<S> {
-        Settings { config: Arc::new(S::configure(&options, seed)), options: Arc::new(options), seed }
+        Settings { config: Arc::new(S::configure(&options, seed)), options: Arc::new(options), seed, is_model: false }
+    }
+
+    pub(crate) fn compact_after(&self) -> usize {
+        let is_set = self.options.has(COMPACT_AFTER);
+        (if is_set { self.options.integer(COMPACT_AFTER) } else { DEFAULT_LOG_LENGTH }) as usize
     }
 }
 
 impl<S: System> Clone for Settings<S> {
     fn clone(&self) -> Self {
-        Settings { options: self.options.clone(), seed: self.seed, config: self.config.clone() }
+        Settings { options: self.options.clone(), config: self.config.clone(), ..*self }
     }
 }
 
@@ -96,7 +108,7 @@ impl<S: System> Serialize for Settings<S> {
 
 impl<'de, S: System> Deserialize<'de> for Settings<S> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let decoded = Encoded::deserialize(deserializer)?.decode(S::TARGET.options());
+        let decoded = Encoded::deserialize(deserializer)?.decode(S::TARGET);
         let (options, seed) = decoded.ok_or_else(|| D::Error::custom("the values do not fit the target's options"))?;
         Ok(Settings::new(options, seed))
     }

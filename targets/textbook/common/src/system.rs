@@ -5,10 +5,10 @@ use std::hash::Hash;
 use std::sync::Arc;
 use std::time::Duration;
 
-use duress_core::history::Op;
+use duress_core::history::{Op, Value};
 use duress_core::plugin::{Opts, Target};
 use duress_core::seed::Seed;
-use duress_target_api::{NodeId, RequestId, RequestOrigin};
+use duress_target_api::{NodeId, RequestId, RequestOrigin, Role, RoleName, Status};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -39,6 +39,16 @@ impl Debug for Request {
     }
 }
 
+/// The status of a node that has a role of its own and no term.
+pub const fn own_role(name: &'static str) -> Status {
+    Status::from_role(Role::Own(RoleName(name)))
+}
+
+/// The result of a `holdings` operation: the keys that a node stores, and the number of nodes that should store each.
+pub fn holdings(keys: impl Iterator<Item = u64>, copies: usize) -> Value {
+    Value::record([("copies", (copies as u64).into()), ("keys", Value::Vector(keys.map(Value::from).collect()))])
+}
+
 /// One node of a distributed system, as handlers for its inputs. The rules of
 /// [`Machine`](duress_target_api::Machine) apply: no I/O, and no panic on any message.
 pub trait System: Send + Sized + 'static {
@@ -54,6 +64,11 @@ pub trait System: Send + Sized + 'static {
     /// The target. Its options must include `attempt_timeout`.
     const TARGET: &'static dyn Target;
 
+    /// The share of `attempt_timeout` after which a request [expires](Self::expired), so that the client gets a reply.
+    const REQUEST_TIMEOUT_PERCENT: u32 = 75;
+    /// Whether the cluster serves only after a timeout, which a model check must then run ahead.
+    const STARTS_ON_TIMEOUT: bool = false;
+
     /// Builds the configuration. All nodes get the same seed.
     fn configure(options: &Opts, seed: Seed) -> Self::Config;
 
@@ -63,7 +78,17 @@ pub trait System: Send + Sized + 'static {
     /// Updates the state with a record: a new one, or at startup each one in the log.
     fn apply(&mut self, _record: Self::Record) {}
 
-    /// Logs and applies a record. The log is never compacted.
+    /// Replays a record at startup, for a system that needs the clock or treats old records differently from new ones.
+    fn recover(&mut self, record: Self::Record, _cx: &Cx<Self>) {
+        self.apply(record);
+    }
+
+    /// The records that rebuild the durable state, which replace a long log. `None` if no record is ever superseded.
+    fn snapshot(&self, _cx: &Cx<Self>) -> Option<Vec<Self::Record>> {
+        None
+    }
+
+    /// Logs and applies a record.
     fn persist(&mut self, record: Self::Record, cx: &mut Cx<Self>) {
         cx.log(record.clone());
         self.apply(record);
@@ -80,6 +105,17 @@ pub trait System: Send + Sized + 'static {
     /// Handles a client's request. Returns `None` if the operation or its arguments are unsupported.
     fn request(&mut self, id: RequestId, request: &Request, cx: &mut Cx<Self>) -> Option<()>;
 
+    /// Handles a `ping`. After the last fault, a run waits until one succeeds on every node.
+    fn probe(&mut self, id: RequestId, cx: &mut Cx<Self>) {
+        cx.ok(id, Value::Nil);
+    }
+
+    /// Handles a request that is still open after its timeout. It ends as indeterminate, unless this completes it.
+    fn expired(&mut self, _id: RequestId, _cx: &mut Cx<Self>) {}
+
+    /// Takes the steps that have become possible. Runs after each input, and again until it has no output.
+    fn advance(&mut self, _cx: &mut Cx<Self>) {}
+
     /// Handles a one-way message or a call.
     fn receive(&mut self, from: Caller, message: Self::Message, cx: &mut Cx<Self>);
 
@@ -90,7 +126,7 @@ pub trait System: Send + Sized + 'static {
     /// Handles the end of [several calls](Context::call_all). The replies are in the order of the calls.
     fn gathered(&mut self, _then: Self::Continuation, _replies: Vec<Option<Self::Message>>, _cx: &mut Cx<Self>) {}
 
-    /// Handles an [alarm](Context::set_alarm).
+    /// Handles an [alarm](Context::set_alarm), or the end of a [sync](Context::after_sync).
     fn alarm(&mut self, _then: Self::Continuation, _cx: &mut Cx<Self>) {}
 
     /// Whether the node can serve clients.
@@ -102,5 +138,26 @@ pub trait System: Send + Sized + 'static {
     /// all nodes return the same pair.
     fn progress(&self) -> (u64, u64) {
         (0, 0)
+    }
+
+    /// The node's status. The history records every change of its role or term.
+    fn status(&self) -> Status {
+        let (commit_index, digest) = self.progress();
+        Status { commit_index, digest, ..Status::from_role(Role::Replica) }
+    }
+
+    /// Maps a term to the number that a model check bounds.
+    fn round_of(_config: &Self::Config, term: u64) -> u64 {
+        term
+    }
+
+    /// Whether a message marks progress towards a decision, which the `adversary` fault delays.
+    fn is_decisive(_message: &Self::Message) -> bool {
+        false
+    }
+
+    /// Whether the `byzantine` fault may make this node send a message. False if that needs another node's signature.
+    fn could_forge(&self, _message: &Self::Message) -> bool {
+        true
     }
 }

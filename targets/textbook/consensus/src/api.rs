@@ -1,93 +1,69 @@
-//! Client requests and responses.
+//! The clients' proposals, and the parts that the consensus targets share.
 
-use duress_core::history::{Op, Value};
+use duress_collections::SortedMap;
+use duress_core::history::Value;
 use duress_core::plugin::{OptionError, Opts, TargetFacts};
-use duress_target_api::client::{Answer, Disposition};
-use duress_target_api::{NodeId, Observation, Reply};
-use serde::{Deserialize, Serialize};
+use duress_target_api::client::Disposition;
+use duress_target_api::{NodeId, Observation, Reply, RequestId};
+use duress_textbook_common::{Context, Request};
 use smol_str::SmolStr;
 
-/// The operation that proposes a value for a consensus instance and returns the decision, which may be nil.
-pub const PROPOSE: &str = "propose";
-
-/// The operation used as an availability probe.
-const PING: &str = "ping";
-
 /// The name of a consensus instance.
-pub type InstanceId = SmolStr;
+pub(crate) type InstanceId = SmolStr;
 
-/// A client request.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum Request {
-    /// Proposes a value and waits for the decision.
-    Propose {
-        /// The consensus instance.
-        thing: InstanceId,
-        /// The proposal.
-        value: i64,
-    },
-    /// An availability probe.
-    Ping,
+/// The instance and the value of a `propose` operation, whose result is the decision.
+pub(crate) fn proposal(Request { op, .. }: &Request) -> Option<(InstanceId, i64)> {
+    Some((op.key_text()?.clone(), op.value.as_int()?)).filter(|_| op.name() == "propose")
 }
 
-impl Request {
-    /// Converts an operation to a request, or returns `None` if it is unsupported.
-    pub fn from_op(op: &Op) -> Option<Request> {
-        match op.name() {
-            PROPOSE => Some(Request::Propose { thing: op.key_text()?.clone(), value: op.value.as_int()? }),
-            PING => Some(Request::Ping),
-            _ => None,
+/// The decisions that a node knows, which may be the null value, and the requests that wait for others.
+#[derive(Clone, Debug, Default, Hash)]
+pub(crate) struct Decisions {
+    pub(crate) decided: SortedMap<InstanceId, Option<i64>>,
+    waiting: Vec<(RequestId, InstanceId)>,
+}
+
+impl Decisions {
+    pub(crate) fn contains(&self, instance: &InstanceId) -> bool {
+        self.decided.contains_key(instance)
+    }
+
+    /// Completes a request if the instance is decided. Otherwise the request waits, and the result is true.
+    pub(crate) fn wait<M: Clone, R, C>(
+        &mut self,
+        id: RequestId,
+        instance: &InstanceId,
+        cx: &mut Context<M, R, C>,
+    ) -> bool {
+        match self.decided.get(instance) {
+            Some(decision) => cx.ok(id, decision.map_or(Value::Nil, Value::Int)),
+            None => self.waiting.push((id, instance.clone())),
         }
+        cx.is_open(id)
+    }
+
+    pub(crate) fn decide<M: Clone, R, C>(
+        &mut self,
+        instance: &InstanceId,
+        decision: Option<i64>,
+        cx: &mut Context<M, R, C>,
+    ) {
+        self.decided.insert(instance.clone(), decision);
+        for (id, _) in self.waiting.extract_if(.., |(_, awaited)| awaited == instance) {
+            cx.ok(id, decision.map_or(Value::Nil, Value::Int));
+        }
+    }
+
+    /// Ends a request as indeterminate, because its proposal may still be chosen.
+    pub(crate) fn expire<M: Clone, R, C>(&mut self, id: RequestId, cx: &mut Context<M, R, C>) {
+        self.waiting.retain(|(request, _)| *request != id);
+        cx.respond(id, Reply::refused(Disposition::Unknown, "undecided"));
     }
 }
 
 /// The observation that a node decided after `rounds` rounds.
 pub(crate) fn decided_in(rounds: u32) -> Observation {
     Observation::Fact { what: SmolStr::new_static("decides-in-rounds"), value: i64::from(rounds).into() }
-}
-
-/// An answer.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Response {
-    /// The responding node.
-    pub node: NodeId,
-    /// The decision, or the reason that there is none.
-    pub result: Result<Option<i64>, Refusal>,
-}
-
-/// Why a request did not succeed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum Refusal {
-    /// The request timed out. The proposal may still be chosen.
-    Undecided,
-    /// This node does not serve clients.
-    Unavailable,
-}
-
-impl Answer for Response {
-    fn disposition(&self) -> Disposition {
-        match self.result {
-            Ok(_) => Disposition::Ok,
-            Err(Refusal::Undecided) => Disposition::Unknown,
-            Err(Refusal::Unavailable) => Disposition::Retry,
-        }
-    }
-}
-
-impl Response {
-    /// Converts the response to a reply to `op`.
-    pub fn reply(&self, op: &Op) -> Reply {
-        let reply = match self.result {
-            Ok(Some(value)) if op.name() == PROPOSE => Reply::ok(value),
-            Ok(None) => Reply::ok(Value::Nil),
-            Ok(Some(_)) => Reply::wrong(),
-            Err(refusal) => {
-                let name = if refusal == Refusal::Undecided { "undecided" } else { "unavailable" };
-                Reply::refused(self.disposition(), SmolStr::new_static(name))
-            }
-        };
-        reply.by(self.node, None)
-    }
 }
 
 /// The leader of an instance in a given turn. The first leader depends on the instance, and leadership then rotates.
@@ -113,8 +89,8 @@ pub(crate) fn facts(options: &Opts) -> TargetFacts {
         // Proposals are idempotent: a retry gets the same decision.
         exactly_once: true,
         attempt_timeout: options.duration("attempt_timeout"),
-        probe: PING,
-        functions: (&[PROPOSE, PING]).into(),
+        probe: "ping",
+        functions: (&["propose", "ping"]).into(),
         promises: "all clients learn the same value for a key (agreement), and that value was proposed (validity)"
             .into(),
         ..TargetFacts::default()

@@ -7,13 +7,10 @@
 //! | [`generals`] | relayed orders, signed or unsigned | Byzantine nodes | synchronous rounds |
 //! | [`pbft`] | prepare and commit quorums, view changes | Byzantine nodes, delay, loss, crashes | over two thirds correct and reachable |
 //! | [`two_generals`] | a chain of acknowledgements | nothing: one lost message breaks agreement | – |
-//!
-//! All share the client [`api`], which the `consensus` workload uses.
 
-pub mod api;
+mod api;
 pub mod ben_or;
 pub mod generals;
 pub mod pbft;
 pub mod synod;
 pub mod two_generals;
-mod waiting;

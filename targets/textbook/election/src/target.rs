@@ -1,22 +1,18 @@
-//! The `election` target: options, guarantees and client protocol.
+//! The `election` target: options and guarantees.
 
-use duress_core::history::{Function, Op, Value};
-use duress_core::plugin::{Group, Opt, OptionError, Opts, Rule, Target, TargetFacts};
+use duress_core::plugin::{Group, Opt, OptionError, Opts, Rule, TargetFacts};
 use duress_core::seed::{Seed, shuffled};
-use duress_target_api::client::Answer;
-use duress_target_api::{NodeId, Protocol, Reply, RequestOrigin};
-use duress_textbook_common::Description;
-use smol_str::SmolStr;
-
-use crate::{Config, Election, ElectionAlgorithm, Request, RequestKind, Response};
-
-/// The operation used as an availability probe.
-const PING: &str = "ping";
+use duress_target_api::NodeId;
+use duress_textbook_common::{Description, ExtendedDescription, bug, compact_after};
 
 /// The bully algorithm sends a quadratic number of messages, which limits the cluster size.
 const MAX_BULLY_NODES: u16 = 128;
 
-static OPTIONS: &[Opt] = &[
+pub(crate) static TARGET: ExtendedDescription = Description {
+    name: "election",
+    about: "bully or ring leader election; the leader issues unique IDs",
+    family: "elections",
+    options: &[
     Opt::nodes(2..=1_024, 5),
     Opt::choice(
         "by",
@@ -39,15 +35,11 @@ static OPTIONS: &[Opt] = &[
     ),
     Opt::millis("timeout", 20..=60_000, 300, "Time before an unresponsive leader is considered failed."),
     Opt::attempt_timeout(500),
-];
-
-static TARGET: Description = Description {
-    name: "election",
-    about: "bully or ring leader election; the leader issues unique IDs",
-    family: "elections",
-    options: OPTIONS,
+compact_after(),
+Opt::bug(),
+],
     facts,
-};
+}.with_bugs(&[bug("restart-forgets-last-term", "Recovery stops before the last record of the log."), bug("compaction-drops-term", "Log compaction leaves an empty log on a follower.")]);
 
 fn facts(options: &Opts) -> Result<TargetFacts, OptionError> {
     let (nodes, votes) = (options.integer("nodes") as u16, options.flag("votes"));
@@ -73,8 +65,8 @@ fn facts(options: &Opts) -> Result<TargetFacts, OptionError> {
         sticky: true,
         attempt_timeout: options.duration("attempt_timeout"),
         notice: options.duration("timeout"),
-        probe: PING,
-        functions: (&["generate", PING]).into(),
+        probe: "ping",
+        functions: (&["generate", "ping"]).into(),
         promises: "there is at most one leader at a time, and no ID is issued twice".into(),
         assumes: if votes { "" } else { "a node that is unresponsive for `timeout` has crashed" }.into(),
         rules,
@@ -83,47 +75,11 @@ fn facts(options: &Opts) -> Result<TargetFacts, OptionError> {
 }
 
 /// Returns each node's successor on a random ring.
-pub fn random_ring(nodes: u16, seed: Seed) -> Vec<NodeId> {
+pub(crate) fn random_ring(nodes: u16, seed: Seed) -> Vec<NodeId> {
     let ring = shuffled(seed.derive("ring"), &[], nodes.into());
     let mut successors = vec![NodeId(0); ring.len()];
     for (at, node) in ring.iter().enumerate() {
         successors[*node] = NodeId(ring[(at + 1) % ring.len()] as u16);
     }
     successors
-}
-
-impl Protocol for Election {
-    fn target() -> &'static dyn Target {
-        &TARGET
-    }
-
-    fn config(options: &Opts, seed: u64) -> Config {
-        let nodes = options.integer("nodes") as u16;
-        Config {
-            nodes,
-            ring: if options.choice("order") == "random" { random_ring(nodes, Seed(seed)) } else { Vec::new() },
-            by: if options.choice("by") == "ring" { ElectionAlgorithm::Ring } else { ElectionAlgorithm::Bully },
-            votes: options.flag("votes"),
-            timeout: options.duration("timeout"),
-            wait: options.duration("attempt_timeout") / 2,
-        }
-    }
-
-    fn request(_origin: RequestOrigin, op: &Op) -> Option<Request> {
-        match op.name() {
-            "generate" => Some(Request(RequestKind::Number)),
-            PING => Some(Request(RequestKind::Ping)),
-            _ => None,
-        }
-    }
-
-    fn reply(op: &Op, response: &Response) -> Reply {
-        let reply = match (response.result, &op.f) {
-            (Ok(Some(number)), Function::Generate) => Reply::ok(number),
-            (Ok(None), f) if *f != Function::Generate => Reply::ok(Value::Nil),
-            (Ok(_), _) => Reply::wrong(),
-            (Err(refusal), _) => Reply::refused(response.disposition(), SmolStr::new_static(refusal.name())),
-        };
-        reply.by(response.node, response.term)
-    }
 }

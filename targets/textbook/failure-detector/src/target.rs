@@ -1,27 +1,22 @@
-//! The `detector` target: options, guarantees and client protocol.
+//! The `detector` target: options and guarantees.
 
-use duress_core::history::Op;
-use duress_core::plugin::{Group, Opt, OptionError, Opts, Target, TargetFacts};
-use duress_target_api::{Protocol, Reply, RequestOrigin};
-use duress_textbook_common::Description;
+use duress_core::plugin::{Group, Opt, OptionError, Opts, TargetFacts, Tolerance};
+use duress_textbook_common::{Description, ExtendedDescription};
 
-use crate::machine::{Config, Detector, PING, SUSPECTS};
-
-static OPTIONS: &[Opt] = &[
-    Opt::nodes(2..=9, 4),
-    Opt::millis("heartbeat", 5..=10_000, 50, "Interval between heartbeats."),
-    Opt::millis("timeout", 5..=60_000, 500, "Time without a heartbeat before a node is suspected."),
-    Opt::flag("learns", false, "Whether each false suspicion extends the suspected node's timeout by `timeout`."),
-    Opt::attempt_timeout(500),
-];
-
-static TARGET: Description = Description {
+pub(crate) static TARGET: ExtendedDescription = Description {
     name: "detector",
     about: "a heartbeat failure detector",
     family: "elections",
-    options: OPTIONS,
+    options: &[
+        Opt::nodes(2..=9, 4),
+        Opt::millis("heartbeat", 5..=10_000, 50, "Interval between heartbeats."),
+        Opt::millis("timeout", 5..=60_000, 500, "Time without a heartbeat before a node is suspected."),
+        Opt::flag("learns", false, "Whether each false suspicion extends the suspected node's timeout by `timeout`."),
+        Opt::attempt_timeout(500),
+    ],
     facts,
-};
+}
+.with(&[], tolerance);
 
 fn facts(options: &Opts) -> Result<TargetFacts, OptionError> {
     let [heartbeat, timeout] = ["heartbeat", "timeout"].map(|name| options.duration(name));
@@ -39,33 +34,15 @@ fn facts(options: &Opts) -> Result<TargetFacts, OptionError> {
         attempt_timeout: options.duration("attempt_timeout"),
         notice: timeout,
         synchronous: true,
-        probe: PING,
-        functions: (&[SUSPECTS, PING]).into(),
+        probe: "ping",
+        functions: (&["suspects", "ping"]).into(),
         promises: "every crashed node is soon suspected (completeness), and no live node is (accuracy)".into(),
         assumes: "message delays and process pauses are shorter than the timeout".into(),
         ..TargetFacts::default()
     })
 }
 
-impl Protocol for Detector {
-    fn target() -> &'static dyn Target {
-        &TARGET
-    }
-
-    fn config(options: &Opts, _seed: u64) -> Config {
-        Config {
-            nodes: options.integer("nodes") as u16,
-            heartbeat: options.duration("heartbeat"),
-            timeout: options.duration("timeout"),
-            learns: options.flag("learns"),
-        }
-    }
-
-    fn request(_origin: RequestOrigin, op: &Op) -> Option<Op> {
-        [SUSPECTS, PING].contains(&op.name()).then(|| op.clone())
-    }
-
-    fn reply(_op: &Op, response: &Reply) -> Reply {
-        response.clone()
-    }
+fn tolerance(options: &Opts) -> Option<Tolerance> {
+    let [heartbeat, timeout] = ["heartbeat", "timeout"].map(|name| options.duration(name));
+    Some(Tolerance::new([("crash", timeout * 4), ("pause", (timeout - heartbeat) / 2)], timeout))
 }

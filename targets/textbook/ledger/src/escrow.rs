@@ -1,5 +1,5 @@
 //! An escrow contract whose two outcomes are recorded by different ledgers, as in a cross-chain swap (M. Herlihy, "Atomic
-//! Cross-Chain Swaps", 2018, section 1).
+//! Cross-Chain Swaps", 2018).
 //!
 //! The buyer's node locks the money. The seller's node pays out if the goods arrive before the deadline, and notifies
 //! the buyer's node. That one may refund only if it knows that there was no payment, and silence does not prove it.
@@ -12,10 +12,13 @@ use duress_core::history::Value;
 use duress_core::plugin::{Opt, OptionError, Opts, Rule, Target, TargetFacts};
 use duress_core::seed::Seed;
 use duress_target_api::{NodeId, RequestId};
-use duress_textbook_common::{Caller, Cx, Description, MAX_NODES, Request, System, base_facts, rpc_timeout};
+use duress_textbook_common::{
+    Caller, Cx, Description, ExtendedDescription, MAX_NODES, Request, Shared, System, base_facts, bug, compact_after,
+    rpc_timeout,
+};
 use serde::{Deserialize, Serialize};
 
-static TARGET: Description = Description {
+static TARGET: ExtendedDescription = Description {
     name: "escrow",
     about: "an escrow contract that pays the seller on delivery, or refunds the buyer after a deadline",
     family: "ledgers",
@@ -33,9 +36,15 @@ static TARGET: Description = Description {
         Opt::millis("delivery_time", 1..=60_000, 300, "Longest time that a delivery takes."),
         rpc_timeout(400),
         Opt::attempt_timeout(2_000),
+        compact_after(),
+        Opt::bug(),
     ],
     facts,
-};
+}
+.with_bugs(&[bug(
+    "restart-refunds-open-contracts",
+    "A restarted ledger refunds its open contracts without asking the sellers' ledgers.",
+)]);
 
 fn facts(options: &Opts) -> Result<TargetFacts, OptionError> {
     let mut facts = base_facts(options, &["purchase", "settlements"]);
@@ -57,14 +66,15 @@ pub struct Config {
 }
 
 /// A ledger, which holds the money of some buyers and pays some sellers.
+#[derive(Clone, Debug, Hash)]
 pub struct Escrow {
-    config: Arc<Config>,
+    config: Shared<Config>,
     /// The contracts in which this node is the buyer's ledger or the seller's. It is never both.
     contracts: SortedMap<u64, State>,
     waiting: SortedMap<u64, RequestId>,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum State {
     /// On the buyer's ledger, the money is locked, has gone to the seller, or has gone back.
     Locked,
@@ -84,6 +94,7 @@ pub enum Message {
     Cancelled,
 }
 
+#[derive(Clone, Hash)]
 pub enum Continuation {
     Delivery { contract: u64, deadline: Duration, buyer: NodeId },
     Deadline(u64),
@@ -130,16 +141,24 @@ impl System for Escrow {
     }
 
     fn new(config: Arc<Config>, _me: NodeId) -> Self {
-        Escrow { config, contracts: SortedMap::new(), waiting: SortedMap::new() }
+        Escrow { config: config.into(), contracts: SortedMap::new(), waiting: SortedMap::new() }
     }
 
     fn apply(&mut self, (contract, state): (u64, State)) {
         self.contracts.insert(contract, state);
     }
 
+    fn snapshot(&self, _cx: &Cx<Self>) -> Option<Vec<(u64, State)>> {
+        Some(self.contracts.clone().into_iter().collect())
+    }
+
     fn start(&mut self, cx: &mut Cx<Self>) {
-        self.in_state(State::Locked)
-            .for_each(|contract| cx.set_alarm(self.config.deadline, Continuation::Deadline(contract)));
+        for contract in self.in_state(State::Locked).collect::<Vec<_>>() {
+            if cx.has_bug("restart-refunds-open-contracts") {
+                self.settle(contract, State::Refunded, cx);
+            }
+            cx.set_alarm(self.config.deadline, Continuation::Deadline(contract));
+        }
     }
 
     fn request(&mut self, id: RequestId, request: &Request, cx: &mut Cx<Self>) -> Option<()> {

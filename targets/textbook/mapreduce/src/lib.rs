@@ -17,7 +17,7 @@ use duress_core::history::Value;
 use duress_core::plugin::{Opts, Target};
 use duress_core::seed::Seed;
 use duress_target_api::{NodeId, RequestId};
-use duress_textbook_common::{Caller, Request, System};
+use duress_textbook_common::{Caller, Request, Shared, System};
 
 use self::job::Job;
 use self::master::Master;
@@ -28,11 +28,13 @@ use self::worker::Worker;
 const HEARTBEATS_PER_TIMEOUT: u32 = 4;
 
 /// A worker, or the master.
+#[derive(Clone, Debug, Hash)]
 pub struct MapReduce {
-    config: Arc<Config>,
+    config: Shared<Config>,
     role: Role,
 }
 
+#[derive(Clone, Debug, Hash)]
 enum Role {
     Master(Master),
     Worker(Worker),
@@ -51,6 +53,7 @@ impl System for MapReduce {
     }
 
     fn new(config: Arc<Config>, me: NodeId) -> Self {
+        let config = Shared::from(config);
         let role = match me == config.master() {
             true => Role::Master(Master::new(config.clone())),
             false => Role::Worker(Worker::new(config.clone())),

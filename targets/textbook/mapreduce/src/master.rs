@@ -2,12 +2,11 @@
 //!
 //! Only the files are durable. After a restart, a job continues when its client retransmits it.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use duress_collections::SortedMap;
 use duress_target_api::NodeId;
-use duress_textbook_common::{Caller, Measurement};
+use duress_textbook_common::{Caller, Measurement, Shared};
 
 use crate::job::{Job, Lines};
 use crate::message::{Attempt, Cx, Message, Output, Task};
@@ -16,8 +15,9 @@ use crate::target::Config;
 /// The maximum number of unfinished jobs. Further ones wait until their clients retransmit them.
 const MAX_JOBS: usize = 64;
 
+#[derive(Clone, Debug, Hash)]
 pub(crate) struct Master {
-    config: Arc<Config>,
+    config: Shared<Config>,
     /// The unfinished jobs, in order of submission.
     jobs: Vec<Progress>,
     workers: Vec<WorkerState>,
@@ -25,6 +25,7 @@ pub(crate) struct Master {
     files: SortedMap<(u64, u16), Lines>,
 }
 
+#[derive(Clone, Debug, Hash)]
 struct Progress {
     id: u64,
     job: Job,
@@ -34,7 +35,7 @@ struct Progress {
     mappers: Vec<Option<NodeId>>,
 }
 
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Copy, Debug, Default, Hash)]
 struct WorkerState {
     /// The worker is presumed dead from this time.
     alive_until: Duration,
@@ -43,7 +44,7 @@ struct WorkerState {
 }
 
 impl Master {
-    pub(crate) fn new(config: Arc<Config>) -> Master {
+    pub(crate) fn new(config: Shared<Config>) -> Master {
         let workers = vec![WorkerState::default(); config.workers.into()];
         Master { config, jobs: Vec::new(), workers, files: SortedMap::new() }
     }
@@ -87,7 +88,10 @@ impl Master {
                 let attempt = Attempt { job: output.job, task: Task::Reduce(output.partition) };
                 // A rename gives the file the output of one attempt. Direct writes give it that of every attempt.
                 if !self.config.renames || !self.files.contains_key(&(output.job, output.partition)) {
-                    cx.log(output.clone());
+                    let committed = self.files.range((output.job, 0)..=(output.job, u16::MAX)).count();
+                    if committed + 1 < self.config.reducers.into() || !cx.has_bug("last-commit-not-logged") {
+                        cx.log(output.clone());
+                    }
                     self.append(output);
                 }
                 self.complete(attempt, from.node, cx);

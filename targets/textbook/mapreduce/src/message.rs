@@ -23,7 +23,7 @@ pub struct Attempt {
 }
 
 /// The result of a reduce task.
-#[derive(Clone, Debug, Hash, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Output {
     pub(crate) job: u64,
     pub(crate) partition: u16,
@@ -68,6 +68,7 @@ pub enum Message {
     Cancel(Attempt),
 }
 
+#[derive(Clone, Hash)]
 pub enum Continuation {
     Request(RequestId),
     Shuffle(Attempt, Program, Vec<NodeId>),

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use duress_core::plugin::{Opt, OptionError, Opts, Rule, TargetFacts};
 use duress_target_api::NodeId;
-use duress_textbook_common::{Description, MAX_NODES, base_facts, helpers, rpc_timeout};
+use duress_textbook_common::{Description, ExtendedDescription, MAX_NODES, base_facts, bug, helpers, rpc_timeout};
 
-pub(crate) static TARGET: Description = Description {
+pub(crate) static TARGET: ExtendedDescription = Description {
     name: "mapreduce",
     about: "MapReduce jobs with re-execution, backup tasks and atomic commits",
     family: "computation",
@@ -29,9 +29,14 @@ pub(crate) static TARGET: Description = Description {
         ),
         rpc_timeout(400),
         Opt::attempt_timeout(4_000),
+        Opt::bug(),
     ],
     facts,
-};
+}
+.with_bugs(&[
+    bug("lost-map-output-taken-as-empty", "A reducer goes on if a restarted mapper no longer has its output."),
+    bug("last-commit-not-logged", "The master does not log the output that completes a job."),
+]);
 
 /// The factor by which a straggler is slower.
 const SLOWDOWN: u32 = 10;

@@ -1,10 +1,9 @@
 //! A worker: runs the tasks that the master assigns, and serves its map outputs.
 
 use std::collections::VecDeque;
-use std::sync::Arc;
 
 use duress_target_api::NodeId;
-use duress_textbook_common::Caller;
+use duress_textbook_common::{Caller, Shared};
 
 use crate::job::{self, Lines, Program};
 use crate::message::{Attempt, Continuation, Cx, Message, Output, Task};
@@ -13,14 +12,15 @@ use crate::target::Config;
 /// The number of recent map outputs that a worker keeps. The master repeats a map task whose output is gone.
 const MAX_MAP_OUTPUTS: usize = 2_048;
 
+#[derive(Clone, Debug, Hash)]
 pub(crate) struct Worker {
-    config: Arc<Config>,
+    config: Shared<Config>,
     running: Vec<Attempt>,
     map_outputs: VecDeque<(Attempt, Lines)>,
 }
 
 impl Worker {
-    pub(crate) fn new(config: Arc<Config>) -> Worker {
+    pub(crate) fn new(config: Shared<Config>) -> Worker {
         Worker { config, running: Vec::new(), map_outputs: VecDeque::new() }
     }
 
@@ -86,6 +86,7 @@ impl Worker {
         for ((reply, mapper), document) in replies.into_iter().zip(mappers).zip(0..=u16::MAX) {
             match reply {
                 Some(Message::Lines(lines)) => pairs.extend(lines),
+                Some(Message::Missing) if cx.has_bug("lost-map-output-taken-as-empty") => {}
                 _ => lost.push((document, *mapper)),
             }
         }

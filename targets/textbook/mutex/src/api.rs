@@ -1,160 +1,119 @@
-//! Client requests and responses.
+//! The clients' operations, and the leases that a node grants to its own clients.
 
+use std::collections::VecDeque;
 use std::time::Duration;
 
-use duress_core::history::{Function, Op, Value};
+use duress_core::history::{Op, Value};
 use duress_core::plugin::{Opts, TargetFacts};
-use duress_target_api::client::{Answer, Disposition};
-use duress_target_api::{NodeId, Reply, RequestOrigin};
-use serde::{Deserialize, Serialize};
-use smol_str::SmolStr;
+use duress_target_api::{NodeId, RequestId};
+use duress_textbook_common::{Context, Request};
 
-/// The operation used as an availability probe.
-pub const PING: &str = "ping";
+/// The maximum rate difference between two clocks that leases tolerate, in parts per million.
+pub(crate) const DRIFT_PPM: u32 = 1_000;
 
 /// The facts shared by all mutual-exclusion targets.
 pub(crate) fn facts(options: &Opts) -> TargetFacts {
     TargetFacts {
         sticky: true,
         attempt_timeout: options.duration("attempt_timeout"),
-        probe: PING,
-        functions: (&["acquire", "renew", "release", PING]).into(),
+        probe: "ping",
+        functions: (&["acquire", "renew", "release", "ping"]).into(),
         promises: "at most one client is in the critical section, and fencing tokens strictly increase".into(),
         ..TargetFacts::default()
     }
 }
 
-/// The maximum rate difference between two clocks that leases tolerate, in parts per million.
-pub const DRIFT_PPM: u32 = 1_000;
-
-/// Pads a lease for clock drift and small clock steps, so that it expires on the client before it does on the node.
-pub(crate) fn with_clock_margin(lease: Duration) -> Duration {
-    lease + lease / (1_000_000 / DRIFT_PPM / 10) + Duration::from_millis(50)
+/// The end of a lease that starts `now`. It is padded for clock drift and small clock steps, so that it expires on the
+/// client before it does on the node. A lease of zero stands for none.
+pub(crate) fn lease_end(now: Duration, lease: Duration) -> Duration {
+    let margin = lease / (1_000_000 / DRIFT_PPM / 10) + Duration::from_millis(50);
+    if lease.is_zero() { Duration::ZERO } else { now + lease + margin }
 }
 
-/// One request.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Request {
-    /// The client and sequence number.
-    pub who: RequestOrigin,
-    /// The operation.
-    pub ask: RequestKind,
+/// An operation on the single critical section, whatever the lock's name.
+#[derive(Clone, Copy)]
+pub(crate) enum Operation {
+    Acquire { lease: Duration },
+    Renew { token: u64, lease: Duration },
+    Release { token: u64 },
 }
 
-/// The supported operations.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum RequestKind {
-    /// Enters the single critical section, regardless of the lock name. Fails immediately if the section is known to be
-    /// held, and waits otherwise.
-    Acquire {
-        /// The client's name for the lock.
-        lock: SmolStr,
-        lease: Duration,
-    },
-    /// Extends the lease to `lease` from now.
-    Renew {
-        /// The client's name for the lock.
-        lock: SmolStr,
-        /// The token returned by `Acquire`.
+impl Operation {
+    pub(crate) fn parse(op: &Op) -> Option<Operation> {
+        let number = |name| op.value.get(name).and_then(Value::as_u64);
+        let lease = || number("lease-ms").map(|millis| Duration::from_millis(millis.max(1)));
+        Some(match op.name() {
+            "acquire" => Operation::Acquire { lease: lease()? },
+            "renew" => Operation::Renew { token: number("token")?, lease: lease()? },
+            "release" => Operation::Release { token: op.value.as_u64()? },
+            _ => return None,
+        })
+    }
+}
+
+/// The clients of a node that enters the critical section on their behalf.
+#[derive(Clone, Debug, Default, Hash)]
+pub(crate) struct Clients {
+    /// The requests for the lock, with their clients and leases.
+    pub(crate) waiting: VecDeque<(RequestId, u64, Duration)>,
+    /// The client and the token of the latest grant.
+    holder: Option<(u64, u64)>,
+    /// The end of the latest lease, which an earlier incarnation may have granted.
+    pub(crate) held_until: Duration,
+}
+
+impl Clients {
+    /// The time for which a client may still hold the lock.
+    pub(crate) fn remaining<M, R, C>(&self, cx: &Context<M, R, C>) -> Duration {
+        self.held_until.saturating_sub(cx.now.monotonic)
+    }
+
+    /// Grants the lock to the first waiting client, if there is one. `record` makes the log record of a lease.
+    pub(crate) fn grant<M: Clone, R, C>(
+        &mut self,
         token: u64,
-        /// The new lease.
-        lease: Duration,
-    },
-    /// Leaves the critical section.
-    Release {
-        /// The client's name for the lock.
-        lock: SmolStr,
-        /// The token returned by `Acquire`.
-        token: u64,
-    },
-    /// An availability probe.
-    Ping,
-}
+        record: impl Fn(Duration) -> R,
+        cx: &mut Context<M, R, C>,
+    ) {
+        let Some((request, client, lease)) = self.waiting.pop_front() else { return };
+        (self.holder, self.held_until) = (Some((client, token)), lease_end(cx.now.monotonic, lease));
+        cx.log(record(lease));
+        cx.ok(request, token);
+    }
 
-/// An answer.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Response {
-    /// The responding node.
-    pub node: NodeId,
-    /// The operation's result.
-    pub result: Result<Granted, Refusal>,
-}
-
-/// The result of a successful request.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum Granted {
-    /// The lock was acquired with this fencing token.
-    Token(u64),
-    /// The request succeeded and has no result.
-    Done,
-}
-
-/// Why a request did not succeed. Each is definite: it had no effect and never will.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum Refusal {
-    /// Another client holds the lock.
-    LockHeld,
-    /// The client does not hold the lock.
-    NotHolder,
-    /// The client must retry on another node, given if known.
-    Elsewhere(Option<NodeId>),
-    /// The request timed out waiting for the lock.
-    Unavailable,
-}
-
-impl Refusal {
-    /// A short stable name.
-    pub fn name(self) -> &'static str {
-        match self {
-            Refusal::LockHeld => "lock-held",
-            Refusal::NotHolder => "not-holder",
-            Refusal::Elsewhere(_) => "elsewhere",
-            Refusal::Unavailable => "unavailable",
+    /// Queues a request for the lock, or renews or ends a lease. Node `token % nodes` has granted a token.
+    pub(crate) fn request<M: Clone, R, C>(
+        &mut self,
+        (id, Request { op, origin }): (RequestId, &Request),
+        nodes: u16,
+        record: impl Fn(Duration) -> R,
+        cx: &mut Context<M, R, C>,
+    ) -> Option<()> {
+        let is_held = |token: u64| self.holder == Some((origin.client, token)) && cx.now.monotonic < self.held_until;
+        match Operation::parse(op)? {
+            Operation::Acquire { lease } => self.waiting.push_back((id, origin.client, lease)),
+            Operation::Renew { token, lease } if is_held(token) => {
+                // A renewal never shortens the lease, because the client may miss the reply.
+                self.held_until = self.held_until.max(lease_end(cx.now.monotonic, lease));
+                cx.log(record(self.remaining(cx)));
+                cx.ok(id, Value::Nil);
+            }
+            Operation::Release { token } if is_held(token) => {
+                self.held_until = Duration::ZERO;
+                cx.ok(id, Value::Nil);
+            }
+            Operation::Renew { token, .. } | Operation::Release { token } => {
+                match NodeId((token % u64::from(nodes)) as u16) {
+                    grantor if grantor == cx.me => cx.fail(id, "not-holder"),
+                    grantor => cx.redirect(id, Some(grantor), "elsewhere"),
+                }
+            }
         }
+        Some(())
     }
-}
 
-impl Answer for Response {
-    fn disposition(&self) -> Disposition {
-        match self.result {
-            Ok(_) => Disposition::Ok,
-            Err(Refusal::Elsewhere(Some(node))) => Disposition::Redirect(node),
-            Err(Refusal::Elsewhere(None) | Refusal::Unavailable) => Disposition::Retry,
-            Err(Refusal::LockHeld | Refusal::NotHolder) => Disposition::Fail,
-        }
-    }
-}
-
-/// Parses an operation, or returns `None` if it is unsupported.
-fn parse_op(op: &Op) -> Option<RequestKind> {
-    let number = |name| op.value.get(name).and_then(Value::as_u64);
-    let lease = || number("lease-ms").map(Duration::from_millis);
-    let lock = op.key_text()?.clone();
-    Some(match op.name() {
-        "acquire" => RequestKind::Acquire { lock, lease: lease()? },
-        "renew" => RequestKind::Renew { lock, token: number("token")?, lease: lease()? },
-        "release" => RequestKind::Release { lock, token: op.value.as_u64()? },
-        PING => RequestKind::Ping,
-        _ => return None,
-    })
-}
-
-impl Request {
-    /// Converts an operation to a request, or returns `None` if it is unsupported.
-    pub fn from_op(origin: RequestOrigin, op: &Op) -> Option<Request> {
-        Some(Request { who: origin, ask: parse_op(op)? })
-    }
-}
-
-impl Response {
-    /// Converts the response to a reply to `op`.
-    pub fn reply(&self, op: &Op) -> Reply {
-        let reply = match (self.result, &op.f) {
-            (Ok(Granted::Token(token)), Function::Acquire) => Reply::ok(token),
-            (Ok(Granted::Done), f) if *f != Function::Acquire => Reply::ok(Value::Nil),
-            (Ok(_), _) => Reply::wrong(),
-            (Err(refusal), _) => Reply::refused(self.disposition(), SmolStr::new_static(refusal.name())),
-        };
-        reply.by(self.node, None)
+    pub(crate) fn expire<M: Clone, R, C>(&mut self, id: RequestId, cx: &mut Context<M, R, C>) {
+        self.waiting.retain(|(request, ..)| *request != id);
+        cx.retry(id, "unavailable");
     }
 }

@@ -7,10 +7,8 @@
 //! | [`ricart_agrawala`] | permission from all nodes | 2(N − 1) |
 //! | [`maekawa`] | votes from a row and a column | 3 for each of 2(√N − 1) others |
 //! | [`ring`] | a circulating token, regenerated on timeout | unbounded, even when idle |
-//!
-//! All share the client [`api`].
 
-pub mod api;
+mod api;
 pub mod coordinator;
 pub mod maekawa;
 pub mod ricart_agrawala;

@@ -3,14 +3,18 @@
 //! | system | method | hops |
 //! |---|---|---|
 //! | [`Directory`] | ask a central directory | 1 |
-//! | [`Chord`] | follow fingers around a ring | ½·log₂N |
+//! | [`Dht<Chord>`](Chord) | follow fingers around a ring | ½·log₂N |
 //! | [`Dht<Kademlia>`](Kademlia) | reduce the XOR distance | at most log₂N |
 //! | [`Dht<Can>`](Can) | cross the zones of a torus | (d/4)·N^(1/d) |
 
+mod can;
 mod chord;
 mod dht;
 mod directory;
+mod kademlia;
 
+pub use can::Can;
 pub use chord::Chord;
-pub use dht::{Can, Dht, Kademlia};
+pub use dht::Dht;
 pub use directory::Directory;
+pub use kademlia::Kademlia;

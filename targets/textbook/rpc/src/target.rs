@@ -1,34 +1,34 @@
-//! The `calls` target: options, guarantees and client protocol.
+//! The `calls` target: options and guarantees.
 
-use duress_core::history::{Function, Op};
-use duress_core::plugin::{Group, Opt, OptionError, Opts, Rule, Target, TargetFacts};
-use duress_target_api::{Protocol, Reply, RequestOrigin};
-use duress_textbook_common::Description;
+use duress_core::plugin::{Group, Opt, OptionError, Opts, Rule, TargetFacts};
+use duress_textbook_common::{Description, ExtendedDescription, bug, compact_after};
 
-use crate::{Config, DedupStorage, Request, RpcServer};
-
-static OPTIONS: &[Opt] = &[
-    Opt::nodes(1..=1, 1),
-    Opt::flag("repeats", true, "Whether clients retry after a timeout, so that each call executes at least once."),
-    Opt::choice(
-        "remembers",
-        &[
-            ("disk", "cached replies survive restarts; calls execute exactly once"),
-            ("memory", "cached replies are lost on restart"),
-            ("nothing", "no cache; a retried call executes again"),
-        ],
-        "Storage of the reply cache that deduplicates retries.",
-    ),
-    Opt::millis("attempt_timeout", 1..=60_000, 200, "Timeout before a client retries."),
-];
-
-static TARGET: Description = Description {
+pub(crate) static TARGET: ExtendedDescription = Description {
     name: "calls",
     about: "RPC to a counter and queue server: at most once, at least once or exactly once",
     family: "remote calls",
-    options: OPTIONS,
+    options: &[
+        Opt::nodes(1..=1, 1),
+        Opt::flag("repeats", true, "Whether clients retry after a timeout, so that each call executes at least once."),
+        Opt::choice(
+            "remembers",
+            &[
+                ("disk", "cached replies survive restarts; calls execute exactly once"),
+                ("memory", "cached replies are lost on restart"),
+                ("nothing", "no cache; a retried call executes again"),
+            ],
+            "Storage of the reply cache that deduplicates retries.",
+        ),
+        Opt::millis("attempt_timeout", 1..=60_000, 200, "Timeout before a client retries."),
+        compact_after(),
+        Opt::bug(),
+    ],
     facts,
-};
+}
+.with_bugs(&[
+    bug("compaction-drops-replies", "Log compaction omits the reply cache."),
+    bug("replay-caches-first-reply", "Recovery keeps each client's first reply instead of its last."),
+]);
 
 fn facts(options: &Opts) -> Result<TargetFacts, OptionError> {
     let repeats = options.flag("repeats");
@@ -54,28 +54,4 @@ fn facts(options: &Opts) -> Result<TargetFacts, OptionError> {
         rules,
         ..TargetFacts::default()
     })
-}
-
-impl Protocol for RpcServer {
-    fn target() -> &'static dyn Target {
-        &TARGET
-    }
-
-    fn config(options: &Opts, _seed: u64) -> Config {
-        let remembers = match options.choice("remembers") {
-            "memory" => DedupStorage::Memory,
-            "nothing" => DedupStorage::Nothing,
-            _ => DedupStorage::Disk,
-        };
-        Config { remembers }
-    }
-
-    fn request(origin: RequestOrigin, op: &Op) -> Option<Request> {
-        let known = matches!(op.f, Function::Read | Function::Enqueue | Function::Dequeue) || op.name() == "increment";
-        known.then(|| Request { who: origin, op: op.clone() })
-    }
-
-    fn reply(_op: &Op, response: &Reply) -> Reply {
-        response.clone()
-    }
 }

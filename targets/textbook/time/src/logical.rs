@@ -1,6 +1,6 @@
 //! Logical clocks: L. Lamport, "Time, Clocks, and the Ordering of Events in a Distributed System" (1978); F. Mattern,
 //! "Virtual Time and Global States of Distributed Systems" (1989); and S. Kulkarni et al., "Logical Physical Clocks"
-//! (2014), figure 5.
+//! (2014).
 //!
 //! Each request makes a node send a message to a random peer. Nodes log every send and receive with its timestamp and its
 //! cause, from which a checker reconstructs the true happens-before relation.
@@ -11,11 +11,13 @@ use duress_core::history::Value;
 use duress_core::plugin::{Opt, OptionError, Opts, Rule, Target, TargetFacts};
 use duress_core::seed::Seed;
 use duress_target_api::{NodeId, RequestId};
-use duress_textbook_common::{Caller, Cx, Description, MAX_NODES, Request, System, base_facts};
+use duress_textbook_common::{
+    Caller, Cx, Description, ExtendedDescription, MAX_NODES, Request, Shared, System, base_facts, bug,
+};
 use serde::{Deserialize, Serialize};
 use smol_str::ToSmolStr;
 
-static TARGET: Description = Description {
+static TARGET: ExtendedDescription = Description {
     name: "logical-clocks",
     about: "Lamport, vector and hybrid clocks, compared with the true happens-before relation",
     family: "time",
@@ -32,9 +34,11 @@ static TARGET: Description = Description {
             "The source of timestamps.",
         ),
         Opt::attempt_timeout(1_000),
+        Opt::bug(),
     ],
     facts,
-};
+}
+.with_bugs(&[bug("restart-resets-clock", "A restarted node keeps its events, but starts its clock from zero.")]);
 
 fn facts(options: &Opts) -> Result<TargetFacts, OptionError> {
     let mut facts = base_facts(options, &["message", "events"]);
@@ -54,12 +58,15 @@ pub struct Config {
 }
 
 /// A node that logs its events.
+#[derive(Clone, Debug, Hash)]
 pub struct LogicalClocks {
-    config: Arc<Config>,
+    config: Shared<Config>,
     events: Vec<Event>,
+    /// The number of events before the start.
+    recovered: usize,
 }
 
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Event {
     timestamp: Vec<u64>,
     /// For a receive, the sender and the index of its send.
@@ -75,8 +82,9 @@ pub struct Message {
 
 impl LogicalClocks {
     /// The timestamp of the next event. `received` is empty for a send.
-    fn advance(&self, received: &[u64], cx: &Cx<Self>) -> Vec<u64> {
-        let own = self.events.last().map_or(&[][..], |event| &event.timestamp);
+    fn next_timestamp(&self, received: &[u64], cx: &Cx<Self>) -> Vec<u64> {
+        let is_reset = self.events.len() == self.recovered && cx.has_bug("restart-resets-clock");
+        let own = self.events.last().filter(|_| !is_reset).map_or(&[][..], |event| &event.timestamp);
         let merged = |index: usize| own.get(index).max(received.get(index)).copied().unwrap_or(0);
         let wall = cx.now.wall.as_micros() as u64;
         match self.config.clock {
@@ -119,17 +127,21 @@ impl System for LogicalClocks {
     }
 
     fn new(config: Arc<Config>, _me: NodeId) -> Self {
-        LogicalClocks { config, events: Vec::new() }
+        LogicalClocks { config: config.into(), events: Vec::new(), recovered: 0 }
     }
 
     fn apply(&mut self, event: Event) {
         self.events.push(event);
     }
 
+    fn start(&mut self, _cx: &mut Cx<Self>) {
+        self.recovered = self.events.len();
+    }
+
     fn request(&mut self, id: RequestId, request: &Request, cx: &mut Cx<Self>) -> Option<()> {
         match request.op.name() {
             "message" => {
-                let (timestamp, event) = (self.advance(&[], cx), self.events.len() as u64);
+                let (timestamp, event) = (self.next_timestamp(&[], cx), self.events.len() as u64);
                 self.persist(Event { timestamp: timestamp.clone(), cause: None }, cx);
                 let peer = cx.random_peer(self.config.nodes);
                 cx.send(peer, Message { timestamp, event });
@@ -142,6 +154,6 @@ impl System for LogicalClocks {
     }
 
     fn receive(&mut self, from: Caller, Message { timestamp, event }: Message, cx: &mut Cx<Self>) {
-        self.persist(Event { timestamp: self.advance(&timestamp, cx), cause: Some((from.node, event)) }, cx);
+        self.persist(Event { timestamp: self.next_timestamp(&timestamp, cx), cause: Some((from.node, event)) }, cx);
     }
 }

@@ -7,7 +7,7 @@ use duress_core::history::Value;
 use duress_core::plugin::{Opts, Target};
 use duress_core::seed::Seed;
 use duress_target_api::{NodeId, RequestId};
-use duress_textbook_common::{Blob, Caller, Cx, Measurement, Request, System};
+use duress_textbook_common::{Blob, Caller, Cx, Measurement, Request, Shared, System};
 use serde::{Deserialize, Serialize};
 
 use crate::target::{self, Config};
@@ -21,8 +21,9 @@ const SENDER: NodeId = NodeId(0);
 type PacketId = (u64, u8);
 
 /// The sender, a router or the destination.
+#[derive(Clone, Debug, Hash)]
 pub struct FileTransfer {
-    config: Arc<Config>,
+    config: Shared<Config>,
     /// The packets that this node retransmits until they are acknowledged.
     unacknowledged: SortedMap<PacketId, Blob>,
     /// On the sender, the files in transfer.
@@ -46,6 +47,7 @@ pub enum Message {
     File(Option<Blob>),
 }
 
+#[derive(Clone, Hash)]
 pub enum Continuation {
     /// A router passes a packet on.
     Forward(Message),
@@ -112,7 +114,7 @@ impl System for FileTransfer {
 
     fn new(config: Arc<Config>, _me: NodeId) -> Self {
         FileTransfer {
-            config,
+            config: config.into(),
             unacknowledged: SortedMap::new(),
             requests: SortedMap::new(),
             accepted: SortedSet::new(),
@@ -122,6 +124,12 @@ impl System for FileTransfer {
 
     fn apply(&mut self, (id, data): (PacketId, Blob)) {
         self.stored.insert(id, data);
+    }
+
+    fn recover(&mut self, record @ ((file, number), _): (PacketId, Blob), cx: &Cx<Self>) {
+        if number == 0 || self.stored.contains_key(&(file, number - 1)) || !cx.has_bug("recovery-stops-at-gap") {
+            self.apply(record);
+        }
     }
 
     fn request(&mut self, id: RequestId, request: &Request, cx: &mut Cx<Self>) -> Option<()> {
@@ -149,7 +157,9 @@ impl System for FileTransfer {
                 if !is_repeated {
                     self.measure_first_copy(id, true, cx);
                 }
-                if !self.stored.contains_key(&id) {
+                if is_repeated && cx.has_bug("retransmission-not-logged") {
+                    self.apply((id, data));
+                } else if !self.stored.contains_key(&id) {
                     self.persist((id, data), cx);
                 }
                 self.send_on_link(Message::Ack(id), cx);

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use duress_core::plugin::{Opt, OptionError, Opts, Rule, TargetFacts, Value};
 use duress_target_api::NodeId;
-use duress_textbook_common::{Description, MAX_NODES, base_facts, helpers, rpc_timeout};
+use duress_textbook_common::{Description, ExtendedDescription, MAX_NODES, base_facts, bug, helpers, rpc_timeout};
 
-pub(crate) static TARGET: Description = Description {
+pub(crate) static TARGET: ExtendedDescription = Description {
     name: "file-transfer",
     about: "file transfer from n1 through routers to d1, with end-to-end or hop-by-hop acknowledgements",
     family: "communication",
@@ -27,9 +27,14 @@ pub(crate) static TARGET: Description = Description {
         Opt::attempt_timeout(4_000).or("4s, and 50ms for each hop beyond the fourth", |draft| {
             Value::Duration(Duration::from_millis(4_000 + 50 * draft.integer("hops").unwrap_or(0).saturating_sub(4)))
         }),
+        Opt::bug(),
     ],
     facts,
-};
+}
+.with_bugs(&[
+    bug("retransmission-not-logged", "The destination assumes that it has logged a retransmitted packet before."),
+    bug("recovery-stops-at-gap", "A restarted destination drops the packets that arrived ahead of their predecessors."),
+]);
 
 /// An allowance for the latency of a link and for a sync.
 const LINK_TIME: Duration = Duration::from_millis(10);

@@ -1,70 +1,111 @@
-//! The `two-generals` target: the impossibility of agreement over a lossy link.
+//! The Two Generals problem: E. A. Akkoyunlu, K. Ekanadham and R. V. Huber, "Some Constraints and Tradeoffs in the
+//! Design of Network Communications" (1975), named by J. Gray (1978).
+//!
+//! Two generals must attack together. One proposes the attack, and they exchange a fixed number of acknowledgements. A
+//! general attacks after receiving every expected message. The sender of the last message cannot know whether it
+//! arrived, so losing it makes one general attack alone. No chain length avoids this: if the last message were
+//! unnecessary it could be removed, and by induction so could all the others.
+//!
+//! Sending several copies of each message makes disagreement less likely, but never impossible.
 
-mod machine;
+mod target;
 
-use duress_core::history::Op;
-use duress_core::plugin::{Group, Opt, OptionError, Opts, Rule, Target, TargetFacts};
-use duress_target_api::{Protocol, Reply, RequestOrigin};
-use duress_textbook_common::Description;
+use std::sync::Arc;
+use std::time::Duration;
 
-pub use machine::{Config, Message, Tick, TwoGenerals};
+use duress_collections::SortedMap;
+use duress_core::plugin::{Opts, Target};
+use duress_core::seed::Seed;
+use duress_target_api::{NodeId, RequestId, Status};
+use duress_textbook_common::{Caller, Cx, Request, Shared, System, own_role};
+use serde::{Deserialize, Serialize};
 
-use crate::api::{Request, Response, facts};
+use crate::api::{Decisions, InstanceId, proposal};
 
-static OPTIONS: &[Opt] = &[
-    Opt::nodes(2..=2, 2),
-    Opt::integer("acknowledgements", 0..=10, 2, "Number of acknowledgements that follow the proposal to attack."),
-    Opt::integer("copies", 1..=10, 1, "Number of copies sent of each message."),
-    Opt::millis(
-        "patience",
-        10..=10_000,
-        150,
-        "Timeout after which a general with missing messages decides not to attack.",
-    ),
-    Opt::millis("attempt_timeout", 1..=60_000, 1_000, "Timeout before a client retries on the other node."),
-];
-
-static TARGET: Description = Description {
-    name: "two-generals",
-    about: "the two generals problem: agreement over a lossy link",
-    family: "agreement",
-    options: OPTIONS,
-    facts: target_facts,
-};
-
-fn target_facts(options: &Opts) -> Result<TargetFacts, OptionError> {
-    Ok(TargetFacts {
-        groups: vec![Group::servers(2)],
-        roles: &["general"],
-        synchronous: true,
-        notice: options.duration("patience"),
-        assumes: "no message is lost or late".into(),
-        rules: vec![Rule::breaks(
-            "one general can attack alone",
-            "the sender of the last message cannot detect its loss",
-        )],
-        ..facts(options)
-    })
+pub struct Config {
+    acknowledgements: u64,
+    copies: u64,
+    timeout: Duration,
 }
 
-impl Protocol for TwoGenerals {
-    fn target() -> &'static dyn Target {
-        &TARGET
+#[derive(Clone, Debug, Hash, Serialize, Deserialize)]
+pub struct Message {
+    instance: InstanceId,
+    value: i64,
+    /// The position in the exchange. Zero is the proposal, and each later message acknowledges its predecessor.
+    number: u64,
+}
+
+/// A general.
+#[derive(Clone, Debug, Hash)]
+pub struct TwoGenerals {
+    config: Shared<Config>,
+    /// The time at which this general gives up each undecided instance.
+    deadlines: SortedMap<InstanceId, Duration>,
+    decisions: Decisions,
+}
+
+impl TwoGenerals {
+    /// Sends the next message of the exchange, unless that has ended. Attacks if no further message is expected.
+    fn continue_exchange(&mut self, next: Message, cx: &mut Cx<Self>) {
+        if next.number <= self.config.acknowledgements {
+            cx.send_all(std::iter::repeat_n(NodeId(1 - cx.me.0), self.config.copies as usize), &next);
+        }
+        if next.number >= self.config.acknowledgements {
+            self.deadlines.remove(&next.instance);
+            self.decisions.decide(&next.instance, Some(next.value), cx);
+        }
+    }
+}
+
+impl System for TwoGenerals {
+    type Config = Config;
+    type Message = Message;
+    type Record = ();
+    type Continuation = ();
+
+    const TARGET: &'static dyn Target = &target::TARGET;
+    const REQUEST_TIMEOUT_PERCENT: u32 = 100;
+
+    fn configure(options: &Opts, _seed: Seed) -> Config {
+        let [acknowledgements, copies] = ["acknowledgements", "copies"].map(|name| options.integer(name));
+        Config { acknowledgements, copies, timeout: options.duration("patience") }
     }
 
-    fn config(options: &Opts, _seed: u64) -> Config {
-        Config {
-            acknowledgements: options.integer("acknowledgements") as u32,
-            copies: options.integer("copies") as u32,
-            timeout: options.duration("patience"),
+    fn new(config: Arc<Config>, _me: NodeId) -> Self {
+        TwoGenerals { config: config.into(), deadlines: SortedMap::new(), decisions: Decisions::default() }
+    }
+
+    fn tick(&mut self, cx: &mut Cx<Self>) -> Option<Duration> {
+        self.deadlines.retain(|instance, deadline| {
+            if *deadline <= cx.now.monotonic {
+                self.decisions.decide(instance, None, cx);
+            }
+            *deadline > cx.now.monotonic
+        });
+        Some(self.config.timeout / 8)
+    }
+
+    fn request(&mut self, id: RequestId, request: &Request, cx: &mut Cx<Self>) -> Option<()> {
+        let (instance, value) = proposal(request)?;
+        if self.decisions.wait(id, &instance, cx) && !self.deadlines.contains_key(&instance) {
+            self.deadlines.insert(instance.clone(), cx.now.monotonic + self.config.timeout);
+            // Only the first general proposes.
+            if cx.me == NodeId(0) {
+                self.continue_exchange(Message { instance, value, number: 0 }, cx);
+            }
+        }
+        Some(())
+    }
+
+    fn receive(&mut self, _from: Caller, message: Message, cx: &mut Cx<Self>) {
+        if !self.decisions.contains(&message.instance) {
+            self.deadlines.entry(message.instance.clone()).or_insert(cx.now.monotonic + self.config.timeout);
+            self.continue_exchange(Message { number: message.number.saturating_add(1), ..message }, cx);
         }
     }
 
-    fn request(_origin: RequestOrigin, op: &Op) -> Option<Request> {
-        Request::from_op(op)
-    }
-
-    fn reply(op: &Op, response: &Response) -> Reply {
-        response.reply(op)
+    fn status(&self) -> Status {
+        own_role("general")
     }
 }

@@ -1,4 +1,4 @@
-//! Anti-entropy gossip (A. Demers et al., "Epidemic Algorithms for Replicated Database Maintenance", 1987, section 1.3).
+//! Anti-entropy gossip (A. Demers et al., "Epidemic Algorithms for Replicated Database Maintenance", 1987).
 //!
 //! In each round, a node exchanges all its updates with one random peer from its view. Rounds follow the wall clock,
 //! and an update is passed on only from the round after its arrival, as the analysis assumes.
@@ -14,7 +14,7 @@ use duress_core::history::Value;
 use duress_core::plugin::{Opts, Target};
 use duress_core::seed::Seed;
 use duress_target_api::{NodeId, RequestId};
-use duress_textbook_common::{Caller, Cx, Measurement, Request, System};
+use duress_textbook_common::{Caller, Cx, Measurement, Request, Shared, System};
 use serde::{Deserialize, Serialize};
 
 use self::target::Config;
@@ -27,8 +27,9 @@ const SHUFFLE_INTERVAL: u64 = 4;
 const CONTACT_INTERVAL: u64 = 5 * SHUFFLE_INTERVAL;
 
 /// A gossiping node.
+#[derive(Clone, Debug, Hash)]
 pub struct Gossip {
-    config: Arc<Config>,
+    config: Shared<Config>,
     view: View,
     /// The next node by number, whose address this node never forgets.
     contact: NodeId,
@@ -90,7 +91,7 @@ impl System for Gossip {
     fn new(config: Arc<Config>, me: NodeId) -> Self {
         let contact = NodeId((me.0 + 1) % config.nodes);
         let view = View::new(me, contact, config.nodes, config.view_size, config.seed);
-        Gossip { config, view, contact, known: Updates::default(), shared: Arc::default(), round: 0 }
+        Gossip { config: config.into(), view, contact, known: Updates::default(), shared: Arc::default(), round: 0 }
     }
 
     fn apply(&mut self, update: Update) {

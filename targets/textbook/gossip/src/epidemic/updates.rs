@@ -45,7 +45,7 @@ impl Updates {
 
 impl Hash for Updates {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        self.digest.hash(state);
+        (self.digest, self.sorted.len()).hash(state);
     }
 }
 

@@ -1,4 +1,4 @@
-//! A partial view of the membership, shuffled as in S. Voulgaris, D. Gavidia and M. van Steen, "CYCLON" (2005), section 2.
+//! A partial view of the membership, shuffled as in S. Voulgaris, D. Gavidia and M. van Steen, "CYCLON" (2005).
 
 use duress_core::seed::{Decision, Seed};
 use duress_target_api::NodeId;
@@ -7,6 +7,7 @@ use duress_target_api::NodeId;
 const SHUFFLE_LENGTH: usize = 4;
 
 /// The peers that a node knows.
+#[derive(Clone, Debug, Hash)]
 pub(super) struct View {
     me: NodeId,
     capacity: usize,

@@ -1,4 +1,4 @@
-//! Publish/subscribe (P. Eugster et al., "The Many Faces of Publish/Subscribe", 2003, sections 4.1 and 4.2).
+//! Publish/subscribe (P. Eugster et al., "The Many Faces of Publish/Subscribe", 2003).
 //!
 //! Every node publishes and subscribes. The broker, `b1`, logs the events, and pushes one batch at a time to each
 //! subscriber, which preserves their order. Subscribers discard duplicates by their offset in the log.
@@ -12,7 +12,7 @@ use duress_core::history::Value;
 use duress_core::plugin::{Opts, Target};
 use duress_core::seed::Seed;
 use duress_target_api::{NodeId, RequestId};
-use duress_textbook_common::{Caller, Cx, Request, System};
+use duress_textbook_common::{Caller, Cx, Request, Shared, System};
 use serde::{Deserialize, Serialize};
 
 use self::target::{Config, Event};
@@ -21,8 +21,9 @@ use self::target::{Config, Event};
 const MAX_BATCH: usize = 64;
 
 /// A subscriber, or the broker.
+#[derive(Clone, Debug, Hash)]
 pub struct PubSub {
-    config: Arc<Config>,
+    config: Shared<Config>,
     /// The events with their offsets: all of them on the broker, and the delivered ones on a subscriber.
     log: Vec<(usize, Event)>,
     ids: SortedSet<i64>,
@@ -30,7 +31,7 @@ pub struct PubSub {
     cursors: Vec<Cursor>,
 }
 
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Copy, Debug, Default, Hash)]
 struct Cursor {
     /// The offset of the first event that the subscriber may lack.
     next: usize,
@@ -48,6 +49,7 @@ pub enum Message {
     Delivered(usize),
 }
 
+#[derive(Clone, Hash)]
 pub enum Continuation {
     Publish(RequestId),
     Flush(RequestId),
@@ -92,7 +94,7 @@ impl System for PubSub {
     }
 
     fn new(config: Arc<Config>, _me: NodeId) -> Self {
-        PubSub { config, log: Vec::new(), ids: SortedSet::new(), cursors: Vec::new() }
+        PubSub { config: config.into(), log: Vec::new(), ids: SortedSet::new(), cursors: Vec::new() }
     }
 
     fn apply(&mut self, (offset, event): (usize, Event)) {
@@ -102,7 +104,8 @@ impl System for PubSub {
 
     fn start(&mut self, cx: &mut Cx<Self>) {
         if cx.me == self.config.broker() {
-            let next = if self.config.retains { 0 } else { self.end() };
+            let first = if cx.has_bug("restart-resends-only-last-event") { self.end().saturating_sub(1) } else { 0 };
+            let next = if self.config.retains { first } else { self.end() };
             self.cursors = vec![Cursor { next, is_delivering: false }; self.config.subscribers.into()];
             self.deliver_all(cx);
         }

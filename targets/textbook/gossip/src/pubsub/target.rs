@@ -3,10 +3,10 @@
 use duress_core::history::Value;
 use duress_core::plugin::{Opt, OptionError, Opts, Rule, TargetFacts};
 use duress_target_api::NodeId;
-use duress_textbook_common::{Description, MAX_NODES, base_facts, helpers, rpc_timeout};
+use duress_textbook_common::{Description, ExtendedDescription, MAX_NODES, base_facts, bug, helpers, rpc_timeout};
 use serde::{Deserialize, Serialize};
 
-pub(super) static TARGET: Description = Description {
+pub(super) static TARGET: ExtendedDescription = Description {
     name: "pubsub",
     about: "publish/subscribe through a broker, by topic or by content",
     family: "dissemination",
@@ -23,9 +23,14 @@ pub(super) static TARGET: Description = Description {
         Opt::flag("retain", true, "Whether the broker keeps events for a subscriber that is unreachable."),
         rpc_timeout(400),
         Opt::attempt_timeout(3_000),
+        Opt::bug(),
     ],
     facts,
-};
+}
+.with_bugs(&[bug(
+    "restart-resends-only-last-event",
+    "A restarted broker assumes that subscribers lack at most the last event.",
+)]);
 
 fn facts(options: &Opts) -> Result<TargetFacts, OptionError> {
     let mut facts = base_facts(options, &["publish", "deliveries"]);
@@ -40,7 +45,7 @@ fn facts(options: &Opts) -> Result<TargetFacts, OptionError> {
 const TOPICS: u64 = 4;
 const PRICES: u64 = 100;
 
-#[derive(Clone, Copy, Debug, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Event {
     pub(super) id: i64,
     pub(super) topic: u64,

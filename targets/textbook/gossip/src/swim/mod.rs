@@ -1,5 +1,5 @@
 //! SWIM (A. Das, I. Gupta and A. Motivala, "SWIM: Scalable Weakly-consistent Infection-style Process Group Membership
-//! Protocol", 2002): the failure detector of section 3.1, with the dissemination and the suspicion of section 4.
+//! Protocol", 2002): the failure detector of section 3.1, with infection-style dissemination and suspicion.
 //!
 //! Failed members are probed like all others, and return with a higher incarnation.
 
@@ -13,7 +13,7 @@ use duress_core::history::Value;
 use duress_core::plugin::{Opts, Target};
 use duress_core::seed::Seed;
 use duress_target_api::{NodeId, RequestId};
-use duress_textbook_common::{Caller, Cx, Measurement, Request, System};
+use duress_textbook_common::{Caller, Cx, Measurement, Request, Shared, System};
 use serde::{Deserialize, Serialize};
 use smol_str::ToSmolStr;
 
@@ -25,8 +25,9 @@ const MAX_NEWS: usize = 8;
 const RETRANSMISSION_FACTOR: u32 = 4;
 
 /// A SWIM member.
+#[derive(Clone, Debug, Hash)]
 pub struct Swim {
-    config: Arc<Config>,
+    config: Shared<Config>,
     me: NodeId,
     /// The members that are not alive in their first incarnation.
     members: SortedMap<NodeId, Belief>,
@@ -62,11 +63,13 @@ pub enum Message {
     Ack(News),
 }
 
+#[derive(Clone, Hash)]
 pub enum Continuation {
     Probe,
     /// The indirect probes of a member, and the belief at their start.
     Indirect(NodeId, Belief),
     Relay(Caller),
+    Recheck(NodeId, Belief),
     Suspicion(NodeId, Belief),
 }
 
@@ -79,11 +82,14 @@ impl Swim {
         if belief <= self.belief(member) || member.0 >= self.config.nodes {
             return;
         }
-        if member == self.me {
+        if self.belief(member).health == Health::Failed && cx.has_bug("restart-stays-failed") {
+            return;
+        } else if member == self.me {
             belief = Belief { incarnation: belief.incarnation.saturating_add(1), health: Health::Alive };
             self.persist(belief.incarnation, cx);
         } else if belief.health == Health::Suspected {
             cx.set_alarm(self.config.suspicion, Continuation::Suspicion(member, belief));
+            cx.set_alarm(self.config.suspicion / 2, Continuation::Recheck(member, belief));
         }
         self.members.insert(member, belief);
         self.news.retain(|(_, other)| *other != member);
@@ -143,11 +149,22 @@ impl System for Swim {
     }
 
     fn new(config: Arc<Config>, me: NodeId) -> Self {
-        Swim { config, me, members: SortedMap::new(), news: Vec::new(), has_full_list: false, last_probed: None }
+        Swim {
+            config: config.into(),
+            me,
+            members: SortedMap::new(),
+            news: Vec::new(),
+            has_full_list: false,
+            last_probed: None,
+        }
     }
 
     fn apply(&mut self, incarnation: u32) {
         self.members.insert(self.me, Belief { incarnation, health: Health::Alive });
+    }
+
+    fn snapshot(&self, _cx: &Cx<Self>) -> Option<Vec<u32>> {
+        Some(vec![self.belief(self.me).incarnation])
     }
 
     fn tick(&mut self, cx: &mut Cx<Self>) -> Option<Duration> {
@@ -204,9 +221,16 @@ impl System for Swim {
     }
 
     fn alarm(&mut self, then: Continuation, cx: &mut Cx<Self>) {
-        // A refutation has a higher incarnation, and overrides this.
-        if let Continuation::Suspicion(member, belief) = then {
-            self.update(member, Belief { health: Health::Failed, ..belief }, cx);
+        match then {
+            // Gossip can miss a node, so each one asks the suspect for its refutation.
+            Continuation::Recheck(member, belief) if self.belief(member) == belief => {
+                cx.call(member, Message::Ping(self.news_for(member)), Continuation::Probe);
+            }
+            // A refutation has a higher incarnation, and overrides this.
+            Continuation::Suspicion(member, belief) => {
+                self.update(member, Belief { health: Health::Failed, ..belief }, cx)
+            }
+            _ => {}
         }
     }
 }

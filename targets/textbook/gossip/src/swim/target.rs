@@ -2,10 +2,12 @@
 
 use std::time::Duration;
 
-use duress_core::plugin::{Opt, OptionError, Opts, Rule, TargetFacts};
-use duress_textbook_common::{Description, MAX_NODES, base_facts, rpc_timeout};
+use duress_core::plugin::{Opt, OptionError, Opts, Rule, TargetFacts, Tolerance};
+use duress_textbook_common::{
+    Description, ExtendedDescription, MAX_NODES, base_facts, bug, compact_after, rpc_timeout,
+};
 
-pub(super) static TARGET: Description = Description {
+pub(super) static TARGET: ExtendedDescription = Description {
     name: "swim",
     about: "SWIM membership: random probes, indirect probes, suspicion and piggybacked gossip",
     family: "dissemination",
@@ -16,9 +18,12 @@ pub(super) static TARGET: Description = Description {
         Opt::millis("suspicion", 0..=60_000, 400, "Time in which a suspected member can refute the suspicion."),
         rpc_timeout(60),
         Opt::attempt_timeout(500),
+        compact_after(),
+        Opt::bug(),
     ],
     facts,
-};
+}
+.with(&[bug("restart-stays-failed", "A node never readmits a member that it has declared failed.")], tolerance);
 
 fn facts(options: &Opts) -> Result<TargetFacts, OptionError> {
     let mut facts = base_facts(options, &["suspects"]);
@@ -30,6 +35,13 @@ fn facts(options: &Opts) -> Result<TargetFacts, OptionError> {
         facts.rules.push(Rule::breaks("a slow node is declared failed", "it has no time to refute a suspicion"));
     }
     Ok(facts)
+}
+
+fn tolerance(options: &Opts) -> Option<Tolerance> {
+    let detection =
+        options.duration("suspicion") + options.duration("rpc_timeout") * 2 + options.duration("period") * 8;
+    let pause = (options.duration("suspicion") / 3).max(options.duration("rpc_timeout") * 3);
+    Some(Tolerance::new([("crash", detection * 3), ("pause", pause)], detection * 2))
 }
 
 pub struct Config {

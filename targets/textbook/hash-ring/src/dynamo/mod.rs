@@ -1,8 +1,11 @@
-//! A store of sets after G. DeCandia et al., "Dynamo: Amazon's Highly Available Key-value Store" (2007), sections 4.4
-//! to 4.7. An insertion reads the set, merges its siblings and writes it back, like the paper's shopping cart.
+//! A store of sets after G. DeCandia et al., "Dynamo: Amazon's Highly Available Key-value Store" (2007).
+//! An insertion reads the set, merges its siblings and writes it back, like the paper's shopping cart.
 //!
-//! Any node coordinates. Anti-entropy compares one digest per key, where the paper uses Merkle trees.
+//! Any node coordinates. A node keeps the keys that it has handed over.
 
+mod members;
+mod merkle;
+mod sync;
 mod target;
 mod version;
 
@@ -14,28 +17,37 @@ use duress_collections::{SortedMap, SortedSet};
 use duress_core::history::Value;
 use duress_core::plugin::{Opts, Target};
 use duress_core::seed::Seed;
-use duress_target_api::{NodeId, RequestId};
-use duress_textbook_common::{Caller, Cx, Measurement, Request, System};
+use duress_target_api::{MembershipChange, NodeId, RequestId};
+use duress_textbook_common::{Caller, Cx, Measurement, Request, Shared, System};
 use serde::{Deserialize, Serialize};
 
+use self::members::{Members, State};
+use self::merkle::Subtree;
 use self::target::{Config, PROBE};
-use self::version::{Version, digest, reconcile};
+use self::version::{Version, Writer, reconcile};
 
 /// A Dynamo node.
+#[derive(Clone, Debug, Hash)]
 pub struct Dynamo {
-    config: Arc<Config>,
+    config: Shared<Config>,
+    members: Members,
+    /// The members that share keys with this node.
+    neighbours: SortedSet<NodeId>,
     siblings: SortedMap<u64, Vec<Version>>,
-    /// The keys that this node stores in place of another, and has yet to hand over.
+    /// The keys that this node stores in place of another, and has yet to hand over. A restart rebuilds them.
     hints: SortedSet<(NodeId, u64)>,
     /// The number of hints that are being handed over.
     handoffs: usize,
+    /// This node's entry in vector clocks.
+    writer: Option<Writer>,
     /// This node's latest write of each key. Its next write must include it, because the new clock will.
     written: SortedMap<u64, Version>,
     /// The nodes that did not answer their latest call. Requests go to substitutes at once.
     suspects: SortedSet<NodeId>,
     rounds: SortedMap<u64, Round>,
     next_round: u64,
-    has_ticked: bool,
+    /// The number of rounds of anti-entropy.
+    exchanges: u64,
 }
 
 #[derive(Clone, Debug, Hash, Serialize, Deserialize)]
@@ -45,26 +57,38 @@ pub enum Message {
     Put(u64, Vec<Version>, NodeId),
     /// The siblings, in reply to a read. A write returns none.
     Done(Vec<Version>),
-    /// The sender's digests of the keys that both nodes replicate.
-    Compare(SortedMap<u64, u64>),
-    Differences(Vec<(u64, Vec<Version>)>),
+    /// Digests from the sender's Merkle tree of the keys that both nodes replicate.
+    Compare(Vec<(Subtree, u64)>),
+    Differences {
+        keys: Vec<(u64, Vec<Version>)>,
+        subtrees: Vec<(Subtree, u64)>,
+    },
+    Members(SortedMap<NodeId, State>),
+    MembersReply(SortedMap<NodeId, State>),
+    /// Asks a node to leave, unless it has been added again since this generation.
+    Leave(u32),
 }
 
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Record {
+    Writer(Writer),
+    Members(Vec<(NodeId, State)>),
     Siblings(u64, Vec<Version>),
-    Hint(NodeId, u64),
     Written(u64, Version),
 }
 
+#[derive(Clone, Hash)]
 pub enum Continuation {
     /// A call of a round, and the replica that it is meant for.
     Round(u64, NodeId),
     Handoff(u64),
-    Probe(RequestId),
+    /// A probe or a removal.
+    Request(RequestId),
+    Gossip,
 }
 
 /// The read phase or the write phase of a request.
+#[derive(Clone, Debug, Hash)]
 struct Round {
     request: RequestId,
     key: u64,
@@ -78,7 +102,7 @@ struct Round {
     untried: VecDeque<NodeId>,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 enum Phase {
     /// A read, and the element to insert afterwards.
     Read(Option<i64>),
@@ -107,8 +131,8 @@ impl Dynamo {
             Phase::Read(_) => (read_quorum, replicas),
             Phase::Write => (write_quorum, if writes_all { replicas } else { write_quorum }),
         };
-        let mut first = self.config.preference_list(key);
-        let untried = first.split_off(contacted).into();
+        let mut first = self.members.preference_list(key);
+        let untried = first.split_off(contacted.min(first.len())).into();
         let mut round = Round { request, key, phase, versions, missing, in_flight: 0, untried };
         self.next_round += 1;
         for replica in first {
@@ -148,7 +172,7 @@ impl Dynamo {
             (Phase::Read(Some(element)), 0, _) => {
                 let own = self.written.get(&key).filter(|_| self.config.keeps_siblings);
                 let mut version = Version::union(round.versions.iter().chain(own));
-                version.insert(element, cx.me, cx.now.wall.as_micros() as u64);
+                version.insert(element, self.writer.unwrap_or((cx.me, 0)), cx.now.wall.as_micros() as u64);
                 self.persist(Record::Written(key, version.clone()), cx);
                 self.begin(request, key, Phase::Write, vec![version], cx);
             }
@@ -157,26 +181,6 @@ impl Dynamo {
             (Phase::Write, _, 0) => cx.time_out(request),
             _ => _ = self.rounds.insert(id, round),
         }
-    }
-
-    /// The keys that this node and `peer` both replicate.
-    fn shared(&self, me: NodeId, peer: NodeId) -> impl Iterator<Item = (&u64, &Vec<Version>)> {
-        self.siblings.iter().filter(move |(key, _)| [me, peer].iter().all(|node| self.config.is_replica(*node, **key)))
-    }
-
-    fn repair(&mut self, key: u64, received: &[Version], cx: &mut Cx<Self>) {
-        let Config { replicas, write_quorum, writes_all, repair_every, .. } = *self.config;
-        // Each of the m replicas that a write leaves out repairs at a uniform time within the interval.
-        let lagging = (replicas - write_quorum) as f64;
-        let expected = (!writes_all).then(|| repair_every.as_secs_f64() * 1e3 * lagging / (lagging + 1.0));
-        let known = Version::union(self.versions(key)).elements;
-        for (element, written) in Version::union(received).elements {
-            if !known.contains_key(&element) {
-                let age = (cx.now.wall.as_micros() as f64 - written as f64) / 1e3;
-                cx.measure(Measurement::new("convergence-ms", age).max_of(element as u64).expected(expected));
-            }
-        }
-        self.merge(key, received, cx);
     }
 }
 
@@ -193,56 +197,81 @@ impl System for Dynamo {
     }
 
     fn new(config: Arc<Config>, _me: NodeId) -> Self {
+        let (neighbours, siblings, hints, handoffs, writer, written, suspects, rounds, next_round, exchanges) =
+            Default::default();
+        let (members, config) = (Members { config: config.clone().into(), changes: SortedMap::new() }, config.into());
         Dynamo {
             config,
-            siblings: SortedMap::new(),
-            hints: SortedSet::new(),
-            handoffs: 0,
-            written: SortedMap::new(),
-            suspects: SortedSet::new(),
-            rounds: SortedMap::new(),
-            next_round: 0,
-            has_ticked: false,
+            members,
+            neighbours,
+            siblings,
+            hints,
+            handoffs,
+            writer,
+            written,
+            suspects,
+            rounds,
+            next_round,
+            exchanges,
         }
     }
 
     fn apply(&mut self, record: Record) {
         match record {
+            Record::Writer(writer) => self.writer = Some(writer),
+            Record::Members(changes) => self.members.changes.extend(changes),
             Record::Siblings(key, versions) => _ = self.siblings.insert(key, versions),
-            Record::Hint(replica, key) => _ = self.hints.insert((replica, key)),
             Record::Written(key, version) => _ = self.written.insert(key, version),
         }
     }
 
-    fn tick(&mut self, cx: &mut Cx<Self>) -> Option<Duration> {
-        if !std::mem::replace(&mut self.has_ticked, true) {
-            return Some(cx.random().between(Duration::ZERO, self.config.repair_every));
+    fn snapshot(&self, _cx: &Cx<Self>) -> Option<Vec<Record>> {
+        let mut records =
+            vec![Record::Writer(self.writer?), Record::Members(self.members.changes.clone().into_iter().collect())];
+        records.extend(self.siblings.iter().map(|(key, versions)| Record::Siblings(*key, versions.clone())));
+        records.extend(self.written.iter().map(|(key, version)| Record::Written(*key, version.clone())));
+        Some(records)
+    }
+
+    fn start(&mut self, cx: &mut Cx<Self>) {
+        if self.writer.is_none() {
+            let disk = if cx.has_bug("new-disk-reuses-clock") { 0 } else { cx.random().bits() as u32 };
+            self.persist(Record::Writer((cx.me, disk)), cx);
         }
-        for (replica, key) in std::mem::take(&mut self.hints) {
-            self.handoffs += 1;
-            cx.call(replica, Message::Put(key, self.versions(key).to_vec(), replica), Continuation::Handoff(key));
+        self.learn_members([(cx.me, (cx.generation(), false))].into(), cx);
+        self.relocate(cx.me);
+        if let (NodeId(0), tokens @ 2..) = (cx.me, self.config.ring.tokens_per_node) {
+            let (nodes, variance) =
+                (f64::from(self.config.nodes), Measurement::new("share-variance", self.config.ring.share_variance()));
+            cx.measure(variance.expected((nodes - 1.0) / (nodes * tokens as f64 + 1.0)));
         }
-        // A suspect's reply also shows that it is back.
-        let peers: SortedSet<NodeId> = self.config.neighbours(cx.me).chain(self.suspects.iter().copied()).collect();
-        for peer in peers {
-            let digests = self.shared(cx.me, peer).map(|(key, versions)| (*key, digest(versions))).collect();
-            cx.send(peer, Message::Compare(digests));
-        }
-        Some(self.config.repair_every)
+        let delay = cx.random().between(Duration::ZERO, self.config.repair_every);
+        cx.set_alarm(delay, Continuation::Gossip);
+    }
+
+    fn alarm(&mut self, then: Continuation, cx: &mut Cx<Self>) {
+        self.synchronize(cx);
+        cx.set_alarm(self.config.repair_every, then);
     }
 
     fn request(&mut self, id: RequestId, request: &Request, cx: &mut Cx<Self>) -> Option<()> {
-        if request.op.name() == PROBE {
-            let pings = self.config.neighbours(cx.me).map(|peer| (peer, Message::Get(u64::MAX))).collect();
-            cx.call_all(pings, Continuation::Probe(id));
-            return Some(());
-        }
-        let key = request.key()?;
-        match request.op.name() {
-            "insert" => self.begin(id, key, Phase::Read(Some(request.op.value.as_int()?)), Vec::new(), cx),
-            "list" => self.begin(id, key, Phase::Read(None), Vec::new(), cx),
-            "inspect" if self.config.is_replica(cx.me, key) => cx.ok(id, elements(self.versions(key))),
-            "inspect" => cx.ok(id, Value::Nil),
+        match (request.op.name(), request.key(), MembershipChange::from_op(&request.op)) {
+            ("insert", Some(key), _) => {
+                self.begin(id, key, Phase::Read(Some(request.op.value.as_int()?)), Vec::new(), cx)
+            }
+            ("list", Some(key), _) => self.begin(id, key, Phase::Read(None), Vec::new(), cx),
+            ("inspect", Some(key), _) if self.members.replicas(key).contains(&cx.me) => {
+                cx.ok(id, elements(self.versions(key)))
+            }
+            // An added node announces itself when it starts.
+            ("inspect", Some(_), _) | (.., Some(MembershipChange { add: true, .. })) => cx.ok(id, Value::Nil),
+            (.., Some(MembershipChange { node, generation, .. })) if node.0 < self.config.nodes => {
+                cx.call_within(cx.request_timeout(), node, Message::Leave(generation), Continuation::Request(id));
+            }
+            (PROBE, ..) => {
+                let calls = self.neighbours.iter().map(|peer| (*peer, Message::Members(self.members.changes.clone())));
+                cx.call_all(calls.collect(), Continuation::Request(id));
+            }
             _ => return None,
         }
         Some(())
@@ -252,43 +281,61 @@ impl System for Dynamo {
         self.suspects.remove(&from.node);
         match message {
             Message::Get(key) => cx.reply(from, Message::Done(self.versions(key).to_vec())),
-            Message::Put(key, versions, replica) => {
+            Message::Put(key, versions, replica) if self.members.contains(cx.me) => {
                 self.merge(key, &versions, cx);
-                if replica != cx.me {
-                    self.persist(Record::Hint(replica, key), cx);
+                if replica != cx.me && self.members.contains(replica) {
+                    self.hints.insert((replica, key));
+                } else {
+                    self.hint_if_foreign(key, cx.me);
                 }
                 cx.reply(from, Message::Done(Vec::new()));
             }
-            Message::Compare(digests) => {
-                let differing =
-                    self.shared(cx.me, from.node).filter(|(key, own)| digests.get(key) != Some(&digest(own)));
-                let differences = differing.map(|(key, own)| (*key, own.clone())).collect();
-                cx.reply(from, Message::Differences(differences));
+            Message::Compare(digests) => self.compare(from, digests, cx),
+            Message::Differences { keys, subtrees } => {
+                keys.iter().for_each(|(key, versions)| self.repair(*key, versions, cx));
+                if !subtrees.is_empty() {
+                    self.descend(from.node, subtrees, cx);
+                }
             }
-            Message::Differences(keys) => keys.iter().for_each(|(key, versions)| self.repair(*key, versions, cx)),
-            Message::Done(_) => {}
+            Message::Members(changes) => {
+                self.learn_members(changes, cx);
+                cx.reply(from, Message::MembersReply(self.members.changes.clone()));
+            }
+            // The caller retransmits until the keys have been handed over.
+            Message::Leave(generation) => {
+                self.learn_members([(cx.me, (generation, true))].into(), cx);
+                self.hand_off(cx);
+                if self.handoffs == 0 {
+                    cx.reply(from, Message::MembersReply(self.members.changes.clone()));
+                }
+            }
+            Message::Put(..) | Message::Done(_) | Message::MembersReply(_) => {}
         }
     }
 
     fn replied(&mut self, then: Continuation, peer: NodeId, reply: Option<Message>, cx: &mut Cx<Self>) {
-        if reply.is_none() {
-            self.suspects.insert(peer);
+        let is_retried = reply.is_none() && self.members.contains(peer);
+        self.suspects.extend(is_retried.then_some(peer));
+        if let Some(Message::MembersReply(changes)) = &reply {
+            self.learn_members(changes.clone(), cx);
         }
         match then {
             Continuation::Round(id, replica) => self.continue_round(id, replica, reply, cx),
             Continuation::Handoff(key) => {
                 self.handoffs -= 1;
-                self.hints.extend(reply.is_none().then_some((peer, key)));
+                self.hints.extend(is_retried.then_some((peer, key)));
             }
-            Continuation::Probe(_) => {}
+            Continuation::Request(request) => cx.finish_write(request, reply.is_some()),
+            Continuation::Gossip => {}
         }
     }
 
     fn gathered(&mut self, then: Continuation, replies: Vec<Option<Message>>, cx: &mut Cx<Self>) {
-        let Continuation::Probe(request) = then else { return };
-        match replies.iter().all(Option::is_some) && self.hints.is_empty() && self.handoffs == 0 {
-            true => cx.ok(request, Value::Nil),
-            false => cx.fail(request, "unavailable"),
+        let Continuation::Request(probe) = then else { return };
+        let agrees = |reply: &Option<Message>| matches!(reply, Some(Message::MembersReply(changes)) if *changes == self.members.changes);
+        match replies.iter().all(agrees) && self.hints.is_empty() && self.handoffs == 0 {
+            true => cx.ok(probe, Value::Nil),
+            false => cx.fail(probe, "unavailable"),
         }
     }
 }

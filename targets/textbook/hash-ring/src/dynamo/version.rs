@@ -7,10 +7,13 @@ use duress_core::seed::Seed;
 use duress_target_api::NodeId;
 use serde::{Deserialize, Serialize};
 
+/// A coordinator and a random number of its disk. A node with a new disk has forgotten how often it has written.
+pub(super) type Writer = (NodeId, u32);
+
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Version {
     /// The number of writes that each coordinator has contributed.
-    clock: BTreeMap<NodeId, u32>,
+    clock: BTreeMap<Writer, u32>,
     /// The elements, each with the wall-clock time of its insertion in microseconds.
     pub(super) elements: BTreeMap<i64, u64>,
 }
@@ -29,7 +32,7 @@ impl Version {
         union
     }
 
-    pub(super) fn insert(&mut self, element: i64, coordinator: NodeId, time: u64) {
+    pub(super) fn insert(&mut self, element: i64, coordinator: Writer, time: u64) {
         self.elements.insert(element, time);
         let writes = self.clock.entry(coordinator).or_default();
         *writes = writes.saturating_add(1);
@@ -60,8 +63,9 @@ pub(super) fn reconcile(known: &[Version], received: &[Version], keeps_siblings:
 /// A hash of the clocks and the latest write times, which identify the versions.
 pub(super) fn digest(versions: &[Version]) -> u64 {
     let of_clock = |sum: u64, version: &Version| {
-        let mix =
-            |sum: u64, (node, writes): (&NodeId, &u32)| Seed(sum).decide(&[node.0.into(), (*writes).into()]).bits();
+        let mix = |sum: u64, (writer, writes): (&Writer, &u32)| {
+            Seed(sum).decide(&[writer.0.0.into(), writer.1.into(), (*writes).into()]).bits()
+        };
         version.clock.iter().fold(sum ^ version.elements.values().max().unwrap_or(&0), mix)
     };
     versions.iter().fold(0, of_clock)

@@ -65,7 +65,7 @@ impl HashRing {
         cx.measure(Measurement::new(name, moved / keys).expected(1.0 / among));
         // A node's share of the ring is beta distributed, so its number of keys is beta-binomial.
         let variance = counts.iter().map(|(own, _)| (own * members / keys - 1.0).powi(2)).sum::<f64>() / members;
-        let tokens = members * self.config.virtual_nodes as f64;
+        let tokens = members * self.config.ring.tokens_per_node as f64;
         let expected = (members - 1.0) * (tokens + keys) / (keys * (tokens + 1.0));
         cx.measure(Measurement::new("load-variance", variance).expected(expected));
     }

@@ -4,7 +4,7 @@ use duress_target_api::{MembershipChange, NodeId};
 use serde::{Deserialize, Serialize};
 
 /// The membership.
-#[derive(Clone, Debug, Hash, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct View {
     pub(super) epoch: u32,
     /// The nodes that are not members.
@@ -23,6 +23,10 @@ pub enum Message {
     Get(View, u64),
     Value(Option<i64>),
     Done,
+    /// The digest of the keys that both nodes own. The reply lists the receiver's keys if they differ.
+    Compare(View, u64),
+    Keys(Vec<u64>),
+    Repair(View, Vec<(u64, i64)>),
     /// Asks a member to copy its keys to their new owners.
     Rebalance(View),
     /// The number of keys whose primary the sender was, and how many of those get another.
@@ -32,7 +36,7 @@ pub enum Message {
     },
 }
 
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Record {
     View(View),
     Entries(Vec<(u64, i64)>),

@@ -6,20 +6,21 @@
 
 mod coordinator;
 mod message;
+mod repair;
 mod target;
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use duress_collections::SortedMap;
+use duress_collections::{SortedMap, SortedSet};
 use duress_core::history::Value;
 use duress_core::plugin::{Opts, Target};
 use duress_core::seed::Seed;
 use duress_target_api::{MembershipChange, NodeId, RequestId};
-use duress_textbook_common::{Caller, Cx, Request, System};
+use duress_textbook_common::{Caller, Cx, Request, Shared, System, holdings};
 
 use self::message::{Message, Record, View};
-use self::target::{Config, HashRingTarget};
+use self::target::{Config, PROBE};
 
 /// The maximum number of keys in one message.
 const MAX_BATCH: usize = 256;
@@ -27,8 +28,9 @@ const MAX_BATCH: usize = 256;
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A storage node, or the coordinator.
+#[derive(Clone, Debug, Hash)]
 pub struct HashRing {
-    config: Arc<Config>,
+    config: Shared<Config>,
     me: NodeId,
     /// `None` on an empty disk, until the coordinator has replied.
     view: Option<View>,
@@ -37,8 +39,12 @@ pub struct HashRing {
     rebalancing: Option<(u32, bool)>,
     /// On the coordinator, how often each node has been added.
     generations: SortedMap<NodeId, u32>,
+    /// The start of this incarnation, if its disk was empty, and the peers whose keys it has since.
+    empty_since: Option<Duration>,
+    repaired_by: SortedSet<NodeId>,
 }
 
+#[derive(Clone, Hash)]
 pub enum Continuation {
     /// A client's store or fetch, with the value to store.
     Access(RequestId, u64, Option<i64>),
@@ -48,6 +54,8 @@ pub enum Continuation {
     /// The copying for an epoch. The coordinator waits for the reply.
     Copy(u32, Caller),
     Change,
+    Compare,
+    Probe(RequestId),
 }
 
 impl HashRing {
@@ -135,7 +143,7 @@ impl System for HashRing {
     type Record = Record;
     type Continuation = Continuation;
 
-    const TARGET: &'static dyn Target = &HashRingTarget;
+    const TARGET: &'static dyn Target = &target::TARGET;
 
     fn configure(options: &Opts, seed: Seed) -> Config {
         Config::new(options, seed)
@@ -144,7 +152,16 @@ impl System for HashRing {
     fn new(config: Arc<Config>, me: NodeId) -> Self {
         let view =
             (me == config.coordinator()).then(|| View { epoch: 0, absent: config.spares.clone(), next_absent: None });
-        HashRing { config, me, view, entries: SortedMap::new(), rebalancing: None, generations: SortedMap::new() }
+        HashRing {
+            config: config.into(),
+            me,
+            view,
+            entries: SortedMap::new(),
+            rebalancing: None,
+            generations: SortedMap::new(),
+            empty_since: None,
+            repaired_by: SortedSet::new(),
+        }
     }
 
     fn apply(&mut self, record: Record) {
@@ -163,10 +180,29 @@ impl System for HashRing {
         }
     }
 
+    fn snapshot(&self, _cx: &Cx<Self>) -> Option<Vec<Record>> {
+        let (view, entries) = (self.view.clone()?, Vec::from_iter(self.entries.clone()));
+        let additions =
+            self.generations.iter().map(|(&node, &generation)| MembershipChange { node, generation, add: true });
+        let mut records: Vec<Record> = additions.map(|change| Record::Change(change, view.clone())).collect();
+        records.push(Record::View(view));
+        records.extend(entries.chunks(MAX_BATCH).map(|batch| Record::Entries(batch.to_vec())));
+        Some(records)
+    }
+
     fn start(&mut self, cx: &mut Cx<Self>) {
+        self.empty_since = self.view.is_none().then_some(cx.now.monotonic);
         if self.me == self.config.coordinator() {
             self.rebalance_all(cx);
+        } else if let Some(interval) = self.config.repair_every {
+            let delay = cx.random().between(Duration::ZERO, interval);
+            cx.set_alarm(delay, Continuation::Compare);
         }
+    }
+
+    fn alarm(&mut self, then: Continuation, cx: &mut Cx<Self>) {
+        self.compare_all(cx);
+        cx.set_alarm(self.config.repair_every.unwrap_or_default(), then);
     }
 
     fn tick(&mut self, cx: &mut Cx<Self>) -> Option<Duration> {
@@ -181,6 +217,11 @@ impl System for HashRing {
         match request.op.name() {
             "store" => self.access(id, request.key()?, Some(request.op.value.as_int()?), cx),
             "fetch" => self.access(id, request.key()?, None, cx),
+            "holdings" => cx.ok(id, holdings(self.entries.keys().copied(), self.config.replicas)),
+            PROBE => {
+                let peers = self.shared_keys(cx).into_iter().map(|(peer, _)| peer).chain([self.config.coordinator()]);
+                cx.call_all(peers.map(|peer| (peer, Message::GetView)).collect(), Continuation::Probe(id));
+            }
             _ => {
                 let change = Message::Change(MembershipChange::from_op(&request.op)?);
                 cx.call(self.config.coordinator(), change, Continuation::Administer(id));
@@ -201,19 +242,29 @@ impl System for HashRing {
                 cx.reply(from, Message::Value(self.entries.get(&key).copied()));
             }
             Message::Rebalance(view) if self.adopt(&view, cx) => self.rebalance(from, &view, cx),
-            Message::GetView | Message::Put(..) | Message::Get(..) => {
+            Message::Compare(view, digest) if self.adopt(&view, cx) => self.compare(from, digest, cx),
+            Message::Repair(view, entries) if self.adopt(&view, cx) => {
+                self.persist(Record::Entries(entries), cx);
+                self.measure_repair(from.node, cx);
+            }
+            Message::GetView | Message::Put(..) | Message::Get(..) | Message::Compare(..) => {
                 self.view.iter().for_each(|view| cx.reply(from, Message::View(view.clone())));
             }
-            Message::Rebalance(_) | Message::Value(_) | Message::Done | Message::Rebalanced { .. } => {}
+            _ => {}
         }
     }
 
-    fn replied(&mut self, then: Continuation, _peer: NodeId, reply: Option<Message>, cx: &mut Cx<Self>) {
+    fn replied(&mut self, then: Continuation, peer: NodeId, reply: Option<Message>, cx: &mut Cx<Self>) {
         match (then, reply) {
             (Continuation::Administer(request), reply) => cx.finish_write(request, reply.is_some()),
             (Continuation::FirstView, Some(Message::View(view))) if self.view.is_none() => {
                 self.persist(Record::View(view), cx);
             }
+            (Continuation::Compare, Some(Message::Keys(keys))) => {
+                self.send_missing(peer, keys.into_iter().collect(), cx)
+            }
+            (Continuation::Compare, Some(Message::View(view))) => _ = self.adopt(&view, cx),
+            (Continuation::Compare, None) => cx.send(self.config.coordinator(), Message::GetView),
             _ => {}
         }
     }
@@ -227,6 +278,12 @@ impl System for HashRing {
                 if is_complete {
                     self.report(coordinator, cx);
                 }
+            }
+            Continuation::Probe(request) => {
+                let mut is_stable = |reply: &Option<Message>| matches!(reply, Some(Message::View(view)) if self.adopt(view, cx) && view.next_absent.is_none());
+                // The coordinator's reply comes last.
+                let is_settled = replies.last().is_some_and(&mut is_stable) && replies.iter().all(Option::is_some);
+                if is_settled { cx.ok(request, Value::Nil) } else { cx.fail(request, "unavailable") }
             }
             then => self.complete_access(then, replies, cx),
         }

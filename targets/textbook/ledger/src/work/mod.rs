@@ -12,7 +12,7 @@ use std::time::Duration;
 use duress_core::plugin::{Opts, Target};
 use duress_core::seed::Seed;
 use duress_target_api::{NodeId, RequestId};
-use duress_textbook_common::{Caller, Measurement, Request, System};
+use duress_textbook_common::{Caller, Measurement, Request, Shared, System};
 
 use self::odds::{MAX_EXTRA_DEFICIT, attack_succeeds};
 use self::target::Config;
@@ -22,10 +22,13 @@ use crate::chain::{Block, Cx, Ledger, Message, Record};
 const ATTACKER: i64 = -1;
 /// The number of block intervals after which a node shows its tip to the next one, in case that has missed a block.
 const ANNOUNCE_INTERVAL: u32 = 4;
+/// The depth up to which a node can switch to another chain by itself. Beyond it, it adopts a peer's checkpoint.
+const KEPT_BLOCKS: usize = 2_048;
 
 /// A miner.
+#[derive(Clone, Debug, Hash)]
 pub struct ProofOfWork {
-    config: Arc<Config>,
+    config: Shared<Config>,
     ledger: Ledger,
     /// On the attacker, the public block at which its fork starts, and then the private blocks.
     fork: Vec<Arc<Block>>,
@@ -40,7 +43,7 @@ impl ProofOfWork {
     fn mine_privately(&mut self, cx: &mut Cx) {
         let (Some(base), Some(tip)) = (self.fork.first(), self.fork.last()) else { return };
         let mut block = self.ledger.extend(tip, 0, cx);
-        let public = self.ledger.chain.iter().skip(base.height as usize + 1);
+        let public = self.ledger.chain_from(base.height + 1).iter();
         block.payments.extend(public.flat_map(|block| &block.payments));
         block.payments.iter_mut().for_each(|(_, payee)| *payee = ATTACKER);
         block.payments.retain(|payment| self.fork.iter().all(|private| !private.payments.contains(payment)));
@@ -76,17 +79,25 @@ impl System for ProofOfWork {
     }
 
     fn new(config: Arc<Config>, _me: NodeId) -> Self {
-        ProofOfWork { ledger: Ledger::new(config.nodes()), config, fork: Vec::new() }
+        ProofOfWork { ledger: Ledger::new(config.nodes()), config: config.into(), fork: Vec::new() }
     }
 
     /// Among chains of equal length, the first one stays, except that the attacker is assumed to win ties.
     fn apply(&mut self, record: Record) {
-        let Record::Block(block) = record else { return };
+        let block = match record {
+            Record::Block(block) => block,
+            Record::Checkpoint(checkpoint) => return self.ledger.restore(checkpoint),
+            Record::Voted(_) | Record::Evidence(_) => return,
+        };
         let rank = |block: &Block| (block.height, block.author == self.config.attacker());
         self.ledger.insert(block.clone());
         if rank(&block) > rank(self.ledger.tip()) {
             self.ledger.switch_to(block);
         }
+    }
+
+    fn snapshot(&self, cx: &Cx) -> Option<Vec<Record>> {
+        Some(self.ledger.snapshot(cx))
     }
 
     fn start(&mut self, cx: &mut Cx) {
@@ -104,9 +115,8 @@ impl System for ProofOfWork {
     }
 
     fn receive(&mut self, from: Caller, message: Message, cx: &mut Cx) {
-        for block in self.ledger.receive(from, message, cx) {
-            self.persist(Record::Block(block), cx);
-        }
+        self.ledger.receive(from, message, cx).into_iter().for_each(|record| self.persist(record, cx));
+        self.ledger.prune(KEPT_BLOCKS);
         self.ledger.confirm(self.config.confirmations, cx);
         self.review_attack(cx);
     }

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use duress_core::plugin::{Opt, OptionError, Opts, Rule, TargetFacts};
+use duress_core::plugin::{Opt, OptionError, Opts, Rule, TargetFacts, Tolerance};
 use duress_target_api::NodeId;
-use duress_textbook_common::{Description, MAX_NODES, base_facts, helpers};
+use duress_textbook_common::{Description, ExtendedDescription, MAX_NODES, base_facts, compact_after, helpers};
 
 use super::odds::attack_succeeds;
 
-pub(super) static TARGET: Description = Description {
+pub(super) static TARGET: ExtendedDescription = Description {
     name: "proof-of-work",
     about: "a longest-chain ledger with confirmations, and optionally a double-spending attacker",
     family: "ledgers",
@@ -18,9 +18,11 @@ pub(super) static TARGET: Description = Description {
         Opt::integer("confirmations", 1..=100, 6, "Blocks that confirm a payment, including its own."),
         Opt::number("attacker_power", 0.0..=0.9, 0.0, "Share of the hash rate that an attacker, a1, has."),
         Opt::attempt_timeout(8_000),
+        compact_after(),
     ],
     facts,
-};
+}
+.with(&[], tolerance);
 
 /// The probability of a double spend above which a configuration counts as unsafe.
 const MAX_ODDS: f64 = 0.001;
@@ -43,6 +45,11 @@ fn facts(options: &Opts) -> Result<TargetFacts, OptionError> {
         }
     }
     Ok(facts)
+}
+
+fn tolerance(options: &Opts) -> Option<Tolerance> {
+    let interval = options.duration("block_interval");
+    Some(Tolerance::new([("crash", interval * 10), ("pause", interval * 4)], interval * 8))
 }
 
 pub struct Config {

@@ -3,17 +3,20 @@
 use std::time::Duration;
 
 use duress_collections::SharedSort;
-use duress_core::plugin::{Opt, OptionError, Opts, Rule, TargetFacts};
+use duress_core::plugin::{Opt, OptionError, Opts, Rule, TargetFacts, Tolerance, Value};
 use duress_core::seed::Seed;
 use duress_target_api::NodeId;
-use duress_textbook_common::{Description, MAX_NODES, base_facts, rpc_timeout};
+use duress_textbook_common::{Description, ExtendedDescription, MAX_NODES, SPARES, bug, founders, rpc_timeout};
 
-pub(super) static TARGET: Description = Description {
+use crate::dht::{self, HAND_OVER, REPLICAS, REPUBLISH};
+
+pub(super) static TARGET: ExtendedDescription = Description {
     name: "chord",
-    about: "Chord lookups with successor lists, fingers and stabilization",
+    about: "Chord lookups with successor lists, fingers and stabilization, and a store on top",
     family: "naming",
     options: &[
         Opt::nodes(2..=MAX_NODES, 8),
+        SPARES,
         Opt::integer("successors", 1..=32, 3, "Length of a node's successor list."),
         Opt::choice(
             "ownership",
@@ -29,17 +32,26 @@ pub(super) static TARGET: Description = Description {
             "Placement of the nodes on the ring. Their names are always in ring order.",
         ),
         Opt::millis("stabilize_every", 10..=60_000, 100, "Interval at which a node checks its successor."),
+        REPLICAS
+            .or("2, or 1 with one successor", |draft| Value::Integer(draft.integer("successors").unwrap_or(2).min(2))),
+        REPUBLISH,
+        HAND_OVER,
         rpc_timeout(400),
         Opt::attempt_timeout(3_000),
+        Opt::bug(),
     ],
     facts,
-};
+}
+.with(&[bug("predecessor-never-expires", "A node keeps recommending a predecessor that has crashed.")], tolerance);
 
 fn facts(options: &Opts) -> Result<TargetFacts, OptionError> {
-    let mut facts = base_facts(options, &["lookup", "claim"]);
-    facts.synchronous = true;
-    facts.settle = options.duration("rpc_timeout") * 3 + options.duration("stabilize_every") * 8;
-    facts.promises = "once the ring is at rest, each key has one owner, and lookups return it".into();
+    if options.integer("replicas") > options.integer("successors") {
+        return Err(OptionError::new(&["replicas", "successors"], "target.replicas exceeds target.successors"));
+    }
+    let mut facts = dht::facts(options, &["lookup", "claim"])?;
+    facts.settle = facts.settle.max(stabilization_time(options));
+    facts.promises =
+        "once the ring is at rest, each key has one owner, and lookups return it; stored keys are found".into();
     facts.assumes = "the network is never partitioned, and some node of each successor list stays up".into();
     if options.choice("ownership") == "mixed" {
         facts.rules.push(Rule::breaks("keys have two owners or none", "nodes disagree on the ownership rule"));
@@ -47,18 +59,29 @@ fn facts(options: &Opts) -> Result<TargetFacts, OptionError> {
     Ok(facts)
 }
 
-pub struct Config {
+fn stabilization_time(options: &Opts) -> Duration {
+    options.duration("rpc_timeout") * 3 + options.duration("stabilize_every") * 8
+}
+
+fn tolerance(options: &Opts) -> Option<Tolerance> {
+    let mut tolerance = dht::tolerance(options)?;
+    tolerance.recovery = tolerance.recovery.max(stabilization_time(options));
+    let has_fallback = options.integer("successors") > 1 && founders(options) > 2;
+    tolerance.faults.retain(|(kind, _)| *kind != "crash" || has_fallback);
+    Some(tolerance)
+}
+
+#[derive(Clone, Debug, Hash)]
+pub struct Ring {
     /// The identifier of each node. Invariant: strictly ascending.
     ids: Vec<u32>,
     pub(super) successors: usize,
     pub(super) is_mixed: bool,
     pub(super) stabilize_every: Duration,
-    /// The silence after which a node forgets its predecessor.
-    pub(super) predecessor_timeout: Duration,
 }
 
-impl Config {
-    pub(super) fn new(options: &Opts, seed: Seed) -> Config {
+impl Ring {
+    pub(super) fn new(options: &Opts, seed: Seed) -> Ring {
         let nodes = options.integer("nodes");
         let is_even = options.choice("spacing") == "even";
         let draw =
@@ -68,26 +91,16 @@ impl Config {
         for index in 1..ids.len() {
             ids[index] = ids[index].max(ids[index - 1] + 1);
         }
-        let stabilize_every = options.duration("stabilize_every");
-        Config {
-            ids,
-            successors: options.integer("successors").min(nodes - 1) as usize,
-            is_mixed: options.choice("ownership") == "mixed",
-            stabilize_every,
-            predecessor_timeout: stabilize_every + options.duration("rpc_timeout"),
-        }
-    }
-
-    pub(super) fn nodes(&self) -> u16 {
-        self.ids.len() as u16
+        let (successors, is_mixed) = (options.integer("successors") as usize, options.choice("ownership") == "mixed");
+        Ring { ids, successors, is_mixed, stabilize_every: options.duration("stabilize_every") }
     }
 
     pub(super) fn id(&self, node: NodeId) -> u32 {
         self.ids.get(usize::from(node.0)).copied().unwrap_or_default()
     }
 
-    /// The owner of `key` while all nodes are up.
-    pub(super) fn initial_owner(&self, key: u32) -> NodeId {
-        NodeId(self.ids.partition_point(|id| *id < key) as u16 % self.nodes())
+    /// The owner of `key` if the first `members` nodes form the ring.
+    pub(super) fn owner(&self, key: u32, members: u16) -> NodeId {
+        NodeId(self.ids[..members.into()].partition_point(|id| *id < key) as u16 % members)
     }
 }

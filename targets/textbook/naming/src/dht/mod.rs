@@ -1,230 +1,332 @@
-//! A distributed hash table that stores each key in the memory of the closest nodes, for any [`Geometry`].
+//! A distributed hash table that stores each key in the memory of the responsible nodes, for any [`Overlay`].
 //!
-//! Lookups are iterative, as in section 2.3 of the Kademlia paper: a node queries the closest nodes that it knows of,
-//! until the closest ones have all replied. Holders republish their keys, which replaces the replicas lost to churn.
+//! Holders republish their keys, which replaces the replicas lost to crashes. A joining node pulls its keys from its
+//! neighbours, and a leaving node republishes its own without itself. A fetch reports that a key is missing only if every
+//! responsible node says so.
 
-mod geometry;
+mod options;
+mod overlay;
+mod search;
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use duress_collections::{SortedMap, SortedSet};
+use duress_collections::SortedMap;
 use duress_core::history::Value;
 use duress_core::plugin::{Opts, Target};
 use duress_core::seed::Seed;
-use duress_target_api::{NodeId, RequestId};
-use duress_textbook_common::{Caller, Cx, Measurement, Request, System};
-use serde::{Deserialize, Serialize};
+use duress_target_api::{MembershipChange, NodeId, RequestId};
+use duress_textbook_common::{Caller, Measurement, Request, Shared, System, holdings};
 
-use self::geometry::Geometry;
-pub use self::geometry::{Can, Kademlia};
+pub(crate) use self::options::{Config, HAND_OVER, REPLICAS, REPUBLISH, facts, tolerance};
+use self::overlay::{Cause, Founded};
+pub(crate) use self::overlay::{Continuation, Cx, Message, Overlay, contacts, look_up};
+use self::search::Shortlist;
+pub(crate) use self::search::{Found, Referral};
 
 /// How often per republishing interval a node looks for keys that are due.
-const TICKS_PER_INTERVAL: u32 = 5;
+const CHECKS_PER_INTERVAL: u32 = 5;
+/// The maximum number of keys in the reply to a pull. Republishing moves the rest.
+const MAX_BATCH: usize = 4_096;
 
-pub struct Config<G> {
-    geometry: G,
-    nodes: u16,
-    replicas: usize,
-    republish_every: Duration,
+type Then<O> = Continuation<<O as Overlay>::Task>;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+enum Phase {
+    Joining,
+    Pulling,
+    Member,
+    Leaving,
+    Left,
+}
+
+#[derive(Clone, Copy, Debug, Hash)]
+struct Entry {
+    value: i64,
+    /// The time of the next republishing or, for a surplus copy, of its removal.
+    due: Duration,
+    /// Whether the key has all its replicas on other nodes. The copy stays for the fetches that are under way.
+    is_surplus: bool,
 }
 
 /// A node of a distributed hash table.
-pub struct Dht<G> {
-    config: Arc<Config<G>>,
-    contacts: Vec<NodeId>,
-    /// The contacts that did not answer their latest call. They stay until there is a replacement.
-    stale: SortedSet<NodeId>,
-    /// The value of each key, and the time at which it is due for republishing.
-    values: SortedMap<u64, (i64, Duration)>,
-    lookups: SortedMap<u64, Lookup>,
-    next_lookup: u64,
+#[derive(Clone, Debug, Hash)]
+pub struct Dht<O: Overlay> {
+    config: Shared<Config<O::Config>>,
+    overlay: O,
+    phase: Phase,
+    has_run_before: bool,
+    entries: SortedMap<u64, Entry>,
+    is_republishing: bool,
+    /// The latest node that has pulled keys, and the time until which stores may still overlook it.
+    newcomer: Option<(NodeId, Duration)>,
 }
 
-#[derive(Clone, Debug, Hash, Serialize, Deserialize)]
-pub enum Message {
-    Find(u64),
-    Found { value: Option<i64>, closest: Vec<NodeId> },
-    Store(u64, i64),
-    Stored,
-}
-
-pub enum Continuation {
-    Lookup(u64),
-    Store(Option<RequestId>),
-}
-
-struct Lookup {
-    key: u64,
-    /// The value to store, or `None` to fetch one.
-    value: Option<i64>,
-    /// `None` for republishing.
-    request: Option<RequestId>,
-    /// The known nodes, by their distance to the key.
-    shortlist: SortedMap<u64, Candidate>,
-}
-
-struct Candidate {
-    node: NodeId,
-    /// The length of the chain of referrals that led to the node.
-    hops: u32,
-    state: State,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum State {
-    New,
-    InFlight,
-    Replied,
-    Failed,
-}
-
-impl<G: Geometry> Dht<G> {
-    /// Adds a live peer to its bucket, if that has room or a stale contact.
-    fn record_contact(&mut self, peer: NodeId, me: NodeId) {
-        self.stale.remove(&peer);
-        let geometry = &self.config.geometry;
-        let Some(bucket) = geometry.bucket(me, peer).filter(|_| !self.contacts.contains(&peer)) else { return };
-        let members =
-            || self.contacts.iter().enumerate().filter(|(_, node)| geometry.bucket(me, **node) == Some(bucket));
-        if members().count() < geometry.width() {
-            self.contacts.push(peer);
-        } else if let Some((index, _)) = members().find(|(_, node)| self.stale.contains(node)) {
-            self.contacts[index] = peer;
+impl<O: Overlay> Dht<O> {
+    /// Stores a key, and returns whether it is new. This postpones the republishing, so usually one replica does it.
+    fn insert(&mut self, key: u64, value: i64, cx: &mut Cx<O>) -> bool {
+        let interval = self.config.republish_every;
+        if !std::mem::replace(&mut self.is_republishing, true) {
+            cx.set_alarm(interval / CHECKS_PER_INTERVAL, Continuation::Republish);
         }
+        let due = cx.now.monotonic + cx.random().between(interval / 2, interval);
+        self.entries.insert(key, Entry { value, due, is_surplus: false }).is_none()
     }
 
-    fn look_up(&mut self, key: u64, value: Option<i64>, request: Option<RequestId>, cx: &mut Cx<Self>) {
-        let origin = (self.config.geometry.distance(cx.me, key), Candidate { node: cx.me, hops: 0, state: State::New });
-        self.next_lookup += 1;
-        self.advance(self.next_lookup, Lookup { key, value, request, shortlist: [origin].into() }, cx);
+    fn put(&self, key: u64, value: i64, cause: Cause, cx: &mut Cx<O>) {
+        look_up(self.config.position(key), &[cx.me], Continuation::Put { key, value, cause, is_enough: false }, cx);
     }
 
-    /// Asks further nodes, or finishes the lookup.
-    fn advance(&mut self, id: u64, mut lookup: Lookup, cx: &mut Cx<Self>) {
-        let usable = lookup.shortlist.values_mut().filter(|candidate| candidate.state != State::Failed);
-        let mut closest: Vec<&mut Candidate> = usable.take(self.config.geometry.width()).collect();
-        if closest.iter().all(|candidate| candidate.state == State::Replied) {
-            let Some(value) = lookup.value else {
-                return lookup.request.into_iter().for_each(|request| cx.ok(request, Value::Nil));
-            };
-            if let (Some(owner), Some(_)) = (closest.first(), lookup.request) {
-                cx.measure(self.config.geometry.predict(Measurement::new("hops", owner.hops.into())));
+    fn republish(&mut self, cx: &mut Cx<O>) {
+        let now = cx.now.monotonic;
+        let due =
+            now + if self.phase == Phase::Leaving { self.config.rpc_timeout } else { self.config.republish_every };
+        self.entries.retain(|_, entry| !entry.is_surplus || now < entry.due);
+        let mut puts = Vec::new();
+        for (key, entry) in self.entries.iter_mut().filter(|(_, entry)| entry.due <= now) {
+            entry.due = due;
+            puts.push((*key, entry.value));
+        }
+        puts.into_iter().for_each(|(key, value)| self.put(key, value, Cause::Republish(Some(due)), cx));
+    }
+
+    /// Queries the next nodes of a lookup, or ends it.
+    fn search(&mut self, position: u64, mut shortlist: Shortlist, then: Box<Then<O>>, cx: &mut Cx<O>) {
+        match shortlist.next(O::PARALLELISM, self.overlay.width()) {
+            next if next.is_empty() => self.located(*then, shortlist.finish(self.overlay.width()), cx),
+            next => {
+                let calls = next.into_iter().map(|node| (node, Message::Find(position))).collect();
+                cx.call_all(calls, Continuation::Search(position, shortlist, then));
             }
-            let replicas = closest.iter().take(self.config.replicas);
-            let stores = replicas.map(|replica| (replica.node, Message::Store(lookup.key, value))).collect();
-            return cx.call_all(stores, Continuation::Store(lookup.request));
         }
-        let in_flight = closest.iter().filter(|candidate| candidate.state == State::InFlight).count();
-        let new = closest.iter_mut().filter(|candidate| candidate.state == State::New);
-        for candidate in new.take(G::PARALLELISM.saturating_sub(in_flight)) {
-            candidate.state = State::InFlight;
-            cx.call(candidate.node, Message::Find(lookup.key), Continuation::Lookup(id));
+    }
+
+    fn located(&mut self, then: Then<O>, mut found: Found, cx: &mut Cx<O>) {
+        match then {
+            Continuation::Put { key, value, mut cause, .. } => {
+                let is_leaving = self.phase == Phase::Leaving;
+                found.nodes.retain(|node| *node != cx.me || !is_leaving);
+                found.nodes.truncate(self.config.replicas);
+                let is_enough =
+                    found.nodes.len() == self.config.replicas || found.is_complete && !found.nodes.is_empty();
+                match &mut cause {
+                    Cause::Client(_) => cx.measure(self.overlay.predict(Measurement::new("hops", found.hops.into()))),
+                    Cause::Republish(due) => *due = due.filter(|_| !found.nodes.contains(&cx.me)),
+                }
+                found.nodes.extend(self.overlay.heir().filter(|_| is_leaving));
+                let calls = found.nodes.into_iter().map(|node| (node, Message::Put(key, value))).collect();
+                cx.call_all(calls, Continuation::Put { key, value, cause, is_enough });
+            }
+            Continuation::Get { key, request, .. } => {
+                let calls = found.nodes.iter().map(|node| (*node, Message::Get(key))).collect();
+                let is_complete = found.is_complete && !found.nodes.is_empty();
+                cx.call_all(calls, Continuation::Get { key, request, is_complete });
+            }
+            Continuation::Overlay(task) => self.overlay.located(task, found, cx),
+            _ => {}
         }
-        self.lookups.insert(id, lookup);
+    }
+
+    /// Hands the keys over, and replies once that is done. The caller retransmits until then.
+    fn leave(&mut self, from: Caller, cx: &mut Cx<O>) {
+        if self.phase == Phase::Member {
+            self.phase = Phase::Leaving;
+            self.entries.retain(|_, _| self.config.hands_over);
+            self.entries.values_mut().filter(|entry| !entry.is_surplus).for_each(|entry| entry.due = Duration::ZERO);
+        }
+        if self.phase == Phase::Leaving && self.entries.values().all(|entry| entry.is_surplus) {
+            self.phase = Phase::Left;
+            self.overlay.leave(cx);
+        }
+        match self.phase {
+            Phase::Leaving => self.republish(cx),
+            Phase::Left => cx.reply(from, Message::Done),
+            _ => {}
+        }
     }
 }
 
-impl<G: Geometry> System for Dht<G> {
-    type Config = Config<G>;
-    type Message = Message;
-    type Record = ();
-    type Continuation = Continuation;
+impl<O: Overlay> System for Dht<O> {
+    type Config = Config<O::Config>;
+    type Message = Message<O::Message>;
+    type Record = Founded;
+    type Continuation = Then<O>;
 
-    const TARGET: &'static dyn Target = G::TARGET;
+    const TARGET: &'static dyn Target = O::TARGET;
 
-    fn configure(options: &Opts, seed: Seed) -> Config<G> {
-        Config {
-            geometry: G::new(options, seed),
-            nodes: options.integer("nodes") as u16,
-            replicas: options.integer("replicas") as usize,
-            republish_every: options.duration("republish_every"),
-        }
+    fn configure(options: &Opts, seed: Seed) -> Self::Config {
+        Config::new(options, seed, O::configure(options, seed))
     }
 
-    fn new(config: Arc<Config<G>>, me: NodeId) -> Self {
-        let contacts = config.geometry.contacts(me);
+    fn new(config: Arc<Self::Config>, me: NodeId) -> Self {
+        let (overlay, config, entries) = (O::new(config.clone().into(), me), config.into(), SortedMap::new());
         Dht {
             config,
-            contacts,
-            stale: SortedSet::new(),
-            values: SortedMap::new(),
-            lookups: SortedMap::new(),
-            next_lookup: 0,
+            overlay,
+            phase: Phase::Joining,
+            has_run_before: false,
+            entries,
+            is_republishing: false,
+            newcomer: None,
         }
     }
 
-    fn tick(&mut self, cx: &mut Cx<Self>) -> Option<Duration> {
-        let (now, interval) = (cx.now.monotonic, self.config.republish_every);
-        let mut due = Vec::new();
-        for (key, (value, at)) in self.values.iter_mut().filter(|(_, (_, at))| *at <= now) {
-            *at = now + interval;
-            due.push((*key, *value));
-        }
-        for (key, value) in due {
-            self.look_up(key, Some(value), None, cx);
-        }
-        Some(interval / TICKS_PER_INTERVAL)
+    fn apply(&mut self, _: Founded) {
+        self.has_run_before = true;
     }
 
-    fn request(&mut self, id: RequestId, request: &Request, cx: &mut Cx<Self>) -> Option<()> {
-        let value = match request.op.name() {
-            "store" => Some(request.op.value.as_int()?),
-            "fetch" => None,
-            _ => return None,
-        };
-        self.look_up(request.key()?, value, Some(id), cx);
+    fn start(&mut self, cx: &mut Cx<O>) {
+        if self.has_run_before || cx.generation() > 0 {
+            return self.overlay.join(cx);
+        }
+        self.persist(Founded, cx);
+        self.overlay.found(cx);
+        self.phase = Phase::Member;
+    }
+
+    fn tick(&mut self, cx: &mut Cx<O>) -> Option<Duration> {
+        if self.phase == Phase::Left { None } else { self.overlay.tick(cx) }
+    }
+
+    fn advance(&mut self, cx: &mut Cx<O>) {
+        match (self.phase, self.overlay.has_joined()) {
+            (Phase::Member, false) => self.phase = Phase::Joining,
+            (Phase::Joining, true) => {
+                self.phase = Phase::Pulling;
+                let neighbours = self.overlay.neighbours().into_iter().filter(|_| self.config.hands_over);
+                cx.call_all(neighbours.map(|node| (node, Message::Pull)).collect(), Continuation::Pull);
+            }
+            _ => {}
+        }
+    }
+
+    fn request(&mut self, id: RequestId, request: &Request, cx: &mut Cx<O>) -> Option<()> {
+        match (request.op.name(), request.key(), MembershipChange::from_op(&request.op)) {
+            ("store", Some(key), _) => self.put(key, request.op.value.as_int()?, Cause::Client(id), cx),
+            ("fetch", Some(key), _) => {
+                look_up(
+                    self.config.position(key),
+                    &[cx.me],
+                    Continuation::Get { key, request: id, is_complete: false },
+                    cx,
+                );
+            }
+            ("holdings", ..) => {
+                let keys = self.entries.iter().filter(|(_, entry)| !entry.is_surplus).map(|(key, _)| *key);
+                cx.ok(id, holdings(keys, self.config.replicas));
+            }
+            // An added node joins by itself when it starts.
+            (.., Some(MembershipChange { add: true, .. })) => cx.ok(id, Value::Nil),
+            (.., Some(MembershipChange { node, generation, .. })) if node.0 < self.config.nodes => {
+                cx.call_within(cx.request_timeout(), node, Message::Leave(generation), Continuation::Leave(id));
+            }
+            _ => return self.overlay.request(id, request, cx),
+        }
         Some(())
     }
 
-    fn receive(&mut self, from: Caller, message: Message, cx: &mut Cx<Self>) {
-        self.record_contact(from.node, cx.me);
-        match message {
-            Message::Find(key) => {
-                // Twice the width leaves the caller enough nodes if some have failed.
-                let mut closest = self.contacts.clone();
-                closest.sort_by_cached_key(|node| self.config.geometry.distance(*node, key));
-                closest.truncate(2 * self.config.geometry.width());
-                cx.reply(from, Message::Found { value: self.values.get(&key).map(|(value, _)| *value), closest });
+    fn receive(&mut self, from: Caller, message: Self::Message, cx: &mut Cx<O>) {
+        self.overlay.observe(from.node, true);
+        let reply = match message {
+            Message::Find(position) => Message::Referral(self.overlay.refer(position)),
+            Message::Put(..) if matches!(self.phase, Phase::Leaving | Phase::Left) => Message::Refused,
+            Message::Put(key, value) => {
+                let newcomer = self.newcomer.filter(|(_, until)| cx.now.monotonic < *until);
+                if let (true, Some((node, _))) = (self.insert(key, value, cx), newcomer)
+                    && self.overlay.is_replica(node, self.config.position(key))
+                {
+                    return cx.call(node, message, Continuation::Forward(from));
+                }
+                Message::Done
             }
-            Message::Store(key, value) => {
-                // A store postpones this node's own republishing, so usually only one replica does the work.
-                let interval = self.config.republish_every;
-                let due = cx.now.monotonic + cx.random().between(interval / 2, interval);
-                self.values.insert(key, (value, due));
-                cx.reply(from, Message::Stored);
+            Message::Get(key) if !self.is_ready() && !self.entries.contains_key(&key) => Message::Refused,
+            Message::Get(key) => Message::Value(self.entries.get(&key).map(|entry| entry.value)),
+            Message::Pull => {
+                self.newcomer = Some((from.node, cx.now.monotonic + cx.request_timeout()));
+                let moved = self
+                    .entries
+                    .iter()
+                    .filter(|(key, _)| self.overlay.is_replica(from.node, self.config.position(**key)));
+                Message::Entries(moved.take(MAX_BATCH).map(|(key, entry)| (*key, entry.value)).collect())
             }
-            Message::Found { .. } | Message::Stored => {}
+            Message::Leave(generation) if generation < cx.generation() => Message::Done,
+            Message::Leave(_) => return self.leave(from, cx),
+            Message::Overlay(message) if self.phase != Phase::Left => return self.overlay.receive(from, message, cx),
+            _ => return,
+        };
+        cx.reply(from, reply);
+    }
+
+    fn replied(&mut self, then: Then<O>, peer: NodeId, reply: Option<Self::Message>, cx: &mut Cx<O>) {
+        self.overlay.observe(peer, reply.is_some());
+        match (then, reply) {
+            (Continuation::Forward(caller), _) => cx.reply(caller, Message::Done),
+            (Continuation::Leave(request), reply) => cx.finish_write(request, reply.is_some()),
+            _ if self.phase == Phase::Left => {}
+            (Continuation::Overlay(task), Some(Message::Overlay(reply))) => self.overlay.resume(task, Some(reply), cx),
+            (Continuation::Overlay(task), _) => self.overlay.resume(task, None, cx),
+            _ => {}
         }
     }
 
-    fn replied(&mut self, then: Continuation, peer: NodeId, reply: Option<Message>, cx: &mut Cx<Self>) {
-        match reply {
-            Some(_) => self.record_contact(peer, cx.me),
-            None => _ = self.stale.insert(peer),
-        }
-        let Continuation::Lookup(id) = then else { return };
-        let Some(mut lookup) = self.lookups.remove(&id) else { return };
-        let geometry = &self.config.geometry;
-        let Some(candidate) = lookup.shortlist.get_mut(&geometry.distance(peer, lookup.key)) else { return };
-        match (reply, lookup.value, lookup.request) {
-            (Some(Message::Found { value: Some(value), .. }), None, Some(request)) => return cx.ok(request, value),
-            (Some(Message::Found { closest, .. }), ..) => {
-                candidate.state = State::Replied;
-                let hops = candidate.hops + 1;
-                for node in closest.into_iter().filter(|node| node.0 < self.config.nodes) {
-                    let candidate = Candidate { node, hops, state: State::New };
-                    lookup.shortlist.entry(geometry.distance(node, lookup.key)).or_insert(candidate);
+    fn gathered(&mut self, then: Then<O>, replies: Vec<Option<Self::Message>>, cx: &mut Cx<O>) {
+        let are_done = replies.iter().all(|reply| matches!(reply, Some(Message::Done | Message::Value(None))));
+        match then {
+            Continuation::Search(position, mut shortlist, then) => {
+                for (node, reply) in shortlist.in_flight().into_iter().zip(replies) {
+                    self.overlay.observe(node, reply.is_some());
+                    let referral = if let Some(Message::Referral(referral)) = reply { Some(referral) } else { None };
+                    if let Some(found) = shortlist.record(node, referral, self.config.nodes) {
+                        return self.located(*then, found, cx);
+                    }
+                }
+                self.search(position, shortlist, then, cx);
+            }
+            Continuation::Put { cause: Cause::Client(request), is_enough, .. } => {
+                cx.finish_write(request, are_done && is_enough)
+            }
+            // A store since the republishing began means that another node counts on this copy.
+            Continuation::Put { key, cause: Cause::Republish(due), is_enough: true, .. } if are_done => {
+                if let Some(entry) =
+                    self.entries.get_mut(&key).filter(|entry| Some(entry.due) == due || self.phase == Phase::Leaving)
+                {
+                    (entry.is_surplus, entry.due) = (true, cx.now.monotonic + cx.request_timeout());
                 }
             }
-            _ => candidate.state = State::Failed,
+            Continuation::Get { request, is_complete, .. } => {
+                match replies
+                    .iter()
+                    .find_map(|reply| if let Some(Message::Value(value)) = reply { *value } else { None })
+                {
+                    Some(value) => cx.ok(request, value),
+                    None if are_done && is_complete => cx.ok(request, Value::Nil),
+                    None => cx.time_out(request),
+                }
+            }
+            Continuation::Pull => {
+                let entries = replies
+                    .into_iter()
+                    .flat_map(|reply| if let Some(Message::Entries(all)) = reply { all } else { Vec::new() });
+                let moved = entries.filter(|(key, value)| self.insert(*key, *value, cx)).count();
+                cx.measure(Measurement::new("keys-moved-by-join", moved as f64));
+                self.phase = Phase::Member;
+            }
+            _ => {}
         }
-        self.advance(id, lookup, cx);
     }
 
-    fn gathered(&mut self, then: Continuation, replies: Vec<Option<Message>>, cx: &mut Cx<Self>) {
-        if let Continuation::Store(Some(request)) = then {
-            cx.finish_write(request, replies.iter().flatten().count() == self.config.replicas);
+    fn alarm(&mut self, then: Then<O>, cx: &mut Cx<O>) {
+        match then {
+            _ if self.phase == Phase::Left => {}
+            Continuation::Overlay(task) => self.overlay.resume(task, None, cx),
+            _ => {
+                self.republish(cx);
+                cx.set_alarm(self.config.republish_every / CHECKS_PER_INTERVAL, Continuation::Republish);
+            }
         }
+    }
+
+    fn is_ready(&self) -> bool {
+        matches!(self.phase, Phase::Member | Phase::Leaving)
     }
 }

@@ -5,14 +5,14 @@ use duress_textbook_common::Blob;
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 
-#[derive(Clone, Copy, Debug, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Location {
     pub(super) server: NodeId,
     /// The number of times that the object has moved.
     pub(super) version: u32,
 }
 
-#[derive(Clone, Debug, Default, Hash, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Object {
     pub(super) version: u32,
     pub(super) data: Option<Blob>,
@@ -47,7 +47,7 @@ pub enum Message {
     Installed,
 }
 
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Record {
     Object(SmolStr, Object),
     /// The directory begins a migration, which it resumes after a restart.

@@ -1,5 +1,5 @@
 //! A directory service with iterative or recursive resolution (M. van Steen and A. S. Tanenbaum, "Distributed
-//! Systems", third edition, section 5.3).
+//! Systems", third edition).
 //!
 //! Each object is on one server, and the directory, `d1`, keeps moving objects. A move increments the version of the
 //! location. A server accepts only the version that it holds, so a node notices when its cached location is stale.
@@ -15,7 +15,7 @@ use duress_core::history::{Function, Value};
 use duress_core::plugin::{Opts, Target};
 use duress_core::seed::Seed;
 use duress_target_api::{NodeId, RequestId};
-use duress_textbook_common::{Blob, Caller, Cx, Measurement, Request, System, wire_size};
+use duress_textbook_common::{Blob, Caller, Cx, Measurement, Request, Shared, System, wire_size};
 use smol_str::SmolStr;
 
 use self::message::{Access, Location, Message, Object, Record};
@@ -27,8 +27,9 @@ const MAX_ATTEMPTS: u8 = 8;
 const MAX_HEADER_BYTES: usize = 96;
 
 /// A server, or the directory.
+#[derive(Clone, Debug, Hash)]
 pub struct Directory {
-    config: Arc<Config>,
+    config: Shared<Config>,
     objects: SortedMap<SmolStr, Object>,
     /// On the directory, the locations of the objects that have moved. On a server, a cache.
     locations: SortedMap<SmolStr, Location>,
@@ -37,12 +38,14 @@ pub struct Directory {
     migration: Option<(SmolStr, NodeId)>,
 }
 
+#[derive(Clone, Hash)]
 pub struct Attempt {
     request: RequestId,
     access: Access,
     number: u8,
 }
 
+#[derive(Clone, Hash)]
 pub enum Continuation {
     Attempt(Attempt),
     /// The directory relays a reply. The number counts the bytes of the request, in and out.
@@ -51,6 +54,17 @@ pub enum Continuation {
 }
 
 impl Directory {
+    /// An integer becomes an object of full size. The model checker writes single letters.
+    fn encode(&self, value: &Value) -> Option<Blob> {
+        let letter = value.as_text().filter(|text| text.len() == 1).map(|text| Blob(text.as_bytes().into()));
+        letter.or_else(|| Some(Blob::expand(value.as_int()?, self.config.object_size)))
+    }
+
+    fn decode(&self, data: &Blob) -> Value {
+        let letter = str::from_utf8(&data.0).ok().filter(|text| text.len() == 1);
+        letter.map_or_else(|| data.fold(self.config.object_size).into(), Value::from)
+    }
+
     fn location(&self, key: &str) -> Location {
         self.locations.get(key).copied().unwrap_or_else(|| Location { server: self.config.home(key), version: 0 })
     }
@@ -66,9 +80,8 @@ impl Directory {
     }
 
     fn continue_attempt(&mut self, mut attempt: Attempt, reply: Option<Message>, cx: &mut Cx<Self>) {
-        let size = self.config.object_size;
         match reply {
-            Some(Message::Done(data)) => cx.ok(attempt.request, data.map_or(Value::Nil, |data| data.fold(size).into())),
+            Some(Message::Done(data)) => cx.ok(attempt.request, data.map_or(Value::Nil, |data| self.decode(&data))),
             Some(Message::Located(location)) => {
                 self.locations.insert(attempt.access.key.clone(), location);
                 self.attempt(attempt, cx);
@@ -148,7 +161,13 @@ impl System for Directory {
     }
 
     fn new(config: Arc<Config>, _me: NodeId) -> Self {
-        Directory { config, objects: SortedMap::new(), locations: SortedMap::new(), latest_key: None, migration: None }
+        Directory {
+            config: config.into(),
+            objects: SortedMap::new(),
+            locations: SortedMap::new(),
+            latest_key: None,
+            migration: None,
+        }
     }
 
     fn apply(&mut self, record: Record) {
@@ -160,6 +179,13 @@ impl System for Directory {
                 self.migration = None;
             }
         }
+    }
+
+    fn snapshot(&self, cx: &Cx<Self>) -> Option<Vec<Record>> {
+        let objects = self.objects.iter().map(|(key, object)| Record::Object(key.clone(), object.clone()));
+        let locations = self.locations.iter().filter(|_| cx.me == self.config.directory());
+        let locations = locations.map(|(key, location)| Record::Moved(key.clone(), *location));
+        Some(objects.chain(locations).chain(self.migration.clone().map(|(key, to)| Record::Moving(key, to))).collect())
     }
 
     fn start(&mut self, cx: &mut Cx<Self>) {
@@ -184,7 +210,7 @@ impl System for Directory {
     fn request(&mut self, id: RequestId, Request { op, origin }: &Request, cx: &mut Cx<Self>) -> Option<()> {
         let write = match op.f {
             Function::Read => None,
-            Function::Write => Some((*origin, Blob::expand(op.value.as_int()?, self.config.object_size))),
+            Function::Write => Some((*origin, self.encode(&op.value)?)),
             _ => return None,
         };
         self.attempt(Attempt { request: id, access: Access { key: op.key_text()?.clone(), write }, number: 1 }, cx);
@@ -212,7 +238,11 @@ impl System for Directory {
             Message::Release(key, version) => {
                 let object = Object { has_moved: true, ..self.objects.get(&key).cloned().unwrap_or_default() };
                 if object.version == version {
-                    self.persist(Record::Object(key, object.clone()), cx);
+                    cx.log(Record::Object(
+                        key.clone(),
+                        Object { has_moved: !cx.has_bug("release-not-logged"), ..object.clone() },
+                    ));
+                    self.objects.insert(key, object.clone());
                     cx.reply(from, Message::Released(object));
                 }
             }

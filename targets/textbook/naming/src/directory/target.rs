@@ -5,9 +5,11 @@ use std::time::Duration;
 use duress_core::plugin::{Opt, OptionError, Opts, Rule, TargetFacts};
 use duress_core::seed::Seed;
 use duress_target_api::NodeId;
-use duress_textbook_common::{Description, MAX_NODES, base_facts, helpers, rpc_timeout};
+use duress_textbook_common::{
+    Description, ExtendedDescription, MAX_NODES, base_facts, bug, compact_after, helpers, rpc_timeout,
+};
 
-pub(super) static TARGET: Description = Description {
+pub(super) static TARGET: ExtendedDescription = Description {
     name: "directory",
     about: "a directory that locates migrating objects, iteratively or recursively",
     family: "naming",
@@ -33,9 +35,15 @@ pub(super) static TARGET: Description = Description {
         Opt::integer("object_size", 16..=16_384, 256, "Size of an object in bytes."),
         rpc_timeout(400),
         Opt::attempt_timeout(2_000),
+        compact_after(),
+        Opt::bug(),
     ],
     facts,
-};
+}
+.with_bugs(&[bug(
+    "release-not-logged",
+    "A server that gives an object away does not log that, and serves its old copy after a restart.",
+)]);
 
 fn facts(options: &Opts) -> Result<TargetFacts, OptionError> {
     if options.choice("resolution") == "recursive" && options.maybe_duration("cache_time").is_some() {

@@ -15,7 +15,7 @@ use duress_core::history::Value;
 use duress_core::plugin::{Opts, Target};
 use duress_core::seed::Seed;
 use duress_target_api::{NodeId, RequestId};
-use duress_textbook_common::{Caller, Cx, Measurement, Request, System};
+use duress_textbook_common::{Caller, Cx, Measurement, Request, Shared, System};
 use serde::{Deserialize, Serialize};
 
 use self::target::Config;
@@ -24,8 +24,9 @@ use self::target::Config;
 const MAX_REMEMBERED: usize = 4_096;
 
 /// A peer, or a node with an index.
+#[derive(Clone, Debug, Hash)]
 pub struct FileSharing {
-    config: Arc<Config>,
+    config: Shared<Config>,
     me: NodeId,
     files: SortedMap<u64, i64>,
     owners: SortedMap<u64, NodeId>,
@@ -55,12 +56,13 @@ pub enum Message {
     File(Option<i64>),
 }
 
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Record {
     File(u64, i64),
     Owner(u64, NodeId),
 }
 
+#[derive(Clone, Hash)]
 pub enum Continuation {
     Request(RequestId),
     SearchTimeout(u64),
@@ -113,7 +115,7 @@ impl System for FileSharing {
 
     fn new(config: Arc<Config>, me: NodeId) -> Self {
         FileSharing {
-            config,
+            config: config.into(),
             me,
             files: SortedMap::new(),
             owners: SortedMap::new(),
@@ -132,6 +134,13 @@ impl System for FileSharing {
             Record::Owner(key, owner) => (key, owner),
         };
         self.owners.insert(key, owner);
+    }
+
+    fn recover(&mut self, record: Record, cx: &Cx<Self>) {
+        let is_late = matches!(record, Record::Owner(key, _) if self.owners.keys().next_back() > Some(&key));
+        if !is_late || !cx.has_bug("recovery-drops-out-of-order-keys") {
+            self.apply(record);
+        }
     }
 
     fn request(&mut self, id: RequestId, request: &Request, cx: &mut Cx<Self>) -> Option<()> {

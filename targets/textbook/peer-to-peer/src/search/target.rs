@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use duress_core::plugin::{Opt, OptionError, Opts, Rule, TargetFacts};
+use duress_core::plugin::{Opt, OptionError, Opts, Rule, TargetFacts, Tolerance};
 use duress_target_api::NodeId;
-use duress_textbook_common::{Description, MAX_NODES, base_facts, helpers, rpc_timeout};
+use duress_textbook_common::{Description, ExtendedDescription, MAX_NODES, base_facts, bug, helpers, rpc_timeout};
 
 use super::overlay;
 
-pub(super) static TARGET: Description = Description {
+pub(super) static TARGET: ExtendedDescription = Description {
     name: "file-sharing",
     about: "file search as in Napster, Gnutella or a superpeer network",
     family: "peer-to-peer",
@@ -28,9 +28,17 @@ pub(super) static TARGET: Description = Description {
         Opt::millis("search_timeout", 10..=60_000, 1_000, "Time after which a search ends without a result."),
         rpc_timeout(400),
         Opt::attempt_timeout(3_000),
+        Opt::bug(),
     ],
     facts,
-};
+}
+.with(
+    &[bug(
+        "recovery-drops-out-of-order-keys",
+        "An index that replays its log skips each key that is lower than an earlier one.",
+    )],
+    tolerance,
+);
 
 /// The number of nodes that keep an index.
 fn indexes(options: &Opts) -> u16 {
@@ -62,6 +70,13 @@ fn facts(options: &Opts) -> Result<TargetFacts, OptionError> {
         facts.rules.push(Rule::breaks("distant files are not found", "the TTL is less than the graph's diameter"));
     }
     Ok(facts)
+}
+
+fn tolerance(options: &Opts) -> Option<Tolerance> {
+    let timeout = options.duration("search_timeout");
+    let crash = (indexes(options) > 0).then_some(("crash", timeout * 2));
+    let tolerance = Tolerance::new([("pause", timeout / 4)].into_iter().chain(crash), timeout);
+    Some(if indexes(options) > 1 { tolerance.including_helpers() } else { tolerance })
 }
 
 pub struct Config {

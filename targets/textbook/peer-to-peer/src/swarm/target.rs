@@ -2,15 +2,15 @@
 
 use std::time::Duration;
 
-use duress_core::plugin::{Opt, OptionError, Opts, Rule, TargetFacts};
+use duress_core::plugin::{Opt, OptionError, Opts, Rule, TargetFacts, Value};
 use duress_target_api::NodeId;
-use duress_textbook_common::{Blob, Description, MAX_NODES, base_facts, helpers, peers};
+use duress_textbook_common::{Blob, Description, ExtendedDescription, MAX_NODES, base_facts, bug, helpers, peers};
 
 /// The largest swarm in which all peers are neighbours.
 const MAX_FULL_MESH: u16 = 32;
 pub(super) const PIECE_SIZE: usize = 256;
 
-pub(super) static TARGET: Description = Description {
+pub(super) static TARGET: ExtendedDescription = Description {
     name: "swarm",
     about: "a BitTorrent-like swarm that downloads one file in pieces",
     family: "peer-to-peer",
@@ -23,15 +23,26 @@ pub(super) static TARGET: Description = Description {
             "The piece that a peer requests.",
         ),
         Opt::integer("seed_uploads", 1..=100_000, 1, "Uploads after which the seed leaves; it stays if empty.").unset(),
+        Opt::integer("free_riders", 0..=MAX_NODES, 0, "Number of peers, from n1, that never upload."),
+        Opt::flag("tit_for_tat", false, "Whether peers prefer the neighbours that upload to them.")
+            .or("true if there are free riders", |draft| Value::Flag(draft.integer("free_riders") > Some(0))),
         Opt::flag("verify", true, "Whether peers discard pieces with a wrong hash."),
         Opt::millis("upload_every", 5..=60_000, 50, "Interval at which a node uploads one piece."),
         Opt::attempt_timeout(1_000),
+        Opt::bug(),
     ],
     facts,
-};
+}
+.with_bugs(&[bug(
+    "seed-forgets-download",
+    "A restarted seed waits for a new announcement, which peers with some pieces never send.",
+)]);
 
 fn facts(options: &Opts) -> Result<TargetFacts, OptionError> {
-    let mut facts = base_facts(options, &["download"]);
+    if options.integer("free_riders") >= options.integer("nodes") {
+        return Err(OptionError::new(&["free_riders", "nodes"], "target.free_riders leaves no peer that uploads"));
+    }
+    let mut facts = base_facts(options, &["download", "reciprocity"]);
     facts.groups.push(helpers("seeds", "s", 1));
     facts.has_log = true;
     facts.probe = "download";
@@ -41,7 +52,8 @@ fn facts(options: &Opts) -> Result<TargetFacts, OptionError> {
         facts.notice = options.duration("upload_every") / 2;
         facts.assumes = "peers hear of each new piece before the seed's next upload".into();
         let sees_all_peers = facts.serving_nodes() <= MAX_FULL_MESH;
-        if options.choice("selection") == "in-order" || uploads < options.integer("pieces") || !sees_all_peers {
+        let may_waste_uploads = options.choice("selection") == "in-order" || options.integer("free_riders") > 0;
+        if may_waste_uploads || uploads < options.integer("pieces") || !sees_all_peers {
             facts.rules.push(Rule::breaks("pieces can be lost", "the seed may leave before it has uploaded each one"));
         }
     }
@@ -57,6 +69,8 @@ pub struct Config {
     pub(super) checksums: Vec<u32>,
     pub(super) is_rarest_first: bool,
     pub(super) seed_uploads: u64,
+    free_riders: u16,
+    pub(super) is_tit_for_tat: bool,
     pub(super) verifies: bool,
     pub(super) upload_every: Duration,
 }
@@ -69,6 +83,8 @@ impl Config {
             checksums: pieces.map(|piece| Blob::expand(piece, PIECE_SIZE).checksum()).collect(),
             is_rarest_first: options.choice("selection") == "rarest-first",
             seed_uploads: options.maybe_integer("seed_uploads").unwrap_or(u64::MAX),
+            free_riders: options.integer("free_riders") as u16,
+            is_tit_for_tat: options.flag("tit_for_tat"),
             verifies: options.flag("verify"),
             upload_every: options.duration("upload_every"),
         }
@@ -76,6 +92,11 @@ impl Config {
 
     pub(super) fn seed(&self) -> NodeId {
         NodeId(self.peers)
+    }
+
+    /// Whether a node uploads at all.
+    pub(super) fn shares(&self, node: NodeId) -> bool {
+        node.0 >= self.free_riders
     }
 
     pub(super) fn pieces(&self) -> u8 {

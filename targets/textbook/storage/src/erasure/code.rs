@@ -6,7 +6,7 @@ use super::lt::{LtCode, xor};
 
 /// A code that tolerates the loss of any `parity` shards.
 pub struct Code {
-    data: usize,
+    pub(super) data: usize,
     parity: usize,
     kind: Kind,
 }

@@ -1,13 +1,18 @@
 //! The `erasure` target: options and guarantees.
 
-use duress_core::plugin::{Opt, OptionError, Opts, Rule, TargetFacts, Value};
+use std::time::Duration;
+
+use duress_core::plugin::{Opt, OptionError, Opts, Rule, TargetFacts, Tolerance, Value};
 use duress_core::seed::Seed;
 use duress_target_api::NodeId;
-use duress_textbook_common::{Description, MAX_NODES, base_facts, rpc_timeout};
+use duress_textbook_common::{Description, ExtendedDescription, MAX_NODES, base_facts, bug, rpc_timeout};
 
 use super::code::Code;
 
-pub(super) static TARGET: Description = Description {
+/// Succeeds if the node reaches all nodes with which it shares objects.
+pub(super) const PROBE: &str = "ping-neighbours";
+
+pub(super) static TARGET: ExtendedDescription = Description {
     name: "erasure",
     about: "an erasure-coded store with XOR parity, a Reed-Solomon code or an LT code",
     family: "storage",
@@ -30,11 +35,18 @@ pub(super) static TARGET: Description = Description {
         Opt::integer("object_size", 16..=16_384, 512, "Size of an object in bytes."),
         Opt::flag("checksums", true, "Whether a shard with a wrong checksum counts as lost."),
         Opt::integer("corrupt_nodes", 0..=MAX_NODES, 0, "Number of nodes, from n1, that flip a bit in each shard."),
+        Opt::flag("repair", true, "Whether a node rebuilds the shards that it lacks."),
+        Opt::millis("repair_every", 10..=10_000, 1_000, "Interval at which a node looks for missing shards."),
         rpc_timeout(400),
         Opt::attempt_timeout(2_000),
+        Opt::bug(),
     ],
     facts,
-};
+}
+.with(
+    &[bug("rebuild-copies-first-shard", "A node rebuilds the first shard of an object, whichever it has lost.")],
+    tolerance,
+);
 
 fn facts(options: &Opts) -> Result<TargetFacts, OptionError> {
     let [nodes, data, parity, corrupt] =
@@ -49,13 +61,30 @@ fn facts(options: &Opts) -> Result<TargetFacts, OptionError> {
     if options.choice("code") == "xor" && parity != 1 {
         return Err(OptionError::new(&["parity_shards", "code"], "the xor code has exactly one parity shard"));
     }
-    let mut facts = base_facts(options, &["store", "fetch"]);
-    facts.promises = "every acknowledged object can be read back intact".into();
-    facts.assumes = format!("at most {parity} of an object's shards are lost or corrupt").into();
+    let mut facts = base_facts(options, &["store", "fetch", "holdings", PROBE]);
+    (facts.probe, facts.settle) = (PROBE, repair_time(options));
+    facts.promises = "every acknowledged object can be read back intact, and lost shards are rebuilt".into();
+    facts.assumes = format!(
+        "at most {parity} of an object's shards are lost or corrupt until all nodes have been connected for {:?}",
+        facts.settle
+    )
+    .into();
     if !options.flag("checksums") {
         facts.rules.push(Rule::breaks("a corrupt shard corrupts its object", "an erasure code does not detect errors"));
     }
+    if !options.flag("repair") {
+        facts.rules.push(Rule::breaks("disk losses add up", "lost shards are never rebuilt"));
+    }
     Ok(facts)
+}
+
+fn repair_time(options: &Opts) -> Duration {
+    options.duration("repair_every") * 2 + options.duration("rpc_timeout") * 2
+}
+
+fn tolerance(options: &Opts) -> Option<Tolerance> {
+    let has_margin = options.integer("corrupt_nodes") < options.integer("parity_shards");
+    has_margin.then(|| Tolerance::new([("wipe", options.duration("rpc_timeout"))], repair_time(options)))
 }
 
 pub struct Config {
@@ -65,6 +94,7 @@ pub struct Config {
     pub(super) object_size: usize,
     pub(super) has_checksums: bool,
     pub(super) corrupt_nodes: u16,
+    pub(super) repair_every: Option<Duration>,
 }
 
 impl Config {
@@ -77,7 +107,14 @@ impl Config {
             object_size: options.integer("object_size") as usize,
             has_checksums: options.flag("checksums"),
             corrupt_nodes: options.integer("corrupt_nodes") as u16,
+            repair_every: options.flag("repair").then(|| options.duration("repair_every")),
         }
+    }
+
+    /// The other nodes that hold shards of the same objects as `me`.
+    pub(super) fn neighbours(&self, me: NodeId) -> impl Iterator<Item = NodeId> {
+        let steps = (1..self.nodes).filter(|step| usize::from(*step.min(&(self.nodes - step))) < self.code.shards());
+        steps.map(move |step| NodeId((me.0 + step) % self.nodes))
     }
 
     /// The nodes that hold an object's shards, in order.

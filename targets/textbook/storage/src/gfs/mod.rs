@@ -1,8 +1,9 @@
-//! A store after S. Ghemawat, H. Gobioff and S.-T. Leung, "The Google File System" (2003): leases (section 3.1), record
-//! append (3.3), re-replication (4.3) and stale replica detection (4.5).
+//! A store after S. Ghemawat, H. Gobioff and S.-T. Leung, "The Google File System" (2003): leases, record append,
+//! re-replication and stale replica detection.
 //!
-//! A file has one chunk. Every chunkserver also runs the client library, which is in this module. It asks the master,
-//! `m1`, for the location on each access; a cached location would allow the stale reads of section 2.7.1.
+//! Every chunkserver also runs the client library, which is in this module. It caches the locations that the master,
+//! `m1`, returns. That is safe for appends, which need every current replica. A read at a cached location can reach a
+//! stale replica, so reads ask the master unless `cache_reads` is set.
 
 mod chunkserver;
 mod master;
@@ -12,15 +13,16 @@ mod target;
 use std::sync::Arc;
 use std::time::Duration;
 
+use duress_collections::SortedMap;
 use duress_core::history::Value;
 use duress_core::plugin::{Opts, Target};
 use duress_core::seed::Seed;
 use duress_target_api::{NodeId, RequestId};
-use duress_textbook_common::{Caller, Request, System};
+use duress_textbook_common::{Caller, Measurement, Request, Shared, System};
 
 use self::chunkserver::Chunkserver;
 use self::master::Master;
-use self::message::{Access, Continuation, Cx, Handle, Message, Record};
+use self::message::{Access, Continuation, Cx, Location, Message, Read, Record};
 use self::target::Config;
 
 const HEARTBEATS_PER_LEASE: u32 = 4;
@@ -28,40 +30,93 @@ const HEARTBEATS_PER_LEASE: u32 = 4;
 const RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// A chunkserver, or the master.
+#[derive(Clone, Debug, Hash)]
 pub struct Gfs {
-    config: Arc<Config>,
+    config: Shared<Config>,
     role: Role,
+    /// The chunks of each file, and the time until which the entry is used.
+    cache: SortedMap<u64, (Vec<Location>, Duration)>,
 }
 
+#[derive(Clone, Debug, Hash)]
 enum Role {
     Master(Master),
     Chunkserver(Chunkserver),
 }
 
 impl Gfs {
-    fn locate(&self, access: Access, cx: &mut Cx) {
-        let message = Message::Locate { file: access.file, to_append: access.record.is_some() };
-        cx.call(self.config.master(), message, Continuation::Access(access));
+    fn access(&mut self, access: Access, cx: &mut Cx) {
+        let may_use_cache = access.record.is_some() || self.config.caches_reads;
+        match self.cache.get(&access.file).filter(|(_, until)| may_use_cache && cx.now.monotonic < *until) {
+            Some((chunks, _)) => Gfs::use_locations(access, chunks.clone(), true, cx),
+            None => {
+                let message = Message::Locate { file: access.file, min_index: access.record.map(|_| access.min_index) };
+                cx.call(self.config.master(), message, Continuation::Access(access));
+            }
+        }
     }
 
-    fn continue_access(access: Access, reply: Option<Message>, cx: &mut Cx) {
-        match (reply, access.record) {
-            (Some(Message::Located(chunk, _)), None) if chunk.version == 0 => cx.ok(access.request, Vec::new()),
-            (Some(Message::Located(chunk, replicas)), None) => Gfs::read(access, chunk, replicas, cx),
-            (Some(Message::Located(chunk, replicas)), Some(record)) if !replicas.is_empty() => {
-                cx.call(replicas[0], Message::Append { chunk, record, replicas }, Continuation::Access(access));
+    fn use_locations(access: Access, mut chunks: Vec<Location>, is_cached: bool, cx: &mut Cx) {
+        match (access.record, chunks.last().cloned()) {
+            (None, _) => {
+                chunks.reverse();
+                Gfs::read(Read { access, chunks, records: Vec::new(), is_cached }, cx);
             }
-            (Some(Message::Done), Some(_)) => cx.ok(access.request, Value::Nil),
+            (Some(record), Some((chunk, replicas))) if !replicas.is_empty() => {
+                cx.measure(Measurement::new("lookups-per-append", u8::from(!is_cached).into()));
+                cx.call(
+                    replicas[0],
+                    Message::Append { chunk, record, replicas },
+                    Continuation::Append(access, chunk.id.1),
+                );
+            }
             _ => cx.set_alarm(RETRY_DELAY, Continuation::Access(access)),
         }
     }
 
-    fn read(access: Access, chunk: Handle, mut replicas: Vec<NodeId>, cx: &mut Cx) {
-        if replicas.is_empty() {
-            return cx.fail(access.request, "unavailable");
+    /// Reads the next chunk from a random replica.
+    fn read(mut read: Read, cx: &mut Cx) {
+        match read.chunks.last_mut() {
+            None => cx.ok(read.access.request, Value::Vector(read.records.into_iter().map(Value::Int).collect())),
+            Some((_, replicas)) if replicas.is_empty() => cx.fail(read.access.request, "unavailable"),
+            Some((chunk, replicas)) => {
+                let replica = replicas.swap_remove(cx.random().below(replicas.len() as u64) as usize);
+                cx.call(replica, Message::Read(*chunk), Continuation::Read(read));
+            }
         }
-        let replica = replicas.swap_remove(cx.random().below(replicas.len() as u64) as usize);
-        cx.call(replica, Message::Read(chunk), Continuation::Read(access, chunk, replicas));
+    }
+
+    fn continue_access(&mut self, then: Continuation, reply: Option<Message>, cx: &mut Cx) {
+        match (then, reply) {
+            (Continuation::Access(access), Some(Message::Located(chunks))) => {
+                if !chunks.is_empty() && (access.record.is_some() || self.config.caches_reads) {
+                    self.cache.insert(access.file, (chunks.clone(), cx.now.monotonic + self.config.cache_time));
+                }
+                Gfs::use_locations(access, chunks, false, cx);
+            }
+            (Continuation::Append(access, _), Some(Message::Done)) => cx.ok(access.request, Value::Nil),
+            (Continuation::Append(access, index), Some(Message::Full)) => {
+                self.cache.remove(&access.file);
+                self.access(Access { min_index: index.saturating_add(1), ..access }, cx);
+            }
+            (Continuation::Access(access) | Continuation::Append(access, _), _) => {
+                cx.set_alarm(RETRY_DELAY, Continuation::Access(access));
+            }
+            (Continuation::Read(mut read), Some(Message::Contents(records))) => {
+                read.chunks.pop();
+                // The file may go on in chunks that the cache lacks.
+                if read.is_cached
+                    && read.chunks.is_empty()
+                    && records.last().is_some_and(|last| last.0 >= self.config.chunk_size - 1)
+                {
+                    return self.alarm(Continuation::Access(read.access), cx);
+                }
+                read.records.extend(records.into_iter().map(|(_, record)| record));
+                Gfs::read(read, cx);
+            }
+            (Continuation::Read(read), _) => Gfs::read(read, cx),
+            _ => {}
+        }
     }
 }
 
@@ -78,11 +133,12 @@ impl System for Gfs {
     }
 
     fn new(config: Arc<Config>, me: NodeId) -> Self {
+        let config = Shared::from(config);
         let role = match me == config.master() {
             true => Role::Master(Master::new(config.clone())),
             false => Role::Chunkserver(Chunkserver::new(config.clone())),
         };
-        Gfs { config, role }
+        Gfs { config, role, cache: SortedMap::new() }
     }
 
     fn apply(&mut self, record: Record) {
@@ -90,6 +146,13 @@ impl System for Gfs {
             Role::Master(master) => master.apply(&record),
             Role::Chunkserver(server) => server.apply(&record),
         }
+    }
+
+    fn snapshot(&self, _cx: &Cx) -> Option<Vec<Record>> {
+        Some(match &self.role {
+            Role::Master(master) => master.snapshot(),
+            Role::Chunkserver(server) => server.snapshot(),
+        })
     }
 
     fn start(&mut self, cx: &mut Cx) {
@@ -119,14 +182,14 @@ impl System for Gfs {
             "list" => None,
             _ => return None,
         };
-        self.locate(Access { request: id, file: request.key()?, record }, cx);
+        self.access(Access { request: id, file: request.key()?, record, min_index: 0 }, cx);
         Some(())
     }
 
     fn receive(&mut self, from: Caller, message: Message, cx: &mut Cx) {
         match (&mut self.role, message) {
             (Role::Master(master), Message::Heartbeat(held)) => master.heartbeat(from, held, cx),
-            (Role::Master(master), Message::Locate { file, to_append }) => master.locate(from, file, to_append, cx),
+            (Role::Master(master), Message::Locate { file, min_index }) => master.locate(from, file, min_index, cx),
             (Role::Master(_), _) => {}
             (Role::Chunkserver(server), message) => {
                 server.serve(from, message, cx).unwrap_or_else(|| cx.reply(from, Message::Refused));
@@ -140,12 +203,7 @@ impl System for Gfs {
             (Role::Chunkserver(server), Continuation::Heartbeat(sent_at), Some(Message::Renewed(stale))) => {
                 server.renewed(sent_at, stale, cx);
             }
-            (_, Continuation::Access(access), reply) => Gfs::continue_access(access, reply, cx),
-            (_, Continuation::Read(access, ..), Some(Message::Contents(records))) => {
-                cx.ok(access.request, Value::Vector(records.into_iter().map(|(_, record)| record.into()).collect()));
-            }
-            (_, Continuation::Read(access, chunk, untried), _) => Gfs::read(access, chunk, untried, cx),
-            _ => {}
+            (_, then, reply) => self.continue_access(then, reply, cx),
         }
     }
 
@@ -164,7 +222,8 @@ impl System for Gfs {
         if let Continuation::Access(access) = then
             && cx.is_open(access.request)
         {
-            self.locate(access, cx);
+            self.cache.remove(&access.file);
+            self.access(access, cx);
         }
     }
 }

@@ -2,11 +2,14 @@
 
 use std::collections::VecDeque;
 
+use serde::{Deserialize, Serialize};
+
 /// The maximum number of items in one message.
 const MAX_BATCH: usize = 64;
 
 /// Numbers the items, and keeps each until the receiver has acknowledged it. One batch is in flight at a time.
-pub(super) struct Outbox<T> {
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Outbox<T> {
     /// The number of the first item in `unacknowledged`.
     first: u64,
     unacknowledged: VecDeque<T>,

@@ -1,5 +1,5 @@
-//! K. M. Chandy and L. Lamport, "Distributed Snapshots: Determining Global States of Distributed Systems" (1985),
-//! section 3.2. Each node is an account that starts with 100, and any node can begin a snapshot at any time.
+//! K. M. Chandy and L. Lamport, "Distributed Snapshots: Determining Global States of Distributed Systems" (1985).
+//! Each node is an account that starts with 100, and any node can begin a snapshot at any time.
 //!
 //! The algorithm needs reliable FIFO channels. Nodes therefore log their inputs, and replaying the log after a crash
 //! refills the outboxes with the same items. Receivers discard those that they already have.
@@ -14,7 +14,7 @@ use duress_core::history::Value;
 use duress_core::plugin::{Opts, Target};
 use duress_core::seed::Seed;
 use duress_target_api::{NodeId, RequestId};
-use duress_textbook_common::{Caller, Cx, Measurement, Request, System};
+use duress_textbook_common::{Caller, Cx, Measurement, Request, Shared, System};
 use serde::{Deserialize, Serialize};
 
 use self::channel::Outbox;
@@ -23,31 +23,34 @@ use self::target::Config;
 const INITIAL_BALANCE: i64 = 100;
 
 /// An account.
+#[derive(Clone, Debug, Hash)]
 pub struct Snapshots {
-    config: Arc<Config>,
+    config: Shared<Config>,
     balance: i64,
     outboxes: SortedMap<NodeId, Outbox<Item>>,
     /// The number of items received from each node.
     received: SortedMap<NodeId, u64>,
-    /// The snapshots in progress, each with the channels on which its marker has arrived.
-    recordings: SortedMap<SnapshotId, (Report, SortedSet<NodeId>)>,
+    recordings: Recordings,
     /// The recordings that have yet to be sent to their initiators.
     finished: Vec<(SnapshotId, Report)>,
     /// The snapshots that this node has begun, with the reports so far.
     collecting: SortedMap<SnapshotId, (RequestId, SortedMap<NodeId, Report>)>,
 }
 
+/// The snapshots in progress, each with the channels on which its marker has arrived.
+type Recordings = SortedMap<SnapshotId, (Report, SortedSet<NodeId>)>;
+
 /// The initiator, and a random number.
 type SnapshotId = (NodeId, u64);
 
-#[derive(Clone, Copy, Debug, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Item {
     Money(u32),
     Marker(SnapshotId),
 }
 
 /// One node's part of a snapshot.
-#[derive(Clone, Copy, Debug, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Report {
     balance: i64,
     in_transit: i64,
@@ -63,13 +66,16 @@ pub enum Message {
     Collected,
 }
 
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Record {
     Sent(NodeId, u32),
     Began(SnapshotId),
     Received(NodeId, Item),
+    /// The balance, the outboxes, the numbers of received items and the recordings at the last compaction.
+    State(i64, SortedMap<NodeId, Outbox<Item>>, SortedMap<NodeId, u64>, Recordings),
 }
 
+#[derive(Clone, Hash)]
 pub enum Continuation {
     Items,
     Report,
@@ -146,7 +152,7 @@ impl System for Snapshots {
     fn new(config: Arc<Config>, me: NodeId) -> Self {
         Snapshots {
             outboxes: config.receivers(me).into_iter().map(|node| (node, Outbox::new())).collect(),
-            config,
+            config: config.into(),
             balance: INITIAL_BALANCE,
             received: SortedMap::new(),
             recordings: SortedMap::new(),
@@ -161,6 +167,10 @@ impl System for Snapshots {
                 self.balance -= i64::from(amount);
                 self.outboxes.entry(receiver).and_modify(|outbox| outbox.push(Item::Money(amount)));
             }
+            Record::State(balance, outboxes, received, recordings) => {
+                (self.balance, self.outboxes, self.received, self.recordings) =
+                    (balance, outboxes, received, recordings);
+            }
             Record::Began(id) => _ = self.record(id),
             Record::Received(sender, item) => {
                 *self.received.entry(sender).or_default() += 1;
@@ -169,7 +179,14 @@ impl System for Snapshots {
         }
     }
 
+    fn snapshot(&self, cx: &Cx<Self>) -> Option<Vec<Record>> {
+        let recordings =
+            if cx.has_bug("compaction-drops-recordings") { SortedMap::new() } else { self.recordings.clone() };
+        Some(vec![Record::State(self.balance, self.outboxes.clone(), self.received.clone(), recordings)])
+    }
+
     fn start(&mut self, cx: &mut Cx<Self>) {
+        self.outboxes.values_mut().for_each(|outbox| outbox.acknowledge(0));
         self.finished.clear();
         self.flush(cx);
     }

@@ -2,12 +2,14 @@
 
 use duress_core::plugin::{Opt, OptionError, Opts, Rule, TargetFacts, Value};
 use duress_target_api::NodeId;
-use duress_textbook_common::{Description, MAX_NODES, base_facts, peers, rpc_timeout};
+use duress_textbook_common::{
+    Description, ExtendedDescription, MAX_NODES, base_facts, bug, compact_after, peers, rpc_timeout,
+};
 
 /// The largest cluster with a channel between any two nodes. A snapshot needs a marker on each.
 const MAX_COMPLETE: u64 = 64;
 
-pub(super) static TARGET: Description = Description {
+pub(super) static TARGET: ExtendedDescription = Description {
     name: "snapshot",
     about: "Chandy-Lamport snapshots of accounts that transfer money",
     family: "time",
@@ -24,9 +26,12 @@ pub(super) static TARGET: Description = Description {
         Opt::flag("record_channels", true, "Whether a snapshot includes the money in transit."),
         rpc_timeout(400),
         Opt::attempt_timeout(4_000),
+        compact_after(),
+        Opt::bug(),
     ],
     facts,
-};
+}
+.with_bugs(&[bug("compaction-drops-recordings", "Log compaction omits the snapshots in progress.")]);
 
 fn facts(options: &Opts) -> Result<TargetFacts, OptionError> {
     if options.choice("channels") == "complete" && options.integer("nodes") > MAX_COMPLETE {

@@ -1,5 +1,5 @@
 //! Clock synchronization after F. Cristian, "Probabilistic Clock Synchronization" (1989); R. Gusella and S. Zatti, "The
-//! Accuracy of the Clock Synchronization Achieved by TEMPO in Berkeley UNIX 4.3BSD" (1989); and RFC 5905, section 10.
+//! Accuracy of the Clock Synchronization Achieved by TEMPO in Berkeley UNIX 4.3BSD" (1989); and RFC 5905.
 //!
 //! All three read a remote clock, and assume that the reading was taken halfway through the round trip. The error is half
 //! the difference between the two delays, and so at most half the round trip. Times are in microseconds. They are `i128`
@@ -16,7 +16,7 @@ use duress_core::history::Value;
 use duress_core::plugin::{Opts, Target};
 use duress_core::seed::Seed;
 use duress_target_api::{NodeId, RequestId};
-use duress_textbook_common::{Caller, Cx, Request, System, peers};
+use duress_textbook_common::{Caller, Cx, Request, Shared, System, peers};
 use serde::{Deserialize, Serialize};
 
 use self::target::{Algorithm, Config, MAX_DRIFT_PPM};
@@ -26,8 +26,9 @@ const ROOT: NodeId = NodeId(0);
 const FILTER_LENGTH: usize = 8;
 
 /// A node with a skewed clock.
+#[derive(Clone, Debug, Hash)]
 pub struct ClockSync {
-    config: Arc<Config>,
+    config: Shared<Config>,
     /// The latest estimates of the reference time.
     estimates: VecDeque<Estimate>,
     /// On the Berkeley coordinator, the latest reading of each other clock.
@@ -116,7 +117,7 @@ impl System for ClockSync {
     }
 
     fn new(config: Arc<Config>, _me: NodeId) -> Self {
-        ClockSync { config, estimates: VecDeque::new(), readings: SortedMap::new() }
+        ClockSync { config: config.into(), estimates: VecDeque::new(), readings: SortedMap::new() }
     }
 
     fn tick(&mut self, cx: &mut Cx<Self>) -> Option<Duration> {

@@ -1,14 +1,13 @@
-//! The `two-phase-commit` target: options, guarantees and client protocol.
+//! The `two-phase-commit` target: options and guarantees.
 
-use duress_core::history::Op;
-use duress_core::plugin::{Group, Opt, OptionError, Opts, Rule, Target, TargetFacts};
-use duress_target_api::{Protocol, Reply, RequestOrigin};
-use duress_textbook_common::Description;
+use duress_core::plugin::{Group, Opt, OptionError, Opts, Rule, TargetFacts, Tolerance};
+use duress_textbook_common::{Description, ExtendedDescription, bug, compact_after};
 
-use crate::api::PING;
-use crate::{Commitment, Config, Request, Response};
-
-static OPTIONS: &[Opt] = &[
+pub(super) static TARGET: ExtendedDescription = Description {
+    name: "two-phase-commit",
+    about: "bank transfers across nodes by two-phase or three-phase commit",
+    family: "transactions",
+    options: &[
     Opt::nodes(2..=9, 3),
     Opt::flag("unilateral", false, "Whether a prepared participant aborts on timeout. This breaks atomicity."),
     Opt::flag(
@@ -18,15 +17,11 @@ static OPTIONS: &[Opt] = &[
     ),
     Opt::millis("retry_after", 20..=10_000, 100, "Retransmission timeout."),
     Opt::attempt_timeout(500),
-];
-
-static TARGET: Description = Description {
-    name: "two-phase-commit",
-    about: "bank transfers across nodes by two-phase or three-phase commit",
-    family: "transactions",
-    options: OPTIONS,
+compact_after(),
+Opt::bug(),
+],
     facts,
-};
+}.with(&[bug("compaction-drops-commit", "Log compaction omits the commits that some participant has not acknowledged.")], tolerance);
 
 fn facts(options: &Opts) -> Result<TargetFacts, OptionError> {
     let three = options.flag("three_phases");
@@ -50,8 +45,8 @@ fn facts(options: &Opts) -> Result<TargetFacts, OptionError> {
         groups: vec![Group::servers(options.integer("nodes") as u16)],
         roles: &["participant", "in-doubt"],
         attempt_timeout: options.duration("attempt_timeout"),
-        probe: PING,
-        functions: (&["transfer", "read", PING]).into(),
+        probe: "ping",
+        functions: (&["transfer", "read", "ping"]).into(),
         synchronous: three,
         notice: if three { options.duration("retry_after") } else { TargetFacts::default().notice },
         promises: "transfers are atomic and isolated".into(),
@@ -65,26 +60,7 @@ fn facts(options: &Opts) -> Result<TargetFacts, OptionError> {
     })
 }
 
-impl Protocol for Commitment {
-    fn target() -> &'static dyn Target {
-        &TARGET
-    }
-
-    fn config(options: &Opts, _seed: u64) -> Config {
-        Config {
-            nodes: options.integer("nodes") as u16,
-            unilateral: options.flag("unilateral"),
-            three_phases: options.flag("three_phases"),
-            retry_after: options.duration("retry_after"),
-            wait: options.duration("attempt_timeout") / 2,
-        }
-    }
-
-    fn request(_origin: RequestOrigin, op: &Op) -> Option<Request> {
-        Request::from_op(op)
-    }
-
-    fn reply(op: &Op, response: &Response) -> Reply {
-        response.reply(op)
-    }
+fn tolerance(options: &Opts) -> Option<Tolerance> {
+    let retry_after = options.duration("retry_after");
+    options.flag("three_phases").then(|| Tolerance::new([("crash", retry_after * 12)], retry_after * 10))
 }
