@@ -8,7 +8,7 @@
 #
 #   duress run examples/textbook/gfs.yaml --set target.versions=false  # exits with 1
 
-target: {kind: gfs, nodes: 4, replicas: 3}
+target: {kind: gfs, nodes: 4, replicas: 3, chunk_size: 16}
 
 workload: {kind: collections, concurrency: 8, rate: 100}
 

@@ -80,7 +80,7 @@ fn the_fault_table_is_up_to_date() {
 }
 
 /// The targets that have a message chart, each with the workload that produces it.
-const CHARTS: [(&str, &str); 16] = [
+const CHARTS: [(&str, &str); 34] = [
     ("paxos", "register"),
     ("primary-backup", "register"),
     ("quorum", "register"),
@@ -97,12 +97,31 @@ const CHARTS: [(&str, &str); 16] = [
     ("election", "unique-ids"),
     ("two-phase-commit", "bank"),
     ("paxos-commit", "bank"),
+    ("directory", "register"),
+    ("chord", "lookups"),
+    ("kademlia", "objects"),
+    ("can", "objects"),
+    ("swim", "suspicions"),
+    ("pubsub", "events"),
+    ("file-sharing", "objects"),
+    ("hash-ring", "objects"),
+    ("dynamo", "collections"),
+    ("gfs", "collections"),
+    ("erasure", "objects"),
+    ("mapreduce", "jobs"),
+    ("proof-of-work", "payments"),
+    ("proof-of-stake", "payments"),
+    ("escrow", "purchases"),
+    ("logical-clocks", "messages"),
+    ("snapshot", "snapshots"),
+    ("file-transfer", "objects"),
 ];
 
 #[test]
 fn charts_of_systems_are_drawn_by_the_program() {
     let root = root();
-    let page = std::fs::read_to_string(root.join("docs/targets.md")).unwrap();
+    let page =
+        ["docs/targets.md", "docs/textbook.md"].map(|page| std::fs::read_to_string(root.join(page)).unwrap()).concat();
     for (target, workload) in CHARTS {
         let folder = tempfile::tempdir().unwrap();
         let duress = |args: &[&str]| {
@@ -112,6 +131,8 @@ fn charts_of_systems_are_drawn_by_the_program() {
             String::from_utf8(output.stdout).unwrap()
         };
         let alone = ["--set", "clients=1", "--set", "workload.concurrency=1", "--set", "faults=none"];
+        // Slow workloads complete few operations in two seconds.
+        let alone = [&alone[..], &["--set", "limits.min_ok=1"]].concat();
         let run =
             ["run", "--target", target, "--workload", workload, "--backend", "sim", "--seed", "1", "--duration", "2s"];
         duress(&[&run[..], &alone, &["--no-report"]].concat());
@@ -119,10 +140,7 @@ fn charts_of_systems_are_drawn_by_the_program() {
         let file = root.join(format!("docs/charts/{target}.svg"));
         let written = std::fs::read_to_string(&file).unwrap_or_default();
         assert_fresh(&file, &written, fresh);
-        assert!(
-            page.contains(&format!("](charts/{target}.svg)")),
-            "docs/targets.md does not include the chart of {target}"
-        );
+        assert!(page.contains(&format!("](charts/{target}.svg)")), "the manual does not include the chart of {target}");
     }
 }
 

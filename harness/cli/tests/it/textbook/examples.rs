@@ -1,10 +1,8 @@
-//! Every command in the comments of an example has the stated verdict, and the defaults survive a short hunt.
+//! Every command in the comments of an example has the stated verdict.
 
-use std::time::Duration;
+use duress::Verdict;
 
-use duress::{HuntOptions, Verdict};
-
-use super::{engine, report, simulate};
+use super::{report, simulate};
 use crate::support::root;
 
 /// Each system, which is also the name of its example, with the checker of its property.
@@ -30,6 +28,16 @@ pub(crate) const EXAMPLES: [(&str, &str); 21] = [
     ("logical-clocks", "happens-before"),
     ("snapshot", "conservation"),
     ("file-transfer", "durability"),
+];
+
+/// The examples of topics that several systems share, or that need a scenario of their own.
+pub(crate) const TOPICS: [(&str, &str); 6] = [
+    ("churn", "durability"),
+    ("repair", "durability"),
+    ("anti-entropy", "collections"),
+    ("cached-locations", "collections"),
+    ("free-riders", "download"),
+    ("slashing", "ledger"),
 ];
 
 /// The settings of each command in an example's comments, and whether the command is said to fail.
@@ -58,11 +66,17 @@ fn every_system_has_an_example_that_passes_and_fails() {
             "{system}"
         );
     }
+    for (topic, _) in TOPICS {
+        assert!(
+            commands(topic).iter().any(|(_, fails)| *fails) && pages[1].contains(&format!("{topic}.yaml")),
+            "{topic}"
+        );
+    }
 }
 
 #[test]
 fn examples_have_their_verdicts_with_ten_seeds() {
-    for (system, checker) in EXAMPLES {
+    for (system, checker) in EXAMPLES.into_iter().chain(TOPICS) {
         for (settings, fails) in commands(system) {
             for seed in 1..=10 {
                 let results = simulate(&format!("{system}.yaml"), &settings, seed).check();
@@ -102,6 +116,15 @@ fn other_safe_settings_are_valid() {
 }
 
 #[test]
+fn a_lookup_that_cannot_reach_a_replica_is_indeterminate() {
+    for store in ["chord", "kademlia", "can"] {
+        let settings = "target.nodes=4 target.replicas=3 workload.kind=objects workload.rate=20 duration=8s
+            faults=[{at: 3s, duration: 4s, kill: [n2, n3]}]";
+        assert_eq!(simulate(store, settings, 1).check().verdict, Verdict::Valid, "{store}");
+    }
+}
+
+#[test]
 fn pieces_must_be_verified_if_a_peer_is_byzantine() {
     for (verify, expected) in [(true, Verdict::Valid), (false, Verdict::Invalid)] {
         let faults = "faults=[{at: 0s, duration: 2s, byzantine: {hosts: [n1, n2, n3], share: 40%}}]";
@@ -120,16 +143,4 @@ fn a_node_can_leave_the_ring_while_it_is_still_joining() {
 fn dynamo_is_inspected_only_after_delayed_messages_have_arrived() {
     let faults = "faults=[{at: 2s, duration: 1s, delay: {grudge: halves, by: 5s}}]";
     assert_eq!(simulate("dynamo.yaml", faults, 1).check().verdict, Verdict::Valid);
-}
-
-/// Without a scenario, a system gets the faults that its assumptions allow.
-#[test]
-fn default_configurations_survive_a_hunt() {
-    for (system, _) in EXAMPLES {
-        let options = HuntOptions { seeds: Some(30), jobs: Some(1), ..HuntOptions::default() };
-        // The runs as written are long enough for one fault of the default plan.
-        let scenario = duress::scenario(engine()).target(system).time(Duration::from_secs(6)).seed(1);
-        let hunted = duress::hunt(&scenario, &options).unwrap();
-        assert_eq!(hunted.verdict, Verdict::Valid, "{system}: {hunted}");
-    }
 }

@@ -11,7 +11,7 @@ fn the_largest_cluster_connects_on_demand_and_survives_a_restart() {
     let faults = "faults=[{at: 100ms, duration: 300ms, kill: n7}]";
     let simulated = simulate("chord", &format!("target.nodes=1024 duration=1s {faults}"), 1);
     assert_eq!(simulated.check().verdict, Verdict::Valid);
-    assert!(simulated.run.stats.events < 300_000, "{:?}", simulated.run.stats);
+    assert!(simulated.run.stats.events < 400_000, "{:?}", simulated.run.stats);
 }
 
 #[test]

@@ -2,6 +2,8 @@
 
 mod checkers;
 mod examples;
+mod framework;
+mod hunts;
 mod limits;
 pub(crate) mod theory;
 

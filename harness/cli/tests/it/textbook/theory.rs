@@ -16,6 +16,8 @@ enum Theory {
     Mean(f64),
     /// The mean over several runs.
     MeanOfRuns(f64),
+    /// The mean over several runs, where theory gives only bounds.
+    MeanWithin(f64, f64),
     Exactly(f64),
     Between(f64, f64),
     /// There is no formula, but the mean over several runs exceeds this.
@@ -27,7 +29,7 @@ type Experiment = (&'static str, &'static str, &'static str, &'static str, &'sta
 
 #[rustfmt::skip]
 fn experiments() -> Vec<Experiment> {
-    use Theory::{Above, Between, Exactly, Mean, MeanOfRuns};
+    use Theory::{Above, Between, Exactly, Mean, MeanOfRuns, MeanWithin};
     let (ln, log2) = (f64::ln, f64::log2);
     vec![
         ("directory", "bytes through the directory per lookup, iterative", "directory-bytes",
@@ -41,6 +43,11 @@ fn experiments() -> Vec<Experiment> {
             "target.nodes=256 target.republish_every=60s workload.rate=200 duration=1s", "at most log₂N", Between(0.0, 8.0)),
         ("can", "hops, N = 64, d = 2", "hops",
             "target.nodes=64 target.republish_every=60s workload.rate=300 duration=2s", "(d/4)·N^(1/d)", Mean(4.0)),
+        ("chord", "keys that a join moves, N = 16, K = 200", "keys-moved-by-join", DHT_JOIN, "K/(N + 1)", MeanOfRuns(200.0 / 17.0)),
+        ("kademlia", "the same", "keys-moved-by-join", DHT_JOIN, "K/(N + 1)", MeanOfRuns(200.0 / 17.0)),
+        ("can", "the same, with equal zones", "keys-moved-by-join", DHT_JOIN, "K/(2N)", MeanOfRuns(200.0 / 32.0)),
+        ("kademlia", "share of its buckets that a join fills, N = 64", "buckets-filled-by-join",
+            "target.nodes=65 target.spares=1 target.republish_every=60s duration=1s faults=[{at: 200ms, add-node: n65}]", "all", Exactly(1.0)),
         ("gossip", "rounds of push, n = 64, full views", "rounds",
             "target.nodes=64 target.view_size=63 workload.concurrency=1 workload.ops=2 duration=2s", "log₂n + ln n + 1.18", MeanOfRuns(log2(64.0) + ln(64.0) + 1.18)),
         ("swim", "periods until a member is probed, n = 8", "periods-until-probed",
@@ -53,17 +60,25 @@ fn experiments() -> Vec<Experiment> {
             "duration=1s", "one per piece", Exactly(24.0)),
         ("swarm", "the same, in order", "seed-uploads-for-one-copy",
             "target.selection=in-order duration=1s", "more", Above(24.0)),
+        ("swarm", "upload intervals per piece of a free rider, N = 12, C = 10 uploading", "free-rider-intervals-per-piece",
+            FREE_RIDERS, "1/(s·C/(N − 1) + 1/N), for a share s = 1 to 0.2 of random uploads", MeanWithin(1.01, 3.77)),
+        ("hash-ring", "ms to repair a disk from P = 5 peers, each comparing every T = 500 ms", "repair-ms",
+            "target.nodes=6 target.repair_every=500ms duration=3s faults=[{at: 2s, duration: 200ms, wipe: n1}]", "at most T", Between(0.0, 500.0)),
         ("hash-ring", "share of keys that a join moves, N = 4", "share-moved-by-join", JOIN, "1/(N + 1)", MeanOfRuns(0.2)),
         ("hash-ring", "variance of the load, V = 8 tokens, K = 100 keys", "load-variance", JOIN,
             "(N − 1)(NV + K)/(K(NV + 1))", MeanOfRuns(3.0 * 132.0 / 3300.0)),
         ("dynamo", "ms until m = 2 more replicas have a write, anti-entropy every T = 1 s", "convergence-ms",
             "target.write_all=false target.write_quorum=1 target.repair_every=1s workload.rate=10 duration=4s", "T·m/(m + 1)", MeanOfRuns(2000.0 / 3.0)),
+        ("dynamo", "variance of the nodes' shares, N = 6, V = 8 tokens", "share-variance",
+            "target.nodes=6 target.virtual_nodes=8 duration=1s", "(N − 1)/(NV + 1)", MeanOfRuns(5.0 / 49.0)),
         ("gfs", "ms to re-replicate C = 4 chunks, lease L = 600 ms, one per T = 200 ms", "re-replication-ms",
-            "target.repair_every=200ms target.replicas=2 workload.keys=8 workload.rate=150 duration=3s faults=[{at: 1s, duration: 2s, kill: n2}]",
+            "target.repair_every=200ms target.replicas=2 target.chunk_size=1000 workload.keys=8 workload.rate=150 duration=3s faults=[{at: 1s, duration: 2s, kill: n2}]",
             "L + (C − ½)T", MeanOfRuns(1300.0)),
         ("erasure", "bytes stored per byte, Reed–Solomon (6, 4)", "storage-overhead", "duration=1s", "6/4", Exactly(1.5)),
         ("erasure", "the same, XOR (5, 4)", "storage-overhead", "target.code=xor duration=1s", "5/4", Exactly(1.25)),
         ("erasure", "the same, LT with 16 blocks", "storage-overhead", "target.code=lt workload.ops=2 duration=1s", "more than 6/4", Above(1.5)),
+        ("erasure", "shards read to rebuild one, Reed–Solomon (6, 4)", "shards-read-per-repair",
+            "duration=2s faults=[{at: 1s, duration: 200ms, wipe: n1}]", "the data shards", Exactly(4.0)),
         ("mapreduce", "task times per job, with a tenfold straggler", "task-times-per-job",
             "target.stragglers=1 target.task_time=100ms target.backup_tasks=false workload.concurrency=1 duration=8s", "2·10", Exactly(20.0)),
         ("mapreduce", "the same, with backup tasks", "task-times-per-job",
@@ -74,6 +89,8 @@ fn experiments() -> Vec<Experiment> {
             "target.nodes=1 target.attacker_power=0.1 target.block_interval=250ms workload.rate=0.01 duration=86400s", "Rosenfeld", Mean(0.000_591)),
         ("proof-of-stake", "share of blocks by the node with 5 of 15 units", "blocks-by-richest-node",
             "workload.rate=1 duration=100s", "its share of the stake", Mean(1.0 / 3.0)),
+        ("proof-of-stake", "slots from conflicting votes to a final slashing", "slots-until-slashed",
+            "target.attackers=2 duration=3s", "one for the evidence, two to finalize it", Exactly(3.0)),
         ("clock-sync", "error in ms, Cristian, replies 40 ms slower than requests", "clock_difference_ms",
             ASYMMETRY, "half the asymmetry", MeanOfRuns(20.0)),
         ("snapshot", "markers per snapshot, N = 4", "markers", "duration=1s", "N(N − 1)", Exactly(12.0)),
@@ -85,6 +102,11 @@ fn experiments() -> Vec<Experiment> {
 const JOIN: &str = "target.nodes=5 target.spares=1 target.virtual_nodes=8 workload.early_fetches=false
     workload.concurrency=1 workload.ops=100 workload.rate=1000 duration=3s
     faults=[{when: {operations: 100}, add-node: n5}]";
+const DHT_JOIN: &str =
+    "target.nodes=17 target.spares=1 target.replicas=1 target.republish_every=60s workload.kind=objects
+    workload.early_fetches=false workload.concurrency=1 workload.ops=200 workload.rate=1000 duration=5s
+    faults=[{when: {operations: 200}, add-node: n17}]";
+const FREE_RIDERS: &str = "target.nodes=12 target.pieces=64 target.free_riders=2 duration=6s";
 const ASYMMETRY: &str = "target.nodes=2 workload.concurrency=2 duration=2s
     faults=[{at: 0s, duration: 2s, delay: {links: [[n1, n2]], one_way: true, by: 40ms}}]";
 
@@ -140,8 +162,16 @@ pub(crate) fn table() -> String {
                 let [mean, max] = measure(&experiment, 1, ["mean", "max"]);
                 (
                     format!("{formula}: {low} to {high}"),
-                    format!("{}, at most {max}", rounded(mean, mean)),
+                    format!("{}, at most {}", rounded(mean, mean), max.ceil()),
                     low <= mean && max <= high,
+                )
+            }
+            Theory::MeanWithin(low, high) => {
+                let (mean, margin) = over_runs(&experiment);
+                (
+                    format!("{formula}: {low} to {high}"),
+                    interval((mean, margin)),
+                    low < mean - margin && mean + margin < high,
                 )
             }
             Theory::Above(low) => {

@@ -1,0 +1,99 @@
+//! Default hunts: they inject the faults that a system tolerates, pass it, and find its planted bugs.
+
+use std::time::Duration;
+
+use duress::{HuntOptions, Verdict};
+
+use super::EXAMPLES;
+use crate::support::binary;
+
+/// Runs a command of the binary, and returns its exit code and its output.
+pub(super) fn run(arguments: &str) -> (Option<i32>, String) {
+    let directory = tempfile::tempdir().unwrap();
+    let output = binary().args(arguments.split_whitespace()).current_dir(directory.path()).output().unwrap();
+    let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    (output.status.code(), text.split_whitespace().collect::<Vec<_>>().join(" "))
+}
+
+#[test]
+fn default_configurations_survive_a_hunt_with_faults() {
+    for (system, _) in EXAMPLES {
+        let options = HuntOptions { seeds: Some(30), jobs: Some(1), ..HuntOptions::default() };
+        // The runs as written are long enough for one fault of the default plan.
+        let scenario = duress::scenario(super::engine()).target(system).time(Duration::from_secs(6)).seed(1);
+        assert!(!scenario.clone().build().unwrap().fault_kinds().is_empty(), "{system}");
+        let hunted = duress::hunt(&scenario, &options).unwrap();
+        assert_eq!(hunted.verdict, Verdict::Valid, "{system}: {hunted}");
+    }
+}
+
+#[test]
+fn default_faults_of_a_synchronous_system_keep_its_distance() {
+    for system in ["chord", "kademlia", "can", "swim", "proof-of-work"] {
+        let scenario = super::scenario(system, "duration=60s", 1).unwrap();
+        let recovery = scenario.target.plugin.tolerance(scenario.target.options()).unwrap().recovery;
+        let drawn =
+            (1..50).map(|seed| duress_hunt::draw(&scenario, &Default::default(), duress_core::seed::Seed(seed)));
+        let written = duress_hunt::Case::from_scenario(&scenario);
+        assert!(written.schedule.len() > 3, "{system}");
+        for case in drawn.chain([written]) {
+            let is_spaced = case.schedule.windows(2).all(|pair| pair[0].end() + recovery <= pair[1].at);
+            assert!(is_spaced && !case.schedule.is_empty(), "{system}: {:?}", case.schedule);
+        }
+    }
+}
+
+#[test]
+fn a_hunt_without_faults_is_valid_only_on_request() {
+    let hunt = "hunt --target swarm --set target.seed_uploads=100 --duration 3s --runs 10 --seed 1 --no-report";
+    let (code, output) = run(hunt);
+    assert!(code == Some(2) && output.contains("UNKNOWN: no faults were injected"), "{output}");
+    assert!(output.contains("the failure rate has no bound"), "{output}");
+    let (code, output) = run(&format!("{hunt} --faults none"));
+    assert!(code == Some(0) && output.ends_with(" VALID (no faults were injected)"), "{output}");
+}
+
+/// Each row has a target, its bug, and a seed with which a hunt finds the bug quickly.
+#[rustfmt::skip]
+const BUGS: [(&str, &str, u64); 29] = [
+    ("ricart-agrawala", "restart-ignores-lease", 1),
+    ("maekawa", "compaction-drops-vote", 5000),
+    ("synod", "compaction-drops-accepted-value", 2000),
+    ("ben-or", "compaction-drops-decision", 2000),
+    ("paxos-commit", "restart-forgets-locks", 1),
+    ("two-phase-commit", "compaction-drops-commit", 7000),
+    ("election", "restart-forgets-last-term", 1),
+    ("election", "compaction-drops-term", 4000),
+    ("broadcast", "restart-forgets-duplicates", 1000),
+    ("broadcast", "catch-up-repeats-entry", 1),
+    ("calls", "compaction-drops-replies", 3000),
+    ("calls", "replay-caches-first-reply", 1),
+    ("chord", "predecessor-never-expires", 2000),
+    ("directory", "release-not-logged", 7000),
+    ("swim", "restart-stays-failed", 1),
+    ("pubsub", "restart-resends-only-last-event", 1),
+    ("file-sharing", "recovery-drops-out-of-order-keys", 1000),
+    ("swarm", "seed-forgets-download", 1000),
+    ("hash-ring", "only-primary-repairs", 1),
+    ("dynamo", "new-disk-reuses-clock", 1000),
+    ("mapreduce", "lost-map-output-taken-as-empty", 1),
+    ("mapreduce", "last-commit-not-logged", 1),
+    ("escrow", "restart-refunds-open-contracts", 1),
+    ("proof-of-stake", "checkpoint-omits-own-block", 1000),
+    ("logical-clocks", "restart-resets-clock", 1),
+    ("snapshot", "compaction-drops-recordings", 1),
+    ("file-transfer", "retransmission-not-logged", 1),
+    ("file-transfer", "recovery-stops-at-gap", 1),
+    ("erasure", "rebuild-copies-first-shard", 3000),
+];
+
+#[test]
+fn default_hunts_find_the_planted_bugs() {
+    let targets = duress_bundled_systems::TARGETS.iter().chain(duress_bundled_algorithms::TARGETS);
+    assert_eq!(targets.map(|adapter| adapter.target().bugs().len()).sum::<usize>(), BUGS.len());
+    for (target, bug, seed) in BUGS {
+        let limits = "--duration 8s --runs 3000 --jobs 1 --time-limit 10m --shrink 1ms --no-report";
+        let (code, output) = run(&format!("hunt --target {target} --bug {bug} --seed {seed} {limits}"));
+        assert_eq!(code, Some(1), "{target} {bug}: {output}");
+    }
+}
