@@ -1,5 +1,5 @@
 //! The parts of a guided search: features, the corpus and its files, and the explorer that aims faults at the steps of
-//! simulated state machines. The [planner](crate::planner) decides when each is used.
+//! simulated state machines. The planner decides when each is used.
 
 mod cluster;
 mod corpus;

@@ -39,6 +39,13 @@ fn any_grudge() -> impl Strategy<Value = Grudge> {
     (0..Grudge::ALL.len()).prop_map(|i| Grudge::ALL[i].0.clone())
 }
 
+#[test]
+fn descriptions_list_nodes_in_numerical_order() {
+    let selector = Selector::Names(["n10", "n2", "c1"].map(Into::into).into());
+    let fault = Fault::Hosts { selector, effect: HostFault::Suspend };
+    assert_eq!(fault.resolve(&view(12, 1), Seed(1), 1).unwrap().description, "suspend: c1 n2 n10");
+}
+
 proptest! {
     #[test]
     fn partitions_cut_something_and_are_symmetric_unless_asked(
