@@ -183,6 +183,12 @@ fn scenario(args: &ModelArgs) -> Result<Scenario, Failure> {
         };
         resolve(engine(), None, &options)
     };
+    let keys = args.set.iter().filter_map(|setting| Some(setting.split_once('=')?.0));
+    let is_obeyed =
+        |key: &&str| key.starts_with("target") || ["workload", "workload.kind", "workload.fresh_reads"].contains(key);
+    for key in keys.filter(|key| !is_obeyed(key)) {
+        engine().warn(&format!("warning: --set {key} has no effect on a model check"));
+    }
     let mut scenario = build(args.workload.clone(), args.nodes.clone())?;
     let modelled = engine().workloads().iter().filter(|workload| workload.small().is_some());
     let mut modelled: Vec<&str> = modelled.map(|workload| workload.name()).collect();

@@ -36,7 +36,7 @@ pub(crate) static WORKLOAD: Definition = Definition {
         [holdings, progress.on_each_key("fetch", progress.written.iter().cloned())].concat()
     },
     property: "durability",
-    check: |run, _| check(run),
+    check: |run, options| check(run, options.flag(HOLDINGS)),
     model: |_| {
         Some(ModelWorkload {
             names: &["store", "fetch"],
@@ -44,12 +44,12 @@ pub(crate) static WORKLOAD: Definition = Definition {
             op: |name, _, _| if name == "store" { keyed_op("store", 0, 7) } else { keyed_op("fetch", 0, Value::Nil) },
             promise: "an acknowledged object is found",
             broken: "An acknowledged object was not found",
-            judge: &ModelCheck(check),
+            judge: &ModelCheck(|run| check(run, false)),
         })
     },
 };
 
-fn check(run: &Run<'_>) -> Result<Findings, Unreadable> {
+fn check(run: &Run<'_>, counts_copies: bool) -> Result<Findings, Unreadable> {
     let mut stores = SortedMap::new();
     for store in succeeded(run, "store") {
         // A second value for a key would make the expected result ambiguous.
@@ -70,7 +70,12 @@ fn check(run: &Run<'_>) -> Result<Findings, Unreadable> {
             findings.violation(description, &[*store, fetch]);
         }
     }
-    redundancy::check(run, &stores, &mut findings)?;
+    let copies = match counts_copies.then(|| redundancy::check(run, &stores, &mut findings)).transpose()? {
+        Some(true) => " Each has all its copies.",
+        Some(false) => " Copies were not counted, because the history has no holdings.",
+        None => "",
+    };
     findings.cover("objects read back", read_back.len(), stores.len());
-    findings.conclude(format!("Every fetch returned the stored object; {} checked.", count(stores.len(), "object")))
+    findings
+        .conclude(format!("Every fetch returned the stored object; {} checked.{copies}", count(stores.len(), "object")))
 }

@@ -55,7 +55,8 @@ fn check_finality(run: &Run<'_>, findings: &mut Findings) {
 }
 
 /// A validator that was accused during the main phase must be slashed in every final ledger, and an honest one in none.
-fn check_stakes(run: &Run<'_>, findings: &mut Findings) -> Result<(), Unreadable> {
+/// Returns the number of accused validators.
+fn check_stakes(run: &Run<'_>, findings: &mut Findings) -> Result<usize, Unreadable> {
     fn names<'a>(read: Entry<'a>, field: &str) -> Result<Vec<&'a str>, Unreadable> {
         let list = read.result().get(field).and_then(Value::as_sequence);
         read.require(list.and_then(|names| names.iter().map(|name| Some(name.as_text()?.as_str())).collect()))
@@ -78,15 +79,17 @@ fn check_stakes(run: &Run<'_>, findings: &mut Findings) -> Result<(), Unreadable
                 .violation(format!("{name} cast conflicting votes, but keeps its stake on {node}."), &[*poll, read]);
         }
     }
-    Ok(())
+    Ok(accused.len())
 }
 
 fn check(run: &Run<'_>, options: &Opts) -> Result<Findings, Unreadable> {
     let (mut findings, mut confirmed, mut reported) = (Findings::default(), SortedMap::new(), SortedSet::new());
     check_finality(run, &mut findings);
-    if options.flag(STAKES) {
-        check_stakes(run, &mut findings)?;
-    }
+    let slashing = match options.flag(STAKES).then(|| check_stakes(run, &mut findings)).transpose()? {
+        Some(0) => " No client saw an accusation, so slashing was not tested.".to_owned(),
+        Some(accused) => format!(" Slashed for conflicting votes: {}.", count(accused, "validator")),
+        None => String::new(),
+    };
     for payment in succeeded(run, "pay") {
         let (coin, payee) = (payment.key()?, payment.require(payment.result().as_int())?);
         let (other, first) = *confirmed.entry(coin).or_insert((payee, payment));
@@ -118,7 +121,7 @@ fn check(run: &Run<'_>, options: &Opts) -> Result<Findings, Unreadable> {
     findings.cover("confirmed payments compared", confirmed.len(), confirmed.len());
     findings.cover_nodes(run, "ledger");
     findings.conclude(format!(
-        "No coin was spent twice, and every ledger has {}.",
+        "No coin was spent twice, and every ledger has {}.{slashing}",
         count(confirmed.len(), "confirmed payment")
     ))
 }

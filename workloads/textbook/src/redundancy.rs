@@ -9,24 +9,29 @@ use crate::findings::{Entry, Findings, Unreadable, invoked, succeeded};
 
 pub(crate) const HOLDINGS: &str = "holdings";
 
-/// Compares the final holdings of all members with the acknowledged `stores`, which are by key.
+/// Compares the final holdings of all members with the acknowledged `stores`, which are by key. Returns whether the
+/// copies were counted, which they cannot be in a history from a release without holdings.
 pub(crate) fn check(
     run: &Run<'_>,
     stores: &SortedMap<i64, Entry<'_>>,
     findings: &mut Findings,
-) -> Result<(), Unreadable> {
-    // Histories of earlier releases have no holdings.
-    if invoked(run, HOLDINGS).is_empty() {
-        return Ok(());
-    }
-    let reads: SortedMap<&str, Entry<'_>> =
-        succeeded(run, HOLDINGS).into_iter().filter(|read| read.is_final).map(|read| (read.node(), read)).collect();
+) -> Result<bool, Unreadable> {
     // Unlike the header, the requests leave out helper nodes.
-    let (asked, outside) = (invoked(run, HOLDINGS), non_members(run.events));
-    let asked: SortedSet<_> = asked.iter().filter_map(|read| Some(&read.operation.client.as_ref()?.node)).collect();
-    let members = asked.iter().filter(|node| !outside.contains(**node)).count();
-    findings.cover("holdings read", reads.len().min(members), members);
-    let Some(first) = reads.values().next().filter(|_| reads.len() >= members) else { return Ok(()) };
+    let (requests, outside) = (invoked(run, HOLDINGS), non_members(run.events));
+    if requests.is_empty() {
+        return Ok(false);
+    }
+    let asked = requests.iter().filter_map(|read| Some(&read.operation.client.as_ref()?.node));
+    let members: SortedSet<&str> = asked.filter(|node| !outside.contains(*node)).map(|node| node.as_str()).collect();
+    let finals = succeeded(run, HOLDINGS).into_iter().filter(|read| read.is_final && members.contains(&read.node()));
+    let reads: SortedMap<&str, Entry<'_>> = finals.map(|read| (read.node(), read)).collect();
+    let members = members.len();
+    findings.cover("holdings read", reads.len(), members);
+    // The final fetches follow the holdings. Without any, the run may have ended before it asked every node.
+    let are_all_asked = invoked(run, "fetch").iter().any(|fetch| fetch.is_final);
+    let Some(first) = reads.values().next().filter(|_| are_all_asked && reads.len() == members) else {
+        return Ok(false);
+    };
     let wanted = usize::try_from(first.field("copies")?).unwrap_or_default().min(members);
     let mut copies: SortedMap<i64, usize> = stores.keys().map(|key| (*key, 0)).collect();
     for read in reads.values() {
@@ -40,5 +45,5 @@ pub(crate) fn check(
         let description = format!("Not repaired: {objects}, such as {key}, which is on {nodes} instead of {wanted}.");
         findings.violation(description, &[stores[*key]]);
     }
-    Ok(())
+    Ok(true)
 }

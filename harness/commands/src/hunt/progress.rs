@@ -39,9 +39,10 @@ impl<'a> Progress<'a> {
         let HuntRequest { options, backend, resume, progress, .. } = self.request;
         println!("{}", describe(hunt.scenario()));
         let added: Vec<&str> = hunt.additional_faults().iter().map(|kind| kind.standard_name()).collect();
+        let draws_faults = hunt.scenario().has_default_faults() && backend.as_deref().is_none_or(|name| name == SIM);
         if !added.is_empty() {
             println!("Additional faults: {}", added.join(", "));
-        } else if matches!(hunt.scenario().faults, Faults::Scripted(_)) && !hunt.scenario().has_default_faults() {
+        } else if matches!(hunt.scenario().faults, Faults::Scripted(_)) && !draws_faults {
             println!("Every run follows the script. Use --faults or --also for random faults.");
         }
         let is_adaptive =

@@ -7,8 +7,8 @@
 //! The scenario bounds the cases. Target options that are at their defaults may be randomized within the declared range
 //! ([`Opt::hunted`](duress_core::plugin::Opt::hunted)), for which the target's guarantees hold. The numbers of clients,
 //! keys and client hosts never exceed the scenario's. Only its fault kinds are used, plus the [`implied`] ones.
-//! Scripted faults are all kept, but usually compressed in time. The default script of a synchronous target is
-//! [drawn anew](tolerated).
+//! Scripted faults are all kept, but usually compressed in time. A synchronous target's default script is replaced
+//! by random [tolerated] faults.
 
 mod long_run;
 mod tolerated;

@@ -190,8 +190,8 @@ impl Totals {
         self.no_faults == Some(NoFaults::NoneTolerated)
     }
 
-    /// The limit of a valid verdict, as a suffix of its line.
-    pub fn qualification(&self) -> &'static str {
+    /// The text after "VALID" in the verdict line, which says if no faults were injected.
+    pub fn verdict_suffix(&self) -> &'static str {
         if self.no_faults.is_some() { " (no faults were injected)" } else { "" }
     }
 

@@ -76,7 +76,7 @@ impl FinishedHunt {
         let findings = &self.totals().findings;
         let resume = if self.directory.is_some() { "; --resume continues" } else { "" };
         match self.conclusion().verdict {
-            Verdict::Valid => format!("VALID{}", self.totals().qualification()),
+            Verdict::Valid => format!("VALID{}", self.totals().verdict_suffix()),
             Verdict::Invalid if self.interrupted => {
                 format!("INVALID; the hunt was interrupted, so there may be more violations{resume}")
             }

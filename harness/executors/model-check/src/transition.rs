@@ -81,8 +81,9 @@ impl ModelTransition<'_> {
     pub(crate) fn input(&mut self, node: NodeId, event: ModelInput<'_>) -> bool {
         let mut now = self.reading(node);
         if matches!(event, ModelInput::Started) {
-            // A node may tell its incarnations apart by their start times.
-            now.wall += Duration::from_nanos(self.state.used.crashes.into());
+            // A node may tell its incarnations apart by their start times. These precede its other readings, so that its
+            // clock does not go back while it runs.
+            now.wall -= Duration::from_nanos((self.cluster.bounds.crashes - self.state.used.crashes).into());
         }
         let (history, before) = (self.state.history.clone(), self.state.nodes[usize::from(node.0)].status);
         let op_of =

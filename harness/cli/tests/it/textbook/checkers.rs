@@ -1,7 +1,7 @@
 //! Each checker notices one wrong reply in an otherwise valid history. These are the violations that no setting causes.
 
 use duress::Verdict::{self, Invalid, Unknown};
-use duress_core::history::{Completion, EventKind, Outcome, Value};
+use duress_core::history::{Completion, Event, EventKind, Outcome, Value};
 
 use super::{EXAMPLES, report, simulate};
 
@@ -102,5 +102,26 @@ fn a_run_without_operations_proves_nothing() {
 fn a_malformed_reply_leaves_the_verdict_unknown() {
     for (system, function) in [("clock-sync", "time"), ("snapshot", "snapshot"), ("gfs", "list"), ("chord", "claim")] {
         check(system, "", function, |read| read.result = "text".into(), Unknown, "not supported");
+    }
+}
+
+/// The nodes that were never asked may have the missing copies.
+#[test]
+fn copies_are_not_counted_if_the_run_ends_among_the_holdings() {
+    let simulated = simulate("hash-ring", "faults=none duration=1s workload.concurrency=1", 1);
+    let is_holdings = |event: &Event| matches!(&event.kind, EventKind::Complete(done) if done.op.name() == "holdings");
+    let first = simulated.run.events.iter().position(is_holdings).unwrap();
+    let results = simulated.check_events(&simulated.run.events[..=first]);
+    assert_eq!(report(&results, "durability").verdict, Unknown);
+    assert!(report(&simulated.check(), "durability").summary.ends_with("Each has all its copies."));
+}
+
+#[test]
+fn the_summary_says_whether_slashing_was_tested() {
+    for (settings, text) in
+        [("", "Slashed for conflicting votes: 2 validators."), ("workload.ops=2", "was not tested.")]
+    {
+        let results = simulate("slashing.yaml", settings, 1).check();
+        assert!(report(&results, "ledger").summary.ends_with(text), "{results:?}");
     }
 }

@@ -1,4 +1,4 @@
-//! What every system gets from its framework: model checking, the `adversary` fault and log compaction.
+//! The features of the `System` framework: model checking, the `adversary` fault and log compaction.
 
 use duress::Verdict;
 
@@ -21,6 +21,12 @@ fn the_model_checker_separates_safe_and_broken_settings() {
         let (found, output) = run(&format!("model {arguments} --jobs 1 --time-limit 10m"));
         assert_eq!(found, Some(code), "{arguments}: {output}");
     }
+}
+
+#[test]
+fn the_model_checker_warns_of_a_setting_that_it_does_not_use() {
+    let (_, output) = run("model gfs --nodes 1 --set target.replicas=1 --set workload.keys=3");
+    assert!(output.contains("--set workload.keys has no effect") && !output.contains("replicas has no"), "{output}");
 }
 
 #[test]

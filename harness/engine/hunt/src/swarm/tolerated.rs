@@ -19,10 +19,10 @@ pub(super) fn spaced(scenario: &Scenario, draw: &Draw) -> (Vec<TimedFault>, Dura
     for number in 1..=1 + draw.decide(topic::TOLERATED, 1).below(MAX_FAULTS) {
         let Some(mut timed) = fault(target, number, at, draw).filter(|_| at < scenario.time) else { break };
         timed.lasts = timed.lasts.min(scenario.time - at);
-        let occupied = target.occupied_time(timed.lasts);
+        let spacing = target.time_to_next_fault(timed.lasts);
         // Clients go on for a part of the recovery.
-        end = round(draw.decide(topic::TOLERATED, 2).between(timed.end(), at + occupied)) + ms(100);
-        at += occupied;
+        end = round(draw.decide(topic::TOLERATED, 2).between(timed.end(), at + spacing)) + ms(100);
+        at += spacing;
         faults.push(timed);
     }
     (faults, end.max(Duration::from_secs(1)).min(scenario.time))

@@ -29,7 +29,7 @@ impl Faults {
             }
             let fault = target.tolerated_fault(*kind, Seed(0).decide(&[number]));
             faults.extend(fault.map(|fault| TimedFault::new(number, whole_millis(at), whole_millis(lasts), fault)));
-            at += target.occupied_time(lasts);
+            at += target.time_to_next_fault(lasts);
         }
         Faults::Scripted(faults)
     }
@@ -52,16 +52,20 @@ impl Target {
     pub fn tolerated_faults(&self) -> Vec<(Kind, Duration)> {
         let declared = self.tolerance().into_iter().flat_map(|tolerance| tolerance.faults);
         let kinds = declared.filter_map(|(name, longest)| Some((Kind::named(name)?, longest)));
-        kinds.filter(|(kind, _)| !self.effects(*kind).is_empty()).collect()
+        kinds
+            .filter(|(kind, _)| matches!(self.effects(*kind).first(), Some(Effect::Hosts(_) | Effect::Admin(_))))
+            .collect()
     }
 
     /// The time from the start of a tolerated fault to the earliest start of the next. A fault without a duration, such
     /// as the replacement of a node, counts as a departure and a join.
-    pub fn occupied_time(&self, lasts: Duration) -> Duration {
+    #[doc(hidden)]
+    pub fn time_to_next_fault(&self, lasts: Duration) -> Duration {
         self.recovery_time() + if lasts.is_zero() { self.recovery_time() } else { lasts }
     }
 
     /// A fault of a [tolerated](Self::tolerated_faults) kind on one node. `choice` picks the node if some are exempt.
+    #[doc(hidden)]
     pub fn tolerated_fault(&self, kind: Kind, choice: Decision) -> Option<Fault> {
         let facts = self.facts();
         let selector = match self.tolerance()?.includes_helpers || facts.serving_nodes() == facts.nodes() {
