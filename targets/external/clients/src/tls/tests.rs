@@ -129,7 +129,7 @@ fn check(folder: &Path, case: &str, version: &str) {
 fn certificates_are_accepted_and_rejected_as_by_the_clients_of_databases() {
     let folder = tempfile::tempdir().unwrap();
     // `NAME.ca` has only the first certificate of the chain.
-    let script = format!("{CERTIFICATES}\nfor pem in *.pem; do sed /END/q $pem > ${{pem%.pem}}.ca; done");
+    let script = format!("{CERTIFICATES}\nfor pem in *.pem; do sed /^-----END/q $pem > ${{pem%.pem}}.ca; done");
     let made = Command::new("sh").args(["-ec", &script]).current_dir(&folder).output().unwrap();
     assert!(made.status.success(), "{}", String::from_utf8_lossy(&made.stderr));
     for case in CASES.lines().skip(1) {
