@@ -12,7 +12,8 @@ use super::duration;
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Tolerance {
-    /// The kinds of host faults by their names in scenarios, each with its longest duration.
+    /// The kinds of host faults by their names in scenarios, each with its longest duration. A scenario is refused if
+    /// a kind is unknown, affects links, or needs an operation that the target lacks.
     pub faults: Vec<(&'static str, Duration)>,
     /// The time that the target needs between the end of one fault and the start of the next.
     pub recovery: Duration,

@@ -34,7 +34,9 @@ impl Target {
         options: Opts,
     ) -> Result<Target, duress_core::plugin::OptionError> {
         let facts = plugin.facts(&options)?;
-        Ok(Target::with_facts(plugin, options, facts))
+        let target = Target::with_facts(plugin, options, facts);
+        target.check_tolerance()?;
+        Ok(target)
     }
 
     fn with_facts(plugin: &'static dyn duress_core::plugin::Target, options: Opts, facts: TargetFacts) -> Target {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use duress_core::plugin::Tolerance;
+use duress_core::plugin::{OptionError, Tolerance};
 use duress_core::seed::{Decision, Seed};
 use duress_fault::{Effect, Fault, Kind, Plan, Selector, TimedFault};
 
@@ -51,10 +51,26 @@ impl Target {
     /// The kinds of faults that the target tolerates one at a time, each with its longest duration.
     pub fn tolerated_faults(&self) -> Vec<(Kind, Duration)> {
         let declared = self.tolerance().into_iter().flat_map(|tolerance| tolerance.faults);
-        let kinds = declared.filter_map(|(name, longest)| Some((Kind::named(name)?, longest)));
-        kinds
-            .filter(|(kind, _)| matches!(self.effects(*kind).first(), Some(Effect::Hosts(_) | Effect::Admin(_))))
-            .collect()
+        declared.filter_map(|(name, longest)| Some((self.single_node_kind(name).ok()?, longest))).collect()
+    }
+
+    /// Refuses a tolerance with a fault that no run would inject.
+    pub(crate) fn check_tolerance(&self) -> Result<(), OptionError> {
+        for (name, _) in self.tolerance().into_iter().flat_map(|tolerance| tolerance.faults) {
+            self.single_node_kind(name).map_err(|reason| {
+                OptionError::new(&[], format!("the target {} tolerates `{name}`, which {reason}", self.kind()))
+            })?;
+        }
+        Ok(())
+    }
+
+    fn single_node_kind(&self, name: &str) -> Result<Kind, &'static str> {
+        let kind = Kind::named(name).ok_or("is not a kind of fault")?;
+        match self.effects(kind).first() {
+            Some(Effect::Hosts(_) | Effect::Admin(_)) => Ok(kind),
+            Some(Effect::Links(_)) => Err("is a fault of the network, not of one node"),
+            None => Err("cannot be planned for this target"),
+        }
     }
 
     /// The time from the start of a tolerated fault to the earliest start of the next. A fault without a duration, such

@@ -1,9 +1,10 @@
 //! Administrative faults, ports and log triggers: syntax, round trips and errors.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use duress_core::plugin::{
-    Administration, DeclaredAction, Group, Opt, OptionError, Opts, PluginCatalog, Target, TargetFacts,
+    Administration, DeclaredAction, Group, Opt, OptionError, Opts, PluginCatalog, Target, TargetFacts, Tolerance,
 };
 use duress_core::seed::Seed;
 use duress_scenario::Scenario;
@@ -41,6 +42,45 @@ impl Target for Managed {
     }
 }
 
+/// A target that tolerates the fault in its option.
+struct Tolerant;
+
+impl Target for Tolerant {
+    fn name(&self) -> &'static str {
+        "tolerant"
+    }
+
+    fn about(&self) -> &'static str {
+        "…"
+    }
+
+    fn options(&self) -> &'static [Opt] {
+        const { &[Opt::choice("of", &[("pause", ""), ("nap", ""), ("partition", ""), ("replace-node", "")], "")] }
+    }
+
+    fn facts(&self, options: &Opts) -> Result<TargetFacts, OptionError> {
+        Managed.facts(options)
+    }
+
+    fn tolerance(&self, options: &Opts) -> Option<Tolerance> {
+        Some(Tolerance::new([(options.choice("of"), Duration::from_secs(1))], Duration::from_secs(1)))
+    }
+}
+
+#[test]
+fn a_tolerated_fault_that_no_run_would_inject_is_refused() {
+    assert_eq!(parse("tolerant", "none").unwrap().target.tolerated_faults().len(), 1);
+    for (kind, reason) in
+        [("nap", "is not a kind"), ("partition", "is a fault of the network"), ("replace-node", "cannot be")]
+    {
+        let error = parse(&format!("{{kind: tolerant, of: {kind}}}"), "none").unwrap_err();
+        assert!(
+            error.starts_with("x.yaml:1") && error.contains(&format!("tolerates `{kind}`, which {reason}")),
+            "{error}"
+        );
+    }
+}
+
 fn parse(target: &str, faults: &str) -> Result<Scenario, String> {
     parse_text(&format!("target: {target}\nfaults:\n {faults}"))
 }
@@ -48,6 +88,7 @@ fn parse(target: &str, faults: &str) -> Result<Scenario, String> {
 fn parse_text(text: &str) -> Result<Scenario, String> {
     let mut targets = duress_kv::target::TARGETS.to_vec();
     targets.push(&Managed);
+    targets.push(&Tolerant);
     let plugins = PluginCatalog {
         targets: &targets,
         workloads: duress_standard_workloads::definitions(),
