@@ -74,8 +74,13 @@ fn small(engine: &Engine, scenario: &Scenario) -> Result<ModelWorkload, Failure>
     }
     let small = engine.workload(name).and_then(|workload| workload.model(&scenario.workload.options));
     small.ok_or_else(|| {
+        if engine.workload(name).is_some_and(|workload| workload.small().is_some()) {
+            return Failure::Usage(format!(
+                "with these options, the {name} workload is checked only by its final reads, which a model lacks; see \
+                 `duress explain {name}`, or use `duress hunt`"
+            ));
+        }
         let supported = engine.workloads().iter().filter(|workload| workload.small().is_some());
-        let supported = supported.filter(|workload| workload.name() != name);
         let supported: Vec<&str> = supported.map(|workload| workload.name()).collect();
         Failure::Usage(format!(
             "the {name} workload does not support model checking; use --workload {}",

@@ -4,15 +4,17 @@ use std::time::Duration;
 
 use duress_checker_api::{FaultSpan, Verdict};
 use duress_core::history::Time;
-use duress_core::plugin::{OptionDefault, TargetFacts, Value};
+use duress_core::plugin::{TargetFacts, Value};
 use duress_engine::scenario::fault_model_caveat;
 use duress_engine::{Engine, RunDir, RunResults, program};
 use duress_health::stats;
 use duress_report::text::shell_path;
-use duress_scenario::{Faults, Scenario};
+use duress_scenario::{Faults, Scenario, Target};
 
 /// Shorter outages are not reported.
 const MIN_REPORTED_OUTAGE: Duration = Duration::from_secs(1);
+/// The number of nodes that `model` uses by default.
+const SMALL_CLUSTER: u16 = 3;
 
 /// A note to show with the verdict, if one applies.
 ///
@@ -40,13 +42,9 @@ pub fn caveat(engine: &Engine, checked: &RunResults, directory: &RunDir, scenari
     let caveat = facts.caveat().filter(|_| checked.results.verdict == Verdict::Valid);
     let name = program::name();
     let single_run_note = caveat.map(|caveat| {
-        let machines = engine.target(scenario.target.kind()).and_then(|target| target.machines());
-        let model = match machines.is_some_and(|machines| machines.is_cloneable()) {
-            true => {
-                format!(", or `{name} model {}` to check every state of a small cluster", model_arguments(scenario))
-            }
-            false => String::new(),
-        };
+        let model = model_arguments(engine, scenario).map_or_else(String::new, |arguments| {
+            format!(", or `{name} model {arguments}` to check every state of a small cluster")
+        });
         let scenario = shell_path(&directory.scenario());
         format!(
             "A single run is weak evidence: {caveat}. Run `{name} hunt {scenario}` to try thousands of seeds{model}."
@@ -55,15 +53,27 @@ pub fn caveat(engine: &Engine, checked: &RunResults, directory: &RunDir, scenari
     single_run_note.or_else(|| outage_caveat(checked, facts))
 }
 
-/// The `model` arguments that select this target and its non-default options.
-fn model_arguments(scenario: &Scenario) -> String {
-    let chosen = scenario.target.options().iter().filter_map(|(option, value)| match (value, option.usual) {
-        (Value::Name(name), OptionDefault::Name(default)) if *name != default => {
-            Some(format!(" --set target.{}={name}", option.name))
-        }
-        _ => None,
+/// The `model` arguments for a small cluster with this scenario's workload and settings. `None` if the model checker
+/// does not support the scenario. The cluster shrinks only as far as it keeps its caveat.
+fn model_arguments(engine: &Engine, scenario: &Scenario) -> Option<String> {
+    let (target, workload) = (&scenario.target, &scenario.workload);
+    engine.target(target.kind())?.machines().filter(|machines| machines.is_cloneable())?;
+    engine.workload(workload.kind())?.model(&workload.options)?;
+    let servers = target.facts().serving_nodes();
+    let has_caveat = |small: &Target| small.facts().caveat() == target.facts().caveat();
+    let small = (SMALL_CLUSTER..servers).filter_map(|nodes| target.with_nodes(nodes)).find(has_caveat);
+    let settings = small.as_ref().unwrap_or(target).options().iter().filter_map(|(option, value)| {
+        let text = match value {
+            _ if option.fixed_default().as_ref() == Some(value) => return None,
+            Value::Name(name) => name.to_string(),
+            Value::Flag(flag) => flag.to_string(),
+            Value::Integer(number) => number.to_string(),
+            _ => return None,
+        };
+        Some(format!(" --set target.{}={text}", option.name))
     });
-    std::iter::once(scenario.target.kind().to_owned()).chain(chosen).collect()
+    let reads = workload.options.has("fresh_reads").then(|| " --set workload.fresh_reads=true".to_owned());
+    Some(format!("{} --workload {}{}", target.kind(), workload.kind(), String::from_iter(settings.chain(reads))))
 }
 
 /// Describes an outage during a fault, for a target without a quorum. Such a target waits for all nodes, so the outage
