@@ -191,6 +191,10 @@ impl Generator for StepGenerator {
         self.workload.follow_up(node, completion)
     }
 
+    fn is_repeatable(&self, op: &Op) -> bool {
+        self.workload.is_repeatable(op)
+    }
+
     fn reply_fields(&mut self, slot: Slot, fields: &Value) {
         if !self.is_scripted(slot) {
             self.workload.reply_fields(slot, fields);

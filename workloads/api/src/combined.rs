@@ -65,6 +65,10 @@ impl Generator for CombinedGenerator {
         self.parts.iter_mut().find(|part| part.scope.contains(&completion.op))?.generator.follow_up(node, completion)
     }
 
+    fn is_repeatable(&self, op: &Op) -> bool {
+        self.parts.iter().any(|part| part.scope.contains(op) && part.generator.is_repeatable(op))
+    }
+
     fn failure(&self) -> Option<String> {
         self.parts.iter().find_map(|part| part.generator.failure())
     }

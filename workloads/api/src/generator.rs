@@ -68,6 +68,12 @@ pub trait Generator: Send {
         None
     }
 
+    /// Whether a final operation with a function of the workload's own only reads, so that a real run may repeat it after
+    /// a failure. Standard reads are always repeated.
+    fn is_repeatable(&self, _op: &Op) -> bool {
+        false
+    }
+
     /// The reason why the generator stopped early, with details on further lines. Real runs ask after
     /// [`finale`](Generator::finale), and a failure makes them unknown.
     fn failure(&self) -> Option<String> {
@@ -94,6 +100,10 @@ impl<G: Generator + ?Sized> Generator for Box<G> {
 
     fn follow_up(&mut self, node: usize, completion: &Completion) -> Option<Op> {
         (**self).follow_up(node, completion)
+    }
+
+    fn is_repeatable(&self, op: &Op) -> bool {
+        (**self).is_repeatable(op)
     }
 
     fn reply_fields(&mut self, slot: Slot, fields: &Value) {

@@ -22,6 +22,10 @@ macro_rules! forward_to_inner {
             self.inner.follow_up(node, completion)
         }
 
+        fn is_repeatable(&self, op: &Op) -> bool {
+            self.inner.is_repeatable(op)
+        }
+
         fn reply_fields(&mut self, slot: Slot, fields: &Value) {
             self.inner.reply_fields(slot, fields);
         }

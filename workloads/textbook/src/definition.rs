@@ -20,6 +20,7 @@ pub(crate) struct Definition {
     pub(crate) options: &'static [Opt],
     pub(crate) functions: &'static [&'static str],
     pub(crate) next: fn(&Progress, Draw) -> Op,
+    /// The final operations, which may be repeated after a failure.
     pub(crate) finale: fn(&Progress) -> Vec<FinalOp>,
     /// The name of the checker.
     pub(crate) property: &'static str,
@@ -127,6 +128,10 @@ impl Generator for Progress {
 
     fn finale(&self) -> Vec<FinalOp> {
         (self.definition.finale)(self).into_iter().take(MAX_FINAL_OPS).collect()
+    }
+
+    fn is_repeatable(&self, _op: &Op) -> bool {
+        true
     }
 }
 

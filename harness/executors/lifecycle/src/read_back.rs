@@ -125,7 +125,7 @@ impl FinalRead {
     ) -> ReadStep {
         let Completion { op, outcome, .. } = completion;
         self.attempts += 1;
-        if *outcome != Outcome::Ok && is_repeatable(op) {
+        if *outcome != Outcome::Ok && (is_repeatable(op) || generator.is_repeatable(op)) {
             if self.attempts < MAX_ATTEMPTS {
                 return ReadStep::Retry(RETRY_DELAY);
             }

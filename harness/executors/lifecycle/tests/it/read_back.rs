@@ -52,6 +52,10 @@ impl Generator for FollowUp {
     fn follow_up(&mut self, _: usize, _: &Completion) -> Option<Op> {
         self.0.take()
     }
+
+    fn is_repeatable(&self, op: &Op) -> bool {
+        op.name() == "inspect"
+    }
 }
 
 /// The nodes that a final read contacts if every attempt has the same outcome.
@@ -78,6 +82,8 @@ fn reads_are_retried_and_keyed_reads_fail_over() {
     assert_eq!(contacted(keyed_read(), Info, None), [1, 1, 1]);
     assert_eq!(contacted(Op::new(Function::Read, Value::Nil), Fail, None), [1, 1, 1]);
     assert_eq!(contacted(write(), Fail, None), [1]);
+    assert_eq!(contacted(Op::new(Function::other("inspect"), Value::Nil), Info, None), [1, 1, 1]);
+    assert_eq!(contacted(Op::new(Function::other("insert"), Value::Nil), Info, None), [1]);
     assert_eq!(contacted(write(), Info, Some(keyed_read())), [1, 1, 1, 1]);
 }
 
