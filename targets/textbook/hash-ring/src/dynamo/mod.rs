@@ -110,7 +110,7 @@ enum Phase {
 }
 
 fn elements(versions: &[Version]) -> Value {
-    Value::Vector(Version::union(versions).elements.keys().copied().map(Value::Int).collect())
+    Value::Vector(Version::union(versions).elements.iter().map(|(element, _)| Value::Int(*element)).collect())
 }
 
 impl Dynamo {

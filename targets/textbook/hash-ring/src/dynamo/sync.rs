@@ -97,9 +97,8 @@ impl Dynamo {
         // Each of the m replicas that a write leaves out repairs at a uniform time within the interval.
         let lagging = (replicas - write_quorum) as f64;
         let expected = (!writes_all).then(|| repair_every.as_secs_f64() * 1e3 * lagging / (lagging + 1.0));
-        let known = Version::union(self.versions(key)).elements;
-        for (element, written) in
-            Version::union(received).elements.into_iter().filter(|(one, _)| !known.contains_key(one))
+        let known = Version::union(self.versions(key));
+        for (element, written) in Version::union(received).elements.into_iter().filter(|(one, _)| !known.contains(*one))
         {
             let age = (cx.now.wall.as_micros() as f64 - written as f64) / 1e3;
             cx.measure(Measurement::new("convergence-ms", age).max_of(element as u64).expected(expected));

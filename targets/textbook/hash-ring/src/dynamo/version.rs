@@ -14,8 +14,9 @@ pub(super) type Writer = (NodeId, u32);
 pub struct Version {
     /// The number of writes that each coordinator has contributed.
     clock: BTreeMap<Writer, u32>,
-    /// The elements, each with the wall-clock time of its insertion in microseconds.
-    pub(super) elements: BTreeMap<i64, u64>,
+    /// The elements in ascending order, each with the wall-clock time of its insertion in microseconds. Every message
+    /// and record copies them, which is fastest for a vector.
+    pub(super) elements: Vec<(i64, u64)>,
 }
 
 impl Version {
@@ -23,7 +24,11 @@ impl Version {
     pub(super) fn union<'a>(versions: impl IntoIterator<Item = &'a Version>) -> Version {
         let mut union = Version::default();
         for version in versions {
-            union.elements.extend(&version.elements);
+            if union.elements.is_empty() {
+                union.elements.clone_from(&version.elements);
+            } else {
+                version.elements.iter().for_each(|(element, time)| union.add(*element, *time));
+            }
             for (node, writes) in &version.clock {
                 let known = union.clock.entry(*node).or_default();
                 *known = (*known).max(*writes);
@@ -32,8 +37,27 @@ impl Version {
         union
     }
 
+    fn position(&self, element: i64) -> Result<usize, usize> {
+        self.elements.binary_search_by_key(&element, |(element, _)| *element)
+    }
+
+    pub(super) fn contains(&self, element: i64) -> bool {
+        self.position(element).is_ok()
+    }
+
+    fn add(&mut self, element: i64, time: u64) {
+        match self.position(element) {
+            Ok(index) => self.elements[index].1 = time,
+            Err(index) => self.elements.insert(index, (element, time)),
+        }
+    }
+
+    fn latest_write(&self) -> Option<u64> {
+        self.elements.iter().map(|(_, time)| *time).max()
+    }
+
     pub(super) fn insert(&mut self, element: i64, coordinator: Writer, time: u64) {
-        self.elements.insert(element, time);
+        self.add(element, time);
         let writes = self.clock.entry(coordinator).or_default();
         *writes = writes.saturating_add(1);
     }
@@ -46,7 +70,7 @@ impl Version {
 /// The versions that a node keeps of `known` and `received`, in a canonical order.
 pub(super) fn reconcile(known: &[Version], received: &[Version], keeps_siblings: bool) -> Vec<Version> {
     if !keeps_siblings {
-        let latest = known.iter().chain(received).max_by_key(|version| (version.elements.values().max(), *version));
+        let latest = known.iter().chain(received).max_by_key(|version| (version.latest_write(), *version));
         return latest.cloned().into_iter().collect();
     }
     let mut kept: Vec<&Version> = Vec::new();
@@ -66,7 +90,7 @@ pub(super) fn digest(versions: &[Version]) -> u64 {
         let mix = |sum: u64, (writer, writes): (&Writer, &u32)| {
             Seed(sum).decide(&[writer.0.0.into(), writer.1.into(), (*writes).into()]).bits()
         };
-        version.clock.iter().fold(sum ^ version.elements.values().max().unwrap_or(&0), mix)
+        version.clock.iter().fold(sum ^ version.latest_write().unwrap_or(0), mix)
     };
     versions.iter().fold(0, of_clock)
 }
