@@ -9,6 +9,10 @@
 #   duress run examples/textbook/file-sharing.yaml --set target.superpeers=1  # exits with 1
 #   duress run examples/textbook/file-sharing.yaml --set target.overlay=napster  # exits with 1
 #
+# If indexes confirm their misses, a search that reaches none is indeterminate instead:
+#
+#   duress run examples/textbook/file-sharing.yaml --set target.overlay=napster --set target.confirm_misses=true
+#
 # Gnutella has no such node, but a query reaches only the peers within its TTL:
 #
 #   duress run examples/textbook/file-sharing.yaml --set target.overlay=gnutella --set faults=none

@@ -7,6 +7,7 @@ use duress_core::history::{Outcome, Value};
 use duress_core::plugin::{self, Opt, Shrink};
 use duress_workload_api::{FinalOp, ModelWorkload};
 
+use crate::balance::{self, MAX_LOAD};
 use crate::definition::{Definition, ModelCheck, Progress, keyed_op, rate};
 use crate::findings::{Entry, Findings, Unreadable, invoked, member_count, succeeded};
 
@@ -22,6 +23,7 @@ pub(crate) static WORKLOAD: Definition = Definition {
             .or("true if supported", |draft| plugin::Value::Flag(draft.serves("inspect"))),
         Opt::flag("fresh_reads", true, "Whether every read must contain the elements acknowledged before it.")
             .or("false if the target supports `inspect`", |draft| plugin::Value::Flag(!draft.serves("inspect"))),
+        MAX_LOAD,
     ],
     functions: &["insert", "list", "inspect"],
     next: |progress, draw| {
@@ -34,7 +36,10 @@ pub(crate) static WORKLOAD: Definition = Definition {
     },
     finale,
     property: "collections",
-    check: |run, options| check(run, options.flag("fresh_reads"), options.flag("inspect")),
+    check: |run, options| {
+        let findings = check(run, options.flag("fresh_reads"), options.flag("inspect"))?;
+        balance::check(run, options, findings)
+    },
     model: |options| options.is_none_or(|options| options.flag("fresh_reads")).then_some(MODEL),
 };
 
@@ -114,13 +119,12 @@ fn check(run: &Run<'_>, has_fresh_reads: bool, inspects: bool) -> Result<Finding
         inserts.len(),
     );
     if inspects {
-        // The number of final operations is limited, so the missing ones may never have been invoked.
-        let is_needed = |copy: &&Entry<'_>| copy.is_final && copy.key().is_ok_and(|key| inserts.contains_key(&key));
-        findings.cover(
-            "copies inspected",
-            succeeded(run, "inspect").iter().filter(is_needed).count(),
-            inserts.len() * member_count(run),
-        );
+        // The number of final operations is limited, so the missing ones may never have been invoked. A request that
+        // fails over to another node inspects that node's copy twice.
+        let finals = succeeded(run, "inspect").into_iter().filter(|copy| copy.is_final);
+        let copies = finals.filter_map(|copy| Some((copy.key().ok()?, copy.node())));
+        let copies: SortedSet<_> = copies.filter(|(key, _)| inserts.contains_key(key)).collect();
+        findings.cover("copies inspected", copies.len(), inserts.len() * member_count(run));
     }
     let acknowledged = count(succeeded(run, "insert").len(), "acknowledged element");
     let fresh = if has_fresh_reads { ", and no read was stale" } else { "" };

@@ -114,8 +114,10 @@ impl Findings {
         );
     }
 
-    /// Sets the summary for the case that there is no violation.
-    pub(crate) fn conclude(self, conclusion: String) -> Result<Findings, Unreadable> {
+    /// Adds to the summary for the case that there is no violation.
+    pub(crate) fn conclude(self, sentences: String) -> Result<Findings, Unreadable> {
+        let conclusion =
+            if self.conclusion.is_empty() { sentences } else { format!("{} {sentences}", self.conclusion) };
         Ok(Findings { conclusion, ..self })
     }
 

@@ -2,6 +2,7 @@
 //!
 //! The checkers know only the history, and compute the expected results themselves.
 
+mod balance;
 mod collections;
 mod definition;
 mod download;

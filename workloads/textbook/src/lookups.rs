@@ -1,14 +1,15 @@
 //! The `lookups` workload asks for the owners of positions on a ring of 32-bit identifiers.
 //!
 //! At the end, each node states its identifier and the keys that it claims. The claims must cover the ring exactly once.
-//! A lookup must return the first live node at or after its key, if the ring was at rest: the only active faults are
-//! crashes, nothing has changed for the time `within`, and the members are the final ones.
+//! A lookup must return the first live member at or after its key, if the ring was at rest: the only active faults are
+//! crashes and removals, and nothing has changed for the time `within`. The identifiers of former members come from
+//! their `ring-id` facts.
 
 use duress_checker_api::text::count;
 use duress_checker_api::{FaultSpan, Run};
-use duress_collections::SortedMap;
+use duress_collections::{SortedMap, SortedSet};
 use duress_core::history::admin::MEMBER;
-use duress_core::history::{Event, EventKind, Phase, Time, Value, takes_down};
+use duress_core::history::{EventKind, Fact, Phase, Time, Value, takes_down};
 use duress_core::plugin::{Opt, Opts};
 
 use crate::definition::{Definition, keyed_op, rate};
@@ -37,24 +38,67 @@ pub(crate) static WORKLOAD: Definition = Definition {
     model: |_| None,
 };
 
-/// The nodes that are down during a lookup, or `None` if the ring was not at rest.
-fn down_during<'a>(
-    run: &'a Run<'_>,
-    lookup: Entry<'_>,
-    within: u64,
-    last_change: Option<Time>,
-) -> Option<Vec<&'a str>> {
+fn facts<'a>(run: &Run<'a>, name: &'static str) -> impl Iterator<Item = (Time, &'a Fact)> {
+    run.events.iter().filter_map(move |event| match &event.kind {
+        EventKind::Fact(fact) if fact.what == name => Some((event.time, fact)),
+        _ => None,
+    })
+}
+
+/// The nodes that are down during a lookup, or `None` if the ring was not at rest. `changes` are the ascending times of
+/// the membership changes.
+fn down_during<'a>(run: &'a Run<'_>, lookup: Entry<'_>, within: u64, changes: &[Time]) -> Option<Vec<&'a str>> {
     if lookup.is_final {
         return Some(Vec::new());
     }
     let (from, to) = (Time(lookup.operation.invoked_at().0.checked_sub(within)?), lookup.operation.completed_at()?);
     let is_steady = |fault: &FaultSpan| {
-        takes_down(&fault.kind) && fault.start <= Some(from) && fault.end.is_none_or(|end| end > to)
+        let is_absence = takes_down(&fault.kind) || fault.kind == "remove-node";
+        is_absence && fault.start <= Some(from) && fault.end.is_none_or(|end| end > to)
     };
+    let last_change = changes[..changes.partition_point(|change| *change <= to)].last().copied();
     let is_at_rest =
         run.phase_start(Phase::Main).max(last_change) <= Some(from) && run.faults_during(from, to).all(is_steady);
     is_at_rest
         .then(|| run.faults_during(from, to).flat_map(|fault| fault.hosts.iter().map(|host| host.as_str())).collect())
+}
+
+/// Compares each lookup at rest with the members of its time, and returns the number of such lookups. `ids` has the
+/// identifiers of the final members.
+fn check_lookups<'a>(
+    run: &'a Run<'_>,
+    mut ids: SortedMap<&'a str, i64>,
+    within: u64,
+    findings: &mut Findings,
+) -> Result<usize, Unreadable> {
+    for (_, fact) in facts(run, "ring-id") {
+        fact.value.as_int().into_iter().for_each(|id| _ = ids.entry(fact.node.as_str()).or_insert(id));
+    }
+    let ring: SortedSet<(i64, &str)> = ids.iter().map(|(node, id)| (*id, *node)).collect();
+    let nodes = run.header.iter().flat_map(|header| &header.nodes).map(|node| node.as_str());
+    let without_id: Vec<&str> = nodes.filter(|node| !ids.contains_key(node)).collect();
+    let times: Vec<Time> = facts(run, MEMBER).map(|(time, _)| time).collect();
+    let (mut changes, mut absent, mut checked) = (facts(run, MEMBER).peekable(), SortedSet::new(), 0);
+    for lookup in succeeded(run, "lookup") {
+        while let Some((_, change)) = changes.next_if(|(time, _)| *time <= lookup.operation.invoked_at()) {
+            match change.value {
+                Value::Bool(false) => absent.insert(change.node.as_str()),
+                _ => absent.remove(&change.node.as_str()),
+            };
+        }
+        let are_ids_known = || without_id.iter().all(|node| absent.contains(node));
+        let Some(down) = down_during(run, lookup, within, &times).filter(|_| are_ids_known()) else { continue };
+        let (key, answer) = (lookup.key()?, lookup.require(lookup.result().as_text())?.as_str());
+        let is_gone = |node: &str| down.contains(&node) || absent.contains(&node);
+        let mut clockwise = ring.range((key, "")..).chain(ring.range(..(key, ""))).map(|(_, node)| *node);
+        if let Some(owner) = clockwise.find(|node| !is_gone(node)).filter(|owner| *owner != answer) {
+            let state = if is_gone(answer) { ", which was down" } else { "" };
+            findings
+                .violation(format!("The lookup of {key} returned {answer}{state}; the owner was {owner}."), &[lookup]);
+        }
+        checked += 1;
+    }
+    Ok(checked)
 }
 
 fn check(run: &Run<'_>, options: &Opts) -> Result<Findings, Unreadable> {
@@ -79,21 +123,8 @@ fn check(run: &Run<'_>, options: &Opts) -> Result<Findings, Unreadable> {
             findings.violation(description, &[*claim, *next]);
         }
     }
-    let (within, mut checked) = (options.duration("within").as_nanos() as u64, 0);
-    // The claims give the identifiers of the final members only.
-    let is_change = |event: &&Event| matches!(&event.kind, EventKind::Fact(fact) if fact.what == MEMBER);
-    let last_change = run.events.iter().rfind(is_change).map(|event| event.time);
-    for lookup in succeeded(run, "lookup") {
-        let Some(down) = down_during(run, lookup, within, last_change) else { continue };
-        let (key, answer) = (lookup.key()?, lookup.require(lookup.result().as_text())?);
-        let mut clockwise = ring.range(key..).chain(ring.range(..key)).map(|(_, claim)| claim.node());
-        if let Some(owner) = clockwise.find(|node| !down.contains(node)).filter(|owner| owner != answer) {
-            let state = if down.contains(&answer.as_str()) { ", which was down" } else { "" };
-            findings
-                .violation(format!("The lookup of {key} returned {answer}{state}; the owner was {owner}."), &[lookup]);
-        }
-        checked += 1;
-    }
+    let ids = ring.iter().map(|(id, claim)| (claim.node(), *id)).collect();
+    let checked = check_lookups(run, ids, options.duration("within").as_nanos() as u64, &mut findings)?;
     findings.cover("lookups at rest", checked, checked);
     findings.conclude(format!("Each key has one owner, and {} at rest returned it.", count(checked, "lookup")))
 }

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use duress_core::plugin::{Administration, Bug, Group, Opt, OptionError, Opts, Shrink, Target, TargetFacts, Tolerance};
+use duress_core::plugin::{
+    Administration, Bug, Group, Opt, OptionError, Opts, Rule, Shrink, Target, TargetFacts, Tolerance,
+};
 use duress_target_api::NodeId;
 use smol_str::{SmolStr, ToSmolStr};
 
@@ -18,6 +20,10 @@ pub(crate) const DEFAULT_LOG_LENGTH: u64 = 4_096;
 /// The option of a target that supports membership changes.
 pub const SPARES: Opt =
     Opt::integer("spares", 0..=MAX_NODES, 0, "Number of nodes, counted from the last, that are absent until added.");
+
+/// The second option of a [`System`](crate::System) that has a [snapshot](crate::System::snapshot).
+pub const ATOMIC_COMPACTION: Opt =
+    Opt::flag("atomic_compaction", true, "Whether a snapshot replaces the log at once, or after the log is truncated.");
 
 /// A [`Target`] without planted bugs or administrative operations.
 #[derive(Clone, Copy, Debug)]
@@ -52,7 +58,10 @@ impl Target for Description {
     }
 
     fn facts(&self, options: &Opts) -> Result<TargetFacts, OptionError> {
-        let facts = (self.facts)(options)?;
+        let mut facts = (self.facts)(options)?;
+        if !compacts_atomically(options) {
+            facts.rules.push(Rule::breaks("a crash can erase a node's state", "compaction first truncates the log"));
+        }
         if u64::from(facts.nodes()) > MAX_NODES {
             let helpers = facts.nodes() - facts.serving_nodes();
             let message =
@@ -143,6 +152,10 @@ pub fn founders(options: &Opts) -> u16 {
 pub const fn compact_after() -> Opt {
     let doc = "Number of log records at which a node compacts its log, if the log has doubled since the last time.";
     Opt::integer(COMPACT_AFTER, 1..=1_000_000_000, DEFAULT_LOG_LENGTH, doc).hunted(2, 64).shrunk(Shrink::Less)
+}
+
+pub(crate) fn compacts_atomically(options: &Opts) -> bool {
+    !options.has(ATOMIC_COMPACTION.name) || options.flag(ATOMIC_COMPACTION.name)
 }
 
 /// The option of a [`System`](crate::System) that makes calls. The default is in milliseconds.

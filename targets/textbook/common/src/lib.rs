@@ -22,8 +22,8 @@ mod system;
 pub use blob::Blob;
 pub use context::{Caller, Context, Envelope, wire_size};
 pub use description::{
-    Description, ExtendedDescription, MAX_NODES, SPARES, base_facts, bug, compact_after, founders, helpers, peers,
-    rpc_timeout, tick_interval,
+    ATOMIC_COMPACTION, Description, ExtendedDescription, MAX_NODES, SPARES, base_facts, bug, compact_after, founders,
+    helpers, peers, rpc_timeout, tick_interval,
 };
 pub use inspection::{Inspectable, Shared};
 pub use measurement::Measurement;

@@ -16,7 +16,7 @@ use duress_target_api::{
 
 use crate::bytes::{Bytes, bytes_of};
 use crate::context::{Caller, Context, Envelope, Kind, Output};
-use crate::description::PING;
+use crate::description::{PING, compacts_atomically};
 use crate::{Cx, Inspectable, Measurement, Request, Settings, System};
 
 /// The maximum number of messages that a node sends to itself in one step. Further ones are lost.
@@ -52,6 +52,7 @@ struct Bookkeeping {
     /// The number of records that the latest compaction left.
     live_records: usize,
     compact_after: usize,
+    compacts_atomically: bool,
     /// The role and the term of the latest status in the history.
     reported: Option<(Role, u64)>,
     is_model: bool,
@@ -133,7 +134,13 @@ impl<S: System> Node<S> {
         if let Some(snapshot) = self.system.snapshot(&self.cx) {
             effects.observe(Measurement::new("log-records", records as f64).into_observation());
             self.state.records = snapshot.len();
-            self.journal.rewrite(snapshot, effects);
+            if self.state.compacts_atomically {
+                self.journal.rewrite(snapshot, effects);
+            } else {
+                self.journal.rewrite(Vec::new(), effects);
+                self.journal.sync(effects);
+                snapshot.into_iter().for_each(|record| self.journal.append(record, effects));
+            }
         }
         self.state.live_records = self.state.records;
     }
@@ -173,7 +180,12 @@ impl<S: System> Machine for Node<S> {
             cx: Context::new(me, generation, *seed, options, S::REQUEST_TIMEOUT_PERCENT),
             journal: Journal::default(),
             unsynced: VecDeque::new(),
-            state: Bookkeeping { compact_after: settings.compact_after(), is_model: *is_model, ..Default::default() },
+            state: Bookkeeping {
+                compact_after: settings.compact_after(),
+                compacts_atomically: compacts_atomically(options),
+                is_model: *is_model,
+                ..Default::default()
+            },
         }
     }
 

@@ -3,7 +3,7 @@
 use duress_core::plugin::{Group, Opt, OptionError, Opts, Rule, TargetFacts};
 use duress_core::seed::{Seed, shuffled};
 use duress_target_api::NodeId;
-use duress_textbook_common::{Description, ExtendedDescription, bug, compact_after};
+use duress_textbook_common::{ATOMIC_COMPACTION, Description, ExtendedDescription, bug, compact_after};
 
 /// The bully algorithm sends a quadratic number of messages, which limits the cluster size.
 const MAX_BULLY_NODES: u16 = 128;
@@ -13,33 +13,37 @@ pub(crate) static TARGET: ExtendedDescription = Description {
     about: "bully or ring leader election; the leader issues unique IDs",
     family: "elections",
     options: &[
-    Opt::nodes(2..=1_024, 5),
-    Opt::choice(
-        "by",
-        &[
-            ("bully", "a node wins if no higher-numbered node responds"),
-            ("ring", "a node wins if its ID travels around the whole ring"),
-        ],
-        "Election algorithm.",
-    ),
-    Opt::choice(
-        "order",
-        &[("falling", "descending IDs, the worst case"), ("random", "shuffled by the seed")],
-        "Order of the nodes in a `ring` election.",
-    ),
-    Opt::flag(
-        "votes",
-        true,
-        "Whether a leader needs a majority for its term and for each ID that it issues. Without votes, two nodes can \
-         lead at once.",
-    ),
-    Opt::millis("timeout", 20..=60_000, 300, "Time before an unresponsive leader is considered failed."),
-    Opt::attempt_timeout(500),
-compact_after(),
-Opt::bug(),
-],
+        Opt::nodes(2..=1_024, 5),
+        Opt::choice(
+            "by",
+            &[
+                ("bully", "a node wins if no higher-numbered node responds"),
+                ("ring", "a node wins if its ID travels around the whole ring"),
+            ],
+            "Election algorithm.",
+        ),
+        Opt::choice(
+            "order",
+            &[("falling", "descending IDs, the worst case"), ("random", "shuffled by the seed")],
+            "Order of the nodes in a `ring` election.",
+        ),
+        Opt::flag(
+            "votes",
+            true,
+            "Whether a leader needs a majority for its term and for each ID. Otherwise two nodes can lead at once.",
+        ),
+        Opt::millis("timeout", 20..=60_000, 300, "Time before an unresponsive leader is considered failed."),
+        Opt::attempt_timeout(500),
+        compact_after(),
+        ATOMIC_COMPACTION,
+        Opt::bug(),
+    ],
     facts,
-}.with_bugs(&[bug("restart-forgets-last-term", "Recovery stops before the last record of the log."), bug("compaction-drops-term", "Log compaction leaves an empty log on a follower.")]);
+}
+.with_bugs(&[
+    bug("restart-forgets-last-term", "Recovery stops before the last record of the log."),
+    bug("compaction-drops-term", "Log compaction leaves an empty log on a follower."),
+]);
 
 fn facts(options: &Opts) -> Result<TargetFacts, OptionError> {
     let (nodes, votes) = (options.integer("nodes") as u16, options.flag("votes"));

@@ -13,8 +13,8 @@ use duress_core::plugin::{Opt, OptionError, Opts, Rule, Target, TargetFacts};
 use duress_core::seed::Seed;
 use duress_target_api::{NodeId, RequestId};
 use duress_textbook_common::{
-    Caller, Cx, Description, ExtendedDescription, MAX_NODES, Request, Shared, System, base_facts, bug, compact_after,
-    rpc_timeout,
+    ATOMIC_COMPACTION, Caller, Cx, Description, ExtendedDescription, MAX_NODES, Request, Shared, System, base_facts,
+    bug, compact_after, rpc_timeout,
 };
 use serde::{Deserialize, Serialize};
 
@@ -37,6 +37,7 @@ static TARGET: ExtendedDescription = Description {
         rpc_timeout(400),
         Opt::attempt_timeout(2_000),
         compact_after(),
+        ATOMIC_COMPACTION,
         Opt::bug(),
     ],
     facts,

@@ -1,7 +1,7 @@
 //! The `calls` target: options and guarantees.
 
 use duress_core::plugin::{Group, Opt, OptionError, Opts, Rule, TargetFacts};
-use duress_textbook_common::{Description, ExtendedDescription, bug, compact_after};
+use duress_textbook_common::{ATOMIC_COMPACTION, Description, ExtendedDescription, bug, compact_after};
 
 pub(crate) static TARGET: ExtendedDescription = Description {
     name: "calls",
@@ -21,6 +21,7 @@ pub(crate) static TARGET: ExtendedDescription = Description {
         ),
         Opt::millis("attempt_timeout", 1..=60_000, 200, "Timeout before a client retries."),
         compact_after(),
+        ATOMIC_COMPACTION,
         Opt::bug(),
     ],
     facts,

@@ -1,6 +1,6 @@
 //! Each checker notices one wrong reply in an otherwise valid history. These are the violations that no setting causes.
 
-use duress::Verdict::{self, Invalid, Unknown};
+use duress::Verdict::{self, Invalid, Unknown, Valid};
 use duress_core::history::{Completion, Event, EventKind, Outcome, Value};
 
 use super::{EXAMPLES, report, simulate};
@@ -88,6 +88,38 @@ fn replicas_that_were_never_inspected_leave_the_verdict_unknown() {
         _ => true,
     });
     assert_eq!(report(&simulated.check_events(&events), "collections").verdict, Unknown);
+}
+
+#[test]
+fn a_replica_that_answers_twice_does_not_stand_for_another() {
+    check("dynamo", "", "inspect", |read| read.node = Some("n1".into()), Unknown, "copies inspected");
+}
+
+#[test]
+fn the_load_is_not_compared_without_every_placement() {
+    let results = simulate("virtual-nodes.yaml", "target.virtual_nodes=1 workload.inspect=false", 1).check();
+    assert_eq!(report(&results, "collections").verdict, Unknown);
+}
+
+/// n2 owns a part of the ring until it leaves, and makes no final claim.
+#[test]
+fn lookups_are_compared_with_the_members_of_their_time() {
+    let settings = "target.spares=1 target.spacing=even workload.within=500ms duration=6s
+        faults=[{at: 2s, add-node: n8}, {at: 4s, remove-node: n2}]";
+    let simulated = simulate("chord", settings, 1);
+    assert_eq!(report(&simulated.check(), "ownership").verdict, Valid);
+    for (second, owner, wrong) in [(1, "n2", "n3"), (1, "n1", "n8"), (3, "n8", "n1"), (5, "n3", "n2")] {
+        let mut events = simulated.run.events.clone();
+        for event in events.iter_mut().filter(|event| event.time.0 / 1_000_000_000 == second) {
+            match &mut event.kind {
+                EventKind::Complete(lookup) if lookup.result == owner.into() => lookup.result = wrong.into(),
+                _ => {}
+            }
+        }
+        let results = simulated.check_events(&events);
+        let summary = &report(&results, "ownership").summary;
+        assert!(summary.contains(&format!("returned {wrong}")) && summary.contains(owner), "{second} s: {summary}");
+    }
 }
 
 #[test]

@@ -31,10 +31,12 @@ pub(crate) const EXAMPLES: [(&str, &str); 21] = [
 ];
 
 /// The examples of topics that several systems share, or that need a scenario of their own.
-pub(crate) const TOPICS: [(&str, &str); 6] = [
+pub(crate) const TOPICS: [(&str, &str); 8] = [
     ("churn", "durability"),
     ("repair", "durability"),
     ("anti-entropy", "collections"),
+    ("virtual-nodes", "collections"),
+    ("compaction", "collections"),
     ("cached-locations", "collections"),
     ("free-riders", "download"),
     ("slashing", "ledger"),
@@ -122,6 +124,22 @@ fn a_lookup_that_cannot_reach_a_replica_is_indeterminate() {
             faults=[{at: 3s, duration: 4s, kill: [n2, n3]}]";
         assert_eq!(simulate(store, settings, 1).check().verdict, Verdict::Valid, "{store}");
     }
+}
+
+#[test]
+fn a_search_with_confirmed_misses_survives_a_partition() {
+    for overlay in ["superpeers", "superpeers target.superpeers=4", "napster", "gnutella"] {
+        for (confirms, expected) in [(true, Verdict::Valid), (false, Verdict::Invalid)] {
+            let settings = format!(
+                "target.overlay={overlay} target.confirm_misses={confirms} duration=5s
+                faults=[{{at: 1s, duration: 3s, partition: {{links: [{{from: n1, to: all}}]}}}}]"
+            );
+            assert_eq!(simulate("file-sharing", &settings, 1).check().verdict, expected, "{settings}");
+        }
+    }
+    // A miss that enough nodes confirm is definite.
+    let lossy = "target.confirm_misses=true faults=[{at: 1s, duration: 100ms, wipe: [s1, s2]}] duration=2s";
+    assert_eq!(simulate("file-sharing", lossy, 1).check().verdict, Verdict::Invalid);
 }
 
 #[test]

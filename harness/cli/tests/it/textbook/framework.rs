@@ -30,6 +30,22 @@ fn the_model_checker_warns_of_a_setting_that_it_does_not_use() {
 }
 
 #[test]
+fn a_suggested_model_check_has_the_settings_of_the_run() {
+    let suggestion = |arguments: &str| {
+        let (_, output) =
+            run(&format!("run --backend sim --faults none --duration 1s --concurrency 1 --seed 1 {arguments}"));
+        assert!(output.contains("weak evidence"), "{output}");
+        Some(format!("model {}", output.split_once("`duress model ")?.1.split_once('`')?.0))
+    };
+    for broken in
+        ["--target ricart-agrawala --set target.merge_clocks=false", "--target quorum --set target.read_quorum=1"]
+    {
+        assert_eq!(run(&suggestion(broken).unwrap()).0, Some(1), "{broken}");
+    }
+    assert_eq!(suggestion("--target dynamo --set target.hand_over=false"), None);
+}
+
+#[test]
 fn the_adversary_slows_a_store_down() {
     let successes = |faults| {
         let results = simulate("hash-ring", &format!("duration=2s workload.rate=1000 faults={faults}"), 1);

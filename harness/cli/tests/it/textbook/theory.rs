@@ -73,6 +73,8 @@ fn experiments() -> Vec<Experiment> {
             "target.write_all=false target.write_quorum=1 target.repair_every=1s workload.rate=10 duration=4s", "T·m/(m + 1)", MeanOfRuns(2000.0 / 3.0)),
         ("dynamo", "variance of the nodes' shares, N = 6, V = 8 tokens", "share-variance",
             "target.nodes=6 target.virtual_nodes=8 duration=1s", "(N − 1)/(NV + 1)", MeanOfRuns(5.0 / 49.0)),
+        ("dynamo", "digests to find one difference among K = 8 keys, with four children per subtree", "digests-per-repair",
+            ONE_DIFFERENCE, "4·Σⱼ(1 − (1 − 4⁻ʲ)^(K − 1))", MeanOfRuns((0..20).map(|j| 4.0 - 4.0 * (1.0 - 0.25f64.powi(j)).powi(7)).sum())),
         ("gfs", "ms to re-replicate C = 4 chunks, lease L = 600 ms, one per T = 200 ms", "re-replication-ms",
             "target.repair_every=200ms target.replicas=2 target.chunk_size=1000 workload.keys=8 workload.rate=150 duration=3s faults=[{at: 1s, duration: 2s, kill: n2}]",
             "L + (C − ½)T", MeanOfRuns(1300.0)),
@@ -110,6 +112,8 @@ const DHT_JOIN: &str =
     "target.nodes=17 target.spares=1 target.replicas=1 target.republish_every=60s workload.kind=objects
     workload.early_fetches=false workload.concurrency=1 workload.ops=200 workload.rate=1000 duration=5s
     faults=[{when: {operations: 200}, add-node: n17}]";
+const ONE_DIFFERENCE: &str = "target.nodes=2 target.replicas=2 target.write_all=false target.write_quorum=1
+    target.read_quorum=1 target.repair_every=50ms workload.keys=8 workload.rate=8 workload.concurrency=1 duration=30s";
 const FREE_RIDERS: &str = "target.nodes=12 target.pieces=64 target.free_riders=2 duration=6s";
 const ASYMMETRY: &str = "target.nodes=2 workload.concurrency=2 duration=2s
     faults=[{at: 0s, duration: 2s, delay: {links: [[n1, n2]], one_way: true, by: 40ms}}]";

@@ -1,7 +1,7 @@
 //! The `paxos-commit` target: non-blocking atomic commit.
 
 use duress_core::plugin::{Group, Opt, OptionError, Opts, Rule, TargetFacts};
-use duress_textbook_common::{Description, ExtendedDescription, bug, compact_after};
+use duress_textbook_common::{ATOMIC_COMPACTION, Description, ExtendedDescription, bug, compact_after};
 
 pub(super) static TARGET: ExtendedDescription = Description {
     name: "paxos-commit",
@@ -14,6 +14,7 @@ pub(super) static TARGET: ExtendedDescription = Description {
         Opt::millis("retry_after", 20..=10_000, 100, "Retransmission timeout."),
         Opt::attempt_timeout(500),
         compact_after(),
+        ATOMIC_COMPACTION,
         Opt::bug(),
     ],
     facts,

@@ -1,27 +1,32 @@
 //! The `two-phase-commit` target: options and guarantees.
 
 use duress_core::plugin::{Group, Opt, OptionError, Opts, Rule, TargetFacts, Tolerance};
-use duress_textbook_common::{Description, ExtendedDescription, bug, compact_after};
+use duress_textbook_common::{ATOMIC_COMPACTION, Description, ExtendedDescription, bug, compact_after};
 
 pub(super) static TARGET: ExtendedDescription = Description {
     name: "two-phase-commit",
     about: "bank transfers across nodes by two-phase or three-phase commit",
     family: "transactions",
     options: &[
-    Opt::nodes(2..=9, 3),
-    Opt::flag("unilateral", false, "Whether a prepared participant aborts on timeout. This breaks atomicity."),
-    Opt::flag(
-        "three_phases",
-        false,
-        "Whether to use three-phase commit, whose pre-commit phase lets participants finish without the coordinator.",
-    ),
-    Opt::millis("retry_after", 20..=10_000, 100, "Retransmission timeout."),
-    Opt::attempt_timeout(500),
-compact_after(),
-Opt::bug(),
-],
+        Opt::nodes(2..=9, 3),
+        Opt::flag("unilateral", false, "Whether a prepared participant aborts on timeout. This breaks atomicity."),
+        Opt::flag(
+            "three_phases",
+            false,
+            "Whether to use three-phase commit, in which participants can finish without the coordinator.",
+        ),
+        Opt::millis("retry_after", 20..=10_000, 100, "Retransmission timeout."),
+        Opt::attempt_timeout(500),
+        compact_after(),
+        ATOMIC_COMPACTION,
+        Opt::bug(),
+    ],
     facts,
-}.with(&[bug("compaction-drops-commit", "Log compaction omits the commits that some participant has not acknowledged.")], tolerance);
+}
+.with(
+    &[bug("compaction-drops-commit", "Log compaction omits the commits that some participant has not acknowledged.")],
+    tolerance,
+);
 
 fn facts(options: &Opts) -> Result<TargetFacts, OptionError> {
     let three = options.flag("three_phases");

@@ -1,7 +1,7 @@
 //! The `ben-or` target: randomized binary consensus.
 
 use duress_core::plugin::{Group, Opt, OptionError, Opts, Rule, TargetFacts};
-use duress_textbook_common::{Description, ExtendedDescription, bug, compact_after};
+use duress_textbook_common::{ATOMIC_COMPACTION, Description, ExtendedDescription, bug, compact_after};
 
 use crate::api::facts;
 
@@ -15,6 +15,7 @@ pub(super) static TARGET: ExtendedDescription = Description {
         Opt::millis("retry_after", 10..=10_000, 100, "Retransmission timeout."),
         Opt::attempt_timeout(1_000),
         compact_after(),
+        ATOMIC_COMPACTION,
         Opt::bug(),
     ],
     facts: target_facts,

@@ -1,7 +1,7 @@
 //! The `pbft` target: Practical Byzantine Fault Tolerance.
 
 use duress_core::plugin::{Group, Opt, OptionError, Opts, Rule, TargetFacts};
-use duress_textbook_common::{Description, compact_after};
+use duress_textbook_common::{ATOMIC_COMPACTION, Description, compact_after};
 
 use crate::api::{facts, node_and_traitor_counts};
 
@@ -21,6 +21,7 @@ pub(super) static TARGET: Description = Description {
         ),
         Opt::attempt_timeout(2_000),
         compact_after(),
+        ATOMIC_COMPACTION,
     ],
     facts: target_facts,
 };

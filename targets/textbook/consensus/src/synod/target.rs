@@ -1,7 +1,7 @@
 //! The `synod` target: single-decree Paxos with one role per node.
 
 use duress_core::plugin::{Group, Opt, OptionError, Opts, Rule, TargetFacts};
-use duress_textbook_common::{Description, ExtendedDescription, bug, compact_after};
+use duress_textbook_common::{ATOMIC_COMPACTION, Description, ExtendedDescription, bug, compact_after};
 
 use crate::api::facts;
 
@@ -22,6 +22,7 @@ pub(super) static TARGET: ExtendedDescription = Description {
         Opt::millis("retry_after", 10..=10_000, 100, "Timeout before a proposer starts a new ballot."),
         Opt::attempt_timeout(1_000),
         compact_after(),
+        ATOMIC_COMPACTION,
         Opt::bug(),
     ],
     facts: target_facts,

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use duress_core::plugin::{Opt, OptionError, Opts, Rule, TargetFacts, Tolerance};
 use duress_textbook_common::{
-    Description, ExtendedDescription, MAX_NODES, base_facts, bug, compact_after, rpc_timeout,
+    ATOMIC_COMPACTION, Description, ExtendedDescription, MAX_NODES, base_facts, bug, compact_after, rpc_timeout,
 };
 
 pub(super) static TARGET: ExtendedDescription = Description {
@@ -19,6 +19,7 @@ pub(super) static TARGET: ExtendedDescription = Description {
         rpc_timeout(60),
         Opt::attempt_timeout(500),
         compact_after(),
+        ATOMIC_COMPACTION,
         Opt::bug(),
     ],
     facts,

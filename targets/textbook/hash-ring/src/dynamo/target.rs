@@ -5,7 +5,8 @@ use std::time::Duration;
 use duress_core::plugin::{Opt, OptionError, Opts, Rule, TargetFacts, Tolerance};
 use duress_core::seed::Seed;
 use duress_textbook_common::{
-    Description, ExtendedDescription, MAX_NODES, SPARES, base_facts, bug, compact_after, founders, rpc_timeout,
+    ATOMIC_COMPACTION, Description, ExtendedDescription, MAX_NODES, SPARES, base_facts, bug, compact_after, founders,
+    rpc_timeout,
 };
 
 use crate::ring::Ring;
@@ -41,6 +42,7 @@ pub(super) static TARGET: ExtendedDescription = Description {
         rpc_timeout(400),
         Opt::attempt_timeout(3_000),
         compact_after(),
+        ATOMIC_COMPACTION,
         Opt::bug(),
     ],
     facts,

@@ -5,7 +5,9 @@ use std::time::Duration;
 use duress_core::plugin::{Opt, OptionError, Opts, Rule, TargetFacts};
 use duress_core::seed::Seed;
 use duress_target_api::NodeId;
-use duress_textbook_common::{Description, ExtendedDescription, MAX_NODES, base_facts, bug, compact_after};
+use duress_textbook_common::{
+    ATOMIC_COMPACTION, Description, ExtendedDescription, MAX_NODES, base_facts, bug, compact_after,
+};
 
 pub(super) static TARGET: ExtendedDescription = Description {
     name: "proof-of-stake",
@@ -27,6 +29,7 @@ pub(super) static TARGET: ExtendedDescription = Description {
         ),
         Opt::attempt_timeout(4_000),
         compact_after(),
+        ATOMIC_COMPACTION,
         Opt::bug(),
     ],
     facts,

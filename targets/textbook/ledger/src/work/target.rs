@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use duress_core::plugin::{Opt, OptionError, Opts, Rule, TargetFacts, Tolerance};
 use duress_target_api::NodeId;
-use duress_textbook_common::{Description, ExtendedDescription, MAX_NODES, base_facts, compact_after, helpers};
+use duress_textbook_common::{
+    ATOMIC_COMPACTION, Description, ExtendedDescription, MAX_NODES, base_facts, compact_after, helpers,
+};
 
 use super::odds::attack_succeeds;
 
@@ -19,6 +21,7 @@ pub(super) static TARGET: ExtendedDescription = Description {
         Opt::number("attacker_power", 0.0..=0.9, 0.0, "Share of the hash rate that an attacker, a1, has."),
         Opt::attempt_timeout(8_000),
         compact_after(),
+        ATOMIC_COMPACTION,
     ],
     facts,
 }

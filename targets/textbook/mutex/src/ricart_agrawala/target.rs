@@ -1,7 +1,7 @@
 //! The `ricart-agrawala` target: mutual exclusion by permission from all nodes.
 
 use duress_core::plugin::{Group, Opt, OptionError, Opts, Rule, TargetFacts};
-use duress_textbook_common::{Description, ExtendedDescription, bug, compact_after};
+use duress_textbook_common::{ATOMIC_COMPACTION, Description, ExtendedDescription, bug, compact_after};
 
 use crate::api::{DRIFT_PPM, facts};
 
@@ -10,30 +10,34 @@ pub(super) static TARGET: ExtendedDescription = Description {
     about: "Ricart-Agrawala mutual exclusion, ordered by Lamport clocks",
     family: "mutual exclusion",
     options: &[
-    Opt::nodes(2..=9, 3),
-    Opt::flag(
-        "merge_clocks",
-        true,
-        "Whether a node advances its Lamport clock to the timestamps that it receives. Otherwise two clients can hold \
-         the lock.",
-    ),
-    Opt::millis(
-        "retry_after",
-        20..=10_000,
-        250,
-        "Timeout before a node resends its request to nodes that have not replied.",
-    ),
-    Opt::millis(
-        "attempt_timeout",
-        1..=60_000,
-        1_000,
-        "Timeout before a client retries on another node. Nodes respond within half of this time.",
-    ),
-compact_after(),
-Opt::bug(),
-],
+        Opt::nodes(2..=9, 3),
+        Opt::flag(
+            "merge_clocks",
+            true,
+            "Whether a node advances its Lamport clock to received timestamps. Otherwise a lock can have two holders.",
+        ),
+        Opt::millis(
+            "retry_after",
+            20..=10_000,
+            250,
+            "Timeout before a node resends its request to nodes that have not replied.",
+        ),
+        Opt::millis(
+            "attempt_timeout",
+            1..=60_000,
+            1_000,
+            "Timeout before a client retries on another node. Nodes respond within half of this time.",
+        ),
+        compact_after(),
+        ATOMIC_COMPACTION,
+        Opt::bug(),
+    ],
     facts: target_facts,
-}.with_bugs(&[bug("restart-ignores-lease", "A restarted node replies to requests while its client may still hold the lock.")]);
+}
+.with_bugs(&[bug(
+    "restart-ignores-lease",
+    "A restarted node replies to requests while its client may still hold the lock.",
+)]);
 
 fn target_facts(options: &Opts) -> Result<TargetFacts, OptionError> {
     let mut rules = vec![Rule::costs(

@@ -1,7 +1,7 @@
 //! The `ring` target: token-ring mutual exclusion.
 
 use duress_core::plugin::{Group, Opt, OptionError, Opts, TargetFacts};
-use duress_textbook_common::{Description, compact_after};
+use duress_textbook_common::{ATOMIC_COMPACTION, Description, compact_after};
 
 use crate::api::facts;
 
@@ -37,6 +37,7 @@ pub(super) static TARGET: Description = Description {
             "Timeout before a client retries on another node. Nodes respond within half of this time.",
         ),
         compact_after(),
+        ATOMIC_COMPACTION,
     ],
     facts: target_facts,
 };

@@ -11,7 +11,7 @@ use std::time::Duration;
 use duress_core::history::Value;
 use duress_core::plugin::{Opts, Target};
 use duress_core::seed::Seed;
-use duress_target_api::{NodeId, RequestId};
+use duress_target_api::{NodeId, Observation, RequestId};
 use duress_textbook_common::{Caller, Measurement, Request, Shared};
 use serde::{Deserialize, Serialize};
 use smol_str::ToSmolStr;
@@ -111,6 +111,11 @@ impl Chord {
         look_up(self.finger_start(self.next_finger).into(), &[self.me], task, cx);
     }
 
+    /// Records the identifier in the history, because a node that leaves makes no final claim.
+    fn announce(&self, cx: &mut Cx<Self>) {
+        cx.observe(Observation::Fact { what: "ring-id".into(), value: Value::Int(self.id(self.me).into()) });
+    }
+
     /// The node's identifier, and the first and the last key that it considers its own.
     fn claim(&self) -> Option<Value> {
         let id = self.id(self.me);
@@ -141,6 +146,7 @@ impl Overlay for Chord {
     }
 
     fn found(&mut self, cx: &mut Cx<Self>) {
+        self.announce(cx);
         let founders = self.config.founders;
         let me = self.me.0.min(founders - 1);
         self.predecessor = Some((NodeId((me + founders - 1) % founders), cx.now.monotonic));
@@ -150,6 +156,7 @@ impl Overlay for Chord {
     }
 
     fn join(&mut self, cx: &mut Cx<Self>) {
+        self.announce(cx);
         look_up(self.finger_start(0).into(), &contacts(&self.config, cx), Continuation::Overlay(Task::Join), cx);
     }
 

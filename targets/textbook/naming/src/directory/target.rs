@@ -6,7 +6,8 @@ use duress_core::plugin::{Opt, OptionError, Opts, Rule, TargetFacts};
 use duress_core::seed::Seed;
 use duress_target_api::NodeId;
 use duress_textbook_common::{
-    Description, ExtendedDescription, MAX_NODES, base_facts, bug, compact_after, helpers, rpc_timeout,
+    ATOMIC_COMPACTION, Description, ExtendedDescription, MAX_NODES, base_facts, bug, compact_after, helpers,
+    rpc_timeout,
 };
 
 pub(super) static TARGET: ExtendedDescription = Description {
@@ -36,6 +37,7 @@ pub(super) static TARGET: ExtendedDescription = Description {
         rpc_timeout(400),
         Opt::attempt_timeout(2_000),
         compact_after(),
+        ATOMIC_COMPACTION,
         Opt::bug(),
     ],
     facts,

@@ -1,8 +1,9 @@
 //! File search in unstructured networks (B. Yang and H. Garcia-Molina, "Designing a Super-Peer Network", 2003).
 //!
 //! All three overlays flood a query with a hop limit; they differ in the graph and in the nodes that know where a file
-//! is. As in the real systems, misses are not reported: a search that has no hit by its timeout finds nothing. The file
-//! itself always comes directly from its owner.
+//! is. As in the real systems, misses are not reported by default: a search without a hit by its timeout finds nothing.
+//! With `confirm_misses`, it is repeated until the request ends as indeterminate. The file itself always comes directly
+//! from its owner.
 
 mod overlay;
 mod target;
@@ -10,7 +11,7 @@ mod target;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use duress_collections::SortedMap;
+use duress_collections::{SortedMap, SortedSet};
 use duress_core::history::Value;
 use duress_core::plugin::{Opts, Target};
 use duress_core::seed::Seed;
@@ -34,7 +35,15 @@ pub struct FileSharing {
     seen: SortedMap<u64, u16>,
     arrivals: VecDeque<u64>,
     /// This node's queries that have no hit yet.
-    searches: SortedMap<u64, (RequestId, u64)>,
+    searches: SortedMap<u64, Search>,
+}
+
+#[derive(Clone, Debug, Hash)]
+struct Search {
+    request: RequestId,
+    key: u64,
+    /// The nodes that have confirmed a miss.
+    missed_by: SortedSet<NodeId>,
 }
 
 #[derive(Clone, Copy, Debug, Hash, Serialize, Deserialize)]
@@ -54,6 +63,7 @@ pub enum Message {
     Hit { owner: NodeId, query: u64 },
     Download(u64),
     File(Option<i64>),
+    Miss { query: u64 },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -69,6 +79,13 @@ pub enum Continuation {
 }
 
 impl FileSharing {
+    fn search(&mut self, request: RequestId, key: u64, cx: &mut Cx<Self>) {
+        let query = Query { key, ttl: self.config.ttl, origin: self.me, id: cx.random().below(1 << 48) };
+        self.searches.insert(query.id, Search { request, key, missed_by: SortedSet::new() });
+        cx.set_alarm(self.config.search_timeout, Continuation::SearchTimeout(query.id));
+        self.flood(query, self.me, cx);
+    }
+
     fn flood(&mut self, query: Query, sender: NodeId, cx: &mut Cx<Self>) {
         // A copy that took a longer path may arrive first, so one with more hops left is forwarded again.
         let best = self.seen.get(&query.id).copied();
@@ -97,6 +114,8 @@ impl FileSharing {
         }
         if let Some(owner) = self.owners.get(&query.key) {
             cx.send(query.origin, Message::Hit { owner: *owner, query: query.id });
+        } else if self.config.confirms_misses && self.config.is_searched(self.me) {
+            cx.send(query.origin, Message::Miss { query: query.id });
         }
     }
 }
@@ -151,12 +170,7 @@ impl System for FileSharing {
                 let calls = self.config.indexes_of(self.me).map(|index| (index, Message::Register(key))).collect();
                 cx.call_all(calls, Continuation::Request(id));
             }
-            "fetch" => {
-                let query = Query { key, ttl: self.config.ttl, origin: self.me, id: cx.random().below(1 << 48) };
-                self.searches.insert(query.id, (id, key));
-                cx.set_alarm(self.config.search_timeout, Continuation::SearchTimeout(query.id));
-                self.flood(query, self.me, cx);
-            }
+            "fetch" => self.search(id, key, cx),
             _ => return None,
         }
         Some(())
@@ -170,8 +184,16 @@ impl System for FileSharing {
             }
             Message::Query(query) => self.flood(query, from.node, cx),
             Message::Hit { owner, query } => {
-                if let Some((request, key)) = self.searches.remove(&query) {
+                if let Some(Search { request, key, .. }) = self.searches.remove(&query) {
                     cx.call(owner, Message::Download(key), Continuation::Request(request));
+                }
+            }
+            Message::Miss { query } => {
+                let Some(search) = self.searches.get_mut(&query) else { return };
+                search.missed_by.insert(from.node);
+                if search.missed_by.len() >= self.config.conclusive_misses() {
+                    cx.ok(search.request, Value::Nil);
+                    self.searches.remove(&query);
                 }
             }
             Message::Download(key) => cx.reply(from, Message::File(self.files.get(&key).copied())),
@@ -195,9 +217,10 @@ impl System for FileSharing {
 
     fn alarm(&mut self, then: Continuation, cx: &mut Cx<Self>) {
         if let Continuation::SearchTimeout(query) = then
-            && let Some((request, _)) = self.searches.remove(&query)
+            && let Some(Search { request, key, .. }) = self.searches.remove(&query)
+            && cx.is_open(request)
         {
-            cx.ok(request, Value::Nil);
+            if self.config.confirms_misses { self.search(request, key, cx) } else { cx.ok(request, Value::Nil) }
         }
     }
 }

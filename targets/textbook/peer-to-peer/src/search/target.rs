@@ -26,6 +26,7 @@ pub(super) static TARGET: ExtendedDescription = Description {
         Opt::integer("superpeers", 1..=32, 2, "Number of superpeers; 2 if empty.").unset(),
         Opt::integer("ttl", 1..=32, 7, "Hops that a Gnutella query travels; the graph's diameter if empty.").unset(),
         Opt::millis("search_timeout", 10..=60_000, 1_000, "Time after which a search ends without a result."),
+        Opt::flag("confirm_misses", false, "Whether nodes report misses, and a search with too few is indeterminate."),
         rpc_timeout(400),
         Opt::attempt_timeout(3_000),
         Opt::bug(),
@@ -58,16 +59,19 @@ fn facts(options: &Opts) -> Result<TargetFacts, OptionError> {
     let mut facts = base_facts(options, &["store", "fetch"]);
     let indexes = indexes(options);
     facts.groups.extend((indexes > 0).then(|| helpers("indexes", "s", indexes)));
-    facts.synchronous = true;
+    let confirms_misses = options.flag("confirm_misses");
+    facts.synchronous = !confirms_misses;
     facts.promises = "a search finds every shared file".into();
     facts.assumes = match indexes {
+        _ if confirms_misses => "no disk is lost; a search that cannot reach enough nodes is indeterminate".into(),
         0 => "all peers stay up and connected".into(),
         1 => "the index stays up and connected".into(),
         _ => "at most one superpeer is down, and there is no partition".into(),
     };
     let diameter = || overlay::diameter(&overlay::graph(facts.serving_nodes()));
     if options.maybe_integer("ttl").is_some_and(|ttl| ttl < diameter().into()) {
-        facts.rules.push(Rule::breaks("distant files are not found", "the TTL is less than the graph's diameter"));
+        let rule = if confirms_misses { Rule::costs } else { Rule::breaks };
+        facts.rules.push(rule("distant files are not found", "the TTL is less than the graph's diameter"));
     }
     Ok(facts)
 }
@@ -86,6 +90,7 @@ pub struct Config {
     graph: Vec<Vec<NodeId>>,
     pub(super) ttl: u16,
     pub(super) search_timeout: Duration,
+    pub(super) confirms_misses: bool,
 }
 
 impl Config {
@@ -95,11 +100,22 @@ impl Config {
         // A query reaches a superpeer in one hop, and all others in the second.
         let default_ttl = || if indexes == 0 { overlay::diameter(&graph) } else { 2 };
         let ttl = options.maybe_integer("ttl").map_or_else(default_ttl, |ttl| ttl as u16);
-        Config { peers, indexes, graph, ttl, search_timeout: options.duration("search_timeout") }
+        let (search_timeout, confirms_misses) = (options.duration("search_timeout"), options.flag("confirm_misses"));
+        Config { peers, indexes, graph, ttl, search_timeout, confirms_misses }
     }
 
     pub(super) fn floods(&self) -> bool {
         self.indexes == 0
+    }
+
+    /// Whether a node is among those that together know all files.
+    pub(super) fn is_searched(&self, node: NodeId) -> bool {
+        self.floods() || node.0 >= self.peers
+    }
+
+    /// The number of [searched](Self::is_searched) nodes among which each file is known. Two superpeers know a file.
+    pub(super) fn conclusive_misses(&self) -> usize {
+        usize::from(if self.floods() { self.peers } else { self.indexes.max(2) - 1 })
     }
 
     /// The nodes with which a peer registers its files.

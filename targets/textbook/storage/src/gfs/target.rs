@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use duress_core::plugin::{Opt, OptionError, Opts, Rule, TargetFacts};
 use duress_target_api::NodeId;
-use duress_textbook_common::{Description, MAX_NODES, base_facts, compact_after, helpers, rpc_timeout};
+use duress_textbook_common::{
+    ATOMIC_COMPACTION, Description, MAX_NODES, base_facts, compact_after, helpers, rpc_timeout,
+};
 
 pub(super) static TARGET: Description = Description {
     name: "gfs",
@@ -27,6 +29,7 @@ pub(super) static TARGET: Description = Description {
         rpc_timeout(400),
         Opt::attempt_timeout(3_000),
         compact_after(),
+        ATOMIC_COMPACTION,
     ],
     facts,
 };

@@ -3,7 +3,7 @@
 use duress_core::plugin::{Opt, OptionError, Opts, Rule, TargetFacts, Value};
 use duress_target_api::NodeId;
 use duress_textbook_common::{
-    Description, ExtendedDescription, MAX_NODES, base_facts, bug, compact_after, peers, rpc_timeout,
+    ATOMIC_COMPACTION, Description, ExtendedDescription, MAX_NODES, base_facts, bug, compact_after, peers, rpc_timeout,
 };
 
 /// The largest cluster with a channel between any two nodes. A snapshot needs a marker on each.
@@ -27,6 +27,7 @@ pub(super) static TARGET: ExtendedDescription = Description {
         rpc_timeout(400),
         Opt::attempt_timeout(4_000),
         compact_after(),
+        ATOMIC_COMPACTION,
         Opt::bug(),
     ],
     facts,

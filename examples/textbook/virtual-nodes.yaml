@@ -1,0 +1,17 @@
+# A Dynamo-style ring spreads its keys over twelve nodes, one of which has just joined.
+# Expected: valid.
+#
+#   duress run examples/textbook/virtual-nodes.yaml
+#
+# With 64 tokens, each node's share is the sum of many small arcs. With one token it is a single
+# arc, and the longest of twelve is about three times the mean:
+#
+#   duress run examples/textbook/virtual-nodes.yaml --set target.virtual_nodes=1  # exits with 1
+
+target: {kind: dynamo, nodes: 12, spares: 1, virtual_nodes: 64, replicas: 1, read_quorum: 1, write_quorum: 1}
+
+workload: {kind: collections, concurrency: 12, keys: 480, rate: 40, max_load: 1.75}
+
+duration: 2s
+
+faults: [{at: 1s, add-node: n12}]
