@@ -102,6 +102,11 @@ impl HttpPool {
                 // The pooled connection was stale. Try the next one.
                 Ok(Exchange::NotSent) if reused => {}
                 Ok(Exchange::NotSent) => return Event::NotSent,
+                // A host that has lost power has forgotten the older connections too, and each would cost a request.
+                Ok(Exchange::Lost) if reused => {
+                    self.idle.lock().clear();
+                    return Event::Lost;
+                }
                 Ok(Exchange::Lost) | Err(_) => return Event::Lost,
             }
         }

@@ -43,16 +43,6 @@ fn examples_have_their_verdicts_under_real_faults() {
     }
 }
 
-/// The clients' idle connections do not survive the power loss, so some final reads need a second attempt.
-#[requires("userns", "fuse")]
-#[test]
-fn final_reads_are_repeated_after_a_power_loss() {
-    real("--target dynamo --nodes 3 --duration 2s --seed 1")
-        .set("workload={concurrency: 3, ops: 60, rate: 200}")
-        .set("faults=[{at: 1s, duration: 100ms, power-loss: all}]")
-        .valid("collections");
-}
-
 /// The run ends before any node has reported the update, so their latest reports agree.
 #[requires("userns")]
 #[test]

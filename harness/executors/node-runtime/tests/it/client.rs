@@ -4,12 +4,13 @@
 use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Barrier, Mutex};
 use std::time::Duration;
 
 use duress_core::seed::Seed;
 use duress_node_runtime::client::Client;
-use duress_target_api::client::{Disposition, Outcome, RetryPolicy};
+use duress_node_runtime::server::{HttpPool, Request};
+use duress_target_api::client::{Disposition, Event, Outcome, RetryPolicy};
 use duress_target_api::{NodeId, Reply};
 
 use crate::support::{call, write};
@@ -147,4 +148,35 @@ fn possibly_applied_requests_are_never_reported_as_failed() {
     }
     // Every outcome must occur, or the test is vacuous.
     assert!(ok > 300 && failed > 30 && unknown > 100, "{ok} ok, {failed} failed, {unknown} unknown");
+}
+
+/// The server acts like a host after a power loss: its old connections look open until the client uses them.
+#[test]
+fn forgotten_connections_cost_one_request() {
+    const FORGOTTEN: usize = 4;
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let pool = Arc::new(HttpPool::new(listener.local_addr().unwrap()));
+    let all_open = Arc::new(Barrier::new(FORGOTTEN));
+    std::thread::spawn(move || {
+        for (connection, stream) in listener.incoming().take(FORGOTTEN + 1).enumerate() {
+            let all_open = Arc::clone(&all_open);
+            std::thread::spawn(move || {
+                let mut stream = BufReader::new(stream?);
+                read_request(&mut stream)?;
+                if connection < FORGOTTEN {
+                    all_open.wait();
+                }
+                stream.get_mut().write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n")?;
+                read_request(&mut stream)
+            });
+        }
+    });
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let send = || {
+        let (pool, request) = (Arc::clone(&pool), || Request::new(r#"{"sequence": 1}"#.into()));
+        runtime.spawn(async move { pool.send(request, Duration::from_secs(60), |_, _| Some(())).await })
+    };
+    let is_answered = |request| matches!(runtime.block_on(request), Ok(Event::Answered(())));
+    assert!([(); FORGOTTEN].map(|()| send()).into_iter().all(is_answered));
+    assert_eq!([is_answered(send()), is_answered(send())], [false, true]);
 }
