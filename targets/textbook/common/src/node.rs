@@ -53,6 +53,8 @@ struct Bookkeeping {
     live_records: usize,
     compact_after: usize,
     compacts_atomically: bool,
+    /// The position of the truncation that began a compaction, until the snapshot is written.
+    truncated_at: Option<u64>,
     /// The role and the term of the latest status in the history.
     reported: Option<(Role, u64)>,
     is_model: bool,
@@ -125,9 +127,13 @@ impl<S: System> Node<S> {
         }
     }
 
-    /// Replaces a long log with the system's state. Waiting until the log has doubled keeps the cost per record constant.
+    /// Replaces a long log with the system's state. Waiting until the log has doubled keeps the cost per record
+    /// constant.
     fn compact(&mut self, effects: &mut Effects<Self>) {
-        let Bookkeeping { records, live_records, compact_after, .. } = self.state;
+        let Bookkeeping { records, live_records, compact_after, truncated_at, .. } = self.state;
+        if let Some(position) = truncated_at {
+            return self.refill(position, effects);
+        }
         if records < compact_after.max(2 * live_records) {
             return;
         }
@@ -139,10 +145,25 @@ impl<S: System> Node<S> {
             } else {
                 self.journal.rewrite(Vec::new(), effects);
                 self.journal.sync(effects);
-                snapshot.into_iter().for_each(|record| self.journal.append(record, effects));
+                self.state.truncated_at = Some(self.journal.written());
             }
         }
         self.state.live_records = self.state.records;
+    }
+
+    /// Writes the system's state to a truncated log, once the truncation is durable.
+    fn refill(&mut self, truncated_at: u64, effects: &mut Effects<Self>) {
+        if self.journal.durable_position() < truncated_at {
+            return;
+        }
+        let Some(snapshot) = self.system.snapshot(&self.cx) else { return };
+        (self.state.records, self.state.truncated_at) = (snapshot.len(), None);
+        if self.journal.written() == truncated_at {
+            snapshot.into_iter().for_each(|record| self.journal.append(record, effects));
+        } else {
+            // The snapshot already includes the records since the truncation.
+            self.journal.rewrite(snapshot, effects);
+        }
     }
 
     fn schedule_sweep(&mut self, effects: &mut Effects<Self>) {
