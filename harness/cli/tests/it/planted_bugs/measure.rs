@@ -44,7 +44,7 @@ fn asked(name: &str) -> bool {
 }
 
 #[test]
-#[ignore = "takes about 15 minutes"]
+#[ignore = "takes about 25 minutes"]
 fn measure_how_soon_bugs_are_found() {
     for row in ROWS.iter().filter(|row| asked(&name(row))) {
         let (configuration, limit) = (row.unhinted(), time_limit("unhinted"));
