@@ -15,7 +15,7 @@ fn scenario(target: &str, faults: &str) -> Workspace {
     --enable-debug-command, "yes"],
   {target} }}
 workload: {{kind: register, rate: 50, concurrency: 2}}
-duration: 3s
+duration: 6s
 faults: [{faults}]
 "#
     );

@@ -132,7 +132,7 @@ fn the_example_checks_revisions_and_conversions_keep_them() {
     here.write("case.yaml", &example("etcd.yaml"));
     // On a busy machine, Python takes seconds to start.
     let _machine = share_machine();
-    here.run("run case.yaml --duration 6s --faults none --seed 1 --set workload.0.rate=10");
+    here.run("run case.yaml --duration 12s --faults none --seed 1 --set workload.0.rate=10");
     let results = stored_results(&here.path(RUN));
     assert_verdict(&results, "revisions", "valid");
     assert_verdict(&results, "linearizable", "valid");

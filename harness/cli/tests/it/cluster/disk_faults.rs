@@ -26,8 +26,8 @@ faults:
 #[requires("userns", "fuse")]
 #[test]
 fn paxos_keeps_every_acknowledged_write_through_power_losses() {
-    real("examples/power-loss.yaml --rate 100 --duration 3s --set faults.0.at=300ms --set faults.1.at=1600ms")
-        .valid("linearizable");
+    // On a busy disk, the restarts after the first power loss can delay the second one by seconds.
+    real("examples/power-loss.yaml --rate 100 --set faults.0.at=300ms --set faults.1.at=1600ms").valid("linearizable");
 }
 
 #[requires("userns", "fuse")]

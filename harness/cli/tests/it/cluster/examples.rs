@@ -13,7 +13,7 @@ const RESTART: &str = "[{at: 300ms, duration: 200ms, kill: n1}]";
 /// The messages, records and options of each machine cross real sockets and disks.
 fn check_machines(machines: &[(&str, &str, &str)]) {
     for (example, faults, checker) in machines {
-        real(&format!("examples/{example} --duration 1500ms --seed 1")).set(&format!("faults={faults}")).valid(checker);
+        real(&format!("examples/{example} --duration 3s --seed 1")).set(&format!("faults={faults}")).valid(checker);
     }
 }
 
