@@ -7,6 +7,9 @@
 # until its next sync:
 #
 #   duress run examples/textbook/compaction.yaml --set target.atomic_compaction=false  # exits with 1
+#
+# Anti-entropy is off, because its messages would cause that sync. A hunt therefore finds replicas
+# that stay different.
 
 target: {kind: dynamo, nodes: 3, write_quorum: 3, anti_entropy: false, compact_after: 2}
 

@@ -7,10 +7,12 @@
 # arc, and the longest of twelve is about three times the mean:
 #
 #   duress run examples/textbook/virtual-nodes.yaml --set target.virtual_nodes=1  # exits with 1
+#
+# Tokens are random, so a long hunt finds a ring that exceeds the limit even with 64.
 
 target: {kind: dynamo, nodes: 12, spares: 1, virtual_nodes: 64, replicas: 1, read_quorum: 1, write_quorum: 1}
 
-workload: {kind: collections, concurrency: 12, keys: 480, rate: 40, max_load: 1.75}
+workload: {kind: collections, concurrency: 12, rate: 40, max_load: 1.8}
 
 duration: 2s
 

@@ -68,8 +68,8 @@ pub trait Generator: Send {
         None
     }
 
-    /// Whether a final operation with a function of the workload's own only reads, so that a real run may repeat it after
-    /// a failure. Standard reads are always repeated.
+    /// Whether a real run may repeat this final operation after a failure. Return true for a custom function that only
+    /// reads. Standard reads are always repeated.
     fn is_repeatable(&self, _op: &Op) -> bool {
         false
     }

@@ -56,10 +56,11 @@ const MODEL: ModelWorkload = ModelWorkload {
 };
 
 fn finale(progress: &Progress) -> Vec<FinalOp> {
-    let keys = || (0..progress.options.integer("keys")).map(Value::from);
-    let mut reads = progress.on_each_key("list", keys());
+    let keys = progress.options.integer("keys");
+    let mut reads = progress.on_each_key("list", (0..keys).map(Value::from));
+    let inspected = keys.max(balance::sample(&progress.options));
     for node in (0..progress.nodes).filter(|_| progress.options.flag("inspect")) {
-        reads.extend(keys().map(|key| FinalOp { node, op: keyed_op("inspect", key, Value::Nil) }));
+        reads.extend((0..inspected).map(|key| FinalOp { node, op: keyed_op("inspect", key, Value::Nil) }));
     }
     reads
 }

@@ -21,7 +21,7 @@ pub(crate) const DEFAULT_LOG_LENGTH: u64 = 4_096;
 pub const SPARES: Opt =
     Opt::integer("spares", 0..=MAX_NODES, 0, "Number of nodes, counted from the last, that are absent until added.");
 
-/// The second option of a [`System`](crate::System) that has a [snapshot](crate::System::snapshot).
+/// Accompanies [`compact_after`]. Turning it off breaks compaction.
 pub const ATOMIC_COMPACTION: Opt =
     Opt::flag("atomic_compaction", true, "Whether a snapshot replaces the log at once, or after the log is truncated.");
 

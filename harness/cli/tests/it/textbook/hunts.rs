@@ -15,6 +15,20 @@ pub(super) fn run(arguments: &str) -> (Option<i32>, String) {
     (output.status.code(), text.split_whitespace().collect::<Vec<_>>().join(" "))
 }
 
+/// The varied runs have fewer keys, which must neither hide an imbalance nor cause one.
+#[test]
+fn a_hunt_checks_the_balance() {
+    for (tokens, code) in [(64, 0), (1, 1)] {
+        let settings =
+            format!("--set target.virtual_nodes={tokens} --set target.replicas=1 --set target.read_quorum=1");
+        let (found, output) = run(&format!(
+            "hunt --target dynamo {settings} --set target.write_quorum=1 --set workload.keys=100 --set workload.max_load=1.5 \
+             --faults kill --duration 6s --runs 6 --seed 1 --shrink 0s --no-report"
+        ));
+        assert_eq!(found, Some(code), "{output}");
+    }
+}
+
 #[test]
 fn default_configurations_survive_a_hunt_with_faults() {
     for (system, _) in EXAMPLES {

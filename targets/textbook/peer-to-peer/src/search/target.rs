@@ -113,7 +113,8 @@ impl Config {
         self.floods() || node.0 >= self.peers
     }
 
-    /// The number of [searched](Self::is_searched) nodes among which each file is known. Two superpeers know a file.
+    /// The number of misses that prove that a file is not shared. Each file is registered with two superpeers, so one
+    /// of them need not answer.
     pub(super) fn conclusive_misses(&self) -> usize {
         usize::from(if self.floods() { self.peers } else { self.indexes.max(2) - 1 })
     }
