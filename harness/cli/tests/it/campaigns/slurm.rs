@@ -4,7 +4,7 @@ use duress_testkit::requires;
 use serde_json::{Value, json};
 
 use super::{AWKWARD, attempts, isolate_network, program, server, succeed, wrapper};
-use crate::shards::{stale_workspace, stored, totals};
+use crate::shards::{resumed_runs, stale_workspace, stored, totals};
 use crate::support::{Running, TIMEOUT, Workspace, assert_matches_schema, eventually, finish, printed};
 
 /// The short timeouts detect a dead node and restart a requeued task within seconds.
@@ -95,7 +95,7 @@ wait"#,
     assert_eq!((&merged["missing"], &merged["unfinished"]), (&json!([]), &json!([])));
     assert_eq!(totals(&merged["hunt"]), totals(&workspace.json(hunt, 1)));
     let log = workspace.read(&format!("{AWKWARD}/logs/shard-{victim}-of-20.log"));
-    assert!(log.contains("Attempt 2 on n1") && log.contains(&format!("Resuming after {saved} runs")), "{log}");
+    assert_eq!((log.contains("Attempt 2 on n1"), resumed_runs(&log)), (true, Some(saved)), "{log}");
     // Shards with findings ran once.
     assert_eq!((attempts(&workspace, &format!("{victim}/20")), workspace.read("attempts").lines().count()), (2, 21));
     assert_eq!(campaign(&workspace, "status", AWKWARD, 0)["status"]["finished"], 20);

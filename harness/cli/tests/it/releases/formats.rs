@@ -3,6 +3,7 @@
 use duress_testkit::requires;
 
 use super::Sample;
+use crate::shards::resumed_runs;
 use crate::support::{finish, printed};
 
 /// The expected exit code, the working directory within the sample, and the command.
@@ -99,11 +100,6 @@ fn check(rows: &[Row]) {
     };
     let problems: Vec<String> = rows.iter().filter_map(problem).collect();
     assert!(problems.is_empty(), "{}", problems.join("\n"));
-}
-
-/// The number in "Resuming after N runs".
-fn resumed_runs(output: &str) -> Option<u64> {
-    output.split_once("Resuming after ")?.1.split(' ').next()?.parse().ok()
 }
 
 #[test]

@@ -33,6 +33,11 @@ pub(crate) fn stored(workspace: &Workspace, file: &str) -> Value {
     serde_json::from_str(&workspace.read(file)).unwrap_or_default()
 }
 
+/// The number in "Resuming after 1 run" or "Resuming after N runs".
+pub(crate) fn resumed_runs(output: &str) -> Option<u64> {
+    output.split_once("Resuming after ")?.1.split(' ').next()?.parse().ok()
+}
+
 pub(crate) fn stale_workspace() -> Workspace {
     let workspace = Workspace::new();
     workspace.write("stale.yaml", STALE);
