@@ -128,9 +128,14 @@ impl Case {
         offset > tolerated_offset(target) || self.schedule.iter().any(is_too_fast)
     }
 
-    /// When the last timed fault starts. Zero if the number of operations is limited: that limit ends the run.
+    /// Whether the main phase waits for faults after the workload has finished. A limit on operations ends it instead.
+    pub(crate) fn awaits_faults(&self) -> bool {
+        self.scenario.workload.ops().is_none() && self.operations.is_all()
+    }
+
+    /// When the last timed fault starts, if the main phase waits for it. Otherwise zero.
     fn last_fault_start(&self) -> Duration {
-        if self.scenario.workload.ops().is_some() || !self.operations.is_all() {
+        if !self.awaits_faults() {
             return Duration::ZERO;
         }
         let starts = self.schedule.iter().filter(|timed| timed.when.is_none()).map(|timed| timed.at);

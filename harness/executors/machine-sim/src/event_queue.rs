@@ -81,10 +81,25 @@ impl<T> EventQueue<T> {
         }
     }
 
+    /// The wheel and the slot for a time.
+    #[inline]
+    fn locate(&self, at: u64) -> (u32, usize) {
+        let level = ((at ^ self.now) | 1).ilog2() / DIGIT;
+        (level, (at >> (level * DIGIT)) as usize % (1 << DIGIT))
+    }
+
+    /// Whether an event is scheduled for exactly this time.
+    pub(crate) fn contains(&self, at: u64) -> bool {
+        let (level, digit) = self.locate(at);
+        let wheel = &self.wheels[level as usize];
+        let first = if wheel.used >> digit & 1 == 0 { NONE } else { wheel.slots[digit].first };
+        std::iter::successors(self.entries.get(first as usize), |entry| self.entries.get(entry.next as usize))
+            .any(|entry| entry.at == at)
+    }
+
     /// Appends an entry to the slot for its time.
     fn insert(&mut self, at: u64, entry: u32) {
-        let level = ((at ^ self.now) | 1).ilog2() / DIGIT;
-        let digit = (at >> (level * DIGIT)) as usize % (1 << DIGIT);
+        let (level, digit) = self.locate(at);
         let wheel = &mut self.wheels[level as usize];
         let slot = &mut wheel.slots[digit];
         if wheel.used >> digit & 1 == 0 {
@@ -171,7 +186,9 @@ mod tests {
                 if decide(0, number).chance(0.55) {
                     // Mix near, far and equal times.
                     let ahead = decide(1, number).bits() >> decide(2, number).below(64).max(2);
+                    assert_eq!(queue.contains(now + ahead), oracle.keys().any(|(at, _)| *at == now + ahead));
                     queue.push(now + ahead, number);
+                    assert!(oracle.keys().all(|(at, _)| queue.contains(*at)), "seed {seed}");
                     oracle.insert((now + ahead, number), ());
                 } else {
                     let expected = oracle.pop_first().map(|((at, number), ())| (at, number));

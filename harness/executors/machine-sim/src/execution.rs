@@ -1,7 +1,8 @@
 //! A run that its caller can watch, give further faults, pause and rewind.
 //!
 //! A fault that is injected or healed here behaves as if the plan had scheduled it, so a plan with the same faults
-//! repeats the history. The exception is a fault that coincides with another event to the nanosecond.
+//! repeats the history. This needs a [free instant](Controls::free_instant), because simultaneous events happen in the
+//! order in which they were scheduled.
 
 use std::ops::ControlFlow;
 use std::time::Duration;
@@ -163,6 +164,27 @@ impl Controls<'_, '_> {
     pub fn interceptable_since(&self) -> Option<Duration> {
         let (state, activity) = (&self.0.s, &self.0.s.activity);
         activity.deferred.and(activity.previous_event.checked_sub(state.main_began)).map(Duration::from_nanos)
+    }
+
+    /// The first time of the main phase, from `at` on, for which no event is scheduled yet.
+    pub fn free_instant(&self, mut at: Duration) -> Duration {
+        while self.0.s.queue.contains(self.0.s.main_began + nanos(at)) {
+            at += Duration::from_nanos(1);
+        }
+        at
+    }
+
+    /// The time of the main phase at which an active fault is due to be healed. A fault that had to wait for its target
+    /// ends later than its schedule says.
+    pub fn due(&self, number: u64) -> Option<Duration> {
+        let due = self.0.s.scheduler.fault(number)?.due()?;
+        due.checked_sub(self.0.s.main_began).map(Duration::from_nanos)
+    }
+
+    /// Raises the plan's minimum time of the main phase.
+    pub fn extend_min_time(&mut self, time: Duration) {
+        let state = &mut self.0.s;
+        state.extended_until = state.extended_until.max(state.main_began + nanos(time));
     }
 
     /// Adds a fault to the schedule, during the main phase. Its number must be new, and its time in the future or

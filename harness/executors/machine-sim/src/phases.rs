@@ -182,7 +182,10 @@ impl ActiveRun<'_> {
         self.s.slots_left -= 1;
         if !self.in_main() {
             self.check_drained();
-        } else if self.s.slots_left == 0 && self.lifecycle.remaining_when_idle(self.now()) == Some(Duration::ZERO) {
+        } else if self.s.slots_left == 0
+            && self.s.now >= self.s.extended_until
+            && self.lifecycle.remaining_when_idle(self.now()) == Some(Duration::ZERO)
+        {
             self.advance(Milestone::MainOver);
         }
     }

@@ -83,6 +83,8 @@ pub(crate) struct State {
     pub(crate) stats: Stats,
     pub(crate) coverage: Coverage,
     pub(crate) main_began: u64,
+    /// A workload that finishes before this time does not end the main phase. It adds to the plan's minimum time.
+    pub(crate) extended_until: u64,
     pub(crate) busy_slots: usize,
     pub(crate) slots_left: usize,
     pub(crate) converged: bool,
@@ -121,6 +123,7 @@ impl Default for State {
             stats: Stats::default(),
             coverage: Coverage::default(),
             main_began: 0,
+            extended_until: 0,
             busy_slots: 0,
             slots_left: 0,
             converged: true,
@@ -177,7 +180,7 @@ impl State {
         self.activity.reset();
         self.stats = Stats::default();
         self.coverage = Coverage::default();
-        self.main_began = 0;
+        (self.main_began, self.extended_until) = (0, 0);
         self.busy_slots = 0;
         self.slots_left = 0;
         self.converged = true;

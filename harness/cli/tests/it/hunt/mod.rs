@@ -5,6 +5,7 @@ mod as_written;
 mod clocks;
 mod guided;
 mod regressions;
+mod steering;
 mod textbook;
 
 use std::collections::BTreeSet;

@@ -17,7 +17,7 @@ use duress_hunt::Case;
 pub(crate) use self::examples::{EXAMPLES, commands};
 use crate::support::root;
 
-fn engine() -> Engine {
+pub(crate) fn engine() -> Engine {
     let (targets, workloads) = (
         &[duress_bundled_systems::TARGETS],
         [duress_failure_detection::WORKLOADS, duress_textbook_workloads::WORKLOADS],
@@ -26,7 +26,7 @@ fn engine() -> Engine {
 }
 
 /// `base` is a target or a file in `examples/textbook`. `settings` has the form `key=value key=value`.
-fn scenario(base: &str, settings: &str, seed: u64) -> Result<Scenario, duress::Error> {
+pub(crate) fn scenario(base: &str, settings: &str, seed: u64) -> Result<Scenario, duress::Error> {
     let builder = duress::scenario(engine()).seed(seed);
     let builder = match base.ends_with(".yaml") {
         true => builder.file(root().join("examples/textbook").join(base)),

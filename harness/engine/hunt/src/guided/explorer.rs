@@ -13,6 +13,7 @@ use duress_machine_sim::{Cause, Controls, NodeStep};
 use super::cluster::{Changes, Cluster};
 use super::faults::{Aim, Drawn, FaultSource};
 use super::style::{Move, Occasion, Style};
+use crate::Case;
 use crate::recipe::random::Random;
 
 /// The number of the explorer's first fault, above those of plans and additional faults.
@@ -50,20 +51,23 @@ pub(super) struct Explorer<'a> {
     before_step: Range<Duration>,
     /// No fault starts after this time, so that the last ones can show their effect.
     end: Duration,
+    /// See [`Case::awaits_faults`].
+    awaits_faults: bool,
 }
 
 impl<'a> Explorer<'a> {
-    /// Continues `schedule` with faults that start within `span`.
+    /// Continues the schedule of `case` with faults that start within `span`.
     pub(super) fn new(
         source: &'a FaultSource<'a>,
-        schedule: Vec<TimedFault>,
+        case: &Case,
         span: Range<Duration>,
         mut random: Random,
     ) -> Explorer<'a> {
         let (style, now) = (Style::draw(&source.repertoire.kinds, source.timeout, &mut random), span.start);
         let (awaited, before_step) = ((now, Occasion::AnyStep), now..now);
+        let (schedule, awaits_faults, end) = (case.schedule.clone(), case.awaits_faults(), span.end);
         let mut explorer =
-            Explorer { source, style, random, schedule, awaited, last_action: now, before_step, end: span.end };
+            Explorer { source, style, random, schedule, awaited, last_action: now, before_step, end, awaits_faults };
         explorer.wait(now);
         explorer
     }
@@ -166,13 +170,13 @@ impl<'a> Explorer<'a> {
     }
 
     /// The time for injecting or healing a fault: before the current step if possible, and otherwise right after it.
-    fn next_instant(&mut self, kind: Kind) -> Duration {
+    fn next_instant(&mut self, controls: &Controls<'_, '_>, kind: Kind) -> Duration {
         if matches!(kind, Kind::Partition | Kind::Delay) && !self.before_step.is_empty() {
             let at = self.before_step.start;
             self.before_step.start += Duration::from_nanos(1);
             return at;
         }
-        self.last_action += Duration::from_nanos(1);
+        self.last_action = controls.free_instant(self.last_action + Duration::from_nanos(1));
         self.last_action
     }
 
@@ -184,7 +188,7 @@ impl<'a> Explorer<'a> {
 
     fn inject(&mut self, controls: &mut Controls<'_, '_>, Drawn { fault, lag, lasts }: Drawn) {
         let kind = fault.kind();
-        let at = self.next_instant(kind) + lag;
+        let at = controls.free_instant(self.next_instant(controls, kind) + lag);
         // The default plan pauses only a minority, and two clock faults could exceed the permitted drift.
         let overlaps = |timed: &TimedFault| timed.fault.kind() == kind && timed.end() >= at;
         let is_excessive = matches!(kind, Kind::Pause | Kind::ClockRate) && self.schedule.iter().any(overlaps);
@@ -193,6 +197,9 @@ impl<'a> Explorer<'a> {
             let timed = TimedFault::new(last.max(FIRST_NUMBER), at, lasts.max(MIN_DURATION), fault);
             self.schedule.push(timed.clone());
             controls.inject(timed);
+            if self.awaits_faults {
+                controls.extend_min_time(at);
+            }
         }
     }
 
@@ -200,9 +207,11 @@ impl<'a> Explorer<'a> {
     fn heal(&mut self, controls: &mut Controls<'_, '_>, select: impl Fn(Kind) -> bool, share: f64) {
         for index in 0..self.schedule.len() {
             let (timed, now) = (&self.schedule[index], self.last_action);
-            let is_active = timed.at + 2 * MIN_DURATION < now && now + MIN_DURATION < timed.end();
+            // A shorter duration would heal a fault that began late at another time, or let it be abandoned.
+            let is_punctual = controls.due(timed.number) == Some(timed.end());
+            let is_active = is_punctual && timed.at + 2 * MIN_DURATION < now && now + MIN_DURATION < timed.end();
             if timed.number >= FIRST_NUMBER && is_active && select(timed.fault.kind()) && self.random.chance(share) {
-                let at = self.next_instant(timed.fault.kind());
+                let at = self.next_instant(controls, timed.fault.kind());
                 let timed = &mut self.schedule[index];
                 timed.lasts = at - timed.at;
                 controls.heal(timed.number, at);

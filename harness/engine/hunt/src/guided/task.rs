@@ -148,7 +148,7 @@ impl SearchSpace<'_> {
                 if let Some(run) = last.take() {
                     execution.rewind(run);
                 }
-                let mut explorer = Explorer::new(&source, case.schedule.clone(), span.clone(), random.fork());
+                let mut explorer = Explorer::new(&source, case, span.clone(), random.fork());
                 if start.opens_at_leader {
                     explorer.open_at_leader();
                 }

@@ -79,3 +79,27 @@ fn injected_faults_repeat_as_a_schedule_and_rewinding_undoes_them() {
         });
     }
 }
+
+#[test]
+fn a_finished_workload_waits_for_an_injected_fault_on_request() {
+    let plan = SimPlan::new(3, 2, Duration::from_secs(20), Seed(1));
+    let links = Grudge::Links { links: vec![("n1".into(), "n2".into())], one_way: false };
+    let cut = TimedFault::new(100, Duration::from_secs(19), PAUSE, Fault::links(links, LinkFault::Cut));
+    let mut scheduled = plan.clone();
+    (scheduled.config.schedule, scheduled.config.min_time) = (vec![cut.clone()], cut.at);
+    for extends in [true, false] {
+        steer(&plan, true, |execution| {
+            let (mut is_injected, mut due) = (false, None);
+            let steered = execution.resume(&mut |controls| {
+                if controls.main_time().is_some() && !std::mem::replace(&mut is_injected, true) {
+                    controls.inject(cut.clone());
+                    controls.extend_min_time(if extends { cut.at } else { Duration::ZERO });
+                }
+                due = due.or(controls.due(cut.number));
+                ControlFlow::Continue(())
+            });
+            assert_eq!(steered.unwrap().events == unsteered(&scheduled).events, extends);
+            assert_eq!(due, extends.then_some(cut.end()));
+        });
+    }
+}
