@@ -28,6 +28,14 @@ pub(super) fn spaced(scenario: &Scenario, draw: &Draw) -> (Vec<TimedFault>, Dura
     (faults, end.max(Duration::from_secs(1)).min(scenario.time))
 }
 
+/// Whether a script leaves the target the time that it needs to recover between two faults. A faster script would not.
+pub(super) fn relies_on_spacing(target: &Target, script: &[TimedFault]) -> bool {
+    let tolerated = target.tolerated_faults();
+    let faults = script.iter().filter(|timed| tolerated.iter().any(|(kind, _)| *kind == timed.fault.kind()));
+    let recovered = faults.clone().map(|timed| timed.at + target.time_to_next_fault(timed.lasts)).min();
+    recovered.is_some_and(|recovered| faults.clone().any(|timed| timed.at >= recovered))
+}
+
 /// A fault for half of the runs of an asynchronous target. A second one could come before the first is repaired,
 /// because the planned faults can delay the repair without limit.
 pub(super) fn added(scenario: &Scenario, kinds: &[Kind], draw: &Draw) -> Option<TimedFault> {
