@@ -40,6 +40,7 @@ pub(crate) static WORKLOAD: Definition = Definition {
         let findings = check(run, options.flag("fresh_reads"), options.flag("inspect"))?;
         balance::check(run, options, findings)
     },
+    limit: None,
     model: |options| options.is_none_or(|options| options.flag("fresh_reads")).then_some(MODEL),
 };
 

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use duress_checker_api::{Checker, Report, Run, Settings, check_workload};
+use duress_checker_api::evidence::{Evidence, Examination};
+use duress_checker_api::{Checker, Obligation, Report, Run, Settings, Verdict, check_workload};
 use duress_core::history::{Completion, Function, Op, Outcome, Value};
 use duress_core::plugin::{Opt, OptionDefault, Opts};
 use duress_core::seed::{Decision, Seed};
@@ -12,6 +13,8 @@ use crate::findings::{Findings, Unreadable};
 
 /// The maximum number of final operations. A simulated run has at most 65,536 client processes.
 const MAX_FINAL_OPS: usize = 50_000;
+
+type Check = fn(&Run<'_>, &Opts) -> Result<Findings, Unreadable>;
 
 #[derive(Clone, Copy)]
 pub(crate) struct Definition {
@@ -24,7 +27,10 @@ pub(crate) struct Definition {
     pub(crate) finale: fn(&Progress) -> Vec<FinalOp>,
     /// The name of the checker.
     pub(crate) property: &'static str,
-    pub(crate) check: fn(&Run<'_>, &Opts) -> Result<Findings, Unreadable>,
+    pub(crate) check: Check,
+    /// A flag that turns on a further checker of the same name, and its check. Like a limit of the scenario, it depends
+    /// on the load and the duration, so hunts apply it only to runs as written.
+    pub(crate) limit: Option<(&'static str, Check)>,
     /// The version for the model checker, which has no final reads.
     pub(crate) model: fn(Option<&Opts>) -> Option<ModelWorkload>,
 }
@@ -161,7 +167,12 @@ impl Workload for Definition {
     }
 
     fn judges(&self, options: &Opts) -> Vec<Box<dyn Checker>> {
-        vec![Box::new(PropertyChecker { name: self.property, definition: *self, options: options.clone() })]
+        let checker = |name, check| PropertyChecker { name, check, definition: *self, options: options.clone() };
+        let mut checkers: Vec<Box<dyn Checker>> = vec![Box::new(checker(self.property, self.check))];
+        if let Some((flag, check)) = self.limit.filter(|(flag, _)| options.flag(flag)) {
+            checkers.push(Box::new(LimitChecker(checker(flag, check))));
+        }
+        checkers
     }
 
     fn small(&self) -> Option<ModelWorkload> {
@@ -175,6 +186,7 @@ impl Workload for Definition {
 
 struct PropertyChecker {
     name: &'static str,
+    check: Check,
     definition: Definition,
     options: Opts,
 }
@@ -191,8 +203,41 @@ impl Checker for PropertyChecker {
     fn judge(&self, run: &Run<'_>, _settings: &Settings) -> Report {
         check_workload(run, |run| {
             let unsupported = run.operations.iter().position(|one| !self.definition.functions.contains(&one.op.name()));
-            let check = || (self.definition.check)(run, &self.options);
+            let check = || (self.check)(run, &self.options);
             report(self.name(), run, unsupported.map_or_else(check, |index| Err(Unreadable(index))))
         })
+    }
+}
+
+/// The checker of a [`Definition::limit`].
+struct LimitChecker(PropertyChecker);
+
+impl LimitChecker {
+    fn obligation(&self) -> Obligation {
+        Obligation::Limit { name: self.0.name.into() }
+    }
+}
+
+impl Checker for LimitChecker {
+    fn name(&self) -> &'static str {
+        self.0.name
+    }
+
+    fn about(&self) -> &'static str {
+        self.0.about()
+    }
+
+    fn obligations(&self) -> Vec<Obligation> {
+        vec![self.obligation()]
+    }
+
+    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
+        self.0.judge(run, settings)
+    }
+
+    fn examine(&self, run: &Run<'_>, settings: &Settings) -> Examination {
+        let report = self.judge(run, settings);
+        let shortfall = (report.verdict == Verdict::Unknown).then(|| report.summary.clone());
+        Examination::new(report).with(Evidence::new(self.obligation(), shortfall))
     }
 }

@@ -2,7 +2,7 @@
 
 use duress_checker_api::Run;
 use duress_collections::SortedSet;
-use duress_core::history::Value;
+use duress_core::history::{Time, Value};
 use duress_core::plugin::{Opt, Opts};
 
 use crate::definition::{Definition, op, rate};
@@ -31,38 +31,51 @@ pub(crate) static WORKLOAD: Definition = Definition {
     },
     property: "download",
     check,
+    limit: Some((RECIPROCITY, check_reciprocity)),
     model: |_| None,
 };
 
 /// Compares the mean progress of free riders and of uploading peers, until the last of the latter has finished.
-fn check_reciprocity(run: &Run<'_>, findings: &mut Findings) {
+///
+/// All peers start at the same pace, and a fault slows its victims, so only a whole download without faults counts.
+fn check_reciprocity(run: &Run<'_>, _: &Opts) -> Result<Findings, Unreadable> {
+    let mut findings = Findings::default();
     findings.cover_nodes(run, RECIPROCITY);
     let roles = succeeded(run, RECIPROCITY);
     let free_riders: SortedSet<&str> =
         roles.iter().filter(|role| *role.result() == Value::Bool(false)).map(|role| role.node()).collect();
+    let uploads = |read: &Entry<'_>| !free_riders.contains(&read.node());
     let progress = |read: &Entry<'_>| {
         let pieces = read.result().as_sequence().unwrap_or_default();
         pieces.iter().filter(|piece| !piece.is_nil()).count() as f64 / pieces.len().max(1) as f64
     };
     let mut polls = succeeded(run, "download");
-    let last = polls.iter().rposition(|read| !free_riders.contains(&read.node()) && progress(read) < 1.0);
+    polls.retain(|read| !read.is_final);
+    let peers_at = |share: f64| {
+        let reads = polls.iter().filter(|read| uploads(read) && progress(read) >= share);
+        reads.map(|read| read.node()).collect::<SortedSet<_>>().len()
+    };
+    findings.cover("uploading peers finished within the duration", peers_at(1.0), peers_at(0.0));
+    let last = polls.iter().rposition(|read| uploads(read) && progress(read) < 1.0);
     polls.truncate(last.map_or(0, |last| last + 1));
-    let (riding, uploading): (Vec<_>, Vec<_>) = polls.into_iter().partition(|read| free_riders.contains(&read.node()));
+    let is_undisturbed = |read: &&Entry<'_>| run.faults_during(Time(0), read.operation.invoked.time()).next().is_none();
+    findings.cover("polls came before the first fault", polls.iter().filter(is_undisturbed).count(), polls.len());
+    let (uploading, riding): (Vec<_>, Vec<_>) = polls.into_iter().partition(uploads);
     let samples = riding.len().min(uploading.len());
     findings.cover("polls of free riders and of uploading peers", samples.min(MIN_POLLS), MIN_POLLS);
     let mean = |polls: &[Entry<'_>]| polls.iter().map(progress).sum::<f64>() / polls.len() as f64;
     let share = mean(&riding) / mean(&uploading);
-    if samples >= MIN_POLLS && share.is_finite() {
+    let comparison = format!("riders had {:.0} % of the others' progress.", share * 100.0);
+    if findings.gap().is_none() {
         findings.metrics.push(("free-rider-share", share));
         if share > MAX_FREE_RIDER_SHARE {
-            let description =
-                format!("Free riding pays: free riders had {:.0} % of the others' progress.", share * 100.0);
-            findings.violation(description, &riding[riding.len() - 1..]);
+            findings.violation(format!("Free riding pays: free {comparison}"), &riding[riding.len() - 1..]);
         }
     }
+    findings.conclude(format!("Free {comparison}"))
 }
 
-fn check(run: &Run<'_>, options: &Opts) -> Result<Findings, Unreadable> {
+fn check(run: &Run<'_>, _: &Opts) -> Result<Findings, Unreadable> {
     let mut findings = Findings::default();
     for read in succeeded(run, "download") {
         let (node, pieces) = (read.node(), read.require(read.result().as_sequence())?);
@@ -77,8 +90,5 @@ fn check(run: &Run<'_>, options: &Opts) -> Result<Findings, Unreadable> {
         }
     }
     findings.cover_nodes(run, "download");
-    if options.flag(RECIPROCITY) {
-        check_reciprocity(run, &mut findings);
-    }
     findings.conclude("Every peer has the whole file.".into())
 }

@@ -25,6 +25,7 @@ pub(crate) static WORKLOAD: Definition = Definition {
     finale: |progress| progress.on_each_node("deliveries"),
     property: "delivery",
     check,
+    limit: None,
     model: |_| None,
 };
 

@@ -100,6 +100,11 @@ impl Findings {
         self.coverage.push((label, examined, total));
     }
 
+    /// The first kind of item that was not fully examined.
+    pub(crate) fn gap(&self) -> Option<(&'static str, usize, usize)> {
+        self.coverage.iter().copied().find(|(_, examined, total)| examined < total || *total == 0)
+    }
+
     /// Requires that each node that was asked in the final phase has replied.
     pub(crate) fn cover_nodes(&mut self, run: &Run<'_>, function: &str) {
         let finals: Vec<&Operation> =
@@ -122,11 +127,11 @@ impl Findings {
     }
 
     pub(crate) fn into_report(self, checker: &str, run: &Run<'_>) -> Report {
-        let gap = self.coverage.iter().find(|(_, examined, total)| examined < total || *total == 0);
+        let gap = self.gap();
         let mut report = match (self.violations.as_slice(), gap) {
             ([], None) => Report::valid(checker, self.conclusion),
             ([], Some((label, examined, total))) => {
-                let share = if *total == 0 { "no".into() } else { format!("only {examined} of {total}") };
+                let share = if total == 0 { "no".into() } else { format!("only {examined} of {total}") };
                 Report::unknown(checker, Class::Inconclusive, format!("No verdict: {share} {label}."))
             }
             ([(only, _)], _) => Report::invalid(checker, only),

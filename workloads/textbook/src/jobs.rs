@@ -28,6 +28,7 @@ pub(crate) static WORKLOAD: Definition = Definition {
     finale: |progress| progress.on_each_key("output", progress.written.iter().cloned()),
     property: "job-output",
     check,
+    limit: None,
     model: |_| None,
 };
 

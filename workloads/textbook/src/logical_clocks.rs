@@ -21,6 +21,7 @@ pub(crate) static WORKLOAD: Definition = Definition {
     finale: |progress| progress.on_each_node("events"),
     property: "happens-before",
     check,
+    limit: None,
     model: |_| None,
 };
 

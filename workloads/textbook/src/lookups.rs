@@ -35,6 +35,7 @@ pub(crate) static WORKLOAD: Definition = Definition {
     },
     property: "ownership",
     check,
+    limit: None,
     model: |_| None,
 };
 

@@ -37,6 +37,7 @@ pub(crate) static WORKLOAD: Definition = Definition {
     },
     property: "durability",
     check: |run, options| check(run, options.flag(HOLDINGS)),
+    limit: None,
     model: |_| {
         Some(ModelWorkload {
             names: &["store", "fetch"],

@@ -34,6 +34,7 @@ pub(crate) static WORKLOAD: Definition = Definition {
     },
     property: "ledger",
     check,
+    limit: None,
     model: |_| None,
 };
 

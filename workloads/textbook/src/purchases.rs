@@ -18,6 +18,7 @@ pub(crate) static WORKLOAD: Definition = Definition {
     finale: |progress| progress.on_each_node("settlements"),
     property: "escrow",
     check,
+    limit: None,
     model: |_| None,
 };
 

@@ -25,6 +25,7 @@ pub(crate) static WORKLOAD: Definition = Definition {
     finale: |_| vec![FinalOp { node: 0, op: op("snapshot", Value::Nil) }],
     property: "conservation",
     check: |run, _| check(run),
+    limit: None,
     model: |_| {
         Some(ModelWorkload {
             names: &["remit", "snapshot"],

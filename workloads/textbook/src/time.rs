@@ -28,6 +28,7 @@ pub(crate) static WORKLOAD: Definition = Definition {
     finale: |_| Vec::new(),
     property: "clock-error",
     check,
+    limit: None,
     model: |_| None,
 };
 

@@ -17,6 +17,7 @@ pub(crate) static WORKLOAD: Definition = Definition {
     finale: |progress| progress.on_each_node("updates"),
     property: "dissemination",
     check,
+    limit: None,
     model: |_| None,
 };
 
