@@ -33,12 +33,14 @@ type Table = Vec<(Zone, Claim)>;
 pub struct Can {
     config: Shared<Config<Torus>>,
     me: NodeId,
-    /// The zones of the table and their neighbours, which a takeover needs.
+    /// All zones of this node and of its neighbours, and the zones next to those, which a takeover needs.
     zones: SortedMap<Zone, Claim>,
     /// This node's zones and their neighbours.
     table: Table,
     /// The silent neighbours. Heartbeats keep going to them, which reunites the sides of a partition.
     missing: SortedSet<NodeId>,
+    /// Whether the table lacks a neighbour, as after a restart until all neighbours have sent a heartbeat.
+    has_gap: bool,
     join_attempts: u32,
     is_joining: bool,
 }
@@ -74,8 +76,7 @@ impl Can {
     }
 
     fn transfer(&mut self, zones: Table, owner: NodeId, cx: &mut Cx<Self>) {
-        let claim = |(zone, old): (Zone, Claim)| (zone, Claim { version: old.version.saturating_add(1), owner });
-        self.learn(zones.into_iter().map(claim).collect(), cx);
+        self.learn(zones.into_iter().map(|(zone, claim)| (zone, claim.pass_to(owner))).collect(), cx);
     }
 
     /// Merges claims. If this node's own zones change, it tells its old and its new neighbours.
@@ -92,13 +93,17 @@ impl Can {
             .map(|(zone, claim)| (*zone, *claim))
             .filter(|(_, claim)| claim.owner == self.me)
             .collect();
-        // A node that gives up its last zone announces the new owner.
+        // The announcement names the new owners of the zones that this node has given up.
+        let announcement = (own != before).then(|| self.around(&[&before[..], &own].concat()));
         self.table = self.around(if own.is_empty() { &before } else { &own });
-        self.zones = self.around(&self.table).into_iter().collect();
-        if own != before {
+        self.has_gap = !own.iter().all(|(zone, _)| self.config.overlay.is_surrounded(*zone, &self.table));
+        let is_kept = |claim: &Claim| self.table.iter().any(|(_, near)| near.owner == claim.owner);
+        let kept = self.zones.iter().map(|(zone, claim)| (*zone, *claim)).filter(|(_, claim)| is_kept(claim));
+        self.zones = self.around(&kept.collect()).into_iter().collect();
+        if let Some(announcement) = announcement {
             neighbours
                 .extend(self.neighbours().into_iter().filter(|node| !neighbours.contains(node)).collect::<Vec<_>>());
-            cx.send_all(neighbours, &dht::Message::Overlay(Message::Update(self.table.clone())));
+            cx.send_all(neighbours, &dht::Message::Overlay(Message::Update(announcement)));
         }
         if let Some([(zone, one), (_, other)]) =
             own.windows(2).find(|pair| pair[0].0.parent().is_some_and(|parent| Some(parent) == pair[1].0.parent()))
@@ -107,16 +112,16 @@ impl Can {
         }
     }
 
-    /// Gives a joining node a half of the zone that contains a position, or all of it if this node has another.
-    fn split(&mut self, joiner: NodeId, position: u64, cx: &mut Cx<Self>) {
+    /// The part of the zone that contains a position, for a joining node: a half, or all of it if this node has another.
+    fn split(&self, joiner: NodeId, position: u64) -> Option<(Zone, Claim)> {
         let (own, point) = (self.zones_of(self.me), self.config.overlay.point(position));
-        let Some((zone, claim)) = own.iter().copied().find(|(zone, _)| zone.contains(point)) else { return };
+        let (zone, claim) = own.iter().copied().find(|(zone, _)| zone.contains(point))?;
         let part = if own.len() > 1 {
             Some(zone)
         } else {
             zone.halves().into_iter().flatten().find(|half| half.contains(point))
         };
-        self.transfer(part.map(|part| (part, claim)).into_iter().collect(), joiner, cx);
+        Some((part?, claim.pass_to(joiner)))
     }
 }
 
@@ -127,6 +132,7 @@ impl Overlay for Can {
 
     const TARGET: &'static dyn Target = &target::TARGET;
     const PARALLELISM: usize = 1;
+    const MAX_OWNER_DISTANCE: u64 = 0;
 
     fn configure(options: &Opts, _seed: Seed) -> Torus {
         target::torus(options)
@@ -134,11 +140,13 @@ impl Overlay for Can {
 
     fn new(config: Shared<Config<Torus>>, me: NodeId) -> Self {
         let (zones, table, missing) = Default::default();
-        Can { config, me, zones, table, missing, join_attempts: 0, is_joining: false }
+        Can { config, me, zones, table, missing, has_gap: false, join_attempts: 0, is_joining: false }
     }
 
     fn found(&mut self, cx: &mut Cx<Self>) {
-        let is_near = |cell: &u16| self.config.overlay.distance(Zone::cell(*cell), Zone::cell(self.me.0)) <= 1;
+        // A neighbour can fail before its first heartbeat, so the cells beyond the neighbours are included.
+        let reach = Zone::cell(0).volume() + 1;
+        let is_near = |cell: &u16| self.config.overlay.distance(Zone::cell(*cell), Zone::cell(self.me.0)) <= reach;
         let cells = (0..self.config.founders).filter(is_near);
         self.learn(cells.map(|cell| (Zone::cell(cell), Claim { version: 0, owner: NodeId(cell) })).collect(), cx);
     }
@@ -187,7 +195,7 @@ impl Overlay for Can {
         let torus = &self.config.overlay;
         let nodes = self.table.iter().map(|(zone, claim)| (torus.distance(*zone, torus.point(position)), claim.owner));
         Referral {
-            is_standing_in: !self.missing.is_empty(),
+            is_standing_in: self.has_gap || !self.missing.is_empty(),
             ..Referral::closest(nodes.collect(), 2 * self.width(), self.me)
         }
     }
@@ -242,9 +250,9 @@ impl Overlay for Can {
                 self.table.clone()
             }
             Message::Split(position) => {
-                let before = self.table.clone();
-                self.split(from.node, position, cx);
-                [before, self.table.clone()].concat()
+                let (before, part) = (self.table.clone(), Vec::from_iter(self.split(from.node, position)));
+                self.learn(part.clone(), cx);
+                [before, part, self.table.clone()].concat()
             }
         };
         cx.reply(from, dht::Message::Overlay(Message::Update(table)));

@@ -30,6 +30,12 @@ pub struct Claim {
     pub(super) owner: NodeId,
 }
 
+impl Claim {
+    pub(super) fn pass_to(self, owner: NodeId) -> Claim {
+        Claim { version: self.version.saturating_add(1), owner }
+    }
+}
+
 impl Zone {
     pub(super) fn cell(cell: u16) -> Zone {
         Zone { cell, path: 0, depth: 0 }
@@ -82,6 +88,26 @@ impl Torus {
         let ahead = |from: (u64, u64), to: (u64, u64)| ((to.0 + period - from.0) % period + 1).saturating_sub(from.1);
         let extents = (0..self.dimensions).map(|axis| (self.extent(one, axis), self.extent(other, axis)));
         extents.map(|(one, other)| ahead(one, other).min(ahead(other, one))).sum()
+    }
+
+    /// Whether disjoint zones cover every face of `zone`.
+    pub(super) fn is_surrounded(&self, zone: Zone, zones: &[(Zone, Claim)]) -> bool {
+        let period = self.side << 32;
+        // All shares are powers of two, so their sums are exact.
+        let covered_share = |other: Zone, axis: u32, beyond: u64| {
+            let share = |along: u32| {
+                let (own, (start, length)) = (self.extent(zone, along), self.extent(other, along));
+                let (from, size) = if along == axis { (beyond, 1) } else { own };
+                (from + size).min(start + length).saturating_sub(from.max(start)) as f64 / size as f64
+            };
+            (0..self.dimensions).map(share).product::<f64>()
+        };
+        (0..self.dimensions).all(|axis| {
+            let (start, length) = self.extent(zone, axis);
+            let is_covered =
+                |at: u64| zones.iter().map(|(other, _)| covered_share(*other, axis, at)).sum::<f64>() >= 1.0;
+            is_covered((start + period - 1) % period) && is_covered((start + length) % period)
+        })
     }
 }
 

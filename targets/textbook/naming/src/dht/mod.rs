@@ -93,7 +93,9 @@ impl<O: Overlay> Dht<O> {
     /// Queries the next nodes of a lookup, or ends it.
     fn search(&mut self, position: u64, mut shortlist: Shortlist, then: Box<Then<O>>, cx: &mut Cx<O>) {
         match shortlist.next(O::PARALLELISM, self.overlay.width()) {
-            next if next.is_empty() => self.located(*then, shortlist.finish(self.overlay.width()), cx),
+            next if next.is_empty() => {
+                self.located(*then, shortlist.finish(self.overlay.width(), O::MAX_OWNER_DISTANCE), cx);
+            }
             next => {
                 let calls = next.into_iter().map(|node| (node, Message::Find(position))).collect();
                 cx.call_all(calls, Continuation::Search(position, shortlist, then));

@@ -26,6 +26,8 @@ pub trait Overlay: Clone + Debug + Hash + Send + Sync + 'static {
     const TARGET: &'static dyn Target;
     /// The number of queries that a lookup has in flight.
     const PARALLELISM: usize;
+    /// The greatest distance between a position and its owner. A lookup that gets no closer has reached a dead end.
+    const MAX_OWNER_DISTANCE: u64 = u64::MAX;
 
     fn configure(options: &Opts, seed: Seed) -> Self::Config;
 

@@ -108,9 +108,12 @@ impl Shortlist {
         (!owners.is_empty()).then_some(Found { nodes: owners, hops, is_complete: true })
     }
 
-    /// The `width` closest nodes that have replied.
-    pub(super) fn finish(&self, width: usize) -> Found {
+    /// The `width` closest nodes that have replied, or none if no known node is within `max_distance`.
+    pub(super) fn finish(&self, width: usize, max_distance: u64) -> Found {
         let mut found = Found { nodes: Vec::new(), hops: 0, is_complete: true };
+        if self.0.iter().all(|candidate| candidate.distance > max_distance) {
+            return Found { is_complete: false, ..found };
+        }
         for candidate in &self.0 {
             if found.nodes.len() == width {
                 break;
