@@ -26,6 +26,9 @@ use self::merkle::Subtree;
 use self::target::{Config, PROBE};
 use self::version::{Version, Writer, reconcile};
 
+/// The largest cluster whose nodes connect to all peers when they start.
+const MAX_FULL_MESH: u16 = 128;
+
 /// A Dynamo node.
 #[derive(Clone, Debug, Hash)]
 pub struct Dynamo {
@@ -33,6 +36,8 @@ pub struct Dynamo {
     members: Members,
     /// The members that share keys with this node.
     neighbours: SortedSet<NodeId>,
+    /// The nodes to which this node may have a connection, and hence delayed messages.
+    contacts: SortedSet<NodeId>,
     siblings: SortedMap<u64, Vec<Version>>,
     /// The keys that this node stores in place of another, and has yet to hand over. A restart rebuilds them.
     hints: SortedSet<(NodeId, u64)>,
@@ -148,12 +153,13 @@ impl Dynamo {
         round.untried.remove(position)
     }
 
-    fn ask(&self, id: u64, round: &mut Round, node: NodeId, replica: NodeId, cx: &mut Cx<Self>) {
+    fn ask(&mut self, id: u64, round: &mut Round, node: NodeId, replica: NodeId, cx: &mut Cx<Self>) {
         let message = match round.phase {
             Phase::Read(_) => Message::Get(round.key),
             Phase::Write => Message::Put(round.key, round.versions.clone(), replica),
         };
         round.in_flight += 1;
+        self.contacts.insert(node);
         cx.call(node, message, Continuation::Round(id, replica));
     }
 
@@ -199,11 +205,13 @@ impl System for Dynamo {
     fn new(config: Arc<Config>, _me: NodeId) -> Self {
         let (neighbours, siblings, hints, handoffs, writer, written, suspects, rounds, next_round, exchanges) =
             Default::default();
+        let contacts = (0..config.nodes).map(NodeId).filter(|_| config.nodes <= MAX_FULL_MESH).collect();
         let (members, config) = (Members { config: config.clone().into(), changes: SortedMap::new() }, config.into());
         Dynamo {
             config,
             members,
             neighbours,
+            contacts,
             siblings,
             hints,
             handoffs,
@@ -240,6 +248,7 @@ impl System for Dynamo {
         }
         self.learn_members([(cx.me, (cx.generation(), false))].into(), cx);
         self.relocate(cx.me);
+        self.hint_foreign_keys(cx.me);
         if let (NodeId(0), tokens @ 2..) = (cx.me, self.config.ring.tokens_per_node) {
             let (nodes, variance) =
                 (f64::from(self.config.nodes), Measurement::new("share-variance", self.config.ring.share_variance()));
@@ -269,7 +278,9 @@ impl System for Dynamo {
                 cx.call_within(cx.request_timeout(), node, Message::Leave(generation), Continuation::Request(id));
             }
             (PROBE, ..) => {
-                let calls = self.neighbours.iter().map(|peer| (*peer, Message::Members(self.members.changes.clone())));
+                let contacts = self.contacts.iter().filter(|node| self.members.contains(**node));
+                let peers: SortedSet<NodeId> = self.neighbours.iter().chain(contacts).copied().collect();
+                let calls = peers.into_iter().map(|peer| (peer, Message::Members(self.members.changes.clone())));
                 cx.call_all(calls.collect(), Continuation::Request(id));
             }
             _ => return None,

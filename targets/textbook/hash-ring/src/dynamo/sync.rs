@@ -24,7 +24,13 @@ impl Dynamo {
         self.neighbours = self.members.neighbours(me);
         self.hints.retain(|(replica, _)| self.members.contains(*replica));
         self.suspects.retain(|node| self.members.contains(*node));
-        let keys: Vec<u64> = self.siblings.keys().copied().filter(|_| self.config.hands_over).collect();
+        if self.config.hands_over {
+            self.hint_foreign_keys(me);
+        }
+    }
+
+    pub(super) fn hint_foreign_keys(&mut self, me: NodeId) {
+        let keys: Vec<u64> = self.siblings.keys().copied().collect();
         keys.into_iter().for_each(|key| self.hint_if_foreign(key, me));
     }
 

@@ -11,8 +11,8 @@ use duress_textbook_common::{
 
 use crate::ring::Ring;
 
-/// Succeeds once a node agrees with all its neighbours on the members, and has handed over its hints. Messages can
-/// stay delayed after a fault has ended, so the time to converge counts only from then.
+/// Succeeds once a node agrees with its neighbours and its contacts on the members, and has handed over its hints.
+/// Messages can stay delayed after a fault has ended, so the time to converge counts only from then.
 pub(super) const PROBE: &str = "ping-neighbours";
 
 pub(super) static TARGET: ExtendedDescription = Description {
