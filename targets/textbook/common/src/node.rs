@@ -115,6 +115,10 @@ impl<S: System> Node<S> {
                     self.journal.sync(effects);
                     self.unsynced.push_back((self.journal.written(), then));
                 }
+                // A commit can rest on this node's own vote, which a crash may still erase.
+                Output::Observe(commit @ Observation::Committed { .. }) => {
+                    self.journal.when_durable(Effect::Observe(commit), effects);
+                }
                 Output::Observe(observation) => effects.observe(observation),
                 Output::Alarm(id, delay) => effects.set_timer(Timer::Alarm(id), delay),
                 Output::Replied(then, peer, reply) => self.system.replied(then, peer, reply, &mut self.cx),

@@ -44,5 +44,7 @@ fn facts(options: &Opts) -> Result<TargetFacts, OptionError> {
 
 fn tolerance(options: &Opts) -> Option<Tolerance> {
     let [heartbeat, timeout] = ["heartbeat", "timeout"].map(|name| options.duration(name));
-    Some(Tolerance::new([("crash", timeout * 4), ("pause", (timeout - heartbeat) / 2)], timeout))
+    // An adaptive detector takes each restart for a false suspicion, so it notices later crashes ever more slowly.
+    let crash = (!options.flag("learns")).then_some(("crash", timeout * 4));
+    Some(Tolerance::new(crash.into_iter().chain([("pause", (timeout - heartbeat) / 2)]), timeout))
 }

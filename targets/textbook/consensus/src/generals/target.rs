@@ -33,6 +33,18 @@ fn target_facts(options: &Opts) -> Result<TargetFacts, OptionError> {
             "without signatures, more than two thirds of the nodes must be loyal",
         ));
     }
+    // Lemma 1 of the paper: OM(m) preserves a loyal commander's order among more than 2k + m nodes with k traitors.
+    let relays = options.integer("rounds") - 1;
+    if rules.is_empty()
+        && !options.flag("signed")
+        && traitors > 0
+        && u64::from(nodes) <= 2 * u64::from(traitors) + relays
+    {
+        rules.push(Rule::breaks(
+            "loyal nodes can ignore a loyal commander",
+            "without signatures, f traitors and r rounds require at least 2f + r nodes",
+        ));
+    }
     if options.integer("rounds") <= traitors.into() {
         rules.push(Rule::breaks(
             "loyal nodes can act on different orders",

@@ -72,6 +72,11 @@ fn facts(options: &Opts) -> Result<TargetFacts, OptionError> {
     if !options.flag("checksums") {
         facts.rules.push(Rule::breaks("a corrupt shard corrupts its object", "an erasure code does not detect errors"));
     }
+    if corrupt > parity {
+        facts
+            .rules
+            .push(Rule::breaks("objects can be unreadable", "more nodes corrupt shards than the code tolerates"));
+    }
     if !options.flag("repair") {
         facts.rules.push(Rule::breaks("disk losses add up", "lost shards are never rebuilt"));
     }
