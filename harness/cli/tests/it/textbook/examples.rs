@@ -38,7 +38,7 @@ pub(crate) const TOPICS: [(&str, &str); 8] = [
     ("virtual-nodes", "collections"),
     ("compaction", "collections"),
     ("cached-locations", "collections"),
-    ("free-riders", "download"),
+    ("free-riders", "reciprocity"),
     ("slashing", "ledger"),
 ];
 
@@ -161,4 +161,62 @@ fn a_node_can_leave_the_ring_while_it_is_still_joining() {
 fn dynamo_is_inspected_only_after_delayed_messages_have_arrived() {
     let faults = "faults=[{at: 2s, duration: 1s, delay: {grudge: halves, by: 5s}}]";
     assert_eq!(simulate("dynamo.yaml", faults, 1).check().verdict, Verdict::Valid);
+}
+
+#[track_caller]
+fn is_valid_with_ten_seeds(base: &str, settings: &str) {
+    for seed in 1..=10 {
+        let results = simulate(base, settings, seed).check();
+        assert_eq!(results.verdict, Verdict::Valid, "{base} {settings}, seed {seed}: {results:?}");
+    }
+}
+
+/// In one dimension, no route leads around a failed node.
+#[test]
+fn a_can_keeps_its_keys_where_one_failure_breaks_a_route() {
+    for settings in [
+        // A node fails before its first heartbeat.
+        "workload.rate=40 duration=2s faults=[{at: 0s, duration: 1500ms, kill: n4}]",
+        // Lookups reach a dead end.
+        "workload.rate=40 duration=7s
+            faults=[{at: 0s, duration: 1100ms, pause: n3}, {at: 4700ms, duration: 1500ms, kill: n4}]",
+        // A restarted node knows only one of its neighbours.
+        "workload.rate=300 duration=1s faults=[{at: 70ms, duration: 80ms, kill: n7}]",
+        // Restarts leave nodes with several zones.
+        "target.nodes=5 target.replicas=2 workload.rate=10 duration=9s faults=[{at: 92ms, duration: 72ms, kill: n1},
+            {at: 3800ms, duration: 70ms, kill: n3}, {at: 7477ms, duration: 450ms, kill: n5}]",
+    ] {
+        is_valid_with_ten_seeds("can", &format!("target.dimensions=1 {settings}"));
+    }
+}
+
+const ONE_REPLICA: &str = "target.replicas=1 target.read_quorum=1 target.write_quorum=1";
+
+#[test]
+fn dynamo_delivers_its_hints_after_a_restart() {
+    let faults =
+        "faults=[{at: 200ms, duration: 2500ms, kill: [n1, n2]}, {at: 2s, duration: 100ms, kill: [n3, n4, n5]}]";
+    is_valid_with_ten_seeds("dynamo", &format!("{ONE_REPLICA} target.hand_over=false duration=3s {faults}"));
+}
+
+#[test]
+fn dynamo_waits_for_delayed_links_between_nodes_that_share_no_keys() {
+    let faults = "faults=[{at: 500ms, duration: 400ms, delay: {grudge: halves, by: 3s}}]";
+    is_valid_with_ten_seeds("dynamo", &format!("{ONE_REPLICA} duration=1s {faults}"));
+}
+
+#[test]
+fn a_block_is_final_only_once_the_votes_for_it_are_durable() {
+    let faults = "faults=[{at: 1s, duration: 1s, slow-disk: {hosts: n1, by: 500ms}},
+        {at: 1900ms, duration: 10ms, power-loss: n1}]";
+    is_valid_with_ten_seeds("proof-of-stake", &format!("target.nodes=1 duration=4s {faults}"));
+}
+
+#[test]
+fn reciprocity_has_a_verdict_only_for_a_whole_undisturbed_download() {
+    for settings in ["duration=1s", "faults=[{at: 0s, duration: 2s, pause: [n1, n2, n3, n4, n5, n6]}]"] {
+        let results = simulate("free-riders.yaml", settings, 1).check();
+        let verdicts = ["download", "reciprocity"].map(|checker| report(&results, checker).verdict);
+        assert_eq!(verdicts, [Verdict::Valid, Verdict::Unknown], "{settings}");
+    }
 }

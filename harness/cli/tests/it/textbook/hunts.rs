@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use duress::{HuntOptions, Verdict};
+use duress_core::plugin::{Opts, Value};
 
 use super::EXAMPLES;
-use crate::support::binary;
+use crate::support::{binary, root, with_plugins};
 
 /// Runs a command of the binary, and returns its exit code and its output.
 pub(super) fn run(arguments: &str) -> (Option<i32>, String) {
@@ -65,6 +66,46 @@ fn a_hunt_without_faults_is_valid_only_on_request() {
     assert!(output.contains("the failure rate has no bound"), "{output}");
     let (code, output) = run(&format!("{hunt} --faults none"));
     assert!(code == Some(0) && output.ends_with(" VALID (no faults were injected)"), "{output}");
+}
+
+/// Shorter runs would leave no time for a repair, or for a download to finish.
+#[test]
+fn varied_runs_keep_the_assumptions_of_a_scenario() {
+    for (example, settings, code) in [
+        ("repair", "", 0),
+        ("repair", "--set target.repair=false", 1),
+        ("free-riders", "", 0),
+        ("free-riders", "--set target.tit_for_tat=false", 1),
+    ] {
+        let file = root().join(format!("examples/textbook/{example}.yaml"));
+        let (found, output) =
+            run(&format!("hunt {} {settings} --runs 12 --seed 1 --shrink 0s --no-report", file.display()));
+        assert_eq!(found, Some(code), "{example} {settings}: {output}");
+    }
+}
+
+#[test]
+fn an_adaptive_detector_survives_its_default_faults() {
+    let (code, output) = run("hunt --target detector --set target.adaptive=true --runs 30 --seed 1 --no-report");
+    assert!(code == Some(0) && !output.contains("no faults were injected"), "{output}");
+}
+
+/// A static rule calls a configuration unsafe exactly if a hunt finds a violation in it.
+#[test]
+fn rules_and_hunts_agree_at_the_bounds() {
+    for (target, largest_safe, option) in [("generals", 2, "rounds"), ("erasure", 2, "corrupt_nodes")] {
+        for value in [largest_safe, largest_safe + 1] {
+            let arguments = format!("--target {target} --set target.{option}={value} --duration 4s --seed 1");
+            let (code, output) = run(&format!("hunt {arguments} --runs 10 --shrink 0s --no-report"));
+            assert_eq!(code, Some(i32::from(value > largest_safe)), "{arguments}: {output}");
+            let breaks = with_plugins(|plugins| {
+                let plugin = plugins.targets.iter().find(|plugin| plugin.name() == target).unwrap();
+                let options = Opts::with(plugin.options(), &[(option, Value::Integer(value))]);
+                plugin.facts(&options).unwrap().rules.iter().any(|rule| rule.breaks)
+            });
+            assert_eq!(breaks, value > largest_safe, "{arguments}");
+        }
+    }
 }
 
 /// Each row has a target, its bug, and a seed with which a hunt finds the bug quickly.
