@@ -7,6 +7,7 @@ use duress_core::seed::Seed;
 use duress_fault::{Fault, Grudge, LinkFault};
 use duress_kv::paxos::Paxos;
 use duress_machine_sim::{Execution, SimPlan, SimRun, Simulator, TimedFault, TypedNodes};
+use duress_workload_api::Generator;
 
 use crate::support::*;
 
@@ -19,14 +20,19 @@ fn plan(seed: u64) -> SimPlan {
     plan
 }
 
+/// A workload that lasts as long as [`plan`], even in a longer run.
+fn load(seed: Seed) -> Box<dyn Generator> {
+    registers(&plan(seed.0), 60)
+}
+
 fn unsteered(plan: &SimPlan) -> SimRun {
-    paxos_cluster().run(plan, &paxos_config(plan.config.seed.0, 3), &mut *registers(plan, 60))
+    paxos_cluster().run(plan, &paxos_config(plan.config.seed.0, 3), &mut *load(plan.config.seed))
 }
 
 fn steer(plan: &SimPlan, clones: bool, test: impl FnOnce(&mut Execution<'_>)) {
     let clone = clones.then_some(Paxos::clone as fn(&Paxos) -> Paxos);
     let mut nodes = TypedNodes::with_clone_fn(paxos_config(plan.config.seed.0, 3), Kv::logged(), clone);
-    test(&mut Simulator::new().start(&mut nodes, plan, &|| registers(plan, 60)));
+    test(&mut Simulator::new().start(&mut nodes, plan, &|| load(plan.config.seed)));
 }
 
 /// Pauses at a step that has messages to send. Returns the time of that step, and of the event before it.
