@@ -63,6 +63,8 @@ fn check_reciprocity(run: &Run<'_>, _: &Opts) -> Result<Findings, Unreadable> {
     let (uploading, riding): (Vec<_>, Vec<_>) = polls.into_iter().partition(uploads);
     let samples = riding.len().min(uploading.len());
     findings.cover("polls of free riders and of uploading peers", samples.min(MIN_POLLS), MIN_POLLS);
+    let has_progress = uploading.iter().any(|read| progress(read) > 0.0);
+    findings.cover("polls saw an uploading peer make progress", has_progress.into(), has_progress.into());
     let mean = |polls: &[Entry<'_>]| polls.iter().map(progress).sum::<f64>() / polls.len() as f64;
     let share = mean(&riding) / mean(&uploading);
     let comparison = format!("riders had {:.0} % of the others' progress.", share * 100.0);

@@ -210,7 +210,7 @@ pub fn draw(scenario: &Scenario, extras: &ExtraFaults, seed: Seed) -> Case {
         (_, Some((_, time))) => time.div_duration_f64(scenario.time),
         (Faults::Scripted(faults), _) if !faults.is_empty() => {
             // Self-paced workloads wait for fixed periods such as leases, so their scripts are not compressed. Neither
-            // are those whose faults would then break the target's assumptions, by overlapping or by preceding a repair.
+            // are those of synchronous protocols, whose faults must not overlap, or those that leave time for repairs.
             let kept = scenario.time <= SHORT_SCRIPT && draw.decide(topic::PACE, 1).chance(0.5)
                 || tolerated::relies_on_spacing(&scenario.target, faults);
             let pace = if self_paced || scenario.target.facts().synchronous || kept {

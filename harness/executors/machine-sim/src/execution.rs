@@ -2,7 +2,8 @@
 //!
 //! A fault that is injected or healed here behaves as if the plan had scheduled it, so a plan with the same faults
 //! repeats the history. This needs a [free instant](Controls::free_instant), because simultaneous events happen in the
-//! order in which they were scheduled.
+//! order in which they were scheduled. A planned membership change can still start at another time, because the
+//! scheduler queues it only if no faults of the initial schedule overlap.
 
 use std::ops::ControlFlow;
 use std::time::Duration;

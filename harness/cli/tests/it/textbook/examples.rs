@@ -1,6 +1,7 @@
 //! Every command in the comments of an example has the stated verdict.
 
 use duress::Verdict;
+use duress_core::history::{EventKind, Value};
 
 use super::{report, simulate};
 use crate::support::root;
@@ -219,4 +220,20 @@ fn reciprocity_has_a_verdict_only_for_a_whole_undisturbed_download() {
         let verdicts = ["download", "reciprocity"].map(|checker| report(&results, checker).verdict);
         assert_eq!(verdicts, [Verdict::Valid, Verdict::Unknown], "{settings}");
     }
+}
+
+#[test]
+fn reciprocity_has_no_verdict_if_no_poll_saw_progress() {
+    let simulated = simulate("free-riders.yaml", "", 1);
+    let mut events = simulated.run.events.clone();
+    let mut results: Vec<&mut Value> = (events.iter_mut())
+        .filter_map(|event| if let EventKind::Complete(done) = &mut event.kind { Some(&mut done.result) } else { None })
+        .filter(|result| result.as_sequence().is_some())
+        .collect();
+    let is_partial = |result: &&mut Value| result.as_sequence().unwrap().iter().any(Value::is_nil);
+    let last = results.iter().rposition(is_partial).unwrap();
+    results[..=last].iter_mut().for_each(|result| **result = Value::Vector(vec![Value::Nil]));
+    let checked = simulated.check_events(&events);
+    let reciprocity = report(&checked, "reciprocity");
+    assert!(reciprocity.verdict == Verdict::Unknown && reciprocity.summary.contains("progress"), "{reciprocity:?}");
 }

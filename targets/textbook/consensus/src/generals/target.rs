@@ -33,7 +33,7 @@ fn target_facts(options: &Opts) -> Result<TargetFacts, OptionError> {
             "without signatures, more than two thirds of the nodes must be loyal",
         ));
     }
-    // Lemma 1 of the paper: OM(m) preserves a loyal commander's order among more than 2k + m nodes with k traitors.
+    // OM(m) preserves a loyal commander's order among more than 2k + m nodes with k traitors.
     let relays = options.integer("rounds") - 1;
     if rules.is_empty()
         && !options.flag("signed")
