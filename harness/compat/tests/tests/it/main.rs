@@ -3,6 +3,7 @@
 //! The plugins' own tests are modules of this binary, so that `cargo xtask test` need not link one for each plugin.
 
 mod bounds;
+mod freeze;
 mod own_system;
 mod plugins;
 mod program;
