@@ -102,7 +102,7 @@ impl Checker for FilteredChecker {
     fn examine(&self, run: &Run<'_>, settings: &Settings) -> Examination {
         let (part, indices) = run.filter(|operation| self.functions.contains(&operation.op.f.name()));
         let mut examination = self.judge.examine(&part, settings);
-        examination.report_mut().renumber(&indices);
+        examination.renumber(&indices);
         examination
     }
 }

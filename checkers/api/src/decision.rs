@@ -2,12 +2,14 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::anomaly::AnomalyRecord;
 use crate::evidence::{Evidence, Examination, Violation};
 use crate::obligation::Obligation;
 use crate::report::{Class, Report, Results, Verdict};
 
 /// The verdict on one run, with its reasons. `results.json` stores this.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(from = "StoredDecision")]
 #[non_exhaustive]
 pub struct Decision {
     /// The verdict and the report of each checker.
@@ -17,6 +19,13 @@ pub struct Decision {
     pub violations: Vec<Violation>,
     /// The unmet obligations, each once. Invariant: empty if the verdict is valid.
     pub unmet: Vec<Unmet>,
+    /// The anomalies of the run's transactions.
+    pub anomalies: Vec<AnomalyRecord>,
+    /// Sentences that qualify the verdict, such as the disk model that it depends on.
+    pub caveats: Vec<String>,
+    /// Whether a checker gave up for lack of time alone. This is not stored.
+    #[serde(skip)]
+    pub is_out_of_time: bool,
 }
 
 /// An obligation that a run did not meet.
@@ -45,7 +54,9 @@ impl Unmet {
 /// Compares obligations with evidence.
 ///
 /// An obligation is unmet if any of its evidence falls short, or if it has none: silence proves nothing. A checker that
-/// is undecided for another reason has failed its own obligation to reach a verdict.
+/// is undecided for another reason has failed its own obligation to reach a verdict. A target that does not recover has
+/// only left an obligation unmet, because the machine may be the cause, unless the outage was
+/// [simulated](Evidence::simulated_outage).
 pub fn decide(obligations: &[Obligation], examinations: Vec<Examination>) -> Decision {
     let is_measured = |obligation: &&Obligation| {
         examinations.iter().flat_map(|one| &one.evidence).any(|evidence| evidence.obligation == **obligation)
@@ -54,34 +65,54 @@ pub fn decide(obligations: &[Obligation], examinations: Vec<Examination>) -> Dec
     let silence = unmeasured.into_iter().fold(Examination::silent("obligations"), |silence, obligation| {
         silence.with(Evidence::new(obligation.clone(), Some(format!("No checker measured whether {obligation}."))))
     });
+    let empty = Decision {
+        results: Results::from_reports(Vec::new()),
+        violations: Vec::new(),
+        unmet: Vec::new(),
+        anomalies: Vec::new(),
+        caveats: Vec::new(),
+        is_out_of_time: false,
+    };
+    examinations.into_iter().chain([silence]).fold(empty, Decision::with)
+}
 
-    let (mut reports, mut violations, mut unmet) = (Vec::new(), Vec::new(), Vec::<Unmet>::new());
-    for examination in examinations.into_iter().chain([silence]) {
-        violations.extend(examination.violation(reports.len()));
-        let Examination { report, evidence, is_silent, .. } = examination;
+impl Decision {
+    /// [Decides](decide) the run again with one more examination, such as that of the way in which a simulation ended.
+    pub fn with(mut self, examination: Examination) -> Decision {
+        let mut examination = examination.with_edits();
+        if let Some(signature) = examination.evidence.iter().find_map(|evidence| evidence.simulated_outage.clone()) {
+            examination.verdict = Verdict::Invalid;
+            examination = examination.with_signature(signature);
+        }
+        let mut reports = self.results.reports;
+        self.violations.extend(examination.violation(reports.len()));
+        self.is_out_of_time |= examination.is_out_of_time();
+        let Examination { report, evidence, findings, is_silent, .. } = examination;
         let mut shortfalls: Vec<Unmet> = evidence.into_iter().filter_map(shortfall).collect();
         if shortfalls.is_empty() && report.verdict == Verdict::Unknown {
-            shortfalls.push(undecided(&report));
+            shortfalls.push(undecided(&report, findings.limit.is_some()));
         }
         for one in shortfalls {
-            if unmet.iter().all(|known| known.obligation != one.obligation) {
-                unmet.push(one);
+            if self.unmet.iter().all(|known| known.obligation != one.obligation) {
+                self.unmet.push(one);
             }
         }
+        self.anomalies.extend(findings.anomalies);
+        self.caveats.extend(findings.caveats);
         if !is_silent || report.verdict != Verdict::Valid {
             reports.push(report);
         }
+        Decision { results: Results::from_reports(reports), ..self }
     }
-    Decision { results: Results::from_reports(reports), violations, unmet }
 }
 
 fn shortfall(evidence: Evidence) -> Option<Unmet> {
     evidence.shortfall.map(|(class, reason)| Unmet::new(evidence.obligation, class, reason))
 }
 
-fn undecided(report: &Report) -> Unmet {
+fn undecided(report: &Report, gave_up: bool) -> Unmet {
     let checker = report.checker.to_string();
-    let obligation = if report.gave_up() { Obligation::Budget { checker } } else { Obligation::Verdict { checker } };
+    let obligation = if gave_up { Obligation::Budget { checker } } else { Obligation::Verdict { checker } };
     Unmet::new(obligation, report.class.unwrap_or(Class::Inconclusive), report.summary.clone())
 }
 
@@ -90,5 +121,27 @@ impl From<Results> for Decision {
     fn from(Results { verdict, class, reports }: Results) -> Decision {
         let decision = decide(&[], reports.into_iter().map(Examination::new).collect());
         Decision { results: Results { verdict, class, ..decision.results }, ..decision }
+    }
+}
+
+/// A decision as any release has stored it. Earlier ones have the anomalies and the caveats only in their reports.
+#[derive(Deserialize)]
+struct StoredDecision {
+    #[serde(flatten)]
+    results: Results,
+    violations: Vec<Violation>,
+    unmet: Vec<Unmet>,
+    anomalies: Option<Vec<AnomalyRecord>>,
+    caveats: Option<Vec<String>>,
+}
+
+impl From<StoredDecision> for Decision {
+    fn from(StoredDecision { results, violations, unmet, anomalies, caveats }: StoredDecision) -> Decision {
+        match anomalies.zip(caveats) {
+            Some((anomalies, caveats)) => {
+                Decision { results, violations, unmet, anomalies, caveats, is_out_of_time: false }
+            }
+            None => Decision { violations, unmet, ..results.into() },
+        }
     }
 }

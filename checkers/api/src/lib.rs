@@ -1,7 +1,8 @@
 //! The interface between checkers and the rest of Duress.
 //!
-//! A [`Checker`] reads a [`Run`] and returns a [`Report`], with [evidence] for the [obligations](Obligation) that it
-//! measures. An [`Examiner`] applies the checkers of a scenario, and [`decide`] turns their findings into a verdict.
+//! A [`Checker`] reads a [`Run`] and returns an [`Examination`]: a [`Report`], with [evidence] for the
+//! [obligations](Obligation) that it measures. An [`Examiner`] applies the checkers of a scenario, and [`decide`] turns
+//! their findings into a verdict.
 //!
 //! Checkers are pure and deterministic: they know nothing of targets, backends or rendering, and the number of threads
 //! never changes a report. Their only clock is the [`Budget`]'s deadline. Exhausting the budget makes a verdict
@@ -10,6 +11,7 @@
 //! The crate root has everything needed to run a checker. The modules help to implement one.
 #![warn(missing_docs)]
 
+mod anomaly;
 #[doc(hidden)]
 pub mod appends;
 mod budget;
@@ -18,6 +20,7 @@ mod completion;
 pub mod coverage;
 mod decision;
 pub mod evidence;
+mod examination;
 mod examiner;
 pub mod excerpt;
 pub mod initial;
@@ -29,6 +32,7 @@ pub mod operation;
 pub mod packed;
 mod read_back;
 mod register_op;
+mod released;
 mod report;
 mod run;
 mod runner;
@@ -39,11 +43,13 @@ pub mod text;
 pub mod unclear;
 pub mod values;
 
+pub use self::anomaly::{AnomalyKind, AnomalyRecord};
 pub use self::budget::{Budget, Deadline, Limit};
 pub use self::checker::{Checker, FilteredChecker, Settings};
 pub use self::completion::unfinished;
 pub use self::coverage::Coverage;
 pub use self::decision::{Decision, Unmet, decide};
+pub use self::examination::Examination;
 pub use self::examiner::{Examiner, check_all};
 pub use self::initial::Initial;
 pub use self::lock_op::LockOp;
@@ -51,5 +57,5 @@ pub use self::obligation::Obligation;
 pub use self::register_op::RegisterOp;
 pub use self::report::{Bar, Class, DeadEnd, Drawing, Report, Results, Table, Verdict};
 pub use self::run::{FaultSpan, Run, Span};
-pub use self::runner::{check_workload, run_checker};
+pub use self::runner::{check_workload, examine, examine_workload, run_checker};
 pub use self::tally::{Conclusion, Doubt, Tally, combine};

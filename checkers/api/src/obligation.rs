@@ -51,7 +51,8 @@ pub enum Obligation {
         /// The check's name.
         name: String,
     },
-    /// An entry of `target.invariants` has records to examine. A hunt needs them in only one of its runs.
+    /// An entry of `target.invariants` has comparable records from every node that it covers, also after the node's last
+    /// restart. A hunt needs them in only one of its runs.
     Invariant {
         /// The invariant's name.
         name: String,
@@ -80,6 +81,8 @@ pub enum Obligation {
         /// The checker's name.
         checker: String,
     },
+    /// Each poll that an invariant needs is answered by every node, also after its last restart.
+    Polls,
 }
 
 impl Obligation {
@@ -107,9 +110,11 @@ impl Obligation {
             }
             Obligation::ReadBack => "Read the nodes' logs for the cause of the failed reads.".into(),
             Obligation::FinalCheck { name } => format!("Correct `target.final_checks.{name}`, or raise its `within`."),
-            Obligation::Invariant { name } => {
-                format!("Run longer, or correct `target.observe` or `target.invariants.{name}`.")
-            }
+            Obligation::Polls => "Correct the entry of `target.observe`, or read the logs of those nodes.".into(),
+            Obligation::Invariant { name } => format!(
+                "Run longer, or correct `target.observe` or `target.invariants.{name}`. If only some nodes report its \
+                 values, such as leaders, set `covers: reporting` there."
+            ),
             Obligation::Logs => "Keep the nodes' logs readable, or raise `limits.check_time`.".into(),
             Obligation::Limit { name } if name == "min_ok" => {
                 format!("{TEST_CLIENT}, raise `duration` or `rate`, or lower `limits.min_ok`.")
@@ -160,6 +165,7 @@ impl fmt::Display for Obligation {
             Obligation::MembersCovered => f.write_str("actions reach all selected members"),
             Obligation::ReadBack => f.write_str("written keys are read back"),
             Obligation::FinalCheck { name } => write!(f, "the final check {name} completes"),
+            Obligation::Polls => f.write_str("every node answers the polls"),
             Obligation::Invariant { name } => write!(f, "the invariant {name} has input"),
             Obligation::Logs => f.write_str("all logs are searched"),
             Obligation::Limit { name } => write!(f, "`{name}` is shown to hold"),

@@ -8,9 +8,6 @@ use duress_core::history::Time;
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 
-use crate::budget::Limit;
-use crate::text;
-
 /// Whether the target upheld its guarantee.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
@@ -169,22 +166,6 @@ impl Report {
         Report::new(checker, Verdict::Unknown, Some(class), summary.into())
     }
 
-    /// Creates an `unknown` report for an unsupported operation at `location`.
-    pub fn unsupported(checker: &str, location: &str, reason: &str) -> Report {
-        let summary = format!("{} is not supported by {checker}: {reason}.", text::capitalize(location));
-        let mut report = Report::unknown(checker, Class::Inconclusive, summary);
-        report.set_metric(Report::UNSUPPORTED, 1.0);
-        report
-    }
-
-    /// The metric that marks an unsupported operation.
-    pub const UNSUPPORTED: &str = "unfit";
-
-    /// Whether an unsupported operation prevented the check.
-    pub fn is_unsupported(&self) -> bool {
-        self.figures.contains_key(Report::UNSUPPORTED)
-    }
-
     /// Creates an `unknown` report for a history that never observes the state.
     pub fn no_observations(checker: &str) -> Report {
         Report::unknown(
@@ -192,40 +173,6 @@ impl Report {
             Class::Inconclusive,
             "Nothing to check: the history has no successful read or removal.",
         )
-    }
-
-    /// The metric that marks an abandoned search.
-    pub const GIVEN_UP: &str = "given_up";
-
-    /// The metric that marks a search abandoned only because of the time limit.
-    pub const OUT_OF_TIME: &str = "out_of_time";
-
-    /// Creates an `unknown` report for searches that reached `limits`.
-    pub fn budget_exhausted(checker: &str, limits: impl IntoIterator<Item = Limit>, progress: &str) -> Report {
-        let memory = limits.into_iter().any(|limit| limit == Limit::Memory);
-        let (limit, resource) = if memory { (Limit::Memory, "memory") } else { (Limit::Time, "time") };
-        let mut report =
-            Report::unknown(checker, Class::Inconclusive, format!("The search ran out of {resource}: {progress}."));
-        report.give_up(limit);
-        report
-    }
-
-    /// Records that the checker reached `limit`.
-    pub fn give_up(&mut self, limit: Limit) {
-        self.set_metric(Report::GIVEN_UP, 1.0);
-        if limit == Limit::Time {
-            self.set_metric(Report::OUT_OF_TIME, 1.0);
-        }
-    }
-
-    /// Whether more time alone might have revealed a violation.
-    pub fn is_out_of_time(&self) -> bool {
-        self.figures.contains_key(Report::OUT_OF_TIME)
-    }
-
-    /// Whether more time or memory might have revealed a violation.
-    pub fn gave_up(&self) -> bool {
-        self.figures.contains_key(Report::GIVEN_UP)
     }
 
     /// Creates an `invalid` report.
@@ -242,16 +189,6 @@ impl Report {
     /// Sets a metric.
     pub fn set_metric(&mut self, name: impl Into<SmolStr>, value: f64) {
         self.figures.insert(name.into(), value);
-    }
-
-    /// The released name of [`Self::UNSUPPORTED`].
-    #[doc(hidden)]
-    pub const UNFIT: &str = Self::UNSUPPORTED;
-
-    /// The released name of [`Self::is_unsupported`].
-    #[doc(hidden)]
-    pub fn is_unfit(&self) -> bool {
-        self.is_unsupported()
     }
 
     /// The released name of [`Self::set_metric`].

@@ -13,19 +13,23 @@ pub fn run_checker(checker: &dyn Checker, run: &Run<'_>, settings: &Settings) ->
     examine(checker, run, settings).into_report()
 }
 
-pub(crate) fn examine(checker: &dyn Checker, run: &Run<'_>, settings: &Settings) -> Examination {
+/// Like [`run_checker`], with the typed findings.
+pub fn examine(checker: &dyn Checker, run: &Run<'_>, settings: &Settings) -> Examination {
     // Checkers keep no state between runs, so a panic leaves none inconsistent.
-    catch_unwind(AssertUnwindSafe(|| checker.examine(run, settings)))
-        .unwrap_or_else(|panic| Examination::from_report(checker.name(), panic_report(checker.name(), panic.as_ref())))
+    let examination = catch_unwind(AssertUnwindSafe(|| checker.examine(run, settings).with_edits()))
+        .unwrap_or_else(|panic| panic_report(checker.name(), panic.as_ref()).with_input(checker.name()));
+    let core = examination.core.iter().filter_map(|at| run.operations.get(*at));
+    let end = core.map(|operation| operation.completed_at().unwrap_or(operation.invoked_at())).max();
+    examination.at(end)
 }
 
-fn panic_report(checker: &str, panic: &(dyn std::any::Any + Send)) -> Report {
+fn panic_report(checker: &str, panic: &(dyn std::any::Any + Send)) -> Examination {
     let message = panic
         .downcast_ref::<String>()
         .map(String::as_str)
         .or_else(|| panic.downcast_ref::<&'static str>().copied())
         .unwrap_or("no message");
-    let mut report = Report::unknown(checker, Class::Infrastructure, format!("The {checker} checker crashed."));
+    let mut report = Examination::unknown(checker, Class::Infrastructure, format!("The {checker} checker crashed."));
     report.explanation.push(format!("Panic message: {message}"));
     report.explanation.push("This is a bug in Duress, not in the target.".into());
     report
@@ -33,6 +37,11 @@ fn panic_report(checker: &str, panic: &(dyn std::any::Any + Send)) -> Report {
 
 /// Checks the workload's operations, excluding the harness's probes.
 pub fn check_workload(history: &Run<'_>, check: impl FnOnce(&Run<'_>) -> Report) -> Report {
+    examine_workload(history, |run| Examination::new(check(run))).into_report()
+}
+
+/// Like [`check_workload`], with the typed findings.
+pub fn examine_workload(history: &Run<'_>, check: impl FnOnce(&Run<'_>) -> Examination) -> Examination {
     let without_probes = history.without_probes();
     let own = without_probes.as_ref().map_or(history, |(own, _)| own);
     let mut report = check(own);

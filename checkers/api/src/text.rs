@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use duress_core::history::fault_details::FaultDetails;
 use duress_core::history::fault_names::standard_description;
-use duress_core::history::{Fact, Moment, Operation, Time, Value};
+use duress_core::history::{Fact, Moment, Operation, Time, Value, reply_fields};
 
 use crate::run::Run;
 
@@ -11,6 +12,11 @@ use crate::run::Run;
 pub const MEASUREMENT_FACT: &str = "measures";
 /// The name of the facts that store a program's observed values for its invariants. Timelines omit them.
 pub const OBSERVED_FACT: &str = "observed";
+
+/// Whether a fact is an event that timelines show, and not data for a checker.
+pub fn is_event(fact: &Fact) -> bool {
+    ![MEASUREMENT_FACT, OBSERVED_FACT, reply_fields::FACT, FaultDetails::FACT].contains(&fact.what.as_str())
+}
 
 const MAX_SIGNATURE_WORDS: usize = 16;
 

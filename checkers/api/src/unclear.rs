@@ -8,12 +8,14 @@ use std::borrow::Cow;
 use duress_core::history::conventions::takes_no_argument;
 use duress_core::history::{Operation, Outcome};
 
+use crate::anomaly::AnomalyKind;
 use crate::budget::{Budget, Deadline};
 use crate::checker::Settings;
 use crate::coverage;
-use crate::report::{Report, Verdict};
+use crate::examination::Examination;
+use crate::report::Verdict;
 use crate::run::Run;
-use crate::runner::check_workload;
+use crate::runner::examine_workload;
 
 /// The metric that counts the operations of the longest prefix that a checker was seen to support.
 pub const SUPPORTED: &str = "supported_operations";
@@ -30,16 +32,16 @@ pub enum Property {
     Convergence,
 }
 
-/// Like [`check_workload`]. If `check` meets an unsupported operation, a violation in an earlier part is still
-/// reported, with the [mark](Report::is_unsupported) of the unsupported operation.
+/// Like [`examine_workload`]. If `check` meets an unsupported operation, a violation in an earlier part is still
+/// reported, with the [mark](Examination::is_unsupported) of the unsupported operation.
 pub fn check_supported(
     history: &Run<'_>,
     settings: &Settings,
     property: Property,
-    check: &dyn Fn(&Run<'_>, &Settings) -> Report,
-) -> Report {
+    check: &dyn Fn(&Run<'_>, &Settings) -> Examination,
+) -> Examination {
     let deadline = Deadline::after(settings.budget.time);
-    check_workload(history, |run| {
+    examine_workload(history, |run| {
         let mut whole = check(run, settings);
         if !whole.is_unsupported() {
             return whole;
@@ -63,19 +65,17 @@ pub fn check_supported(
                 continue;
             }
             supported = length;
-            let has_loss = report.figures.get("lost").is_some_and(|lost| *lost > 0.0);
-            let is_premature = is_open && (has_loss || property == Property::Convergence);
+            let is_premature = is_open && (report.has(&AnomalyKind::Lost) || property == Property::Convergence);
             if report.verdict == Verdict::Invalid && !is_premature {
                 violation = violation.or(Some(report));
             }
         }
         if let Some(mut report) = violation {
             report.explanation.push(format!("The violation precedes an unchecked operation. {}", whole.summary));
-            report.set_metric(Report::UNSUPPORTED, 1.0);
             report.cover(coverage::OPERATIONS, supported, run.operations.len());
             whole = report;
         }
-        whole.set_metric(SUPPORTED, supported as f64);
+        whole.support_only(supported);
         whole
     })
 }

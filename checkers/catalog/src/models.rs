@@ -4,7 +4,7 @@
 
 use std::sync::OnceLock;
 
-use duress_checker_api::{Checker, Report, Settings, initial, isolation};
+use duress_checker_api::{Checker, Examination, Report, Settings, initial, isolation};
 use duress_core::history::packed::CompactHistory;
 
 /// Every model, in the order in which they are listed.
@@ -15,11 +15,16 @@ pub fn all() -> &'static [&'static dyn Checker] {
     })
 }
 
-/// Returns the report of the container model `name` without expanding the history. `None` if the model, the history or
-/// the settings need the ordinary checker.
+/// Examines a history against the container model `name` without expanding it. `None` if the model, the history or the
+/// settings need the ordinary checker.
+pub fn examine_packed(name: &str, history: &CompactHistory, settings: &Settings) -> Option<Examination> {
+    duress_linearizability::examine_packed(name, history, settings)
+        .or_else(|| duress_invariants::queues::examine_packed(name, history, settings))
+}
+
+/// [`examine_packed`] with a plain report.
 pub fn check_packed(name: &str, history: &CompactHistory, settings: &Settings) -> Option<Report> {
-    duress_linearizability::check_packed(name, history, settings)
-        .or_else(|| duress_invariants::queues::check_packed(name, history, settings))
+    examine_packed(name, history, settings).map(Examination::into_report)
 }
 
 /// The model of a name.

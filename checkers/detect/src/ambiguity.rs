@@ -1,7 +1,7 @@
 //! Results with two possible interpretations. Each model documents the one it uses. An inferred model gives no verdict
 //! that depends on that choice.
 
-use duress_checker_api::{Class, Report, Verdict};
+use duress_checker_api::{Class, Examination, Verdict};
 use duress_collections::SortedMap;
 use duress_core::history::{Function, Imported, Moment, Operation, Outcome, Value};
 
@@ -44,7 +44,7 @@ pub fn drains_out_of_order(history: &Imported) -> bool {
 }
 
 /// Makes the report unknown if `assumption` would lead to the opposite `verdict`.
-pub fn unknown_if_ambiguous(report: Report, assumption: &str, verdict: Verdict) -> Report {
+pub fn unknown_if_ambiguous(report: Examination, assumption: &str, verdict: Verdict) -> Examination {
     if !matches!((report.verdict, verdict), (Verdict::Valid, Verdict::Invalid) | (Verdict::Invalid, Verdict::Valid)) {
         return report;
     }
@@ -52,6 +52,6 @@ pub fn unknown_if_ambiguous(report: Report, assumption: &str, verdict: Verdict) 
     let summary = format!(
         "The verdict depends on whether {assumption}: {verdict} if so, otherwise {otherwise} (--model {model})."
     );
-    let unknown = Report::unknown("history", Class::Inconclusive, summary);
-    Report { explanation: vec![format!("{model} reports {otherwise}: {}", report.summary)], ..unknown }
+    let explanation = vec![format!("{model} reports {otherwise}: {}", report.summary)];
+    Examination::unknown("history", Class::Inconclusive, summary).with_explanation(explanation)
 }

@@ -2,12 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use duress_checker_api::evidence::{Evidence, Examination};
-use duress_checker_api::{Checker, FaultSpan, Obligation, Report, Run, Settings, text};
+use duress_checker_api::evidence::Evidence;
+use duress_checker_api::{Checker, Examination, FaultSpan, Obligation, Report, Run, Settings, text};
 use duress_collections::{SharedSort, SortedMap};
+use duress_core::history::fault_details::FaultDetails;
 use duress_core::history::fault_names::{standard, standard_description};
 use duress_core::history::{self, Operation, Phase, Stage};
 use duress_core::seed::Seed;
+use smol_str::SmolStr;
 
 /// The maximum number of problems in the explanation.
 const MAX_LISTED: usize = 20;
@@ -87,7 +89,7 @@ fn examine(run: &Run<'_>, minimum: &BTreeMap<&str, usize>, schedule: &[&str]) ->
         0 => "No faults were injected.".into(),
         _ => format!("{faults} verified and healed; {} overlapped a fault.", text::count(exercised, "operation")),
     };
-    let mut report = Report::valid(FaultsVerified.name(), summary);
+    let mut report = Examination::valid(FaultsVerified.name(), summary);
     // The summary already shows a single problem.
     report.explanation.extend(problems.iter().take(MAX_LISTED).filter(|_| problems.len() > 1).cloned());
     if problems.len() > MAX_LISTED {
@@ -96,7 +98,9 @@ fn examine(run: &Run<'_>, minimum: &BTreeMap<&str, usize>, schedule: &[&str]) ->
     let undrawn = minimum.keys().filter(|kind| !schedule.contains(kind));
     report.explanation.extend(undrawn.map(|kind| format!("The plan drew no {} fault for this seed.", standard(kind))));
     explain_losses(run, &mut report);
-    report.explanation.extend(disk_model(run));
+    if let Some(model) = disk_model(run) {
+        report.add_caveat(format!("Power losses used the {model} disk model."));
+    }
     let lasting = run.faults.iter().filter(|fault| LASTING.contains(&fault.kind.as_str()));
     report.tables.extend(crate::action_table::table(lasting));
     report.cover("faults injected", 0, 0);
@@ -117,7 +121,7 @@ fn examine(run: &Run<'_>, minimum: &BTreeMap<&str, usize>, schedule: &[&str]) ->
         Evidence::new(Obligation::MembersCovered, run.faults.iter().find_map(skipped_members)),
         Evidence::new(Obligation::FaultsExercised, unexercised),
     ];
-    evidence.into_iter().chain(injections(run, minimum, schedule)).fold(Examination::new(report), Examination::with)
+    evidence.into_iter().chain(injections(run, minimum, schedule)).fold(report, Examination::with)
 }
 
 /// For each kind, the injected faults out of those in the schedule.
@@ -163,16 +167,14 @@ fn skipped_members(fault: &FaultSpan) -> Option<String> {
     Some(format!("Fault {} ({name}) left out {members} that another fault kept down.", fault.fault))
 }
 
-/// A sentence that names the disk model of the run's power losses, if it has any. They share one model, which their
-/// descriptions name unless it is the default. The summary of a run quotes this sentence.
-fn disk_model(run: &Run<'_>) -> Option<String> {
-    let fault = run.faults.iter().find(|fault| fault.what.starts_with("power-loss"))?;
-    let model = if fault.what.contains("POSIX disk model") { "posix" } else { "ext4" };
-    Some(format!("Power losses used the {model} disk model."))
+/// The disk model of the run's power losses, if it has any. They share one model.
+fn disk_model(run: &Run<'_>) -> Option<SmolStr> {
+    run.faults.iter().find(|fault| fault.kind == "power-loss")?;
+    FaultDetails::all(run.events).into_iter().find_map(|details| details.disk_model)
 }
 
 /// Adds the evidence of power losses that destroyed something: it names the paths, which often explain a violation.
-fn explain_losses(run: &Run<'_>, report: &mut Report) {
+fn explain_losses(run: &Run<'_>, report: &mut Examination) {
     let evidence = run.faults.iter().flat_map(|fault| &fault.evidence);
     let losses: Vec<_> = evidence.filter(|evidence| evidence.measured.contains_key(PATHS_LOST)).collect();
     for loss in losses.iter().take(MAX_LISTED) {

@@ -1,7 +1,7 @@
 //! The `final-checks` checker: evaluates the commands that a scenario runs on every member after recovery.
 
-use duress_checker_api::evidence::{Evidence, Examination};
-use duress_checker_api::{Checker, Obligation, Report, Run, Settings, text};
+use duress_checker_api::evidence::Evidence;
+use duress_checker_api::{Checker, Examination, Obligation, Report, Run, Settings, text};
 use duress_collections::{SharedSort, SortedMap};
 use duress_core::history::admin::FinalCheckResult;
 use smol_str::SmolStr;
@@ -51,16 +51,16 @@ impl Checker for FinalChecks {
         let mut outcomes: Vec<(Outcome, String, Obligation)> = evaluated.collect();
         outcomes.shared_sort_by_key(|(outcome, ..)| *outcome);
         let mut report = match outcomes.first() {
-            Some((Outcome::Failed, summary, _)) => Report::invalid(NAME, summary),
-            Some((_, summary, _)) => Report::valid(NAME, summary),
-            None => Report::valid(NAME, "The target declares no final checks."),
+            Some((Outcome::Failed, summary, _)) => Examination::invalid(NAME, summary),
+            Some((_, summary, _)) => Examination::valid(NAME, summary),
+            None => Examination::valid(NAME, "The target declares no final checks."),
         };
         report.explanation = outcomes.iter().skip(1).map(|(_, description, _)| description.clone()).collect();
         let evidence = outcomes.into_iter().map(|(outcome, description, obligation)| {
             let shortfall = (outcome == Outcome::Incomplete).then_some(description);
             Evidence::new(obligation, shortfall).with_counts(usize::from(outcome != Outcome::Incomplete), 1)
         });
-        evidence.fold(Examination::new(report), Examination::with)
+        evidence.fold(report, Examination::with)
     }
 }
 

@@ -1,12 +1,13 @@
 //! Diagnoses a cluster that stays down, or loops without progress, after all faults are healed.
 //!
 //! A single run only leaves its [recovery obligation](duress_checker_api::Obligation::Recovery) unmet, because the machine
-//! may be the cause. A hunt in the simulator rules that out, and reports the diagnosis as a finding.
+//! may be the cause. A hunt in the simulator rules that out, so the diagnosis decides its runs as invalid.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use duress_checker_api::{Class, FaultSpan, Report, Results, Run, text};
+use duress_core::history::fault_details::FaultDetails;
 use duress_core::history::{EventKind, Host, Operation, Outcome, Phase, Stage, Time, takes_down};
 
 use crate::crashes;
@@ -63,7 +64,7 @@ pub fn outage(run: &Run<'_>, last_crash: &dyn Fn(&Host) -> Option<String>) -> Di
         is_exit(fault) && fault.start >= recovery && hits_stuck && crashes.take(2).count() == 2
     });
     let (cause, detail) = if let Some((fault, node)) = crash.and_then(|fault| Some((fault, fault.hosts.first()?))) {
-        let message = last_crash(node).unwrap_or_else(|| crashes::signature(&fault.what));
+        let message = last_crash(node).unwrap_or_else(|| crashes::signature(&FaultDetails::all(run.events), fault));
         (format!("crash loop: {message}"), format!("{node} exits after every restart ({message})"))
     } else if let Some(node) = stuck.iter().find(|node| never_became_ready(run, node)) {
         ("a node never becomes ready".into(), format!("{node} never became ready again"))
@@ -125,19 +126,22 @@ fn leaders<'r>(run: &Run<'r>, until: Time) -> Option<Vec<&'r Host>> {
     (!leads.is_empty()).then(|| leads.into_iter().filter(|(_, leads)| *leads).map(|(node, _)| node).collect())
 }
 
-/// Diagnoses a simulation that was aborted at time `end`, if the `reason` is a storm that followed the last heal.
-pub fn storm(run: &Run<'_>, reason: &str, end: Time) -> Option<Diagnosis> {
+/// Work without end, for which a simulation was aborted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Storm {
+    SystemCalls,
+    LogLines,
+}
+
+/// Diagnoses a storm that ended a simulation at time `end`, if it followed the last heal. `observation` describes it.
+pub fn storm(run: &Run<'_>, storm: Storm, observation: &str, end: Time) -> Option<Diagnosis> {
     let healed = healed_at(run)?;
-    let signature = if reason.contains("storm of system calls") && text::between(healed, end) >= MIN_STORM {
-        "storm of system calls"
-    } else if reason.starts_with("the log of ") {
-        "storm of log lines"
-    } else {
-        return None;
+    let signature = match storm {
+        Storm::SystemCalls if text::between(healed, end) < MIN_STORM => return None,
+        Storm::SystemCalls => "storm of system calls",
+        Storm::LogLines => "storm of log lines",
     };
-    // The rest of the reason is advice for programs that cannot be simulated.
-    let observed = reason.split(';').next().unwrap_or(reason);
-    let summary = format!("All faults were healed at {healed}, but at {end} {observed}.");
+    let summary = format!("All faults were healed at {healed}, but at {end} {observation}.");
     Some(Diagnosis { signature: signature.into(), summary })
 }
 

@@ -5,8 +5,8 @@
 
 use std::time::Duration;
 
-use duress_checker_api::evidence::{Evidence, Examination};
-use duress_checker_api::{Checker, Class, Obligation, Report, Run, Settings, text};
+use duress_checker_api::evidence::Evidence;
+use duress_checker_api::{Checker, Class, Examination, Obligation, Report, Run, Settings, text};
 use duress_core::plugin::{Opt, Opts};
 
 use crate::stats;
@@ -83,9 +83,9 @@ impl Checker for ServiceLevel {
         let summary = sentences.collect::<Vec<_>>().join(" ");
         // The cause of an early end, such as a lost host, may have distorted the metrics.
         let mut report = if run.complete && checks.iter().flat_map(|(measured, _)| measured).any(|(_, met)| !met) {
-            Report { class: Some(Class::Unavailable), ..Report::invalid(self.name(), &summary) }
+            Examination::invalid(self.name(), &summary).with_class(Class::Unavailable)
         } else {
-            Report::valid(self.name(), if checks.is_empty() { "No limits are set." } else { &summary })
+            Examination::valid(self.name(), if checks.is_empty() { "No limits are set." } else { &summary })
         };
         report.cover("limits checked", 0, 0);
         if let Some(share) = service.availability {
@@ -101,6 +101,6 @@ impl Checker for ServiceLevel {
             };
             Evidence::new(obligation, shortfall).with_counts(usize::from(measured.is_some()), 1)
         });
-        evidence.fold(Examination::new(report), Examination::with)
+        evidence.fold(report, Examination::with)
     }
 }

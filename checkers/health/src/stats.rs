@@ -7,8 +7,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use duress_checker_api::evidence::{Evidence, Examination};
-use duress_checker_api::{Checker, Class, Obligation, Report, Run, Settings, Table, text};
+use duress_checker_api::evidence::Evidence;
+use duress_checker_api::{Checker, Class, Examination, Obligation, Report, Run, Settings, Table, text};
 use duress_collections::{SharedSort, SortedMap, SortedSet};
 use duress_core::history::fault_names::standard_description;
 use duress_core::history::{EventKind, Host, Operation, Outcome, Phase, Time};
@@ -97,7 +97,7 @@ impl Checker for Stats {
                 format!("; decided in {mean:.1} rounds on average, {max} at most")
             });
             let all = text::count(total, "operation");
-            Report::valid(
+            Examination::valid(
                 self.name(),
                 format!("{ok} of {all} succeeded, {throughput:.0} per second{each}{took}{share}."),
             )
@@ -126,20 +126,21 @@ impl Checker for Stats {
         for (node, share) in &availability.by_node {
             report.set_metric(format_smolstr!("availability_{node}"), *share);
         }
-        report.tables.push(operations_table(&kinds, &mut report.figures));
-        alias_set_reads(run, &mut report.figures);
-        report.tables.extend(errors_table(run));
-        report.tables.extend(frequent_errors::table(run));
-        report.tables.extend(availability_table(run, &availability));
+        let Report { tables, figures, .. } = &mut *report;
+        tables.push(operations_table(&kinds, figures));
+        alias_set_reads(run, figures);
+        tables.extend(errors_table(run));
+        tables.extend(frequent_errors::table(run));
+        tables.extend(availability_table(run, &availability));
         let outages = Outages::new(&load);
-        report.tables.extend(outages.outage_table(run, main, &mut report.figures));
-        report.tables.extend(outages.reliability_table(&mut report.figures));
-        report.tables.extend(recovery_table(&recoveries, &mut report.figures));
-        report.tables.extend(measurements::table(run, &mut report.figures));
+        tables.extend(outages.outage_table(run, main, figures));
+        tables.extend(outages.reliability_table(figures));
+        tables.extend(recovery_table(&recoveries, figures));
+        tables.extend(measurements::table(run, figures));
         for never in recoveries.iter().filter(|recovery| recovery.duration.is_none()) {
             report.explanation.push(format!("No operation succeeded after {} ({}).", never.after, never.at));
         }
-        Examination::new(report).with(Evidence::new(min_ok(), shortfall).with_class(class))
+        report.with(Evidence::new(min_ok(), shortfall).with_class(class))
     }
 }
 

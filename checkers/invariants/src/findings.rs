@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use duress_checker_api::{Class, Deadline, Limit, Report, Table, Verdict, text};
+use duress_checker_api::{AnomalyKind, Class, Deadline, Examination, Limit, Table, Verdict, text};
 use duress_collections::SortedMap;
 
 /// Maximum number of violations listed.
@@ -29,8 +29,10 @@ pub(crate) struct Findings {
     /// Notes that do not affect the verdict.
     pub(crate) remarks: Vec<String>,
     pub(crate) metrics: SortedMap<&'static str, f64>,
+    /// How often each kind of anomaly occurs.
+    pub(crate) anomalies: Vec<(AnomalyKind, usize)>,
     pub(crate) tables: Vec<Table>,
-    /// Arguments for [`Report::cover`].
+    /// Arguments for [`Examination::cover`].
     pub(crate) coverage: Vec<(&'static str, usize, usize)>,
     /// The budget limit that ended the check early.
     pub(crate) limit: Option<Limit>,
@@ -94,11 +96,11 @@ impl Findings {
     }
 
     /// Builds the report for the checker `name`.
-    pub(crate) fn report(self, name: &str) -> Report {
+    pub(crate) fn report(self, name: &str) -> Examination {
         let mut report = match (self.violations.first(), self.unknown_reasons.first()) {
-            (Some(first), _) => Report::invalid(name, first.summary.clone()),
-            (None, Some(reason)) => Report::unknown(name, Class::Inconclusive, reason.clone()),
-            (None, None) => Report::valid(name, self.valid_summary),
+            (Some(first), _) => Examination::invalid(name, first.summary.clone()),
+            (None, Some(reason)) => Examination::unknown(name, Class::Inconclusive, reason.clone()),
+            (None, None) => Examination::valid(name, self.valid_summary),
         };
         if let Some(first) = self.violations.first() {
             report.core.clone_from(&first.core);
@@ -122,6 +124,9 @@ impl Findings {
         report.set_metric("violations", self.violations.len() as f64);
         for (name, value) in self.metrics {
             report.set_metric(name, value);
+        }
+        for (kind, count) in self.anomalies {
+            report.count(kind, count);
         }
         for (label, examined, total) in self.coverage {
             report.cover(label, examined, total);

@@ -1,7 +1,7 @@
 //! Adapts a checking function to the checker trait.
 
 use duress_checker_api::unclear::{Property, check_supported};
-use duress_checker_api::{Checker, Initial, Report, Run, Settings, Verdict, excerpt};
+use duress_checker_api::{Checker, Examination, Initial, Report, Run, Settings, Verdict, excerpt};
 use duress_core::history::{Operation, Phase};
 
 use crate::findings::Findings;
@@ -72,7 +72,11 @@ impl Checker for InvariantChecker {
         }
     }
 
-    fn judge(&self, history: &Run<'_>, settings: &Settings) -> Report {
+    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
+        self.examine(run, settings).into_report()
+    }
+
+    fn examine(&self, history: &Run<'_>, settings: &Settings) -> Examination {
         let property = match self.name {
             "set-final" | "set-full" | "total-queue" | "exactly-once-queue" | "kafka" => Property::NoLoss,
             "pn-counter" if history.phase_start(Phase::Final).is_none() => Property::Convergence,
@@ -90,10 +94,11 @@ impl Checker for InvariantChecker {
                         _ => true,
                     };
                     let unseen = history.excerpt && needs_full_history && report.verdict == Verdict::Invalid;
-                    if unseen { excerpt::downgrade_to_unknown(report, "operations") } else { report }
+                    if unseen { excerpt::withhold(report, "operations") } else { report }
                 }
-                Err(UnsupportedInput { location, reason }) => Report::unsupported(self.name, &location, &reason),
+                Err(UnsupportedInput { location, reason }) => Examination::unsupported(self.name, &location, &reason),
             }
         })
+        .with_input(self.name())
     }
 }

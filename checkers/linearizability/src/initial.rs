@@ -1,7 +1,7 @@
 //! Binds a checker to the initial state that a scenario gives.
 
 use duress_checker_api::initial::INITIAL;
-use duress_checker_api::{Checker, Initial, Report, Run, Settings};
+use duress_checker_api::{Checker, Examination, Initial, Report, Run, Settings};
 use duress_core::plugin::Opts;
 
 /// A checker with a configured initial state.
@@ -30,8 +30,12 @@ impl Checker for WithInitial {
     }
 
     fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
+        self.examine(run, settings).into_report()
+    }
+
+    fn examine(&self, run: &Run<'_>, settings: &Settings) -> Examination {
         // An initial state in the settings comes from the command line and overrides the scenario's.
         let initial = if settings.initial == Initial::Usual { &self.initial } else { &settings.initial };
-        self.checker.judge(run, &Settings { initial: initial.clone(), ..settings.clone() })
+        self.checker.examine(run, &Settings { initial: initial.clone(), ..settings.clone() })
     }
 }

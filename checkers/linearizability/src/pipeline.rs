@@ -7,7 +7,7 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
-use duress_checker_api::{Class, DeadEnd, Deadline, Limit, Report, Settings, Verdict, coverage, text};
+use duress_checker_api::{Class, DeadEnd, Deadline, Examination, Limit, Settings, Verdict, coverage, text};
 use duress_collections::SharedSort;
 use duress_core::history::Value;
 use rayon::prelude::*;
@@ -161,34 +161,34 @@ impl PartitionTotals {
         self.completed - self.undecided.iter().map(|(_, unchecked)| unchecked).sum::<usize>()
     }
 
-    pub(crate) fn report(&self, checker: &str, wording: Wording) -> Report {
+    pub(crate) fn report(&self, checker: &str, wording: Wording) -> Examination {
         let registers = matches!(wording, Wording::Registers).then(|| text::count(self.partitions, "register"));
         if !self.undecided.is_empty() {
             let open = registers.map_or(String::new(), |all| format!("; {} of {all} undecided", self.undecided.len()));
             let progress = format!("valid up to operation {} of {}{open}", self.checked(), self.completed);
             let mut report =
-                Report::budget_exhausted(checker, self.undecided.iter().map(|(limit, _)| *limit), &progress);
+                Examination::budget_exhausted(checker, self.undecided.iter().map(|(limit, _)| *limit), &progress);
             report.cover(coverage::OPERATIONS, self.checked(), self.completed);
             return report;
         }
         if self.completed == 0 {
             let reason =
                 registers.map_or("no operation has a usable result", |_| "no operation on a register succeeded");
-            return Report::unknown(checker, Class::Inconclusive, format!("Nothing to check: {reason}."));
+            return Examination::unknown(checker, Class::Inconclusive, format!("Nothing to check: {reason}."));
         }
         if !self.observed {
-            return Report::no_observations(checker);
+            return Examination::no_observations(checker);
         }
         let on = registers.map_or(String::new(), |all| format!(" on {all}"));
         let (operations, are) =
             (text::count(self.completed, "operation"), text::pluralize(self.completed, "is", "are"));
-        Report::valid(checker, format!("{operations}{on} {are} linearizable."))
+        Examination::valid(checker, format!("{operations}{on} {are} linearizable."))
     }
 }
 
 /// The report on a history, and the results behind it.
 pub(crate) struct PipelineResult {
-    pub(crate) report: Report,
+    pub(crate) report: Examination,
     pub(crate) totals: PartitionTotals,
     /// The invalid partitions, in the order in which they failed.
     pub(crate) invalid: Vec<usize>,
@@ -241,9 +241,9 @@ pub(crate) fn check(
             "The operations{suffix} are not linearizable from the default initial state, and {checker} cannot try \
              other initial states; set --initial."
         );
-        Report::unknown(checker, Class::Inconclusive, summary)
+        Examination::unknown(checker, Class::Inconclusive, summary)
     } else {
-        Report { explanation: progress, ..totals.report(checker, wording) }
+        totals.report(checker, wording).with_explanation(progress)
     };
     if settings.certify && report.verdict == Verdict::Valid {
         note_certified(&mut report, answers.iter().all(|answer| matches!(answer, PartitionVerdict::Valid)));
@@ -296,7 +296,7 @@ fn violation(
     invalid: &[usize],
     answers: &[PartitionVerdict],
     limits: PartitionLimits,
-) -> Report {
+) -> Examination {
     let (explained, named) = invalid.split_at(invalid.len().min(MAX_EXPLAINED));
     let found: Vec<RenderedViolation> =
         explained.par_iter().map(|partition| history.explain(*partition, &answers[*partition], limits)).collect();
@@ -313,7 +313,7 @@ fn violation(
         _ => format!("{} of {} not linearizable: {}", invalid.len(), text::count(count, noun), first.sentence),
     };
     let confirmed = first.has_order == Some(false);
-    let mut report = Report::invalid(checker, summary);
+    let mut report = Examination::invalid(checker, summary);
     for (at, one) in found.into_iter().enumerate() {
         match at {
             0 => (report.core, report.orders) = (one.operations, one.orders),
@@ -331,16 +331,16 @@ fn violation(
     report
 }
 
-fn note_certified(report: &mut Report, confirmed: bool) {
+fn note_certified(report: &mut Examination, confirmed: bool) {
     report.set_metric("certified", f64::from(u8::from(confirmed)));
     if !confirmed {
         report.explanation.push("Not certified: the verifier did not finish within the budget.".into());
     }
 }
 
-fn contradiction(checker: &str, reason: &str) -> Report {
+fn contradiction(checker: &str, reason: &str) -> Examination {
     let mut report =
-        Report::unknown(checker, Class::Infrastructure, format!("The checker contradicts itself: {reason}."));
+        Examination::unknown(checker, Class::Infrastructure, format!("The checker contradicts itself: {reason}."));
     report.explanation.push("This is a bug in Duress; the history may be valid or invalid.".into());
     report
 }

@@ -242,7 +242,9 @@ fn chart(scenario: &Scenario, failure_path: &ViolationPath) -> String {
             StepLocation::Link { from, to, message } => {
                 TraceEvent::Received { from: from.to_smolstr(), to: to.to_smolstr(), message: message.clone() }
             }
-            StepLocation::Node(node) => TraceEvent::Local { node: node.to_smolstr(), event: step.action.clone() },
+            StepLocation::Node(node) => {
+                TraceEvent::Local { node: node.to_smolstr(), event: step.action.clone(), is_routine: false }
+            }
             StepLocation::Client => TraceEvent::History(step.action.clone()),
         })
         .collect();

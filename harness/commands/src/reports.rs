@@ -76,7 +76,7 @@ pub(crate) fn show_with(
             story: steps(checked),
             again: rerun_command.to_string(),
             report: page.map(Path::to_string_lossy).map(String::from),
-            anomalies: checked.results.reports.iter().flat_map(duress_isolation::checker::anomalies).collect(),
+            anomalies: checked.anomalies.clone(),
             simulation: record.as_ref().map(Into::into),
         };
         return console::json(Some(scenario), &output);

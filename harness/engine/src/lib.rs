@@ -13,6 +13,7 @@
 
 pub mod assemble;
 pub mod check;
+mod controller_failure;
 pub mod counterexample;
 mod engine;
 mod error;
@@ -46,6 +47,7 @@ pub mod simulation;
 mod steps;
 
 pub use check::RunResults;
+pub use controller_failure::ControllerFailure;
 pub use engine::Engine;
 pub use error::Failure;
 pub use frontend::Frontend;

@@ -89,7 +89,8 @@ fn format_message(message: &dyn std::fmt::Debug) -> String {
 
 fn step(nodes: &[Host], at: Time, event: SimEvent<'_>) -> TraceStep {
     let name = |node: NodeId| nodes.get(usize::from(node.0)).cloned().unwrap_or_else(|| node.to_smolstr());
-    let local = |node: NodeId, event: String| TraceEvent::Local { node: name(node), event };
+    let is_routine = matches!(event, SimEvent::Timer { .. } | SimEvent::Synced { .. });
+    let local = |node: NodeId, event: String| TraceEvent::Local { node: name(node), event, is_routine };
     let event = match event {
         SimEvent::Started { node, records } => {
             local(node, format!("starts with {} on its disk", text::count(records, "record")))

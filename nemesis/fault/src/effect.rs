@@ -182,6 +182,16 @@ pub enum DiskModel {
     Posix,
 }
 
+impl DiskModel {
+    /// The model's name in scenarios and histories.
+    pub fn name(self) -> &'static str {
+        match self {
+            DiskModel::Ext4 => "ext4",
+            DiskModel::Posix => "posix",
+        }
+    }
+}
+
 /// A fault on a disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum DiskFault {

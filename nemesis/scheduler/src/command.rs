@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use duress_core::history::{Evidence, FaultEvent, Stage};
+use duress_core::history::{Evidence, Fact, FaultEvent, Stage};
 use duress_fault::{ClusterView, Host, ResolvedFault};
 
 /// A command for the driver. Nodes are identified by their index in the run configuration.
@@ -41,6 +41,8 @@ pub enum FaultCommand {
     Start { node: usize },
     /// Record a fault event in the history.
     Fault(FaultEvent),
+    /// Record the details of the preceding fault event in the history.
+    Details(Fact),
     /// Record evidence in the history.
     Evidence(Evidence),
     /// A fault was abandoned. The preceding commands have recorded that.

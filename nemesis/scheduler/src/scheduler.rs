@@ -6,6 +6,7 @@ mod unscheduled;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use duress_core::history::fault_details::FaultDetails;
 use duress_core::history::{Evidence, FaultEvent, Stage};
 use duress_core::seed::Seed;
 use duress_fault::{
@@ -136,6 +137,12 @@ impl ActiveFault {
             hosts: self.resolved.hosts.clone(),
             links: self.resolved.links.iter().cloned().collect(),
         })
+    }
+
+    fn details(&self) -> Option<FaultCommand> {
+        let Effect::Hosts(effect) = &self.resolved.effect else { return None };
+        let details = FaultDetails::of_power_loss(self.number, effect.disk_model()?.name());
+        Some(FaultCommand::Details(details.to_fact(self.resolved.hosts.first()?.clone())))
     }
 }
 
@@ -390,10 +397,11 @@ impl FaultScheduler {
         active.before = before;
         active.step = Step::Applied;
         active.due = active.lasts.map(|lasts| now.saturating_add(lasts));
-        let event = active.event(Stage::Start);
+        let (event, details) = (active.event(Stage::Start), active.details());
         self.update_membership(number, Stage::Start);
         let mut commands = self.on_transition(number, FaultTransition::Starts, now);
-        commands.extend([event, FaultCommand::Measure { number, stage: Stage::Start }]);
+        commands
+            .extend([event].into_iter().chain(details).chain([FaultCommand::Measure { number, stage: Stage::Start }]));
         commands
     }
 

@@ -10,7 +10,7 @@
 
 use std::time::Duration;
 
-use duress_checker_api::{Checker, Class, FaultSpan, Report, Run, Settings};
+use duress_checker_api::{Checker, Class, Examination, FaultSpan, Report, Run, Settings};
 use duress_collections::{SortedMap, SortedSet};
 use duress_core::history::{Outcome, Time, kills, takes_down};
 
@@ -49,7 +49,11 @@ impl Checker for Detection {
         "failed nodes are suspected in time, and live nodes are not: suspects -> [names]"
     }
 
-    fn judge(&self, run: &Run<'_>, _settings: &Settings) -> Report {
+    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
+        self.examine(run, settings).into_report()
+    }
+
+    fn examine(&self, run: &Run<'_>, _settings: &Settings) -> Examination {
         let deaths: Vec<&FaultSpan> = run.faults.iter().filter(|fault| kills(&fault.kind)).collect();
         let nodes = run.header.iter().flat_map(|header| &header.nodes);
         // A node that is never down and never suspected cannot be part of a violation.
@@ -67,7 +71,7 @@ impl Checker for Detection {
         for operation in run.operations.iter().filter(|operation| !operation.op.is_probe()) {
             if operation.op.name() != SUSPECTS {
                 let summary = format!("{} is not supported by {}.", operation.op, self.name());
-                return Report::unknown(self.name(), Class::Inconclusive, summary);
+                return Examination::unknown(self.name(), Class::Inconclusive, summary).with_input(self.name());
             }
             let (Outcome::Ok, Some(by), Some(completed)) = (operation.outcome, &operation.node, operation.completed)
             else {
@@ -108,11 +112,11 @@ impl Checker for Detection {
         let average = noticed.values().sum::<Duration>().as_secs_f64() * 1e3 / noticed.len().max(1) as f64;
         let counts = format!("{} detected, after {average:.0} ms on average", deaths_noticed(noticed.len()));
         let mut report = match (mistakes.first().or(misses.first()), answers) {
-            (_, 0) => Report::unknown(self.name(), Class::Inconclusive, "No node reported its suspects."),
-            (None, _) => Report::valid(self.name(), format!("No live node was suspected; {counts}.")),
+            (_, 0) => Examination::unknown(self.name(), Class::Inconclusive, "No node reported its suspects."),
+            (None, _) => Examination::valid(self.name(), format!("No live node was suspected; {counts}.")),
             (Some(first), _) => {
                 let all = format!("{} of live nodes; {counts}. {first}", suspicions(mistakes.len()));
-                Report::invalid(self.name(), all)
+                Examination::invalid(self.name(), all)
             }
         };
         report.cover("replies checked", answers, answers);
@@ -121,7 +125,7 @@ impl Checker for Detection {
         report.set_metric("mistakes", mistakes.len() as f64);
         report.set_metric("misses", misses.len() as f64);
         report.explanation = mistakes.into_iter().chain(misses).skip(1).take(20).collect();
-        report
+        report.with_input(self.name())
     }
 }
 

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use duress_checker_api::evidence::{Evidence, Examination};
-use duress_checker_api::{Checker, Obligation, Report, Run, Settings, Verdict, check_workload};
+use duress_checker_api::evidence::Evidence;
+use duress_checker_api::{Checker, Examination, Obligation, Report, Run, Settings, Verdict, examine_workload};
 use duress_core::history::{Completion, Function, Op, Outcome, Value};
 use duress_core::plugin::{Opt, OptionDefault, Opts};
 use duress_core::seed::{Decision, Seed};
@@ -47,12 +47,16 @@ impl Checker for ModelCheck {
         "checks the history of one state of a model"
     }
 
-    fn judge(&self, run: &Run<'_>, _settings: &Settings) -> Report {
-        report(self.name(), run, (self.0)(run))
+    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
+        self.examine(run, settings).into_report()
+    }
+
+    fn examine(&self, run: &Run<'_>, _settings: &Settings) -> Examination {
+        report(self.name(), run, (self.0)(run)).with_input(self.name())
     }
 }
 
-fn report(checker: &str, run: &Run<'_>, result: Result<Findings, Unreadable>) -> Report {
+fn report(checker: &str, run: &Run<'_>, result: Result<Findings, Unreadable>) -> Examination {
     match result {
         Ok(findings) => findings.into_report(checker, run),
         Err(unreadable) => unreadable.into_report(checker, run),
@@ -200,12 +204,17 @@ impl Checker for PropertyChecker {
         self.definition.description
     }
 
-    fn judge(&self, run: &Run<'_>, _settings: &Settings) -> Report {
-        check_workload(run, |run| {
+    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
+        self.examine(run, settings).into_report()
+    }
+
+    fn examine(&self, run: &Run<'_>, _settings: &Settings) -> Examination {
+        examine_workload(run, |run| {
             let unsupported = run.operations.iter().position(|one| !self.definition.functions.contains(&one.op.name()));
             let check = || (self.check)(run, &self.options);
             report(self.name(), run, unsupported.map_or_else(check, |index| Err(Unreadable(index))))
         })
+        .with_input(self.name())
     }
 }
 
@@ -232,12 +241,12 @@ impl Checker for LimitChecker {
     }
 
     fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
-        self.0.judge(run, settings)
+        self.examine(run, settings).into_report()
     }
 
     fn examine(&self, run: &Run<'_>, settings: &Settings) -> Examination {
-        let report = self.judge(run, settings);
+        let report = self.0.examine(run, settings).renamed(self.name());
         let shortfall = (report.verdict == Verdict::Unknown).then(|| report.summary.clone());
-        Examination::new(report).with(Evidence::new(self.obligation(), shortfall))
+        report.with(Evidence::new(self.obligation(), shortfall))
     }
 }

@@ -1,6 +1,6 @@
 //! Reads the operations of a history, and turns a check's findings into a report.
 
-use duress_checker_api::{Class, Report, Run, text};
+use duress_checker_api::{Class, Examination, Run, text};
 use duress_collections::{SharedSort, SortedSet};
 use duress_core::history::admin::non_members;
 use duress_core::history::{Operation, Outcome, Phase, Value};
@@ -12,9 +12,11 @@ const MAX_DESCRIBED: usize = 8;
 pub(crate) struct Unreadable(pub(crate) usize);
 
 impl Unreadable {
-    pub(crate) fn into_report(self, checker: &str, run: &Run<'_>) -> Report {
+    pub(crate) fn into_report(self, checker: &str, run: &Run<'_>) -> Examination {
         let summary = format!("{} or its result is not supported by {checker}.", run.operations[self.0].op);
-        Report { core: vec![self.0], ..Report::unknown(checker, Class::Inconclusive, summary) }
+        let mut report = Examination::unknown(checker, Class::Inconclusive, summary);
+        report.core = vec![self.0];
+        report
     }
 }
 
@@ -126,16 +128,18 @@ impl Findings {
         Ok(Findings { conclusion, ..self })
     }
 
-    pub(crate) fn into_report(self, checker: &str, run: &Run<'_>) -> Report {
+    pub(crate) fn into_report(self, checker: &str, run: &Run<'_>) -> Examination {
         let gap = self.gap();
         let mut report = match (self.violations.as_slice(), gap) {
-            ([], None) => Report::valid(checker, self.conclusion),
+            ([], None) => Examination::valid(checker, self.conclusion),
             ([], Some((label, examined, total))) => {
                 let share = if total == 0 { "no".into() } else { format!("only {examined} of {total}") };
-                Report::unknown(checker, Class::Inconclusive, format!("No verdict: {share} {label}."))
+                Examination::unknown(checker, Class::Inconclusive, format!("No verdict: {share} {label}."))
             }
-            ([(only, _)], _) => Report::invalid(checker, only),
-            ([(first, _), ..], _) => Report::invalid(checker, format!("{} violations. {first}", self.violations.len())),
+            ([(only, _)], _) => Examination::invalid(checker, only),
+            ([(first, _), ..], _) => {
+                Examination::invalid(checker, format!("{} violations. {first}", self.violations.len()))
+            }
         };
         self.coverage.iter().for_each(|(label, examined, total)| report.cover(label, *examined, *total));
         self.metrics.iter().for_each(|(name, value)| report.set_metric(*name, *value));

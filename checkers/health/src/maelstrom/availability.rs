@@ -1,6 +1,6 @@
 //! Availability as Maelstrom defines it: operations that succeeded, divided by operations invoked.
 
-use duress_checker_api::{Checker, Class, Report, Run, Settings, text};
+use duress_checker_api::{Checker, Class, Examination, Report, Run, Settings, text};
 use duress_collections::SortedMap;
 use duress_core::history::{Operation, Outcome, Phase, Value};
 
@@ -38,7 +38,11 @@ impl Checker for Availability {
         "a given fraction of operations succeeds, and every kind of operation at least once: any operations"
     }
 
-    fn judge(&self, run: &Run<'_>, _: &Settings) -> Report {
+    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
+        self.examine(run, settings).into_report()
+    }
+
+    fn examine(&self, run: &Run<'_>, _: &Settings) -> Examination {
         let counts =
             |operation: &&Operation| self.final_reads || run.phase_at(operation.invoked.index as usize) < Phase::Final;
         let mut by_function: SortedMap<&str, Vec<&Operation>> = SortedMap::new();
@@ -61,13 +65,13 @@ impl Checker for Availability {
         }
         let mut report = match (run.complete, violated) {
             (false, _) => {
-                Report::unknown(self.name(), Class::Inconclusive, format!("The run is incomplete. {summary}"))
+                Examination::unknown(self.name(), Class::Inconclusive, format!("The run is incomplete. {summary}"))
             }
-            (true, true) => Report { class: Some(Class::Unavailable), ..Report::invalid(self.name(), summary) },
-            (true, false) => Report::valid(self.name(), summary),
+            (true, true) => Examination::invalid(self.name(), summary).with_class(Class::Unavailable),
+            (true, false) => Examination::valid(self.name(), summary),
         };
         report.set_metric("ok_fraction", fraction);
         report.cover("operations counted", invoked, invoked);
-        report
+        report.with_input(self.name())
     }
 }

@@ -1,6 +1,6 @@
 //! Checks that nodes printed only well-formed messages, and that their replies matched the workload's schema.
 
-use duress_checker_api::{Checker, Class, Report, Results, Run, Settings, text};
+use duress_checker_api::{Checker, Class, Examination, Report, Run, Settings, text};
 use duress_collections::SortedMap;
 use duress_core::history::{Fact, Outcome};
 
@@ -13,8 +13,13 @@ const MAX_LISTED: usize = 10;
 const UNINITIALIZED: &str = "uninitialized_nodes";
 
 /// Whether a run could not start because a node never answered. That is no failure of the harness.
-pub fn has_uninitialized_node(results: &Results) -> bool {
-    results.reports.iter().any(|report| report.figures.contains_key(UNINITIALIZED))
+pub fn has_uninitialized_node(run: &Run<'_>) -> bool {
+    ["setup-violation", "setup-overdue"].into_iter().any(|kind| setup_failures(run, kind).next().is_some())
+}
+
+/// The facts of one kind about the nodes that never answered.
+fn setup_failures<'r>(run: &'r Run<'_>, kind: &'static str) -> impl Iterator<Item = &'r Fact> {
+    facts(run, kind).filter(|fact| facts(run, "maelstrom-init").all(|init| init.node != fact.node))
 }
 
 /// Reports the protocol violations that relays and clients recorded.
@@ -30,11 +35,14 @@ impl Checker for Protocol {
         "nodes print only well-formed messages, and replies have the right type and fields"
     }
 
-    fn judge(&self, run: &Run<'_>, _: &Settings) -> Report {
+    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
+        self.examine(run, settings).into_report()
+    }
+
+    fn examine(&self, run: &Run<'_>, _: &Settings) -> Examination {
         let describe =
             |fact: &Fact| format!("{}: {}", fact.node, fact.value.as_text().map_or("", |text| text.as_str()));
-        let never_answered = |fact: &&Fact| facts(run, "maelstrom-init").all(|init| init.node != fact.node);
-        let uninitialized = |kind| facts(run, kind).filter(never_answered).map(describe).collect::<Vec<_>>();
+        let uninitialized = |kind| setup_failures(run, kind).map(describe).collect::<Vec<_>>();
         let (mut violations, overdue) = (uninitialized("setup-violation"), uninitialized("setup-overdue"));
         let uninitialized = violations.len() + overdue.len();
         violations.extend(facts(run, "protocol-violation").map(describe));
@@ -58,10 +66,12 @@ impl Checker for Protocol {
             text::count(dropped as usize, "message")
         );
         let mut report = match violations.first() {
-            Some(first) => Report::invalid(self.name(), format!("Protocol violation by {first}.")),
-            None if !overdue.is_empty() => Report::unknown(self.name(), Class::Unavailable, format!("{}.", overdue[0])),
-            None if dropped > 0 => Report::unknown(self.name(), Class::Inconclusive, overload),
-            None => Report::valid(self.name(), "All messages and replies were well-formed."),
+            Some(first) => Examination::invalid(self.name(), format!("Protocol violation by {first}.")),
+            None if !overdue.is_empty() => {
+                Examination::unknown(self.name(), Class::Unavailable, format!("{}.", overdue[0]))
+            }
+            None if dropped > 0 => Examination::unknown(self.name(), Class::Inconclusive, overload),
+            None => Examination::valid(self.name(), "All messages and replies were well-formed."),
         };
         report.explanation = violations.into_iter().chain(overdue).skip(1).take(MAX_LISTED).collect();
         report.core = malformed.values().map(|(_, first)| *first).min().into_iter().collect();
@@ -72,6 +82,6 @@ impl Checker for Protocol {
             report.set_metric(UNINITIALIZED, uninitialized as f64);
         }
         report.cover("replies checked", replies, replies);
-        report
+        report.with_input(self.name())
     }
 }

@@ -3,7 +3,7 @@
 //! The `kafka` checker finds a lost message only if a later one of the same log was polled. This one also finds a lost
 //! tail, which Jepsen and Maelstrom report as `unseen`.
 
-use duress_checker_api::{Checker, Class, Report, Run, Settings, text};
+use duress_checker_api::{AnomalyKind, Checker, Class, Examination, Report, Run, Settings, text};
 use duress_collections::{SortedMap, SortedSet};
 use duress_core::history::{Host, Operation, Outcome, Phase, Value};
 
@@ -52,7 +52,11 @@ impl Checker for KafkaReadBack {
         "the final polls return every acknowledged message: send, poll"
     }
 
-    fn judge(&self, run: &Run<'_>, _: &Settings) -> Report {
+    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
+        self.examine(run, settings).into_report()
+    }
+
+    fn examine(&self, run: &Run<'_>, _: &Settings) -> Examination {
         let mut polled: SortedSet<(&Value, &Value)> = SortedSet::new();
         // How far each node's final polls of each log got: the highest offset, or i64::MAX for the end of the log.
         let mut reached: SortedMap<&Value, SortedMap<Option<&Host>, i64>> = SortedMap::new();
@@ -89,16 +93,18 @@ impl Checker for KafkaReadBack {
         let mut report = match lost.first() {
             Some((at, first)) => {
                 let summary = format!("No {polls} returned {} of {all}. The first is {first}.", lost.len());
-                Report { core: vec![*at], ..Report::invalid(self.name(), summary) }
+                let mut report = Examination::invalid(self.name(), summary);
+                report.core = vec![*at];
+                report
             }
             None if unexamined > 0 => {
                 let summary = format!("The final polls failed before they reached {unexamined} of {all}.");
-                Report::unknown(self.name(), Class::Inconclusive, summary)
+                Examination::unknown(self.name(), Class::Inconclusive, summary)
             }
-            None => Report::valid(self.name(), format!("Each of {all} was returned by a {polls}.")),
+            None => Examination::valid(self.name(), format!("Each of {all} was returned by a {polls}.")),
         };
-        report.set_metric("lost", lost.len() as f64);
+        report.count(AnomalyKind::Lost, lost.len());
         report.cover("messages read back", acknowledged - unexamined, acknowledged);
-        report
+        report.with_input(self.name())
     }
 }

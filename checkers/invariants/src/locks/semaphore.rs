@@ -1,6 +1,6 @@
 //! The `semaphore` checker: the permits held never exceed the limit.
 
-use duress_checker_api::{Checker, Report, Run, Settings, text};
+use duress_checker_api::{Checker, Examination, Report, Run, Settings, text};
 use duress_collections::SortedSet;
 use duress_core::plugin::{Opt, Opts};
 
@@ -40,8 +40,12 @@ impl Checker for Semaphore {
         Some(Box::new(Semaphore(options.maybe_integer(PERMITS.name))))
     }
 
-    fn judge(&self, history: &Run<'_>, settings: &Settings) -> Report {
-        COUNTED.judge(history, &Settings { permits: settings.permits.or(self.0), ..settings.clone() })
+    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
+        self.examine(run, settings).into_report()
+    }
+
+    fn examine(&self, history: &Run<'_>, settings: &Settings) -> Examination {
+        COUNTED.examine(history, &Settings { permits: settings.permits.or(self.0), ..settings.clone() })
     }
 }
 

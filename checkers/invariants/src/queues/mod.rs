@@ -19,6 +19,7 @@
 
 mod packed;
 
+use duress_checker_api::AnomalyKind::{Duplicated, Lost, Unexpected};
 use duress_checker_api::{Initial, Run, Settings, text};
 use duress_collections::SortedMap;
 use duress_core::history::{Function, Outcome, Value};
@@ -28,7 +29,7 @@ use crate::findings::Findings;
 use crate::invariant::{InvariantChecker, UnsupportedInput};
 use crate::operations::{by_key, end, initial_elements, may_be_initial};
 
-pub use self::packed::check_packed;
+pub use self::packed::examine_packed;
 
 pub(crate) const TOTAL_QUEUE: InvariantChecker = InvariantChecker {
     name: "total-queue",
@@ -77,8 +78,10 @@ fn check(history: &Run<'_>, settings: &Settings, once: bool) -> Result<Findings,
             check_key(history, key, &operations, &settings.initial, once, (&mut findings, &mut jepsen_counts))?;
         totals.iter_mut().zip(counts).for_each(|(total, count)| *total += count);
     }
-    let names = ["enqueued", "dequeued", "unexpected", "duplicated", "lost", "left", "recovered", "overtaken"];
-    for (name, total) in names.into_iter().zip(totals) {
+    let [enqueued, dequeued, unexpected, duplicated, lost, left, recovered, overtaken] = totals;
+    findings.anomalies = vec![(Unexpected, unexpected), (Duplicated, duplicated), (Lost, lost)];
+    let names = ["enqueued", "dequeued", "left", "recovered", "overtaken"];
+    for (name, total) in names.into_iter().zip([enqueued, dequeued, left, recovered, overtaken]) {
         findings.metric(name, total);
     }
     let names = [

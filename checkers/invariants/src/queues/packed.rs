@@ -4,7 +4,7 @@
 //! like that, so they are only counted, and the ordinary checker gets the rest.
 
 use duress_checker_api::values::{ItemIndex, NONE};
-use duress_checker_api::{Report, Settings, Verdict, coverage, packed, text};
+use duress_checker_api::{Examination, Settings, Verdict, coverage, packed, text};
 use duress_collections::{SharedSort, SortedSet};
 use duress_core::history::Outcome;
 use duress_core::history::packed::{CompactHistory, Row};
@@ -40,9 +40,9 @@ impl Element {
     }
 }
 
-/// Returns the report of the checker `name` without expanding the history. `None` unless that is `total-queue`, or if
+/// Examines a history with the checker `name` without expanding it. `None` unless that is `total-queue`, or if
 /// the history or the settings need the ordinary checker.
-pub fn check_packed(name: &str, history: &CompactHistory, settings: &Settings) -> Option<Report> {
+pub fn examine_packed(name: &str, history: &CompactHistory, settings: &Settings) -> Option<Examination> {
     let table = packed::table(history, settings).filter(|_| name == TOTAL_QUEUE.name)?;
     if !history.sample().operations.iter().all(|example| FUNCTIONS.contains(&example.op.f.name())) {
         return None;
@@ -74,7 +74,7 @@ pub fn check_packed(name: &str, history: &CompactHistory, settings: &Settings) -
     };
     let mut needed: Vec<usize> = (0..rows.len()).rev().filter(is_needed).collect();
     needed.reverse();
-    let mut report = packed::check_part(&TOTAL_QUEUE, history, needed, settings);
+    let mut report = packed::examine_part(&TOTAL_QUEUE, history, needed, settings);
     let skipped = is_skipped.into_iter().filter(|skipped| *skipped).count();
     add_delivered(&mut report, skipped, overtaken(rows, &elements))?;
     let examined = if report.verdict == Verdict::Unknown { 0 } else { rows.len() };
@@ -83,7 +83,7 @@ pub fn check_packed(name: &str, history: &CompactHistory, settings: &Settings) -
 }
 
 /// Adds elements that the ordinary checker did not see to its report. `overtaken` counts all elements.
-fn add_delivered(report: &mut Report, skipped: usize, overtaken: usize) -> Option<()> {
+fn add_delivered(report: &mut Examination, skipped: usize, overtaken: usize) -> Option<()> {
     for name in ["enqueued", "dequeued", "attempt-count", "acknowledged-count", "ok-count"] {
         *report.figures.get_mut(name)? += skipped as f64;
     }

@@ -11,7 +11,7 @@
 
 use std::collections::BTreeSet;
 
-use duress_checker_api::{Checker, Class, Report, Run, Settings, Table, text};
+use duress_checker_api::{AnomalyKind, Checker, Class, Examination, Report, Run, Settings, Table, text};
 use duress_collections::SortedMap;
 use duress_core::history::{Function, Host, Operation, Outcome, Phase, Value};
 use duress_core::plugin::{Opt, Opts};
@@ -70,7 +70,11 @@ impl Checker for Set {
         Some(Box::new(Set { require_convergence: options.flag(CONVERGENCE.name), ..*self }))
     }
 
-    fn judge(&self, run: &Run<'_>, _: &Settings) -> Report {
+    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
+        self.examine(run, settings).into_report()
+    }
+
+    fn examine(&self, run: &Run<'_>, _: &Settings) -> Examination {
         let unsupported =
             run.operations.iter().filter(|o| !is_set_operation(o) && !o.op.is_probe()).collect::<Vec<_>>();
         let added = added(run);
@@ -122,19 +126,19 @@ impl Checker for Set {
         let reads = text::count(finals.len(), "node");
         let mut report = if !lost.is_empty() || !unexpected.is_empty() || (self.require_convergence && stale_count > 0)
         {
-            Report::invalid(self.name(), findings.summary(acknowledged))
+            Examination::invalid(self.name(), findings.summary(acknowledged))
         } else if let Some(first) = unsupported.first() {
-            Report::unknown(self.name(), Class::Inconclusive, text::unsupported("a set", unsupported.len(), first))
+            Examination::unknown(self.name(), Class::Inconclusive, text::unsupported("a set", unsupported.len(), first))
         } else if finals.is_empty() {
             let class = if refused > 0 { Class::Unavailable } else { Class::Inconclusive };
             let reason = if refused > 0 { "every final read failed" } else { "there were no final reads" };
-            Report::unknown(self.name(), class, format!("Cannot check for lost elements: {reason}."))
+            Examination::unknown(self.name(), class, format!("Cannot check for lost elements: {reason}."))
         } else if self.require_convergence && !unread.is_empty() {
             let class = if refused > 0 { Class::Unavailable } else { Class::Inconclusive };
             let names: Vec<&str> = unread.iter().map(|node| node.as_str()).collect();
-            Report::unknown(self.name(), class, format!("No final read succeeded on {}.", text::list(&names, 9)))
+            Examination::unknown(self.name(), class, format!("No final read succeeded on {}.", text::list(&names, 9)))
         } else {
-            Report::valid(self.name(), format!("None of {elements} is missing from the final reads of {reads}."))
+            Examination::valid(self.name(), format!("None of {elements} is missing from the final reads of {reads}."))
         };
         findings.explain(&mut report);
         let last_read = finals.values().map(|read| read.invoked).max();
@@ -148,15 +152,15 @@ impl Checker for Set {
         for (name, value) in [
             ("attempted", added.len()),
             ("acknowledged", acknowledged),
-            ("lost", lost.len()),
-            ("stale", stale_count),
-            ("unexpected", unexpected.len()),
             ("recovered", recovered),
             ("never_read", never_read),
             ("final_reads", finals.len()),
         ] {
             report.set_metric(name, value as f64);
         }
+        report.count(AnomalyKind::Lost, lost.len());
+        report.count(AnomalyKind::Stale, stale_count);
+        report.count(AnomalyKind::Unexpected, unexpected.len());
         report.tables.push(Table {
             title: "Final reads".into(),
             columns: vec!["node".into(), "elements".into(), "stale".into()],
@@ -168,7 +172,7 @@ impl Checker for Set {
                 })
                 .collect(),
         });
-        report
+        report.with_input(self.name())
     }
 }
 
@@ -198,7 +202,7 @@ impl ReplicaFindings<'_, '_> {
         format!("{}.", text::list(&parts, 3))
     }
 
-    fn explain(&self, report: &mut Report) {
+    fn explain(&self, report: &mut Examination) {
         for element in self.lost.iter().take(MAX_LISTED) {
             let Some((_, by)) = self.added[element].acknowledged else { continue };
             let operation = &self.run.operations[by];

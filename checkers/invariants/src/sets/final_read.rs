@@ -11,7 +11,7 @@
 
 use std::collections::BTreeSet;
 
-use duress_checker_api::{Run, Settings, text};
+use duress_checker_api::{AnomalyKind, Run, Settings, text};
 use duress_collections::{SharedSort, SortedMap};
 use duress_core::history::{Function, Outcome, Value};
 
@@ -138,8 +138,7 @@ fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupported
     names.into_iter().zip(jepsen_counts).for_each(|(name, count)| findings.metric(name, count));
     findings.metric("acknowledged", confirmed);
     findings.metric("recovered", recovered);
-    findings.metric("lost", lost_in_all);
-    findings.metric("unexpected", unexpected_in_all);
+    findings.anomalies = vec![(AnomalyKind::Lost, lost_in_all), (AnomalyKind::Unexpected, unexpected_in_all)];
     findings.valid_summary = match confirmed {
         1 => "The one acknowledged element is in the last read.".into(),
         n => format!("All {n} acknowledged elements are in the last read."),

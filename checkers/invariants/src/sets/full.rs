@@ -15,6 +15,7 @@
 
 use std::collections::BTreeSet;
 
+use duress_checker_api::AnomalyKind::{Duplicated, Lost, Stale, Unexpected};
 use duress_checker_api::{Initial, Run, Settings, text};
 use duress_collections::SortedMap;
 use duress_core::history::{Function, Moment, Outcome, Value};
@@ -77,16 +78,9 @@ fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupported
     ] {
         findings.metric(name, value);
     }
-    for (name, value) in [
-        ("stable", stable),
-        ("lost", lost),
-        ("never_read", never_read),
-        ("stale", stale),
-        ("unexpected", unexpected),
-        ("duplicated", duplicated),
-    ] {
-        findings.metric(name, value);
-    }
+    findings.metric("stable", stable);
+    findings.metric("never_read", never_read);
+    findings.anomalies = vec![(Lost, lost), (Stale, stale), (Unexpected, unexpected), (Duplicated, duplicated)];
     findings.coverage.push(("elements read back", stable + lost, stable + lost + never_read));
     let latencies = stable_latencies(&stable_after, &mut findings).filter(|_| !history.foreign).unwrap_or_default();
     findings.latencies("time until stable", ["stable_p50_ms", "stable_p99_ms", "stable_max_ms"], stable_after);

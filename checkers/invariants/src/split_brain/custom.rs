@@ -6,8 +6,8 @@
 
 use std::collections::BTreeMap;
 
-use duress_checker_api::evidence::{Evidence, Examination};
-use duress_checker_api::{Checker, Obligation, Report, Run, Settings, Verdict};
+use duress_checker_api::evidence::Evidence;
+use duress_checker_api::{Checker, Examination, Obligation, Report, Run, Settings, Verdict};
 use duress_core::history::{Function, Op};
 
 use super::{SplitBrain, is_mutation};
@@ -53,6 +53,6 @@ impl Checker for CustomSplitBrain {
         let shortfall = worst
             .filter(|worst| worst.verdict != Verdict::Valid)
             .map(|worst| format!("The run shows split brain if its custom operations are updates. {}", worst.summary));
-        Examination::from_report(self.name(), report).with(Evidence::new(Obligation::EffectsDeclared, shortfall))
+        report.with_input(self.name()).with(Evidence::new(Obligation::EffectsDeclared, shortfall))
     }
 }

@@ -41,5 +41,5 @@ pub(super) fn diverged(shard: &Shard<'_>, findings: &mut SplitBrainFindings) {
         let last = diverged.last().map_or(*index, |(index, _)| index);
         lines.push(format!("Further indices with different digests: {}, up to index {last}.", diverged.len() - 1));
     }
-    findings.violation(summary, lines);
+    findings.violation(Some(second.0), summary, lines);
 }

@@ -79,7 +79,8 @@ pub(super) fn check_same_term(shard: &Shard<'_>, findings: &mut SplitBrainFindin
         lines.push(format!("{} more.", text::count(shared.len() - MAX_LISTED, "term")));
     }
     let names = text::list(&names, 9);
-    findings.violation(format!("Two leaders in one term: {names} were both leader in term {term}."), lines);
+    let time = nodes.values().map(|(at, _)| *at).max();
+    findings.violation(time, format!("Two leaders in one term: {names} were both leader in term {term}."), lines);
 }
 
 /// A node's replies in one term after another node took over.
@@ -104,7 +105,7 @@ pub(super) fn check_deposed_writes(shard: &Shard<'_>, findings: &mut SplitBrainF
     }
     if stale_leaders.len() > MAX_LISTED {
         let more = text::count(stale_leaders.len() - MAX_LISTED, "other deposed leader");
-        findings.violation(format!("Writes were also acknowledged by {more}."), Vec::new());
+        findings.violation(None, format!("Writes were also acknowledged by {more}."), Vec::new());
     }
 }
 
@@ -149,11 +150,11 @@ pub(super) fn check_deposed_reads(shard: &Shard<'_>, findings: &mut SplitBrainFi
             ),
         ];
         lines.extend(text::faults(run, takeover.at, last.at));
-        findings.violation(summary, lines);
+        findings.violation(Some(first.at), summary, lines);
     }
     if stale_leaders.len() > MAX_LISTED {
         let more = text::count(stale_leaders.len() - MAX_LISTED, "other deposed leader");
-        findings.violation(format!("Reads were also served by {more}."), Vec::new());
+        findings.violation(None, format!("Reads were also served by {more}."), Vec::new());
     }
 }
 

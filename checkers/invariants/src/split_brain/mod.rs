@@ -22,7 +22,7 @@ mod overlap;
 mod roles;
 mod shards;
 
-use duress_checker_api::{Checker, Class, Report, Run, Settings, text};
+use duress_checker_api::{Checker, Class, Examination, Report, Run, Settings, text};
 use duress_collections::SortedMap;
 use duress_core::history::{EventKind, Function, Host, NodeReport, Op, Operation, Outcome, Time, Value, kills};
 
@@ -42,14 +42,18 @@ impl Checker for SplitBrain {
         "no two nodes of a shard acted as leader at once, and final reads show no lost write: any operations"
     }
 
-    fn judge(&self, run: &Run<'_>, _: &Settings) -> Report {
-        self.check(run, &is_mutation)
+    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
+        self.examine(run, settings).into_report()
+    }
+
+    fn examine(&self, run: &Run<'_>, _: &Settings) -> Examination {
+        self.check(run, &is_mutation).with_input(self.name())
     }
 }
 
 impl SplitBrain {
     /// Checks a run in which the operations that satisfy `is_update` are the writes.
-    fn check(self, run: &Run<'_>, is_update: &dyn Fn(&Op) -> bool) -> Report {
+    fn check(self, run: &Run<'_>, is_update: &dyn Fn(&Op) -> bool) -> Examination {
         let mut findings = SplitBrainFindings::default();
         let leaderless = leaderless(run);
         let mut overlap = overlap::Overlap::default();
@@ -68,8 +72,8 @@ impl SplitBrain {
         let writes = run.confirmed().filter(|(_, operation)| is_update(&operation.op) && !operation.op.is_probe());
         let writes = writes.count();
         let mut report = match (findings.violations.first(), findings.suspected.first()) {
-            (Some(first), _) => Report::invalid(self.name(), first.summary.clone()),
-            (None, Some((summary, _))) => Report::unknown(self.name(), Class::Inconclusive, summary.clone()),
+            (Some(first), _) => Examination::invalid(self.name(), first.summary.clone()).at(first.time),
+            (None, Some((summary, _))) => Examination::unknown(self.name(), Class::Inconclusive, summary.clone()),
             (None, None) => {
                 let leaders = match (leaderless, findings.attributed) {
                     (true, _) => "No leader was observed.",
@@ -78,7 +82,7 @@ impl SplitBrain {
                 };
                 let writes = text::count(compared, "acknowledged write");
                 let loss = if compared > 0 { format!(" Final reads show no loss among {writes}.") } else { "".into() };
-                Report::valid(self.name(), format!("{leaders}{loss}"))
+                Examination::valid(self.name(), format!("{leaders}{loss}"))
             }
         };
         report.core = findings.violations.first().map(|first| first.core.clone()).unwrap_or_default();
@@ -90,7 +94,8 @@ impl SplitBrain {
             report.explanation.extend(violation.lines.into_iter().map(|line| format!("  {line}")));
         }
         for (summary, lines) in findings.suspected {
-            report.explanation.extend((summary != report.summary).then_some(summary));
+            let unshown = (summary != report.summary).then_some(summary);
+            report.explanation.extend(unshown);
             report.explanation.extend(lines.into_iter().map(|line| format!("  {line}")));
         }
         report.explanation.extend(overlap.remark(two_leaders));
@@ -131,6 +136,7 @@ struct SplitBrainViolation {
     lines: Vec<String>,
     /// The operations that show it.
     core: Vec<usize>,
+    time: Option<Time>,
 }
 
 impl SplitBrainFindings {
@@ -139,15 +145,16 @@ impl SplitBrainFindings {
         *self.metrics.entry(name).or_default() += count as f64;
     }
 
-    fn violation(&mut self, summary: String, lines: Vec<String>) {
-        self.violation_with_core(Vec::new(), summary, lines);
+    /// Adds a violation that was complete at `time`, and has no operations to show.
+    fn violation(&mut self, time: Option<Time>, summary: String, lines: Vec<String>) {
+        self.violations.push(SplitBrainViolation { summary, lines, core: Vec::new(), time });
     }
 
     /// Adds a violation with the operations of its counterexample.
     fn violation_with_core(&mut self, mut core: Vec<usize>, summary: String, lines: Vec<String>) {
         core.sort_unstable();
         core.dedup();
-        self.violations.push(SplitBrainViolation { summary, lines, core });
+        self.violations.push(SplitBrainViolation { summary, lines, core, time: None });
     }
 }
 

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use duress_checker_api::isolation::{ISOLATION, Level, Levels};
 use duress_checker_api::unclear::{Property, check_supported};
-use duress_checker_api::{Budget, Checker, Deadline, Initial, Report, Run, Settings, Verdict, text};
+use duress_checker_api::{Budget, Checker, Deadline, Examination, Initial, Report, Run, Settings, Verdict, text};
 use duress_core::history::packed::{NumericHistory, NumericOperations};
 use duress_core::history::{Operation, Outcome, Value};
 use duress_core::plugin::{Opt, Opts};
@@ -21,7 +21,7 @@ use crate::packed::read_numbers;
 use crate::read::{InvalidTransaction, Read, read_any};
 use crate::sets::sets;
 
-pub use self::anomalies::{AnomalyRecord, anomalies};
+pub use duress_checker_api::AnomalyRecord;
 
 /// The checker for each kind of transaction, in listing order.
 #[inline(never)]
@@ -80,7 +80,11 @@ impl Checker for SetTransactionChecker {
     }
 
     fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
-        SetCheckerAtLevel(Level::StrictSerializable).judge(run, settings)
+        self.examine(run, settings).into_report()
+    }
+
+    fn examine(&self, run: &Run<'_>, settings: &Settings) -> Examination {
+        SetCheckerAtLevel(Level::StrictSerializable).examine(run, settings)
     }
 }
 
@@ -97,6 +101,10 @@ impl Checker for SetCheckerAtLevel {
     }
 
     fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
+        self.examine(run, settings).into_report()
+    }
+
+    fn examine(&self, run: &Run<'_>, settings: &Settings) -> Examination {
         check_supported(run, settings, Property::Safety, &|run, settings| {
             let unsupported = |error: InvalidTransaction| unsupported(self.name(), run, &error);
             let deadline = Deadline::after(settings.budget.time);
@@ -111,6 +119,7 @@ impl Checker for SetCheckerAtLevel {
             };
             check(self.name(), read, run, settings.isolation.or_default(self.0), settings, deadline)
         })
+        .with_input(self.name())
     }
 }
 
@@ -153,7 +162,12 @@ impl Checker for TransactionChecker {
     }
 
     fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
+        self.examine(run, settings).into_report()
+    }
+
+    fn examine(&self, run: &Run<'_>, settings: &Settings) -> Examination {
         check_supported(run, settings, Property::Safety, &|run, settings| self.report(run, settings))
+            .with_input(self.name())
     }
 }
 
@@ -165,7 +179,7 @@ impl TransactionChecker {
         settings.isolation.or_default(self.level.unwrap_or(Level::StrictSerializable))
     }
 
-    fn report(&self, run: &Run<'_>, settings: &Settings) -> Report {
+    fn report(&self, run: &Run<'_>, settings: &Settings) -> Examination {
         let deadline = Deadline::after(settings.budget.time);
         let timed = run.operations.iter().any(ended);
         let initial = |object: Option<&Value>, key: &Value| match (settings.initial.value_for(object)?, object) {
@@ -196,10 +210,10 @@ impl TransactionChecker {
 
     /// Strict serializability is linearizability of whole transactions, and that search does not need unique values.
     /// Returns its report if that settles the request.
-    fn by_linearizability(&self, run: &Run<'_>, settings: &Settings, deadline: Deadline) -> Option<Report> {
+    fn by_linearizability(&self, run: &Run<'_>, settings: &Settings, deadline: Deadline) -> Option<Examination> {
         let budget = Budget { time: deadline.remaining(), ..settings.budget };
         let mut report =
-            duress_linearizability::named("multi-register")?.judge(run, &Settings { budget, ..settings.clone() });
+            duress_linearizability::named("multi-register")?.examine(run, &Settings { budget, ..settings.clone() });
         let is_exact = self.request(settings) == Levels::single(Level::StrictSerializable);
         let conclusion = match report.verdict {
             Verdict::Valid => "strict-serializable, which implies every other level",
@@ -210,7 +224,7 @@ impl TransactionChecker {
         report
             .explanation
             .insert(0, format!("Values repeat, so the history was checked for linearizability. {summary}"));
-        Some(Report { checker: self.name().into(), ..report })
+        Some(report.renamed(self.name()))
     }
 }
 
@@ -222,8 +236,8 @@ fn is_linearizable_input(operation: &Operation) -> bool {
     operation.committed.is_none() && !(operation.outcome == Outcome::Ok && steps.iter().any(is_ambiguous))
 }
 
-fn unsupported(name: &str, run: &Run<'_>, error: &InvalidTransaction) -> Report {
-    Report::unsupported(name, &run.operations[error.operation].invoked.location(), &error.why)
+fn unsupported(name: &str, run: &Run<'_>, error: &InvalidTransaction) -> Examination {
+    Examination::unsupported(name, &run.operations[error.operation].invoked.location(), &error.why)
 }
 
 /// Checks the transactions that were read from `run`.
@@ -234,7 +248,7 @@ fn check(
     request: Levels,
     settings: &Settings,
     deadline: Deadline,
-) -> Report {
+) -> Examination {
     let skipped = read.skipped().first().map(|first| {
         let (count, first) = (text::count(read.skipped().len(), "operation"), &run.operations[*first]);
         format!("Skipped {count} without micro-operations, such as the {} at {}.", first.op.f, first.invoked.location())
@@ -248,11 +262,12 @@ fn check(
 /// Maps a transaction index to its operation.
 type OperationLookup<'o> = dyn Fn(u32) -> Cow<'o, Operation> + 'o;
 
-/// Checks a history from the fast-path reader, if `name` is the matching transaction checker. Also returns the
-/// operations of the counterexample.
-pub fn plain(name: &str, numeric: &NumericHistory, settings: &Settings) -> Option<(Report, Vec<Operation>)> {
+/// Examines a history from the fast-path reader, if `name` is the matching transaction checker.
+pub fn examine_packed(name: &str, numeric: &NumericHistory, settings: &Settings) -> Option<Examination> {
     let NumericOperations::Transactions(history) = &numeric.history else { return None };
-    let appends = numeric.examples.operations.iter().any(|example| example.op.value.to_string().contains(":append"));
+    let mut steps = numeric.examples.operations.iter().filter_map(|example| example.op.value.as_sequence()).flatten();
+    let is_append = |verb: &Value| matches!(verb, Value::Keyword(verb) | Value::Text(verb) if verb == "append");
+    let appends = steps.any(|step| step.as_sequence().and_then(<[Value]>::first).is_some_and(is_append));
     let kind = if appends { TransactionKind::ListAppend } else { TransactionKind::Register };
     let checker = TransactionChecker { kind, level: None };
     if checker.name() != name || settings.initial != Initial::Usual {
@@ -261,7 +276,19 @@ pub fn plain(name: &str, numeric: &NumericHistory, settings: &Settings) -> Optio
     let deadline = Deadline::after(settings.budget.time);
     let read = read_numbers(history, kind).ok()?;
     let operation = |transaction: u32| Cow::Owned(history.operation(transaction as usize));
-    let report = report::check(name, read, &operation, checker.request(settings), settings, deadline);
+    Some(report::check(name, read, &operation, checker.request(settings), settings, deadline))
+}
+
+/// [`examine_packed`] with a plain report, and the operations of the counterexample.
+pub fn plain(name: &str, numeric: &NumericHistory, settings: &Settings) -> Option<(Report, Vec<Operation>)> {
+    let NumericOperations::Transactions(history) = &numeric.history else { return None };
+    let report = examine_packed(name, numeric, settings)?.into_report();
     let core = report.core.iter().map(|at| history.operation(*at)).collect();
     Some((report, core))
+}
+
+/// The anomalies that a plain report lists, beginning with the prohibited ones. Empty for other checkers than those of
+/// transactions.
+pub fn anomalies(report: &Report) -> Vec<AnomalyRecord> {
+    Examination::new(report.clone()).anomalies().to_vec()
 }

@@ -1,8 +1,8 @@
-//! Decides a request for isolation, confirms the result, and renders it as a [`IsolationReport`].
+//! Decides a request for isolation, confirms the result, and reports it.
 
 use duress_checker_api::isolation::{Level, Levels};
 use duress_checker_api::operation::location;
-use duress_checker_api::{Class, Deadline, Drawing, Limit, Report, Settings, Table, text};
+use duress_checker_api::{AnomalyKind, Class, Deadline, Drawing, Examination, Limit, Settings, Table, text};
 use duress_core::history::Operation;
 
 use super::{OperationLookup, anomalies};
@@ -22,16 +22,16 @@ pub(super) fn check(
     request: Levels,
     settings: &Settings,
     deadline: Deadline,
-) -> Report {
+) -> Examination {
     let has_reads = read.history.has_reads();
     let decision =
         decide(&mut read, request, Effort::new(deadline.at(), settings.budget.memory_bytes, settings.certify));
     let found = &decision.report;
     if found.committed == 0 {
-        return Report::unknown(name, Class::Inconclusive, "No transaction was committed.");
+        return Examination::unknown(name, Class::Inconclusive, "No transaction was committed.");
     }
     let mut report = match decision.verdict {
-        Verdict::Valid if !has_reads => Report::no_observations(name),
+        Verdict::Valid if !has_reads => Examination::no_observations(name),
         _ => summarize(name, &decision),
     };
     if settings.certify && !matches!(decision.verdict, Verdict::Unknown(_)) {
@@ -39,7 +39,7 @@ pub(super) fn check(
             Ok(true) => {}
             Ok(false) => report = unconfirmed(report, deadline),
             Err(refuted) => {
-                let mut report = Report::unknown(
+                let mut report = Examination::unknown(
                     name,
                     Class::Infrastructure,
                     "The verifier rejected the checker's result. This is a bug in Duress.",
@@ -62,14 +62,14 @@ pub(super) fn check(
     report.set_metric("transactions", found.committed as f64);
     report.set_metric("micro_operations", read.history.micro_operations() as f64);
     for anomaly in &found.anomalies {
-        report
-            .set_metric(format!("anomalies_{}", anomaly.name().to_lowercase().replace('-', "_")), anomaly.count as f64);
+        let name = anomaly.name().to_lowercase().replace('-', "_");
+        report.count(AnomalyKind::Named(name.into()), anomaly.count);
     }
     report
 }
 
 /// A report with the verdict and its summary.
-fn summarize(name: &str, decision: &Decision) -> Report {
+fn summarize(name: &str, decision: &Decision) -> Examination {
     let committed = text::count(decision.report.committed, "transaction");
     let are = if decision.report.committed == 1 { "is" } else { "are" };
     let subjects = match &decision.subjects[..] {
@@ -77,12 +77,12 @@ fn summarize(name: &str, decision: &Decision) -> Report {
         subjects => text::list(subjects, 9),
     };
     let reason = match decision.verdict {
-        Verdict::Valid => return Report::valid(name, format!("{committed} {are} {subjects}.")),
+        Verdict::Valid => return Examination::valid(name, format!("{committed} {are} {subjects}.")),
         Verdict::Invalid => {
             let worst = decision.violations.first().map(|at| &decision.report.anomalies[*at]);
             let shown =
                 worst.map_or(String::new(), |worst| format!(": {} ({})", worst.phenomenon.description(), worst.name()));
-            return Report::invalid(name, format!("{committed} {are} not {subjects}{shown}."));
+            return Examination::invalid(name, format!("{committed} {are} not {subjects}{shown}."));
         }
         Verdict::Unknown(reason) => reason,
     };
@@ -99,7 +99,7 @@ fn summarize(name: &str, decision: &Decision) -> Report {
         _ => "an allowed anomaly may hide a prohibited one".to_string(),
     };
     let summary = format!("Cannot decide whether {committed} {are} {subjects}: {cause}.");
-    let mut report = Report::unknown(name, Class::Inconclusive, summary);
+    let mut report = Examination::unknown(name, Class::Inconclusive, summary);
     match reason {
         Undecided::Time => report.give_up(Limit::Time),
         Undecided::Memory => report.give_up(Limit::Memory),
@@ -109,11 +109,11 @@ fn summarize(name: &str, decision: &Decision) -> Report {
 }
 
 /// Replaces a verdict that the verifier could neither confirm nor refute.
-fn unconfirmed(report: Report, deadline: Deadline) -> Report {
+fn unconfirmed(report: Examination, deadline: Deadline) -> Examination {
     let limit =
         if deadline.passed() { "it reached the time budget (--time-limit)" } else { "the counterexample is too large" };
     let summary = format!("The verifier could not confirm the result: {limit}.");
-    let mut unknown = Report::unknown(&report.checker, Class::Inconclusive, summary);
+    let mut unknown = Examination::unknown(&report.checker, Class::Inconclusive, summary);
     unknown.explanation.push(format!("Without --certify: {}", report.summary));
     if deadline.passed() {
         unknown.give_up(Limit::Time);
@@ -145,18 +145,19 @@ fn confirm(read: &Read<'_>, decision: &Decision, request: Levels, deadline: Dead
 }
 
 /// Explains and tabulates the anomalies, beginning with those that violate the request.
-fn explain(operation: &OperationLookup<'_>, read: &Read<'_>, decision: &Decision, report: &mut Report) {
+fn explain(operation: &OperationLookup<'_>, read: &Read<'_>, decision: &Decision, report: &mut Examination) {
     let locate = |transaction: u32| location(&operation(transaction));
     let describe = |transaction: u32| describe_transaction(&operation(transaction));
     let explainer = AnomalyExplainer::new(read, &locate, &describe);
     let others = (0..decision.report.anomalies.len()).filter(|at| !decision.violations.contains(at));
-    let mut rows = Vec::new();
+    let mut records = Vec::new();
     for (number, at) in decision.violations.iter().copied().chain(others).enumerate() {
         let (anomaly, is_violation) = (&decision.report.anomalies[at], number < decision.violations.len());
         let explanation = explainer.explain(anomaly);
-        let invoked =
-            explanation.transactions.iter().map(|transaction| operation(*transaction).invoked.line.to_string());
-        rows.push(anomalies::row(anomaly, is_violation, invoked));
+        let mut record = anomalies::record(&report.checker, anomaly, is_violation);
+        record.lines = explanation.transactions.iter().map(|at| operation(*at).invoked.line as u64).collect();
+        record.explanation = explanation.lines.iter().filter(|_| number < MAX_EXPLAINED).cloned().collect();
+        records.push(record);
         if number >= MAX_EXPLAINED {
             report.explanation.push(explanation.headline);
             continue;
@@ -168,7 +169,7 @@ fn explain(operation: &OperationLookup<'_>, read: &Read<'_>, decision: &Decision
             report.core = explanation.transactions.iter().map(|transaction| *transaction as usize).collect();
         }
     }
-    report.tables.extend(anomalies::table(rows));
+    report.set_anomalies(records);
 }
 
 /// A transaction's process and micro-operations, from its completion if it has a result.

@@ -1,9 +1,9 @@
 //! Checks excerpts of longer histories. An excerpt may omit operations that were in progress at its start and took
 //! effect later. A violation that such operations could explain is reported as unknown.
 
-use duress_checker_api::excerpt::downgrade_to_unknown;
+use duress_checker_api::excerpt::withhold;
 use duress_checker_api::operation::observed_value;
-use duress_checker_api::{Report, Run, text};
+use duress_checker_api::{Examination, Run, text};
 use duress_core::history::Value;
 
 use super::calls::{Calls, Partition};
@@ -17,26 +17,26 @@ const MAX_UNSEEN: usize = 12;
 /// Downgrades the report on partitions that are not linearizable without unseen operations.
 pub(super) fn downgrade<'p>(
     history: &Run<'_>,
-    report: Report,
+    report: Examination,
     parts: impl Iterator<Item = &'p Partition<'p>>,
     unknown: bool,
     limits: PartitionLimits,
-) -> Report {
+) -> Examination {
     let mut found: Vec<&Value> = Vec::new();
     let mut kind = "operation";
     for part in parts {
         let Some((name, calls)) = unseen(part.calls, unknown, limits, MAX_UNSEEN - found.len()) else {
-            return downgrade_to_unknown(report, "operations");
+            return withhold(report, "operations");
         };
         kind = name;
         let sources = calls.into_iter().map(|at| part.sources[at]).filter(|source| *source != SYNTHETIC);
         found.extend(sources.map(|source| observed_value(&history.operations[source as usize])));
         if found.len() > MAX_UNSEEN {
-            return downgrade_to_unknown(report, &format!("more than {}", text::count(MAX_UNSEEN, kind)));
+            return withhold(report, &format!("more than {}", text::count(MAX_UNSEEN, kind)));
         }
     }
     let values: Vec<String> = found.iter().map(ToString::to_string).collect();
-    downgrade_to_unknown(report, &format!("{} of {}", text::count(found.len(), kind), text::list(&values, MAX_UNSEEN)))
+    withhold(report, &format!("{} of {}", text::count(found.len(), kind), text::list(&values, MAX_UNSEEN)))
 }
 
 /// Returns the kind of unseen operation needed for a linearization, and the calls that each need one. Stops at

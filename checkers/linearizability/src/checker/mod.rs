@@ -10,7 +10,7 @@ pub(crate) mod shrink;
 
 use duress_checker_api::initial::INITIAL;
 use duress_checker_api::unclear::{Property, check_supported};
-use duress_checker_api::{Checker, Deadline, Initial, Report, Run, Settings};
+use duress_checker_api::{Checker, Deadline, Examination, Initial, Report, Run, Settings};
 use duress_core::plugin::{Opt, Opts};
 
 use self::calls::Partition;
@@ -43,19 +43,23 @@ impl<O: Object + Copy + 'static> Checker for Linearizable<O> {
         with_initial(Box::new(Linearizable(self.0)), options)
     }
 
-    fn judge(&self, history: &Run<'_>, settings: &Settings) -> Report {
-        self.check_run(history, settings)
+    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
+        self.examine(run, settings).into_report()
+    }
+
+    fn examine(&self, history: &Run<'_>, settings: &Settings) -> Examination {
+        self.check_run(history, settings).with_input(self.name())
     }
 }
 
 impl<O: Object> Linearizable<O> {
     /// Decodes and checks a history.
-    pub(crate) fn check_run(&self, history: &Run<'_>, settings: &Settings) -> Report {
+    pub(crate) fn check_run(&self, history: &Run<'_>, settings: &Settings) -> Examination {
         check_supported(history, settings, Property::Safety, &|history, settings| {
             let deadline = Deadline::after(settings.budget.time);
             let read = match read(&self.0, history, &settings.initial) {
                 Ok(read) => read,
-                Err((location, reason)) => return Report::unsupported(self.0.name(), &location, &reason),
+                Err((location, reason)) => return Examination::unsupported(self.0.name(), &location, &reason),
             };
             let calls: Vec<_> = read.parts.iter().map(|part| TypedCalls::new(&self.0, &part.entries)).collect();
             let parts = read.parts.iter().zip(&calls);

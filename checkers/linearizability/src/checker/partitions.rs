@@ -1,7 +1,7 @@
 //! The steps of the linearizability pipeline for a decoded history: its searches, and its counterexamples.
 
 use duress_checker_api::nil_reads::Reads;
-use duress_checker_api::{Deadline, Initial, Report, Run, Settings, Verdict, operation, text};
+use duress_checker_api::{Deadline, Examination, Initial, Run, Settings, Verdict, operation, text};
 use duress_collections::SharedSort;
 use duress_core::history::{Operation, Value};
 
@@ -26,7 +26,7 @@ pub(super) fn check(
     inner_reads: Reads,
     deadline: Deadline,
     settings: &Settings,
-) -> Report {
+) -> Examination {
     let partitions = ObjectPartitions { history, parts, initial: &settings.initial };
     let wording = Wording::Parts { already_valid: history.besides };
     let PipelineResult { mut report, totals, invalid, monitored } =

@@ -1,6 +1,6 @@
 //! A user-defined model as a checker plugin.
 
-use duress_checker_api::{Checker, Report, Run, Settings};
+use duress_checker_api::{Checker, Examination, Report, Run, Settings};
 
 use super::adapter::{Adapter, DecodeInput, DecodeOutput};
 use super::model::Model;
@@ -62,7 +62,11 @@ impl<M: Model> Checker for ModelChecker<M> {
     }
 
     fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
+        self.examine(run, settings).into_report()
+    }
+
+    fn examine(&self, run: &Run<'_>, settings: &Settings) -> Examination {
         let adapter = Adapter { name: self.name, model: &self.model, decoders: Some((self.input, self.output)) };
-        Linearizable(adapter).check_run(run, settings)
+        Linearizable(adapter).check_run(run, settings).with_input(self.name())
     }
 }

@@ -2,7 +2,7 @@
 
 use duress_checker_api::appends::reported_by_append;
 use duress_checker_api::initial::INITIAL;
-use duress_checker_api::{Budget, Checker, Class, Deadline, Initial, Report, Run, Settings, Verdict};
+use duress_checker_api::{Budget, Checker, Class, Deadline, Examination, Initial, Report, Run, Settings, Verdict};
 use duress_core::history::{Function, Operation, Value};
 use duress_core::plugin::{Opt, Opts};
 
@@ -35,6 +35,16 @@ impl Checker for KeyValueDispatch {
     }
 
     fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
+        self.examine(run, settings).into_report()
+    }
+
+    fn examine(&self, run: &Run<'_>, settings: &Settings) -> Examination {
+        self.check(run, settings).with_input(self.name())
+    }
+}
+
+impl KeyValueDispatch {
+    fn check(&self, run: &Run<'_>, settings: &Settings) -> Examination {
         if run.operations.iter().any(|operation| operation.op.name() == PUT_VERSION) {
             return Linearizable(VersionedKeyValue).check_run(run, settings);
         }
@@ -55,13 +65,11 @@ impl Checker for KeyValueDispatch {
             }
             // The numbers may as well be offsets or revisions.
             AppendResult::NewLength => match check(AppendResult::Nothing) {
-                Report { verdict: Verdict::Valid, .. } => {
+                other if other.verdict == Verdict::Valid => {
                     let summary = "The gets are linearizable, but the numbers that appends return are not the new \
                                    lengths; remove those numbers if they mean something else.";
-                    Report {
-                        explanation: report.explanation,
-                        ..Report::unknown(self.name(), Class::Inconclusive, summary)
-                    }
+                    Examination::unknown(self.name(), Class::Inconclusive, summary)
+                        .with_explanation(report.into_report().explanation)
                 }
                 other => other,
             },

@@ -1,7 +1,7 @@
 //! Chooses the register checker that gives the best explanation for a history.
 
 use duress_checker_api::initial::INITIAL;
-use duress_checker_api::{Checker, Initial, RegisterOp, Report, Run, Settings};
+use duress_checker_api::{Checker, Examination, Initial, RegisterOp, Report, Run, Settings};
 use duress_core::plugin::{Opt, Opts};
 
 use crate::checker::Linearizable;
@@ -34,6 +34,10 @@ impl Checker for RegisterDispatch {
     }
 
     fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
+        self.examine(run, settings).into_report()
+    }
+
+    fn examine(&self, run: &Run<'_>, settings: &Settings) -> Examination {
         let is_supported = |op| match RegisterOp::from_op(op) {
             Some(RegisterOp::Cas { .. }) => self.0.cas,
             found => found.is_some(),
@@ -41,9 +45,8 @@ impl Checker for RegisterDispatch {
         // The generic checker reports unsupported operations consistently across models.
         let unknown = settings.initial == Initial::Any;
         if run.foreign || unknown || !run.operations.iter().all(|operation| is_supported(&operation.op)) {
-            return Linearizable(self.0).judge(run, settings);
+            return Linearizable(self.0).examine(run, settings);
         }
-        let report = super::Linearizable::default().judge(run, settings);
-        Report { checker: self.name().into(), ..report }
+        super::Linearizable::default().examine(run, settings).renamed(self.name()).with_input(self.name())
     }
 }

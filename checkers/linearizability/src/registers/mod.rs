@@ -8,12 +8,13 @@ pub(crate) mod dispatch;
 mod explain;
 mod history;
 mod packed;
+mod released;
 mod shrink;
 mod timeline;
 
 use duress_checker_api::initial::INITIAL;
 use duress_checker_api::{
-    Checker, Class, DeadEnd, Deadline, Initial, Report, Run, Settings, Verdict, coverage, nil_reads, text,
+    Checker, Class, DeadEnd, Deadline, Examination, Initial, Report, Run, Settings, Verdict, coverage, nil_reads, text,
 };
 use duress_core::plugin::{Opt, Opts};
 
@@ -27,7 +28,8 @@ use crate::pipeline::{
 };
 use crate::search::dead_ends::dead_ends;
 
-pub use self::packed::{PackedVerdict, check_packed, explain_packed};
+pub use self::packed::{PackedOutcome, examine_invalid, examine_packed};
+pub use self::released::{PackedVerdict, check_packed, explain_packed};
 
 /// Checks that every register is linearizable.
 #[derive(Clone, Debug, Default)]
@@ -58,12 +60,13 @@ impl Checker for Linearizable {
     }
 
     fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
+        self.examine(run, settings).into_report()
+    }
+
+    fn examine(&self, run: &Run<'_>, settings: &Settings) -> Examination {
         if settings.initial == Initial::Any {
-            let registers = Registers { cas: true };
-            return Report {
-                checker: self.name().into(),
-                ..dispatch::RegisterDispatch(registers).judge(run, settings)
-            };
+            let any = dispatch::RegisterDispatch(Registers { cas: true }).examine(run, settings);
+            return any.renamed(self.name()).with_input(self.name());
         }
         let deadline = Deadline::after(settings.budget.time);
         let history::KeyedHistories { keys, mistyped, unsupported } =
@@ -74,10 +77,10 @@ impl Checker for Linearizable {
         if report.verdict != Verdict::Invalid && report.class != Some(Class::Infrastructure) && !report.gave_up() {
             if mistyped > 0 {
                 let summary = format!("{} returned a result of the wrong type.", text::count(mistyped, "operation"));
-                report = Report::unknown(self.name(), Class::Inconclusive, summary);
+                report = Examination::unknown(self.name(), Class::Inconclusive, summary);
             } else if let (n, Some(first)) = unsupported {
                 let summary = text::unsupported("registers", n, &run.operations[first]);
-                report = Report::unknown(self.name(), Class::Inconclusive, summary);
+                report = Examination::unknown(self.name(), Class::Inconclusive, summary);
             }
         }
         nil_reads::account(run, &mut report);
@@ -87,7 +90,7 @@ impl Checker for Linearizable {
         report.set_metric("indeterminate", keys.iter().map(|key| key.indeterminate).sum::<usize>() as f64);
         report.set_metric("invalid_registers", invalid.len() as f64);
         report.set_metric("undecided_registers", totals.undecided.len() as f64);
-        report
+        report.with_input(self.name())
     }
 }
 

@@ -1,7 +1,9 @@
 //! Checks long register histories in packed form.
 
+use std::mem::take;
+
 use duress_checker_api::nil_reads::Reads;
-use duress_checker_api::{Checker, Initial, Report, Run, Settings, Verdict, coverage, text};
+use duress_checker_api::{Examination, Initial, Run, Settings, Verdict, coverage, text};
 use duress_core::history::packed::{HistorySubset, NumericHistory, NumericOperations};
 use duress_core::history::registers::{Action, History, PENDING};
 use duress_core::history::{Function, NilRead};
@@ -13,17 +15,18 @@ use crate::objects::register::Registers;
 use crate::pipeline::{PartitionTotals, Wording};
 use crate::search::Outcome;
 
-/// The result of checking a packed history.
-pub enum PackedVerdict {
+/// The result of examining a packed history.
+#[non_exhaustive]
+pub enum PackedOutcome {
     /// Valid or out of budget. The report equals the ordinary checker's, except that it names no keys.
-    Told(Box<Report>),
-    /// The IDs of the non-linearizable registers. [`explain_packed`] explains them from their expanded operations.
+    Examined(Box<Examination>),
+    /// The IDs of the non-linearizable registers. [`examine_invalid`] explains them from their expanded operations.
     Invalid(Vec<u32>),
 }
 
-/// Checks a packed history against the named register model. Returns `None` if the model or settings need the expanded
-/// history.
-pub fn check_packed(name: &str, packed: &NumericHistory, settings: &Settings) -> Option<PackedVerdict> {
+/// Examines a packed history against the named register model. Returns `None` if the model or settings need the
+/// expanded history.
+pub fn examine_packed(name: &str, packed: &NumericHistory, settings: &Settings) -> Option<PackedOutcome> {
     let cas = packed.examples.operations.iter().any(|operation| operation.op.f == Function::Cas);
     let is_supported = name == Registers { cas: true }.name() || (name == Registers { cas: false }.name() && !cas);
     if !is_supported || settings.certify || settings.initial != Initial::Usual {
@@ -34,7 +37,7 @@ pub fn check_packed(name: &str, packed: &NumericHistory, settings: &Settings) ->
     let invalid = (0..).zip(&answers).filter(|(_, answer)| matches!(answer.outcome, Outcome::NotLinearizable { .. }));
     let invalid: Vec<u32> = invalid.map(|(key, _)| key).collect();
     if !invalid.is_empty() {
-        return Some(PackedVerdict::Invalid(invalid));
+        return Some(PackedOutcome::Invalid(invalid));
     }
     let completed = answers.iter().map(|answer| answer.completed).sum();
     let undecided = answers.iter().filter_map(|answer| match answer.outcome {
@@ -48,28 +51,28 @@ pub fn check_packed(name: &str, packed: &NumericHistory, settings: &Settings) ->
     let totals = PartitionTotals { partitions: packed.parts, completed, undecided: undecided.collect(), observed };
     let mut report = totals.report(name, Wording::Parts { already_valid: 0 });
     figures(&mut report, packed, history, completed);
-    Some(PackedVerdict::Told(Box::new(report)))
+    Some(PackedOutcome::Examined(Box::new(report)))
 }
 
 /// Explains the `invalid` registers whose operations are in `part`, as the named checker would for the whole history.
-pub fn explain_packed(
+pub fn examine_invalid(
     name: &str,
     part: &HistorySubset,
     packed: &NumericHistory,
     invalid: usize,
     settings: &Settings,
-) -> Report {
+) -> Examination {
     let run = Run { besides: packed.parts.saturating_sub(invalid), ..Run::imported(&part.history) };
-    let mut report = Linearizable(Registers { cas: name == Registers { cas: true }.name() }).judge(&run, settings);
+    let mut report = Linearizable(Registers { cas: name == Registers { cas: true }.name() }).check_run(&run, settings);
     if report.gave_up() {
         // The engine has already found the violation; only finding it again for the explanation failed.
         let summary = format!("{invalid} of {} not linearizable.", text::count(packed.parts, "part"));
-        report = Report::invalid(name, summary);
+        report = Examination::invalid(name, summary);
         report.explanation.push("The budget ran out before a counterexample was found.".into());
     }
     let number = |at: usize| part.numbers.get(at).copied();
-    report.core = report.core.into_iter().filter_map(number).collect();
-    report.orders = report.orders.into_iter().filter_map(|one| one.map_indices(number)).collect();
+    report.core = take(&mut report.core).into_iter().filter_map(number).collect();
+    report.orders = take(&mut report.orders).into_iter().filter_map(|one| one.map_indices(number)).collect();
     if let NumericOperations::Registers(history) = &packed.history {
         let completed = history.operations.iter().filter(|operation| operation.returned != PENDING).count();
         figures(&mut report, packed, history, completed);
@@ -77,7 +80,7 @@ pub fn explain_packed(
     report
 }
 
-fn figures(report: &mut Report, packed: &NumericHistory, history: &History, completed: usize) {
+fn figures(report: &mut Examination, packed: &NumericHistory, history: &History, completed: usize) {
     if packed.examples.conventions.nil_read == NilRead::Unknown {
         // A successful operation is missing from the compact history only if it read nil.
         let returned = history.operations.iter().filter(|call| call.returned != PENDING);

@@ -2,7 +2,8 @@
 
 use duress_checker_api::evidence::{Evidence, Examination};
 use duress_checker_api::{
-    Checker, Decision, Examiner, FilteredChecker, Limit, Obligation, Report, Results, Run, Settings, Verdict, decide,
+    AnomalyKind, Checker, Class, Decision, Examiner, FilteredChecker, Limit, Obligation, Report, Results, Run,
+    Settings, Verdict, decide,
 };
 use duress_checker_fixtures::parse;
 use duress_health::crashes::UnexpectedExits;
@@ -74,7 +75,7 @@ fn signatures_ignore_nodes_times_and_counts() {
             "n3 unexpectedly exited: exit status: 1; its log ends with: 7 bad; fatal; see n3/log",
             "exit status 1: bad fatal",
         ),
-        ("n2 unexpectedly closed its control channel; see n2/log", "exit unexpectedly closed its control channel"),
+        ("n2 unexpectedly closed its control channel; see n2/log", "unexpectedly closed its control channel"),
     ] {
         let history = format!("phase main : 0\nfault 1 exit {exit} : 10 20\nfault 2 exit n9 : 30 40");
         assert_eq!(signatures(examine(UnexpectedExits, &history)), [expected]);
@@ -90,4 +91,51 @@ fn signatures_ignore_nodes_times_and_counts() {
         report.set_metric(metric, count);
     }
     assert_eq!(signatures(decide(&[], vec![Examination::new(report)])), ["lost", "g-single", ""]);
+}
+
+#[test]
+fn only_a_simulated_outage_is_a_violation() {
+    let outage = |evidence| decide(&[], Vec::new()).with(Examination::silent("unavailable").with(evidence));
+    let real = outage(Evidence::new(Obligation::Recovery, Some("No leader.".into())).with_class(Class::Unavailable));
+    assert_eq!((real.results.verdict, real.violations.len()), (Verdict::Unknown, 0));
+
+    let simulated = outage(Evidence::simulated_outage("no leader".into(), "No leader.".into()));
+    assert_eq!((simulated.results.verdict, simulated.results.class), (Verdict::Invalid, Some(Class::Unavailable)));
+    assert_eq!(simulated.violations[0].signatures().collect::<Vec<_>>(), ["no leader"]);
+}
+
+#[test]
+fn metrics_and_prose_decide_nothing_for_a_typed_examination() {
+    let mut invalid = Examination::invalid("counting", "It failed at 3.500s.");
+    invalid.set_metric("lost", 2.0);
+    invalid.count(AnomalyKind::Stale, 1);
+    invalid.explanation.push("Power losses used the ext4 disk model.".into());
+    let mut unknown = Examination::unknown("search", Class::Inconclusive, "");
+    unknown.set_metric(Report::GIVEN_UP, 1.0);
+    let decision = decide(&[], vec![invalid, unknown]);
+    assert_eq!(decision.violations[0].signatures().collect::<Vec<_>>(), ["stale", ""]);
+    assert_eq!((decision.violations[0].time, decision.caveats.len()), (None, 0));
+    assert_eq!(unmet(&decision), [Obligation::Verdict { checker: "search".into() }]);
+
+    // A plugin of an earlier release has only the report.
+    let mut edited = Examination::new(Report::unknown("search", Class::Inconclusive, ""));
+    edited.report_mut().give_up(Limit::Memory);
+    assert_eq!(unmet(&decide(&[], vec![edited])), [Obligation::Budget { checker: "search".into() }]);
+}
+
+#[test]
+fn a_decision_without_anomalies_and_caveats_gets_them_from_its_reports() {
+    let history = "[{:process 0 :type :invoke :f :txn :value [[:append 1 1]]} {:process 0 :type :fail :f :txn :value [[:append 1 1]]}
+                    {:process 1 :type :invoke :f :txn :value [[:r 1 nil]]} {:process 1 :type :ok :f :txn :value [[:r 1 [1]]]}]";
+    let history = duress_formats::read(history.as_bytes(), &Default::default()).unwrap();
+    let checker = duress_catalog::named("list-append").unwrap();
+    let mut examination = duress_checker_api::examine(checker, &Run::imported(&history), &Settings::default());
+    examination.add_caveat("Power losses used the posix disk model.".into());
+    let decision = decide(&[], vec![examination]);
+    assert_eq!((decision.anomalies[0].name.as_str(), decision.caveats.len()), ("G1a", 1));
+
+    let mut stored = serde_json::to_value(&decision).unwrap();
+    assert_eq!(serde_json::from_value::<Decision>(stored.clone()).unwrap(), decision);
+    stored.as_object_mut().unwrap().retain(|field, _| !["anomalies", "caveats"].contains(&field.as_str()));
+    assert_eq!(serde_json::from_value::<Decision>(stored).unwrap(), decision);
 }

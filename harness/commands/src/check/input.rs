@@ -6,7 +6,7 @@ use clap::Args;
 use duress_check::{Input, Location, locate};
 use duress_core::history::{FailureSemantics, NilRead};
 use duress_engine::Failure;
-use duress_formats::{Columns, Field, Format, Keys, Options, Order};
+use duress_formats::{Columns, Format, Keys, MapEntry, Options, Order, ReadPlan};
 
 // Options for parsing a history.
 #[derive(Clone, Debug, Args)]
@@ -28,8 +28,8 @@ pub(crate) struct InputArgs {
     /// Map process, f, key, value, result, call, return, type, error or version to a column (by number or name) or
     /// record field, such as process=2,f=3,call=start_ns; operation maps accept time and key. key+=COLUMN extends the
     /// key, ignore=COLUMN skips a column, and nil=TEXT reads TEXT as nil
-    #[arg(long, value_name = "FIELD=COLUMN", value_delimiter = ',', value_parser = Columns::parse_entry)]
-    map: Vec<(Field, String)>,
+    #[arg(long, value_name = "FIELD=COLUMN", value_delimiter = ',')]
+    map: Vec<MapEntry>,
     /// Event order: text (as in the file) or time (by timestamp; needed if clients wrote separate logs) [default: text,
     /// and contradicting timestamps are an error]
     #[arg(long, value_name = "ORDER", value_parser = order)]
@@ -43,9 +43,16 @@ pub(crate) struct InputArgs {
 }
 
 impl InputArgs {
+    pub(crate) fn plan(&self) -> ReadPlan {
+        let mut plan = ReadPlan::from(&self.options());
+        plan.columns = self.map.iter().cloned().collect();
+        plan
+    }
+
+    /// The options other than `--map`.
     pub(crate) fn options(&self) -> Options {
         Options {
-            columns: Columns(self.map.clone()),
+            columns: Columns::default(),
             order: self.order.unwrap_or_default(),
             excerpt: self.excerpt,
             format: self.format.0,

@@ -27,7 +27,7 @@ pub(super) struct Options {
     #[arg(long, conflicts_with_all = ["model", "checker"])]
     pub(super) allow_programs: bool,
     #[command(flatten)]
-    reading: InputArgs,
+    pub(super) reading: InputArgs,
     /// Time limit for checking [default: 60s, or the scenario's limit]
     #[arg(long = "time-limit", alias = "budget-time", value_name = "DURATION", value_parser = duress_core::plugin::duration::read)]
     budget_time: Option<Duration>,

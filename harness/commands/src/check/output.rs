@@ -57,6 +57,7 @@ impl Output {
             cited_indices: places,
             read: read.elapsed,
             model_summaries: &model_checks,
+            anomalies: &history.anomalies,
             budget: *budget,
             results,
         };

@@ -54,8 +54,8 @@ pub(crate) fn reduce(args: &ReduceArgs) -> Result<ExitCode, Failure> {
     let input = input::find(&args.history)?;
     let model = args.model.as_deref().map(model).transpose()?;
     let (models, reading) = (model.iter().cloned().collect(), args.reading.options());
-    let read =
-        read_unambiguous(&input, &Options { models, reading, budget_time: Some(args.time), ..Options::default() })?;
+    let options = Options { models, reading, budget_time: Some(args.time), ..Options::default() };
+    let read = read_unambiguous(&input, &options, &args.reading.plan())?;
     let options = MinimizeOptions { model, time: args.time, keep_values: args.keep_values };
     let Minimized { model, verdict, counterexample } = minimize(&read.history, &options)?;
     let output = json::ReduceOutput {

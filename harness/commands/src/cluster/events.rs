@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use clap::Args;
 use duress_core::history::Event;
 use duress_core::history::fault_names::standard_description;
-use duress_core::history::{EventKind, Phase, Stage, jsonl, reply_fields};
+use duress_core::history::{EventKind, Phase, Stage, jsonl};
 use duress_engine::Failure;
 use duress_fault::Kind;
 use duress_operate::tail::Tail;
@@ -68,10 +68,7 @@ fn describe(event: &EventKind) -> Option<String> {
             let term = report.term.map_or(String::new(), |term| format!(" in term {term}"));
             format!("{} is {}{term}", report.node, report.role.as_ref()?)
         }
-        EventKind::Fact(fact) if fact.what == duress_checker_api::text::OBSERVED_FACT => return None,
-        EventKind::Fact(fact)
-            if fact.what != reply_fields::FACT && fact.what != duress_checker_api::text::MEASUREMENT_FACT =>
-        {
+        EventKind::Fact(fact) if duress_checker_api::text::is_event(fact) => {
             format!("{}: {} {}", fact.node, fact.what, fact.value)
         }
         EventKind::Phase { phase: Phase::Main } => "the cluster is ready".into(),

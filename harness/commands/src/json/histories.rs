@@ -1,9 +1,9 @@
 //! Outputs of commands that read or write history files.
 
+use duress_checker_api::AnomalyRecord;
 use duress_checker_api::{Results, Verdict};
 use duress_core::history::{FailureSemantics, ImportNote, NilRead, Outcome, ProcessName};
 use duress_formats::ConversionLoss;
-use duress_isolation::checker::AnomalyRecord;
 use duress_report::checked::{Counts, HistoryReport};
 use serde::Serialize;
 
@@ -156,7 +156,7 @@ pub(crate) struct LossRow {
 
 impl From<&HistoryReport<'_>> for CheckOutput {
     fn from(checked: &HistoryReport<'_>) -> CheckOutput {
-        let anomalies = checked.results.reports.iter().flat_map(duress_isolation::checker::anomalies).collect();
+        let anomalies = checked.anomalies.to_vec();
         let counts = checked.counts();
         let models: Vec<_> = checked
             .model_summaries

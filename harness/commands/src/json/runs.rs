@@ -1,8 +1,8 @@
 //! Outputs of commands that run or plan scenarios.
 
+use duress_checker_api::AnomalyRecord;
 use duress_checker_api::evidence::Violation;
 use duress_checker_api::{Results, Unmet, Verdict};
-use duress_isolation::checker::AnomalyRecord;
 use duress_suite::EntryResult;
 use duress_suite::bisect::TestedCommit;
 use serde::Serialize;

@@ -29,7 +29,7 @@ impl From<&SimulationRecord> for SimulationRow {
             stops: record.stops,
             virtual_s: record.virtual_ns as f64 / 1e9,
             cpu_s: record.cpu_ns as f64 / 1e9,
-            aborted: record.aborted.clone(),
+            aborted: record.aborted.as_ref().map(ToString::to_string),
         }
     }
 }

@@ -81,9 +81,9 @@ pub(super) fn replay(repro: &ProgramRepro, args: &ReplayArgs) -> Result<ExitCode
     let ProgramReplay { directory, checked, .. } = &replay;
     directory.make_latest(engine());
     let record = program_sim::record(directory).unwrap_or_default();
-    if let Some(target) = &options.gdb {
-        if let Some(reason) = record.aborted.as_ref().filter(|reason| reason.starts_with(&target.error(""))) {
-            return Err(Failure::Usage(reason.clone()));
+    if options.gdb.is_some() {
+        if let Some(abort) = record.aborted.as_ref().filter(|abort| abort.cause == program_sim::AbortCause::Debugger) {
+            return Err(Failure::Usage(abort.to_string()));
         }
     } else if let Some(until) = args.debug.until.as_ref().filter(|_| !record.stopped && record.aborted.is_none()) {
         let end = checked.stored.events.last().map(|event| event.time).unwrap_or_default();

@@ -144,7 +144,7 @@ mod stored {
     use serde::Deserialize;
     use smol_str::SmolStr;
 
-    use crate::history::{Host, Op, Outcome, Process, Stage, Value};
+    use crate::history::{Host, Op, Outcome, Process, Stage, Value, released};
 
     #[derive(Deserialize)]
     pub(super) struct Evidence {
@@ -159,7 +159,7 @@ mod stored {
     impl From<Evidence> for super::Evidence {
         fn from(Evidence { fault, stage, proven, what, mut measured }: Evidence) -> super::Evidence {
             // Some histories mark an abandoned fault only in its description.
-            if !proven && measured.is_empty() && what.contains(": not injected: ") {
+            if !proven && measured.is_empty() && released::is_not_injected(&what) {
                 measured.insert(super::Evidence::NOT_INJECTED.into(), 1.0);
             }
             super::Evidence { fault, stage, proven, what, measured }

@@ -7,6 +7,7 @@
 pub mod admin;
 pub mod conventions;
 mod event;
+pub mod fault_details;
 pub mod fault_names;
 mod format;
 mod imported;
@@ -18,6 +19,7 @@ mod operation;
 pub mod packed;
 mod pairing;
 pub mod registers;
+mod released;
 pub mod reply_fields;
 pub mod syntax;
 pub mod transactions;

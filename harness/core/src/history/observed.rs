@@ -2,6 +2,7 @@
 
 use smol_str::SmolStr;
 
+pub use crate::history::released::exit_status;
 use crate::history::{Fact, Host, Value};
 
 /// The name of the [`Sample`](crate::history::Sample) that is recorded whenever a poll finds a node's role unchanged. Its
@@ -15,11 +16,6 @@ pub const SHARD: &str = "shard";
 pub const GENERATOR_FAILED: &str = "generator-failed";
 
 const SIDECAR_EXITED: &str = "sidecar-exited";
-
-/// The status in the description of an `exit` fault, such as `signal: 11 (SIGSEGV)`. A history stores it nowhere else.
-pub fn exit_status(description: &str) -> Option<&str> {
-    Some(description.split(';').next()?.split_once("exited: ")?.1)
-}
 
 /// A sidecar exited while its node was running.
 #[derive(Clone, Debug, PartialEq, Eq)]

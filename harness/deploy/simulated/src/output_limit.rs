@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use duress_program_sim_api::{Abort, AbortCause};
 use duress_supervisor::{Context, Pid, Subsystem};
 use nix::sys::statvfs::statvfs;
 
@@ -27,16 +28,18 @@ impl OutputLimit {
     }
 
     /// The limit that has been reached, if any.
-    fn excess(&self) -> Option<String> {
+    fn excess(&self) -> Option<Abort> {
         if let Some((source, _)) = self.logs.largest().filter(|(_, size)| *size > MAX_LOG_BYTES) {
-            return Some(format!("the log of {source} exceeds {} MiB; make the program log less", MAX_LOG_BYTES >> 20));
+            let observation = format!("the log of {source} exceeds {} MiB", MAX_LOG_BYTES >> 20);
+            return Some(Abort::new(AbortCause::LogStorm, observation).advise("make the program log less"));
         }
         let usage = statvfs(&self.directory).ok()?;
         let used = (usage.blocks() - usage.blocks_free()) * usage.fragment_size();
         // The errors of a full file system would be blamed on the target.
         let is_full = usage.blocks() > 0 && usage.blocks_available() == 0;
-        (used > MAX_DIRECTORY_BYTES || is_full)
-            .then(|| format!("the programs have filled the run directory with {} MiB of data and logs", used >> 20))
+        (used > MAX_DIRECTORY_BYTES || is_full).then(|| {
+            format!("the programs have filled the run directory with {} MiB of data and logs", used >> 20).into()
+        })
     }
 }
 

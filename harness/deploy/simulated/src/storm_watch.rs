@@ -10,6 +10,7 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use duress_core::history::{Event, EventKind, Phase, Stage};
+use duress_program_sim_api::{Abort, AbortCause};
 use duress_supervisor::{Context, Nanos, Subsystem};
 
 /// The number of stops between two checks.
@@ -93,8 +94,8 @@ impl StormWatch {
         }
     }
 
-    /// A description of the storm, if there is one.
-    fn storm(&mut self, now: Point) -> Option<String> {
+    /// The storm, if there is one.
+    fn storm(&mut self, now: Point) -> Option<Abort> {
         let healthy = self.healthy_rate.filter(|_| self.active_faults.is_empty())?;
         let (duration, rate) = (now.time - self.calm.time, healthy.saturating_mul(HEALTHY_MULTIPLE).max(MIN_RATE));
         let tolerated = rate.saturating_mul(duration / 1_000) / 1_000_000 + self.operations * STOPS_PER_OPERATION;
@@ -103,12 +104,13 @@ impl StormWatch {
             (self.calm, self.operations) = (now, 0);
         }
         (excess >= MIN_EXCESS && duration >= MIN_DURATION).then(|| {
-            format!(
+            let observation = format!(
                 "a storm of system calls has lasted {} s, with {} calls per virtual second against {healthy} before the \
-                 first fault; look for messages or retries that never end",
+                 first fault",
                 duration / SECOND,
                 now.rate_since(self.calm)
-            )
+            );
+            Abort::new(AbortCause::CallStorm, observation).advise("look for messages or retries that never end")
         })
     }
 }

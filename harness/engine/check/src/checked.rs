@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use duress_checker_api::{Budget, Report, Results};
+use duress_checker_api::{AnomalyRecord, Budget, Examination, Report, Results};
 use duress_core::history::packed::CompactHistory;
 use duress_core::history::{Format, Imported};
 
@@ -25,6 +25,8 @@ pub struct ModelCheck {
 pub struct CheckedHistory {
     /// The verdict and the reports.
     pub results: Results,
+    /// The anomalies of the history's transactions.
+    pub anomalies: Vec<AnomalyRecord>,
     /// The input. Its history is `None` if the time budget ended while it was being read.
     pub read: ReadHistory<Option<Arc<CompactHistory>>>,
     /// The operations that reports cite, if the history is packed.
@@ -40,10 +42,12 @@ pub struct CheckedHistory {
 impl CheckedHistory {
     pub(crate) fn new(
         read: ReadHistory<Option<Arc<CompactHistory>>>,
-        checked: Vec<(Report, ModelCheck)>,
+        checked: Vec<(Examination, ModelCheck)>,
         budget: Budget,
     ) -> Self {
-        let (reports, models): (Vec<Report>, _) = checked.into_iter().unzip();
+        let anomalies = checked.iter().flat_map(|(examination, _)| examination.anomalies()).cloned().collect();
+        let (reports, models): (Vec<Report>, _) =
+            checked.into_iter().map(|(one, model)| (one.into_report(), model)).unzip();
         let (mut cited, mut cited_indices) =
             (Imported { format: Format::Edn, ..history_of(Vec::new()) }, BTreeMap::new());
         if let Some(history) = read.history.as_ref().filter(|history| history.is_packed()) {
@@ -56,7 +60,15 @@ impl CheckedHistory {
             cited_indices.extend(numbers.iter().copied().zip(0..));
             cited = history.select(numbers).history;
         }
-        CheckedHistory { results: Results::from_reports(reports), read, cited, cited_indices, models, budget }
+        CheckedHistory {
+            results: Results::from_reports(reports),
+            anomalies,
+            read,
+            cited,
+            cited_indices,
+            models,
+            budget,
+        }
     }
 
     /// The history with at least the operations that reports cite.

@@ -1,16 +1,19 @@
 //! Combines the reports of several inferred models into one.
 
 use duress_catalog::models;
-use duress_checker_api::{Class, Report, Verdict, unclear};
+use duress_checker_api::{Class, Examination, Verdict};
 use duress_detect::ModelInference;
 
 use crate::ModelCheck;
 
 /// Returns the verdict that all models agree on, or an unknown report that lists their verdicts.
-pub(crate) fn combine(guess: &ModelInference, mut reports: Vec<(Report, ModelCheck)>) -> (Report, ModelCheck) {
+pub(crate) fn combine(
+    guess: &ModelInference,
+    mut reports: Vec<(Examination, ModelCheck)>,
+) -> (Examination, ModelCheck) {
     let inconclusive = |reason: &str| {
         let model_check = ModelCheck { model: "none".into(), guess: Some(reason.into()), elapsed: Default::default() };
-        (Report::unknown("history", Class::Inconclusive, format!("Nothing to check: {reason}.")), model_check)
+        (Examination::unknown("history", Class::Inconclusive, format!("Nothing to check: {reason}.")), model_check)
     };
     if reports.is_empty() {
         return inconclusive(if guess.write_only {
@@ -20,10 +23,7 @@ pub(crate) fn combine(guess: &ModelInference, mut reports: Vec<(Report, ModelChe
         });
     }
     // Only the models that support the most operations fit the history.
-    let supported = |report: &Report| match report.is_unsupported() {
-        true => report.figures.get(unclear::SUPPORTED).map_or(0, |count| *count as usize),
-        false => usize::MAX,
-    };
+    let supported = |report: &Examination| report.supported_prefix().unwrap_or(usize::MAX);
     let most = reports.iter().map(|(report, _)| supported(report)).max();
     reports.retain(|(report, _)| Some(supported(report)) == most);
     let verdicts = || reports.iter().map(|(report, _)| report.verdict);
@@ -45,7 +45,7 @@ pub(crate) fn combine(guess: &ModelInference, mut reports: Vec<(Report, ModelChe
         descriptions.join(", "),
         choices.join(" or ")
     );
-    let mut report = Report::unknown("history", Class::Inconclusive, summary);
+    let mut report = Examination::unknown("history", Class::Inconclusive, summary);
     for (one, _) in &reports {
         let description = models::named(&one.checker).map_or("", |model| model.about());
         report.explanation.push(format!("{} ({description}) reports {}: {}", one.checker, one.verdict, one.summary));

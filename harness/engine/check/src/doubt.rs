@@ -5,33 +5,32 @@
 
 use std::sync::Arc;
 
-use duress_checker_api::{Class, Report, Verdict};
-use duress_core::history::Imported;
+use duress_checker_api::{Class, Examination, Verdict};
 use duress_core::history::packed::CompactHistory;
-use duress_formats::{Alternative, alternatives};
+use duress_formats::{OtherReading, other_readings};
 
 use crate::timer::Timer;
-use crate::{Error, Input, ModelCheck, ReadOptions};
+use crate::{Error, Input, ModelCheck, ReadHistory, ReadPlan};
 
-type Checked = Vec<(Report, ModelCheck)>;
+type Checked = Vec<(Examination, ModelCheck)>;
 
-/// Makes each violation unknown that an alternative reading may remove. `again` yields the text of `history`, and
+/// Makes each violation unknown that an alternative reading may remove. `again` yields the text of `read`, and
 /// `check` produced `checked` from it.
 pub(crate) fn withhold_violations(
     checked: &mut Checked,
-    history: &Imported,
+    read: &ReadHistory<Arc<CompactHistory>>,
     again: Option<Input>,
-    reading: &ReadOptions,
+    reading: &ReadPlan,
     timer: Timer,
     check: &dyn Fn(&Arc<CompactHistory>) -> Result<Checked, Error>,
 ) -> Result<(), Error> {
-    let is_invalid = |(report, _): &&(Report, ModelCheck)| report.verdict == Verdict::Invalid;
+    let is_invalid = |(report, _): &&(Examination, ModelCheck)| report.verdict == Verdict::Invalid;
     if !checked.iter().any(|one| is_invalid(&one)) || matches!(again, Some(Input::History(_))) {
         return Ok(());
     }
     let empty_is_nil = checked.iter().filter(is_invalid).all(|(report, _)| report.checker == "kv");
-    for alternative in alternatives(history, reading, empty_is_nil) {
-        let (again, options) = (again.clone(), alternative.options.clone());
+    for alternative in other_readings(read.history.sample(), &read.unused_columns, reading, empty_is_nil) {
+        let (again, options) = (again.clone(), alternative.plan.clone());
         // No reports: the text or the time for trying the alternative is lacking.
         let others = match timer.run(move || again.map(|input| input.read_repeatable(&options)))?.flatten() {
             None => Vec::new(),
@@ -57,9 +56,9 @@ pub(crate) fn withhold_violations(
 }
 
 /// The unknown report that replaces a violation which `alternative` may remove.
-fn withheld(violation: &Report, alternative: &Alternative) -> Report {
-    let Alternative { assumption, accept, reject, .. } = alternative;
+fn withheld(violation: &Examination, alternative: &OtherReading) -> Examination {
+    let OtherReading { assumption, accept, reject, .. } = alternative;
     let summary = format!("The verdict depends on whether {assumption}. Pass {accept} if so, and otherwise {reject}.");
     let explanation = vec![format!("With {reject}, {} reports invalid: {}", violation.checker, violation.summary)];
-    Report { explanation, ..Report::unknown(&violation.checker, Class::Inconclusive, summary) }
+    Examination::unknown(&violation.checker, Class::Inconclusive, summary).with_explanation(explanation)
 }

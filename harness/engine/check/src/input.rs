@@ -10,9 +10,10 @@ use std::time::{Duration, Instant};
 use duress_core::history::packed::{CompactHistory, OperationOutline};
 use duress_core::history::{Conventions, Format, ImportMetadata, Imported, Operation};
 use duress_formats::compact::{self, Reopen};
-use duress_formats::{Order, ReadError, merge, open_directory};
+use duress_formats::{Order, Parsed, ReadError, merge, open_directory};
+use smol_str::SmolStr;
 
-use crate::{Error, Location, ReadOptions, applicable, locate};
+use crate::{Error, Location, ReadOptions, ReadPlan, applicable, locate};
 
 /// The source of a history. Text may be in any supported format, and may be compressed.
 #[derive(Clone, Debug)]
@@ -92,6 +93,8 @@ pub struct ReadHistory<H = Imported> {
     pub bytes: Option<u64>,
     /// The time spent reading.
     pub elapsed: Duration,
+    /// The names of the columns that nothing used.
+    pub(crate) unused_columns: Vec<SmolStr>,
 }
 
 /// A history, and an input that yields its text again.
@@ -99,10 +102,10 @@ pub(crate) type Repeatable = (ReadHistory<Arc<CompactHistory>>, Option<Input>);
 
 impl ReadHistory<Arc<CompactHistory>> {
     pub(crate) fn expanded(self) -> ReadHistory {
-        let ReadHistory { name, history, bytes, elapsed } = self;
+        let ReadHistory { name, history, bytes, elapsed, unused_columns } = self;
         let history =
             Arc::try_unwrap(history).map_or_else(|shared| shared.expanded().clone(), CompactHistory::into_expanded);
-        ReadHistory { name, history, bytes, elapsed }
+        ReadHistory { name, history, bytes, elapsed, unused_columns }
     }
 }
 
@@ -131,11 +134,19 @@ impl Input {
     /// # Errors
     /// If the input is unreadable or malformed, or an option does not apply to its format.
     pub fn read(&self, reading: &ReadOptions) -> Result<ReadHistory, Error> {
+        self.read_planned(&reading.into())
+    }
+
+    /// Like [`Self::read`], with the directives of `--map`.
+    ///
+    /// # Errors
+    /// As for [`Self::read`].
+    pub fn read_planned(&self, reading: &ReadPlan) -> Result<ReadHistory, Error> {
         self.read_repeatable(reading).map(|(read, _)| read.expanded())
     }
 
     /// Also returns an input that yields the same text again. A pipe is copied for that, unless it is too long.
-    pub(crate) fn read_repeatable(&self, reading: &ReadOptions) -> Result<Repeatable, Error> {
+    pub(crate) fn read_repeatable(&self, reading: &ReadPlan) -> Result<Repeatable, Error> {
         let copy = RefCell::new(Some(Vec::new()));
         let read = match self {
             Input::Path(path) if path.exists() && !path.is_file() && !path.is_dir() => {
@@ -154,7 +165,10 @@ impl Input {
                 applicable::require_obeyed_in_memory(reading, history.sample())?;
                 require_ordered(history)?;
                 let (name, history) = (self.name(), history.clone());
-                return Ok((ReadHistory { name, history, bytes: None, elapsed: Duration::ZERO }, Some(self.clone())));
+                return Ok((
+                    ReadHistory { name, history, bytes: None, elapsed: Duration::ZERO, unused_columns: Vec::new() },
+                    Some(self.clone()),
+                ));
             }
         }?;
         Ok((read, copy.into_inner().map(Input::from)))
@@ -181,7 +195,7 @@ fn open_file(path: &Path) -> io::Result<File> {
     File::open(path).map_err(|error| io::Error::other(format!("{}: {error}", path.display())))
 }
 
-fn read_path(path: &Path, reading: &ReadOptions) -> Result<ReadHistory<Arc<CompactHistory>>, Error> {
+fn read_path(path: &Path, reading: &ReadPlan) -> Result<ReadHistory<Arc<CompactHistory>>, Error> {
     let name = path.display().to_string();
     let open = || -> io::Result<Box<dyn Read>> {
         if path.is_dir() {
@@ -198,38 +212,45 @@ fn read_text(
     name: &str,
     open: Reopen<'_>,
     length: Option<u64>,
-    reading: &ReadOptions,
+    reading: &ReadPlan,
 ) -> Result<ReadHistory<Arc<CompactHistory>>, Error> {
     let start = Instant::now();
     let from = open().map_err(|error| Error::Usage(format!("cannot read {error}")))?;
-    let history = compact::read(from, length.and(Some(open)), reading).map_err(|error| unreadable(name, &error))?;
+    let Parsed { history, unused_columns, .. } =
+        compact::parse(from, length.and(Some(open)), reading).map_err(|error| unreadable(name, &error))?;
     applicable::require_obeyed_by_reader(reading, name, history.sample().format)?;
     let bytes = length.filter(|length| *length > 0);
-    Ok(ReadHistory { name: name.into(), history: Arc::new(history), bytes, elapsed: start.elapsed() })
+    Ok(ReadHistory { name: name.into(), history: Arc::new(history), bytes, elapsed: start.elapsed(), unused_columns })
 }
 
 /// Reads several histories and merges them in the order of their times.
-fn read_merged(inputs: &[Input], reading: &ReadOptions) -> Result<Repeatable, Error> {
+fn read_merged(inputs: &[Input], reading: &ReadPlan) -> Result<Repeatable, Error> {
     if reading.order == Order::Text {
         let message = "multiple histories are merged by timestamp; remove --order text";
         return Err(Error::Usage(message.to_string()));
     }
     let start = Instant::now();
     // Each input keeps its file order until the merge.
-    let each = ReadOptions { order: Order::Text, ..reading.clone() };
+    let mut each = reading.clone();
+    each.order = Order::Text;
     let (mut names, mut histories, mut bytes) = (Vec::new(), Vec::new(), Some(0));
-    let mut repeated = Vec::new();
+    let (mut repeated, mut unused_columns) = (Vec::new(), Vec::new());
     for input in inputs {
         let (read, again) = input.read_repeatable(&each)?;
         let read = read.expanded();
         repeated.push(again);
         bytes = bytes.zip(read.bytes).map(|(sum, more)| sum + more);
         names.push(read.name.clone());
+        for column in read.unused_columns {
+            if !unused_columns.contains(&column) {
+                unused_columns.push(column);
+            }
+        }
         histories.push((read.name, read.history));
     }
     let history = Arc::new(merge(histories).map_err(Error::Usage)?.into());
     let again = repeated.into_iter().collect::<Option<_>>().map(Input::Merged);
-    Ok((ReadHistory { name: names.join(", "), history, bytes, elapsed: start.elapsed() }, again))
+    Ok((ReadHistory { name: names.join(", "), history, bytes, elapsed: start.elapsed(), unused_columns }, again))
 }
 
 /// Verifies the order that readers guarantee and checkers rely on.

@@ -135,7 +135,7 @@ fn points(events: &[Event], scope: &Scope) -> Vec<Line> {
         let at = event.time;
         match &event.kind {
             EventKind::Observation(report) => renderer.on_observation(at, report),
-            EventKind::Fact(fact) if fact.what == duress_checker_api::text::MEASUREMENT_FACT => {}
+            EventKind::Fact(fact) if !duress_checker_api::text::is_event(fact) => {}
             EventKind::Fact(fact) if renderer.in_main_phase => renderer.push(at, format!("{}.", describe_fact(fact))),
             EventKind::Fault(_) if cancelled_faults.contains(&index) => {}
             EventKind::Fault(fault) if fault.stage == Stage::Start => renderer.fault(at, fault),

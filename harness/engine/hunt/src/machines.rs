@@ -208,7 +208,7 @@ fn measure(run: &SimRun) -> Measurements {
                     Outcome::Info => 2,
                 }] += 1;
             }
-            EventKind::Fact(fact) if fact.what == duress_checker_api::text::MEASUREMENT_FACT => {}
+            EventKind::Fact(fact) if !duress_checker_api::text::is_event(fact) => {}
             EventKind::Fact(fact) => match marks::parse(&fact.what, &fact.value) {
                 Some((mark, reached)) => *measured.marks.entry(mark.into()).or_default() += u64::from(reached),
                 None => *measured.facts.entry(fact.what.clone()).or_default() += 1,

@@ -47,6 +47,8 @@ pub enum TraceEvent {
         node: Host,
         /// The description.
         event: String,
+        /// Whether it is a timer or a sync, the most frequent and least informative steps.
+        is_routine: bool,
     },
     /// An event of the history, such as an operation, a fault or a phase change.
     History(String),
@@ -60,7 +62,7 @@ pub fn line(step: &TraceStep) -> String {
         TraceEvent::Received { from, to, message } => format!("{at}  {to} <- {from}  receives {message}"),
         TraceEvent::Lost { from, to, messages: 1 } => format!("{at}  {from} -x {to}  a message is lost"),
         TraceEvent::Lost { from, to, messages } => format!("{at}  {from} -x {to}  {messages} messages are lost"),
-        TraceEvent::Local { node, event } => format!("{at}  {node}  {event}"),
+        TraceEvent::Local { node, event, .. } => format!("{at}  {node}  {event}"),
         TraceEvent::History(event) => format!("{at}  ** {event}"),
     }
 }
@@ -97,7 +99,7 @@ fn draw<'a>(nodes: &[Host], head: &str, steps: impl Iterator<Item = (String, &'a
             TraceEvent::Lost { from, to, messages } => {
                 (arrow(nodes.len(), column(from), column(to), 'x'), format!("{messages} lost"))
             }
-            TraceEvent::Local { node, event } => (mark(nodes.len(), column(node)), event.clone()),
+            TraceEvent::Local { node, event, .. } => (mark(nodes.len(), column(node)), event.clone()),
             TraceEvent::History(event) => (lifelines(nodes.len()), format!("** {event}")),
         };
         let row: String = row.into_iter().collect();
@@ -163,7 +165,7 @@ mod tests {
             step(received("n1", "n3")),
             step(received("n3", "n2")),
             step(TraceEvent::Lost { from: "n1".into(), to: "n2".into(), messages: 2 }),
-            step(TraceEvent::Local { node: "n2".into(), event: "crashes".into() }),
+            step(TraceEvent::Local { node: "n2".into(), event: "crashes".into(), is_routine: false }),
         ];
         let chart = chart(&nodes, &steps);
         let lines: Vec<&str> = chart.lines().collect();

@@ -3,7 +3,8 @@
 use std::fmt;
 use std::time::Duration;
 
-use duress_checker_api::{Budget, Class, Decision, Examiner, Report, Run, text};
+use duress_checker_api::evidence::Evidence;
+use duress_checker_api::{Budget, Class, Decision, Examination, Examiner, Report, Run, Span, decide, text};
 use duress_machine_sim::{SimOutcome, SimRun};
 use duress_scenario::Scenario;
 use smol_str::SmolStr;
@@ -108,19 +109,12 @@ impl RunCheck {
         self.violations.into_iter().zip(self.failed).find(|(_, check)| check.shows(anomaly)).map(|(found, _)| found)
     }
 
-    /// Adds a violation that no checker can see in the history.
-    fn add(&mut self, property: Property, signature: String, summary: String, explanation: Vec<String>) {
-        let (checker, class) = (property.name().into(), property.class());
-        self.failed.push(FailedCheck { checker, signatures: vec![signature], class, summary: summary.clone() });
-        self.violations.push(Violation { property, summary, explanation, core: Vec::new() });
-    }
-
-    fn from_decision(decision: &Decision, history: &Run<'_>) -> RunCheck {
+    fn from_decision(decision: &Decision, spans: &[Span]) -> RunCheck {
         let violation = |report: &Report| Violation {
-            property: Property::Checker(report.checker.clone()),
+            property: Property::from_name(&report.checker),
             summary: report.summary.clone(),
             explanation: report.explanation.clone(),
-            core: report.core.iter().map(|at| history.spans[*at].invoked).collect(),
+            core: report.core.iter().map(|at| spans[*at].invoked).collect(),
         };
         RunCheck {
             violations: decision
@@ -135,60 +129,58 @@ impl RunCheck {
     }
 }
 
-/// Decides a run, and checks how it ended. The machine cannot be the cause of a simulated crash or failure to recover,
-/// so these are violations.
+/// Decides a run from its history and from the way in which the simulation ended.
 pub fn check_run(run: &SimRun, examiner: &Examiner, budget: &Budget) -> RunCheck {
-    let mut checked = match Run::new(&run.events, false) {
-        Err(malformed) => RunCheck {
-            unknown: Some(Undecided::new(Class::Inconclusive, format!("malformed history: {malformed}"))),
-            ..RunCheck::default()
-        },
+    let (decision, spans) = match Run::new(&run.events, false) {
+        Err(malformed) => {
+            let reason = format!("malformed history: {malformed}");
+            (decide(&[], vec![Examination::unknown("history", Class::Inconclusive, reason)]), Vec::new())
+        }
         Ok(history) => {
             let decide = || examiner.decide(&history, &(*budget).into());
             // Budgets use wall-clock time, which also passes while the process is stopped or starved.
-            let decision = Some(decide()).filter(|first| !first.results.reports.iter().any(Report::is_out_of_time));
-            RunCheck::from_decision(&decision.unwrap_or_else(decide), &history)
+            (Some(decide()).filter(|first| !first.is_out_of_time).unwrap_or_else(decide), history.spans)
         }
     };
-    if !matches!(run.ended, SimOutcome::Complete { .. }) {
-        // An aborted run is expected to lack its final reads.
-        checked.unknown = None;
-    }
-    let mut violated = |property, summary, explanation| checked.add(property, String::new(), summary, explanation);
+    let decision = examine_ending(&run.ended).into_iter().fold(decision, Decision::with);
+    let mut checked = RunCheck::from_decision(&decision, &spans);
+    // The unmet obligations of these runs only follow from their ending.
     match &run.ended {
-        SimOutcome::Complete { converged: true, .. } => {}
+        SimOutcome::Panicked { node: None, message } => {
+            (checked.unknown, checked.harness_failure) = (None, Some(message.clone()));
+        }
+        SimOutcome::OutOfEvents => {
+            checked.unknown = Some(Undecided::new(Class::Inconclusive, "the run stopped at the event limit"));
+        }
+        _ => {}
+    }
+    checked
+}
+
+/// The failure of the target with which a simulation ended, if any. No checker can see it in the history.
+fn examine_ending(ended: &SimOutcome) -> Option<Examination> {
+    let outage = |summary: String| {
+        Examination::silent(Property::Unavailable.name()).with(Evidence::simulated_outage(String::new(), summary))
+    };
+    Some(match ended {
         SimOutcome::Complete { converged: false, .. } => {
-            let message = "All faults were healed and every node responds, but the logs did not converge.";
-            violated(Property::Convergence, message.into(), Vec::new());
+            let summary = "All faults were healed and every node responds, but the logs did not converge.";
+            Examination::invalid(Property::Convergence.name(), summary)
         }
-        SimOutcome::NeverServed => {
-            let message = "No client received a response, although no fault had been injected.";
-            violated(Property::Unavailable, message.into(), Vec::new());
-        }
+        SimOutcome::NeverServed => outage("No client received a response, although no fault had been injected.".into()),
         SimOutcome::Unavailable { away, stuck } => {
             let names: Vec<&str> = stuck.iter().map(|(host, _)| host.as_str()).collect();
             let healed = match away.is_empty() {
                 true => "All faults were healed".to_owned(),
                 false => format!("A quorum was healed (all nodes except {})", away.join(", ")),
             };
-            let message = format!("{healed}, but {} did not recover.", names.join(", "));
-            let why = stuck.iter().map(|(host, why)| format!("{host}: {why}"));
-            violated(Property::Unavailable, message, why.collect());
+            let reasons = stuck.iter().map(|(host, reason)| format!("{host}: {reason}"));
+            outage(format!("{healed}, but {} did not recover.", names.join(", "))).with_explanation(reasons.collect())
         }
         SimOutcome::Panicked { node: Some(node), message } => {
-            checked.add(
-                Property::Panic,
-                text::without_numbers(message),
-                format!("{node} panicked: {message}"),
-                Vec::new(),
-            );
+            Examination::invalid(Property::Panic.name(), format!("{node} panicked: {message}"))
+                .with_signature(text::without_numbers(message))
         }
-        SimOutcome::Panicked { node: None, message } => checked.harness_failure = Some(message.clone()),
-        SimOutcome::OutOfEvents => {
-            checked
-                .unknown
-                .get_or_insert_with(|| Undecided::new(Class::Inconclusive, "the run stopped at the event limit"));
-        }
-    }
-    checked
+        SimOutcome::Complete { .. } | SimOutcome::Panicked { .. } | SimOutcome::OutOfEvents => return None,
+    })
 }

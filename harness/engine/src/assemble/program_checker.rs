@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
 use std::process::ExitStatus;
 
-use duress_checker_api::{Checker, Class, Deadline, Limit, Report, Run, Settings, Verdict, operation, text};
+use duress_checker_api::{
+    Checker, Class, Deadline, Examination, Limit, Report, Run, Settings, Verdict, operation, text,
+};
 use duress_core::history::reply_fields::ReplyFields;
 use duress_core::history::{Function, Host, Operation, Outcome, Phase, Process, Value, fault_names};
 use duress_scenario::CheckerConfig;
@@ -84,7 +86,7 @@ impl ProgramChecker {
         ProgramChecker { name: config.name(), command, may_run: config.may_run }
     }
 
-    fn check(&self, run: &Run<'_>, settings: &Settings) -> Report {
+    fn check(&self, run: &Run<'_>, settings: &Settings) -> Examination {
         if !self.may_run {
             return self.failed("was not run, because a stored file names it; if you trust it, add --allow-programs");
         }
@@ -125,22 +127,22 @@ impl ProgramChecker {
         Ok(Execution { status, stdout: stdout.transpose()?.unwrap_or_default(), stderr, read_all_input })
     }
 
-    fn failed(&self, reason: &str) -> Report {
-        let mut report = Report::unknown(self.name, Class::Inconclusive, format!("The checker program {reason}."));
+    fn failed(&self, reason: &str) -> Examination {
+        let mut report = Examination::unknown(self.name, Class::Inconclusive, format!("The checker program {reason}."));
         report.explanation.push(format!("Command: {}", self.command));
         report
     }
 
-    fn report(&self, reply: ProgramVerdict, run: &Run<'_>) -> Report {
+    fn report(&self, reply: ProgramVerdict, run: &Run<'_>) -> Examination {
         let ProgramVerdict { verdict, summary, mut operations, explanation, metrics } = reply;
         let summary = printable(&summary.unwrap_or_else(|| format!("The checker program's verdict is {verdict}.")));
         let mut report = match verdict {
             Verdict::Valid if run.confirmed().next().is_none() => {
-                Report::unknown(self.name, Class::Inconclusive, "Nothing to check: no operation succeeded.")
+                Examination::unknown(self.name, Class::Inconclusive, "Nothing to check: no operation succeeded.")
             }
-            Verdict::Valid => Report::valid(self.name, summary),
-            Verdict::Unknown => Report::unknown(self.name, Class::Inconclusive, summary),
-            Verdict::Invalid => Report::invalid(self.name, summary),
+            Verdict::Valid => Examination::valid(self.name, summary),
+            Verdict::Unknown => Examination::unknown(self.name, Class::Inconclusive, summary),
+            Verdict::Invalid => Examination::invalid(self.name, summary),
         };
         operations.sort_unstable();
         operations.dedup();
@@ -149,7 +151,8 @@ impl ProgramChecker {
         report.explanation.extend(describe(run, &operations));
         report.core = operations;
         report.figures.extend(metrics.into_iter().map(|(name, value)| (printable(&name).into(), value)));
-        report
+        // A program counts its anomalies as metrics.
+        Examination::new(report.into_report())
     }
 }
 
@@ -163,11 +166,15 @@ impl Checker for ProgramChecker {
     }
 
     fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
+        self.examine(run, settings).into_report()
+    }
+
+    fn examine(&self, run: &Run<'_>, settings: &Settings) -> Examination {
         let (own, indices) = run.filter(|operation| run.foreign || !operation.op.is_probe());
         let mut report = self.check(&own, settings);
         report.cover_operations(indices.len());
         report.renumber(&indices);
-        report
+        report.with_input(self.name())
     }
 }
 

@@ -1,8 +1,8 @@
 //! Pairs checkers with the operations of their workloads.
 
 use duress_catalog::CustomSplitBrain;
-use duress_checker_api::evidence::{Evidence, Examination};
-use duress_checker_api::{Checker, Class, Initial, Obligation, Report, Run, Settings};
+use duress_checker_api::evidence::Evidence;
+use duress_checker_api::{Checker, Class, Examination, Initial, Obligation, Report, Run, Settings};
 use duress_core::plugin::{Opt, WorkloadScope};
 use duress_scenario::Scenario;
 use duress_standard_workloads::custom;
@@ -68,7 +68,7 @@ impl Checker for ScopedChecker {
             return evidence.fold(Examination::silent(self.name()), Examination::with);
         }
         let mut examination = self.checker.examine(&own, settings);
-        examination.report_mut().renumber(&indices);
+        examination.renumber(&indices);
         examination
     }
 }
@@ -85,10 +85,14 @@ impl Checker for Unchecked {
         "reports that the custom workload has no checker"
     }
 
-    fn judge(&self, run: &Run<'_>, _settings: &Settings) -> Report {
+    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
+        self.examine(run, settings).into_report()
+    }
+
+    fn examine(&self, run: &Run<'_>, _settings: &Settings) -> Examination {
         let summary = "The custom workload has no checker; list a program or a model under `checkers`.";
-        let mut report = Report::unknown(self.name(), Class::Inconclusive, summary);
+        let mut report = Examination::unknown(self.name(), Class::Inconclusive, summary);
         report.cover_operations(run.operations.iter().filter(|operation| !operation.op.is_probe()).count());
-        report
+        report.with_input(self.name())
     }
 }

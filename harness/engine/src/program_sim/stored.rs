@@ -2,8 +2,8 @@
 
 use duress_checker_api::{Class, Report, Run};
 use duress_core::history::Time;
-use duress_health::liveness::{self, Diagnosis};
-use duress_program_sim_api::{OPTIONS_FILE, RECORD_FILE, SimulationOptions, SimulationRecord};
+use duress_health::liveness::{self, Diagnosis, Storm};
+use duress_program_sim_api::{AbortCause, OPTIONS_FILE, RECORD_FILE, SimulationOptions, SimulationRecord};
 
 use crate::{Failure, RunDir, SIM, files};
 
@@ -45,7 +45,13 @@ pub(crate) fn early_end(directory: &RunDir) -> Option<Report> {
 
 /// The storm that ended a simulation after all faults were healed, if one did.
 pub(crate) fn storm(record: &SimulationRecord, run: &Run<'_>) -> Option<Diagnosis> {
-    liveness::storm(run, record.aborted.as_ref()?, Time(record.virtual_ns))
+    let abort = record.aborted.as_ref()?;
+    let storm = match abort.cause {
+        AbortCause::CallStorm => Storm::SystemCalls,
+        AbortCause::LogStorm => Storm::LogLines,
+        AbortCause::Debugger | AbortCause::Other => return None,
+    };
+    liveness::storm(run, storm, &abort.observation, Time(record.virtual_ns))
 }
 
 /// The duration, cost and hash of a run, in one line.

@@ -63,10 +63,12 @@ impl Controller {
         let RunInputs { plan, target, generator } = self.assembled;
         let ended = duress_real_run::run(plan, backend, target, generator, progress, stop).await;
         // A cluster in the background has no visible standard error, so the log must have the reason too.
-        let ended = ended.inspect_err(|e| tracing::error!("the run failed: {e}")).map_err(|e| match e {
-            RunError::SelfTest(_) => Failure::Usage(e.to_string()),
-            e => Failure::infrastructure("the run failed", e),
-        })?;
+        let ended = ended.inspect_err(|e| tracing::error!("the run failed: {e}"));
+        let ended =
+            ended.inspect_err(|e| crate::ControllerFailure::store(&self.directory, e)).map_err(|e| match e {
+                RunError::SelfTest(_) => Failure::Usage(e.to_string()),
+                e => Failure::infrastructure("the run failed", e),
+            })?;
         let text = serde_json::to_string_pretty(&ended).map_err(std::io::Error::from);
         text.and_then(|text| std::fs::write(self.directory.run_summary(), text + "\n"))
             .map_err(|e| Failure::infrastructure("cannot write run.json", e))

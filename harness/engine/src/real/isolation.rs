@@ -102,7 +102,7 @@ pub(super) fn repeat<T>(
 }
 
 /// A run's trace hash, and the reason if it was aborted. A supervisor that has crashed or was interrupted leaves no hash.
-fn ending(run: &RunDir) -> Option<(String, Option<String>)> {
+fn ending(run: &RunDir) -> Option<(String, Option<program_sim::Abort>)> {
     let record = program_sim::record(run).filter(|record| !record.trace_hash.is_empty())?;
     Some((record.trace_hash, record.aborted))
 }

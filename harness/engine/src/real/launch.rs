@@ -135,7 +135,7 @@ impl Launch<'_> {
         let interrupted = stops.finished() > u32::from(options.control_socket.is_some());
         if let Ok(checked) = &mut checked {
             checked.interrupted = interrupted;
-            if has_uninitialized_node(&checked.results) {
+            if !status.success() && checked.run().is_some_and(|run| has_uninitialized_node(&run)) {
                 status = ExitStatus::default();
             }
             if !status.success() && !interrupted && checked.results.verdict == Verdict::Unknown {

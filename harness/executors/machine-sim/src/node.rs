@@ -1,5 +1,6 @@
 //! Starts and stops simulated node processes.
 
+use duress_core::history::fault_details::Ending;
 use duress_scheduler::{FenceDecision, OutageCause};
 use duress_target_api::NodeId;
 
@@ -174,8 +175,14 @@ impl ActiveRun<'_> {
     /// Handles an unexpected exit of a node.
     pub(crate) fn exit_unexpectedly(&mut self, node: u16, why: &str) {
         self.kill(node, Death::Killed);
-        let description = format!("{} {why}", self.plan.config.nodes[usize::from(node)]);
-        let commands = self.s.scheduler.outage_started(node.into(), OutageCause::Exit(description), self.s.now);
+        self.record_exit(node, why);
+    }
+
+    /// Records an unexpected exit. `message` follows the node's name in a sentence.
+    pub(crate) fn record_exit(&mut self, node: u16, message: &str) {
+        let description = format!("{} {message}", self.plan.config.nodes[usize::from(node)]);
+        let cause = OutageCause::Exit(description, Ending::Failed(message.into()).into());
+        let commands = self.s.scheduler.outage_started(node.into(), cause, self.s.now);
         self.execute_commands(commands);
     }
 

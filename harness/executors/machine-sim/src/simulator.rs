@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use duress_core::history::EventKind;
 use duress_lifecycle::{Lifecycle, Milestone, Profile, ReadBack, Sessions, header};
-use duress_scheduler::OutageCause;
 use duress_workload_api::Generator;
 
 use crate::clock::EPOCH;
@@ -178,9 +177,7 @@ impl<'a> ActiveRun<'a> {
     fn panicked(&mut self, message: &str) -> SimOutcome {
         let node = self.s.stepping.take();
         if let Some(node) = node {
-            let description = format!("{} panicked: {message}", self.plan.config.nodes[usize::from(node)]);
-            let commands = self.s.scheduler.outage_started(node.into(), OutageCause::Exit(description), self.s.now);
-            self.execute_commands(commands);
+            self.record_exit(node, &format!("panicked: {message}"));
         }
         SimOutcome::Panicked {
             node: node.map(|node| self.plan.config.nodes[usize::from(node)].clone()),

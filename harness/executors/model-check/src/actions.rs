@@ -9,7 +9,7 @@ use crate::cluster::{LONG, ModelAction, ModelCluster};
 use crate::history::ModelHistory;
 use crate::nodes::ModelInput;
 use crate::state::{ClientProgress, Envelope, ModelState, Shared, Used};
-use crate::transition::ModelTransition;
+use crate::transition::{ModelTransition, Note};
 
 impl ModelCluster {
     pub(crate) fn start(&self) -> ModelState {
@@ -110,7 +110,7 @@ impl ModelCluster {
         &self,
         state: &ModelState,
         action: &ModelAction,
-        notes: Option<&mut Vec<String>>,
+        notes: Option<&mut Vec<Note>>,
     ) -> Option<ModelState> {
         let mut transition =
             ModelTransition { cluster: self, state: state.clone(), notes, request_id: None, refused: false };

@@ -5,7 +5,6 @@ use std::fmt;
 use duress_target_api::NodeId;
 
 use crate::cluster::{ModelAction, ModelCluster};
-use crate::describe::is_response;
 use crate::model::{AGREEMENT, ONE_LEADER, disagreement};
 use crate::state::ModelState;
 
@@ -90,11 +89,11 @@ pub(crate) fn describe_path(cluster: &ModelCluster, property: &'static str, acti
                 client_events.push(cluster.description(action, Some(&state)));
             }
         }
-        client_events.extend(effects.iter().filter(|text| is_response(text)).cloned());
+        client_events.extend(effects.iter().filter(|note| note.is_response).map(|note| note.description.clone()));
         steps.push(PathStep {
             location: location(cluster, action),
             action: cluster.description(action, Some(&state)),
-            effects,
+            effects: effects.into_iter().map(|note| note.description).collect(),
         });
         let Some(next) = next else { break };
         state = next;

@@ -7,7 +7,7 @@ use duress_target_api::{NodeId, Reply, TimerDelay};
 use crate::cluster::{ModelAction, ModelCluster};
 use crate::state::{Envelope, ModelState};
 
-/// Describes a response to a client. [`is_response`] recognizes the text.
+/// Describes a response to a client.
 pub(crate) fn describe_response(client: u8, node: NodeId, reads: bool, reply: &Reply) -> String {
     let answer = match (&reply.disposition, &reply.result) {
         (Disposition::Ok, Value::Nil) if reads => "unset".into(),
@@ -17,11 +17,6 @@ pub(crate) fn describe_response(client: u8, node: NodeId, reads: bool, reply: &R
         _ => reply.error.as_deref().unwrap_or("refused").to_owned(),
     };
     format!("{node} replies to client {}: {answer}", client + 1)
-}
-
-/// Whether the text came from [`describe_response`].
-pub(crate) fn is_response(text: &str) -> bool {
-    text.contains(" replies to client ")
 }
 
 /// Formats a value without quotes.

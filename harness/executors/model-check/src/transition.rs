@@ -12,6 +12,13 @@ use crate::history::ModelOutcome;
 use crate::nodes::{ModelEffect, ModelInput, ModelStepResult};
 use crate::state::{Envelope, ModelState, Shared};
 
+/// One effect of a step, for a counterexample.
+pub(crate) struct Note {
+    pub(crate) description: String,
+    /// Whether a client received a response.
+    pub(crate) is_response: bool,
+}
+
 /// How far each node's wall clock is ahead of the one before, when they are skewed.
 const SKEW: Duration = Duration::from_secs(3600);
 
@@ -22,7 +29,7 @@ const MAX_WARM_UP: usize = 10_000;
 pub(crate) struct ModelTransition<'a> {
     pub cluster: &'a ModelCluster,
     pub state: ModelState,
-    pub notes: Option<&'a mut Vec<String>>,
+    pub notes: Option<&'a mut Vec<Note>>,
     /// The request that this transition sends.
     pub request_id: Option<RequestId>,
     /// Whether that request got an immediate, definite refusal.
@@ -32,7 +39,13 @@ pub(crate) struct ModelTransition<'a> {
 impl ModelTransition<'_> {
     fn note(&mut self, description: impl FnOnce(&ModelCluster) -> String) {
         if let Some(notes) = &mut self.notes {
-            notes.push(description(self.cluster));
+            notes.push(Note { description: description(self.cluster), is_response: false });
+        }
+    }
+
+    fn note_response(&mut self, description: String) {
+        if let Some(notes) = &mut self.notes {
+            notes.push(Note { description, is_response: true });
         }
     }
 
@@ -231,7 +244,7 @@ impl ModelTransition<'_> {
                 self.refused |= definite && self.request_id == Some(id);
                 if !definite || progress.attempts > 1 {
                     // The operation may still take effect, possibly through another attempt.
-                    return self.note(|_| description);
+                    return self.note_response(description);
                 }
                 ModelOutcome::Refused
             }
@@ -244,7 +257,7 @@ impl ModelTransition<'_> {
         let mut history = (*self.state.history).clone();
         history.end(client, end, &self.cluster.checker);
         self.state.history = Shared::new(history);
-        self.note(|_| description);
+        self.note_response(description);
     }
 }
 

@@ -95,6 +95,21 @@ pub enum RunError {
     Harness(String),
 }
 
+impl RunError {
+    /// The problem without paths and commands, if the cluster was deployed but never served.
+    pub fn not_formed(&self) -> Option<String> {
+        Some(match self {
+            RunError::NotReady { node, within, .. } => format!("{node} was not ready within {} s", within.as_secs()),
+            RunError::Ended { node, .. } => format!("{node} exited before it was ready"),
+            RunError::Setup { node, .. } => format!("the setup of {node} failed"),
+            RunError::NeverServed { within, .. } => {
+                format!("no operation succeeded within {} s of deployment, before any fault", within.as_secs())
+            }
+            _ => return None,
+        })
+    }
+}
+
 /// Advice for a failure to write the history, if there is any.
 fn remedy(error: &std::io::Error) -> &'static str {
     match error.kind() {

@@ -132,6 +132,9 @@ impl SchedulerHandle {
             FaultCommand::Fault(event) => {
                 self.recorder.record(EventKind::Fault(event.clone()));
             }
+            FaultCommand::Details(fact) => {
+                self.recorder.record(EventKind::Fact(fact.clone()));
+            }
             FaultCommand::Evidence(evidence) => {
                 self.recorder.record(EventKind::Evidence(evidence.clone()));
                 self.evidence.lock().push(evidence.clone());

@@ -1,18 +1,33 @@
 //! The user's statements about the columns of a history: the argument of `--map`.
 
+use std::str::FromStr;
+
 use duress_core::history::syntax::quote;
 use duress_core::history::{Format, Value};
 
 use crate::field::{Field, Unused};
 
-/// Explicit field mappings, each to a field name or a column number starting at 1.
+/// The entries of `--map`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Columns(pub Vec<(Field, String)>);
+pub struct ColumnMap {
+    pub(crate) fields: Vec<(Field, String)>,
+    pub(crate) directives: Vec<(Directive, String)>,
+}
 
-/// A statement that no [`Field`] expresses. The released types cannot grow, so it is stored as a mapping of
-/// [`Field::Time`] to a name that starts with NUL, which no command line can contain.
-#[derive(Clone, Copy)]
-pub(crate) enum Directive {
+/// One `NAME=ARGUMENT` of `--map`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum MapEntry {
+    /// Maps a field to a name, or to a column number starting at 1.
+    Field(Field, String),
+    /// A directive with its argument.
+    Directive(Directive, String),
+}
+
+/// A statement that no [`Field`] expresses.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Directive {
     /// The column is a further part of the key.
     KeyPart,
     /// The column holds the version that a put expects and a get returns.
@@ -34,10 +49,6 @@ impl Directive {
             Directive::Nil => "nil",
         }
     }
-
-    pub(crate) fn entry(self, argument: &str) -> (Field, String) {
-        (Field::Time, format!("\0{}={argument}", self.name()))
-    }
 }
 
 /// Formats `--map NAME=ARGUMENT` for a shell.
@@ -48,39 +59,55 @@ pub(crate) fn map_flag(name: &str, argument: &str) -> String {
     }
 }
 
-impl Columns {
-    /// Parses one `FIELD=COLUMN` of `--map`.
-    #[doc(hidden)]
-    pub fn parse_entry(text: &str) -> Result<(Field, String), String> {
+impl FromStr for MapEntry {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<MapEntry, String> {
         let known = || Field::names().chain(Directive::ALL.map(Directive::name)).collect::<Vec<_>>().join(", ");
         let (name, column) = text
             .split_once('=')
             .ok_or_else(|| format!("expected FIELD=COLUMN, found {text}; the fields are {}", known()))?;
         if let Some(directive) = Directive::ALL.into_iter().find(|directive| directive.name() == name) {
-            return Ok(directive.entry(column));
+            return Ok(MapEntry::Directive(directive, column.into()));
         }
         let field = Field::named(name).ok_or_else(|| format!("unknown field {name}; the fields are {}", known()))?;
-        Ok((field, column.to_string()))
+        Ok(MapEntry::Field(field, column.into()))
+    }
+}
+
+impl FromIterator<MapEntry> for ColumnMap {
+    fn from_iter<I: IntoIterator<Item = MapEntry>>(entries: I) -> ColumnMap {
+        let mut map = ColumnMap::default();
+        entries.into_iter().for_each(|entry| map.push(entry));
+        map
+    }
+}
+
+impl ColumnMap {
+    pub(crate) fn push(&mut self, entry: MapEntry) {
+        match entry {
+            MapEntry::Field(field, column) => self.fields.push((field, column)),
+            MapEntry::Directive(directive, argument) => self.directives.push((directive, argument)),
+        }
+    }
+
+    /// Whether there is no entry.
+    pub fn is_empty(&self) -> bool {
+        self.fields.is_empty() && self.directives.is_empty()
     }
 
     /// Whether the reader of `format` obeys every entry.
-    #[doc(hidden)]
     pub fn apply_to(&self, format: Format) -> bool {
         match format {
             Format::Records | Format::Csv => true,
             Format::Json | Format::Edn | Format::Porcupine => !self.implies_records(),
-            Format::JsonLines | Format::Plume | Format::Sessions | Format::DbCop => self.0.is_empty(),
-            _ => self.arguments(Directive::Nil).count() == self.0.len(),
+            Format::JsonLines | Format::Plume | Format::Sessions | Format::DbCop => self.is_empty(),
+            _ => self.fields.is_empty() && self.directives.iter().all(|(directive, _)| *directive == Directive::Nil),
         }
     }
 
-    fn mappings(&self) -> impl Iterator<Item = &(Field, String)> {
-        self.0.iter().filter(|(_, column)| !column.starts_with('\0'))
-    }
-
     pub(crate) fn arguments(&self, directive: Directive) -> impl Iterator<Item = &str> {
-        let entries = self.0.iter().filter_map(|(_, column)| column.strip_prefix('\0'));
-        entries.filter_map(move |entry| entry.strip_prefix(directive.name())?.strip_prefix('='))
+        self.directives.iter().filter(move |(known, _)| *known == directive).map(|(_, argument)| argument.as_str())
     }
 
     /// The columns that directives name.
@@ -94,20 +121,20 @@ impl Columns {
 
     /// Whether a field is mapped to a column, or to none.
     pub(crate) fn decides(&self, field: Field) -> bool {
-        self.mappings().any(|(known, _)| *known == field)
+        self.fields.iter().any(|(known, _)| *known == field)
     }
 
     /// Whether any entry implies one record per operation.
     pub(crate) fn implies_records(&self) -> bool {
-        self.mappings().any(|(field, _)| !matches!(field, Field::Time | Field::Key))
+        self.fields.iter().any(|(field, _)| !matches!(field, Field::Time | Field::Key))
             || self.arguments(Directive::Version).next().is_some()
     }
 
     /// The field of an operation map that a name stands for. Empty if another field has taken its place.
     pub(crate) fn name<'n>(&self, name: &'n str) -> &'n str {
-        match self.mappings().find(|(_, column)| column == name) {
+        match self.fields.iter().find(|(_, column)| column == name) {
             Some((field, _)) => field.name(),
-            None if self.mappings().any(|(field, _)| field.name() == name) => "",
+            None if self.fields.iter().any(|(field, _)| field.name() == name) => "",
             None => name,
         }
     }
@@ -119,7 +146,7 @@ impl Columns {
                 || cells.contains(column)
                 || column.parse().is_ok_and(|index| (1..=cells.len()).contains(&index))
         };
-        let mut named = self.mappings().map(|(_, column)| column.as_str()).chain(self.stated_columns());
+        let mut named = self.fields.iter().map(|(_, column)| column.as_str()).chain(self.stated_columns());
         let missing = named.find(|column| !exists(column))?;
         Some(format!("--map names the unknown column {missing:?}; the columns are {}", cells.join(", ")))
     }
@@ -139,7 +166,7 @@ impl Columns {
         if self.stated_columns().any(is) {
             return None;
         }
-        let mapped = self.mappings().find(|(_, column)| is(column)).map(|(field, _)| *field);
+        let mapped = self.fields.iter().find(|(_, column)| is(column)).map(|(field, _)| *field);
         // An explicit mapping disables name matching for that field.
         mapped.or_else(|| name.and_then(Field::named).filter(|field| !self.decides(*field)))
     }
@@ -147,7 +174,7 @@ impl Columns {
     /// Removes the empty and the ignored fields from `unused`, and moves those that belong to the key into `key`.
     pub(crate) fn claim(&self, unused: &mut Vec<Unused>, key: &mut Option<Value>) {
         unused.retain(|(name, value)| !value.is_nil() && !self.states(Directive::Ignore, name));
-        let whole = self.mappings().filter(|(field, _)| *field == Field::Key).map(|(_, column)| column.as_str());
+        let whole = self.fields.iter().filter(|(field, _)| *field == Field::Key).map(|(_, column)| column.as_str());
         for column in whole.chain(self.arguments(Directive::KeyPart)) {
             let Some(at) = unused.iter().position(|(name, _)| name == column) else { continue };
             let (_, part) = unused.remove(at);

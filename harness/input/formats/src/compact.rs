@@ -4,44 +4,58 @@ use std::io::{self, Read};
 
 use crate::error::ReadError;
 use crate::fast_path::{self, FastPathAttempt, PackedParts};
-use crate::{Options, read_again, read_from};
+use crate::read::read_text;
+use crate::{Options, Parsed, ReadPlan, input};
 
 pub use duress_core::history::packed::{CompactHistory, Counts, OperationOutline, Row, Table, Verb};
 
 /// Opens an input a second time.
 pub type Reopen<'r> = &'r dyn Fn() -> io::Result<Box<dyn Read + 'r>>;
 
-/// Reads a history, compressed or not. The result [expands](CompactHistory::expanded) to that of [`read_from`].
+/// Reads a history, compressed or not. The result [expands](CompactHistory::expanded) to that of [`read_from`](crate::read_from).
 ///
 /// The fast path may give up late. Without `reopen`, the text is therefore kept in memory until it is read.
 ///
 /// # Errors
-/// As for [`read_from`].
+/// As for [`read_from`](crate::read_from).
 pub fn read<'r>(
     from: impl Read + 'r,
     reopen: Option<Reopen<'r>>,
     options: &Options,
 ) -> Result<CompactHistory, ReadError> {
-    read_in_blocks(fast_path::BLOCK, Box::new(from), reopen, options)
+    parse(from, reopen, &options.into()).map(|parsed| parsed.history)
+}
+
+/// Like [`read`], with the directives of `--map` and the unused columns.
+///
+/// # Errors
+/// As for [`read_from`](crate::read_from).
+pub fn parse<'r>(
+    from: impl Read + 'r,
+    reopen: Option<Reopen<'r>>,
+    plan: &ReadPlan,
+) -> Result<Parsed<CompactHistory>, ReadError> {
+    read_in_blocks(fast_path::BLOCK, Box::new(from), reopen, plan)
 }
 
 pub(crate) fn read_in_blocks<'r>(
     size: usize,
     from: Box<dyn Read + 'r>,
     reopen: Option<Reopen<'r>>,
-    options: &Options,
-) -> Result<CompactHistory, ReadError> {
-    let FastPathAttempt { parsed, text, is_spent } = fast_path::attempt(size, from, options, reopen.is_none())?;
+    plan: &ReadPlan,
+) -> Result<Parsed<CompactHistory>, ReadError> {
+    let FastPathAttempt { parsed, text, is_spent } = fast_path::attempt(size, from, plan, reopen.is_none())?;
     if let Some(PackedParts { sample, counts, form }) = parsed {
-        return Ok(CompactHistory::packed(sample, counts, form));
+        return Ok(Parsed { history: CompactHistory::packed(sample, counts, form), unused_columns: Vec::new() });
     }
     let unreadable = |error| ReadError { line: 0, column: 0, message: format!("cannot read the history: {error}") };
-    let history = match reopen.filter(|_| is_spent) {
+    let text = match reopen.filter(|_| is_spent) {
         Some(reopen) => {
             drop(text);
-            read_from(reopen().map_err(unreadable)?, options)
+            input::open(reopen().map_err(unreadable)?, plan)?
         }
-        None => read_again(text, options),
+        None => text.0,
     };
-    history.map(CompactHistory::from)
+    let Parsed { history, unused_columns } = read_text(text, plan)?;
+    Ok(Parsed { history: history.into(), unused_columns })
 }

@@ -36,6 +36,7 @@ mod pairing;
 mod read;
 mod readers;
 mod record;
+mod released;
 mod timestamp;
 mod transcode;
 mod writers;
@@ -46,8 +47,8 @@ pub use duress_core::history::{
     KnownEffect, Moment, NemesisEntry, NilRead, Operation, ProcessName, Value,
 };
 
-pub use self::alternatives::{Alternative, alternatives};
-pub use self::columns::Columns;
+pub use self::alternatives::{OtherReading, other_readings};
+pub use self::columns::{ColumnMap, Directive, MapEntry};
 pub use self::conventions::states_conventions;
 pub use self::detect::detect;
 pub use self::error::ReadError;
@@ -55,6 +56,7 @@ pub use self::field::Field;
 pub use self::input::directory::{is_history_directory, open_directory};
 pub use self::input::source::MAX_ENTRY;
 pub use self::merge::merge;
-pub use self::options::{Keys, Options, Order};
-pub use self::read::{read, read_again, read_from};
+pub use self::options::{Keys, Options, Order, ReadPlan};
+pub use self::read::Parsed;
+pub use self::released::{Alternative, Columns, alternatives, read, read_again, read_from};
 pub use self::writers::{ConversionLoss, header_lines, losses, write};

@@ -2,7 +2,7 @@
 
 use duress_core::history::{FailureSemantics, Format, NilRead};
 
-use crate::Columns;
+use crate::{ColumnMap, Columns};
 
 /// Whether values are Jepsen's `independent` tuples `[key value]`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -62,4 +62,26 @@ impl Default for Options {
             max_bytes: 4 << 30,
         }
     }
+}
+
+/// Everything that decides how a history is read: the [`Options`], and the directives of `--map`.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct ReadPlan {
+    /// As in [`Options::format`].
+    pub format: Option<Format>,
+    /// As in [`Options::nil_read`].
+    pub nil_read: Option<NilRead>,
+    /// As in [`Options::failed`].
+    pub failed: Option<FailureSemantics>,
+    /// As in [`Options::keys`].
+    pub keys: Keys,
+    /// The user's statements about the columns.
+    pub columns: ColumnMap,
+    /// As in [`Options::order`].
+    pub order: Order,
+    /// As in [`Options::excerpt`].
+    pub excerpt: bool,
+    /// As in [`Options::max_bytes`].
+    pub max_bytes: u64,
 }

@@ -3,30 +3,24 @@
 use std::io::Read;
 
 use duress_core::history::{Conventions, Format, Imported};
+use smol_str::SmolStr;
 
 use crate::error::ReadError;
-use crate::input::open;
 use crate::input::source::Source;
 use crate::readers::{calls, csv, events, intervals, jepsen_log, op_map, sessions};
-use crate::{Options, Order, conventions, detect, fast_path, pairing};
+use crate::{Order, ReadPlan, conventions, detect, pairing};
 
-/// Reads a history, which may have no operations.
-pub fn read(bytes: &[u8], options: &Options) -> Result<Imported, ReadError> {
-    read_from(bytes, options)
+/// A history that was read, and the columns of its text that nothing used.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Parsed<H> {
+    /// The history.
+    pub history: H,
+    /// The names of the unused columns.
+    pub unused_columns: Vec<SmolStr>,
 }
 
-/// Reads a history from a file or pipe; gzip, zstd and xz are recognized by their first bytes. Linear
-/// in its length; the text itself is not kept.
-pub fn read_from(from: impl Read, options: &Options) -> Result<Imported, ReadError> {
-    read_text(open(Box::new(from), options)?, options)
-}
-
-/// Reads the text that [`fast_path::read`] kept.
-pub fn read_again(text: fast_path::Text<'_>, options: &Options) -> Result<Imported, ReadError> {
-    read_text(text.0, options)
-}
-
-fn read_text(text: Box<dyn Read + '_>, options: &Options) -> Result<Imported, ReadError> {
+pub(crate) fn read_text(text: Box<dyn Read + '_>, options: &ReadPlan) -> Result<Parsed<Imported>, ReadError> {
     let mut source = Source::new(text, options.max_bytes)?;
     let found = || detect(source.window().as_bytes());
     let format = match options.format {
@@ -44,7 +38,7 @@ fn read_text(text: Box<dyn Read + '_>, options: &Options) -> Result<Imported, Re
         }
         let mut history = sessions::read(&mut source, format)?;
         history.account.excerpt = options.excerpt;
-        return Ok(history);
+        return Ok(Parsed { history, unused_columns: Vec::new() });
     }
     let stated = conventions::FileDirectives::parse(format, source.window());
     let mut pairing = pairing::Pairing::default();
@@ -68,7 +62,8 @@ fn read_text(text: Box<dyn Read + '_>, options: &Options) -> Result<Imported, Re
         Format::HistoryText => jepsen_log::read(&mut source, jepsen_log::LineLayout::Bare, &mut pairing)?,
         Format::Plume | Format::Sessions | Format::DbCop => {}
     }
+    let unused_columns = pairing.unused_columns();
     let mut history = pairing.finish(source.end(), format, Conventions::for_format(format), options)?;
     stated.apply(&mut history, options);
-    Ok(history)
+    Ok(Parsed { history, unused_columns })
 }

@@ -1,13 +1,13 @@
 //! Histories with one record per operation, ordered by call and return times, as custom test harnesses write them.
 //!
-//! Fields are identified by name or by an explicit mapping ([`Columns`]). The JSON, CSV and interval readers share this
+//! Fields are identified by name or by an explicit mapping ([`ColumnMap`]). The JSON, CSV and interval readers share this
 //! syntax-independent code.
 
 use duress_core::history::conventions::takes_no_argument;
 use duress_core::history::syntax::{SyntaxError, number};
 use duress_core::history::{Function, Outcome, Value};
 
-use crate::columns::{Columns, Directive};
+use crate::columns::{ColumnMap, Directive};
 use crate::field::{Field, Unused};
 use crate::nil_spellings::is_placeholder;
 use crate::timestamp::ParsedTimestamp;
@@ -52,7 +52,7 @@ impl Record {
     pub(crate) fn with_unused(
         fields: Vec<(Field, Value, usize)>,
         mut unused: Vec<Unused>,
-        columns: &Columns,
+        columns: &ColumnMap,
         at: usize,
     ) -> Result<Record, SyntaxError> {
         let mut record = Record::kind(fields, at)?;

@@ -152,6 +152,8 @@ fn finding_diagrams(engine: &Engine, finding: &hunt::Finding) -> String {
     let Ok(run) = Run::new(&finding.shrunk.run.events, false) else { return String::new() };
     let examiner = simulator(engine).checkers_for(&finding.shrunk.case.scenario, &finding.property);
     let mut reports = examiner.decide(&run, &duress_hunt::BUDGET.into()).results.reports.into_iter();
-    let report = reports.find(|report| report.summary == finding.shrunk.violation.summary);
+    let report = reports.find(|report| {
+        report.verdict == duress_checker_api::Verdict::Invalid && report.checker == finding.property.name()
+    });
     counterexample_diagrams(&report.unwrap_or_else(|| finding.report(Some(&run))), &run)
 }

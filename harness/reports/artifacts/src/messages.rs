@@ -55,10 +55,8 @@ pub(crate) fn simulate(engine: &Engine, case: &Case, from: Time, to: Time) -> (D
         match &step.event {
             TraceEvent::Sent { from, to, message } => diagram.sent(step.at, from, to, message),
             TraceEvent::Received { from, to, message } => diagram.received(step.at, from, to, message),
-            // Timers and syncs are the most frequent and least informative steps.
-            TraceEvent::Local { event: description, .. }
-                if description.starts_with("timer") || description.starts_with("has synced") => {}
-            TraceEvent::Local { node, event: description } => diagram.point(step.at, node, shorten(description)),
+            TraceEvent::Local { is_routine: true, .. } => {}
+            TraceEvent::Local { node, event, .. } => diagram.point(step.at, node, shorten(event)),
             TraceEvent::Lost { .. } | TraceEvent::History(_) => {}
         }
     });

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use duress_checker_api::{Budget, Report, Results, Verdict};
+use duress_checker_api::{AnomalyRecord, Budget, Report, Results, Verdict};
 use duress_core::history::packed::CompactHistory;
 use duress_core::history::{FailureSemantics, Format, Imported, NilRead, Operation};
 
@@ -33,6 +33,8 @@ pub struct HistoryReport<'a> {
     /// The limits that applied.
     pub budget: Budget,
     pub results: &'a Results,
+    /// The anomalies of the history's transactions.
+    pub anomalies: &'a [AnomalyRecord],
 }
 
 /// The choice and the cost of one model.

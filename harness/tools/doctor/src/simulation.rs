@@ -37,7 +37,7 @@ pub(crate) fn supported(name: &str, run: &RunDir) -> Option<Check> {
     let result = match &record.aborted {
         None => Ok(program_sim::describe(&record)),
         Some(reason) => Err(Diagnosis::new(
-            reason,
+            reason.to_string(),
             format!(
                 "Turn that feature of the program off, or use real processes. The logs are in {}",
                 run.path().display()

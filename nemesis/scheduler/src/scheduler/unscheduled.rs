@@ -1,5 +1,6 @@
 //! Unscheduled faults: fenced and exited nodes, and their repair.
 
+use duress_core::history::fault_details::{FaultDetails, NodeExit};
 use duress_core::history::{Evidence, FaultEvent, Stage};
 use smol_str::SmolStr;
 
@@ -16,9 +17,9 @@ pub enum OutageCause {
         gone: bool,
     },
     /// The node exited unexpectedly, with a description. No injected fault explains this, so the run is not clean.
-    Exit(String),
+    Exit(String, NodeExit),
     /// The node exited for the given valid reason, such as a broken disk.
-    Halt(String),
+    Halt(String, NodeExit),
 }
 
 impl OutageCause {
@@ -26,8 +27,8 @@ impl OutageCause {
     pub fn kind(&self) -> &'static str {
         match self {
             OutageCause::Fenced { .. } => FENCE,
-            OutageCause::Exit(_) => "exit",
-            OutageCause::Halt(_) => HALT,
+            OutageCause::Exit(..) => "exit",
+            OutageCause::Halt(..) => HALT,
         }
     }
 }
@@ -98,34 +99,36 @@ impl FaultScheduler {
     /// Reports an unscheduled outage. The node stays down until it is repaired.
     pub fn outage_started(&mut self, node: usize, cause: OutageCause, now: u64) -> Vec<FaultCommand> {
         // Many systems exit when they learn of their removal.
-        if !self.is_member(node) && !matches!(cause, OutageCause::Exit(_)) {
+        if !self.is_member(node) && !matches!(cause, OutageCause::Exit(..)) {
             return Vec::new();
         }
         // A heal restarted the node on a disk that is still broken, so the same outage continues.
-        if matches!(cause, OutageCause::Halt(_)) && self.is_halted(node) && !self.active_faults.is_empty() {
+        if matches!(cause, OutageCause::Halt(..)) && self.is_halted(node) && !self.active_faults.is_empty() {
             return Vec::new();
         }
         // The node had a process again, which ends its previous outage. That repair counts as failed unless fencing or
         // an active fault explains the new outage.
         let excused = match cause {
             OutageCause::Fenced { .. } => true,
-            OutageCause::Halt(_) => !self.active_faults.is_empty(),
-            OutageCause::Exit(_) => false,
+            OutageCause::Halt(..) => !self.active_faults.is_empty(),
+            OutageCause::Exit(..) => false,
         };
         let mut commands = self.end_outage(node, excused, "the node exited again".into());
         let (fault, kind) = (self.unscheduled.next(), cause.kind());
         self.unscheduled.outage[node] = Some((fault, kind));
         let name = &self.nodes[node];
-        let (description, (observation, verified)) = match cause {
+        let (description, (observation, verified), exit) = match cause {
             OutageCause::Fenced { by, gone } => {
                 let state = if gone { "gone" } else { "still running" };
                 let description = format!("{} fenced {name}", self.nodes[by]);
-                (description, (format!("the process of {name} is {state}"), gone))
+                (description, (format!("the process of {name} is {state}"), gone), None)
             }
-            OutageCause::Exit(description) => (description.clone(), (description, false)),
-            OutageCause::Halt(description) => (description.clone(), (description, true)),
+            OutageCause::Exit(description, exit) => (description.clone(), (description, false), Some(exit)),
+            OutageCause::Halt(description, exit) => (description.clone(), (description, true), Some(exit)),
         };
         commands.push(self.fault_event(node, (fault, kind), Stage::Start, description));
+        commands
+            .extend(exit.map(|exit| FaultCommand::Details(FaultDetails::of_exit(fault, exit).to_fact(name.clone()))));
         let measured = Default::default();
         commands.push(FaultCommand::Evidence(Evidence {
             fault,

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use duress_core::history::Stage;
+use duress_core::history::fault_details::Ending;
 use duress_core::seed::Seed;
 use duress_fault::{Effect, Host, HostFault, ResolvedFault, TimedFault};
 use duress_scheduler::{
@@ -192,7 +193,11 @@ impl FakeDriver {
             2 => self.shut_off(node, (node + 1) % 5),
             3 if self.up[node] => {
                 self.dies(node);
-                let commands = self.scheduler.outage_started(node, OutageCause::Exit("it ended".into()), self.now);
+                let commands = self.scheduler.outage_started(
+                    node,
+                    OutageCause::Exit("it ended".into(), Ending::Exited(1).into()),
+                    self.now,
+                );
                 self.execute_all(commands);
             }
             _ => {

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::fake_driver::{DriverAction, FakeDriver};
+use duress_core::history::fault_details::Ending;
 use duress_core::history::{Stage, takes_down};
 use duress_core::seed::Seed;
 use duress_fault::{
@@ -313,7 +314,9 @@ fn quorum_heals_first_and_restarts_fenced_members() {
 #[test]
 fn second_outage_fails_repair_unless_fenced() {
     let fenced = OutageCause::Fenced { by: 1, gone: true };
-    for (again, verified) in [(fenced.clone(), true), (OutageCause::Halt("it can't read".into()), false)] {
+    for (again, verified) in
+        [(fenced.clone(), true), (OutageCause::Halt("it can't read".into(), Ending::Exited(1).into()), false)]
+    {
         let mut scheduler = FakeDriver::quiet(Vec::new(), 1).scheduler;
         scheduler.outage_started(0, fenced.clone(), 0);
         let commands = scheduler.outage_started(0, again, 1);
@@ -331,7 +334,10 @@ fn history_agrees_on_which_faults_take_nodes_down() {
             .any(|effect| matches!(effect, Effect::Hosts(host_fault) if host_fault.takes_down()));
         assert_eq!(takes_down(kind.name()), down || matches!(kind, Kind::Wipe | Kind::Restore), "{kind}");
     }
-    let (exit, halt) = (OutageCause::Exit(String::new()), OutageCause::Halt(String::new()));
+    let (exit, halt) = (
+        OutageCause::Exit(String::new(), Ending::Exited(1).into()),
+        OutageCause::Halt(String::new(), Ending::Exited(1).into()),
+    );
     for departure in [OutageCause::Fenced { by: 0, gone: true }, exit, halt] {
         assert!(takes_down(departure.kind()), "{departure:?}");
     }

@@ -9,7 +9,9 @@ mod loss;
 mod order;
 
 use duress_checker_api::unclear::{Property, check_supported};
-use duress_checker_api::{Checker, Class, Deadline, Report, Run, Settings, operation, text};
+use duress_checker_api::{
+    AnomalyKind, Checker, Class, Deadline, Examination, Limit, Report, Run, Settings, operation, text,
+};
 use duress_collections::SharedSort;
 use duress_core::history::Phase;
 
@@ -32,19 +34,26 @@ impl Checker for WatchChecker {
     }
 
     fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
+        self.examine(run, settings).into_report()
+    }
+
+    fn examine(&self, run: &Run<'_>, settings: &Settings) -> Examination {
         let deadline = Deadline::after(settings.budget.time);
         check_supported(run, settings, Property::Convergence, &|run, _| match feed::feeds(&run.operations) {
-            Err((index, reason)) => Report::unsupported(NAME, &operation::location(&run.operations[index]), reason),
-            Ok(feeds) => match examine(run, &feeds, deadline) {
+            Err((index, reason)) => {
+                Examination::unsupported(NAME, &operation::location(&run.operations[index]), reason)
+            }
+            Ok(feeds) => match search(run, &feeds, deadline) {
                 Some(findings) => report(&feeds, &findings),
-                None => Report::unknown(NAME, Class::Inconclusive, "The check reached its time limit."),
+                None => Examination::budget_exhausted(NAME, [Limit::Time], "some subscribers were not checked"),
             },
         })
+        .with_input(self.name())
     }
 }
 
 /// Returns `None` at the deadline.
-fn examine(run: &Run<'_>, feeds: &[Feed<'_>], deadline: Deadline) -> Option<Findings> {
+fn search(run: &Run<'_>, feeds: &[Feed<'_>], deadline: Deadline) -> Option<Findings> {
     let in_time = || (!deadline.passed()).then_some(());
     let final_phase = run.phases.iter().find(|(phase, ..)| *phase == Phase::Final);
     let markers_from = final_phase.map_or(NEVER, |(.., moment)| *moment as u64);
@@ -66,7 +75,7 @@ fn examine(run: &Run<'_>, feeds: &[Feed<'_>], deadline: Deadline) -> Option<Find
     Some(findings)
 }
 
-fn report(feeds: &[Feed<'_>], findings: &Findings) -> Report {
+fn report(feeds: &[Feed<'_>], findings: &Findings) -> Examination {
     let &Findings { ref anomalies, delivered, markers, skipped, pending } = findings;
     let subscribers = text::count(feeds.iter().map(|feed| feed.subscriptions.len()).sum(), "subscriber");
     let compactions: usize = feeds.iter().map(|feed| feed.compactions).sum();
@@ -75,12 +84,12 @@ fn report(feeds: &[Feed<'_>], findings: &Findings) -> Report {
         // If no event matches a write, the client probably decodes them wrongly.
         _ if delivered == 0 => {
             let summary = "No subscriber received a written value. Check the client's `watch` operation.";
-            Report::unknown(NAME, Class::Inconclusive, summary)
+            Examination::unknown(NAME, Class::Inconclusive, summary)
         }
         Some(first) => {
             let counts = anomalies.iter().map(|(kind, found)| format!("{} {}", events(found.count), kind.name()));
             let counts = counts.collect::<Vec<_>>().join(", ");
-            let mut report = Report::invalid(NAME, format!("{counts}; {delivered} delivered to {subscribers}."));
+            let mut report = Examination::invalid(NAME, format!("{counts}; {delivered} delivered to {subscribers}."));
             report.core.clone_from(&first.operations);
             report.core.shared_sort();
             report.core.dedup();
@@ -88,16 +97,23 @@ fn report(feeds: &[Feed<'_>], findings: &Findings) -> Report {
         }
         None if pending > 0 => {
             let summary = format!("Subscribers did not catch up: {} may be late or lost.", events(pending));
-            Report::unknown(NAME, Class::Unavailable, summary)
+            Examination::unknown(NAME, Class::Unavailable, summary)
         }
         None if markers == delivered => {
-            Report::unknown(NAME, Class::Inconclusive, "No subscriber received a change of the main phase.")
+            Examination::unknown(NAME, Class::Inconclusive, "No subscriber received a change of the main phase.")
         }
-        None => Report::valid(NAME, format!("{subscribers} received {}, each once and in order.", events(delivered))),
+        None => {
+            Examination::valid(NAME, format!("{subscribers} received {}, each once and in order.", events(delivered)))
+        }
     };
     for (kind, found) in anomalies {
         report.explanation.push(found.example.clone());
-        report.set_metric(kind.name(), found.count as f64);
+        match kind {
+            Anomaly::Unexpected => report.count(AnomalyKind::Unexpected, found.count),
+            Anomaly::Duplicated => report.count(AnomalyKind::Duplicated, found.count),
+            Anomaly::Lost => report.count(AnomalyKind::Lost, found.count),
+            Anomaly::Conflicting | Anomaly::Reordered => report.set_metric(kind.name(), found.count as f64),
+        }
     }
     if skipped > 0 {
         let cause = match compactions {

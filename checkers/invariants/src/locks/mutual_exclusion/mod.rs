@@ -29,7 +29,7 @@ mod idle;
 use std::cell::LazyCell;
 use std::time::Duration;
 
-use duress_checker_api::{Checker, Class, LockOp, Report, Run, Settings, text};
+use duress_checker_api::{Checker, Class, Examination, LockOp, Report, Run, Settings, text};
 use duress_collections::{SharedSort, SortedMap, SortedSet};
 use duress_core::history::{Function, Outcome};
 use duress_core::plugin::{Opt, Opts};
@@ -75,7 +75,11 @@ impl Checker for MutualExclusion {
         Some(Box::new(MutualExclusion { fencing: options.flag(FENCING.name), regrants: false }))
     }
 
-    fn judge(&self, run: &Run<'_>, _: &Settings) -> Report {
+    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
+        self.examine(run, settings).into_report()
+    }
+
+    fn examine(&self, run: &Run<'_>, _: &Settings) -> Examination {
         let locks = locks(run);
         let mut overlaps = Vec::new();
         let mut tokens = Vec::new();
@@ -117,22 +121,22 @@ impl Checker for MutualExclusion {
         violations.extend(tokens.first().cloned());
         violations.extend(late.first().cloned());
         let mut report = if let Some(first) = violations.first() {
-            Report::invalid(self.name(), first.clone())
+            Examination::invalid(self.name(), first.clone())
         } else if let Some(first) = unsupported.first() {
-            Report::unknown(
+            Examination::unknown(
                 self.name(),
                 Class::Inconclusive,
                 text::unsupported("locks with leases", unsupported.len(), first),
             )
         } else if grants == 0 {
             let class = if requested { Class::Unavailable } else { Class::Inconclusive };
-            Report::unknown(self.name(), class, "Nothing to check: no lock was ever granted.")
+            Examination::unknown(self.name(), class, "Nothing to check: no lock was ever granted.")
         } else if overlaps.is_empty() {
             let (grants, locks) = (text::count(grants, "grant"), text::count(locks.len(), "lock"));
-            Report::valid(self.name(), format!("Mutual exclusion held for {grants} of {locks}."))
+            Examination::valid(self.name(), format!("Mutual exclusion held for {grants} of {locks}."))
         } else {
             let overlaps = text::count(overlaps.len(), "time");
-            Report::valid(
+            Examination::valid(
                 self.name(),
                 format!("Lock holders overlapped {overlaps}, but fencing tokens protected the resource."),
             )
@@ -172,7 +176,7 @@ impl Checker for MutualExclusion {
         report.set_metric("locks_asked_for_in_vain", ungranted.len() as f64);
         report.set_metric("token_violations", (tokens.len() + late.len()) as f64);
         report.set_metric("fenced", run.operations.iter().filter(|o| o.error_name() == Some("fenced")).count() as f64);
-        report
+        report.with_input(self.name())
     }
 }
 

@@ -5,8 +5,8 @@
 
 use std::collections::BTreeSet;
 
-use duress_checker_api::packed::{self, check_part};
-use duress_checker_api::{Report, Settings, Verdict, coverage, text};
+use duress_checker_api::packed::{self, examine_part};
+use duress_checker_api::{Examination, Report, Settings, Verdict, coverage, text};
 use duress_core::history::Outcome;
 use duress_core::history::packed::{CompactHistory, Row};
 use duress_core::history::transactions::NIL;
@@ -19,9 +19,9 @@ use crate::object::Object;
 use crate::search::Entry;
 use crate::search::entry::MonitorVerdict;
 
-/// Returns the report of the model `name` without expanding the history. `None` if the model, the history or the
-/// settings need the ordinary checker.
-pub fn check_packed(name: &str, history: &CompactHistory, settings: &Settings) -> Option<Report> {
+/// Examines a history against the model `name` without expanding it. `None` if the model, the history or the settings
+/// need the ordinary checker.
+pub fn examine_packed(name: &str, history: &CompactHistory, settings: &Settings) -> Option<Examination> {
     let table = packed::table(history, settings)?;
     let disciplines = [Discipline::Queue, Discipline::Stack, Discipline::Priority, Discipline::Bag];
     let model = disciplines.into_iter().map(Containers).find(|model| model.name() == name)?;
@@ -32,7 +32,17 @@ pub fn check_packed(name: &str, history: &CompactHistory, settings: &Settings) -
     linearizable(&model, history, table.rows(), settings)
 }
 
-fn linearizable(model: &Containers, history: &CompactHistory, rows: &[Row], settings: &Settings) -> Option<Report> {
+/// [`examine_packed`] with a plain report.
+pub fn check_packed(name: &str, history: &CompactHistory, settings: &Settings) -> Option<Report> {
+    examine_packed(name, history, settings).map(Examination::into_report)
+}
+
+fn linearizable(
+    model: &Containers,
+    history: &CompactHistory,
+    rows: &[Row],
+    settings: &Settings,
+) -> Option<Examination> {
     let counts = history.counts();
     // The ordinary checker explains why a history without results proves nothing.
     rows.iter().find(|row| row.outcome == Outcome::Ok && row.verb.returns_value()).filter(|_| counts.ok > 1)?;
@@ -41,7 +51,7 @@ fn linearizable(model: &Containers, history: &CompactHistory, rows: &[Row], sett
     let name = model.name();
     let mut report = match monitor::check_calls(model.0, rows.len(), calls)? {
         MonitorVerdict::Linearizable => {
-            Report::valid(name, format!("{} are linearizable.", text::count(counts.ok, "operation")))
+            Examination::valid(name, format!("{} are linearizable.", text::count(counts.ok, "operation")))
         }
         MonitorVerdict::Contradiction { mut calls, .. } => {
             // The explanation mentions failed insertions of the elements.
@@ -50,7 +60,7 @@ fn linearizable(model: &Containers, history: &CompactHistory, rows: &[Row], sett
                 (0..rows.len()).filter(|at| rows[*at].outcome == Outcome::Fail && values.contains(&rows[*at].value)),
             );
             calls.sort_unstable();
-            Some(check_part(&Linearizable(*model), history, calls, settings))
+            Some(examine_part(&Linearizable(*model), history, calls, settings))
                 .filter(|report| report.verdict == Verdict::Invalid)?
         }
     };

@@ -10,7 +10,7 @@ mod wire;
 use std::sync::Arc;
 
 use duress_checker_api::values::ValueInterner;
-use duress_checker_api::{Checker, Class, Deadline, Report, Run, Settings, Verdict, text};
+use duress_checker_api::{Checker, Class, Deadline, Examination, Report, Run, Settings, Verdict, text};
 use duress_core::history::{KnownEffect, Operation, Outcome};
 
 use crate::checker::Linearizable;
@@ -41,17 +41,21 @@ impl Checker for Etcd {
         DESCRIPTION
     }
 
-    fn judge(&self, history: &Run<'_>, settings: &Settings) -> Report {
+    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
+        self.examine(run, settings).into_report()
+    }
+
+    fn examine(&self, history: &Run<'_>, settings: &Settings) -> Examination {
         if let Some(summary) = missing_writes(&history.operations) {
-            return Report::unknown(NAME, Class::Inconclusive, summary);
+            return Examination::unknown(NAME, Class::Inconclusive, summary).with_input(NAME);
         }
-        let mut report = Linearizable(Etcd).judge(history, settings);
+        let mut report = Linearizable(Etcd).check_run(history, settings);
         match report.verdict {
             Verdict::Valid => report.explanation.push("Watches and the WAL were not examined.".into()),
             Verdict::Invalid => report.explanation = counterexample(&history.operations, &report.core),
             Verdict::Unknown => {}
         }
-        report
+        report.with_input(NAME)
     }
 }
 

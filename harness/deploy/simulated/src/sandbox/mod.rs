@@ -156,11 +156,11 @@ impl Sandbox {
     fn record(&self, code: i32) -> io::Result<SimulationRecord> {
         let written = fs::read(root::staged(RECORD)).ok().and_then(|json| serde_json::from_slice(&json).ok());
         let mut record = written.unwrap_or_else(|| {
-            let reason = match duress_local::sandbox::interrupted() {
+            let reason: String = match duress_local::sandbox::interrupted() {
                 true => "the run was interrupted".into(),
                 false => format!("the supervisor failed with exit code {code}"),
             };
-            SimulationRecord { aborted: Some(reason), ..SimulationRecord::default() }
+            SimulationRecord { aborted: Some(reason.into()), ..SimulationRecord::default() }
         });
         for processes in [UsageWho::RUSAGE_SELF, UsageWho::RUSAGE_CHILDREN] {
             let usage = getrusage(processes)?;

@@ -8,15 +8,15 @@ mod tests;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use duress_checker_api::{Budget, Checker, Class, Initial, Limit, Report, Results, Run, Settings, Verdict};
+use duress_checker_api::{Budget, Checker, Class, Examination, Initial, Limit, Results, Run, Settings, Verdict};
 use duress_core::history::packed::CompactHistory;
 use duress_core::history::{Format, Imported};
 use duress_detect::{ModelInference, ambiguity};
-use duress_linearizability::registers::{self, PackedVerdict};
+use duress_linearizability::registers::{self, PackedOutcome};
 
 use crate::combine::combine;
 use crate::timer::Timer;
-use crate::{CheckedHistory, Error, Input, Model, ModelCheck, Options, ReadHistory, applicable, doubt};
+use crate::{CheckedHistory, Error, Input, Model, ModelCheck, Options, ReadHistory, ReadPlan, applicable, doubt};
 
 /// The least time for explaining a violation that was found at the end of the budget.
 const MIN_EXPLAIN_TIME: Duration = Duration::from_millis(200);
@@ -32,48 +32,48 @@ const DEFAULT_BUDGET: Budget = Budget { time: Duration::from_secs(60), memory_by
 /// # Errors
 /// If the input is unreadable or malformed, no model fits it, or an option would have no effect.
 pub fn check(input: impl Into<Input>, options: &Options) -> Result<Results, Error> {
-    check_detailed(input.into(), options).map(|checked| checked.results)
+    check_detailed(input.into(), options, &(&options.reading).into()).map(|checked| checked.results)
 }
 
-/// Like [`check`], but also returns the history and the timings, which reports need.
+/// Like [`check`], but also returns the history and the timings, which reports need. `plan` replaces
+/// [`Options::reading`].
 ///
 /// # Errors
 /// As for [`check`].
-pub fn check_detailed(input: Input, options: &Options) -> Result<CheckedHistory, Error> {
+pub fn check_detailed(input: Input, options: &Options, plan: &ReadPlan) -> Result<CheckedHistory, Error> {
     let settings = &options.settings(DEFAULT_BUDGET);
     applicable::require_obeyed(&options.models.iter().map(Model::checker).collect::<Vec<_>>(), settings)?;
     let timer = Timer::start(settings.budget.time);
-    let (name, reading) = (input.name(), options.reading.clone());
+    let (name, reading) = (input.name(), plan.clone());
     let Some(read) = timer.run(move || input.read_repeatable(&reading))? else {
-        let read = ReadHistory { name, history: None, bytes: None, elapsed: timer.elapsed() };
+        let read =
+            ReadHistory { name, history: None, bytes: None, elapsed: timer.elapsed(), unused_columns: Vec::new() };
         let report = untimed(out_of_time("history", "while reading the history"));
         return Ok(CheckedHistory::new(read, vec![report], settings.budget));
     };
-    let (ReadHistory { name, history, bytes, elapsed: took }, again) = read?;
+    let (read, again) = read?;
     let check = |history: &Arc<CompactHistory>| check_history(history, &options.models, settings, timer);
-    let mut checked = check(&history)?;
-    doubt::withhold_violations(&mut checked, history.sample(), again, &options.reading, timer, &check)?;
-    checked.extend(unfinished(history.sample()).map(untimed));
-    Ok(CheckedHistory::new(
-        ReadHistory { name, history: Some(history), bytes, elapsed: took },
-        checked,
-        settings.budget,
-    ))
+    let mut checked = check(&read.history)?;
+    doubt::withhold_violations(&mut checked, &read, again, plan, timer, &check)?;
+    checked.extend(unfinished(read.history.sample()).map(untimed));
+    let ReadHistory { name, history, bytes, elapsed, unused_columns } = read;
+    let read = ReadHistory { name, history: Some(history), bytes, elapsed, unused_columns };
+    Ok(CheckedHistory::new(read, checked, settings.budget))
 }
 
-/// Reads a history that is to be minimized.
+/// Reads a history that is to be minimized. `plan` replaces [`Options::reading`].
 ///
 /// # Errors
 /// As for [`Input::read`], and if the history has a violation that another plausible reading removes.
-pub fn read_unambiguous(input: &Input, options: &Options) -> Result<ReadHistory, Error> {
+pub fn read_unambiguous(input: &Input, options: &Options, plan: &ReadPlan) -> Result<ReadHistory, Error> {
     let settings = &options.settings(DEFAULT_BUDGET);
-    let (read, again) = input.read_repeatable(&options.reading)?;
-    if !duress_formats::alternatives(read.history.sample(), &options.reading, false).is_empty() {
+    let (read, again) = input.read_repeatable(plan)?;
+    if !duress_formats::other_readings(read.history.sample(), &read.unused_columns, plan, false).is_empty() {
         let timer = Timer::start(settings.budget.time);
         let check = |history: &Arc<CompactHistory>| check_history(history, &options.models, settings, timer);
         let mut checked = check(&read.history)?;
         checked.retain(|(report, _)| report.verdict == Verdict::Invalid);
-        doubt::withhold_violations(&mut checked, read.history.sample(), again, &options.reading, timer, &check)?;
+        doubt::withhold_violations(&mut checked, &read, again, plan, timer, &check)?;
         if let Some((report, _)) = checked.iter().find(|(report, _)| report.verdict != Verdict::Invalid) {
             return Err(Error::Usage(format!("{}: {}", read.name, report.summary)));
         }
@@ -87,7 +87,7 @@ fn check_history(
     models: &[Model],
     settings: &Settings,
     timer: Timer,
-) -> Result<Vec<(Report, ModelCheck)>, Error> {
+) -> Result<Vec<(Examination, ModelCheck)>, Error> {
     match models {
         [] => check_inferred(history, settings, timer).map(|checked| vec![checked]),
         chosen => check_models(chosen, None, history, settings, timer),
@@ -95,26 +95,26 @@ fn check_history(
 }
 
 /// Pairs a report that no model produced with an empty [`ModelCheck`].
-fn untimed(report: Report) -> (Report, ModelCheck) {
+fn untimed(report: Examination) -> (Examination, ModelCheck) {
     let model_check = ModelCheck { model: report.checker.to_string(), guess: None, elapsed: Duration::ZERO };
     (report, model_check)
 }
 
-fn out_of_time(checker: &str, during: &str) -> Report {
+fn out_of_time(checker: &str, during: &str) -> Examination {
     let summary = format!("The check ran out of time {during}; raise --time-limit.");
-    let mut report = Report::unknown(checker, Class::Inconclusive, summary);
+    let mut report = Examination::unknown(checker, Class::Inconclusive, summary);
     report.give_up(Limit::Time);
     report
 }
 
 /// An unknown report if this is the history of a Duress run that was cut short or whose target did not recover. An
 /// excerpt is not expected to contain the end of its run.
-pub(crate) fn unfinished(history: &Imported) -> Option<Report> {
+pub(crate) fn unfinished(history: &Imported) -> Option<Examination> {
     match history.format {
         _ if history.account.excerpt => None,
-        Format::JsonLines => duress_checker_api::unfinished(&Run::imported(history)),
+        Format::JsonLines => duress_checker_api::unfinished(&Run::imported(history)).map(Examination::new),
         _ => history.truncated.then(|| {
-            Report::unknown("complete", Class::Inconclusive, "The history was converted from an interrupted run.")
+            Examination::unknown("complete", Class::Inconclusive, "The history was converted from an interrupted run.")
         }),
     }
 }
@@ -124,7 +124,7 @@ fn check_inferred(
     history: &Arc<CompactHistory>,
     settings: &Settings,
     timer: Timer,
-) -> Result<(Report, ModelCheck), Error> {
+) -> Result<(Examination, ModelCheck), Error> {
     let shared = history.clone();
     let inspect = move || {
         let sample = shared.sample();
@@ -166,7 +166,7 @@ fn check_known_prefix(
     history: &Arc<CompactHistory>,
     settings: &Settings,
     timer: Timer,
-) -> Option<(Report, ModelCheck)> {
+) -> Option<(Examination, ModelCheck)> {
     let mut known = history.sample().operations.iter().map(|operation| operation.op.name());
     let first_update = known.find(|function| !matches!(*function, "read" | "get"))?;
     let model = Model::named("register").ok().filter(|_| matches!(first_update, "write" | "put"))?;
@@ -185,7 +185,7 @@ fn check_models(
     history: &Arc<CompactHistory>,
     settings: &Settings,
     timer: Timer,
-) -> Result<Vec<(Report, ModelCheck)>, Error> {
+) -> Result<Vec<(Examination, ModelCheck)>, Error> {
     if let Some(model) = models.iter().find(|model| !model.checker().heeds(&settings.initial))
         && matches!(settings.initial, Initial::Given(_))
     {
@@ -211,30 +211,31 @@ fn with_time(settings: &Settings, time: Duration) -> Settings {
 }
 
 /// The report of a model that works on packed histories. `None` if the history has to be expanded.
-fn check_packed(model: &str, history: &CompactHistory, settings: &Settings, timer: Timer) -> Option<Report> {
+fn check_packed(model: &str, history: &CompactHistory, settings: &Settings, timer: Timer) -> Option<Examination> {
     let remaining = || with_time(settings, timer.remaining());
     if let Some(view) = history.transactions() {
-        return duress_isolation::checker::plain(model, view, &remaining()).map(|(report, _)| report);
+        return duress_isolation::checker::examine_packed(model, view, &remaining());
     }
     let Some(view) = history.registers() else {
-        return duress_catalog::models::check_packed(model, history, &remaining());
+        return duress_catalog::models::examine_packed(model, history, &remaining());
     };
-    Some(match registers::check_packed(model, &view, &remaining())? {
-        PackedVerdict::Told(report) => *report,
-        PackedVerdict::Invalid(keys) => {
+    Some(match registers::examine_packed(model, &view, &remaining())? {
+        PackedOutcome::Examined(report) => *report,
+        PackedOutcome::Invalid(keys) => {
             let part = history.select(history.table()?.on_keys(&keys));
             let settings = with_time(settings, timer.remaining().max(MIN_EXPLAIN_TIME));
-            registers::explain_packed(model, &part, &view, keys.len(), &settings)
+            registers::examine_invalid(model, &part, &view, keys.len(), &settings)
         }
+        _ => return None,
     })
 }
 
 /// A model that needs to know the initial state can only raise doubts about a history whose initial state is unknown.
-fn check_expanded(model: &dyn Checker, history: &CompactHistory, settings: &Settings, timer: Timer) -> Report {
+fn check_expanded(model: &dyn Checker, history: &CompactHistory, settings: &Settings, timer: Timer) -> Examination {
     let history = history.expanded();
     let account = &history.account;
     let run = Run { excerpt: account.excerpt, before: account.before.clone(), ..Run::imported(history) };
-    let report = duress_checker_api::run_checker(model, &run, &with_time(settings, timer.remaining()));
+    let report = duress_checker_api::examine(model, &run, &with_time(settings, timer.remaining()));
     if settings.initial != Initial::Any || model.heeds(&Initial::Any) || report.verdict != Verdict::Invalid {
         return report;
     }
@@ -243,5 +244,5 @@ fn check_expanded(model: &dyn Checker, history: &CompactHistory, settings: &Sett
         model.name(),
         report.summary
     );
-    Report { explanation: report.explanation, ..Report::unknown(model.name(), Class::Inconclusive, summary) }
+    Examination::unknown(model.name(), Class::Inconclusive, summary).with_explanation(report.into_report().explanation)
 }

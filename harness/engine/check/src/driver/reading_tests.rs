@@ -1,7 +1,6 @@
 //! Verdicts on histories whose fields, keys or results can be misread.
 
 use duress_core::seed::Seed;
-use duress_formats::Columns;
 use duress_synth::HistoryRequest;
 
 use super::*;
@@ -10,11 +9,12 @@ use crate::{MinimizeOptions, ReadOptions, minimize};
 /// The verdict or `refused`, followed by the summary or the error. `flags` holds a model's name and `--map` entries.
 fn outcome(text: &str, flags: &str) -> String {
     let (entries, models): (Vec<_>, Vec<_>) = flags.split_whitespace().partition(|flag| flag.contains('='));
-    let columns = Columns(entries.into_iter().map(|entry| Columns::parse_entry(entry).unwrap()).collect());
+    let mut plan = ReadPlan::from(&ReadOptions::default());
+    plan.columns = entries.into_iter().map(|entry| entry.parse().unwrap()).collect();
     let models = models.into_iter().map(|name| Model::named(name).unwrap()).collect();
-    let options = Options { models, reading: ReadOptions { columns, ..ReadOptions::default() }, ..Options::default() };
-    match check(text.as_bytes(), &options) {
-        Ok(results) => format!("{}: {}", results.verdict, results.reports[0].summary),
+    let options = Options { models, ..Options::default() };
+    match check_detailed(text.as_bytes().into(), &options, &plan) {
+        Ok(CheckedHistory { results, .. }) => format!("{}: {}", results.verdict, results.reports[0].summary),
         Err(error) => format!("refused: {error}"),
     }
 }

@@ -82,7 +82,9 @@ pub fn describe_event(event: &Event) -> Option<String> {
             report.role.as_deref().unwrap_or_default(),
             report.term.unwrap_or_default()
         )),
-        EventKind::Fact(fact) => Some(describe_fact(fact)),
+        EventKind::Fact(fact) if fact.what != duress_core::history::fault_details::FaultDetails::FACT => {
+            Some(describe_fact(fact))
+        }
         _ => None,
     }
 }

@@ -22,7 +22,7 @@ use super::{assumptions, liveness};
 use crate::program_sim::{SimulationOptions, SimulationRecord};
 use crate::real::pool::lock;
 use crate::real::{Batch, BatchRun, Confirmation};
-use crate::{Engine, Failure, RunDir, files, node_logs};
+use crate::{ControllerFailure, Engine, Failure, RunDir, node_logs};
 
 /// The number of searched runs with the same result that keep their histories and logs.
 const MAX_KEPT: usize = 10;
@@ -141,7 +141,8 @@ impl<'a> ClusterRunner<'a> {
                 return None;
             }
             Err(failure) => {
-                RunOutcome::infrastructure(run.directory.as_ref().and_then(logged_error).unwrap_or(failure.to_string()))
+                let cause = run.directory.as_ref().and_then(ControllerFailure::read);
+                RunOutcome::infrastructure(cause.map_or_else(|| failure.to_string(), |cause| cause.message))
             }
         };
         outcome.features = features.unwrap_or_default();
@@ -166,7 +167,9 @@ impl<'a> ClusterRunner<'a> {
             calm.limits.heal = None;
             self.batch.launch(&calm, RunDir::HUNT_RUNS, None, &|| false)
         };
-        failed.extend(may_stall.then(|| liveness::check(run, &history, &control)).flatten());
+        if let Some(outage) = may_stall.then(|| liveness::examine(run, &history, &control)).flatten() {
+            failed = failed_checks(&checked.decision.clone().with(outage));
+        }
         for check in &mut failed {
             check.summary += &assumptions::exceeded(scenario, &history, check.class == Class::Unavailable);
         }
@@ -217,10 +220,4 @@ impl Runner for ClusterRunner<'_> {
 /// Whether a run had native code with coverage breakpoints.
 pub(super) fn has_breakpoints(run: &BatchRun) -> bool {
     run.simulation.as_ref().and_then(|record| record.blocks.as_ref()).is_some_and(|blocks| blocks.known > 0)
-}
-
-/// The error with which the controller ended.
-fn logged_error(directory: &RunDir) -> Option<String> {
-    let log = files::read(&directory.log()).ok()?;
-    Some(String::from_utf8_lossy(&log).rsplit_once("the run failed: ")?.1.lines().next()?.to_owned())
 }

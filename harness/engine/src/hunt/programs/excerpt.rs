@@ -15,7 +15,6 @@ use duress_program_sim_api::{TraceMask, trace_text};
 
 pub(super) use self::sources::Lines;
 use self::sources::{Line, Message};
-use super::landmarks::violation_time;
 
 /// The maximum number of lines in all, and of each kind but log lines, which take the remainder.
 const MAX_LINES: usize = 20;
@@ -31,10 +30,16 @@ const SECOND: f64 = 1e9;
 const ALARMS: [&str; 10] =
     ["error", "fatal", "panic", "assert", "exception", "warn", "fail", "corrupt", "truncat", "conflict"];
 
-/// The lines that led to the violation in `report`, in the order of time. Log lines without a time come last.
-pub(super) fn select(run: &Run<'_>, report: &Report, lines: &Lines, mask: Option<&TraceMask>) -> Vec<String> {
+/// The lines that led to the violation in `report` at `time`, in the order of time. Log lines without a time come last.
+pub(super) fn select(
+    run: &Run<'_>,
+    report: &Report,
+    time: Option<Time>,
+    lines: &Lines,
+    mask: Option<&TraceMask>,
+) -> Vec<String> {
     let quoted = lines.logs.iter().find(|line| is_quoted(line, &report.summary)).and_then(|line| line.time);
-    let end = violation_time(run, report).max(quoted).unwrap_or(run.end);
+    let end = time.max(quoted).unwrap_or(run.end);
     let operations: Vec<&Operation> = report.core.iter().filter_map(|at| run.operations.get(*at)).collect();
     let clients = operations.iter().filter_map(|operation| Some(operation.client.as_ref()?.node.as_str()));
     let named = std::iter::once(&report.summary).chain(report.explanation.first()).flat_map(|line| words(line));
@@ -267,7 +272,13 @@ mod tests {
         );
         let mask: TraceMask = Box::new(|bytes| String::from_utf8_lossy(bytes).replace("hunter2", "***").into_bytes());
         let (run, report) = (Run::new(&history.events, false).unwrap(), Report::invalid("node-ends", "n2 exited"));
-        let lines = select(&run, &report, &Lines::from_trace(trace.into_iter()), Some(&mask));
+        let lines = select(
+            &run,
+            &report,
+            run.faults.iter().find(|fault| fault.kind == "exit").and_then(|exit| exit.start),
+            &Lines::from_trace(trace.into_iter()),
+            Some(&mask),
+        );
         let rare: Vec<&str> = lines.iter().map(|line| line.trim()).filter(|line| !line.contains("n1 | tick")).collect();
         let expected = [
             "0.1000s n1 is leader in term 2",

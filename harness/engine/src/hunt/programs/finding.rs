@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use duress_checker_api::{Report, Run, text};
+use duress_core::history::Time;
 use duress_fault::TimedFault;
 use duress_hunt::{
     Anomaly, CaseSize, Envelope, Example, FailedCheck, FindingRecord, KeptRun, Origin, Property, Purpose, ReproKind,
@@ -12,7 +13,7 @@ use duress_scenario::{Scenario, format_duration};
 use super::excerpt::{self, Lines};
 use super::executor::ProgramExecutor;
 use super::journal::TrialKey;
-use super::landmarks::Landmarks;
+use super::landmarks::{Landmarks, violation_time};
 use super::outcome::RunOutcome;
 use super::pin::schedule;
 use super::shrink::{Shrinker, ShrunkRun};
@@ -54,7 +55,7 @@ impl ProgramExecutor<'_> {
         let time = if shrinks { self.request.options.shrink } else { Duration::ZERO };
         let (plugins, tries) = (&self.engine.definitions(), self.request.tries);
         let landmarks = &|scenario: &Scenario, outcome: &RunOutcome| {
-            let read = |run: &Run<'_>, report: &Report| Landmarks::new(run, report, &scenario.node_names());
+            let read = |run: &Run<'_>, _: &Report, time| Landmarks::new(run, time, &scenario.node_names());
             self.examine(outcome, anomaly, read).unwrap_or_default()
         };
         let shrinker = Shrinker { trials, plugins, anomaly, landmarks, tries, began: Instant::now(), time };
@@ -90,8 +91,8 @@ impl ProgramExecutor<'_> {
         record.needs_repro |= is_substituted;
         if let Some(directory) = self.directory(&shrunk.outcome).filter(|_| investigates) {
             let mask = self.engine.frontend().credential_mask(&shrunk.scenario.to_yaml());
-            let select = |run: &Run<'_>, report: &Report| {
-                excerpt::select(run, report, &Lines::read(&directory, run, mask.as_ref()), mask.as_ref())
+            let select = |run: &Run<'_>, report: &Report, time| {
+                excerpt::select(run, report, time, &Lines::read(&directory, run, mask.as_ref()), mask.as_ref())
             };
             record.excerpt = self.examine(&shrunk.outcome, anomaly, select).unwrap_or_default();
         }
@@ -102,12 +103,12 @@ impl ProgramExecutor<'_> {
         self.opened().0.hunted_run(outcome.run.as_ref()?)
     }
 
-    /// Passes the history of a kept run to `read`, with the report of its anomaly.
+    /// Passes the history of a kept run to `read`, with the report and the time of its anomaly.
     fn examine<T>(
         &self,
         outcome: &RunOutcome,
         anomaly: &Anomaly,
-        read: impl FnOnce(&Run<'_>, &Report) -> T,
+        read: impl FnOnce(&Run<'_>, &Report, Option<Time>) -> T,
     ) -> Option<T> {
         let checked = check::recorded(&self.directory(outcome)?).ok()??;
         let violation = checked.violations.iter().find(|violation| FailedCheck::from(*violation).shows(anomaly));
@@ -115,7 +116,8 @@ impl ProgramExecutor<'_> {
         // A failure to recover has no report, and the report of the logs may cover several findings.
         let summary = outcome.showing(anomaly)?.summary.clone();
         let report = report.cloned().unwrap_or_else(|| Report::invalid(&anomaly.checker, ""));
-        Some(read(&checked.run()?, &Report { summary, ..report }))
+        let run = checked.run()?;
+        Some(read(&run, &Report { summary, ..report }, violation.and_then(|violation| violation_time(&run, violation))))
     }
 
     /// Carries out the first rerun of a simulated finding in isolation, and with a trace, which then belongs to the shrunk
@@ -172,7 +174,7 @@ impl ProgramExecutor<'_> {
                 failed.summary.clone(),
             )
         };
-        let explain = |run: &Run<'_>, report: &Report| {
+        let explain = |run: &Run<'_>, report: &Report, _| {
             (report.explanation.clone(), counterexample::steps_from_reports(run, std::slice::from_ref(report)))
         };
         (record.explanation, record.counterexample) =

@@ -3,9 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use duress_checker_api::{Report, Run, text};
-use duress_core::history::{Event, EventKind, Host, Phase, Stage, Time};
+use duress_checker_api::evidence::Violation;
+use duress_checker_api::{Run, text};
+use duress_core::history::{EventKind, Host, Phase, Stage, Time};
 use duress_fault::{Kind, TimedFault};
+use duress_health::log_patterns;
 
 /// A fault that started later than this after its time had to wait for a victim.
 const MAX_LATENESS: Duration = Duration::from_millis(50);
@@ -24,10 +26,10 @@ pub(super) struct Landmarks {
 }
 
 impl Landmarks {
-    /// The landmarks of a run, whose violation is in `report`.
-    pub(super) fn new(run: &Run<'_>, report: &Report, nodes: &[Host]) -> Landmarks {
+    /// The landmarks of a run, whose violation was complete at the given time.
+    pub(super) fn new(run: &Run<'_>, violation: Option<Time>, nodes: &[Host]) -> Landmarks {
         let [main, recovery] = [Phase::Main, Phase::Recovery].map(|phase| run.phase_start(phase).unwrap_or(run.end));
-        let violation = violation_time(run, report).filter(|at| (main..recovery).contains(at));
+        let violation = violation.filter(|at| (main..recovery).contains(at));
         let mut landmarks = Landmarks { violation: violation.map(|at| text::between(main, at)), ..Default::default() };
         let (mut active, mut terms, mut max_affected) = (BTreeMap::new(), BTreeMap::new(), 0);
         for event in run.events {
@@ -70,19 +72,8 @@ impl Landmarks {
     }
 }
 
-/// The time at which a violation was complete: the end of its last operation, the last time that its summary names,
-/// or the first exit of a node if the violation is a crash.
-pub(super) fn violation_time(run: &Run<'_>, report: &Report) -> Option<Time> {
-    let operations = report.core.iter().filter_map(|at| run.operations.get(*at));
-    let seconds = |word: &str| word.strip_suffix('s').filter(|number| number.contains('.'))?.parse::<f64>().ok();
-    let words = report.summary.split([' ', '(', ')', ',', ';', ':']).map(|word| word.trim_end_matches('.'));
-    let named = words.filter_map(seconds).map(|seconds| Time(((seconds + 0.001) * 1e9) as u64));
-    let is_exit = |event: &&Event| matches!(&event.kind, EventKind::Fault(fault) if fault.kind == "exit");
-    match report.checker.as_str() {
-        "node-ends" | "log-patterns" => run.events.iter().find(is_exit).map(|event| event.time),
-        _ => operations
-            .map(|operation| operation.completed_at().unwrap_or(operation.invoked_at()))
-            .max()
-            .or_else(|| named.filter(|at| *at <= run.end).max()),
-    }
+/// The time at which a violation was complete. A crash message has no time, so that of the first exit stands for it.
+pub(super) fn violation_time(run: &Run<'_>, violation: &Violation) -> Option<Time> {
+    let first_exit = || run.faults.iter().find(|fault| fault.kind == "exit")?.start;
+    violation.time.or_else(|| (violation.checker == log_patterns::NAME).then(first_exit)?)
 }

@@ -1,18 +1,19 @@
-//! Turns a simulated cluster's failure to recover into a violation. In a simulation, the machine cannot be its cause.
+//! Collects the evidence that a simulated cluster failed to recover through its own fault.
 
+use duress_checker_api::evidence::Evidence;
 use duress_checker_api::text::without_numbers;
-use duress_checker_api::{Class, Obligation, Run};
+use duress_checker_api::{Examination, Obligation, Run};
 use duress_core::history::{Host, Outcome};
 use duress_health::liveness::{self, Diagnosis};
 use duress_health::log_patterns;
-use duress_hunt::{FailedCheck, Property};
+use duress_hunt::Property;
 
 use crate::real::BatchRun;
 use crate::{node_logs, program_sim};
 
-/// The violation of liveness in a simulated run, if it has one. `control` runs the same scenario without faults, and is
+/// The outage in a simulated run, if it has one. `control` runs the same scenario without faults, and is
 /// called only for a storm or a loop.
-pub(super) fn check(run: &BatchRun, history: &Run<'_>, control: &dyn Fn() -> BatchRun) -> Option<FailedCheck> {
+pub(super) fn examine(run: &BatchRun, history: &Run<'_>, control: &dyn Fn() -> BatchRun) -> Option<Examination> {
     let (directory, checked) = (run.directory.as_ref()?, run.outcome.as_ref().ok()?);
     // A target that never served may only be misconfigured.
     history.operations.iter().find(|operation| operation.outcome == Outcome::Ok)?;
@@ -29,8 +30,7 @@ pub(super) fn check(run: &BatchRun, history: &Run<'_>, control: &dyn Fn() -> Bat
         let (_, line) = liveness::repeated_error(history)?;
         liveness::repetition(history).filter(|_| is_calm(control(), Some(line)))?
     };
-    let checker = Property::Unavailable.name().into();
-    Some(FailedCheck { checker, signatures: vec![signature], class: Class::Unavailable, summary })
+    Some(Examination::silent(Property::Unavailable.name()).with(Evidence::simulated_outage(signature, summary)))
 }
 
 /// Whether a run reached its end without logging anything like `line`. Deletes the run.

@@ -50,6 +50,7 @@ impl ActiveRun<'_> {
         let commands = match command {
             FaultCommand::Wait { at, timer: wake } => return self.at(at, Event::SchedulerTimer(wake)),
             FaultCommand::Fault(event) => return self.fault_event(event),
+            FaultCommand::Details(fact) => return self.record(EventKind::Fact(fact)),
             FaultCommand::Evidence(evidence) => return self.record(EventKind::Evidence(evidence)),
             FaultCommand::Abandoned { kind } => return self.s.coverage.count(kind, "nobody", "not injected"),
             FaultCommand::Start { node } => return self.start_node(node as u16),

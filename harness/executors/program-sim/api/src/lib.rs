@@ -2,7 +2,9 @@
 //!
 //! All of them are in the run directory, and the simulated programs must not observe them.
 
+mod abort;
 mod coverage;
+mod released;
 mod relocated;
 mod timeline;
 mod trace;
@@ -12,6 +14,7 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
+pub use abort::{Abort, AbortCause};
 pub use coverage::{BlockBurst, BlockCoverage, PATCHED_CODE_EXTENSION};
 pub use relocated::{RelocatedFile, RelocatedScenario};
 pub use timeline::{TIMELINE_FILE, TimelineEntry, TimelineEvent};
@@ -61,10 +64,10 @@ pub struct GdbTarget {
 }
 
 impl GdbTarget {
-    /// The message with which a run is aborted if the process cannot be served.
-    pub fn error(&self, reason: &str) -> String {
+    /// The abort of a run whose process cannot be served.
+    pub fn error(&self, reason: &str) -> Abort {
         let pid = self.pid.map(|pid| format!(":{pid}")).unwrap_or_default();
-        format!("--gdb {}{pid}: {reason}", self.node)
+        Abort::new(AbortCause::Debugger, format!("--gdb {}{pid}: {reason}", self.node))
     }
 }
 
@@ -82,8 +85,9 @@ pub struct SimulationRecord {
     pub virtual_ns: u64,
     /// The real CPU time of the supervisor and all programs, in nanoseconds.
     pub cpu_ns: u64,
-    /// The reason why the simulation could not continue. It names the system call or the address.
-    pub aborted: Option<String>,
+    /// The reason why the simulation could not continue.
+    #[serde(flatten, with = "abort")]
+    pub aborted: Option<Abort>,
     /// Whether the run ended at [`SimulationOptions::until_ns`].
     pub stopped: bool,
     /// The core dumps that were written.

@@ -56,7 +56,7 @@ pub enum End {
     /// A subsystem called [`Context::halt`](crate::Context::halt).
     Halted,
     /// The simulation could not continue, so its result is unknown.
-    Aborted(String),
+    Aborted(duress_program_sim_api::Abort),
 }
 
 /// The summary of a finished simulation.

@@ -3,6 +3,7 @@
 use std::io;
 
 use duress_kernel::{CLOCK_TRAP, Cause, MAX_HOSTS, Next, STOP_COST, SUSTAINABLE_RATE};
+use duress_program_sim_api::{Abort, AbortCause};
 
 use crate::context::run::Stop;
 use crate::context::{Event, calls};
@@ -136,11 +137,13 @@ impl Supervisor {
         } else if cx.kernel.trace.excess > burst {
             // The latencies of such a run would measure the simulator.
             let busiest = cx.threads.keys().copied().max_by_key(|tid| cx.thread_cpu_time(*tid));
-            let predicate = format!(
-                "is the busiest in a storm of system calls: the programs exceeded {SUSTAINABLE_RATE} calls per virtual \
-                 second by {burst} calls; look for a loop that never waits, lower the request rate, or use real processes"
+            let observation = format!(
+                "{} is the busiest in a storm of system calls: the programs exceeded {SUSTAINABLE_RATE} calls per \
+                 virtual second by {burst} calls",
+                cx.thread_name(busiest.unwrap_or(cx.controller))
             );
-            cx.abort_thread(busiest.unwrap_or(cx.controller), &predicate);
+            let advice = "look for a loop that never waits, lower the request rate, or use real processes";
+            cx.abort(Abort::new(AbortCause::CallStorm, observation).advise(advice));
         }
     }
 

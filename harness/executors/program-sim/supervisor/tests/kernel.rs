@@ -92,8 +92,11 @@ fn hangs_and_unsupported_calls_abort_with_their_cause() {
         [("counting-spin", "at address 0x"), ("deadlock", "waits in pause"), ("unsupported", "tuxcall")]
     {
         let end = simulate(case, Config { spin_limit: Duration::from_millis(100), ..Config::new(&program) }).end;
-        assert!(matches!(&end, End::Aborted(reason) if reason.contains(cause)), "{case}: {end:?}");
+        assert!(matches!(&end, End::Aborted(reason) if reason.to_string().contains(cause)), "{case}: {end:?}");
     }
     let end = simulate("storm", Config { stop_burst: 10_000, ..Config::new(&program) }).end;
-    assert!(matches!(&end, End::Aborted(reason) if reason.contains("storm of system calls")), "{end:?}");
+    assert!(
+        matches!(&end, End::Aborted(reason) if reason.cause == duress_program_sim_api::AbortCause::CallStorm),
+        "{end:?}"
+    );
 }

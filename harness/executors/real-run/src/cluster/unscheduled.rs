@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use duress_core::history::fault_details::{Ending, NodeExit};
 use duress_deploy_api::ProcessState;
 use duress_scheduler::{FenceDecision, OutageCause};
 
@@ -91,13 +92,13 @@ impl Cluster {
         let excuse = self.excuse(node, &state, status.map_or(ExitKind::Orderly, ExitKind::of));
         state.exits += 1;
         self.scheduler.down(node);
-        let outcome = status.map_or_else(|| "closed its control channel".into(), |status| format!("exited: {status}"));
+        let ending = status.map_or(Ending::ClosedChannel, |status| Ending::Exited(status.0));
         let (name, log) = (&self.node_names[node], self.log(node));
         // A program that exits on purpose usually says why.
         let is_deliberate = status.is_some_and(|exit| exit.0 != 0 && ExitKind::of(exit) != ExitKind::Defect);
-        let explained = || match is_deliberate.then(|| self.last_error_line(node)).flatten() {
-            Some(error) => format!("{outcome}; its log ends with: {error}"),
-            None => outcome.clone(),
+        let explained = || {
+            let last_error = is_deliberate.then(|| self.last_error_line(node)).flatten();
+            NodeExit::new(ending.clone(), last_error.map(Into::into))
         };
         let departure = match excuse {
             Some(Excuse::Hazard) => {
@@ -107,19 +108,24 @@ impl Cluster {
             // Failed restarts on changed data are one outage.
             Some(Excuse::Disk(_)) if state.data_change.is_some() && self.scheduler.lock().is_halted(node) => return,
             Some(Excuse::Disk(why)) => {
-                OutageCause::Halt(format!("{name} {outcome}, because {why}; see {}", log.display()))
+                let exit = NodeExit::from(ending.clone());
+                OutageCause::Halt(format!("{name} {exit}, because {why}; see {}", log.display()), exit)
             }
-            Some(Excuse::Declared) => OutageCause::Halt(format!("{name} {}; see {}", explained(), log.display())),
-            None => return self.record_crash(node, &explained()),
+            Some(Excuse::Declared) => {
+                let exit = explained();
+                OutageCause::Halt(format!("{name} {exit}; see {}", log.display()), exit)
+            }
+            None => return self.record_crash(node, explained()),
         };
         // The node's lock is still held, so other threads cannot see that it is down before the exit is recorded.
         self.scheduler.notify(|scheduler, now| scheduler.outage_started(node, departure, now));
     }
 
     /// Records an exit that nothing explains.
-    pub(super) fn record_crash(&self, node: usize, outcome: &str) {
-        let description = format!("{} unexpectedly {outcome}; see {}", self.node_names[node], self.log(node).display());
-        self.scheduler.notify(|scheduler, now| scheduler.outage_started(node, OutageCause::Exit(description), now));
+    pub(super) fn record_crash(&self, node: usize, exit: NodeExit) {
+        let description = format!("{} unexpectedly {exit}; see {}", self.node_names[node], self.log(node).display());
+        self.scheduler
+            .notify(|scheduler, now| scheduler.outage_started(node, OutageCause::Exit(description, exit), now));
     }
 
     /// Whether a node is down because its disk failed.

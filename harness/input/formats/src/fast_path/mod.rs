@@ -27,7 +27,7 @@ use self::txns::{TransactionScanner, Transactions};
 use self::workers::BlockReader;
 use crate::conventions::FileDirectives;
 use crate::error::ReadError;
-use crate::{Columns, Keys, Options, Order, detect};
+use crate::{Keys, Options, Order, ReadPlan, detect};
 
 pub use duress_core::history::packed::{HistorySubset, NumericHistory, NumericOperations, Row, Table, Verb};
 
@@ -62,7 +62,7 @@ pub fn read<'r>(
     options: &Options,
     keep: bool,
 ) -> Result<(Option<NumericHistory>, Text<'r>), ReadError> {
-    let FastPathAttempt { parsed, text, .. } = attempt(BLOCK, Box::new(from), options, keep)?;
+    let FastPathAttempt { parsed, text, .. } = attempt(BLOCK, Box::new(from), &options.into(), keep)?;
     let numeric = parsed.and_then(|PackedParts { sample, counts, form }| match form {
         PackedForm::Table(table) => NumericHistory::with_table(table, &sample, counts),
         PackedForm::Transactions(numeric, _) => Some(*numeric),
@@ -82,7 +82,7 @@ pub(crate) struct FastPathAttempt<'r> {
 pub(crate) fn attempt<'r>(
     size: usize,
     from: Box<dyn Read + 'r>,
-    options: &Options,
+    options: &ReadPlan,
     keep: bool,
 ) -> Result<FastPathAttempt<'r>, ReadError> {
     let mut feed = BlockReader::new(crate::input::open(from, options)?, size, options, keep);
@@ -90,9 +90,9 @@ pub(crate) fn attempt<'r>(
     Ok(FastPathAttempt { parsed, is_spent: feed.is_spent, text: Text(feed.into_text()) })
 }
 
-fn parse(feed: &mut BlockReader<'_>, options: &Options) -> Option<PackedParts> {
-    let Options { format, nil_read: _, failed: _, keys, columns, order, excerpt, max_bytes: _ } = options;
-    if *keys != Keys::Auto || *columns != Columns::default() || *order == Order::Time || *excerpt {
+fn parse(feed: &mut BlockReader<'_>, options: &ReadPlan) -> Option<PackedParts> {
+    let ReadPlan { format, nil_read: _, failed: _, keys, columns, order, excerpt, max_bytes: _ } = options;
+    if *keys != Keys::Auto || !columns.is_empty() || *order == Order::Time || *excerpt {
         return None;
     }
     let first = feed.first()?;

@@ -209,9 +209,10 @@ fn numbers<'h>(history: &'h Imported) -> Vec<Operation> {
 fn compare(text: &str, options: &Options) -> bool {
     let general = read(text.as_bytes(), options);
     let reopen = || Ok(Box::new(text.as_bytes()) as Box<dyn Read>);
-    let from_file = read_in_blocks(SIZE, reopen().unwrap(), Some(&reopen), options);
+    let from_file =
+        read_in_blocks(SIZE, reopen().unwrap(), Some(&reopen), &options.into()).map(|parsed| parsed.history);
     assert_eq!(from_file.map(CompactHistory::into_expanded), general, "{text}");
-    let from_pipe = read_in_blocks(SIZE, Box::new(text.as_bytes()), None, options);
+    let from_pipe = read_in_blocks(SIZE, Box::new(text.as_bytes()), None, &options.into()).map(|parsed| parsed.history);
     let (compact, general) = match (from_pipe, general) {
         (Ok(compact), Ok(general)) => (compact, general),
         (compact, general) => {

@@ -6,16 +6,21 @@ use super::completion::{self, Reconciliation};
 use super::{Pairing, key_value, keys, order};
 use crate::columns::Directive;
 use crate::error::{ReadError, TextPosition};
-use crate::{Options, Order, json_keys, nil_spellings};
+use crate::{Order, ReadPlan, json_keys, nil_spellings};
 
 impl Pairing {
+    /// The names of the columns that nothing used.
+    pub(crate) fn unused_columns(&self) -> Vec<smol_str::SmolStr> {
+        self.unused.names().collect()
+    }
+
     /// Builds the history. `end` is the end of the input.
     pub(crate) fn finish(
         mut self,
         end: TextPosition,
         format: Format,
         conventions: Conventions,
-        options: &Options,
+        options: &ReadPlan,
     ) -> Result<Imported, ReadError> {
         // Native histories have explicit keys.
         let keys = if format == Format::JsonLines { crate::Keys::Single } else { options.keys };
@@ -90,7 +95,7 @@ impl Pairing {
     }
 
     /// Resolves the cells whose meaning depends on all records: placeholders for nil, and versions.
-    fn interpret_records(&mut self, format: Format, options: &Options) -> Result<(), ReadError> {
+    fn interpret_records(&mut self, format: Format, options: &ReadPlan) -> Result<(), ReadError> {
         let mut records: Vec<&mut Operation> = self.records.iter_mut().map(|(operation, ..)| operation).collect();
         if format == Format::Csv && !options.columns.states(Directive::Nil, "") {
             let placeholders = nil_spellings::placeholders(records.iter().map(|operation| &**operation));

@@ -8,10 +8,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use duress_core::history::conventions::{echoes_argument, has_no_values, takes_no_argument};
 use duress_core::history::syntax::quote;
-use duress_core::history::{Function, ImportNote, Imported, Operation, Outcome, Value};
+use duress_core::history::{Function, ImportNote, Operation, Outcome, Value};
 use smol_str::SmolStr;
 
-use crate::Options;
+use crate::ReadPlan;
 use crate::columns::map_flag;
 use crate::field::{Field, Unused, normalized};
 use crate::record::is_zero;
@@ -23,7 +23,7 @@ const MAX_COLUMNS: usize = 64;
 const MAX_SAMPLES: usize = 32;
 
 /// The text before and after the name in the note about an unused column.
-const NOTE: (&str, &str) = ("values of the unused column \"", "\", skipped");
+pub(crate) const NOTE: (&str, &str) = ("values of the unused column \"", "\", skipped");
 
 /// Words for where, when, how fast and by which client an operation was served. A node is not a key: if it explains a
 /// stale read, the replicas have diverged. Spaces surround each word.
@@ -45,11 +45,6 @@ pub(crate) fn is_annotation(name: &str) -> bool {
     };
     let mut words = spaced.split_whitespace();
     words.any(|word| ["", "s", "id", "num"].into_iter().filter_map(|suffix| word.strip_suffix(suffix)).any(is_listed))
-}
-
-/// The names of a history's unused columns.
-pub(crate) fn reported(history: &Imported) -> impl Iterator<Item = &str> {
-    history.account.remarks.iter().filter_map(|note| note.what.strip_prefix(NOTE.0)?.strip_suffix(NOTE.1))
 }
 
 /// The operation that a cell belongs to.
@@ -106,6 +101,10 @@ impl UnusedColumns {
         }
     }
 
+    pub(super) fn names(&self) -> impl Iterator<Item = SmolStr> {
+        self.columns.iter().map(|column| column.name.clone())
+    }
+
     /// One note for each column.
     pub(super) fn notes(&self) -> impl Iterator<Item = ImportNote> {
         let note = |column: &Column| ImportNote {
@@ -121,7 +120,7 @@ impl UnusedColumns {
         &self,
         operations: &[Operation],
         is_records: bool,
-        options: &Options,
+        options: &ReadPlan,
     ) -> Option<(usize, String)> {
         let first = operations.first().map_or(1, |first| first.invoked.line);
         let by_name = |column: &Column| Some((column.line, column.named_field(options).filter(|_| is_records)?));
@@ -205,7 +204,7 @@ impl Column {
     }
 
     /// The error for a column whose name hints at a field that its records lack.
-    fn named_field(&self, options: &Options) -> Option<String> {
+    fn named_field(&self, options: &ReadPlan) -> Option<String> {
         let hints: [(Field, bool, &[&str]); 3] = [
             (Field::Error, self.lacks_outcome, &["error", "exception", "failure", "timedout"]),
             (Field::Type, self.lacks_outcome, &["status", "outcome", "success", "failed"]),
@@ -228,7 +227,7 @@ impl Column {
         &self,
         operations: &[Operation],
         is_records: bool,
-        options: &Options,
+        options: &ReadPlan,
     ) -> Option<(String, Option<&'static str>)> {
         let is_open = |field| is_records && !options.columns.decides(field);
         let is_outcome_open = is_open(Field::Error) && is_open(Field::Type);

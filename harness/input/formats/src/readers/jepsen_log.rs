@@ -46,10 +46,13 @@ pub(crate) fn read<R: Read>(
         };
         let (at, end) = (start + from, start + line.len());
         let text = &source.window()[..end];
-        let entry = match text[at..].starts_with(['{', '#']) {
-            true => op_map::line(&mut Parser::new(text, at), Syntax::Edn)
-                .ok_or_else(|| SyntaxError::new(at, "malformed operation map")),
-            false => operation(text, at),
+        let mut parser = Parser::new(text, at);
+        let is_map = text[at..].starts_with(['{', '#']);
+        let entry = match is_map {
+            true => {
+                op_map::line(&mut parser, Syntax::Edn).ok_or_else(|| SyntaxError::new(at, "malformed operation map"))
+            }
+            false => parse_operation(&mut parser),
         };
         match entry {
             Ok(entry) => {
@@ -58,7 +61,7 @@ pub(crate) fn read<R: Read>(
             }
             Err(fault) => {
                 let rest = source.window().get(fault.at..).unwrap_or_default();
-                let ends_early = fault.message.starts_with("the text ends")
+                let ends_early = (!is_map && parser.byte().is_none())
                     || !rest.contains([' ', '\t'])
                     || (rest.starts_with(['{', '#']) && !rest.ends_with('}'));
                 if ends_early && source.is_unterminated(start) && pairing.cut_line(source.position(start)) {
@@ -157,18 +160,22 @@ fn has_type(text: &str, tab: &str) -> bool {
 
 /// The operation at byte `at`; `text` ends where its line does.
 pub(crate) fn operation(text: &str, at: usize) -> Result<Entry, SyntaxError> {
-    let mut parser = Parser::new(text, at);
-    let process = ProcessLabel::from_value(required(&mut parser, "a process")?.0);
+    parse_operation(&mut Parser::new(text, at))
+}
+
+fn parse_operation(parser: &mut Parser<'_>) -> Result<Entry, SyntaxError> {
+    let at = parser.at();
+    let process = ProcessLabel::from_value(required(parser, "a process")?.0);
     if matches!(process, ProcessLabel::Anonymous) {
         return Err(SyntaxError::new(at, "the process cannot be nil"));
     }
-    let (kind, offset) = required(&mut parser, "a type")?;
+    let (kind, offset) = required(parser, "a type")?;
     let kind = match &kind {
         Value::Keyword(name) => EntryType::from_name(name),
         _ => None,
     };
     let kind = kind.ok_or_else(|| SyntaxError::new(offset, "the type must be :invoke, :ok, :fail or :info"))?;
-    let (function, offset) = required(&mut parser, "a function")?;
+    let (function, offset) = required(parser, "a function")?;
     let Value::Keyword(function) = function else {
         return Err(SyntaxError::new(
             offset,
@@ -176,7 +183,7 @@ pub(crate) fn operation(text: &str, at: usize) -> Result<Entry, SyntaxError> {
         ));
     };
     let function = Function::named(&function);
-    let (value, offset) = required(&mut parser, "a value")?;
+    let (value, offset) = required(parser, "a value")?;
     let client = !process.is_nemesis();
     if client
         && kind == EntryType::Invoke

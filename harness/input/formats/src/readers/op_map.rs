@@ -9,7 +9,7 @@ use duress_core::history::{Function, Outcome, Value};
 use smol_str::SmolStr;
 
 use super::porcupine;
-use crate::columns::Columns;
+use crate::columns::ColumnMap;
 use crate::conventions;
 use crate::error::{ReadError, TextPosition};
 use crate::field::{Field, Unused};
@@ -51,7 +51,7 @@ struct Brackets {
 pub(crate) fn read<R: Read>(
     source: &mut Source<R>,
     syntax: Syntax,
-    columns: &Columns,
+    columns: &ColumnMap,
     pairing: &mut Pairing,
 ) -> Result<(), ReadError> {
     let mut brackets = Brackets::default();
@@ -106,7 +106,7 @@ pub(crate) fn read<R: Read>(
 fn step(
     parser: &mut Parser<'_>,
     syntax: Syntax,
-    columns: &Columns,
+    columns: &ColumnMap,
     brackets: &Brackets,
 ) -> Result<(ParsedItem, usize), SyntaxError> {
     let next = match syntax {
@@ -158,7 +158,7 @@ pub(crate) fn line(parser: &mut Parser<'_>, syntax: Syntax) -> Option<Entry> {
 /// [`line()`], with the fields that have no meaning.
 pub(crate) fn line_and_unused(parser: &mut Parser<'_>, syntax: Syntax) -> Option<(Entry, Vec<Unused>)> {
     let brackets = Brackets { begun: true, ..Brackets::default() };
-    let Ok((ParsedItem::Entry(entry, unused), _)) = step(parser, syntax, &Columns::default(), &brackets) else {
+    let Ok((ParsedItem::Entry(entry, unused), _)) = step(parser, syntax, &ColumnMap::default(), &brackets) else {
         return None;
     };
     let rest = if syntax == Syntax::Edn { parser.peek().ok()? } else { parser.json_peek() };
@@ -196,7 +196,7 @@ fn once<T>(field: &mut Option<T>, value: T, name: &str, at: usize) -> Result<(),
     }
 }
 
-fn operation(parser: &mut Parser<'_>, syntax: Syntax, columns: &Columns) -> Result<ParsedItem, SyntaxError> {
+fn operation(parser: &mut Parser<'_>, syntax: Syntax, columns: &ColumnMap) -> Result<ParsedItem, SyntaxError> {
     let start = parser.at();
     parser.advance();
     let mut fields = Fields::default();
@@ -294,7 +294,7 @@ fn vector(parser: &mut Parser<'_>, syntax: Syntax) -> Result<Entry, SyntaxError>
 }
 
 /// An operation from call to return, in one map.
-fn record(parser: &mut Parser<'_>, columns: &Columns) -> Result<Record, SyntaxError> {
+fn record(parser: &mut Parser<'_>, columns: &ColumnMap) -> Result<Record, SyntaxError> {
     let start = parser.at();
     parser.advance();
     let (mut fields, mut unused) = (Vec::new(), Vec::new());
@@ -329,7 +329,7 @@ fn is_transaction(value: &Value) -> bool {
 fn edn_fields(
     parser: &mut Parser<'_>,
     start: usize,
-    columns: &Columns,
+    columns: &ColumnMap,
     fields: &mut Fields,
 ) -> Result<(), SyntaxError> {
     loop {

@@ -250,6 +250,7 @@ mod tests {
             read: Duration::from_millis(1),
             cited_indices: &Default::default(),
             model_summaries: &[],
+            anomalies: &[],
             budget: Budget::default(),
             results: &results,
         });

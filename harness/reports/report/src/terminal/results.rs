@@ -28,23 +28,17 @@ pub(crate) fn is_featured(table: &Table) -> bool {
 
 /// Renders the summary of a run. `caveat` qualifies the verdict.
 pub fn summary(decision: &Decision, facts: &[Fact], caveat: Option<&str>, options: Options) -> String {
-    let Decision { results, unmet, .. } = decision;
+    let Decision { results, unmet, caveats, .. } = decision;
     let mut headline = headline(results);
     if let Some(stats) = results.reports.iter().find(|report| report.checker == "stats")
         && results.verdict == Verdict::Valid
     {
         let _ = write!(headline, " {}", stats.summary);
     }
-    let caveat = [disk_model(results), caveat].into_iter().flatten().collect::<Vec<_>>().join(" ");
+    let caveat = caveats.iter().map(String::as_str).chain(caveat).collect::<Vec<_>>().join(" ");
     let caveat = Some(caveat.as_str()).filter(|text| !text.is_empty());
     let footer = facts.iter().map(|(label, value)| format!("{label:<21}  {value}")).collect();
     Summary { results, unmet, headline, caveat, details: &|_| Vec::new(), footer }.render(options)
-}
-
-/// The sentence that names the disk model, which the verdict of a run with power losses depends on.
-fn disk_model(results: &Results) -> Option<&str> {
-    let faults = results.reports.iter().find(|report| report.checker == "faults-proven")?;
-    faults.explanation.iter().map(String::as_str).find(|line| line.starts_with("Power losses used the "))
 }
 
 /// The verdict of a run in one line, with the summary of the checker that decided it.

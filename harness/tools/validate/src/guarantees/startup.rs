@@ -4,13 +4,10 @@ use std::fs::{self, File};
 use std::io::{Read, Seek, SeekFrom};
 use std::path::Path;
 
-use duress_engine::program_sim;
+use duress_engine::{ControllerFailure, program_sim};
 
 use crate::RealRun;
 
-/// Parts of the controller's errors for a cluster that was deployed, but never served.
-const NOT_FORMED: [&str; 4] =
-    ["was not ready within", "exited before it was ready", "the setup of", "no operation succeeded within"];
 /// Words that mark an error in the products' logs.
 const ERROR_WORDS: [&str; 8] = ["NOAUTH", "WRONGPASS", "NOPERM", "-ERR", "FATAL", "ERROR", "Error", "Exception"];
 /// The limit on the part of a log that is searched.
@@ -25,18 +22,10 @@ fn tail(path: &Path) -> Option<String> {
     Some(String::from_utf8_lossy(&bytes).into_owned())
 }
 
-/// The controller's reason for aborting the run.
-fn controller_error(run: &RealRun) -> Option<String> {
-    let log = tail(&run.directory.as_ref()?.log())?;
-    Some(log.rsplit_once("the run failed: ")?.1.lines().next()?.into())
-}
-
 /// The reason that the servers never formed a cluster, with the last error in a server's log. `None` if they did, or if
 /// the harness failed.
 pub(super) fn not_formed(run: &RealRun) -> Option<String> {
-    let error = controller_error(run).filter(|error| NOT_FORMED.iter().any(|part| error.contains(part)))?;
-    // The rest of the error has paths and commands of the sandbox.
-    let reason = error.split([';', ':']).next().unwrap_or_default();
+    let reason = ControllerFailure::read(run.directory.as_ref()?)?.not_formed?;
     let mut nodes: Vec<_> = fs::read_dir(run.directory.as_ref()?.path().join("nodes")).ok()?.flatten().collect();
     nodes.sort_by_key(fs::DirEntry::file_name);
     let logged = nodes.iter().find_map(|node| {
@@ -52,5 +41,8 @@ pub(super) fn not_formed(run: &RealRun) -> Option<String> {
 /// that the simulator does not model.
 pub(super) fn not_simulated(run: &RealRun) -> Option<String> {
     let aborted = run.directory.as_ref().and_then(program_sim::record).and_then(|record| record.aborted);
-    aborted.or_else(|| not_formed(run)).or_else(|| run.results.as_ref().err().map(ToString::to_string))
+    aborted
+        .map(|abort| abort.to_string())
+        .or_else(|| not_formed(run))
+        .or_else(|| run.results.as_ref().err().map(ToString::to_string))
 }

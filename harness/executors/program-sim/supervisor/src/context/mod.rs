@@ -182,7 +182,7 @@ impl Context {
     }
 
     /// Ends the simulation with an unknown result. The first reason is kept.
-    pub fn abort(&mut self, reason: impl Into<String>) {
+    pub fn abort(&mut self, reason: impl Into<duress_program_sim_api::Abort>) {
         self.end.get_or_insert(End::Aborted(reason.into()));
     }
 
@@ -195,8 +195,13 @@ impl Context {
 
     /// Aborts with a sentence whose subject is a thread. Returns an error that unwinds the current operation.
     pub(crate) fn abort_thread(&mut self, tid: Tid, predicate: &str) -> Errno {
-        self.abort(format!("{} (thread {tid}) {predicate}", procfs::name(self.pid(tid).unwrap_or(tid))));
+        self.abort(format!("{} {predicate}", self.thread_name(tid)));
         Errno(libc::ESRCH)
+    }
+
+    /// Names a thread and its program.
+    pub(crate) fn thread_name(&self, tid: Tid) -> String {
+        format!("{} (thread {tid})", procfs::name(self.pid(tid).unwrap_or(tid)))
     }
 
     /// Ends the simulation before any thread runs again.

@@ -9,7 +9,7 @@ use duress_core::history::syntax::SyntaxError;
 use smol_str::{SmolStr, format_smolstr};
 
 use self::cells::Splitter;
-use crate::columns::Columns;
+use crate::columns::ColumnMap;
 use crate::error::ReadError;
 use crate::field::Field;
 use crate::input::source::Source;
@@ -44,7 +44,11 @@ struct Layout {
     has_heading: bool,
 }
 
-pub(crate) fn read<R: Read>(source: &mut Source<R>, columns: &Columns, pairing: &mut Pairing) -> Result<(), ReadError> {
+pub(crate) fn read<R: Read>(
+    source: &mut Source<R>,
+    columns: &ColumnMap,
+    pairing: &mut Pairing,
+) -> Result<(), ReadError> {
     let mut layout: Option<Layout> = None;
     let mut declared = None;
     let mut titles = title_lines(source.window());
@@ -146,7 +150,7 @@ pub(crate) fn title_lines(text: &str) -> usize {
     0
 }
 
-fn layout_of(line: &str, declared: Option<char>, columns: &Columns) -> Layout {
+fn layout_of(line: &str, declared: Option<char>, columns: &ColumnMap) -> Layout {
     let occurrences = |separator: &char| line.matches(*separator).count();
     let separator = declared.or(heading(line)).or(SEPARATORS.into_iter().max_by_key(occurrences)).unwrap_or(',');
     let cells = cells_of(line, separator);
@@ -180,7 +184,7 @@ fn cells_of(line: &str, separator: char) -> Vec<&str> {
 }
 
 /// The operation of a line that begins at byte `at`.
-fn row(line: &str, at: usize, layout: &mut Layout, columns: &Columns) -> Result<Record, SyntaxError> {
+fn row(line: &str, at: usize, layout: &mut Layout, columns: &ColumnMap) -> Result<Record, SyntaxError> {
     let meanings = &layout.columns;
     let mut cells = layout.splitter.split(line, at)?;
     while cells.len() > meanings.len() && cells.last().is_some_and(|(value, _)| value.is_nil()) {

@@ -351,9 +351,7 @@ fn facts_and_clocks(run: &Run<'_>) -> (Vec<(i64, String)>, Clocks) {
     for event in run.events {
         let at = micros(event.time);
         match &event.kind {
-            EventKind::Fact(fact) if fact.what == duress_core::history::reply_fields::FACT => {}
-            EventKind::Fact(fact) if fact.what == duress_checker_api::text::MEASUREMENT_FACT => {}
-            EventKind::Fact(fact) if fact.what == duress_checker_api::text::OBSERVED_FACT => {}
+            EventKind::Fact(fact) if !duress_checker_api::text::is_event(fact) => {}
             EventKind::Fact(fact) => facts.push((at, duress_checker_api::text::describe_fact(fact))),
             EventKind::Evidence(evidence) => {
                 for (name, value) in &evidence.measured {
