@@ -26,8 +26,8 @@ target:
     same-commands: {agree: digest, at: applied}
     commit-index: {never_decreases: commit, per: incarnation}
     committed-entries: {agree: entry_term, at: entry}
-    commits-own-term: {holds: committed_term == leader_term}
-    same-members: {agree: members, at: last}
+    commits-own-term: {holds: committed_term == leader_term, covers: reporting}
+    same-members: {agree: members, at: last, covers: reporting}
 workload: {kind: register, concurrency: 6, rate: 30}
 duration: 10s
 faults:

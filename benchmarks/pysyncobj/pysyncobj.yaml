@@ -26,10 +26,10 @@ target:
     same-commands: {agree: digest, at: applied}
     commit-index: {never_decreases: commit, per: incarnation}
     committed-entries: {agree: entry_term, at: entry}
-    commits-own-term: {holds: committed_term == leader_term}
-    same-members: {agree: member, at: [last, node]}
-    match-index: {never_decreases: match, per: incarnation, by: [stream]}
-    next-index: {holds: next > match}
+    commits-own-term: {holds: committed_term == leader_term, covers: reporting}
+    same-members: {agree: member, at: [last, node], covers: reporting}
+    match-index: {never_decreases: match, per: incarnation, by: [stream], covers: reporting}
+    next-index: {holds: next > match, covers: reporting}
 workload: {kind: register, concurrency: 6, rate: 30}
 duration: 10s
 faults:

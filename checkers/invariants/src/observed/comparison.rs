@@ -17,11 +17,10 @@ use super::rule::{Comparison, Operand};
 /// Finds two records with the same `at` and another `value`, from two nodes or from one that changed its value.
 pub(super) fn agree<'a>(run: &Run<'_>, records: &[&'a Record<'a>], value: &str, at: &[SmolStr]) -> Scan<'a> {
     // The first record of each key, and whether another node has confirmed it.
-    let (mut first, mut compared) = (BTreeMap::new(), 0);
+    let mut first = BTreeMap::new();
     for &record in records {
         let (earlier, is_confirmed) = first.entry((record.shard, record.key(at))).or_insert((record, false));
         *is_confirmed |= earlier.node != record.node;
-        compared += usize::from(earlier.node != record.node);
         if earlier.get(value) == record.get(value) {
             continue;
         }
@@ -34,7 +33,10 @@ pub(super) fn agree<'a>(run: &Run<'_>, records: &[&'a Record<'a>], value: &str, 
         let summary = format!("{subject}{}, and {}", reported(earlier), reported(record));
         return Scan { violation: Some(Violation { summary, earlier: Some(earlier), record }), ..Scan::default() };
     }
-    Scan { compared: Some(compared), ..Scan::default() }
+    let mut scan = Scan::default();
+    let is_confirmed = |record: &&&'a Record<'a>| first.get(&(record.shard, record.key(at))).is_some_and(|(_, is)| *is);
+    records.iter().filter(is_confirmed).for_each(|record| scan.compare(record));
+    scan
 }
 
 /// Finds two nodes that reported the same `key`.
@@ -51,7 +53,9 @@ pub(super) fn one_node_per<'a>(records: &[&'a Record<'a>], key: &[SmolStr]) -> S
             }
         })
     });
-    Scan { violation, ..Scan::default() }
+    let mut scan = Scan { violation, ..Scan::default() };
+    records.iter().for_each(|record| scan.compare(record));
+    scan
 }
 
 /// Finds a record in which a comparison is false. `==` and `!=` also compare two values that are not numbers.
@@ -60,23 +64,30 @@ pub(super) fn holds<'a>(records: &[&'a Record<'a>], comparison: &'a Comparison, 
     let accepts_text = left.is_name && right.is_name && matches!(*operator, "==" | "!=");
     let mut scan = Scan::default();
     for &record in records {
+        scan.compare(record);
+        // A number that is compared with a JSON number has no parts.
+        let has_number = [left, right].iter().any(|operand| operand.is_name && record.is_number(&operand.text));
+        let notation = if has_number && notation == Notation::Dotted { Notation::Decimal } else { notation };
         let mut texts = Scan::default();
         let reader = if accepts_text { &mut texts } else { &mut scan };
         let mut number = |operand: &'a Operand| match operand.is_name {
             true => reader.number(record, &operand.text, notation),
-            false => Number::parse(&operand.text, notation),
+            false => Number::parse(&operand.text, notation).or_else(|| {
+                reader.unreadable.get_or_insert((record, &operand.text));
+                None
+            }),
         };
         let order: Ordering = match (number(left), number(right)) {
             (Some(left), Some(right)) => left.cmp(&right),
             _ if accepts_text => record.get(&left.text).cmp(&record.get(&right.text)),
             _ => continue,
         };
-        if !accepted.contains(&order) {
+        // The later records may still show that the values are not in this notation.
+        if !accepted.contains(&order) && scan.violation.is_none() {
             let names: Vec<_> = [left, right].into_iter().filter(|one| one.is_name).map(|one| &one.text).collect();
             let (node, time, values) = (record.node, record.time, record.show(&names));
             let summary = format!("`{} {operator} {}` is false on {node} at {time}: {values}", left.text, right.text);
             scan.violation = Some(Violation { summary, earlier: None, record });
-            break;
         }
     }
     scan

@@ -4,24 +4,27 @@
 //! - `rule` declares and parses `target.invariants`.
 //! - `monotonic` and `comparison` search the records for a violation, and `number` orders values.
 //! - `restarts` decides which values a restart may lose.
+//! - `evidence` decides whether every node has given records.
 //!
 //! Each invariant is a checker of its own, whose signature is the invariant's name. A target whose roles have terms
 //! also gets the checker `terms`, which requires that a node's term never decreases.
 
 mod comparison;
+mod evidence;
 mod monotonic;
 mod number;
 mod record;
 mod restarts;
 mod rule;
 
-use duress_checker_api::evidence::{Evidence, Examination};
-use duress_checker_api::{Checker, Class, Obligation, Report, Run, Settings, text};
+use duress_checker_api::evidence::Evidence;
+use duress_checker_api::{Checker, Class, Examination, Obligation, Report, Run, Settings, text};
 use duress_core::plugin::Opts;
 use smol_str::SmolStr;
 
+use self::evidence::Gaps;
 use self::number::Notation;
-pub use self::record::{LOG_SOURCE, MAX_RECORDS, Reading, ready_fact, start_fact};
+pub use self::record::{Entry, LOG_SOURCE, MAX_RECORDS, Reading, ready_fact, start_fact};
 use self::record::{Record, Records, Scan, Violation, printable};
 use self::rule::{Condition, Monotonic};
 pub use self::rule::{INVARIANTS, Rule, TERM, checks_terms, rules};
@@ -55,7 +58,7 @@ impl Checker for Invariant {
     }
 
     fn obligations(&self) -> Vec<Obligation> {
-        vec![Obligation::Invariant { name: self.name.to_string() }]
+        vec![Obligation::Polls, Obligation::Invariant { name: self.name.to_string() }]
     }
 
     fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
@@ -63,69 +66,97 @@ impl Checker for Invariant {
     }
 
     fn examine(&self, run: &Run<'_>, _: &Settings) -> Examination {
-        let (report, shortfall) = match &self.rule {
+        let (mut examination, gaps) = match &self.rule {
             Ok(rule) => self.check(run, rule),
-            Err(error) => (Report::unknown(self.name(), Class::Inconclusive, format!("Invalid rule: {error}.")), None),
+            Err(error) => (
+                Examination::unknown(self.name(), Class::Inconclusive, format!("Invalid rule: {error}.")),
+                Gaps::default(),
+            ),
         };
-        let evidence = Evidence::new(Obligation::Invariant { name: self.name.to_string() }, shortfall);
-        Examination::new(report).with_signature(self.name.to_string()).with(evidence)
+        let name = &self.name;
+        let sentence = |predicate: &str, clauses: Vec<String>| {
+            (!clauses.is_empty()).then(|| format!("The invariant {name} {predicate}: {}.", clauses.join("; ")))
+        };
+        let Gaps { unanswered, missing, excused } = gaps;
+        let (unanswered, missing) = (sentence("lacks evidence", unanswered), sentence("lacks input", missing));
+        // The first shortfall becomes the summary.
+        examination.explanation.extend(missing.clone().filter(|_| unanswered.is_some()));
+        sentence("is checked only in part", excused).into_iter().for_each(|caveat| examination.add_caveat(caveat));
+        (examination.with_signature(name.to_string()))
+            .with(Evidence::new(Obligation::Polls, unanswered))
+            .with(Evidence::new(Obligation::Invariant { name: name.to_string() }, missing))
     }
 }
 
 impl Invariant {
-    /// Returns the report, and the reason if the rule had nothing to examine.
-    fn check(&self, run: &Run<'_>, rule: &Rule) -> (Report, Option<String>) {
+    /// Applies the rule. Only a rule that holds has gaps.
+    fn check(&self, run: &Run<'_>, rule: &Rule) -> (Examination, Gaps) {
         let (all, names) = (Records::read(run), rule.names());
-        let has_values = |record: &&Record<'_>| names.iter().all(|name| record.get(name).is_some());
-        let records: Vec<_> = all.records.iter().filter(has_values).filter(|record| rule.selects(record)).collect();
+        let records: Vec<_> = all.records.iter().filter(|record| record.has(&names) && rule.selects(record)).collect();
         let scan = |notation| match &rule.condition {
             Condition::NeverDecreases(monotonic) => monotonic::scan(run, &records, monotonic, notation),
             Condition::Agree { value, at } => comparison::agree(run, &records, value, at),
             Condition::OneNodePer(key) => comparison::one_node_per(&records, key),
             Condition::Holds(comparison) => comparison::holds(&records, comparison, notation),
         };
-        let Scan { violation, unreadable, compared } = scan(rule.notation.unwrap_or(Notation::Dotted));
+        let (mut scan, other_reading) = read(rule, &scan);
+        if all.entries.is_empty() {
+            // Earlier releases did not record that a value was reported again.
+            let polled = records.iter().filter(|record| record.source != LOG_SOURCE);
+            polled.filter(|_| matches!(rule.condition, Condition::NeverDecreases(_))).for_each(|one| scan.compare(one));
+        }
         let subject = format!("The invariant {}", self.name);
         let remedy = format!("Correct the value, or set `target.invariants.{}.numbers`.", self.name);
-        let unknown = |summary: String| Report::unknown(self.name(), Class::Inconclusive, summary);
-        let is_ambiguous = || {
-            let decimal = scan(Notation::Decimal);
-            rule.notation.is_none() && decimal.violation.is_none() && decimal.unreadable.is_none()
+        let unknown = |summary: String| Examination::unknown(self.name(), Class::Inconclusive, summary);
+        let mut gaps = Gaps::default();
+        let mut examination = if let Some((holds, fails, violation)) = other_reading {
+            unknown(format!("{subject} holds for {holds}, but not for {fails}. {remedy}"))
+                .with_explanation(explain(run, &violation))
+        } else if let Some(violation) = scan.violation {
+            Examination::invalid(self.name(), format!("{subject} is violated: {}.", violation.summary))
+                .with_explanation(explain(run, &violation))
+                .at(Some(violation.record.time))
+        } else if let Some((record, name)) = scan.unreadable {
+            let value = if record.get(name).is_some() { record.show(&[name]) } else { name.into() };
+            unknown(format!("{subject} needs a number, but got {value}. {remedy}"))
+                .with_explanation(vec![record.to_string()])
+        } else if let Some(doubt) = scan.doubt {
+            let remedy = "If the node was still loading its state, make `target.ready` wait for that.";
+            unknown(format!("{subject} may be violated: {}, just after it became ready. {remedy}", doubt.summary))
+                .with_explanation(explain(run, &doubt))
+        } else if let Some(record) = all.dropped.iter().find(|record| record.has(&names)) {
+            unknown(format!("{subject} is unchecked {}.", limit_reached(record)))
+        } else {
+            gaps = evidence::gaps(run, &all, rule, &records, &scan.compared);
+            Examination::valid(self.name(), format!("{subject} holds in {}.", text::count(records.len(), "record")))
         };
-        let mut shortfall = None;
-        let mut report = match (violation, unreadable) {
-            (Some(violation), _) if is_ambiguous() => Report {
-                explanation: explain(run, &violation),
-                ..unknown(format!("{subject} holds for decimal fractions, but not for dotted numbers. {remedy}"))
-            },
-            (Some(violation), _) => Report {
-                explanation: explain(run, &violation),
-                ..Report::invalid(self.name(), format!("{subject} is violated: {}.", violation.summary))
-            },
-            (None, Some((record, name))) => Report {
-                explanation: vec![record.to_string()],
-                ..unknown(format!("{subject} needs a number, but got {}. {remedy}", record.show(&[name])))
-            },
-            (None, None) => match all.dropped.iter().find(has_values) {
-                Some(record) => unknown(format!("{subject} is unchecked {}.", limit_reached(record))),
-                None => {
-                    // A single node has no peer to agree with.
-                    let lacks_peer = compared == Some(0) && all.nodes > 1;
-                    if records.is_empty() {
-                        let names = text::list(&names, usize::MAX);
-                        let selected = if rule.filter.is_empty() { "" } else { " that `where` selects" };
-                        shortfall = Some(format!("{subject} had no input: no node reported {names}{selected}."));
-                    } else if lacks_peer {
-                        shortfall = Some(format!("{subject} had no input: it never compared two nodes."));
-                    }
-                    let count = text::count(records.len(), "record");
-                    Report::valid(self.name(), format!("{subject} holds in {count}."))
-                }
-            },
-        };
-        report.set_metric("records", records.len() as f64);
-        (report, shortfall)
+        examination.set_metric("records", records.len() as f64);
+        (examination, gaps)
     }
+}
+
+/// The names of a reading in which a rule holds and of one in which it fails, with the violation.
+type Disagreement<'a> = (&'static str, &'static str, Violation<'a>);
+
+/// Scans the records in the rule's notation. Without one, text such as `3.10` has two readings, which must agree.
+fn read<'a>(rule: &Rule, scan: &dyn Fn(Notation) -> Scan<'a>) -> (Scan<'a>, Option<Disagreement<'a>>) {
+    const DOTTED: &str = "dotted numbers";
+    const DECIMAL: &str = "decimal fractions";
+    let mut dotted = scan(rule.notation.unwrap_or(Notation::Dotted));
+    if rule.notation.is_some() || matches!(rule.condition, Condition::Agree { .. } | Condition::OneNodePer(_)) {
+        return (dotted, None);
+    }
+    let decimal = scan(Notation::Decimal);
+    match (dotted.unreadable, decimal.unreadable) {
+        (None, Some(_)) => return (dotted, None),
+        (Some(_), None) => return (decimal, None),
+        _ => {}
+    }
+    let disagreement = match decimal.violation {
+        None => dotted.violation.take().map(|violation| (DECIMAL, DOTTED, violation)),
+        Some(violation) => dotted.violation.is_none().then_some((DOTTED, DECIMAL, violation)),
+    };
+    (Scan { doubt: dotted.doubt.or(decimal.doubt), ..dotted }, disagreement)
 }
 
 /// Checks the terms of `target.role`. It reports only a problem, because the scenario did not ask for it.
@@ -155,14 +186,14 @@ impl Checker for Terms {
         let violation = monotonic::scan(run, &records, &rule, Notation::Dotted).violation;
         let examination = match (violation, all.dropped.iter().find(has_term)) {
             (Some(violation), _) => {
-                let mut report = Report::invalid(self.name(), format!("A term went back: {}.", violation.summary));
+                let mut report = Examination::invalid(self.name(), format!("A term went back: {}.", violation.summary));
                 report.explanation = explain(run, &violation);
                 report.explanation.push("If that is allowed, set `target.role.monotonic_terms: false`.".into());
-                Examination::new(report)
+                report.at(Some(violation.record.time))
             }
             (None, Some(record)) => {
                 let summary = format!("Terms are unchecked {}.", limit_reached(record));
-                Examination::new(Report::unknown(self.name(), Class::Inconclusive, summary))
+                Examination::unknown(self.name(), Class::Inconclusive, summary)
             }
             (None, None) => Examination::silent(self.name()),
         };

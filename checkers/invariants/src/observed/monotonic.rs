@@ -1,7 +1,8 @@
 //! The rule `never_decreases`.
 //!
 //! Each node, source and value of `by` has its own sequence, because a poll's reply may be older than a log line that
-//! precedes it in the history. After a restart, a node may pass through old values while it starts.
+//! precedes it in the history. After a restart, a node may pass through old values until it is ready. An old value
+//! just after that leaves the rule undecided, because a program may open its port before it has loaded its state.
 //!
 //! The value `term` follows Raft (Ongaro and Ousterhout 2014, figure 2), where a term must be durable only before the
 //! node acts on it. Programs log a term before they store it, so a restart may lose a term unless the node has held it
@@ -61,8 +62,12 @@ pub(super) fn scan<'a>(run: &Run<'_>, records: &[&'a Record<'a>], rule: &'a Mono
         });
     }
     let search = Search { run, is_term, per_node: rule.per_node, witnesses };
-    let conflicts = sequences.values().filter_map(|sequence| search.first_conflict(sequence));
-    scan.violation = conflicts.min_by_key(|(_, later)| later.record.time).map(|conflict| describe(rule, conflict));
+    let (mut conflicts, mut doubts) = (Vec::new(), Vec::new());
+    for sequence in sequences.values() {
+        conflicts.extend(search.first_conflict(sequence, &mut scan, &mut doubts));
+    }
+    [scan.violation, scan.doubt] = [conflicts, doubts]
+        .map(|all| all.into_iter().min_by_key(|(_, later)| later.record.time).map(|conflict| describe(rule, conflict)));
     scan
 }
 
@@ -112,12 +117,21 @@ fn highest<'p, 'a>(points: impl IntoIterator<Item = &'p Point<'a>>) -> Option<&'
 }
 
 impl<'a> Search<'_, 'a> {
-    fn first_conflict<'p>(&self, sequence: &'p [Point<'a>]) -> Option<Conflict<'p, 'a>> {
+    fn first_conflict<'p>(
+        &self,
+        sequence: &'p [Point<'a>],
+        scan: &mut Scan<'a>,
+        doubts: &mut Vec<Conflict<'p, 'a>>,
+    ) -> Option<Conflict<'p, 'a>> {
         let mut past = Past::default();
         for points in sequence.chunk_by(|a, b| a.record.incarnation.number == b.record.incarnation.number) {
             for kept in [&mut past.durable, &mut past.led] {
                 kept.take_if(|old| !self.per_node || loses_data(self.run, old.record, points[0].record));
             }
+            if points.len() > 1 || past.durable.is_some() || past.led.is_some() {
+                scan.compare(points[0].record);
+            }
+            doubts.extend(lost_when_ready(&past, points).filter(|_| !self.is_term));
             let lost = if self.is_term { self.lost_term(&past, points) } else { lost_value(&past, points) };
             let conflicts = [decrease(&past, points), lost].into_iter().flatten();
             if let Some(conflict) = conflicts.min_by_key(|(_, later)| later.record.time) {
@@ -197,4 +211,11 @@ fn lost_value<'p, 'a>(past: &Past<'p, 'a>, points: &'p [Point<'a>]) -> Option<Co
         _ => points.get(started)?,
     };
     Some((past.durable.filter(|old| point.value < old.floor)?, point))
+}
+
+/// Finds an old value that a node reported after it had become ready.
+fn lost_when_ready<'p, 'a>(past: &Past<'p, 'a>, points: &'p [Point<'a>]) -> Option<Conflict<'p, 'a>> {
+    let durable = past.durable?;
+    let is_ready = |point: &&Point<'a>| point.record.incarnation.ready.is_some_and(|ready| point.record.time > ready);
+    Some((durable, points.iter().filter(is_ready).find(|point| point.value < durable.floor)?))
 }

@@ -1,9 +1,13 @@
 //! The order of observed values: integers, hexadecimal numbers, decimal fractions and numbers of several parts.
 
+use std::cmp::Ordering;
+
 /// The characters between the parts of a number, as in `3.10`, `0/16B3748`, `1526919030474-55` and `7:12`.
 const SEPARATORS: [char; 4] = ['.', '/', '-', ':'];
-/// A decimal fraction is compared to this many places.
-const DECIMAL_PLACES: usize = 18;
+/// The number of decimal places in each part of a fraction.
+const PLACES_PER_PART: usize = 36;
+/// The largest exponent of a decimal number. A 64-bit float needs 324.
+const MAX_EXPONENT: u16 = 400;
 
 /// How to read a number. The prefix `0x` always means hexadecimal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -16,8 +20,10 @@ pub(super) enum Notation {
     Decimal,
 }
 
-/// The parts of a number, the most significant first. Invariant: only the first may be a trailing zero.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+/// The parts of a number, the most significant first. An integer has one part in every notation.
+///
+/// Invariant: all parts have the same sign, and only the first may be a trailing zero.
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Number(Vec<i128>);
 
 impl Number {
@@ -25,18 +31,18 @@ impl Number {
         let text = text.trim();
         let (sign, text) = text.strip_prefix('-').map_or((1, text), |rest| (-1, rest));
         let mut parts = match notation {
-            Notation::Decimal => vec![fixed_point(text)?],
+            Notation::Decimal => integer(text, 10).map(|whole| vec![whole]).or_else(|| fraction(text))?,
             Notation::Hex => parts(text, 16)?,
             // Prometheus prints large integers with an exponent.
-            Notation::Dotted => parts(text, 10).or_else(|| {
-                let whole = |number: &f64| number.fract() == 0.0 && (0.0..1e30).contains(number);
-                Some(vec![text.parse::<f64>().ok().filter(whole)? as i128])
-            })?,
+            Notation::Dotted => {
+                parts(text, 10).or_else(|| fraction(text).filter(|parts| parts[1..].iter().all(|part| *part == 0)))?
+            }
         };
         while parts.len() > 1 && parts.last() == Some(&0) {
             parts.pop();
         }
-        (sign > 0 || parts.len() == 1).then(|| Number(parts.into_iter().map(|part| part * sign).collect()))
+        let has_sign = notation == Notation::Decimal || parts.len() == 1;
+        (sign > 0 || has_sign).then(|| Number(parts.into_iter().map(|part| part * sign).collect()))
     }
 
     pub(super) fn is_zero(&self) -> bool {
@@ -46,6 +52,20 @@ impl Number {
     /// The number with its first part reduced by one.
     pub(super) fn predecessor(&self) -> Number {
         Number(self.0.iter().enumerate().map(|(at, part)| part - i128::from(at == 0)).collect())
+    }
+}
+
+impl Ord for Number {
+    fn cmp(&self, other: &Number) -> Ordering {
+        let part = |number: &Number, at: usize| number.0.get(at).copied().unwrap_or(0);
+        let orders = (0..self.0.len().max(other.0.len())).map(|at| part(self, at).cmp(&part(other, at)));
+        orders.fold(Ordering::Equal, Ordering::then)
+    }
+}
+
+impl PartialOrd for Number {
+    fn partial_cmp(&self, other: &Number) -> Option<Ordering> {
+        Some(self.cmp(other))
     }
 }
 
@@ -59,18 +79,17 @@ fn integer(text: &str, radix: u32) -> Option<i128> {
     u128::from_str_radix(digits, radix).ok()?.try_into().ok()
 }
 
-fn fixed_point(text: &str) -> Option<i128> {
-    let scale = 10_i128.pow(DECIMAL_PLACES as u32);
-    let exact = match text.split_once('.') {
-        None => integer(text, 10).and_then(|whole| whole.checked_mul(scale)),
-        Some((whole, fraction)) if fraction.bytes().all(|byte| byte.is_ascii_digit()) => {
-            integer(&format!("{whole}{fraction:0<DECIMAL_PLACES$.DECIMAL_PLACES$}"), 10)
-        }
-        Some(_) => None,
-    };
-    exact.or_else(|| {
-        // Printing yields the shortest digits that identify the number, without an exponent.
-        let number = text.parse::<f64>().ok().filter(|number| (0.0..1e20).contains(number))?;
-        fixed_point(&number.abs().to_string())
-    })
+/// Parses a decimal number without a sign, exactly: its integer part, and then groups of decimal places.
+fn fraction(text: &str) -> Option<Vec<i128>> {
+    let (mantissa, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
+    let exponent = exponent.parse::<i16>().ok().filter(|exponent| exponent.unsigned_abs() <= MAX_EXPONENT)?;
+    let (whole, places) = mantissa.split_once('.').unwrap_or((mantissa, ""));
+    if whole.len() + places.len() == 0 || !whole.bytes().chain(places.bytes()).all(|byte| byte.is_ascii_digit()) {
+        return None;
+    }
+    let zeros = "0".repeat(exponent.unsigned_abs().into());
+    let digits = format!("0{zeros}{whole}{places}{zeros}");
+    let (whole, places) = digits.split_at((1 + zeros.len() + whole.len()).checked_add_signed(exponent.into())?);
+    let group = |digits: &[u8]| format!("{:0<PLACES_PER_PART$}", String::from_utf8_lossy(digits)).parse().ok();
+    std::iter::once(whole.parse().ok()).chain(places.as_bytes().chunks(PLACES_PER_PART).map(group)).collect()
 }

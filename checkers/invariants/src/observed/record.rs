@@ -2,7 +2,7 @@
 //!
 //! A record belongs to the incarnation of its node whose start precedes it in the history.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use duress_checker_api::Run;
@@ -31,13 +31,46 @@ pub fn ready_fact(node: Host) -> Fact {
     Fact { node, what: OBSERVED_FACT.into(), value: READY.into() }
 }
 
-/// A record that is about to be stored.
+/// An entry of `target.observe`, or `target.role`, whose values an invariant uses.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Entry {
+    /// The entry's path, relative to `target`.
+    pub name: SmolStr,
+    /// Whether it is polled. Otherwise it matches log lines.
+    pub is_polled: bool,
+    /// The names of its values.
+    pub values: Vec<SmolStr>,
+}
+
+impl Entry {
+    /// The fact that the entry is collected from a node.
+    pub fn to_fact(&self, node: Host) -> Fact {
+        let fields = [
+            ("entry", Value::Text(self.name.clone())),
+            ("names", Value::Vector(self.values.iter().cloned().map(Value::Text).collect())),
+            ("polled", Value::Bool(self.is_polled)),
+        ];
+        Fact { node, what: OBSERVED_FACT.into(), value: Value::record(fields) }
+    }
+
+    fn from_value(value: &Value) -> Option<Entry> {
+        let values = value.get("names")?.as_sequence()?.iter().filter_map(Value::as_text).cloned().collect();
+        let is_polled = value.get("polled") == Some(&Value::Bool(true));
+        Some(Entry { name: value.get("entry")?.as_text()?.clone(), is_polled, values })
+    }
+}
+
+/// A record that is about to be stored. One without values says that a poll was answered.
 #[derive(Clone, Copy, Debug)]
 pub struct Reading<'a> {
     /// [`LOG_SOURCE`], or the name of a poll. Only the records of one source are in the order of the node's state.
     pub source: &'a str,
+    /// The name of its [`Entry`].
+    pub entry: &'a str,
     /// The values by name.
     pub values: &'a BTreeMap<SmolStr, SmolStr>,
+    /// The names of the values that are JSON numbers.
+    pub numbers: &'a [SmolStr],
     /// The text that the values come from.
     pub text: &'a str,
     /// Whether the node leads, for a record of `target.role`.
@@ -50,9 +83,12 @@ impl Reading<'_> {
     /// The record as it is stored in a history.
     pub fn to_fact(&self, node: Host) -> Fact {
         let values = self.values.iter().map(|(name, value)| (Value::Text(name.clone()), Value::Text(value.clone())));
+        let numbers = self.numbers.iter().filter(|name| self.values.contains_key(*name)).cloned().map(Value::Text);
         let fields = [
             ("dropped", self.is_dropped.then_some(Value::Bool(true))),
+            ("entry", (self.entry != self.source).then(|| self.entry.into())),
             ("leads", self.leads.map(Value::Bool)),
+            ("numbers", Some(numbers.collect::<Vec<_>>()).filter(|names| !names.is_empty()).map(Value::Vector)),
             ("source", Some(self.source.into())),
             ("text", Some(self.text.into())),
             ("values", Some(Value::Map(values.collect()))),
@@ -82,14 +118,27 @@ pub(super) struct Record<'r> {
     /// As in [`Reading`].
     pub(super) source: &'r str,
     /// As in [`Reading`].
+    pub(super) entry: &'r str,
+    /// As in [`Reading`].
     pub(super) leads: Option<bool>,
     values: &'r Value,
+    numbers: &'r [Value],
     text: &'r str,
 }
 
 impl<'r> Record<'r> {
     pub(super) fn get(&self, name: &str) -> Option<&'r str> {
         self.values.get(name)?.as_text().map(SmolStr::as_str)
+    }
+
+    /// Whether the record has all of these values.
+    pub(super) fn has(&self, names: &[&str]) -> bool {
+        names.iter().all(|name| self.get(name).is_some())
+    }
+
+    /// Whether a value is a JSON number, which has only the decimal reading.
+    pub(super) fn is_number(&self, name: &str) -> bool {
+        self.numbers.iter().any(|number| number.as_text().is_some_and(|number| number == name))
     }
 
     /// The values with these names.
@@ -122,14 +171,25 @@ pub(super) struct Records<'r> {
     pub(super) records: Vec<Record<'r>>,
     /// The first record that each limit dropped.
     pub(super) dropped: Vec<Record<'r>>,
-    /// The number of observed nodes.
-    pub(super) nodes: usize,
+    /// The observed nodes.
+    pub(super) nodes: BTreeMap<&'r Host, Node<'r>>,
+    /// The entries that were collected. The histories of earlier releases do not list them.
+    pub(super) entries: Vec<Entry>,
+}
+
+/// An observed node.
+pub(super) struct Node<'r> {
+    pub(super) name: &'r Host,
+    pub(super) shard: Option<&'r Value>,
+    pub(super) incarnations: Vec<Incarnation>,
+    pub(super) last_start: Time,
 }
 
 impl<'r> Records<'r> {
     pub(super) fn read(run: &'r Run<'_>) -> Records<'r> {
         let (mut records, mut dropped) = (Vec::new(), Vec::new());
-        let (mut shards, mut nodes) = (BTreeMap::new(), BTreeMap::<&Host, Vec<Incarnation>>::new());
+        let (mut shards, mut nodes) = (BTreeMap::new(), BTreeMap::new());
+        let mut entries = Vec::new();
         for event in run.events {
             let (EventKind::Fact(Fact { node, what, value }), time) = (&event.kind, event.time) else { continue };
             if what == SHARD {
@@ -138,8 +198,15 @@ impl<'r> Records<'r> {
             if what != OBSERVED_FACT {
                 continue;
             }
-            let incarnations = nodes.entry(node).or_default();
+            if let Some(entry) = Entry::from_value(value).filter(|entry| !entries.contains(entry)) {
+                entries.push(entry);
+            }
+            let shard = shards.get(node).copied();
+            let observed = Node { name: node, shard, incarnations: Vec::new(), last_start: time };
+            let observed = nodes.entry(node).or_insert(observed);
+            let incarnations = &mut observed.incarnations;
             if value.as_text().is_some_and(|text| text == STARTED) {
+                (observed.shard, observed.last_start) = (shard, time);
                 if let Some(previous) = incarnations.last_mut() {
                     previous.ended = previous.ended.min(time);
                 }
@@ -154,14 +221,21 @@ impl<'r> Records<'r> {
             let Some(values) = value.get("values") else { continue };
             let field = |name| value.get(name).and_then(Value::as_text).map_or("", SmolStr::as_str);
             let leads = value.get("leads").map(|leads| *leads == Value::Bool(true));
-            let (source, text, shard) = (field("source"), field("text"), shards.get(node).copied());
-            let record = Record { node, shard, incarnation: *incarnation, time, source, leads, values, text };
+            let (source, text, incarnation) = (field("source"), field("text"), *incarnation);
+            let entry = Some(field("entry")).filter(|entry| !entry.is_empty()).unwrap_or(source);
+            let numbers = value.get("numbers").and_then(Value::as_sequence).unwrap_or_default();
+            let record = Record { node, shard, incarnation, time, source, entry, leads, values, numbers, text };
             if value.get("dropped").is_some() { dropped.push(record) } else { records.push(record) }
         }
         for record in &mut records {
-            record.incarnation = nodes[record.node][record.incarnation.number - 1];
+            record.incarnation = nodes[record.node].incarnations[record.incarnation.number - 1];
         }
-        Records { records, dropped, nodes: nodes.len() }
+        Records { records, dropped, nodes, entries }
+    }
+
+    /// The records of one node, the last first. A record that was dropped still shows that the node answered.
+    pub(super) fn of(&self, node: &Node<'_>) -> impl Iterator<Item = &Record<'r>> {
+        self.records.iter().rev().chain(&self.dropped).filter(|record| record.node == node.name)
     }
 }
 
@@ -181,13 +255,23 @@ pub(super) struct Scan<'a> {
     pub(super) violation: Option<Violation<'a>>,
     /// The first record with a value that should be a number and is not, and that value's name.
     pub(super) unreadable: Option<(&'a Record<'a>, &'a str)>,
-    /// The number of comparisons between two nodes, if the rule is meaningless without any.
-    pub(super) compared: Option<usize>,
+    /// A decrease just after a node became ready, when it may or may not have loaded its state.
+    pub(super) doubt: Option<Violation<'a>>,
+    pub(super) compared: Compared<'a>,
 }
 
+/// Each node and incarnation with a record that could have violated a rule.
+pub(super) type Compared<'a> = BTreeSet<(&'a Host, usize)>;
+
 impl<'a> Scan<'a> {
+    /// Notes that a record could have violated the rule.
+    pub(super) fn compare(&mut self, record: &'a Record<'a>) {
+        self.compared.insert((record.node, record.incarnation.number));
+    }
+
     /// Reads a value as a number, and notes a failure.
     pub(super) fn number(&mut self, record: &'a Record<'a>, name: &'a str, notation: Notation) -> Option<Number> {
+        let notation = if record.is_number(name) { Notation::Decimal } else { notation };
         let number = record.get(name).and_then(|text| Number::parse(text, notation));
         if number.is_none() {
             self.unreadable.get_or_insert((record, name));

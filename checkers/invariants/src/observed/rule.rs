@@ -26,13 +26,22 @@ const RULE: &[Opt] = &[
     Opt::phrase("holds", "A comparison of two values or numbers, as in `next > match`."),
     Opt::pairs("where", "Restricts the rule to the records with these values, ignoring case."),
     Opt::choice(
+        "covers",
+        &[
+            ("all", "every node, also after its last restart (the default, except for `one_node_per`)"),
+            ("reporting", "the nodes that report the values, such as leaders"),
+        ],
+        "The nodes from which the rule needs records.",
+    )
+    .unset(),
+    Opt::choice(
         "numbers",
         &[
-            ("dotted", "integers, compared part by part, so that 3.9 < 3.10 (the default)"),
+            ("dotted", "integers, compared part by part, so that 3.9 < 3.10"),
             ("hex", "the same in hexadecimal, without `0x`"),
             ("decimal", "fractions, so that 3.10 < 3.9"),
         ],
-        "How `never_decreases` and `holds` read numbers.",
+        "How `never_decreases` and `holds` read numbers in text. By default, `dotted` and `decimal` must agree.",
     )
     .unset(),
 ];
@@ -41,7 +50,7 @@ const RULE: &[Opt] = &[
 pub const INVARIANTS: Opt =
     Opt::groups("invariants", RULE, "Rules for the values that `observe` and `role` collect, by name.");
 
-/// The rules, each with its further options besides `where`.
+/// The rules, each with its further options besides `where` and `covers`.
 const KINDS: [(&str, &[&str]); 4] = [
     ("never_decreases", &["per", "by", "numbers"]),
     ("agree", &["at"]),
@@ -68,6 +77,14 @@ pub struct Rule {
     /// The entries of `where`.
     pub(super) filter: Vec<(SmolStr, SmolStr)>,
     pub(super) notation: Option<Notation>,
+    pub(super) covers: Covers,
+}
+
+/// The nodes from which a rule needs records.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Covers {
+    All,
+    Reporting,
 }
 
 #[derive(Clone, Debug)]
@@ -161,7 +178,13 @@ impl Rule {
                     .suggest("write it like `next > match`, with one of <, <=, ==, !=, >= and >")
             })?),
         };
-        let rule = Rule { path, condition, filter: options.pairs("where").into(), notation };
+        // A node that never claims a value satisfies `one_node_per`.
+        let covers = match chosen("covers") {
+            Some("reporting") => Covers::Reporting,
+            None if kind == "one_node_per" => Covers::Reporting,
+            _ => Covers::All,
+        };
+        let rule = Rule { path, condition, filter: options.pairs("where").into(), notation, covers };
         let uses = rule.uses();
         let subject = uses.first().filter(|_| matches!(kind, "never_decreases" | "agree")).map(|(_, name)| name);
         match uses.iter().skip(1).find(|(_, name)| Some(name) == subject) {
@@ -225,7 +248,11 @@ impl Rule {
 
     /// Whether a record satisfies `where`.
     pub(super) fn selects(&self, record: &Record<'_>) -> bool {
-        self.filter.iter().all(|(name, wanted)| record.get(name).is_some_and(|text| text.eq_ignore_ascii_case(wanted)))
+        let decimal = |text| Number::parse(text, Notation::Decimal);
+        self.filter.iter().all(|(name, wanted)| {
+            let Some(text) = record.get(name) else { return false };
+            text.eq_ignore_ascii_case(wanted) || record.is_number(name) && decimal(text) == decimal(wanted)
+        })
     }
 }
 
@@ -237,7 +264,9 @@ impl Comparison {
             let is_name = text.starts_with(|c: char| c.is_alphabetic() || c == '_');
             let is_valid = match is_name {
                 true => text.chars().all(|c| c.is_alphanumeric() || "-_.".contains(c)),
-                false => Number::parse(text, notation.unwrap_or(Notation::Dotted)).is_some(),
+                false => [Notation::Dotted, Notation::Decimal]
+                    .into_iter()
+                    .any(|default| Number::parse(text, notation.unwrap_or(default)).is_some()),
             };
             is_valid.then(|| Operand { text: text.into(), is_name })
         };

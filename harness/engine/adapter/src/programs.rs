@@ -104,6 +104,8 @@ pub enum MonitorNotice {
         /// Its exit status as a shell reports it.
         status: i32,
     },
+    /// The node has answered all of its polls since the controller's request. See [`LogObserver::has_polls`].
+    LastPollAnswered,
 }
 
 /// Turns a line of a node's log into reports and facts.
@@ -118,12 +120,15 @@ pub struct LogObserver {
     pub reader: Option<LineReader>,
     /// Whether the log shows every change of role, so that its last role is current.
     pub has_roles: bool,
+    /// Whether the monitor polls values for invariants. At the end of the run, the controller then sends it frames until
+    /// it replies with [`MonitorNotice::LastPollAnswered`].
+    pub has_polls: bool,
 }
 
 impl LogObserver {
-    /// Creates an observer from its fields.
+    /// Creates an observer without polls.
     pub fn new(facts: Vec<Fact>, reader: Option<LineReader>, has_roles: bool) -> LogObserver {
-        LogObserver { facts, reader, has_roles }
+        LogObserver { facts, reader, has_roles, has_polls: false }
     }
 }
 

@@ -99,7 +99,7 @@ impl Target for ExternalTarget {
             let reader = observer.reader.map(|mut read| {
                 Box::new(move |line: &str| read(line).into_iter().map(node_message).collect()) as LineReader
             });
-            LogObserver { facts: observer.facts, reader, has_roles: observer.has_roles }
+            LogObserver { facts: observer.facts, reader, has_roles: observer.has_roles, has_polls: observer.has_polls }
         });
         let monitor = Some(self.internal_args("attend", &monitor));
         let (program, args) = match contained {
@@ -152,6 +152,7 @@ impl Target for ExternalTarget {
                 MonitorNotice::SetupStarted(within) => Some(NodeMessage::SetupStarted(within)),
                 MonitorNotice::SetupFailed(reason) => Some(NodeMessage::SetupFailed(reason)),
                 MonitorNotice::RoleConfirmed(count) => Some(NodeMessage::RoleConfirmed(count)),
+                MonitorNotice::LastPollAnswered => Some(NodeMessage::LastPollAnswered),
                 MonitorNotice::SidecarExited { name, status } => Some(NodeMessage::SidecarExited { name, status }),
                 _ => None,
             });

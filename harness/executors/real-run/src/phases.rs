@@ -228,6 +228,7 @@ impl Driver<'_> {
                 let reads = async {
                     read_back(&self.lifecycle, self.began, &self.clients, &self.generator, nodes).await;
                     tasks::boxed(run_final_checks(&self.cluster)).await;
+                    tasks::boxed(self.cluster.await_last_polls(self.plan.config.recovery)).await;
                     // Idle time is cheap only in the simulator.
                     if is_simulated(self.backend) {
                         tasks::boxed(self.cluster.watch_for_retry_loops(self.plan.config.recovery)).await;

@@ -44,6 +44,8 @@ pub struct LogObserver {
     pub reader: Option<LineReader>,
     /// Whether the log shows every change of role, so that its last role is current.
     pub has_roles: bool,
+    /// Whether the monitor replies to a frame with [`NodeMessage::LastPollAnswered`].
+    pub has_polls: bool,
 }
 
 /// How to stop a process gracefully.
@@ -91,6 +93,8 @@ pub enum NodeMessage {
     SetupFailed(String),
     /// A poll found the role unchanged. Carries the number of such polls in this incarnation.
     RoleConfirmed(u64),
+    /// The node has answered all of its polls at the end of the run.
+    LastPollAnswered,
     /// A sidecar has exited.
     SidecarExited {
         /// The sidecar's name in the scenario.

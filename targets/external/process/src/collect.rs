@@ -4,7 +4,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 
 use duress_adapter::{LineReader, MonitorReport};
 use duress_core::history::{Host, NodeReport};
-use duress_invariants::observed::{LOG_SOURCE, MAX_RECORDS, Reading, TERM};
+use duress_invariants::observed::{Entry, LOG_SOURCE, MAX_RECORDS, Reading, TERM};
 use regex_lite::Regex;
 use serde_json::Value as Json;
 use smol_str::SmolStr;
@@ -16,41 +16,65 @@ use crate::plan::{ProbeMethod, RoleProbe};
 /// A longer value or quoted line is shortened.
 const MAX_CHARS: usize = 300;
 
-/// Makes the records of one entry in one incarnation. A repetition of the previous values is not recorded.
+/// Makes the records of one entry in one incarnation. Only the first repetition of the previous values is recorded, so
+/// that a constant value has something to be compared with.
 pub(crate) struct Collector {
     node: Host,
     source: String,
-    /// The names of the values to keep.
-    kept: Vec<SmolStr>,
+    entry: Entry,
+    /// The names of the values of the latest answer that are JSON numbers.
+    pub(crate) numbers: Vec<SmolStr>,
     previous: Vec<Values>,
+    has_repeated: bool,
     count: usize,
 }
 
 impl Collector {
-    pub(crate) fn new(node: &Host, source: &str, kept: &[SmolStr]) -> Collector {
-        Collector { node: node.clone(), source: source.into(), kept: kept.into(), previous: Vec::new(), count: 0 }
+    pub(crate) fn new(node: &Host, entry: Entry) -> Collector {
+        let source = if entry.is_polled { entry.name.to_string() } else { LOG_SOURCE.into() };
+        let (node, numbers, previous) = (node.clone(), Vec::new(), Vec::new());
+        Collector { node, source, entry, numbers, previous, has_repeated: false, count: 0 }
     }
 
     /// The facts for the matches of one line or reply, each with its text. `leads` is set for a role.
     pub(crate) fn collect(&mut self, matches: Vec<(Values, &str)>, leads: Option<bool>) -> Vec<MonitorReport> {
         let (mut batch, texts): (Vec<Values>, Vec<&str>) = matches.into_iter().unzip();
         for values in &mut batch {
-            values.retain(|name, _| self.kept.contains(name));
+            values.retain(|name, _| self.entry.values.contains(name));
             values.values_mut().for_each(shorten);
         }
-        if batch == self.previous {
+        let is_repeated = batch == self.previous && batch.iter().any(|values| !values.is_empty());
+        if is_repeated && std::mem::replace(&mut self.has_repeated, true) {
             return Vec::new();
         }
-        let mut facts = Vec::new();
         let records = batch.iter().zip(texts).filter(|(values, _)| !values.is_empty());
-        for (values, text) in records.take(MAX_RECORDS + 1 - self.count) {
-            self.count += 1;
-            let (text, is_dropped) = (&text.chars().take(MAX_CHARS).collect::<String>(), self.count > MAX_RECORDS);
-            let reading = Reading { source: &self.source, values, text, leads, is_dropped };
-            facts.push(MonitorReport::Fact(reading.to_fact(self.node.clone())));
-        }
+        let facts = records.map_while(|(values, text)| self.record(values, text, leads)).collect();
         self.previous = batch;
         facts
+    }
+
+    /// Like [`Self::collect`], for the reply to a poll. The last answer always gives a record.
+    pub(crate) fn collect_answer(
+        &mut self,
+        matches: Vec<(Values, &str)>,
+        leads: Option<bool>,
+        is_last: bool,
+    ) -> Vec<MonitorReport> {
+        self.has_repeated &= !is_last;
+        let mut facts = self.collect(matches, leads);
+        if facts.is_empty() && (is_last || self.count == 0) && !self.entry.values.is_empty() {
+            facts.extend(self.record(&Values::new(), "", leads));
+        }
+        facts
+    }
+
+    /// `None` once the limit has been reported.
+    fn record(&mut self, values: &Values, text: &str, leads: Option<bool>) -> Option<MonitorReport> {
+        self.count = Some(self.count + 1).filter(|count| *count <= MAX_RECORDS + 1)?;
+        let (text, is_dropped) = (&text.chars().take(MAX_CHARS).collect::<String>(), self.count > MAX_RECORDS);
+        let Collector { source, entry, numbers, .. } = self;
+        let reading = Reading { source, entry: &entry.name, values, numbers, text, leads, is_dropped };
+        Some(MonitorReport::Fact(reading.to_fact(self.node.clone())))
     }
 }
 
@@ -63,19 +87,25 @@ fn shorten(value: &mut SmolStr) {
     }
 }
 
-/// Formats a JSON value, without quotes if it is a string.
+/// Formats a JSON value, without quotes if it is a string. Equal numbers, such as `1` and `1.0`, get the same text.
 fn unquoted(value: &Json) -> SmolStr {
-    value.as_str().map_or_else(|| value.to_string().into(), SmolStr::from)
+    match value {
+        Json::String(text) => text.into(),
+        // Adding zero removes the sign of -0.
+        Json::Number(number) if number.is_f64() => (number.as_f64().unwrap_or_default() + 0.0).to_string().into(),
+        other => other.to_string().into(),
+    }
 }
 
 impl Poll {
-    /// The values at the pointers in a JSON reply, and a text that shows them.
-    pub(crate) fn select(&self, reply: &str) -> Option<(Values, String)> {
+    /// The values at the pointers in a JSON reply, and a text that shows them. Sets `numbers` to the names of the numbers.
+    pub(crate) fn select(&self, reply: &str, numbers: &mut Vec<SmolStr>) -> Option<(Values, String)> {
         let reply: Json = serde_json::from_str(reply).ok()?;
         let found = || {
             let all = self.pointers.iter().filter_map(|(name, at)| Some((name, at, reply.pointer(at)?)));
             all.filter(|(.., value)| !value.is_null())
         };
+        *numbers = found().filter(|(.., value)| value.is_number()).map(|(name, ..)| name.clone()).collect();
         let shown: Vec<String> = found().map(|(_, at, value)| format!("{at} = {value}")).collect();
         Some((found().map(|(name, _, value)| (name.clone(), unquoted(value))).collect(), shown.join(", ")))
     }
@@ -121,11 +151,11 @@ pub(crate) fn line_reader(
     observations: &Observations,
 ) -> Result<Option<LineReader>, regex_lite::Error> {
     let mut entries = Vec::new();
-    let of_role =
-        role.as_ref().and_then(RoleProbe::log_pattern).map(|pattern| (pattern, &observations.role, role.clone()));
-    for (pattern, kept, role) in of_role.into_iter().chain(observations.logs.iter().map(|(p, kept)| (&**p, kept, None)))
-    {
-        entries.push((Pattern::new(Regex::new(pattern)?), Collector::new(&node, LOG_SOURCE, kept), role));
+    let of_role = role.as_ref().and_then(RoleProbe::log_pattern);
+    let of_role = of_role.map(|pattern| (pattern, observations.role_entry(false), role.clone()));
+    let of_logs = observations.logs.iter().map(|log| (&*log.pattern, log.entry(), None));
+    for (pattern, entry, role) in of_role.into_iter().chain(of_logs) {
+        entries.push((Pattern::new(Regex::new(pattern)?), Collector::new(&node, entry), role));
     }
     if entries.is_empty() {
         return Ok(None);
@@ -174,7 +204,10 @@ mod tests {
 
     #[test]
     fn records_only_changes_of_needed_values_and_reports_the_limit() {
-        let mut collector = Collector::new(&"n1".into(), LOG_SOURCE, &["index".into()]);
+        let mut collector = Collector::new(
+            &"n1".into(),
+            Entry { name: "observe.0".into(), is_polled: false, values: vec!["index".into()] },
+        );
         let mut collect = |index: usize, noise: usize| {
             let values = [("index", index), ("noise", noise)].map(|(name, n)| (name.into(), n.to_string().into()));
             match collector.collect(vec![(values.into(), "")], None).pop()? {
@@ -182,8 +215,8 @@ mod tests {
                 other => panic!("{other:?}"),
             }
         };
-        assert_eq!([collect(0, 0), collect(0, 1)], [Some(false), None]);
-        assert!((1..MAX_RECORDS).all(|index| collect(index, 0) == Some(false)));
+        assert_eq!([collect(0, 0), collect(0, 1), collect(0, 2)], [Some(false), Some(false), None]);
+        assert!((2..MAX_RECORDS).all(|index| collect(index, 0) == Some(false)));
         assert_eq!([collect(0, 0), collect(1, 0)], [Some(true), None]);
     }
 }

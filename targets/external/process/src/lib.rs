@@ -21,6 +21,7 @@ mod observe;
 pub mod options;
 mod pattern;
 mod plan;
+mod polling;
 mod probe;
 mod sidecars;
 mod step;

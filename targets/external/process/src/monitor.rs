@@ -15,20 +15,21 @@ use std::time::Duration;
 use duress_adapter::{LogObserver, MonitorNotice, MonitorReport, NodePlacement};
 use duress_core::history::observed::SHARD;
 use duress_core::history::{Fact, Host};
-use duress_invariants::observed::{MAX_RECORDS, ready_fact, start_fact};
+use duress_invariants::observed::{ready_fact, start_fact};
 use duress_node_runtime::control::{self, Writer as ControlWriter};
 use procfs_core::net::{TcpNetEntries, TcpState};
 use procfs_core::{ExplicitSystemInfo, FromReadSI};
 use serde::{Deserialize, Serialize};
 use tokio::io::AsyncReadExt;
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, watch};
 use tokio::task::{LocalSet, spawn_local};
 use tokio::time::{Instant, sleep};
 
 use crate::collect::{Collector, line_reader};
-use crate::observe::{Observations, Poll, ROLE};
+use crate::observe::Observations;
 use crate::pattern::Pattern;
 use crate::plan::{ProbeMethod, RoleProbe, SetupStep};
+use crate::polling::{Pacer, poll_values};
 use crate::probe::{LogFollower, NodeProber};
 use crate::sidecars::ExitFile;
 use crate::step::{Environment, output_pattern};
@@ -70,14 +71,25 @@ pub(crate) fn run(monitor: NodeMonitor, control: UnixStream) -> io::Result<()> {
     LocalSet::new().block_on(&runtime, async {
         let (mut reader, writer) = control::split(control)?;
         let writer = Rc::new(Mutex::new(writer));
-        // The controller sends no commands, so the channel is read only to detect EOF.
+        let (request, is_requested) = watch::channel(false);
+        let (pacer, mut all_answered) = Pacer::new(is_requested);
+        // The controller's only command is the request for the last poll.
         let closed = async {
-            let mut ignored = [0; 1024];
-            while !matches!(reader.read(&mut ignored).await, Ok(0) | Err(_)) {}
+            let mut command = [0; 1024];
+            while !matches!(reader.read(&mut command).await, Ok(0) | Err(_)) {
+                request.send_replace(true);
+            }
         };
+        if monitor.has_polls() {
+            let writer = writer.clone();
+            spawn_local(async move {
+                all_answered.recv().await;
+                send(&writer, &MonitorNotice::LastPollAnswered).await
+            });
+        }
         tokio::select! {
             () = closed => Ok(()),
-            end = monitor.watch_node(&writer) => end,
+            end = monitor.watch_node(&writer, pacer) => end,
             end = monitor.watch_sidecars(&writer) => end,
         }
     })
@@ -131,17 +143,30 @@ impl NodeMonitor {
         NodeMonitor { observations, ..self }
     }
 
+    fn is_role_polled(&self) -> bool {
+        self.role.as_ref().is_some_and(|role| role.log_pattern().is_none())
+    }
+
+    /// Whether an invariant needs a poll.
+    fn has_polls(&self) -> bool {
+        self.observations.entries(self.is_role_polled()).iter().any(|entry| entry.is_polled)
+    }
+
     /// The controller's part in observing this incarnation.
     pub(crate) fn observer(self) -> Result<LogObserver, regex_lite::Error> {
         let shard = self.role.as_ref().and_then(|role| role.shard.as_deref());
         let shard = shard.map(|shard| Fact { node: self.name.clone(), what: SHARD.into(), value: shard.into() });
         let start = (!self.observations.is_empty()).then(|| start_fact(self.name.clone()));
         let has_roles = self.role.as_ref().is_some_and(|role| role.log_pattern().is_some());
-        let reader = line_reader(self.name, self.role, &self.observations)?;
-        Ok(LogObserver::new(shard.into_iter().chain(start).collect(), reader, has_roles))
+        let entries = self.observations.entries(self.is_role_polled());
+        let facts = shard.into_iter().chain(start).chain(entries.iter().map(|entry| entry.to_fact(self.name.clone())));
+        let (facts, has_polls) = (facts.collect(), self.has_polls());
+        let mut observer = LogObserver::new(facts, line_reader(self.name, self.role, &self.observations)?, has_roles);
+        observer.has_polls = has_polls;
+        Ok(observer)
     }
 
-    async fn watch_node(&self, writer: &Rc<Mutex<ControlWriter>>) -> io::Result<()> {
+    async fn watch_node(&self, writer: &Rc<Mutex<ControlWriter>>, mut pacer: Pacer) -> io::Result<()> {
         let log = || LogFollower::new(self.log.clone(), self.log_offset);
         if let Some(probe) = &self.ready {
             let mut prober =
@@ -165,14 +190,19 @@ impl NodeMonitor {
         send(writer, &MonitorReport::Ready).await?;
         for poll in &self.observations.polls {
             let pattern = poll.pattern.as_deref().map(output_pattern).transpose().map_err(io::Error::other)?;
-            let collector = Collector::new(&self.name, &poll.name, &poll.kept);
+            let collector = Collector::new(&self.name, poll.entry());
             let prober = NodeProber::of_call(poll.call.clone(), &self.environment);
-            spawn_local(poll_values(poll.clone(), pattern.map(Pattern::new), prober, collector, writer.clone()));
+            let writer = writer.clone();
+            let report = async move |fact| send(&writer, &fact).await;
+            spawn_local(poll_values(poll.clone(), pattern.map(Pattern::new), prober, collector, pacer.clone(), report));
+        }
+        if !(self.observations.is_role_needed && self.is_role_polled()) {
+            pacer.waive_last_answer();
         }
         let polled = self.role.as_ref().filter(|role| role.log_pattern().is_none());
         let Some(role) = polled else { return std::future::pending().await };
         let prober = NodeProber::new(&role.probe, self.address, log(), &self.environment).map_err(io::Error::other)?;
-        self.poll_role(role, prober, writer).await
+        self.poll_role(role, prober, pacer, writer).await
     }
 
     /// Reports every change of role, and confirms from time to time that the role is unchanged. A failed poll
@@ -181,11 +211,13 @@ impl NodeMonitor {
         &self,
         role: &RoleProbe,
         mut prober: NodeProber,
+        mut pacer: Pacer,
         writer: &Mutex<ControlWriter>,
     ) -> io::Result<()> {
-        let mut collector = Collector::new(&self.name, ROLE, &self.observations.role);
+        let mut collector = Collector::new(&self.name, self.observations.role_entry(true));
         let (mut last, mut confirmations) = (None, 0);
         loop {
+            let is_last = pacer.is_last();
             let output = prober.probe().await.unwrap_or_default();
             let values = role.parse(&output);
             let report = role.report(&self.name, &values);
@@ -194,16 +226,17 @@ impl NodeMonitor {
                 if !unchanged {
                     send(writer, &MonitorReport::Report(report.clone())).await?;
                 }
-                for fact in collector.collect(vec![(values, output.trim())], Some(report.leads)) {
+                for fact in collector.collect_answer(vec![(values, output.trim())], Some(report.leads), is_last) {
                     send(writer, &fact).await?;
                 }
+                pacer.answered(is_last);
                 last = Some(report);
             }
             confirmations += u64::from(unchanged);
             if unchanged && confirmations.is_multiple_of(POLLS_PER_CONFIRMATION) {
                 send(writer, &MonitorNotice::RoleConfirmed(confirmations)).await?;
             }
-            sleep(POLL_INTERVAL).await;
+            pacer.wait(POLL_INTERVAL).await;
         }
     }
 
@@ -259,34 +292,6 @@ impl NodeMonitor {
             failure = Some(reason);
             sleep(SETUP_RETRY_DELAY).await;
         }
-    }
-}
-
-/// Polls one entry of `target.observe` until the control channel closes.
-async fn poll_values(
-    poll: Poll,
-    pattern: Option<Pattern>,
-    mut prober: NodeProber,
-    mut collector: Collector,
-    writer: Rc<Mutex<ControlWriter>>,
-) {
-    loop {
-        let facts = match (prober.probe().await, &pattern) {
-            (None, _) => Vec::new(),
-            (Some(output), Some(pattern)) => {
-                collector.collect(pattern.all(&output).take(MAX_RECORDS + 1).collect(), None)
-            }
-            (Some(output), None) => {
-                let selected = poll.select(&output);
-                selected.map(|(values, text)| collector.collect(vec![(values, &text)], None)).unwrap_or_default()
-            }
-        };
-        for fact in facts {
-            if send(&writer, &fact).await.is_err() {
-                return;
-            }
-        }
-        sleep(poll.interval).await;
     }
 }
 

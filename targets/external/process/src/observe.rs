@@ -5,7 +5,7 @@ use std::time::Duration;
 use duress_clients::placeholders::NodePlaceholders;
 use duress_clients::settings::{SettingResult, at_option};
 use duress_core::plugin::{OptionError, Opts, Value};
-use duress_invariants::observed::{Rule, TERM, checks_terms, rules};
+use duress_invariants::observed::{Entry, Rule, TERM, checks_terms, rules};
 use regex_lite::Regex;
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
@@ -24,9 +24,25 @@ const DEFAULT_INTERVAL: Duration = Duration::from_millis(250);
 pub struct Observations {
     /// The values to keep of `target.role`.
     pub(crate) role: Vec<SmolStr>,
-    /// Each log pattern, with the values to keep.
-    pub(crate) logs: Vec<(String, Vec<SmolStr>)>,
+    /// Whether an entry of `target.invariants` uses the values of `target.role`.
+    pub(crate) is_role_needed: bool,
+    pub(crate) logs: Vec<LogMatch>,
     pub(crate) polls: Vec<Poll>,
+}
+
+/// An entry of `target.observe` that matches log lines.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct LogMatch {
+    /// The entry's path.
+    name: String,
+    pub(crate) pattern: String,
+    kept: Vec<SmolStr>,
+}
+
+impl LogMatch {
+    pub(crate) fn entry(&self) -> Entry {
+        Entry { name: self.name.as_str().into(), is_polled: false, values: self.kept.clone() }
+    }
 }
 
 /// An entry of `target.observe` that is polled.
@@ -43,6 +59,12 @@ pub(crate) struct Poll {
     pub(crate) kept: Vec<SmolStr>,
 }
 
+impl Poll {
+    pub(crate) fn entry(&self) -> Entry {
+        Entry { name: self.name.as_str().into(), is_polled: true, values: self.kept.clone() }
+    }
+}
+
 impl Observations {
     /// Plans the observation of a serving node. `target` has the options of the whole target.
     ///
@@ -51,6 +73,7 @@ impl Observations {
     pub fn plan(placeholders: &NodePlaceholders<'_>, target: &Opts) -> SettingResult<Observations> {
         let (rules, mut sources) = (rules(target)?, vec![role_values(target)]);
         let mut planned = Observations { role: needed(&rules, &sources[0]), ..Observations::default() };
+        planned.is_role_needed = !planned.role.is_empty();
         // A role tells the rules for terms whether the node campaigns.
         if sources[0].contains(&TERM.into()) && (checks_terms(target) || !planned.role.is_empty()) {
             planned.role.extend([ROLE.into(), TERM.into()]);
@@ -61,7 +84,7 @@ impl Observations {
             let kept = needed(&rules, &values);
             sources.push(values);
             if let Some(pattern) = entry.maybe_text("log") {
-                planned.logs.push((pattern.to_string(), kept));
+                planned.logs.push(LogMatch { name, pattern: pattern.to_string(), kept });
                 continue;
             }
             let mut request = entry.clone();
@@ -79,9 +102,22 @@ impl Observations {
             });
         }
         rules.iter().try_for_each(|rule| rule.check_names(&sources))?;
-        planned.logs.retain(|(_, kept)| !kept.is_empty());
+        planned.logs.retain(|log| !log.kept.is_empty());
         planned.polls.retain(|poll| !poll.kept.is_empty());
         Ok(planned)
+    }
+
+    pub(crate) fn role_entry(&self, is_polled: bool) -> Entry {
+        Entry { name: ROLE.into(), is_polled, values: self.role.clone() }
+    }
+
+    /// The entries that invariants use.
+    pub(crate) fn entries(&self, is_role_polled: bool) -> Vec<Entry> {
+        let role = self.is_role_needed.then(|| self.role_entry(is_role_polled));
+        role.into_iter()
+            .chain(self.logs.iter().map(LogMatch::entry))
+            .chain(self.polls.iter().map(Poll::entry))
+            .collect()
     }
 
     /// Whether the history gets no records of the node.

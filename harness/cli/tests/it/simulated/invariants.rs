@@ -94,3 +94,68 @@ fn mistakes_are_located() {
         assert!(expected.iter().all(|part| text.contains(part)), "{text}");
     }
 }
+
+/// Two shell nodes whose status is a file, and a kill of n2. `$n` in the script counts the node's starts.
+fn polled(script: &str, rule: &str) -> Workspace {
+    let workspace = Workspace::new();
+    let (head, _) = SCENARIO.split_once("  observe:").unwrap();
+    let rest = format!(
+        r"  observe:
+    - {{command: [cat, '{{data}}/status'], values: {{commit: /commit}}, interval: 10s}}
+    - {{log: 'commit (?<commit>[\d.]+)'}}
+  invariants: {{rule: {rule}}}
+workload: {{kind: register, rate: 20, mix: {{read: 1}}}}
+duration: 2s
+faults: [{{at: 1s, duration: 200ms, kill: n2}}]
+seed: 1
+"
+    );
+    workspace.write("shell.yaml", &format!("{head}  ready: {{log: listening}}\n{rest}"));
+    let prelude = "echo >>starts; n=$(wc -l <starts); status() { echo \"{\\\"commit\\\": $1}\" >status; }";
+    workspace.write("node.sh", &format!("{prelude}\n{script}\nexec sleep 1000\n"));
+    workspace
+}
+
+#[requires("userns")]
+#[test]
+fn every_node_owes_evidence_after_its_last_restart() {
+    const MONOTONIC: &str = "{never_decreases: commit}";
+    let cases = [
+        // The interval is longer than the run, so only the poll at the end gives a second value.
+        (
+            "status 5; echo listening",
+            "{never_decreases: commit, per: incarnation}",
+            "valid",
+            "`observe.1` gave no record",
+        ),
+        ("status 5; [ $n = 2 ] && rm status; echo listening", MONOTONIC, "unknown", "no reply from n2 at the end"),
+        ("[ $1 = n1 ] && status 5; echo listening", MONOTONIC, "unknown", "no reply from n2."),
+        ("status 5; echo listening; sleep 0.5; rm status", "{one_node_per: commit}", "invalid", "both reported"),
+        ("echo {} >status; echo commit 1; echo commit 2; echo listening", MONOTONIC, "unknown", "`observe.0` gave no"),
+        (
+            "status 5; echo listening; sleep 0.1; echo commit $((2 - n)); echo commit 1",
+            MONOTONIC,
+            "unknown",
+            "became ready",
+        ),
+        ("status 5; echo commit 0; echo commit 1; echo listening", MONOTONIC, "valid", "holds in"),
+        ("status 0.9; echo listening", "{holds: commit < 0.25}", "invalid", "commit 0.9"),
+        ("status 0.1; echo commit 0.9; echo listening", "{holds: commit < 0.25}", "unknown", "not for decimal"),
+        ("[ $1 = n1 ] && status 5 || status 5.0; echo listening", "{agree: commit}", "valid", "holds in"),
+    ];
+    for (script, rule, verdict, expected) in cases {
+        let workspace = polled(script, rule);
+        let code = ["valid", "invalid", "unknown"].iter().position(|known| *known == verdict).unwrap();
+        let results = workspace.json("run shell.yaml --backend sim", code as i32);
+        assert_verdict(&results["results"], "invariant", verdict);
+        assert!(results.to_string().contains(expected), "{script}: {results:#}");
+    }
+}
+
+#[requires("userns")]
+#[test]
+fn a_hunt_needs_the_polls_in_every_run() {
+    let workspace = polled("status 5; [ $n -gt 1 ] && rm status; echo listening", "{never_decreases: commit}");
+    let text = workspace.text("hunt shell.yaml --backend sim --runs 2 --jobs 1", 2);
+    assert!(text.contains("every node answers the polls"), "{text}");
+}

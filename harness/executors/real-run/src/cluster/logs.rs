@@ -66,6 +66,7 @@ impl Cluster {
             self.recorder.record(EventKind::Fact(fact));
         }
         state.report = None;
+        state.awaits_last_poll = observer.as_ref().is_some_and(|observer| observer.has_polls);
         // A kill can cut a line in the middle of a number, so an unfinished line is dropped.
         state.log = NodeLog { observer, ..NodeLog::default() };
         if state.log.has_reader() || self.scheduler.lock().awaits_logs() {
@@ -109,7 +110,7 @@ impl Cluster {
     }
 
     /// Reads as much as the log holds now, however fast it grows.
-    fn read_to_end(&self, node: usize, state: &mut Node) {
+    pub(super) fn read_to_end(&self, node: usize, state: &mut Node) {
         let Some(Ok(metadata)) = state.log.file.as_ref().map(File::metadata) else { return };
         while state.log.offset < metadata.len() && self.read_chunk(node, state) > 0 {}
     }

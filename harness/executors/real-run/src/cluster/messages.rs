@@ -196,8 +196,10 @@ async fn receive_messages(cluster: &Arc<Cluster>, node: usize, incarnation: u64,
             }
             Ok(Some(NodeMessage::Fact(fact))) => {
                 // An observed value would be attributed to the incarnation that has started meanwhile.
-                let state = cluster.nodes[node].lock();
+                let mut state = cluster.nodes[node].lock();
                 if state.incarnation == incarnation || !state.log.is_observed() {
+                    // The lines that a node logged before it became ready must precede that fact.
+                    cluster.read_to_end(node, &mut state);
                     cluster.recorder.record(EventKind::Fact(fact));
                 }
             }
@@ -219,6 +221,10 @@ async fn receive_messages(cluster: &Arc<Cluster>, node: usize, incarnation: u64,
                 if cluster.nodes[node].lock().is_running(incarnation) {
                     cluster.role_confirmed(node, count);
                 }
+            }
+            Ok(Some(NodeMessage::LastPollAnswered)) => {
+                let mut state = cluster.nodes[node].lock();
+                state.awaits_last_poll &= state.incarnation != incarnation;
             }
             Ok(Some(NodeMessage::SidecarExited { name, status })) => {
                 cluster.sidecar_exited(node, incarnation, &name, status)

@@ -13,6 +13,7 @@
 
 mod excuses;
 mod incarnations;
+mod last_polls;
 mod log_errors;
 mod logs;
 mod members;
@@ -109,6 +110,8 @@ struct Node {
     /// The number of starts so far.
     incarnation: u64,
     log: logs::NodeLog,
+    /// Whether this incarnation has polls that it must answer at the end of the run.
+    awaits_last_poll: bool,
     /// The node's latest report.
     report: Option<NodeReport>,
     /// When that report arrived.
