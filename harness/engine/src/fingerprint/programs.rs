@@ -178,11 +178,13 @@ struct Search {
 impl Search {
     fn new<'a>(roots: impl Iterator<Item = &'a PathBuf>, words: &BTreeSet<&str>, environment: &Environment) -> Search {
         let roots: Vec<PathBuf> = roots.filter_map(|root| root.canonicalize().ok()).collect();
+        // Nodes find programs there even if `PATH` does not lead there.
+        let servers = ["/usr/sbin", "/sbin"].map(PathBuf::from);
         let mut search = Search {
             bases: roots.clone(),
             roots,
             working_directory: environment.working_directory.clone(),
-            installed: environment.get("PATH").into_iter().flat_map(std::env::split_paths).collect(),
+            installed: environment.get("PATH").into_iter().flat_map(std::env::split_paths).chain(servers).collect(),
             variables: BTreeSet::new(),
             seen: BTreeSet::new(),
             bytes: 0,

@@ -15,7 +15,7 @@ use proc_macro::{TokenStream, TokenTree};
 /// | `"/usr/lib/postgresql/*/bin/initdb"` | the file is readable; a component may end in `*` |
 /// | `"$MYSQLD"` | the environment variable is set |
 /// | `"a\|b"` | either requirement is met |
-/// | `"root"` | the effective user is root |
+/// | `"root"` | the effective user is root; the test's name must end in `as_root` |
 /// | `"userns"` | local clusters can run: namespaces can be created |
 /// | `"fuse"` | `/dev/fuse` opens |
 /// | `"ptrace"` | processes other than descendants can be traced |
@@ -31,6 +31,9 @@ use proc_macro::{TokenStream, TokenTree};
 pub fn requires(arguments: TokenStream, test: TokenStream) -> TokenStream {
     let is_known = |name: &String| PACKAGED.iter().chain(OTHERS).any(|(known, _)| known == name);
     let prefix = match parse(arguments).filter(|requirements| requirements.iter().all(is_known)) {
+        Some(requirements) if requirements.iter().any(|name| name == "root") && !is_named_for_root(&test) => {
+            r#"compile_error!("the name of a test that requires root must end in `as_root`");"#.to_owned()
+        }
         Some(requirements) => expand(&requirements, std::env::var_os("CI").is_some()),
         None => r#"compile_error!("`requires` takes strings from the tables in harness/testkit/macros/src/probe.rs");"#
             .to_owned(),
@@ -38,6 +41,12 @@ pub fn requires(arguments: TokenStream, test: TokenStream) -> TokenStream {
     let mut output: TokenStream = prefix.parse().expect("the generated code is valid Rust");
     output.extend(test);
     output
+}
+
+/// `.ci/test-runner` sees only a test's name.
+fn is_named_for_root(test: &TokenStream) -> bool {
+    let mut words = test.clone().into_iter().map(|token| token.to_string());
+    words.any(|word| word == "fn") && words.next().is_some_and(|name| name.ends_with("as_root"))
 }
 
 fn parse(arguments: TokenStream) -> Option<Vec<String>> {

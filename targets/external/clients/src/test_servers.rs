@@ -62,6 +62,8 @@ impl Server {
     pub(crate) fn start_at(address: SocketAddr, mut command: Command) -> Server {
         let log = tempfile::NamedTempFile::new().unwrap();
         let output = || log.as_file().try_clone().unwrap();
+        // Debian installs some servers where only root's `PATH` leads.
+        command.env("PATH", format!("{}:/usr/sbin:/sbin", std::env::var("PATH").unwrap()));
         let child = command.process_group(0).stdout(output()).stderr(output()).spawn().expect("the server starts");
         let mut server = Server { child: Some(child), address };
         let until = Instant::now() + Duration::from_secs(120);

@@ -112,7 +112,7 @@ fn execute(pod: &Value) {
 
 #[requires("root", "userns", "ip", "kube-apiserver", "kube-controller-manager", "kubectl", "etcd", "curl", "openssl")]
 #[test]
-fn an_indexed_job_retries_only_infrastructure_failures() {
+fn an_indexed_job_retries_only_infrastructure_failures_as_root() {
     let workspace = stale_workspace();
     let _servers = start_cluster(&workspace);
     let program = wrapper(

@@ -65,7 +65,7 @@ fn campaign(workspace: &Workspace, subcommand: &str, rest: &str, code: i32) -> V
 
 #[requires("root", "userns", "ip", "slurmctld", "slurmd", "sbatch", "munged")]
 #[test]
-fn twenty_shards_survive_a_killed_slurmd() {
+fn twenty_shards_survive_a_killed_slurmd_as_root() {
     let workspace = stale_workspace();
     let mut servers = start_cluster(&workspace);
     // On n2, the shard is stopped at its first checkpoint, so it is still in the middle of its seeds when n2 dies.
@@ -103,7 +103,7 @@ wait"#,
 
 #[requires("root", "userns", "ip", "slurmctld", "slurmd", "sbatch", "munged")]
 #[test]
-fn retries_are_bounded_and_a_cancelled_campaign_resumes() {
+fn retries_are_bounded_and_a_cancelled_campaign_resumes_as_root() {
     let workspace = Workspace::new();
     let _servers = start_cluster(&workspace);
     let program = wrapper(
@@ -138,7 +138,7 @@ exec "$duress" "$@""#,
 
 #[requires("root", "userns", "ip", "slurmctld", "slurmd", "sbatch", "munged")]
 #[test]
-fn options_beat_variables_and_only_confirmed_results_count() {
+fn options_beat_variables_and_only_confirmed_results_count_as_root() {
     let workspace = Workspace::new();
     let _servers = start_cluster(&workspace);
     // The node adds the options in a file of its own, which the submitting machine cannot see.

@@ -215,7 +215,7 @@ fn killing_the_daemon_leaves_nothing_behind() {
 
 #[requires("userns", "root")]
 #[test]
-fn other_users_cannot_reach_a_cluster() {
+fn other_users_cannot_reach_a_cluster_as_root() {
     let _machine = share_machine();
     let operator = Workspace::new();
     // The registry must be private even if its parent directory is not.
@@ -244,7 +244,10 @@ fn top_shows_the_cluster_and_handles_keys() {
     operator.text("up -d --nodes 3", 0);
     let socket = operator.path("tmux");
     let tmux = |tokens: &[&str]| {
-        let output = Command::new("tmux").arg("-S").arg(&socket).args(tokens).output().unwrap();
+        // The user's shell may be `nologin`, and the user's configuration may rebind keys.
+        let mut tmux = Command::new("tmux");
+        let output = tmux.env("SHELL", "/bin/sh").args(["-f", "/dev/null", "-S"]).arg(&socket).args(tokens).output();
+        let output = output.unwrap();
         assert!(output.status.success(), "{tokens:?}: {}", String::from_utf8_lossy(&output.stderr));
         String::from_utf8(output.stdout).unwrap()
     };

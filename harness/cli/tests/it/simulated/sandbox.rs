@@ -56,7 +56,17 @@ fn valid(command: Command) -> Value {
 
 #[requires("userns", "/usr/bin/python3")]
 #[test]
-fn a_run_does_not_depend_on_the_directory_the_environment_or_the_user() {
+fn a_run_does_not_depend_on_the_directory_or_the_environment() {
+    compare_with_a_run_elsewhere(None);
+}
+
+#[requires("root", "userns", "/usr/bin/python3")]
+#[test]
+fn an_ordinary_user_gets_the_same_run_as_root() {
+    compare_with_a_run_elsewhere(Some(NOBODY));
+}
+
+fn compare_with_a_run_elsewhere(user: Option<u32>) {
     let (here, elsewhere) = (project(), project());
     let first = valid(simulation(&here, binary_path(), "1s", "none"));
 
@@ -65,9 +75,9 @@ fn a_run_does_not_depend_on_the_directory_the_environment_or_the_user() {
     fs::hard_link(binary_path(), &copy).or_else(|_| fs::copy(binary_path(), &copy).map(drop)).unwrap();
     let mut command = simulation(&elsewhere, copy, "1s", "none");
     command.env("UNRELATED", "variable").env("HOME", elsewhere.path(""));
-    if nix::unistd::geteuid().is_root() {
+    if let Some(id) = user {
         fs::set_permissions(elsewhere.path(""), fs::Permissions::from_mode(0o777)).unwrap();
-        command.uid(NOBODY).gid(NOBODY);
+        command.uid(id).gid(id);
     }
     let second = valid(command);
 

@@ -104,6 +104,7 @@ impl HostLauncher {
 
         let program = program_of(spec);
         let mut command = Command::new(program);
+        command.envs(path_with_servers().map(|path| ("PATH", path)));
         command.args(&spec.args).envs(spec.env.iter().cloned()).stdin(Stdio::null()).stdout(log).stderr(errors);
         if spec.program.is_none() {
             command.arg0(program_name());
@@ -145,6 +146,12 @@ impl HostLauncher {
         }
         tmp.as_mut().map(|tmp| tmp.mounts(spec)).transpose()
     }
+}
+
+/// `PATH` with the directories in which distributions install servers, if it lacks them, as an ordinary user's does.
+fn path_with_servers() -> Option<String> {
+    let path = std::env::var("PATH").ok()?;
+    path.split(':').all(|directory| directory != "/usr/sbin").then(|| format!("{path}:/usr/sbin:/sbin"))
 }
 
 fn program_of(spec: &ProcessSpec) -> &Path {

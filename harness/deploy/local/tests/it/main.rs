@@ -42,7 +42,7 @@ fn main() -> ExitCode {
 
 fn run_all() -> ExitCode {
     let users: &[(&str, Option<u32>)] =
-        if geteuid().is_root() { &[("", None), ("::as_nobody", Some(NOBODY))] } else { &[("", None)] };
+        if geteuid().is_root() { &[("", Some(NOBODY)), ("::as_root", None)] } else { &[("", None)] };
     let mut tests = Vec::new();
     for &(suffix, user) in users {
         let missing = missing(user).map(|report| {

@@ -17,21 +17,24 @@ fn tmpdir(folder: &Path) -> String {
     format!("--tmpdir={}", folder.display())
 }
 
+/// The servers run as root only on request, and no other user may make that request.
+fn user() -> Option<&'static str> {
+    nix::unistd::geteuid().is_root().then_some("--user=root")
+}
+
 /// Starts a Galera cluster of one node.
 fn server(folder: &Path) -> Server {
     let data = format!("--datadir={}/db", folder.display());
     let made = Command::new("mariadb-install-db")
-        .args(["--no-defaults", "--auth-root-authentication-method=normal", "--user=root", &data, &tmpdir(folder)])
+        .args(["--no-defaults", "--auth-root-authentication-method=normal", &data, &tmpdir(folder)])
+        .args(user())
         .output()
         .unwrap();
     assert!(made.status.success(), "{made:?}");
     Server::start(|port| {
         let group = free_address();
         let mut command = Command::new("mariadbd");
-        command.env("PATH", format!("{}:/usr/sbin", std::env::var("PATH").unwrap()));
-        command.args([
-            "--no-defaults",
-            "--user=root",
+        command.arg("--no-defaults").args(user()).args([
             "--bind-address=127.0.0.1",
             "--innodb-lock-wait-timeout=1",
             "--innodb-flush-log-at-trx-commit=0",
@@ -81,7 +84,7 @@ fn a_real_mysql_is_read_correctly() {
     let tls = certificates(folder.path());
     let mysqld = || {
         let mut command = Command::new(&program);
-        command.args(["--no-defaults", "--user=root"]).arg(format!("--datadir={}/db", folder.path().display()));
+        command.arg("--no-defaults").args(user()).arg(format!("--datadir={}/db", folder.path().display()));
         command.arg(tmpdir(folder.path()));
         command
     };

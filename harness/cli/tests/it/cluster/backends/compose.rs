@@ -88,7 +88,7 @@ fn write(path: &Path, text: &str, mode: u32) {
 
 #[requires("userns", "fuse", "root", "dockerd", "docker", "redis-server")]
 #[test]
-fn a_project_starts_in_order_and_survives_faults() {
+fn a_project_starts_in_order_and_survives_faults_as_root() {
     let _machine = share_machine();
     let folder = tempfile::tempdir().unwrap();
     let at = |name: &str| folder.path().join(name);

@@ -40,7 +40,7 @@ impl Engine {
 
 #[requires("userns", "fuse", "root", "dockerd", "docker", "etcd")]
 #[test]
-fn passes_the_backend_checks() {
+fn passes_the_backend_checks_as_root() {
     let _machine = share_machine();
     let folder = tempfile::tempdir().unwrap();
     let engine = Engine::start(folder.path());

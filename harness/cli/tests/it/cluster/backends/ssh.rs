@@ -127,7 +127,7 @@ fn a_kept_agent_reconnects_and_a_foreign_copy_is_not_executed() {
 
 #[requires("userns", "root", "sshd", "ssh", "ssh-keygen", "nft", "ip", "fuse", "python3")]
 #[test]
-fn hosts_can_stay_on_their_own_network() {
+fn hosts_can_stay_on_their_own_network_as_root() {
     let _machine = share_machine();
     let folder = tempfile::tempdir().unwrap();
     let at = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();

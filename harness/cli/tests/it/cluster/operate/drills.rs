@@ -123,7 +123,7 @@ fn etcd_deletes_keys_and_its_failover_is_measured() {
 
 #[requires("userns", "root", "fuse")]
 #[test]
-fn without_fuse_only_disk_faults_are_refused() {
+fn without_fuse_only_disk_faults_are_refused_as_root() {
     let _machine = share_machine();
     let operator = Workspace::new();
     // A `nodev` mount in a private namespace makes opening the device fail with EACCES.
