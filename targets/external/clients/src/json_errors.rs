@@ -17,17 +17,52 @@ pub(crate) fn errors(document: &Json) -> impl Iterator<Item = (String, &Json)> {
     })
 }
 
+/// The fields of an error object that hold its code, and those that describe it.
+const CODES: &[&str] = &["code", "errno", "errcode", "errorcode", "status", "statuscode", "count"];
+const MESSAGES: &[&str] = &["message", "msg", "errmsg", "errormessage", "reason", "description", "detail", "details"];
+
+/// Compares without case and punctuation.
+fn is_any(text: &str, words: &[&str]) -> bool {
+    let letters = || text.chars().filter(|c| c.is_alphanumeric()).map(|c| c.to_ascii_lowercase());
+    words.iter().any(|word| letters().eq(word.chars()))
+}
+
 fn is_error(name: &str, value: &Json) -> bool {
-    let is_any = |text: &str, words: &[&str]| words.iter().any(|word| text.eq_ignore_ascii_case(word));
-    is_any(name, &["error", "errors"])
-        && match value {
-            Json::Null => false,
-            Json::Bool(flag) => *flag,
-            Json::Number(code) => code.as_i64() != Some(0),
-            Json::String(text) => !is_any(text, &["", "ok", "none", "success"]),
-            Json::Array(items) => !items.is_empty(),
-            Json::Object(fields) => !fields.is_empty(),
+    ["error", "errors"].iter().any(|word| name.eq_ignore_ascii_case(word)) && !means_success(value)
+}
+
+/// Whether this is how an API that always sends the field says that nothing failed. A code of 0 does not outweigh a
+/// message, because some servers give every error that code.
+fn means_success(value: &Json) -> bool {
+    const WORDS: &[&str] = &[
+        "0",
+        "200",
+        "ok",
+        "none",
+        "nil",
+        "null",
+        "false",
+        "success",
+        "successful",
+        "succeeded",
+        "noerror",
+        "noerrors",
+    ];
+    match value {
+        Json::Null => true,
+        Json::Bool(flag) => !flag,
+        Json::Number(code) => code.as_f64().is_some_and(|code| code == 0.0 || code == 200.0),
+        Json::String(text) => text.trim().is_empty() || is_any(text, WORDS),
+        Json::Array(items) => items.iter().all(means_success),
+        Json::Object(fields) => {
+            let has_code = fields.iter().any(|(name, value)| is_any(name, CODES) && !value.is_null());
+            fields.iter().all(|(name, value)| match is_any(name, CODES) || is_any(name, MESSAGES) {
+                true => means_success(value),
+                // Next to a code, other fields are annotations such as a request ID.
+                false => has_code || value.is_null() || value == "" || value.as_array().is_some_and(Vec::is_empty),
+            })
         }
+    }
 }
 
 /// Whether a text, as the whole body of a response, would be taken for an error.

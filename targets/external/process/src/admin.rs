@@ -62,6 +62,23 @@ pub(crate) fn final_checks(options: &Opts) -> Vec<FinalCheckPlan> {
     plans.collect()
 }
 
+/// One line for each final check whose pattern has groups that are not compared.
+pub(crate) fn warnings(options: &Opts) -> Vec<String> {
+    let compared = options.groups("final_checks").iter().filter(|(_, check)| check.choice("expect") == "equal");
+    let warning = |(name, check): &(_, Opts)| {
+        // Placeholders are not filled in yet, and a name in braces is not a valid repetition.
+        let pattern = check.group("run")?.maybe_text("match")?.replace(['{', '}'], "_");
+        // The whole match counts as a group.
+        (output_pattern(&pattern).ok()?.captures_len() > 2).then(|| {
+            format!(
+                "target.final_checks.{name}.run.match has several groups, and only the first is compared; put one \
+                 group around the whole value, and write the others as `(?:...)`"
+            )
+        })
+    };
+    compared.filter_map(warning).collect()
+}
+
 /// Reads the command or request of the step at `path`. The option `command_key` holds a command, and requests go to
 /// `address`.
 pub(crate) fn call(
@@ -156,12 +173,6 @@ pub fn plan_step(
         let (path, step) = declaration(options, &request.step)?;
         let pattern = step.maybe_text("match").map(|text| output_pattern(&placeholders.fill(text)?));
         let pattern = at_option(format!("{path}.match"), pattern.transpose())?;
-        // The whole match counts as a group.
-        if compares && pattern.as_ref().is_some_and(|pattern| pattern.captures_len() > 2) {
-            let message = format!("target.{path}.match has several groups, but only the first would be compared");
-            let problem = OptionError::at(format!("{path}.match"), message);
-            return Err(problem.suggest("put one group around the whole value, and write the others as `(?:...)`"));
-        }
         let pattern = pattern.map(|pattern| pattern.to_string());
         if request.step == Step::List && pattern.is_none() {
             let problem =

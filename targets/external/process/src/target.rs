@@ -217,7 +217,7 @@ impl ProgramAdapter for Exec {
     }
 
     fn warnings(&self, options: &Opts) -> Vec<String> {
-        [duress_clients::warnings(options), observe::warnings(options)].concat()
+        [duress_clients::warnings(options), observe::warnings(options), admin::warnings(options)].concat()
     }
 
     fn may_end(&self, options: &Opts) -> bool {

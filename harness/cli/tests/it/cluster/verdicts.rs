@@ -91,10 +91,12 @@ fn a_misspelled_update_is_not_valid() {
     on_redis("run", &[client, "workload={kind: list-append, rate: 100}"]).assert_verdict("updates", Verdict::Unknown);
 }
 
+#[requires("userns", "redis-server")]
 #[test]
-fn a_final_check_may_not_leave_a_group_uncompared() {
-    let check = r"target.final_checks.sums.run={command: [sums], match: '(\w+) sum=(\d+)'}";
-    on_redis("run", &[check]).assert_error(255, &["has several groups"]);
+fn a_final_check_warns_about_groups_that_it_does_not_compare() {
+    let check = r"target.final_checks.sums.run={command: [echo, '{name} 7 kB'], match: '{name} (\d+) (kB|MB)'}";
+    let run = on_redis("run", &[check]);
+    assert!(run.code == Some(0) && run.output.contains("only the first is compared"), "{}", run.output);
 }
 
 #[test]
