@@ -45,6 +45,7 @@ pub mod script;
 pub mod signals;
 pub mod simulation;
 mod steps;
+pub mod versioned;
 
 pub use check::RunResults;
 pub use controller_failure::ControllerFailure;

@@ -8,6 +8,7 @@ use serde::Serialize;
 
 use super::HuntRequest;
 use crate::fingerprint::Inputs;
+use crate::versioned::{self, Versioned};
 use crate::{Engine, Failure, RunDir, SIM, files, scenario};
 
 /// The settings that must not change when a hunt is resumed, apart from the scenario.
@@ -41,7 +42,7 @@ pub(super) fn create(
     request: &HuntRequest,
 ) -> Result<RunDir, Failure> {
     let directory = RunDir::with_scenario(engine, out, &folder_name(scenario, request), scenario)?;
-    files::write_json(&directory.path().join(INPUTS), &inputs(scenario)?)?;
+    files::write_json(&directory.path().join(INPUTS), &Versioned::new(inputs(scenario)?))?;
     files::write(&directory.path().join(SETTINGS), settings(request).as_bytes()).map(|()| directory)
 }
 
@@ -64,11 +65,11 @@ pub(super) fn reopen(engine: &Engine, scenario: &mut Scenario, request: &HuntReq
     if files::read(&directory.path().join(SETTINGS))? != settings(request).as_bytes() {
         return Err(refuse("--backend, --also or the version of Duress differs from the latest hunt"));
     }
-    let Some(earlier) = read_json::<Inputs>(&directory.path().join(INPUTS))? else {
+    let Some(earlier) = read_json::<Versioned<Inputs>>(&directory.path().join(INPUTS))? else {
         engine.warn("warning: the earlier runs have no record of their programs, so a change to those goes unnoticed");
         return Ok(directory);
     };
-    match inputs(scenario)?.difference(&earlier) {
+    match inputs(scenario)?.difference(&earlier.contents) {
         Some(difference) => Err(refuse(&format!("{difference}, compared with the latest hunt"))),
         None => Ok(directory),
     }
@@ -87,7 +88,10 @@ pub(super) fn read(file: &Path) -> Result<Option<Vec<u8>>, Failure> {
 }
 
 fn read_json<T: serde::de::DeserializeOwned>(file: &Path) -> Result<Option<T>, Failure> {
-    let parse = |bytes: Vec<u8>| serde_json::from_slice(&bytes);
+    let parse = |bytes: Vec<u8>| {
+        versioned::require_known(&bytes)?;
+        serde_json::from_slice(&bytes).map_err(|error| error.to_string())
+    };
     read(file)?.map(parse).transpose().map_err(|error| Failure::Usage(format!("{}: {error}", file.display())))
 }
 
@@ -108,7 +112,8 @@ pub(super) fn write_checkpoint(directory: &RunDir, totals: &mut Totals) -> Resul
         let others = totals.findings[..at].iter().filter(|earlier| file_stem(earlier) == stem).count();
         write_finding(directory.path(), &mut totals.findings[at], others)?;
     }
-    let json = serde_json::to_vec(totals).map_err(|e| Failure::infrastructure("cannot serialize the totals", e))?;
+    let json = serde_json::to_vec(&Versioned::new(totals))
+        .map_err(|e| Failure::infrastructure("cannot serialize the totals", e))?;
     replace(&directory.path().join(CHECKPOINT), &json)
 }
 

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use duress_checker_api::{Results, Verdict, text};
 use duress_core::history::jsonl;
-use duress_engine::RunDir;
+use duress_engine::{RunDir, versioned};
 use duress_report::html::ListedRun;
 use duress_report::terminal::decisive;
 use duress_report::text::total;
@@ -113,6 +113,9 @@ impl From<Finding> for Check {
 
 fn search(directory: &Path) -> Option<Details> {
     let text = read(directory, "hunt.json").or_else(|| read(directory, "validate.json"))?;
+    if let Err(summary) = versioned::require_known(text.as_bytes()) {
+        return Some(Details { summary, is_partial: true, ..Details::default() });
+    }
     let search: Search = serde_json::from_str(&text).ok()?;
     let first = search.findings.first().map(|finding| finding.summary.clone());
     Some(Details {

@@ -75,7 +75,10 @@ struct HuntFinding {
 
 fn hunt(engine: &Engine, directory: &RunDir, results: &Path) -> Result<String, Failure> {
     let scenario = scenario::stored(engine, directory)?;
-    let hunt: Hunt = serde_json::from_str(&read(results)?).map_err(|error| unreadable(results, &error))?;
+    let text = read(results)?;
+    duress_engine::versioned::require_known(text.as_bytes())
+        .map_err(|problem| Failure::Usage(format!("{}: {problem}", results.display())))?;
+    let hunt: Hunt = serde_json::from_str(&text).map_err(|error| unreadable(results, &error))?;
     let verdict = match (hunt.findings.first(), hunt.verdict) {
         (Some(first), _) => format!("INVALID: {}", first.summary),
         (None, Verdict::Valid) => "VALID: no violation found.".into(),

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use duress_checker_api::{Class, Verdict};
-use duress_engine::{files, run_dir};
+use duress_engine::{files, run_dir, versioned};
 use duress_fault::Kind;
 use duress_report::ci::outcome_name;
 use rayon::prelude::*;
@@ -119,7 +119,13 @@ impl ResultsHeader {
                 let (head, _) = text.split_once("\"reports\"")?;
                 serde_json::from_str(&format!("{}}}", head.trim_end().trim_end_matches(','))).ok()
             })
-            .or_else(|| serde_json::from_slice(&std::fs::read(path).ok()?).ok())
+            .or_else(|| {
+                let json = std::fs::read(path).ok()?;
+                match versioned::require_known(&json) {
+                    Ok(()) => serde_json::from_slice(&json).ok(),
+                    Err(_) => Some(ResultsHeader { verdict: Verdict::Unknown, class: None }),
+                }
+            })
     }
 }
 

@@ -1,4 +1,8 @@
-//! One sample of every file format that release dd0e02f wrote, with the command that opens it.
+//! One sample of every file format that a release wrote, with the command that opens it.
+
+mod dd0e02f;
+#[path = "formats/33621d4.rs"]
+mod r33621d4;
 
 use duress_testkit::requires;
 
@@ -9,78 +13,20 @@ use crate::support::{finish, printed};
 /// The expected exit code, the working directory within the sample, and the command.
 type Row = (i32, &'static str, &'static str);
 
-/// Commands that start no process.
-const FILES: &[Row] = &[
-    (1, ".", "check runs/simulated"),
-    (0, ".", "diagram runs/simulated -o a.svg"),
-    (1, ".", "check runs/real"),
-    (0, ".", "diagram runs/real -o b.svg"),
-    (1, ".", "check runs/simulated-program"),
-    (0, ".", "diagram runs/simulated-program-traced -o c.svg"),
-    (0, ".", "check runs/drill"),
-    (0, ".", "record runs/drill"),
-    (1, ".", "check histories/queue.json --model queue"),
-    (1, ".", "check histories/register.edn"),
-    (1, ".", "replay hunts/random"),
-    (0, ".", "bundle hunts/guided -o g.zip"),
-    (1, ".", "replay repros/random.repro.yaml"),
-    (1, ".", "replay repros/guided.repro.yaml"),
-    (1, ".", "replay bundles/finding.zip"),
-    (1, ".", "replay bundles/simulated.zip"),
-    (0, ".", "hunt --target paxos --nodes 3 --seed 2 --search guided --runs 30 --jobs 1 --corpus corpus"),
-    (1, ".", "merge shards/hunt"),
-    (0, ".", "merge shards/guided"),
-    (1, ".", "merge shards/simulated-program"),
-    (0, ".", "merge shards/suite"),
-    (0, ".", "merge shards/matrix"),
-    (2, ".", "merge shards/unfinished"),
-    (1, ".", "campaign collect campaign"),
-    (0, ".", "suite suite.yaml --jobs 1 --runs-dir suite-state --resume"),
-    (1, "seed-store", "hunt ../scenarios/stale.yaml --seed 900 --runs 1 --jobs 1 --shrink 0s"),
-    (1, "seed-store", "hunt --bug off-by-one-majority --nodes 4 --seed 2 --runs 1 --jobs 1 --shrink 0s"),
-];
-
-/// Commands that run Redis or bundled nodes on real processes.
-const PROCESSES: &[Row] = &[
-    (1, ".", "replay repros/real.repro.yaml --allow-programs"),
-    (1, ".", "replay bundles/real.zip --runs 2"),
-    (1, ".", "replay bundles/real-program-masked.zip --allow-programs"),
-    (
-        1,
-        ".",
-        "hunt real-hunt-state/volatile-hunt/latest/scenario.yaml --runs 1 --jobs 1 --shrink 0s --confirm 1 \
-         --runs-dir real-hunt-state --resume",
-    ),
-    (
-        0,
-        ".",
-        "hunt guided-real-hunt-state/paxos-register-hunt/latest/scenario.yaml --backend local \
-         --search guided --runs 12 --jobs 1 --runs-dir guided-real-hunt-state --resume",
-    ),
-    (1, "seed-store", "hunt ../scenarios/volatile.yaml --seed 900 --runs 1 --jobs 1 --shrink 0s --confirm 1"),
-];
-
-/// Commands that run Redis in the simulator.
-const SIMULATED_PROGRAMS: &[Row] = &[
-    (1, ".", "replay runs/simulated-program --allow-programs"),
-    (1, ".", "replay repros/simulated-program.repro.yaml --allow-programs"),
-    (1, ".", "replay bundles/simulated-program.zip --allow-programs"),
-    (
-        1,
-        ".",
-        "hunt program-hunt-state/volatile-hunt/latest/scenario.yaml --backend sim --runs 1 --jobs 1 \
-         --shrink 0s --confirm 1 --runs-dir program-hunt-state --resume",
-    ),
-    (
-        1,
-        "seed-store",
-        "hunt ../scenarios/volatile.yaml --backend sim --seed 900 --runs 1 --jobs 1 --shrink 0s --confirm 1",
-    ),
+const HUNTS_WITH_INPUTS: [&str; 4] = [
+    "machine-hunt-state/stale-hunt",
+    "program-hunt-state/volatile-hunt",
+    "real-hunt-state/volatile-hunt",
+    "guided-program-hunt-state/varied-hunt",
 ];
 
 /// Runs every row, and reports all that fail.
-fn check(rows: &[Row]) {
-    let sample = Sample::of("dd0e02f");
+fn check(release: &str, rows: &[Row]) {
+    let sample = Sample::of(release);
+    // The file has the hash of the release's binary, so any other binary would refuse to read the checkpoint.
+    for hunt in HUNTS_WITH_INPUTS.iter().filter(|_| release == "33621d4") {
+        std::fs::remove_file(sample.path(&format!("{hunt}/latest/inputs.json"))).unwrap();
+    }
     let problem = |&(code, directory, line): &Row| {
         let mut command = sample.command(line);
         command.current_dir(sample.path(directory)).env("DURESS_SECRET_LOGIN", "anything");
@@ -104,19 +50,22 @@ fn check(rows: &[Row]) {
 
 #[test]
 fn stored_files_open() {
-    check(FILES);
+    check("dd0e02f", dd0e02f::FILES);
+    check("33621d4", r33621d4::FILES);
 }
 
 #[requires("userns", "redis-server")]
 #[test]
 fn stored_files_run_on_real_processes() {
-    check(PROCESSES);
+    check("dd0e02f", dd0e02f::PROCESSES);
+    check("33621d4", r33621d4::PROCESSES);
 }
 
 #[requires("x86_64", "userns", "redis-server")]
 #[test]
 fn stored_files_run_as_simulated_programs() {
-    check(SIMULATED_PROGRAMS);
+    check("dd0e02f", dd0e02f::SIMULATED_PROGRAMS);
+    check("33621d4", r33621d4::SIMULATED_PROGRAMS);
 }
 
 #[test]
@@ -136,4 +85,26 @@ fn the_directories_of_shards_and_merges_are_bundled() {
     assert!(
         sample.expect(255, &format!("bundle {}", clean["directory"].as_str().unwrap())).stderr.contains("no finding")
     );
+}
+
+#[test]
+fn a_hunt_is_resumed_only_from_files_of_a_known_format() {
+    let sample = Sample::of("33621d4");
+    let hunt =
+        |directory: &str| format!("hunt scenarios/stale.yaml --runs 20 --jobs 1 --shrink 0s --runs-dir {directory}");
+    let refusal = sample.expect(255, &format!("{} --resume", hunt("machine-hunt-state"))).stderr;
+    assert!(refusal.contains("the hash of the binary") || refusal.contains("the Duress version"), "{refusal}");
+
+    sample.expect(1, &hunt("new"));
+    let resume = format!("{} --resume", hunt("new"));
+    for name in ["inputs.json", "checkpoint.json"] {
+        let file = format!("new/stale-hunt/latest/{name}");
+        let mut json = sample.json(&file);
+        assert_eq!(json.as_object_mut().unwrap().remove("format"), Some(1.into()), "{name}");
+        std::fs::write(sample.path(&file), r#"{"format": 2, "runs": ["another layout"]}"#).unwrap();
+        let refusal = sample.expect(255, &resume).stderr;
+        assert!(refusal.contains(&format!("{name}: unsupported format 2")), "{refusal}");
+        std::fs::write(sample.path(&file), json.to_string()).unwrap();
+        sample.expect(1, &resume);
+    }
 }

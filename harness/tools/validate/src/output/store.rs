@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use duress_checker_api::Verdict;
 use duress_engine::hunt::output::FindingRow;
+use duress_engine::versioned::Versioned;
 use duress_engine::{Failure, RunDir, files};
 use serde::Serialize;
 
@@ -21,7 +22,8 @@ struct Stored<Head, Finding> {
 
 impl<Head: Serialize, Finding: Serialize> Stored<Head, Finding> {
     fn write(&self, directory: &RunDir) -> Result<(), Failure> {
-        files::write(&directory.path().join("validate.json"), format!("{:#}\n", serde_json::json!(self)).as_bytes())
+        let json = serde_json::json!(Versioned::new(self));
+        files::write(&directory.path().join("validate.json"), format!("{json:#}\n").as_bytes())
     }
 }
 

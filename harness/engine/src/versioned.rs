@@ -1,0 +1,35 @@
+//! The format version of `checkpoint.json`, `inputs.json` and `validate.json`.
+
+use serde::{Deserialize, Serialize};
+
+/// The format that this version writes. A file without one has format 1.
+const FORMAT: u64 = 1;
+
+/// A JSON object with the additional field `format`.
+#[derive(Debug, Deserialize, Serialize)]
+pub struct Versioned<T> {
+    #[serde(default)]
+    format: u64,
+    #[serde(flatten)]
+    pub contents: T,
+}
+
+impl<T> Versioned<T> {
+    pub fn new(contents: T) -> Versioned<T> {
+        Versioned { format: FORMAT, contents }
+    }
+}
+
+/// Refuses a file of a later format, whatever else it contains. Other defects are left to the file's reader.
+pub fn require_known(json: &[u8]) -> Result<(), String> {
+    #[derive(Deserialize)]
+    struct Header {
+        format: serde_json::Value,
+    }
+    match serde_json::from_slice(json) {
+        Ok(Header { format }) if format != FORMAT => {
+            Err(format!("unsupported format {format}; this version of Duress reads format {FORMAT}, so upgrade it"))
+        }
+        _ => Ok(()),
+    }
+}
