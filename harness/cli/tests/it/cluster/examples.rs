@@ -60,23 +60,6 @@ fn replication_and_commit_machines_run_as_processes() {
     ]);
 }
 
-#[requires("userns")]
-#[test]
-fn the_operations_of_each_workload_reach_real_nodes() {
-    for (arguments, checker) in [
-        ("--workload set --rate 100", "set-replicas"),
-        ("--workload set --rate 100 --target quorum", "set-replicas"),
-        ("--workload set --rate 100 --target primary-backup", "set-replicas"),
-        ("--workload bank --rate 100 --target primary-backup", "bank-bounds"),
-        ("--workload set-removes --rate 100 --target quorum", "set"),
-        ("--workload queue --rate 100", "queue"),
-        ("--workload multi-register --rate 100", "multi-register"),
-        ("--workload lock", "mutual-exclusion"),
-    ] {
-        real(&format!("{arguments} --faults none --duration 1s --nodes 3 --seed 1")).valid(checker);
-    }
-}
-
 /// The run would exceed the time limit of the test if the violation did not stop it.
 #[requires("userns")]
 #[test]

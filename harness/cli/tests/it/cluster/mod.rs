@@ -30,3 +30,4 @@ mod textbook;
 mod validate_run;
 mod verdicts;
 mod watch;
+mod workloads;
