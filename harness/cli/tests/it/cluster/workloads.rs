@@ -8,19 +8,21 @@ use duress_testkit::requires;
 
 use crate::support::{Workspace, real};
 
-/// Runs a cluster that must stay valid while the given links are cut, a node is killed and a node is paused.
+/// Runs a cluster that must stay valid while the given links are cut, a node is paused and a node is killed.
+/// The kill is last, because a slow restart would delay the next fault.
 fn survives(arguments: &str, [isolated, killed, paused]: [&str; 3], checker: &str) {
     let faults = format!(
         "faults=[{{at: 400ms, duration: 1s, partition: {{links: {isolated}}}}}, \
-         {{at: 1800ms, duration: 500ms, kill: {killed}}}, {{at: 2800ms, duration: 800ms, pause: {paused}}}]"
+         {{at: 1700ms, duration: 800ms, pause: {paused}}}, {{at: 2800ms, duration: 500ms, kill: {killed}}}]"
     );
-    let run = real(&format!("{arguments} --duration 4s --seed 1")).set(&faults);
+    let run = real(&format!("{arguments} --duration 5s --seed 1")).set(&faults);
     run.valid(checker).and("faults-proven", "valid").prints("3 faults verified");
 }
 
 /// Each node is hit once, so the leader is too.
 fn bundled(target: &str, workload: &str, checker: &str) {
-    let arguments = format!("--target {target} --nodes 3 --workload {workload} --rate 50");
+    let rate = if matches!(workload, "lock" | "idle") { "" } else { "--rate 50" };
+    let arguments = format!("--target {target} --nodes 3 --workload {workload} {rate}");
     survives(&arguments, ["[[n1, n2], [n1, n3]]", "n2", "n3"], checker);
 }
 
