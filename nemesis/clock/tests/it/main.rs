@@ -345,7 +345,8 @@ fn a_watch_sees_reads_rates_and_flips() {
     let strobe = Change::Strobe { by: SECOND, every: Duration::from_millis(5) };
     skew(pid, &[(Clock::Realtime, strobe), (Clock::Monotonic, Change::Rate(500.0))]).expect("skewed");
     let seen = watch(pid, long, |seen| {
-        seen.range(Clock::Realtime) == (0, SECOND) && seen.elapsed(Clock::Monotonic) > SECOND / 50
+        let has_read = seen.reads(Clock::Realtime) > 0 && seen.reads(Clock::Monotonic) > 0;
+        has_read && seen.range(Clock::Realtime) == (0, SECOND) && seen.elapsed(Clock::Monotonic) > SECOND / 50
     });
     let seen = seen.expect("watched");
     assert_eq!(seen.range(Clock::Realtime), (0, SECOND));
