@@ -59,6 +59,8 @@ pub enum Obligation {
     },
     /// All logs are searched to their ends.
     Logs,
+    /// No log line or assertion on which the verdict depends is left in a program's buffer.
+    Output,
     /// A limit that the scenario states is measured, and `min_ok` is reached.
     Limit {
         /// The limit's key, such as `max_latency`.
@@ -116,6 +118,7 @@ impl Obligation {
                  values, such as leaders, set `covers: reporting` there."
             ),
             Obligation::Logs => "Keep the nodes' logs readable, or raise `limits.check_time`.".into(),
+            Obligation::Output => "Make the program flush each log line and each assertion when it writes it.".into(),
             Obligation::Limit { name } if name == "min_ok" => {
                 format!("{TEST_CLIENT}, raise `duration` or `rate`, or lower `limits.min_ok`.")
             }
@@ -168,6 +171,7 @@ impl fmt::Display for Obligation {
             Obligation::Polls => f.write_str("every node answers the polls"),
             Obligation::Invariant { name } => write!(f, "the invariant {name} has input"),
             Obligation::Logs => f.write_str("all logs are searched"),
+            Obligation::Output => f.write_str("no output is left in a buffer"),
             Obligation::Limit { name } => write!(f, "`{name}` is shown to hold"),
             Obligation::EffectsDeclared => f.write_str("custom operations declare their effect"),
             Obligation::Input { checker } => write!(f, "{checker} has input"),

@@ -4,12 +4,16 @@
 //! the first failure of an assertion, and some SDKs also declare all assertions at the start. The files are not part of a
 //! history, so the caller opens them.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::io::{self, BufRead, BufReader, Read};
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use duress_checker_api::evidence::{Evidence, Examination};
 use duress_checker_api::{Deadline, Obligation, Report, text};
+use duress_logs::assertions::Writer;
+use regex_lite::{Captures, Regex};
 use serde_json::{Deserializer, Value};
 
 use crate::log_patterns::printable;
@@ -25,6 +29,32 @@ const MAX_LINE_BYTES: u64 = 4 << 20;
 /// Go's SDK fails this assertion of its own in a binary without cgo, which works here.
 const CGO_NOTICE: &str = "Go application under test compiled with CGO enabled";
 
+/// C's stdio writes multiples of this many bytes while its buffer overflows.
+const BLOCK_BYTES: u64 = 1 << 10;
+
+/// A file of assertions.
+#[derive(Clone, Debug)]
+pub struct Source {
+    /// The name of the process in the report, such as `n1` or `a client on c1`.
+    pub name: String,
+    /// The file's path in the run directory.
+    pub path: String,
+    /// The program that wrote the file.
+    pub writer: Writer,
+    /// Whether the end of the run killed the process, so that it could not flush the file.
+    pub was_killed: bool,
+}
+
+impl Source {
+    /// Identifies the program across nodes and incarnations.
+    fn program(&self) -> Writer {
+        match &self.writer {
+            Writer::Node { sidecar, .. } => Writer::Node { incarnation: 0, sidecar: sidecar.clone() },
+            other => other.clone(),
+        }
+    }
+}
+
 /// The assertions of one run.
 #[derive(Debug)]
 pub struct Assertions {
@@ -33,6 +63,10 @@ pub struct Assertions {
     failures: Vec<(String, String)>,
     /// Why records may be missing.
     shortfall: Option<String>,
+    /// The files that are empty or end with a block that cuts a record.
+    unflushed: Vec<Source>,
+    /// The programs that are shown to write each record at once.
+    unbuffered: Vec<Writer>,
     evaluations: usize,
     deadline: Deadline,
 }
@@ -40,19 +74,19 @@ pub struct Assertions {
 impl Assertions {
     /// Starts without records. Reading gives up after `time`.
     pub fn new(time: Duration) -> Assertions {
-        let (marks, failures, shortfall, evaluations) = Default::default();
-        Assertions { marks, failures, shortfall, evaluations, deadline: Deadline::after(time) }
+        let (marks, failures, shortfall, unflushed, unbuffered, evaluations) = Default::default();
+        Assertions { marks, failures, shortfall, unflushed, unbuffered, evaluations, deadline: Deadline::after(time) }
     }
 
-    /// Adds the records in a node's file.
-    pub fn read(&mut self, node: &str, file: &str, contents: io::Result<impl Read>) {
-        if let Err(error) = contents.and_then(|contents| self.read_lines(node, BufReader::new(contents))) {
-            self.shortfall.get_or_insert(format!("Assertions in nodes/{node}/{file} may be lost: {error}."));
+    /// Adds the records in a file.
+    pub fn read(&mut self, source: &Source, contents: io::Result<impl Read>) {
+        if let Err(error) = contents.and_then(|contents| self.read_lines(source, BufReader::new(contents))) {
+            self.shortfall.get_or_insert(format!("Assertions in {} may be lost: {error}.", source.path));
         }
     }
 
-    fn read_lines(&mut self, node: &str, mut contents: impl BufRead) -> io::Result<()> {
-        let (mut bytes, mut damaged) = (Vec::new(), None);
+    fn read_lines(&mut self, source: &Source, mut contents: impl BufRead) -> io::Result<()> {
+        let (mut bytes, mut damaged, mut size, mut is_cut) = (Vec::new(), None, 0, false);
         for number in 1_u64.. {
             bytes.clear();
             let length = contents.by_ref().take(MAX_LINE_BYTES).read_until(b'\n', &mut bytes)? as u64;
@@ -64,24 +98,39 @@ impl Assertions {
             // A truncation leaves a hole before the next record of another process.
             let line = String::from_utf8_lossy(&bytes);
             let records = line.rsplit('\0').next().unwrap_or_default();
-            // Python writes these words for floats.
-            let is_valid = self.add_line(node, records)
-                || self.add_line(node, &records.replace(" NaN", " 0").replace("Infinity", "0"));
-            // The process was killed during the write.
-            let is_cut = !line.ends_with('\n') && length < MAX_LINE_BYTES && records.starts_with('{');
+            let is_valid = self.add_line(source, &with_quoted_floats(records));
+            // The process was killed during the write, or with the rest of the record in its buffer.
+            is_cut = !is_valid && !line.ends_with('\n') && length < MAX_LINE_BYTES && records.starts_with('{');
+            size += length;
             if records.len() < line.len() || !(is_valid || is_cut) {
                 damaged.get_or_insert(number);
             }
+        }
+        if size == 0 || (is_cut && size.is_multiple_of(BLOCK_BYTES)) {
+            // A command flushes its file when it exits.
+            self.unflushed.extend((source.writer != Writer::Command).then(|| source.clone()));
+        } else if source.was_killed && !is_cut {
+            self.note_unbuffered(source);
         }
         let advice = "if several processes of the node use an SDK that truncates the file, upgrade it";
         damaged.map_or(Ok(()), |line| Err(io::Error::other(format!("line {line} is not a record; {advice}"))))
     }
 
+    fn note_unbuffered(&mut self, source: &Source) {
+        if !self.unbuffered.contains(&source.program()) {
+            self.unbuffered.push(source.program());
+        }
+    }
+
     /// Returns whether the line is well formed. It has several records if threads wrote their line breaks separately.
-    fn add_line(&mut self, node: &str, line: &str) -> bool {
+    fn add_line(&mut self, source: &Source, line: &str) -> bool {
         Deserializer::from_str(line).into_iter::<Value>().all(|record| match record {
-            Ok(Value::Object(record)) => {
-                record.get("antithesis_assert").is_none_or(|one| self.add(node, one).is_some())
+            Ok(record @ Value::Object(_)) => {
+                // Go's SDK has no buffer, but older versions leave the file empty until the first assertion.
+                if record["antithesis_sdk"]["language"]["name"] == "Go" {
+                    self.note_unbuffered(source);
+                }
+                record.get("antithesis_assert").is_none_or(|one| self.add(&source.name, one).is_some())
             }
             _ => false,
         })
@@ -132,8 +181,27 @@ impl Assertions {
         report.explanation = failures.map(|(_, description)| description).collect();
         report.set_metric("failures", self.failures.len() as f64);
         report.set_metric("evaluations", self.evaluations as f64);
-        Examination::new(report).with(Evidence::new(Obligation::Logs, self.shortfall)).with_signature(signature)
+        let buffered = self.unflushed.iter().find(|source| !self.unbuffered.contains(&source.program()));
+        let lost = buffered.map(|Source { name, path, .. }| {
+            format!("Assertions of {name} may be lost in its SDK's buffer: {path} is empty or ends inside a record.")
+        });
+        let examination = Examination::new(report).with(Evidence::new(Obligation::Logs, self.shortfall));
+        examination.with(Evidence::new(Obligation::Output, lost)).with_signature(signature)
     }
+}
+
+/// Turns the words that Python and C++ write for floats that are not finite into JSON strings.
+fn with_quoted_floats(line: &str) -> Cow<'_, str> {
+    static TOKEN: LazyLock<Regex> = LazyLock::new(|| {
+        Regex::new(r#""(?:[^"\\]|\\.)*"|(-?(?:NaN|nan|Infinity|inf))"#).expect("a built-in pattern is valid")
+    });
+    if !["NaN", "nan", "Infinity", "inf"].iter().any(|word| line.contains(word)) {
+        return Cow::Borrowed(line);
+    }
+    TOKEN.replace_all(line, |found: &Captures<'_>| match found.get(1) {
+        Some(word) => format!("\"{}\"", word.as_str()),
+        None => found[0].to_owned(),
+    })
 }
 
 fn describe(node: &str, id: &str, record: &Value) -> String {

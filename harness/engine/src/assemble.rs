@@ -6,6 +6,7 @@ mod program_generator;
 mod user_program;
 mod workload_checkers;
 
+use std::path::Path;
 use std::time::Duration;
 
 use duress_adapter::TargetAdapter;
@@ -15,6 +16,7 @@ use duress_core::seed::Seed;
 use duress_fault::Kind;
 use duress_health::crashes::UnexpectedExits;
 use duress_health::service_level::ServiceLevel;
+use duress_logs::assertions::Writer;
 use duress_scenario::{CheckerConfig, Limits, Scenario, Workload};
 use duress_standard_workloads::custom;
 use duress_target_api::client::RetryPolicy;
@@ -100,36 +102,57 @@ fn configure(engine: &Engine, part: &Workload) -> ConfiguredWorkload {
     ConfiguredWorkload { workload, options: part.options.clone() }
 }
 
-/// The scenario's operations, every choice drawn from the run's seed.
-pub(crate) fn generator(engine: &Engine, scenario: &Scenario, seed: Seed) -> Box<dyn Generator> {
+/// The scenario's operations, every choice drawn from the run's seed. `directory` is that of a run of programs.
+pub(crate) fn generator(
+    engine: &Engine,
+    scenario: &Scenario,
+    seed: Seed,
+    directory: Option<&Path>,
+) -> Box<dyn Generator> {
     if scenario.steps.is_empty() {
-        return workload_generator(engine, scenario, seed);
+        return workload_generator(engine, scenario, seed, directory);
     }
-    Box::new(StepGenerator::new(unpaced_generator(engine, scenario, seed), scenario))
+    Box::new(StepGenerator::new(unpaced_generator(engine, scenario, seed, directory), scenario))
 }
 
 /// The workload's operations without its rate limit.
-pub(crate) fn unpaced_generator(engine: &Engine, scenario: &Scenario, seed: Seed) -> Box<dyn Generator> {
+pub(crate) fn unpaced_generator(
+    engine: &Engine,
+    scenario: &Scenario,
+    seed: Seed,
+    directory: Option<&Path>,
+) -> Box<dyn Generator> {
     let mut scenario = scenario.clone();
     // A workload that requires a rate keeps the highest one.
     scenario.workload.set_rate(Some(f64::MAX));
     scenario.workload.set_rate(None);
-    workload_generator(engine, &scenario, seed)
+    workload_generator(engine, &scenario, seed, directory)
 }
 
-fn workload_generator(engine: &Engine, scenario: &Scenario, seed: Seed) -> Box<dyn Generator> {
+fn workload_generator(
+    engine: &Engine,
+    scenario: &Scenario,
+    seed: Seed,
+    directory: Option<&Path>,
+) -> Box<dyn Generator> {
     if !scenario.workload.is_combined() {
-        return single_generator(engine, scenario, &scenario.workload, seed);
+        return single_generator(engine, scenario, &scenario.workload, seed, directory);
     }
     let mut combined = CombinedGenerator::default();
     for (part, scope) in scenario.workload.parts().iter().zip(scenario.workload.scopes()) {
-        let generator = single_generator(engine, scenario, part, seed.derive(part.kind()));
+        let generator = single_generator(engine, scenario, part, seed.derive(part.kind()), directory);
         combined.push(generator, part.concurrency().into(), scope);
     }
     Box::new(combined)
 }
 
-fn single_generator(engine: &Engine, scenario: &Scenario, part: &Workload, seed: Seed) -> Box<dyn Generator> {
+fn single_generator(
+    engine: &Engine,
+    scenario: &Scenario,
+    part: &Workload,
+    seed: Seed,
+    directory: Option<&Path>,
+) -> Box<dyn Generator> {
     let size = WorkloadSize {
         nodes: scenario.target.facts().serving_nodes().into(),
         concurrency: part.concurrency().into(),
@@ -142,8 +165,9 @@ fn single_generator(engine: &Engine, scenario: &Scenario, part: &Workload, seed:
     if !has_program || !engine.target_of(scenario).is_ok_and(runs_programs) {
         return workload.generator(&size, seed);
     }
-    let (command, seed) =
-        (UserCommand::new(options.words(custom::GENERATOR), options.text("here")), seed.derive("generator"));
+    let mut command = UserCommand::new(options.words(custom::GENERATOR), options.text("here"));
+    command.assertions = directory.map(|directory| Writer::Generator.new_file(directory));
+    let seed = seed.derive("generator");
     workload.limit(Box::new(ProgramGenerator::new(command, part.plugin.functions(options), &size, seed)), &size, seed)
 }
 

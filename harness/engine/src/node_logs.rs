@@ -3,15 +3,18 @@
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use duress_checker_api::evidence::{Evidence, Examination};
 use duress_checker_api::{Checker, Class, Decision, Obligation, Report, Run, Settings};
 use duress_core::history::Phase;
-use duress_health::antithesis::{self, Assertions};
+use duress_health::antithesis::{self, Assertions, Source};
 use duress_health::liveness;
 use duress_health::log_patterns::{self, Log, Search};
+use duress_logs::assertions::Writer;
+use duress_logs::buffering::BufferedOutput;
+use duress_logs::{Record, Records, without_escapes};
 use duress_scenario::Scenario;
 
 use crate::RunDir;
@@ -37,28 +40,26 @@ impl LogFile {
     fn name(&self) -> String {
         if self.file == MAIN { self.node.clone() } else { format!("{}/{}", self.node, self.file) }
     }
+}
 
-    /// Whether an Antithesis SDK wrote the file. No sidecar can have such a name.
-    fn has_assertions(&self) -> bool {
-        self.file.starts_with("antithesis@")
+/// Opens a file up to its current size, because the logs of a cluster that is still up keep growing. A pipe or a device
+/// is refused, because reading one may never end.
+fn open(path: &Path) -> io::Result<io::Take<File>> {
+    let metadata = path.metadata()?;
+    if !metadata.is_file() {
+        return Err(io::Error::other("not a regular file"));
     }
+    Ok(File::open(path)?.take(metadata.len()))
+}
 
-    /// Opens the log and returns its size. A pipe or a device is refused, because reading one may never end.
-    fn open(&self) -> io::Result<(File, u64)> {
-        let metadata = self.path.metadata()?;
-        if !metadata.is_file() {
-            return Err(io::Error::other("not a regular file"));
-        }
-        Ok((File::open(&self.path)?, metadata.len()))
-    }
+/// The names in a folder. An unreadable folder has none.
+fn names_in(folder: &Path) -> BTreeSet<String> {
+    let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
+    entries.filter_map(|entry| entry.file_name().into_string().ok()).collect()
 }
 
 /// The logs of `required` nodes, and of any other node that has a folder in the run directory.
 pub fn list(directory: &RunDir, required: impl IntoIterator<Item = String>) -> Vec<LogFile> {
-    let names_in = |folder: &PathBuf| -> BTreeSet<String> {
-        let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
-        entries.filter_map(|entry| entry.file_name().into_string().ok()).collect()
-    };
     let root = directory.path().join("nodes");
     let mut nodes = names_in(&root);
     nodes.retain(|node| root.join(node).join(MAIN).symlink_metadata().is_ok());
@@ -66,7 +67,8 @@ pub fn list(directory: &RunDir, required: impl IntoIterator<Item = String>) -> V
     let mut logs = Vec::new();
     for node in nodes {
         let folder = root.join(&node);
-        let sidecars = names_in(&folder).into_iter().filter(|file| file.ends_with(".log") && file != HARNESS);
+        let is_log = |file: &String| file.ends_with(".log") && file != HARNESS && Writer::of_file(file).is_none();
+        let sidecars = names_in(&folder).into_iter().filter(is_log);
         for file in std::iter::once(MAIN.to_owned()).chain(sidecars) {
             logs.push(LogFile { node: node.clone(), path: folder.join(&file), file });
         }
@@ -124,6 +126,7 @@ pub(crate) fn examine(directory: &RunDir, scenario: &Scenario, run: &Run<'_>, ti
     let (examination, signatures) = search(directory, scenario, run, time).unwrap_or_else(|| {
         (Examination::silent(log_patterns::NAME).with(Evidence::new(Obligation::Logs, None)), Vec::new())
     });
+    let examination = examination.with(output_evidence(run));
     let mut checks = vec![FileCheck { name: log_patterns::NAME, examination, signatures }];
     if let Some(assertions) = assertions(directory, time) {
         let signatures = assertions.signatures();
@@ -133,12 +136,49 @@ pub(crate) fn examine(directory: &RunDir, scenario: &Scenario, run: &Run<'_>, ti
     checks
 }
 
+/// The evidence that no node held back lines on which the verdict depends.
+fn output_evidence(run: &Run<'_>) -> Evidence {
+    let shortfall = BufferedOutput::all(run.events).next().map(|BufferedOutput { node, incarnation }| {
+        format!(
+            "The last log lines of {node} may be missing: its incarnation {incarnation} wrote its output in blocks."
+        )
+    });
+    Evidence::new(Obligation::Output, shortfall)
+}
+
+/// The files that Antithesis SDKs wrote in a run: those of nodes first, then of clients, commands and generators.
+pub fn assertion_files(directory: &RunDir) -> Vec<Source> {
+    let hosts = ["nodes", "clients", "actions"].into_iter().flat_map(|kind| {
+        names_in(&directory.path().join(kind)).into_iter().map(move |host| (format!("{kind}/{host}/"), host))
+    });
+    let mut sources = Vec::new();
+    for (folder, host) in hosts.chain([Default::default()]) {
+        let names = names_in(&directory.path().join(&folder));
+        let files: Vec<_> = names.iter().filter_map(|file| Some((file, Writer::of_file(file)?))).collect();
+        let start = |writer: &Writer| match writer {
+            Writer::Node { incarnation, .. } => Some(*incarnation),
+            _ => None,
+        };
+        let last_start = files.iter().filter_map(|(_, writer)| start(writer)).max();
+        sources.extend(files.into_iter().map(|(file, writer)| {
+            let (name, was_killed) = match writer {
+                Writer::Node { .. } => (host.clone(), start(&writer) == last_start),
+                Writer::Command => (format!("a command on {host}"), false),
+                Writer::Client => (format!("a client on {host}"), true),
+                Writer::Generator => ("the generator".into(), true),
+            };
+            Source { name, path: format!("{folder}{file}"), writer, was_killed }
+        }));
+    }
+    sources
+}
+
 /// The Antithesis assertions of a run, read within `time`. `None` if no program used an SDK.
 pub(crate) fn assertions(directory: &RunDir, time: Duration) -> Option<Assertions> {
     let mut assertions = None;
-    for log in list(directory, []).iter().filter(|log| log.has_assertions()) {
-        let contents = log.open().map(|(file, size)| file.take(size));
-        assertions.get_or_insert_with(|| Assertions::new(time)).read(&log.node, &log.file, contents);
+    for source in assertion_files(directory) {
+        let contents = open(&directory.path().join(&source.path));
+        assertions.get_or_insert_with(|| Assertions::new(time)).read(&source, contents);
     }
     assertions
 }
@@ -166,25 +206,28 @@ fn search(
     };
     search.expect_crashes(duress_core::history::admin::ProvokedCrash::all(run.events));
     search.locate_faults(duress_core::history::admin::LogPosition::all(run.events));
-    for log in logs.iter().filter(|log| !log.has_assertions()) {
-        let opened = log.open();
-        let size = opened.as_ref().map_or(0, |(_, size)| *size);
-        // The log of a cluster that is still up keeps growing.
-        let contents = opened.map(|(file, size)| file.take(size));
+    for log in &logs {
+        let contents = open(&log.path);
+        let size = contents.as_ref().map_or(0, io::Take::limit);
         search.search(Log { node: &log.node, name: &log.name(), size, contents });
     }
     let signatures = search.signatures();
     Some((search.examination(), signatures))
 }
 
-/// The name and the end of each readable log, for display.
+/// The records of all readable logs, one log after another.
+pub(crate) fn records(directory: &RunDir) -> impl Iterator<Item = Record> {
+    list(directory, []).into_iter().filter_map(|log| open(&log.path).ok()).flat_map(|log| Records::new(log).flatten())
+}
+
+/// The name and the end of each readable log, without terminal escapes.
 pub fn tails(directory: &RunDir) -> Vec<(String, String)> {
     let tail = |log: &LogFile| {
-        let (mut file, size) = log.open().ok()?;
-        file.seek(SeekFrom::Start(size.saturating_sub(TAIL_BYTES))).ok()?;
-        let mut bytes = Vec::new();
+        let (mut file, mut bytes) = (open(&log.path).ok()?, Vec::new());
+        let start = file.limit().saturating_sub(TAIL_BYTES);
+        file.get_mut().seek(SeekFrom::Start(start)).ok()?;
         file.take(TAIL_BYTES).read_to_end(&mut bytes).ok()?;
-        Some((log.name(), String::from_utf8_lossy(&bytes).into_owned()))
+        Some((log.name(), without_escapes(&String::from_utf8_lossy(&bytes)).into_owned()))
     };
-    list(directory, []).iter().filter(|log| !log.has_assertions()).filter_map(tail).collect()
+    list(directory, []).iter().filter_map(tail).collect()
 }

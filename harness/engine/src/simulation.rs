@@ -71,7 +71,7 @@ impl SimRunner {
 
 /// The operations of a case.
 fn operations<'a>(engine: &Engine, case: &'a Case) -> FilteredGenerator<'a> {
-    let generator = assemble::generator(engine, &case.scenario, case.seed());
+    let generator = assemble::generator(engine, &case.scenario, case.seed(), None);
     FilteredGenerator::new(generator, &case.operations, case.scenario.slots())
 }
 

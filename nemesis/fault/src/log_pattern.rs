@@ -2,6 +2,7 @@
 
 use std::hash::{Hash, Hasher};
 
+use duress_logs::{Line, Record};
 use regex_lite::Regex;
 
 /// A compiled regular expression that is compared by its source text.
@@ -22,9 +23,14 @@ impl LogPattern {
         self.0.as_str()
     }
 
-    /// Whether the pattern matches anywhere in a line.
+    /// Whether the pattern matches anywhere in a line, as it is written or decoded.
     pub fn is_match(&self, line: &str) -> bool {
-        self.0.is_match(line)
+        Line::new(line).forms().any(|text| self.0.is_match(text))
+    }
+
+    /// Whether the pattern matches a line of a record, or its whole text.
+    pub fn matches_record(&self, record: &Record) -> bool {
+        record.matches(|text| self.0.is_match(text))
     }
 }
 

@@ -10,8 +10,9 @@ use duress_checker_api::FaultSpan;
 use duress_core::history::admin::LogPosition;
 use regex_lite::Regex;
 
+use super::context::regex;
 use super::scan::Match;
-use super::signatures::{Severity, regex};
+use super::signatures::Severity;
 
 /// Faults that make calls on the disk fail.
 const DISK_ERRORS: [&str; 5] = ["full-disk", "read-only-disk", "sync-fails", "read-error", "write-error"];
@@ -87,7 +88,7 @@ impl<'a> Causes<'a> {
         let nearby = [found.context.line, found.context.after, found.context.before];
         let is_named = |error: &Regex| nearby.iter().any(|text| error.is_match(text));
         let mut causes =
-            self.0.iter().filter(|cause| found.severity == Severity::Abort && cause.log.contains(&found.offset));
+            self.0.iter().filter(|cause| found.severity == Severity::Abort && cause.log.contains(&found.offset()));
         causes.find(|cause| cause.error.is_none_or(is_named)).map(|cause| cause.kind)
     }
 }

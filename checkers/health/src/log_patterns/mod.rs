@@ -3,6 +3,7 @@
 //! Jepsen's `log-file-pattern` checker does the same with one expression that the test supplies. Logs are not part of a
 //! history, so the caller opens them and passes them to a [`Search`].
 
+mod context;
 mod expected;
 mod python;
 mod scan;
@@ -18,7 +19,6 @@ use duress_core::history::admin::{LogPosition, ProvokedCrash};
 use regex_lite::Regex;
 
 use self::expected::Causes;
-pub use self::scan::BLOCK;
 use self::scan::{Match, Progress};
 use self::site::Site;
 
@@ -99,20 +99,18 @@ impl<'a> Search<'a> {
         let (mut progress, mut failures) = (Progress::default(), 0);
         let found = |found: Match<'_>| {
             let (line, message) = (found.context.line, found.context.message());
-            let quoted = || quote(log.name, found.number, &format!("{} {message}", line.trim()));
-            if ignored.iter().any(|pattern| pattern.is_match(line) || !message.is_empty() && pattern.is_match(message))
-            {
+            let quoted = || quote(log.name, found.line.number, &format!("{} {message}", line.trim()));
+            if ignored.iter().any(|pattern| is_ignored(&found, pattern)) {
                 tally.ignored += 1;
             } else if let Some(crash) =
-                provoked.iter().find(|crash| crash.node == log.name && crash.log.contains(&found.offset))
+                provoked.iter().find(|crash| crash.node == log.name && crash.log.contains(&found.offset()))
             {
                 tally.expected.push(|| format!("Expected under the action {}: {}", crash.action, quoted()));
             } else if let Some(fault) = causes.explain(&found) {
                 tally.expected.push(|| format!("Expected under {fault}: {}", quoted()));
             } else {
                 failures += 1;
-                let is_added = added.iter().any(|pattern| pattern.is_match(line));
-                let site = match is_added {
+                let site = match found.is_added {
                     _ if failures > MAX_IDENTIFIED => None,
                     true => Some(Site::of_line(line)),
                     false => Some(Site::of(&found.context)).filter(|site| failures == 1 || site.is_located()),
@@ -147,6 +145,15 @@ impl<'a> Search<'a> {
     pub fn examination(self) -> Examination {
         self.tally.examination()
     }
+}
+
+/// Whether an `ignore` pattern matches the line, its error message, or several lines of its record. One frame is not
+/// enough, so that a pattern for one error does not hide every crash that passes through similar code.
+fn is_ignored(found: &Match<'_>, pattern: &Regex) -> bool {
+    let own = found.line.forms().chain([found.context.line, found.context.message()]);
+    let spans_lines = |text: String| pattern.find_iter(&text).any(|hit| hit.as_str().trim().contains('\n'));
+    own.filter(|text| !text.is_empty()).any(|text| pattern.is_match(text))
+        || found.record.multiline_text().is_some_and(spans_lines)
 }
 
 /// A count of lines, and the first few of them.
@@ -281,10 +288,10 @@ pub fn without(log: &str, patterns: &[&str]) -> String {
 pub fn check<'a>(logs: impl IntoIterator<Item = (&'a str, &'a str)>, patterns: &[&str]) -> Report {
     let mut tally = Tally::default();
     for (node, log) in logs {
-        for (number, line) in (1..).zip(log.lines()) {
+        for line in duress_logs::lines(log.as_bytes()) {
             tally.lines += 1;
-            if patterns.iter().any(|pattern| line.contains(pattern)) {
-                tally.fail(Some(Site::of_line(line)), || quote(node, number, line));
+            if let Some(text) = line.forms().find(|text| patterns.iter().any(|pattern| text.contains(pattern))) {
+                tally.fail(Some(Site::of_line(text)), || quote(node, line.number, text));
             }
         }
         tally.logs += 1;

@@ -1,7 +1,18 @@
 //! Reads the exception out of a Python traceback, or out of a report that contains one.
 
-/// The first line of a stack trace.
-pub(super) const TRACEBACK: &str = "Traceback (most recent call last):";
+pub(super) use duress_logs::PYTHON_TRACEBACK as TRACEBACK;
+
+/// The headings under which Python's runtime, `asyncio` and `concurrent.futures` report an exception and carry on.
+pub(super) const SWALLOWED: [&str; 6] = [
+    "Exception in callback ",
+    " exception was never retrieved",
+    "Fatal error: protocol.",
+    "Unhandled exception in ",
+    "Exception ignored ",
+    "exception calling callback for ",
+];
+/// The heading of an exception in a handler of `socketserver` or `http.server`.
+pub(super) const HANDLER: &str = " during processing of request from ";
 
 /// How many unrelated lines, such as the output of other threads, may precede an exception.
 const MAX_UNRELATED_LINES: usize = 8;

@@ -1,35 +1,46 @@
-//! Streams a log of any size through a fixed-size window and finds the lines that match.
+//! Streams the records of a log of any size past the signatures and the user's patterns.
 
+use std::collections::VecDeque;
 use std::io::{self, Read};
 use std::sync::LazyLock;
 
 use aho_corasick::AhoCorasick;
 use duress_checker_api::Deadline;
-use duress_collections::SharedSort;
+use duress_logs::{Line, Record, Records};
 use regex_lite::Regex;
 
-use super::signatures::{Context, SIGNATURES, Severity};
+use super::context::Context;
+use super::signatures::{SIGNATURES, Severity};
 
-/// How many bytes are searched at a time.
-pub const BLOCK: usize = 256 << 10;
 /// How many bytes on each side of a match are available as its context. Longer lines are cut there.
 const MARGIN: usize = 8 << 10;
 
+static LITERALS: LazyLock<AhoCorasick> = LazyLock::new(|| {
+    AhoCorasick::new(SIGNATURES.iter().map(|signature| signature.literal)).expect("the literals are few and short")
+});
+
 /// A line that matched.
 pub(super) struct Match<'a> {
-    /// The line number, from 1.
-    pub(super) number: usize,
-    /// The position of the match in the log, in bytes.
-    pub(super) offset: u64,
+    pub(super) record: &'a Record,
+    pub(super) line: &'a Line,
     pub(super) severity: Severity,
+    /// Whether a pattern of the user matched, and not a signature.
+    pub(super) is_added: bool,
+    /// The part of the line's decoded text that matched, and the text around it.
     pub(super) context: Context<'a>,
+}
+
+impl Match<'_> {
+    /// The position of the line's last byte. A killed incarnation may have written its first ones.
+    pub(super) fn offset(&self) -> u64 {
+        self.line.end.saturating_sub(1)
+    }
 }
 
 /// How far a scan got.
 #[derive(Default)]
 pub(super) struct Progress {
     pub(super) bytes: usize,
-    /// Line breaks in those bytes.
     pub(super) lines: usize,
 }
 
@@ -38,101 +49,110 @@ pub(super) struct Progress {
 /// # Errors
 /// If reading fails, or with [`io::ErrorKind::TimedOut`] once `deadline` has passed.
 pub(super) fn scan(
-    mut log: impl Read,
+    log: impl Read,
     added: &[Regex],
     deadline: Deadline,
     progress: &mut Progress,
     mut found: impl FnMut(Match<'_>),
 ) -> io::Result<()> {
-    // The window holds context that was already searched, the block at `start..end`, and context after the block.
-    let (mut window, mut start) = (Vec::new(), 0);
-    let mut last_reported = 0;
+    // Other threads may write into the middle of a report, so the context of a record includes its neighbours.
+    let (mut records, mut before, mut after) = (Records::new(log), VecDeque::new(), VecDeque::new());
+    let (mut last_reported, mut outcome) = (0, Ok(()));
     loop {
-        let wanted = start + BLOCK + MARGIN;
-        log.by_ref().take((wanted - window.len()) as u64).read_to_end(&mut window)?;
-        if start == window.len() {
-            return Ok(());
-        }
-        let end = if window.len() < wanted { window.len() } else { block_end(&window, start) };
-        let (mut counted, mut number) = (start, progress.lines + 1);
-        for (at, signature) in candidates(&window, start, end, added, deadline)? {
-            if deadline.passed() {
-                return Err(io::ErrorKind::TimedOut.into());
+        while !fills_margin(&after) {
+            match records.next() {
+                Some(Ok(record)) => after.push_back(record),
+                Some(Err(error)) => outcome = Err(error),
+                None => break,
             }
-            number += line_breaks(&window[counted..at]);
-            counted = at;
-            if number == last_reported {
+        }
+        let Some(record) = after.pop_front() else { return outcome };
+        let mut report = |one: Match<'_>| {
+            if std::mem::replace(&mut last_reported, one.line.number) != one.line.number {
+                found(one);
+            }
+        };
+        Window { before: &before, record: &record, after: &after }.search(added, deadline, &mut report)?;
+        let last = record.lines().last().unwrap_or(record.first());
+        (progress.bytes, progress.lines) = (last.end as usize, last.number);
+        before.push_back(record);
+        while before.len() > 2 && fills_margin(&before) {
+            before.pop_front();
+        }
+    }
+}
+
+/// Whether the records between the first and the last have at least [`MARGIN`] bytes.
+fn fills_margin(records: &VecDeque<Record>) -> bool {
+    let ends = records.get(1).zip(records.back());
+    ends.is_some_and(|(second, last)| last.first().end - second.first().end >= MARGIN as u64)
+}
+
+/// A record and its neighbours.
+struct Window<'a> {
+    before: &'a VecDeque<Record>,
+    record: &'a Record,
+    after: &'a VecDeque<Record>,
+}
+
+impl Window<'_> {
+    fn search(&self, added: &[Regex], deadline: Deadline, found: &mut impl FnMut(Match<'_>)) -> io::Result<()> {
+        let (record, lines) = (self.record, self.record.lines());
+        let in_time = || if deadline.passed() { Err(io::Error::from(io::ErrorKind::TimedOut)) } else { Ok(()) };
+        let is_added = |text: &str| added.iter().any(|pattern| pattern.is_match(text));
+        let mut added_lines: Vec<bool> =
+            lines.iter().map(|line| !added.is_empty() && line.forms().any(is_added)).collect();
+        if !added.is_empty() && !added_lines.contains(&true) {
+            added_lines[0] = record.multiline_text().is_some_and(|text| is_added(&text));
+        }
+        for (index, (line, is_added)) in lines.iter().zip(added_lines).enumerate() {
+            in_time()?;
+            // Decoding a line without escapes reveals no new literal, and most lines need none.
+            if !is_added && !LITERALS.is_match(if line.plain().contains('\\') { line.text() } else { line.plain() }) {
                 continue;
             }
-            let [before, line, after] = split_at_line(&window, at).map(String::from_utf8_lossy);
-            let context = Context { before: &before, line: line.trim_end(), after: &after };
-            let severity = match signature {
-                _ if added.iter().any(|pattern| pattern.is_match(context.line)) => Severity::Defect,
-                // The worst of all signatures, because `panic: runtime error:` is more than a `panic:`.
-                Some(index) if SIGNATURES[index].severity(&context).is_some() => worst(&context),
-                Some(_) => continue,
-                None => Severity::Defect,
-            };
-            last_reported = number;
-            found(Match { number, offset: (progress.bytes + at - start) as u64, severity, context });
+            let (text, start) = self.text_around(index);
+            let context = |at: usize| Context::at(&text, start + at, MARGIN, line.is_structured().then_some(start));
+            if is_added {
+                let at = added.iter().find_map(|pattern| pattern.find(line.text())).map_or(0, |hit| hit.start());
+                found(Match { record, line, severity: Severity::Defect, is_added, context: context(at) });
+                continue;
+            }
+            for hit in LITERALS.find_overlapping_iter(line.text()) {
+                in_time()?;
+                let context = context(hit.start());
+                if SIGNATURES[hit.pattern().as_usize()].severity(&context).is_some() {
+                    // The worst of all signatures, because `panic: runtime error:` is more than a `panic:`.
+                    found(Match { record, line, severity: worst(&context), is_added, context });
+                    break;
+                }
+            }
         }
-        progress.bytes += end - start;
-        progress.lines += line_breaks(&window[start..end]);
-        start = end.min(MARGIN);
-        window.drain(..end - start);
+        Ok(())
     }
+
+    /// The decoded text around the record's line `index`, and the position of that line in it.
+    fn text_around(&self, index: usize) -> (String, usize) {
+        let (earlier, rest) = self.record.lines().split_at(index);
+        let before = within_margin(self.before.iter().flat_map(Record::lines).chain(earlier).rev());
+        let after = within_margin(rest[1..].iter().chain(self.after.iter().flat_map(Record::lines)));
+        let start = before.iter().map(|text| text.len() + 1).sum();
+        let all: Vec<&str> = before.into_iter().rev().chain([rest[0].text()]).chain(after).collect();
+        (all.join("\n") + "\n", start)
+    }
+}
+
+/// The texts of as many lines as it takes to fill [`MARGIN`].
+fn within_margin<'a>(lines: impl Iterator<Item = &'a Line>) -> Vec<&'a str> {
+    let mut bytes = 0;
+    let has_room = |text: &&str| {
+        bytes += text.len() + 1;
+        bytes - text.len() <= MARGIN
+    };
+    lines.map(Line::text).take_while(has_room).collect()
 }
 
 fn worst(context: &Context<'_>) -> Severity {
     let present = SIGNATURES.iter().filter(|signature| context.line.contains(signature.literal));
     present.filter_map(|signature| signature.severity(context)).max().unwrap_or(Severity::Abort)
-}
-
-/// The end of a full block: after its last line break, unless one line fills all of it.
-fn block_end(window: &[u8], start: usize) -> usize {
-    start + memchr::memrchr(b'\n', &window[start..start + BLOCK]).map_or(BLOCK, |at| at + 1)
-}
-
-fn line_breaks(bytes: &[u8]) -> usize {
-    memchr::memchr_iter(b'\n', bytes).count()
-}
-
-/// The positions in `start..end` at which an added pattern (`None`) or the literal of a signature (its index) begins,
-/// in ascending order.
-fn candidates(
-    window: &[u8],
-    start: usize,
-    end: usize,
-    added: &[Regex],
-    deadline: Deadline,
-) -> io::Result<Vec<(usize, Option<usize>)>> {
-    static LITERALS: LazyLock<AhoCorasick> = LazyLock::new(|| {
-        AhoCorasick::new(SIGNATURES.iter().map(|signature| signature.literal)).expect("the literals are few and short")
-    });
-    if deadline.passed() {
-        return Err(io::ErrorKind::TimedOut.into());
-    }
-    let literals = LITERALS.find_overlapping_iter(&window[start..]);
-    let mut found: Vec<_> = literals.map(|hit| (start + hit.start(), Some(hit.pattern().as_usize()))).collect();
-    found.retain(|(at, _)| *at < end);
-    let mut at = start;
-    while at < end && !added.is_empty() {
-        let length = memchr::memchr(b'\n', &window[at..]).unwrap_or(window.len() - at);
-        let line = String::from_utf8_lossy(&window[at..at + length]);
-        if let Some(hit) = added.iter().find_map(|pattern| pattern.find(line.trim_end_matches('\r'))) {
-            // Replacement characters can make the decoded line longer than its bytes.
-            found.push(((at + hit.start().min(length)).min(end - 1), None));
-        }
-        at += length + 1;
-    }
-    found.shared_sort();
-    Ok(found)
-}
-
-/// The text before the line that contains position `at`, that line, and the text after it.
-fn split_at_line(window: &[u8], at: usize) -> [&[u8]; 3] {
-    let (from, to) = (at.saturating_sub(MARGIN), window.len().min(at + MARGIN));
-    let line_start = memchr::memrchr(b'\n', &window[from..at]).map_or(from, |found| from + found + 1);
-    let line_end = memchr::memchr(b'\n', &window[at..to]).map_or(to, |found| at + found);
-    [&window[from..line_start], &window[line_start..line_end], &window[to.min(line_end + 1)..to]]
 }

@@ -8,7 +8,8 @@ use std::sync::LazyLock;
 
 use regex_lite::Regex;
 
-use super::python::{Exception, TRACEBACK};
+use super::context::{Context, UNCAUGHT, regex};
+use super::python::{Exception, HANDLER, SWALLOWED, TRACEBACK};
 
 /// Whether an injected fault can explain a crash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -36,28 +37,8 @@ impl Signature {
     }
 }
 
-/// Compiles a regular expression that is a constant of this module.
-pub(super) fn regex(pattern: &str) -> Regex {
-    Regex::new(pattern).expect("a built-in pattern is valid")
-}
-
 /// The start of a line, after any timestamps or `service |` labels that a supervisor has added.
 const START: &str = r"^(?:[\[\d][\dA-Z:.,+/\]-]* +|\S+ +\| +)*";
-
-/// How many lines after [`TRACEBACK`] are searched for its first frame.
-const MAX_INTERLEAVED_LINES: usize = 64;
-
-/// The headings under which Python's runtime, `asyncio` and `concurrent.futures` report an exception and carry on.
-const PYTHON_SWALLOWED: [&str; 6] = [
-    "Exception in callback ",
-    " exception was never retrieved",
-    "Fatal error: protocol.",
-    "Unhandled exception in ",
-    "Exception ignored ",
-    "exception calling callback for ",
-];
-/// The heading of an exception in a handler of `socketserver` or `http.server`.
-const PYTHON_HANDLER: &str = " during processing of request from ";
 
 /// All signatures. In a line pattern, a leading `^` stands for [`START`].
 pub(super) static SIGNATURES: LazyLock<Vec<Signature>> = LazyLock::new(|| {
@@ -79,8 +60,12 @@ pub(super) static SIGNATURES: LazyLock<Vec<Signature>> = LazyLock::new(|| {
         ("WARNING: DATA RACE", "", defect),
         // C and C++: sanitizers, the C library, the standard libraries and the shell.
         ("Sanitizer", r"(Address|Thread|Memory|Leak|UndefinedBehavior)Sanitizer:", defect),
-        ("runtime error: ", r"\.(c|cc|cpp|cxx|h|hh|hpp):\d+:\d+: runtime error: ", defect),
+        ("runtime error: ", r"(\S:\d+:\d+|<unknown>): runtime error: ", defect),
         ("Assertion `", r"Assertion `.*' failed", abort),
+        ("Assertion '", r":\d+: .*: Assertion '.*' failed\.", abort),
+        ("Assertion failed: ", r"Assertion failed: .* \(\S+: \S+: \d+\)", abort),
+        ("] Check failed: ", r"\bF\d{4,8} \S+ .*\] Check failed: ", abort),
+        ("*** Check failure stack trace: ***", "", abort),
         ("terminate called ", "terminate called (after throwing|without an active exception|recursively)", abort),
         ("libc++abi: terminating", "", abort),
         ("*** stack smashing detected ***", "", defect),
@@ -96,8 +81,15 @@ pub(super) static SIGNATURES: LazyLock<Vec<Signature>> = LazyLock::new(|| {
         ("java.lang.StackOverflowError", "", defect),
         ("Exception in thread \"", "", java_exception),
         ("java.lang.AssertionError", r#"(?:^|: |" )java\.lang\.AssertionError\b"#, abort),
+        // A field with the type. If the stack trace follows, that is the better finding.
+        ("=java.lang.AssertionError", "", |context| {
+            abort_unless(context.after.starts_with("java.lang.AssertionError"))
+        }),
+        // The last-resort handlers of Java and Node.js programs, which log what the runtime would print.
+        ("ncaught", "", logged_as_uncaught),
+        ("nhandled", "", logged_as_uncaught),
         // Python.
-        (PYTHON_HANDLER, "", python_handler),
+        (HANDLER, "", python_handler),
         (TRACEBACK, "", python_traceback),
         ("Fatal Python error: ", "", abort),
         // Node.js.
@@ -114,7 +106,7 @@ pub(super) static SIGNATURES: LazyLock<Vec<Signature>> = LazyLock::new(|| {
         ("=== ASSERTION FAILED", "", abort),
         ("Guru Meditation: ", "", abort),
         // PostgreSQL, in its stderr, csvlog and jsonlog formats.
-        ("PANIC", r#"\bPANIC:  |,PANIC,[0-9A-Z]{5},|"error_severity":"PANIC""#, abort),
+        ("PANIC", r#"\bPANIC:  |,PANIC,[0-9A-Z]{5},|error_severity(=|":")PANIC"#, abort),
         ("TRAP: ", "TRAP: (failed Assert|FailedAssertion|BadArgument|BadState)", defect),
         ("was terminated by signal ", "", signal),
         // MySQL and MariaDB.
@@ -132,7 +124,7 @@ pub(super) static SIGNATURES: LazyLock<Vec<Signature>> = LazyLock::new(|| {
         let line = line.strip_prefix('^').map_or_else(|| line.to_owned(), |rest| format!("{START}{rest}"));
         Signature { literal, line: (!line.is_empty()).then(|| regex(&line)), classify }
     };
-    let swallowed = PYTHON_SWALLOWED.map(|heading| -> Row { (heading, "", python_swallowed) });
+    let swallowed = SWALLOWED.map(|heading| -> Row { (heading, "", python_swallowed) });
     rows.iter().chain(&swallowed).map(signature).collect()
 });
 
@@ -177,7 +169,11 @@ fn is_disconnect(text: &str) -> bool {
             r"|IncompleteRead(Error)?|RemoteDisconnected|KeyboardInterrupt|No route to host|Network is unreachable",
             r"|Connect call failed|Connection timed out|Transport endpoint is not connected|i/o timeout",
             r"|(Socket|SocketTimeout|Connect|NoRouteToHost|ClosedChannel|Interrupted)Exception",
-            r"|[Cc]onnection (reset|refused)|[Bb]roken pipe|ECONNRESET|ECONNREFUSED|EPIPE|ETIMEDOUT|EHOSTUNREACH)\b",
+            r"|[Cc]onnection (reset|refused)|[Bb]roken pipe|ECONNRESET|ECONNREFUSED|EPIPE|ETIMEDOUT|EHOSTUNREACH",
+            // The wrappers of HTTP clients, and the kinds of Rust's I/O errors.
+            r"|urlopen error .*timed out|(Read|Connect|Write)Timeout(Error)?|(Connect|MaxRetry|ClientConnector)Error",
+            r"|ServerDisconnectedError|Http(Connect)?TimeoutException|socket hang up|ENETUNREACH",
+            r"|kind: (TimedOut|WouldBlock|NotConnected|ConnectionAborted))\b",
         ))
     });
     DISCONNECT.is_match(text)
@@ -186,6 +182,22 @@ fn is_disconnect(text: &str) -> bool {
 fn java_exception(context: &Context<'_>) -> Option<Severity> {
     let causes = context.stack().lines().filter(|line| line.starts_with("Caused by: "));
     abort_unless(causes.chain([context.line]).any(is_disconnect))
+}
+
+/// Frameworks use the same words for the errors of single requests, so only programming errors count.
+fn logged_as_uncaught(context: &Context<'_>) -> Option<Severity> {
+    static MISTAKE: LazyLock<Regex> = LazyLock::new(|| {
+        regex(concat!(
+            r"\b(NullPointer|\w*IndexOutOfBounds|ClassCast|Arithmetic|ConcurrentModification|NoSuchElement)Exception\b",
+            r"|\b(Type|Reference|Assertion)Error\b",
+        ))
+    });
+    let trace = context.logged_trace().filter(|_| !context.line.contains("UnhandledPromiseRejectionWarning"))?;
+    let is_mistake = [context.line, context.message()].iter().any(|text| MISTAKE.is_match(text));
+    // `fetch` reports every network error as a `TypeError`.
+    abort_unless(
+        !is_mistake || [context.line, trace].iter().any(|text| is_disconnect(text) || text.contains("fetch failed")),
+    )
 }
 
 fn node_exception(context: &Context<'_>) -> Option<Severity> {
@@ -220,13 +232,20 @@ fn python_handler(context: &Context<'_>) -> Option<Severity> {
 /// A traceback starts at the frame that caught the exception. For an uncaught one that is the top level of the program,
 /// or the bootstrap function of a thread or process.
 fn python_traceback(context: &Context<'_>) -> Option<Severity> {
+    /// How many lines after the heading are searched for the first frame.
+    const MAX_INTERLEAVED_LINES: usize = 64;
     static OUTERMOST: LazyLock<Regex> =
         LazyLock::new(|| regex(r", in (<module>|_run_module_as_main|_bootstrap_inner|_bootstrap)\s*$"));
-    static LOG_RECORD: LazyLock<Regex> = LazyLock::new(|| regex(r"\b(ERROR|CRITICAL)\b"));
-    match context.python_exception() {
+    // The traceback is quoted in a line that could not be decoded, so the next lines are unrelated.
+    if context.line.split_once(TRACEBACK).is_some_and(|(_, rest)| rest.starts_with(['\\', '"', '\''])) {
+        return None;
+    }
+    let exception = context.python_exception();
+    let name = exception.as_ref().map_or("", Exception::name);
+    match &exception {
         Some(exception) if is_disconnect(exception.cause) => return None,
         // Also if a catch-all handler has logged it.
-        Some(exception) if exception.name() == "AssertionError" => return Some(Severity::Abort),
+        _ if name == "AssertionError" => return Some(Severity::Abort),
         _ => {}
     }
     // Output of other threads can come between the heading and the first frame.
@@ -234,64 +253,35 @@ fn python_traceback(context: &Context<'_>) -> Option<Severity> {
     if first_frame.is_some_and(|frame| !OUTERMOST.is_match(frame)) || is_disconnect(context.message()) {
         return None;
     }
-    // The process was killed right after the heading, so the exception may have been a handled one.
-    if first_frame.is_none() && context.message().is_empty() {
-        return None;
+    match first_frame {
+        // Only the runtime catches exceptions in these frames.
+        Some(frame) if !frame.contains("<module>") => Some(Severity::Abort),
+        // The process was killed right after the heading, so the exception may have been a handled one.
+        None if context.message().is_empty() => None,
+        // Optional modules are imported at the top level. A node that dies of a missing one is reported by `node-ends`.
+        _ => abort_unless(["ImportError", "ModuleNotFoundError"].contains(&name) || is_logged(context)),
     }
-    // `logging.exception` at the top level prints a log record first, ahead of any chained tracebacks.
+}
+
+/// Whether a handler logged a traceback that starts at the top level. The traceback of an uncaught exception looks the
+/// same, so only the log record that precedes it can tell.
+fn is_logged(context: &Context<'_>) -> bool {
+    static PROBLEM: LazyLock<Regex> = LazyLock::new(|| {
+        regex(concat!(
+            r"(?i)\b(warn(ing)?|error|critical|fatal|exception|fail(ed|s|ure)?|cannot|can't|could not|couldn't|unable",
+            r"|retry(ing)?|ignor(ed|ing)|skip(ped|ping)|fall(ing)? ?back|invalid|missing|unavailable|not found)\b",
+        ))
+    });
+    if let Some(headline) = context.headline {
+        return !UNCAUGHT.is_match(headline);
+    }
     let mut before = context.before.lines().rev().filter(|line| !line.trim().is_empty());
     let is_chain = |line: &&str| line.starts_with("During handling of the above") || line.starts_with("The above exc");
     let mut previous = before.next();
     while previous.as_ref().is_some_and(is_chain) {
         previous = before.find(|line| line.contains(TRACEBACK)).and_then(|_| before.next());
     }
-    (!previous.is_some_and(|line| LOG_RECORD.is_match(line))).then_some(Severity::Abort)
-}
-
-/// A line and the text around it.
-pub(super) struct Context<'a> {
-    /// The lines before it.
-    pub(super) before: &'a str,
-    /// The line, without its line break.
-    pub(super) line: &'a str,
-    /// The lines after it.
-    pub(super) after: &'a str,
-}
-
-impl<'a> Context<'a> {
-    /// The line that says what went wrong, for runtimes that print it apart from the line that matched. Otherwise empty.
-    pub(super) fn message(&self) -> &'a str {
-        let mut after = self.after.lines();
-        let message = if let Some(exception) = self.python_exception() {
-            Some(exception.line)
-        } else if self.line.contains(TRACEBACK) {
-            after.find(|line| !line.starts_with(' '))
-        } else if let Some(report) = self.node_report() {
-            report.lines().next()
-        } else {
-            after.next().filter(|_| self.line.contains("panicked at") && self.line.ends_with(':'))
-        };
-        message.unwrap_or_default()
-    }
-
-    /// The exception, if the line begins one of Python's reports.
-    pub(super) fn python_exception(&self) -> Option<Exception<'a>> {
-        let mut headings = PYTHON_SWALLOWED.iter().chain(&[TRACEBACK, PYTHON_HANDLER]);
-        headings.any(|heading| self.line.contains(heading)).then(|| Exception::parse(self.after))?
-    }
-
-    /// The indented frames after the line, with the causes among them.
-    pub(super) fn stack(&self) -> &'a str {
-        let is_stack = |line: &&str| line.starts_with([' ', '\t']) || line.starts_with("Caused by: ");
-        &self.after[..self.after.split_inclusive('\n').take_while(is_stack).map(str::len).sum()]
-    }
-
-    /// The error and its stack, if the line ends the report of an uncaught exception in Node.js. That report has the
-    /// source line, a caret, the error, a blank line and the version.
-    pub(super) fn node_report(&self) -> Option<&'a str> {
-        let before = self.before.strip_suffix("\n\n").filter(|_| self.line.contains("Node.js v"))?;
-        let since_last = before.rsplit("Node.js v").next()?;
-        let report = since_last.rsplit_once("^\n").or(since_last.rsplit_once("\n\n"));
-        Some(report.map_or(since_last, |(_, report)| report).trim_start())
-    }
+    // A logger may put the heading on the line of its record.
+    let own = context.line.split(TRACEBACK).next().filter(|prefix| prefix.contains(char::is_alphabetic));
+    own.into_iter().chain(previous).any(|record| PROBLEM.is_match(record) && !UNCAUGHT.is_match(record))
 }

@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 use duress_checker_api::text::without_numbers;
 use regex_lite::Regex;
 
-use super::signatures::{Context, regex};
+use super::context::{Context, regex};
 
 /// How many lines of a stack trace are searched for the program's own frame.
 const MAX_STACK_LINES: usize = 40;
@@ -34,9 +34,11 @@ impl Site {
             let message = if rest.ends_with(':') { context.message() } else { rest };
             let is_echo = message.contains("PoisonError") || message.contains("JoinError::Panic");
             (without_numbers(message), own_frame(rest).filter(|_| !is_echo))
-        } else if let Some(rest) = behind("Assertion `") {
+        } else if let Some(rest) = behind("Assertion `").or(behind(": Assertion '")) {
             let expression = rest.rsplit_once("' failed").map_or(rest, |(expression, _)| expression);
             (format!("assertion {}", shortened(expression)), own_frame(line))
+        } else if let Some(rest) = behind("] Check failed: ") {
+            (format!("assertion {}", shortened(rest.split(" (").next().unwrap_or(rest).trim())), own_frame(line))
         } else if line.contains("WARNING: DATA RACE") || line.contains("WARNING: ThreadSanitizer: data race") {
             // Either access may come first.
             let previous = after.split_once("Previous ").and_then(|(_, stack)| own_frame(stack));
@@ -53,6 +55,9 @@ impl Site {
             (without_values(rest), own_frame(line))
         } else if let Some(rest) = behind("Exception in thread \"") {
             (without_values(rest.split_once("\" ").map_or(rest, |(_, error)| error)), own_frame(context.stack()))
+        } else if let Some(trace) = context.logged_trace() {
+            let error = Some(context.message()).filter(|message| !message.is_empty()).unwrap_or(line);
+            (without_values(error), own_frame(trace))
         } else if let Some(rest) = behind("java.lang.AssertionError") {
             (without_values(&format!("java.lang.AssertionError{rest}")), own_frame(context.stack()))
         } else if let Some(rest) = behind("UnhandledPromiseRejectionWarning: ") {
@@ -100,9 +105,10 @@ fn without_values(message: &str) -> String {
 /// The first location in a stack trace that is not part of a runtime or a logging library.
 fn own_frame(stack: &str) -> Option<String> {
     static FRAME: LazyLock<Regex> = LazyLock::new(|| {
-        regex(
-            r"([\w-]+\.(?:c|cc|cpp|cxx|h|hh|hpp|rs|go|java|kt|scala|clj|[cm]?js|ts)):(\d+)|\(\S*?([\w.-]+)\+(0x\w+)\)",
-        )
+        regex(concat!(
+            r"([\w-]+\.(?:c|cc|cpp|cxx|h|hh|hpp|hxx|inc|inl|ipp|tcc|rs|go|java|kt|scala|clj|[cm]?js|ts)):(\d+)",
+            r"|([\w.+-]+):(\d+):\d+: runtime error|\(\S*?([\w.-]+)\+(0x\w+)\)",
+        ))
     });
     static RUNTIME: LazyLock<Regex> = LazyLock::new(|| {
         regex(concat!(

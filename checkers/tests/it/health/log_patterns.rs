@@ -26,6 +26,10 @@ const CRASHES: &[&str] = &[
     "c0: c.c:3: main: Assertion `n==1' failed.",
     "free(): double free detected in tcache 2",
     "terminate called after throwing an instance of 'std::out_of_range'",
+    "/usr/include/c++/12/array:7:1: runtime error: load of null pointer of type 'int'",
+    "Assertion failed: n == 1 (c.c: main: 3)",
+    r#"{"error_severity":"PANIC","message":"could not locate a valid checkpoint record"}"#,
+    r#"{"log":"panic: assertion failed\n","stream":"stderr"}"#,
     "Segmentation fault",
     "# A fatal error has been detected by the Java Runtime Environment:",
     "Exception in thread \"main\" java.lang.NullPointerException",
@@ -65,6 +69,7 @@ const HARMLESS: &[&str] = &[
     "Exception occurred during processing of request from ('10.0.0.2', 4000)\nTraceback (most recent call last):",
     "Traceback (most recent call last):\n---\nTraceback (most recent call last):\n  \
      File \"socketserver.py\", line 691, in process_request_thread\nValueError: invalid literal",
+    "{\"msg\":\"retrying\",\"exception\":\"Traceback (most recent call last):\\n  File\nrestarted",
     "starting\nNode.js v20.20.2",
     "Error: connect ECONNREFUSED 10.86.0.2:80\n    at TCPConnectWrap.afterConnect (node:net:1611:16)\n\nNode.js v20.20.2",
     "=CRASH REPORT==== 2-Jan-2026::03:04:05 ===",
@@ -173,9 +178,30 @@ fn a_scenario_adds_and_ignores_patterns() {
 }
 
 #[test]
+fn patterns_see_decoded_lines_raw_lines_and_whole_tracebacks() {
+    let traceback = "Traceback (most recent call last):\n  File \"a.py\", line 2, in <module>\nKeyError: 'x'\n";
+    let json = r#"{"level":"error","msg":"bad \"sum\"","page":7}"#;
+    for (text, add, ignore, verdict) in [
+        ("\x1b[31mERROR\x1b[0m bad sum", "^ERROR bad", "none", Invalid),
+        ("\x1b[31mERROR\x1b[0m bad sum", r"\x1b\[31m", "none", Invalid),
+        (json, r#"^ERROR bad "sum" page=7$"#, "none", Invalid),
+        (json, r#""page":7"#, "none", Invalid),
+        (json, "sum", r#""level":"error""#, Valid),
+        (r#"level=error msg="bad sum""#, "^bad sum$", "none", Invalid),
+        ("\x1b[1mpanic: \x1b[0mknown", "none", "^panic: known", Valid),
+        (&traceback.replace("<module>", "f"), r"(?s)in f\n.*KeyError", "none", Invalid),
+        (traceback, "none", r"(?s)a\.py.*KeyError", Valid),
+        (traceback, "none", r"a\.py", Invalid),
+    ] {
+        assert_eq!(search(text, &[], &[add], &[ignore]).verdict, verdict, "{text} with {add} and without {ignore}");
+    }
+}
+
+#[test]
 fn a_match_is_found_once_wherever_a_block_ends() {
+    const BLOCK: usize = duress_logs::MAX_LINE_BYTES;
     let crash = "x panicked at y";
-    for (filler, offset) in [("\n", 0), ("\n", 8), ("\n", 16), (".", 0), (".", 1), (".", 8), (".", 16)] {
+    for (filler, offset) in [("\n", BLOCK - 65_530), (".", 0), (".", 1), (".", 8), (".", 16), (".", 100)] {
         let lines_before = if filler == "\n" { BLOCK - offset } else { 0 };
         let text = [&filler.repeat(BLOCK - offset), crash, &filler.repeat(BLOCK / 8)].concat();
         let report = search(&text, &[], &[], &[]);
@@ -207,6 +233,6 @@ fn literal_patterns_are_counted_and_quoted() {
     let many = "memory allocation of 7 bytes failed\n".to_owned() + &"fatal error: \u{1b}[31m\n".repeat(25);
     let report = check([("n1", "fine\n"), ("n2", &*without(&many, OUT_OF_MEMORY))], FAILURES);
     assert_eq!((report.verdict, report.figures["failures"]), (Invalid, 25.0));
-    assert!(report.summary.ends_with("n2, line 2: fatal error:  [31m"), "{}", report.summary);
+    assert!(report.summary.ends_with("n2, line 2: fatal error:"), "{}", report.summary);
     assert_eq!(report.explanation.last().map(String::as_str), Some("… and 15 more"));
 }

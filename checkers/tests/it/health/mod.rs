@@ -7,3 +7,4 @@ mod maelstrom;
 mod measurements;
 mod obligations;
 mod outages;
+mod real_logs;

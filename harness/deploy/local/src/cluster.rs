@@ -10,6 +10,7 @@ mod etc_hosts;
 mod executable;
 mod hosts;
 pub mod limits;
+mod line_buffering;
 mod process;
 mod process_tree;
 mod procfs;

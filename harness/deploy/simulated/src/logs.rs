@@ -6,13 +6,15 @@ use std::fs::{self, File};
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
+use duress_logs::assertions::Writer;
+use duress_logs::{Line, Splitter};
+
 /// Logs that the harness writes. `messages.log` repeats the messages of a Maelstrom node.
 const IGNORED: [&str; 2] = ["attendant", "messages"];
 
 struct Log {
     file: File,
-    /// The bytes after the last line break.
-    partial: Vec<u8>,
+    splitter: Splitter,
 }
 
 /// The logs in the `nodes` directory of a run.
@@ -36,7 +38,7 @@ impl Logs {
                     && !self.open.contains_key(&source)
                     && entry.file_type()?.is_file()
                 {
-                    self.open.insert(source, Log { file: File::open(entry.path())?, partial: Vec::new() });
+                    self.open.insert(source, Log { file: File::open(entry.path())?, splitter: Splitter::default() });
                 }
             }
         }
@@ -50,18 +52,14 @@ impl Logs {
     }
 
     /// Reports the source and text of each new line. With `flush`, that includes lines without a line break.
-    pub(crate) fn read(&mut self, flush: bool, mut report: impl FnMut(&str, &[u8])) -> io::Result<()> {
-        for (source, Log { file, partial }) in &mut self.open {
+    pub(crate) fn read(&mut self, flush: bool, mut report: impl FnMut(&str, &Line)) -> io::Result<()> {
+        for (source, Log { file, splitter }) in &mut self.open {
+            let mut bytes = Vec::new();
             // Without `take`, each call would also ask for the file's size and position.
-            if file.take(u64::MAX).read_to_end(partial)? == 0 && !flush {
-                continue;
-            }
-            let mut consumed = 0;
-            for line in partial.split_inclusive(|byte| *byte == b'\n').filter(|line| flush || line.ends_with(b"\n")) {
-                report(source, line.trim_ascii_end());
-                consumed += line.len();
-            }
-            partial.drain(..consumed);
+            file.take(u64::MAX).read_to_end(&mut bytes)?;
+            let mut lines = splitter.push(&bytes);
+            lines.extend(flush.then(|| splitter.finish()).flatten());
+            lines.iter().for_each(|line| report(source, line));
         }
         Ok(())
     }
@@ -71,7 +69,7 @@ fn source(node: &OsStr, file: &OsStr) -> Option<String> {
     let (node, file) = (node.to_str()?, file.to_str()?);
     match file.strip_suffix(".log") {
         Some(sidecar) => {
-            (!IGNORED.contains(&sidecar) && !sidecar.starts_with("antithesis@")).then(|| format!("{node}/{sidecar}"))
+            (!IGNORED.contains(&sidecar) && Writer::of_file(file).is_none()).then(|| format!("{node}/{sidecar}"))
         }
         None => (file == "log").then(|| node.to_owned()),
     }

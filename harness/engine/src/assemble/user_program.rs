@@ -27,13 +27,15 @@ const MAX_LINE_CHARS: usize = 500;
 pub(super) struct UserCommand {
     argv: Vec<String>,
     directory: PathBuf,
+    /// The file for the program's Antithesis assertions.
+    pub(super) assertions: Option<PathBuf>,
 }
 
 impl UserCommand {
     /// Replaces `{here}` with the directory, as in the commands of targets.
     pub(super) fn new(argv: &[SmolStr], directory: &str) -> UserCommand {
         let argv = argv.iter().map(|word| word.replace("{here}", directory)).collect();
-        UserCommand { argv, directory: directory.into() }
+        UserCommand { argv, directory: directory.into(), assertions: None }
     }
 
     /// Starts the program with piped output.
@@ -42,6 +44,7 @@ impl UserCommand {
         let mut command = Command::new(program);
         // Python buffers output to a pipe by default.
         command.args(args).current_dir(&self.directory).env("PYTHONUNBUFFERED", "1");
+        command.envs(self.assertions.iter().map(|file| (duress_logs::assertions::VARIABLE, file)));
         let (stderr, writer) = io::pipe()?;
         let stderr = in_background(move || tail(stderr))?;
         let (group, child) = ProcessGroup::spawn(command.stdin(stdin).stdout(Stdio::piped()).stderr(writer))?;

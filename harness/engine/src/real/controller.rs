@@ -50,7 +50,8 @@ impl Controller {
 
     /// Removes `workload.rate` from the generator. An interactive run paces its load itself, and may exceed that rate.
     pub fn remove_rate_limit(&mut self, engine: &Engine) {
-        self.assembled.generator = assemble::unpaced_generator(engine, &self.scenario, self.assembled.plan.config.seed);
+        let (seed, directory) = (self.assembled.plan.config.seed, Some(self.directory.path()));
+        self.assembled.generator = assemble::unpaced_generator(engine, &self.scenario, seed, directory);
     }
 
     /// Executes the run and writes `run.json`. Setting `stop` ends the run early.

@@ -10,11 +10,13 @@ use duress_core::plugin::admin::{
     ActionPlan, FinalCheckPlan, MembershipPlan, NodeState, Step, StepRequest, StepResult,
 };
 use duress_core::plugin::{Opts, WorkloadScope};
+use duress_fault::{TimedFault, Trigger};
+use duress_logs::buffering::LINE_BUFFERED;
 use duress_node_runtime::control;
 use duress_real_run::{
     ClientReport, GracefulStop, LineReader, LogObserver, NodeMessage, ProcessPlan, Target, TargetError,
 };
-use duress_scenario::Scenario;
+use duress_scenario::{Faults, Scenario};
 
 use super::control_frames::{arguments, client_report, invoke, resource_answer};
 
@@ -30,6 +32,10 @@ pub(super) struct ExternalTarget {
     /// Whether the client has a `delete` operation.
     deletes: bool,
     workloads: Vec<WorkloadScope>,
+    /// Whether the scenario adds patterns that make a run invalid.
+    has_added_patterns: bool,
+    /// Whether a mark or a trigger waits for a log line.
+    awaits_lines: bool,
 }
 
 impl ExternalTarget {
@@ -37,7 +43,11 @@ impl ExternalTarget {
     pub(super) fn new(scenario: &Scenario, adapter: &'static dyn ProgramAdapter) -> ExternalTarget {
         let target = &scenario.target;
         let (options, facts) = (target.options().clone(), target.facts());
+        let is_log_trigger = |fault: &TimedFault| matches!(fault.when, Some(Trigger::Logs { .. }));
+        let has_log_trigger = matches!(&scenario.faults, Faults::Scripted(faults) if faults.iter().any(is_log_trigger));
         ExternalTarget {
+            has_added_patterns: !scenario.log_patterns.add.is_empty(),
+            awaits_lines: has_log_trigger || !scenario.log_patterns.marks.is_empty(),
             kind: target.kind(),
             adapter,
             options,
@@ -92,7 +102,7 @@ impl Target for ExternalTarget {
         let nodes = self.nodes(addresses);
         let hosts = HostAddresses { nodes: &nodes, clients: &addresses[nodes.len()..] };
         let program = self.adapter.incarnation(&self.options, &NodePlacement { hosts, node, data: data_dir }, state);
-        let Program { program, args, env, working_dir, attendant: monitor, stop, stops_within, contained } =
+        let Program { program, args, mut env, working_dir, attendant: monitor, stop, stops_within, contained } =
             program.map_err(TargetError)?;
         let stop = GracefulStop { signal: stop, timeout: stops_within };
         let observer = self.adapter.observer(&monitor).map_err(TargetError)?.map(|observer| {
@@ -101,12 +111,17 @@ impl Target for ExternalTarget {
             });
             LogObserver { facts: observer.facts, reader, has_roles: observer.has_roles, has_polls: observer.has_polls }
         });
+        let checks_output = self.has_added_patterns || observer.as_ref().is_some_and(|one| one.reader.is_some());
+        if checks_output || self.awaits_lines {
+            // First, so that the target's own setting wins.
+            env.insert(0, (LINE_BUFFERED.into(), "1".into()));
+        }
         let monitor = Some(self.internal_args("attend", &monitor));
         let (program, args) = match contained {
             Some(config) => (None, self.internal_args("contained", &config)),
             None => (Some(program), args),
         };
-        Ok(ProcessPlan { program, args, env, working_dir: Some(working_dir), monitor, observer, stop })
+        Ok(ProcessPlan { program, args, env, working_dir: Some(working_dir), monitor, observer, checks_output, stop })
     }
 
     fn action(&self, name: &str) -> Option<ActionPlan> {

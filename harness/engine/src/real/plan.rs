@@ -55,7 +55,7 @@ pub(super) fn assemble(engine: &Engine, scenario: &Scenario, directory: &Path) -
         capture: None,
         placement: placement(engine, scenario)?,
     };
-    let generator = generator(engine, scenario, seed);
+    let generator = generator(engine, scenario, seed, Some(directory));
     let target: Arc<dyn Target> = match engine.target_of(scenario)?.programs() {
         Some(programs) => Arc::new(ExternalTarget::new(scenario, programs)),
         None => Arc::new(MachineTarget::new(engine, scenario, seed.derive("target"), policy)?),

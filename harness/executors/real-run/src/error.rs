@@ -136,7 +136,7 @@ impl LogTail {
             file.seek(SeekFrom::Start(length.saturating_sub(MAX_TAIL_BYTES)))?;
             let mut end = Vec::new();
             file.take(MAX_TAIL_BYTES).read_to_end(&mut end)?;
-            Ok::<_, io::Error>(String::from_utf8_lossy(&end).into_owned())
+            Ok::<_, io::Error>(duress_logs::without_escapes(&String::from_utf8_lossy(&end)).into_owned())
         };
         // An unreadable log is treated as empty; the error still gives its path.
         LogTail(read().unwrap_or_default())

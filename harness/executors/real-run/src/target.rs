@@ -9,6 +9,7 @@ use duress_core::history::{Fact, NodeReport, Op, Outcome, Process, Value};
 use duress_core::plugin::admin::{ActionPlan, FinalCheckPlan, MembershipPlan, NodeState, StepRequest, StepResult};
 use duress_core::seed::Seed;
 use duress_fault::HostFault;
+use duress_logs::assertions::{self, Writer};
 use smol_str::SmolStr;
 use thiserror::Error;
 
@@ -29,6 +30,8 @@ pub struct ProcessPlan {
     pub monitor: Option<Vec<OsString>>,
     /// For a node with a monitor: how the controller observes it.
     pub observer: Option<LogObserver>,
+    /// Whether the verdict depends on lines that the node may write to its standard output.
+    pub checks_output: bool,
     /// How to stop the process gracefully.
     pub stop: GracefulStop,
 }
@@ -68,6 +71,14 @@ impl ProcessPlan {
     /// Runs the current executable, with its own control channel.
     pub fn this_program(args: Vec<OsString>) -> ProcessPlan {
         ProcessPlan { args, ..ProcessPlan::default() }
+    }
+
+    /// Gives the process a file in `folder` for Antithesis assertions, unless its environment names one.
+    pub(crate) fn reporting_as(mut self, writer: &Writer, folder: &Path) -> ProcessPlan {
+        if self.env.iter().all(|(name, _)| name != assertions::VARIABLE) {
+            self.env.push((assertions::VARIABLE.into(), writer.new_file(folder).into()));
+        }
+        self
     }
 }
 

@@ -330,7 +330,7 @@ impl Scenario {
         let steps = steps.map(|field| context.read_all(&field)).transpose()?.unwrap_or_default();
         let checkers =
             checkers.map(|field| CheckerConfig::read_all(&field, &workload, plugins, base, origin)).transpose()?;
-        let log_patterns = log_patterns.map(|field| LogPatterns::read(&field)).transpose()?.unwrap_or_default();
+        let log_patterns = log_patterns.map(|field| LogPatterns::read(&field, origin)).transpose()?.unwrap_or_default();
         let limits = match limits {
             Some(field) => Limits::read(field.fields("a map")?, &target, plugins, origin)?,
             None => Limits::default(),

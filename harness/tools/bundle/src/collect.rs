@@ -184,6 +184,9 @@ fn whole_directory(
     for log in node_logs::list(directory, []) {
         add(format!("nodes/{}/{}", log.node, log.file), log.path, MAX_LOG_BYTES);
     }
+    for source in node_logs::assertion_files(directory) {
+        add(source.path.clone(), directory.path().join(source.path), MAX_LOG_BYTES);
+    }
     let mut repro = None;
     for (name, path) in repros {
         repro = repro.or(Some(read_repro(engine, &path)?));

@@ -234,6 +234,7 @@ impl ProcessPool {
     fn start(&self) -> std::io::Result<ClientProgram> {
         let [program, args @ ..] = &self.command[..] else { return Err(std::io::ErrorKind::InvalidInput.into()) };
         let mut command = Command::new(program);
+        command.envs(duress_logs::assertions::child_variable());
         // Python buffers output to a pipe by default.
         command.args(args).env("PYTHONUNBUFFERED", "1").envs(self.environment.iter().map(|(name, text)| (name, text)));
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true).spawn()?;

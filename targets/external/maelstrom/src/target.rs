@@ -217,10 +217,13 @@ impl ProgramAdapter for Maelstrom {
             log_recv: options.flag("log_recv"),
         };
         let shell = ["-c", r#"exec "$@" <"$0/in" >"$0/out""#, &pipes];
+        // Standard output carries the protocol, so a node must flush it as it would under Maelstrom.
+        let variables = options.pairs("environment").iter().map(|(name, text)| (name.as_str(), text.as_str()));
+        let variables = [(duress_logs::buffering::LINE_BUFFERED, "0")].into_iter().chain(variables);
         Ok(Program {
             program: "sh".into(),
             args: shell.into_iter().map(Into::into).chain(command.into_iter().map(Into::into)).collect(),
-            env: options.pairs("environment").iter().map(|(n, t)| (n.as_str().into(), t.as_str().into())).collect(),
+            env: variables.map(|(name, text)| (name.into(), text.into())).collect(),
             working_dir: placement.data.to_path_buf(),
             attendant: serde_json::to_value(relay).map_err(|e| e.to_string())?,
             stop: Signal::SIGTERM as i32,

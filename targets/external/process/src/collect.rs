@@ -5,6 +5,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use duress_adapter::{LineReader, MonitorReport};
 use duress_core::history::{Host, NodeReport};
 use duress_invariants::observed::{Entry, LOG_SOURCE, MAX_RECORDS, Reading, TERM};
+use duress_logs::Line;
 use regex_lite::Regex;
 use serde_json::Value as Json;
 use smol_str::SmolStr;
@@ -161,13 +162,13 @@ pub(crate) fn line_reader(
         return Ok(None);
     }
     Ok(Some(Box::new(move |line| {
-        let mut messages = Vec::new();
+        let (line, mut messages) = (Line::new(line), Vec::new());
         for (pattern, collector, role) in &mut entries {
-            let Some(values) = pattern.first(line) else { continue };
+            let Some(values) = pattern.in_line(&line) else { continue };
             let report = role.as_ref().and_then(|role| role.report(&node, &values));
             let leads = report.as_ref().map(|report| report.leads);
             messages.extend(report.map(MonitorReport::Report));
-            messages.extend(collector.collect(vec![(values, line)], leads));
+            messages.extend(collector.collect(vec![(values, line.headline())], leads));
         }
         messages
     })))

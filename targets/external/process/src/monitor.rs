@@ -245,7 +245,7 @@ impl NodeMonitor {
         let Some(file) = &self.sidecars else { return std::future::pending().await };
         let mut exits = LogFollower::new(file.path.clone(), 0);
         loop {
-            for notice in exits.new_lines().iter().filter_map(|line| file.parse(line)) {
+            for notice in exits.new_lines().iter().filter_map(|line| file.parse(line.raw())) {
                 send(writer, &notice).await?;
             }
             sleep(POLL_INTERVAL).await;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use duress_logs::Line;
 use regex_lite::{Captures, Regex};
 use smol_str::SmolStr;
 
@@ -25,8 +26,18 @@ impl Pattern {
         self.regex.capture_names().flatten()
     }
 
+    /// The values in the first form of a log line that matches.
+    pub(crate) fn in_line(&self, line: &Line) -> Option<Values> {
+        let values = line.forms().find_map(|text| self.first(text))?;
+        // In an encoded line, a group such as `\S+` runs past the end of the message.
+        let is_shortened = |decoded: &Values| {
+            decoded.keys().eq(values.keys()) && values.iter().all(|(name, value)| value.starts_with(&*decoded[name]))
+        };
+        Some(line.message().and_then(|message| self.first(message)).filter(is_shortened).unwrap_or(values))
+    }
+
     /// The values of the first match.
-    pub(crate) fn first(&self, line: &str) -> Option<Values> {
+    fn first(&self, line: &str) -> Option<Values> {
         Some(self.values(&self.regex.captures_at(line, line.find(&self.prefix)?)?))
     }
 
@@ -68,6 +79,22 @@ fn literal_prefix(pattern: &str) -> &str {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn values_come_from_the_decoded_or_the_raw_line() {
+        let json = r#"{"level":"info","msg":"elected n1","term":3}"#;
+        for (pattern, line, value) in [
+            (r"elected (?<a>\S+)", json, "n1"),
+            (r"^elected (?<a>\w+)$", json, "n1"),
+            (r"^INFO elected .* term=(?<a>\d+)", json, "3"),
+            (r#"elected.*"term":(?<a>\d+)"#, json, "3"),
+            (r"term\D+(?<a>\d+)", "term \x1b[1m7\x1b[0m", "7"),
+            (r"\x1b\[32m(?<a>\w+)", "now \x1b[32mleader", "leader"),
+        ] {
+            let values = Pattern::new(Regex::new(pattern).unwrap()).in_line(&Line::new(line));
+            assert_eq!(values.unwrap()["a"], value, "{pattern}");
+        }
+    }
 
     #[test]
     fn the_prefix_never_hides_a_match() {

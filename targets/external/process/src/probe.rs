@@ -5,6 +5,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
+use duress_logs::{Line, Splitter};
 use duress_node_runtime::server::HttpPool;
 use duress_target_api::client::Event;
 use http_body_util::Full;
@@ -84,7 +85,9 @@ impl NodeProber {
                     _ => None,
                 }
             }
-            ProberState::Log(log, pattern) => log.new_lines().into_iter().find(|line| pattern.is_match(line)),
+            ProberState::Log(log, pattern) => {
+                log.new_lines().iter().flat_map(Line::forms).find(|text| pattern.is_match(text)).map(String::from)
+            }
             ProberState::Call(call, environment) => {
                 let result = call.execute(environment, PROBE_TIMEOUT).await;
                 result.is_success().then_some(result.value)
@@ -98,17 +101,16 @@ impl NodeProber {
 pub(crate) struct LogFollower {
     path: PathBuf,
     offset: u64,
-    /// The incomplete last line.
-    partial_line: Vec<u8>,
+    splitter: Splitter,
 }
 
 impl LogFollower {
     pub(crate) fn new(path: PathBuf, from: u64) -> LogFollower {
-        LogFollower { path, offset: from, partial_line: Vec::new() }
+        LogFollower { path, offset: from, splitter: Splitter::default() }
     }
 
     /// The lines completed since the previous call.
-    pub(crate) fn new_lines(&mut self) -> Vec<String> {
+    pub(crate) fn new_lines(&mut self) -> Vec<Line> {
         let read = || {
             let mut file = std::fs::File::open(&self.path)?;
             file.seek(SeekFrom::Start(self.offset))?;
@@ -119,17 +121,7 @@ impl LogFollower {
         // The log may not exist yet.
         let appended = read().unwrap_or_default();
         self.offset += appended.len() as u64;
-        self.partial_line.extend_from_slice(&appended);
-        let Some(end) = self.partial_line.iter().rposition(|byte| *byte == b'\n') else {
-            // Discard an overlong line to bound memory.
-            if self.partial_line.len() as u64 > MAX_READ_BYTES {
-                self.partial_line.clear();
-            }
-            return Vec::new();
-        };
-        let rest = self.partial_line.split_off(end + 1);
-        let lines = std::mem::replace(&mut self.partial_line, rest);
-        String::from_utf8_lossy(&lines).lines().map(String::from).collect()
+        self.splitter.push(&appended)
     }
 }
 
@@ -147,9 +139,9 @@ mod tests {
         assert!(log.new_lines().is_empty());
         let mut file = std::fs::File::create(path).unwrap();
         file.write_all(b"old\nnew\nhal").unwrap();
-        assert_eq!(log.new_lines(), ["new"]);
+        assert_eq!(log.new_lines().iter().map(Line::raw).collect::<Vec<_>>(), ["new"]);
         file.write_all(b"f\n").unwrap();
-        assert_eq!(log.new_lines(), ["half"]);
+        assert_eq!(log.new_lines().iter().map(Line::raw).collect::<Vec<_>>(), ["half"]);
         assert!(log.new_lines().is_empty());
     }
 }

@@ -111,7 +111,7 @@ async fn run_command(
 ) -> io::Result<StepResult> {
     let [program, args @ ..] = words else { return Err(io::Error::other("the command is empty")) };
     let mut command = Command::new(program);
-    command.args(args).envs(environment.iter().cloned());
+    command.args(args).envs(duress_logs::assertions::child_variable()).envs(environment.iter().cloned());
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
     prepare(&mut command)?;
     let mut child = tokio::process::Command::from(command).kill_on_drop(true).spawn()?;

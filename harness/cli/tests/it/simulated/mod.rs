@@ -9,6 +9,7 @@ mod gdb;
 mod hunts;
 mod invariants;
 mod isolation;
+mod logs;
 mod machine;
 mod network;
 mod runtimes;

@@ -1,6 +1,7 @@
 //! Copies the logs of a remote node's sidecars to the run directory, where the `log-patterns` checker reads them.
 //!
 //! A node starts its sidecars itself, so the agent knows them only by the `NAME.log` files next to the node's own log.
+//! The Antithesis assertions of nodes, clients and commands arrive in the same way.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -20,14 +21,16 @@ pub(crate) struct SidecarLogs {
 }
 
 impl SidecarLogs {
-    /// Notes that a process is about to be started with this log.
-    pub(crate) fn starting(&mut self, log: &Path) {
+    /// Notes that a process is about to be started with this log. Returns the folder that is forwarded with its output,
+    /// which a node's monitor leaves to the node.
+    pub(crate) fn starting<'a>(&mut self, log: &'a Path) -> Option<&'a Path> {
         // Logs that are there already date from before a reboot, and the previous agent has sent them.
         if self.streamed.insert(log.to_owned()) && log.extension().is_none() {
             for (path, size) in log.parent().map(logs_in).unwrap_or_default() {
                 self.sent.entry(path).or_insert(size);
             }
         }
+        log.parent().filter(|folder| log.extension().is_none() || !self.streamed.contains(&folder.join("log")))
     }
 
     /// Passes everything new in the sidecar logs of `folder` to `send`, as messages for [`append`].

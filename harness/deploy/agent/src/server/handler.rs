@@ -76,8 +76,8 @@ pub(super) struct Agent {
 struct ManagedProcess {
     process: duress_local::LocalProcess,
     log: Mutex<File>,
-    /// The folder with the logs of its sidecars, if the process is a node.
-    node_folder: Option<PathBuf>,
+    /// The folder with the logs and assertions of the programs that the process starts.
+    log_folder: Option<PathBuf>,
     /// The queue of data to write to its control channel.
     control_tx: mpsc::Sender<Vec<u8>>,
 }
@@ -251,8 +251,7 @@ impl Agent {
             clocks.reset_if_owner_exited(|id| living().any(|process| process.id() == id))?;
         }
         let path = spec.log.clone();
-        let node_folder = path.parent().filter(|_| spec.data_dir.is_some()).map(Path::to_owned);
-        self.sidecar_logs.lock().starting(&path);
+        let log_folder = self.sidecar_logs.lock().starting(&path).map(Path::to_owned);
         // Earlier incarnations wrote to the same file.
         let before = std::fs::metadata(&path).map_or(0, |log| log.len());
         let process = self.host().map(|host| duress_local::with_disk_of("", || host.spawn(spec)))??;
@@ -276,7 +275,7 @@ impl Agent {
                 }
             });
         }
-        let running = Arc::new(ManagedProcess { process, log: Mutex::new(log), node_folder, control_tx });
+        let running = Arc::new(ManagedProcess { process, log: Mutex::new(log), log_folder, control_tx });
         let (agent, followed) = (self.clone(), Arc::downgrade(&running));
         self.processes.lock().insert(number, running);
         thread::spawn(move || {
@@ -302,7 +301,7 @@ impl Agent {
                 return;
             }
         }
-        if let Some(folder) = &running.node_folder {
+        if let Some(folder) = &running.log_folder {
             // After an error, the next call resumes at the same byte.
             let _ = self
                 .sidecar_logs

@@ -21,6 +21,7 @@ use parking_lot::Mutex;
 use super::clocks::HostClocks;
 use super::executable::{THIS_PROGRAM, program_name};
 use super::hosts::HostNamespace;
+use super::line_buffering;
 use super::process::LocalProcess;
 use super::tmp::{Mounts, PrivateTmp};
 use crate::{DeployError, advice};
@@ -106,6 +107,7 @@ impl HostLauncher {
         let mut command = Command::new(program);
         command.envs(path_with_servers().map(|path| ("PATH", path)));
         command.args(&spec.args).envs(spec.env.iter().cloned()).stdin(Stdio::null()).stdout(log).stderr(errors);
+        command.envs(line_buffering::variables(spec).map_err(|e| DeployError::kernel("set up line buffering", e))?);
         if spec.program.is_none() {
             command.arg0(program_name());
         }

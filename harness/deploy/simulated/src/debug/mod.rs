@@ -93,7 +93,7 @@ impl Debugger {
         let Some(time) = self.logged_at.take().or(flush.then(|| cx.now())) else { return };
         let result = self.logs.read(flush, |source, line| {
             if self.options.trace {
-                self.trace.borrow_mut().log_line(time, source, line);
+                self.trace.borrow_mut().log_line(time, source, line.plain().trim_ascii_end().as_bytes());
             }
             if self.options.timeline {
                 self.timeline.borrow_mut().log_line(time, source, line);

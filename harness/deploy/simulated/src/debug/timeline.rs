@@ -1,9 +1,11 @@
 //! Collects the log lines, syncs and messages of a run with their times.
 
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, BufWriter, Write};
 use std::path::Path;
 
+use duress_logs::{Line, TraceTracker};
 use duress_program_sim_api::{TimelineEntry, TimelineEvent};
 use duress_subsystems::network::{Packet, PacketKind};
 use duress_supervisor::{Call, Nanos};
@@ -14,18 +16,27 @@ const MAX_LINE_BYTES: usize = 300;
 
 /// The entries stay in memory until the run ends, so that programs cannot notice them.
 #[derive(Default)]
-pub(super) struct Timeline(Vec<TimelineEntry>);
+pub(super) struct Timeline {
+    entries: Vec<TimelineEntry>,
+    /// By the source of a log.
+    traces: BTreeMap<String, TraceTracker>,
+}
 
 impl Timeline {
     fn push(&mut self, at_ns: Nanos, host: &str, event: TimelineEvent) {
-        if self.0.len() < MAX_ENTRIES {
-            self.0.push(TimelineEntry { at_ns, host: host.into(), event });
+        if self.entries.len() < MAX_ENTRIES {
+            self.entries.push(TimelineEntry { at_ns, host: host.into(), event });
         }
     }
 
     /// `source` is a node's name, followed by that of a sidecar if it is one.
-    pub(super) fn log_line(&mut self, time: Nanos, source: &str, line: &[u8]) {
-        let text = String::from_utf8_lossy(&line[..line.len().min(MAX_LINE_BYTES)]);
+    pub(super) fn log_line(&mut self, time: Nanos, source: &str, line: &Line) {
+        // A stack trace is one entry.
+        if self.traces.entry(source.into()).or_default().continues(line) {
+            return;
+        }
+        let text = line.headline().trim_ascii_end();
+        let text = &text[..text.floor_char_boundary(MAX_LINE_BYTES)];
         self.push(time, source.split('/').next().unwrap_or(source), TimelineEvent::Log(text.into()));
     }
 
@@ -47,10 +58,10 @@ impl Timeline {
 
     /// Writes the entries with times that count from `origin`.
     pub(super) fn write(mut self, origin: Nanos, path: &Path) -> io::Result<()> {
-        self.0.sort_by_key(|entry| entry.at_ns);
-        self.0.iter_mut().for_each(|entry| entry.at_ns = entry.at_ns.saturating_sub(origin));
+        self.entries.sort_by_key(|entry| entry.at_ns);
+        self.entries.iter_mut().for_each(|entry| entry.at_ns = entry.at_ns.saturating_sub(origin));
         let mut file = BufWriter::new(File::create(path)?);
-        serde_json::to_writer(&mut file, &self.0)?;
+        serde_json::to_writer(&mut file, &self.entries)?;
         file.flush()
     }
 }

@@ -58,14 +58,17 @@ impl RunFeatures {
             reader.event(event);
         }
         let marks = &scenario.log_patterns.marks;
-        let logs = directory.filter(|_| timeline.is_none() || !marks.is_empty()).map(node_logs::tails);
-        for (_, log) in logs.unwrap_or_default() {
-            for (name, _) in marks.iter().filter(|(_, pattern)| log.lines().any(|line| pattern.is_match(line))) {
-                reader.add(ProgramFeature::LogLine, name, None, (0, None));
-                reader.features.marks.insert(name.clone());
+        let logs = directory.filter(|_| timeline.is_none() || !marks.is_empty());
+        for record in logs.into_iter().flat_map(node_logs::records) {
+            for (name, pattern) in marks {
+                if !reader.features.marks.contains(name) && pattern.matches_record(&record) {
+                    reader.add(ProgramFeature::LogLine, name, None, (0, None));
+                    reader.features.marks.insert(name.clone());
+                }
             }
-            let lines = log.lines().filter(|_| timeline.is_none());
-            lines.for_each(|line| reader.add(ProgramFeature::LogLine, &shape(line), None, (0, None)));
+            if timeline.is_none() {
+                reader.add(ProgramFeature::LogLine, &shape(record.first().headline()), None, (0, None));
+            }
         }
         reader.features
     }

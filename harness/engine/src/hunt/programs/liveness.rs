@@ -37,7 +37,8 @@ pub(super) fn examine(run: &BatchRun, history: &Run<'_>, control: &dyn Fn() -> B
 fn is_calm(control: BatchRun, line: Option<&str>) -> bool {
     let Some(directory) = &control.directory else { return false };
     let is_logged = line.map(without_numbers).is_some_and(|template| {
-        node_logs::tails(directory).iter().flat_map(|(_, log)| log.lines()).any(|one| without_numbers(one) == template)
+        node_logs::records(directory)
+            .any(|one| one.lines().iter().any(|line| without_numbers(line.headline()) == template))
     });
     directory.discard();
     control.outcome.is_ok() && control.simulation.is_some_and(|record| record.aborted.is_none()) && !is_logged

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use duress_core::history::fault_details::Ending;
 use duress_deploy_api::{Exit, Process, ProcessState, Resource};
+use duress_logs::assertions::Writer;
 use tokio::sync::oneshot;
 
 use super::excuses::ExitKind;
@@ -15,8 +16,6 @@ use crate::error::LogTail;
 use crate::tasks;
 use crate::{GracefulStop, ProcessPlan, RunError, clock_skew, frames};
 
-/// The variable that names the file to which an Antithesis SDK writes its assertions.
-const ANTITHESIS_OUTPUT: &str = "ANTITHESIS_SDK_LOCAL_OUTPUT";
 /// How often to check that a starting node is still running.
 const READY_POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// How long after its time limit the outcome of a setup command may arrive.
@@ -61,11 +60,9 @@ impl Cluster {
         }
         let node_state = self.node_state(node);
         let mut plan = self.target.incarnation(node, &self.addresses.lock(), &data, &node_state)?;
-        self.observe_next_incarnation(node, &mut state, plan.observer.take())?;
-        if plan.monitor.is_some() && plan.env.iter().all(|(name, _)| name != ANTITHESIS_OUTPUT) {
-            // Some SDKs truncate the file, so each incarnation gets its own. Agents copy `*.log` files to the controller.
-            let file = directory.join(format!("antithesis@{}.log", state.incarnation + 1));
-            plan.env.push((ANTITHESIS_OUTPUT.into(), file.into()));
+        self.observe_next_incarnation(node, &mut state, plan.observer.take(), plan.checks_output)?;
+        if plan.monitor.is_some() {
+            plan = plan.reporting_as(&Writer::Node { incarnation: state.incarnation + 1, sidecar: None }, &directory);
         }
         let failed_before = self.failed_calls(node);
         let (monitor, stop) = (plan.monitor.clone(), plan.stop);
@@ -85,7 +82,13 @@ impl Cluster {
         }
         let monitor = monitor.map(|args| {
             let log = directory.join("attendant.log");
-            spawn(&*self.site, name, ProcessPlan::this_program(args), &log, None)
+            spawn(
+                &*self.site,
+                name,
+                ProcessPlan::this_program(args).reporting_as(&Writer::Command, &directory),
+                &log,
+                None,
+            )
         });
         let monitor = monitor.transpose()?;
         let (sender, receiver) = frames::open(control(name, &**monitor.as_ref().unwrap_or(&process))?)?;

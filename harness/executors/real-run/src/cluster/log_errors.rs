@@ -11,6 +11,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use duress_core::history::{EventKind, Fact};
+use duress_logs::Line;
 use tokio::time::{Instant, sleep};
 
 use super::{Cluster, MemberStatus};
@@ -44,14 +45,14 @@ const TAIL_LINES: usize = 64;
 const QUIET: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(2)];
 const MAX_QUOTED_CHARS: usize = 300;
 
-/// The last `limit` bytes of a range of a log. An unreadable log is empty.
-fn read(log: &Path, range: Range<u64>, limit: u64) -> String {
+/// The lines in the last `limit` bytes of a range of a log. An unreadable log is empty.
+fn read(log: &Path, range: Range<u64>, limit: u64) -> Vec<Line> {
     let (start, mut bytes) = (range.start.max(range.end.saturating_sub(limit)), Vec::new());
     let _: io::Result<usize> = File::open(log).and_then(|mut file| {
         file.seek(SeekFrom::Start(start))?;
         file.take(range.end.saturating_sub(start)).read_to_end(&mut bytes)
     });
-    String::from_utf8_lossy(&bytes).into_owned()
+    duress_logs::lines(&bytes)
 }
 
 /// The words of an error line that contain no digit. `None` for any other line.
@@ -61,8 +62,8 @@ fn error_template(line: &str) -> Option<String> {
     Some(words.join(" ").to_lowercase()).filter(|template| ERROR_WORDS.iter().any(|word| template.contains(word)))
 }
 
-fn error_templates(log: &str) -> BTreeSet<String> {
-    log.lines().filter_map(error_template).collect()
+fn error_templates(log: &[Line]) -> BTreeSet<String> {
+    log.iter().map(Line::headline).filter_map(error_template).collect()
 }
 
 fn quoted(line: &str) -> String {
@@ -80,7 +81,8 @@ impl Cluster {
     /// The last line of a node's log, if it reports an error.
     pub(super) fn last_error_line(&self, node: usize) -> Option<String> {
         let tail = read(&self.log(node), 0..self.log_length(node), TAIL_BYTES);
-        tail.lines().rfind(|line| !line.trim().is_empty()).filter(|line| error_template(line).is_some()).map(quoted)
+        let last = tail.iter().map(Line::headline).rfind(|line| !line.trim().is_empty());
+        last.filter(|line| error_template(line).is_some()).map(quoted)
     }
 
     /// Notes how much each node has logged, if this is the first fault.
@@ -127,7 +129,7 @@ impl Cluster {
     /// The errors that the end of a node's log repeats.
     fn repeats(&self, node: usize, length: u64) -> Vec<Suspect> {
         let tail = read(&self.log(node), 0..length, TAIL_BYTES);
-        let lines = tail.lines().rev().take(TAIL_LINES);
+        let lines = tail.iter().map(Line::headline).rev().take(TAIL_LINES);
         let mut errors: Vec<_> = lines.filter_map(|line| Some((error_template(line)?, line))).collect();
         errors.sort_unstable();
         let repeated = errors.chunk_by(|one, other| one.0 == other.0).filter(|alike| alike.len() >= MIN_REPEATS);

@@ -16,6 +16,8 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use duress_core::history::EventKind;
+use duress_logs::Splitter;
+use duress_logs::buffering::{BlockDetector, BufferedOutput, MAX_LINE_DELAY};
 
 use super::messages::down;
 use super::{Cluster, Node};
@@ -27,8 +29,6 @@ const READ_INTERVAL: Duration = Duration::from_millis(1);
 const CONFIRM_INTERVAL: Duration = Duration::from_millis(300);
 /// The size of one read. The node is locked until its lines are handled.
 const CHUNK_BYTES: usize = 16 << 10;
-/// A longer line is matched in pieces of about this size.
-const MAX_LINE_BYTES: usize = 1 << 20;
 
 /// The read position in one node's log.
 #[derive(Default)]
@@ -36,7 +36,9 @@ pub(super) struct NodeLog {
     /// `None` while nothing needs the log.
     file: Option<File>,
     offset: u64,
-    partial_line: Vec<u8>,
+    splitter: Splitter,
+    /// Watches for output in blocks, if the verdict depends on it, with the start of its clock.
+    blocks: Option<(BlockDetector, Instant)>,
     /// The observer of the latest incarnation, whether or not that still runs.
     observer: Option<LogObserver>,
     /// The number of role confirmations in this incarnation.
@@ -48,8 +50,14 @@ impl NodeLog {
         self.observer.is_some()
     }
 
-    fn has_reader(&self) -> bool {
-        self.observer.as_ref().is_some_and(|observer| observer.reader.is_some())
+    /// Whether the log ends with a block that cuts a line.
+    fn is_cut(&self) -> bool {
+        self.blocks.is_some_and(|(blocks, _)| blocks.is_cut())
+    }
+
+    /// Whether the verdict depends on the lines.
+    fn is_checked(&self) -> bool {
+        self.blocks.is_some() || self.observer.as_ref().is_some_and(|observer| observer.reader.is_some())
     }
 }
 
@@ -60,16 +68,19 @@ impl Cluster {
         node: usize,
         state: &mut Node,
         mut observer: Option<LogObserver>,
+        checks_output: bool,
     ) -> io::Result<()> {
         self.read_to_end(node, state);
+        self.record_buffering(node, state);
         for fact in observer.iter_mut().flat_map(|observer| observer.facts.drain(..)) {
             self.recorder.record(EventKind::Fact(fact));
         }
         state.report = None;
         state.awaits_last_poll = observer.as_ref().is_some_and(|observer| observer.has_polls);
         // A kill can cut a line in the middle of a number, so an unfinished line is dropped.
-        state.log = NodeLog { observer, ..NodeLog::default() };
-        if state.log.has_reader() || self.scheduler.lock().awaits_logs() {
+        let blocks = checks_output.then(|| (BlockDetector::default(), Instant::now()));
+        state.log = NodeLog { observer, blocks, ..NodeLog::default() };
+        if state.log.is_checked() || self.scheduler.lock().awaits_logs() {
             if !self.follows_logs.swap(true, Ordering::SeqCst) {
                 self.follow_logs()?;
             }
@@ -83,24 +94,39 @@ impl Cluster {
     pub(crate) fn finish_logs(&self) {
         for (node, state) in self.nodes.iter().enumerate() {
             let mut state = state.lock();
-            if let Some(process) = state.process.as_ref().filter(|_| state.log.has_reader()) {
-                // A remote host sends its pending output before it replies.
-                process.state();
+            self.read_pending(node, &mut state);
+            if state.log.is_cut() {
+                // The node may be in the middle of writing its last line.
+                std::thread::sleep(MAX_LINE_DELAY / 2);
+                self.read_pending(node, &mut state);
             }
-            self.read_to_end(node, &mut state);
+            self.record_buffering(node, &state);
             state.log = NodeLog::default();
+        }
+    }
+
+    fn read_pending(&self, node: usize, state: &mut Node) {
+        if let Some(process) = state.process.as_ref().filter(|_| state.log.is_checked()) {
+            // A remote host sends its pending output before it replies.
+            process.state();
+        }
+        self.read_to_end(node, state);
+    }
+
+    /// Records that the end of the incarnation's output may be missing, if it came in blocks.
+    fn record_buffering(&self, node: usize, state: &Node) {
+        if state.log.blocks.is_some_and(|(blocks, _)| blocks.is_buffered()) {
+            let buffered = BufferedOutput { node: self.node_names[node].clone(), incarnation: state.incarnation };
+            self.recorder.record(EventKind::Fact(buffered.to_fact()));
         }
     }
 
     /// Creates the logs, and starts to read them until the cluster is dropped.
     fn follow_logs(self: &Arc<Self>) -> io::Result<()> {
-        let mut paths: Vec<PathBuf> = (0..self.nodes.len()).map(|node| self.log(node)).collect();
+        let paths: Vec<PathBuf> = (0..self.nodes.len()).map(|node| self.log(node)).collect();
         for path in &paths {
             path.parent().map_or(Ok(()), std::fs::create_dir_all)?;
             OpenOptions::new().append(true).create(true).open(path)?;
-        }
-        if !self.scheduler.lock().awaits_logs() {
-            paths.truncate(self.serving_nodes);
         }
         let writes = watch(&paths).inspect_err(|error| tracing::info!("polling the logs: inotify: {error}")).ok();
         let cluster = Arc::downgrade(self);
@@ -122,21 +148,16 @@ impl Cluster {
         let mut chunk = [0; CHUNK_BYTES];
         let read = file.read_at(&mut chunk, state.log.offset).unwrap_or(0);
         state.log.offset += read as u64;
-        let mut line = std::mem::take(&mut state.log.partial_line);
         let triggers = read > 0 && self.scheduler.lock().awaits_logs();
-        for piece in chunk[..read].split_inclusive(|byte| *byte == b'\n') {
-            line.extend_from_slice(piece);
-            if line.ends_with(b"\n") || line.len() >= MAX_LINE_BYTES {
-                let text = String::from_utf8_lossy(&line);
-                let text = text.trim_end_matches(['\r', '\n']);
-                self.observe_line(node, state, text);
-                if triggers {
-                    self.scheduler.notify(|scheduler, now| scheduler.log_line(node, text, now));
-                }
-                line.clear();
+        for line in state.log.splitter.push(&chunk[..read]) {
+            self.observe_line(node, state, line.raw());
+            if triggers {
+                self.scheduler.notify(|scheduler, now| scheduler.log_line(node, line.raw(), now));
             }
         }
-        state.log.partial_line = line;
+        if let Some((blocks, began)) = state.log.blocks.as_mut() {
+            blocks.read(read, state.log.splitter.is_in_line(), began.elapsed());
+        }
         read
     }
 
@@ -175,7 +196,7 @@ fn follow(cluster: &Weak<Cluster>, mut writes: Option<File>) {
 }
 
 /// Records from time to time that each node's log has no unread change of role. The split-brain checker relies on a
-/// role only between such confirmations.
+/// role only between such confirmations. Also looks whether a cut line is still unfinished.
 async fn confirm_roles(cluster: Weak<Cluster>, interval: Duration) {
     loop {
         tokio::time::sleep(interval).await;
@@ -183,6 +204,9 @@ async fn confirm_roles(cluster: Weak<Cluster>, interval: Duration) {
         for (node, state) in cluster.nodes.iter().enumerate() {
             // A node that is busy gets its confirmation next time.
             let Some(mut state) = state.try_lock() else { continue };
+            if state.log.is_cut() {
+                cluster.read_chunk(node, &mut state);
+            }
             let has_roles = state.log.observer.as_ref().is_some_and(|observer| observer.has_roles);
             if has_roles && cluster.read_chunk(node, &mut state) < CHUNK_BYTES && state.report.is_some() {
                 state.log.confirmations += 1;

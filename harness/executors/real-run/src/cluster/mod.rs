@@ -36,6 +36,7 @@ use duress_deploy_api::disks::{Disk, Model};
 use duress_deploy_api::{Deployment, DutyCycle, Process, ProcessId, ProcessSpec, ProcessState, Resource};
 use duress_fault::DiskModel;
 use duress_fault::HostFault;
+use duress_logs::assertions::Writer;
 use duress_scheduler::{FaultScheduler, FaultTimer};
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, watch};
@@ -219,9 +220,9 @@ impl Cluster {
         let mut clients = Vec::new();
         for name in &plan.config.clients {
             skews.prepare(&*site, name);
-            let started = target.client_host(&addresses)?;
-            let log = plan.directory.join("clients").join(name.as_str()).join("log");
-            let process = spawn(&*site, name, started, &log, None)?;
+            let folder = plan.directory.join("clients").join(name.as_str());
+            let started = target.client_host(&addresses)?.reporting_as(&Writer::Client, &folder);
+            let process = spawn(&*site, name, started, &folder.join("log"), None)?;
             let control = control(name, &*process)?;
             let (sender, receiver) = frames::open(control)?;
             tasks::spawn(messages::forward(name.clone(), receiver, client_frames.clone()));
@@ -425,7 +426,7 @@ fn spawn(
     log: &Path,
     data_dir: Option<PathBuf>,
 ) -> Result<Arc<dyn Process>, RunError> {
-    let ProcessPlan { program, args, env, working_dir, monitor, observer: _, stop: _ } = plan;
+    let ProcessPlan { program, args, env, working_dir, monitor, .. } = plan;
     let control = monitor.is_none();
     Ok(site.spawn(host, ProcessSpec { program, args, env, log: log.into(), control, working_dir, data_dir })?)
 }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use duress_core::plugin::admin::{Step, StepRequest, StepResult, StepStatus};
+use duress_logs::assertions::Writer;
 
 use super::{Cluster, control, spawn};
 use crate::tasks;
@@ -43,11 +44,15 @@ impl Cluster {
         std::fs::create_dir_all(&directory)?;
         let log = directory.join("runner.log");
         let no_result = RunError::Harness(format!("the step reported no result; see {}", log.display()));
+        let plan = plan.reporting_as(&Writer::Command, &directory);
         let (cluster, host, plan) = (self.clone(), name.clone(), ProcessPlan { working_dir: Some(directory), ..plan });
         let started = tasks::blocking(move || spawn(&*cluster.site, &host, plan, &log, None));
         let process = started.await??;
         let (_sender, mut receiver) = frames::open(control(name, &*process)?)?;
         let frame = tokio::time::timeout(request.timeout + self.scaled(RESULT_GRACE), receiver.next()).await;
+        // A remote host sends the command's assertions before it replies.
+        let asked = process.clone();
+        tasks::blocking(move || asked.state()).await?;
         // Dropping the handle kills the process and waits for it.
         tasks::blocking(move || drop(process));
         match frame {

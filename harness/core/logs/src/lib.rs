@@ -1,0 +1,25 @@
+//! The one reader of programs' logs. Roles, invariants, triggers, marks, patterns and crash signatures all use it.
+//!
+//! - A [`Splitter`] turns bytes into [`Line`]s as they arrive.
+//! - A [`Line`] has no terminal escapes, and decodes itself if it is JSON or logfmt.
+//! - [`Records`] joins the lines of a stack trace into one [`Record`].
+//! - [`buffering`] deals with output that a program holds back.
+//! - [`assertions`] names the files to which Antithesis SDKs write.
+#![warn(missing_docs)]
+
+pub mod assertions;
+pub mod buffering;
+mod escapes;
+mod json;
+mod line;
+mod logfmt;
+mod record;
+mod splitter;
+mod structured;
+mod trace;
+
+pub use escapes::without_escapes;
+pub use line::Line;
+pub use record::{Record, Records};
+pub use splitter::{MAX_LINE_BYTES, Splitter, lines};
+pub use trace::{PYTHON_TRACEBACK, TraceTracker};
