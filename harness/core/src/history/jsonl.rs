@@ -58,7 +58,7 @@ pub fn write(event: &Event, to: &mut Vec<u8>) -> io::Result<()> {
 pub fn event(line: &[u8]) -> serde_json::Result<Event> {
     match std::str::from_utf8(line) {
         // Validating UTF-8 once spares the parser from validating each string.
-        Ok(text) => serde_json::from_str(text),
+        Ok(text) => super::syntax::from_exact_json(text),
         Err(error) => Err(serde::de::Error::custom(error)),
     }
 }

@@ -2,3 +2,4 @@
 
 pub use super::value::edn::{MAX_DEPTH, MAX_DIGITS, Parser, SyntaxError, is_token, quote, unclosed};
 pub use super::value::number::number;
+pub use super::value::wide::{from_exact_json, unescape_wide_integers};

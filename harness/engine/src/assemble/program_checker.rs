@@ -8,6 +8,7 @@ use duress_checker_api::{
     Checker, Class, Deadline, Examination, Limit, Report, Run, Settings, Verdict, operation, text,
 };
 use duress_core::history::reply_fields::ReplyFields;
+use duress_core::history::syntax::unescape_wide_integers;
 use duress_core::history::{Function, Host, Operation, Outcome, Phase, Process, Value, fault_names};
 use duress_scenario::CheckerConfig;
 use serde::{Deserialize, Serialize};
@@ -229,7 +230,7 @@ fn input(run: &Run<'_>) -> io::Result<Vec<u8>> {
             is_final: run.phase_at(run.spans[index].invoked) == Phase::Final,
             faults: faults.map(|fault| fault_names::standard(&fault.kind)).collect(),
         };
-        serde_json::to_writer(&mut lines, &line)?;
+        lines.extend(unescape_wide_integers(serde_json::to_string(&line)?).bytes());
         lines.push(b'\n');
     }
     Ok(lines)

@@ -10,6 +10,7 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel, sync_channel}
 use std::time::Duration;
 
 use duress_checker_api::Deadline;
+use duress_core::history::syntax::{from_exact_json, unescape_wide_integers};
 use duress_core::history::{Completion, Function, Op, PROBE_KEY_PREFIX, Value};
 use duress_core::seed::Seed;
 use duress_workload_api::{FinalOp, Generator, Next, Slot, WorkloadSize};
@@ -71,7 +72,8 @@ impl Connection {
         let pipes = process.child.stdin.take().zip(process.child.stdout.take());
         let (mut stdin, stdout) = pipes.ok_or(io::ErrorKind::BrokenPipe)?;
         let ((requests, outgoing), (incoming, replies)) = (channel::<Json>(), sync_channel(slots));
-        in_background(move || outgoing.iter().try_for_each(|json| stdin.write_all(format!("{json}\n").as_bytes())))?;
+        let line = |json| unescape_wide_integers(format!("{json}\n"));
+        in_background(move || outgoing.iter().try_for_each(|json| stdin.write_all(line(json).as_bytes())))?;
         in_background(move || {
             let (mut stdout, mut line) = (BufReader::new(stdout), Vec::new());
             while matches!((&mut stdout).take(MAX_REPLY_BYTES).read_until(b'\n', &mut line), Ok(1..))
@@ -136,7 +138,7 @@ impl Session {
     /// Waits up to `wait` for a reply that is due by `deadline`.
     fn receive<T: DeserializeOwned>(&self, wait: Duration, deadline: Deadline) -> Result<Option<T>, String> {
         match self.connection.as_ref().map(|connection| connection.replies.recv_timeout(wait)) {
-            Some(Ok(line)) => serde_json::from_slice(&line).map(Some).map_err(|error| {
+            Some(Ok(line)) => from_exact_json(&String::from_utf8_lossy(&line)).map(Some).map_err(|error| {
                 printable(&format!("sent an invalid reply ({error}): {}", String::from_utf8_lossy(&line)))
             }),
             Some(Err(RecvTimeoutError::Timeout)) if !deadline.passed() => Ok(None),

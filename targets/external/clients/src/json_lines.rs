@@ -9,6 +9,7 @@ use std::os::fd::{AsFd, OwnedFd};
 use std::process::Stdio;
 use std::time::Duration;
 
+use duress_core::history::syntax::{from_exact_json, unescape_wide_integers};
 use duress_core::history::{Host, Op, Outcome, Value};
 use duress_core::plugin::WorkloadScope;
 use duress_target_api::{NodeId, RequestOrigin};
@@ -136,7 +137,8 @@ impl ClientPrograms {
             }
         };
         // Operations contain only numbers, strings and lists, so this should not fail.
-        let Ok(mut line) = serde_json::to_vec(&RequestLine { op, process: origin.client }) else {
+        let request = serde_json::to_string(&RequestLine { op, process: origin.client });
+        let Ok(mut line) = request.map(|line| unescape_wide_integers(line).into_bytes()) else {
             return ClientReply::failed("not-json");
         };
         line.push(b'\n');
@@ -183,7 +185,7 @@ impl ClientPrograms {
 
     fn parse_reply(&self, op: &Op, line: &[u8]) -> Result<ClientReply, String> {
         let ReplyLine { outcome, value, error, node, term, mut fields } =
-            serde_json::from_slice(line).map_err(|e| e.to_string())?;
+            from_exact_json(str::from_utf8(line).map_err(|e| e.to_string())?).map_err(|e| e.to_string())?;
         let by = match node {
             Some(name) => {
                 let index = self.names.iter().position(|known| *known == name);

@@ -5,6 +5,7 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use duress_core::history::syntax::unescape_wide_integers;
 use duress_core::history::{Function, Op, Value};
 use serde_json::json;
 
@@ -105,7 +106,7 @@ fn argument(placeholder: &str, op: &Op) -> Result<Argument, String> {
         }
     };
     let value = value.unwrap_or(&Value::Nil);
-    let json = || serde_json::to_string(value).map_err(|e| e.to_string());
+    let json = || serde_json::to_string(value).map(unescape_wide_integers).map_err(|e| e.to_string());
     let is_stored = match name {
         "value" => matches!(op.f, Function::Write | Function::Put),
         _ => name != "key" && op.f == Function::Cas,
@@ -117,7 +118,7 @@ fn argument(placeholder: &str, op: &Op) -> Result<Argument, String> {
     };
     let kind = match value {
         Value::Nil => Kind::Null,
-        Value::Int(_) => Kind::Integer,
+        _ if values::is_integer(value) => Kind::Integer,
         Value::Text(_) => Kind::Text,
         _ => Kind::Json,
     };

@@ -3,6 +3,7 @@
 //! A reply is decoded according to the result that the operation expects, never by its appearance alone: `{"a":1}` is
 //! text in a register and a map of balances in the bank workload.
 
+use duress_core::history::syntax::{MAX_DIGITS, number};
 use duress_core::history::{Op, Value};
 use serde_json::json;
 
@@ -16,7 +17,7 @@ use crate::json_errors::reads_as_error;
 pub(crate) fn encode(value: &Value) -> String {
     match value {
         Value::Nil => "null".into(),
-        Value::Int(number) => number.to_string(),
+        _ if is_integer(value) => value.to_string(),
         Value::Text(text) if decode(text) == *value && !text.is_empty() && !reads_as_error(text) => text.to_string(),
         Value::Text(text) => json!(text).to_string(),
         other => json!({"#edn": other.to_string()}).to_string(),
@@ -32,8 +33,14 @@ pub(crate) fn decode(text: &str) -> Value {
 }
 
 /// Accepts only the canonical spelling of an integer, so that `007` and `+7` stay text.
-fn integer(text: &str) -> Option<Value> {
-    text.parse::<i64>().ok().filter(|number| number.to_string() == text).map(Value::Int)
+pub(crate) fn integer(text: &str) -> Option<Value> {
+    let is_numeric = text.len() <= MAX_DIGITS && text.bytes().all(|byte| byte == b'-' || byte.is_ascii_digit());
+    is_numeric.then(|| number(text))?.filter(|number| number.to_string() == text)
+}
+
+/// Whether a value is an integer of any size.
+pub(crate) fn is_integer(value: &Value) -> bool {
+    matches!(value, Value::Int(_)) || matches!(value, Value::Number(digits) if integer(digits).is_some())
 }
 
 /// Reads `true` and `false` as JSON, SQL and Redis spell them.
@@ -142,10 +149,11 @@ pub(crate) fn scalar(reply: &Value) -> Option<Value> {
 fn list(reply: &Value) -> Option<Value> {
     match structured(reply) {
         Value::Nil => Some(Value::Vector(Vec::new())),
-        Value::Int(only) => Some(Value::Vector(vec![only.into()])),
+        only if is_integer(&only) => Some(Value::Vector(vec![only])),
         // Elements of another type are kept: the server may have corrupted them, which a checker must see.
         Value::Vector(items) if !items.iter().any(|item| matches!(item, Value::Vector(_) | Value::Map(_))) => {
-            Some(Value::Vector(items))
+            let unquoted = |item: Value| item.as_text().and_then(|text| integer(text)).unwrap_or(item);
+            Some(Value::Vector(items.into_iter().map(unquoted).collect()))
         }
         Value::Set(items) => Some(Value::Set(items)),
         // `GROUP_CONCAT` and Redis's `APPEND` build such text.
@@ -205,7 +213,8 @@ mod tests {
 
     #[test]
     fn every_value_decodes_as_it_was_encoded() {
-        let others = ["null", "7", "-7", "true", "1.5", "[1]", r#"{"a":1}"#].map(json);
+        let others =
+            ["null", "7", "-7", "true", "1.5", "[1]", r#"{"a":1}"#, "1267650600228229401496703205377"].map(json);
         for value in TEXTS.iter().map(|text| Value::from(*text)).chain(others) {
             assert_eq!(decode(&encode(&value)), value);
         }
@@ -229,6 +238,9 @@ mod tests {
             ("set", &unkeyed, r#""1,2,""#, Some("[1,2]")),
             ("set", &unkeyed, r#"["1", "2"]"#, Some("[1,2]")),
             ("set", &unkeyed, r#""[1,2""#, None),
+            ("set", &unkeyed, r#""[\"1\", \"2\"]""#, Some("[1,2]")),
+            ("set", &unkeyed, r#""{1267650600228229401496703205377}""#, Some("[1267650600228229401496703205377]")),
+            ("register", &keyed, r#""-1267650600228229401496703205377""#, Some("-1267650600228229401496703205377")),
             ("set", &unkeyed, "null", Some("[]")),
             ("pn-counter", &unkeyed, r#""7""#, Some("7")),
             ("bank", &unkeyed, r#"[["0", "95"], ["1", "5"]]"#, Some(r#"{"0": 95, "1": 5}"#)),

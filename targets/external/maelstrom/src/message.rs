@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use duress_core::history::syntax::{from_exact_json, unescape_wide_integers};
 use serde::de::{IgnoredAny, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::{Map, Value as Json, json};
@@ -78,19 +79,9 @@ pub(crate) struct Message {
     pub(crate) body: Json,
 }
 
-/// Every integer with fewer digits fits in 64 bits.
-const WIDE_DIGITS: usize = 19;
-const WIDE_OPEN: &str = r##"{"#edn":""##;
-const WIDE_CLOSE: &str = r#""}"#;
-
 impl Message {
     pub(crate) fn parse(line: &str) -> serde_json::Result<Message> {
-        let mut digits = 0;
-        let may_be_wide = line.bytes().any(|byte| {
-            digits = if byte.is_ascii_digit() { digits + 1 } else { 0 };
-            digits == WIDE_DIGITS
-        });
-        if may_be_wide { serde_json::from_str(&wrap_wide_integers(line)) } else { serde_json::from_str(line) }
+        from_exact_json(line)
     }
 
     /// The reply to this message.
@@ -102,53 +93,13 @@ impl Message {
     /// The message as a line of JSON, including the newline.
     pub(crate) fn line(&self) -> String {
         let (src, dest, body) = (json!(self.src), json!(self.dest), &self.body);
-        let line = format!("{{\"src\":{src},\"dest\":{dest},\"body\":{body}}}\n");
-        if line.contains('#') { unwrap_wide_integers(&line) } else { line }
+        unescape_wide_integers(format!("{{\"src\":{src},\"dest\":{dest},\"body\":{body}}}\n"))
     }
 }
 
 /// Whether `value` is an integer of any size, as [`Message::parse`] represents it.
 pub(crate) fn is_integer(value: &Json) -> bool {
     value.is_i64() || value.is_u64() || value["#edn"].is_string()
-}
-
-/// Replaces each integer that serde_json would round to a float.
-fn wrap_wide_integers(json: &str) -> String {
-    let bytes = json.as_bytes();
-    let mut wrapped = String::with_capacity(json.len());
-    let (mut at, mut copied, mut in_string) = (0, 0, false);
-    while let Some(byte) = bytes.get(at) {
-        match byte {
-            b'\\' if in_string => at += 1,
-            b'"' => in_string = !in_string,
-            b'-' | b'0'..=b'9' if !in_string => {
-                let length = bytes[at..].iter().take_while(|byte| b"0123456789+-.eE".contains(byte)).count();
-                let number = &json[at..at + length];
-                let fits = number.parse::<i64>().is_ok() || number.parse::<u64>().is_ok();
-                if !fits && is_digits(number.strip_prefix('-').unwrap_or(number)) {
-                    wrapped.extend([&json[copied..at], WIDE_OPEN, number, WIDE_CLOSE]);
-                    copied = at + length;
-                }
-                at += length - 1;
-            }
-            _ => {}
-        }
-        at += 1;
-    }
-    wrapped + &json[copied..]
-}
-
-/// The inverse of [`wrap_wide_integers`], for compact JSON.
-fn unwrap_wide_integers(json: &str) -> String {
-    let mut parts = json.split(WIDE_OPEN);
-    let mut plain = parts.next().unwrap_or_default().to_owned();
-    for part in parts {
-        match part.split_once(WIDE_CLOSE) {
-            Some((number, rest)) if is_digits(number.trim_start_matches('-')) => plain.extend([number, rest]),
-            _ => plain.extend([WIDE_OPEN, part]),
-        }
-    }
-    plain
 }
 
 #[cfg(test)]

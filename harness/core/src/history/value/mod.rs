@@ -15,6 +15,7 @@ pub(super) mod edn;
 mod json;
 pub(super) mod number;
 mod serialize;
+pub(super) mod wide;
 
 use std::fmt::{self, Write as _};
 

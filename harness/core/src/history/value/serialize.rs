@@ -13,7 +13,7 @@ use super::json::{ESCAPE, edn, float_value, is_micro, key};
 impl Value {
     /// Parses JSON. `None` if it is malformed.
     pub fn from_json(text: &str) -> Option<Value> {
-        serde_json::from_str(text).ok()
+        super::wide::from_exact_json(text).ok()
     }
 }
 

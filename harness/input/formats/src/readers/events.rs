@@ -3,6 +3,7 @@
 use std::io::Read;
 
 use duress_core::history::jsonl::{self, MAX_LINE};
+use duress_core::history::syntax::from_exact_json;
 use duress_core::history::{Event, EventKind, Function, Header, Outcome, Time, Value};
 use smol_str::SmolStr;
 
@@ -22,7 +23,7 @@ pub(crate) fn read<R: Read>(source: &mut Source<R>, pairing: &mut Pairing) -> Re
             continue;
         }
         let parsed = match line.len() {
-            0..=MAX_LINE => serde_json::from_str::<Event>(line)
+            0..=MAX_LINE => from_exact_json::<Event>(line)
                 .map_err(|error| (error.column().saturating_sub(1), jsonl::message(&error))),
             _ => Err((0, "the line is too long".to_string())),
         };

@@ -2,7 +2,7 @@
 //! <https://github.com/Datomic/fressian/wiki>.
 
 use duress_core::history::Value;
-use duress_core::history::syntax::MAX_DEPTH;
+use duress_core::history::syntax::{MAX_DEPTH, MAX_DIGITS, number};
 use smol_str::SmolStr;
 
 /// A decoder for a sequence of values with shared caches.
@@ -99,7 +99,10 @@ impl<'b> Fressian<'b> {
             0xfb => float(0.0),
             0xfc => float(1.0),
             0xda..=0xe3 => Value::Text(self.text(code)?),
-            0xd0..=0xd9 => Value::Tagged("bytes".into(), Box::new(Value::Int(self.skip_bytes(code)? as i64))),
+            0xd0..=0xd9 => {
+                let hex: String = self.byte_array(code)?.iter().map(|byte| format!("{byte:02x}")).collect();
+                Value::Tagged("bytes".into(), Box::new(hex.as_str().into()))
+            }
             0xe4..=0xeb => self.items(Some(usize::from(code - 0xe4)))?,
             0xec => {
                 let length = self.length()?;
@@ -120,10 +123,11 @@ impl<'b> Fressian<'b> {
             0xc8 => Value::Tagged("inst".into(), Box::new(self.value()?)),
             0xc3 => Value::Tagged("uuid".into(), Box::new(self.value()?)),
             0xc4 | 0xc5 => self.value()?,
-            0xc6 => Value::Tagged("bigint".into(), Box::new(self.value()?)),
+            0xc6 => big_integer(&self.value()?)?,
             0xc7 => {
-                let (digits, scale) = (self.value()?, self.value()?);
-                Value::Tagged("bigdec".into(), Box::new(Value::Vector(vec![digits, scale])))
+                let (digits, scale) = (big_integer(&self.value()?)?, self.value()?);
+                let exponent = scale.as_int().and_then(i64::checked_neg).ok_or("a decimal has no scale")?;
+                Value::Number(format!("{digits}e{exponent}M").into())
             }
             0xef => {
                 let tag = self.value()?.as_text().cloned().ok_or("a struct has no tag")?;
@@ -175,6 +179,7 @@ impl<'b> Fressian<'b> {
             ("record", fields) => fields,
             ("map", items) => map(items)?,
             ("vec" | "atom", inner) => inner,
+            ("bigint" | "clojure/bigint", bytes @ Value::Tagged(..)) => big_integer(&bytes)?,
             ("persistent-hash-set" | "persistent-sorted-set", items) => set(items)?,
             ("map-entry", value) => Value::Vector(parts.into_iter().chain([value]).collect()),
             ("char", Value::Int(code)) => {
@@ -211,14 +216,14 @@ impl<'b> Fressian<'b> {
         }
     }
 
-    /// Skips a byte array and returns its length.
-    fn skip_bytes(&mut self, mut code: u8) -> Result<usize, String> {
-        let mut sum = 0;
+    /// Reads a possibly chunked byte array.
+    fn byte_array(&mut self, mut code: u8) -> Result<Vec<u8>, String> {
+        let mut bytes = Vec::new();
         loop {
             let length = if code < 0xd8 { usize::from(code - 0xd0) } else { self.length()? };
-            sum += self.take(length)?.len();
+            bytes.extend(self.take(length)?);
             if code != 0xd8 {
-                return Ok(sum);
+                return Ok(bytes);
             }
             code = self.byte()?;
             if !(0xd0..=0xd9).contains(&code) {
@@ -226,6 +231,37 @@ impl<'b> Fressian<'b> {
             }
         }
     }
+}
+
+/// The integer in a decoded byte array, in big-endian two's complement as Java's `BigInteger` writes it.
+fn big_integer(bytes: &Value) -> Result<Value, String> {
+    let hex = match bytes {
+        Value::Tagged(tag, hex) if tag == "bytes" => hex.as_text().ok_or("a big integer has no bytes")?,
+        _ => return Err("a big integer has no bytes".into()),
+    };
+    // A hexadecimal digit makes fewer than two decimal ones.
+    if hex.len() > MAX_DIGITS / 2 {
+        return Err(format!("a big integer has more than {} bytes", MAX_DIGITS / 4));
+    }
+    let nibbles = || hex.chars().filter_map(|digit| digit.to_digit(16));
+    let is_negative = nibbles().next().is_some_and(|first| first >= 8);
+    // The decimal digits of the magnitude, least significant first.
+    let mut digits = vec![0];
+    let mut multiply_and_add = |factor: u32, mut carry: u32| {
+        for digit in &mut digits {
+            carry += *digit * factor;
+            (*digit, carry) = (carry % 10, carry / 10);
+        }
+        while carry > 0 {
+            digits.push(carry % 10);
+            carry /= 10;
+        }
+    };
+    nibbles().for_each(|nibble| multiply_and_add(16, if is_negative { 15 - nibble } else { nibble }));
+    multiply_and_add(1, is_negative.into());
+    let digits = digits.iter().rev().filter_map(|digit| char::from_digit(*digit, 10));
+    let text: String = is_negative.then_some('-').into_iter().chain(digits).collect();
+    number(&text).ok_or_else(|| "a big integer is invalid".into())
 }
 
 fn float(value: f64) -> Value {
@@ -258,4 +294,20 @@ fn set(value: Value) -> Result<Value, String> {
     items.sort();
     items.dedup();
     Ok(Value::Set(items))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn big_integers_and_byte_arrays_keep_their_contents() {
+        let decode = |head: &[u8], bytes: &[u8]| {
+            Fressian::new(&[head, &[0xd9, bytes.len() as u8], bytes].concat()).value().unwrap()
+        };
+        for integer in [0, 5, -1, 255, -256, (1 << 100) + 1, (1 << 100) + 2, i128::MIN, i128::MAX] {
+            assert_eq!(Some(decode(&[0xc6], &integer.to_be_bytes())), number(&integer.to_string()));
+        }
+        assert_ne!(decode(&[], b"ab"), decode(&[], b"ac"));
+    }
 }

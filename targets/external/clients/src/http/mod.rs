@@ -9,11 +9,12 @@ mod watch;
 use std::io;
 use std::time::Duration;
 
+use duress_core::history::syntax::from_exact_json;
 use duress_node_runtime::tasks;
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::{Bytes, Incoming};
 use hyper::client::conn::http1::{SendRequest, handshake};
-use hyper::header::{HOST, HeaderValue, LOCATION};
+use hyper::header::{HOST, HeaderValue, LINK, LOCATION};
 use hyper::http::response::Parts;
 use hyper::{Response, StatusCode, Uri};
 use hyper_util::rt::TokioIo;
@@ -64,13 +65,16 @@ impl Session for Http {
         let (head, body) = self.send(call).await?.into_parts();
         let (status, body) = (head.status.as_u16(), read_body(body).await?);
         if !template.fields.is_empty() {
-            call.fields = template.fields.extract(&serde_json::from_str(&body).unwrap_or_default());
+            call.fields = template.fields.extract(&from_exact_json(&body).unwrap_or_default());
         }
         call.log_reply(format_args!("{status} {body}"));
         match redirect(&head, op.f.is_read()).filter(|_| !template.rules.fails.contains(&status)) {
             Some(redirect) => {
                 let message = format!("status-{status}: redirect to {}", redirect.host);
                 Err(Failure { redirect: Some(Box::new(redirect)), ..Failure::definite(message) })
+            }
+            None if op.f.is_read() && !op.is_probe() && is_partial(&head) => {
+                Err(Failure::indeterminate("incomplete: the reply is one page of the result; request all of it"))
             }
             None => call.classify(template.rules.evidence(op, call.shape(op), status, &body)?),
         }
@@ -121,6 +125,14 @@ fn lost(error: &dyn std::error::Error) -> Failure {
 async fn read_body(body: Incoming) -> Result<String, Failure> {
     let body = Limited::new(body, MAX_REPLY).collect().await.map_err(|e| lost(&*e))?;
     Ok(String::from_utf8_lossy(&body.to_bytes()).into_owned())
+}
+
+/// Whether a response holds only a part of the result: a range, or a page with a link to the next one (RFC 8288).
+fn is_partial(head: &Parts) -> bool {
+    let links = head.headers.get_all(LINK).iter().filter_map(|links| links.to_str().ok());
+    let relations = links.flat_map(|links| links.split([';', ','])).filter_map(|part| part.trim().strip_prefix("rel="));
+    let has_next = relations.flat_map(|names| names.trim_matches('"').split(' ')).any(|name| name == "next");
+    head.status == StatusCode::PARTIAL_CONTENT || (head.status.is_success() && has_next)
 }
 
 /// The redirect in a response, if it is safe to follow. Only 307 and 308 promise that a change was not executed.

@@ -2,6 +2,7 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use duress_core::history::syntax::from_exact_json;
 use duress_core::history::{Function, Op, Value};
 use duress_core::plugin::{OptionError, Opts};
 use serde::{Deserialize, Serialize};
@@ -73,7 +74,7 @@ impl ResponseRules {
             let separator = if body.trim().is_empty() { "" } else { ": " };
             return Err(Failure::from_server(format_args!("status-{status}{separator}{body}"), is_rejection));
         }
-        let json: Option<Json> = serde_json::from_str(body).ok();
+        let json: Option<Json> = from_exact_json(body).ok();
         if let Some(error) = json.as_ref().and_then(|json| self.error(op, json)) {
             return Err(Failure::from_server(format_args!("status-{status}: {error}"), false));
         }
@@ -128,7 +129,7 @@ impl ResponseRules {
 
 fn is_echo(op: &Op, json: &Json) -> bool {
     match op.value.as_text() {
-        Some(text) => serde_json::from_str::<Json>(text).is_ok_and(|sent| sent == *json),
+        Some(text) => from_exact_json::<Json>(text).is_ok_and(|sent| sent == *json),
         None => serde_json::to_value(&op.value).is_ok_and(|sent| sent == *json),
     }
 }

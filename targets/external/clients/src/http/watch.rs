@@ -1,6 +1,7 @@
 //! Reads events from a streaming response that has one JSON message per line.
 
 use duress_core::history::Value;
+use duress_core::history::syntax::from_exact_json;
 use duress_core::plugin::{OptionError, Opts};
 use http_body_util::BodyExt;
 use hyper::body::{Bytes, Incoming};
@@ -67,7 +68,7 @@ impl EventRules {
         if line.trim().is_empty() {
             return Ok(Message::default());
         }
-        let message: Json = serde_json::from_str(line).map_err(|_| Failure::unexpected("a line of JSON", line))?;
+        let message: Json = from_exact_json(line).map_err(|_| Failure::unexpected("a line of JSON", line))?;
         let events = match self.events.as_ref().map(|pointer| message.pointer(pointer)) {
             Some(Some(Json::Array(events))) => &events[..],
             None if message.pointer(&self.value).is_some() => std::slice::from_ref(&message),

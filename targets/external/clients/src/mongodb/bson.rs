@@ -2,10 +2,12 @@
 
 use std::fmt;
 
+use duress_core::history::syntax::from_exact_json;
 use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 use serde_json::{Value as Json, json};
 
 use crate::net::Budget;
+use crate::values::integer;
 
 const DOUBLE: u8 = 0x01;
 const STRING: u8 = 0x02;
@@ -19,13 +21,19 @@ const NULL: u8 = 0x0a;
 const INT32: u8 = 0x10;
 const TIMESTAMP: u8 = 0x11;
 const INT64: u8 = 0x12;
+const DECIMAL: u8 = 0x13;
+
+/// The exponent bias of IEEE 754's decimal128, and the bits and decimal digits of its coefficient.
+const DECIMAL_BIAS: i32 = 6176;
+const COEFFICIENT_BITS: u32 = 113;
+const COEFFICIENT_DIGITS: u32 = 34;
 
 /// The maximum nesting of documents in a reply.
 const MAX_DEPTH: u8 = 100;
 
 /// Encodes a JSON object. Keys keep their order, because the first one names the command.
 pub(super) fn encode(json: &str) -> Result<Vec<u8>, String> {
-    match serde_json::from_str(json).map_err(|e| e.to_string())? {
+    match from_exact_json(json).map_err(|e| e.to_string())? {
         Element(DOCUMENT, bytes) => Ok(bytes),
         _ => Err("expected a JSON object".into()),
     }
@@ -46,6 +54,15 @@ impl Element {
         let length = bytes.len() as u32;
         bytes[..4].copy_from_slice(&length.to_le_bytes());
         Element(kind, bytes)
+    }
+
+    /// An integer that is too wide for the integer types.
+    fn decimal<E: Error>(digits: &str) -> Result<Element, E> {
+        let number =
+            digits.parse::<i128>().ok().filter(|number| number.unsigned_abs() < 10u128.pow(COEFFICIENT_DIGITS));
+        let number = number.ok_or_else(|| E::custom(format!("BSON has no exact type for {digits}")))?;
+        let bits = u128::from(number < 0) << 127 | (DECIMAL_BIAS as u128) << COEFFICIENT_BITS | number.unsigned_abs();
+        Ok(Element(DECIMAL, bits.to_le_bytes().into()))
     }
 }
 
@@ -80,7 +97,7 @@ impl<'de> Visitor<'de> for Encoder {
     }
 
     fn visit_u64<E: Error>(self, number: u64) -> Result<Element, E> {
-        self.visit_i64(number.try_into().map_err(E::custom)?)
+        i64::try_from(number).map_or_else(|_| Element::decimal(&number.to_string()), |small| self.visit_i64(small))
     }
 
     fn visit_f64<E>(self, number: f64) -> Result<Element, E> {
@@ -101,7 +118,13 @@ impl<'de> Visitor<'de> for Encoder {
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Element, A::Error> {
         let mut entries = Vec::new();
-        while let Some((name, value)) = map.next_entry::<String, _>()? {
+        while let Some(name) = map.next_key::<String>()? {
+            let value: Element = map.next_value()?;
+            let text = value.1.get(4..).and_then(|text| str::from_utf8(text.strip_suffix(&[0])?).ok());
+            let digits = text.filter(|text| name == "#edn" && value.0 == STRING && integer(text).is_some());
+            if let Some(digits) = digits {
+                return Element::decimal(digits);
+            }
             if name.contains('\0') {
                 return Err(A::Error::custom("a key contains a null character"));
             }
@@ -157,7 +180,7 @@ impl<'a> Decoder<'a> {
         Some(match kind {
             // The server treats 1.0 and 1 as equal, and returns either.
             DOUBLE => match f64::from_le_bytes(self.fixed()?) {
-                whole if whole as i64 as f64 == whole => json!(whole as i64),
+                whole if whole as i64 as f64 == whole && whole < i64::MAX as f64 => json!(whole as i64),
                 other if other.is_finite() => json!(other),
                 other => other.to_string().into(),
             },
@@ -172,8 +195,25 @@ impl<'a> Decoder<'a> {
             INT32 => i32::from_le_bytes(self.fixed()?).into(),
             DATE | INT64 => i64::from_le_bytes(self.fixed()?).into(),
             TIMESTAMP => u64::from_le_bytes(self.fixed()?).into(),
+            DECIMAL => decimal(u128::from_le_bytes(self.fixed()?))?,
             _ => return None,
         })
+    }
+}
+
+/// A finite decimal128, without rounding. A number that is not an integer becomes an EDN decimal.
+fn decimal(bits: u128) -> Option<Json> {
+    let (mut coefficient, biased) = (bits % (1 << COEFFICIENT_BITS), (bits >> COEFFICIENT_BITS) as i32 % (1 << 14));
+    // Infinities, NaNs and non-canonical encodings begin with two set bits.
+    let mut exponent = (biased >> 12 != 0b11).then_some(biased - DECIMAL_BIAS)?;
+    while exponent < 0 && coefficient % 10 == 0 {
+        (coefficient, exponent) = (coefficient / 10, exponent + 1);
+    }
+    let sign = if bits >> 127 == 1 && coefficient > 0 { "-" } else { "" };
+    match usize::try_from(exponent) {
+        Ok(_) if coefficient == 0 => Some(json!(0)),
+        Ok(zeros) => serde_json::to_value(integer(&format!("{sign}{coefficient}{}", "0".repeat(zeros)))?).ok(),
+        Err(_) => Some(json!({"#edn": format!("{sign}{coefficient}e{exponent}M")})),
     }
 }
 
@@ -184,6 +224,17 @@ mod tests {
     #[test]
     fn keys_keep_their_order() {
         assert_eq!(encode(r#"{"z": true, "a": null}"#).unwrap(), b"\x0c\0\0\0\x08z\0\x01\x0aa\0\0");
+    }
+
+    #[test]
+    fn wide_integers_are_decimals() {
+        let text = r#"{"a": [9223372036854775808, -1267650600228229401496703205377]}"#;
+        assert_eq!(decode(&encode(text).unwrap()), Some(from_exact_json(text).unwrap()));
+        assert!(encode(&format!(r#"{{"a": {}}}"#, "9".repeat(35))).is_err());
+        // 1, 0.1 and NaN, encoded as IEEE 754 specifies.
+        assert_eq!(decimal(0x3040 << 112 | 1), Some(json!(1)));
+        assert_eq!(decimal(0x303e << 112 | 1), Some(json!({"#edn": "1e-1M"})));
+        assert_eq!(decimal(0x7c00 << 112), None);
     }
 
     #[test]

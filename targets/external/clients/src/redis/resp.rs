@@ -74,7 +74,12 @@ impl Connection {
         let value = match line.split_at_checked(1).unwrap_or_default() {
             ("-", text) => return Ok(Reply::Error(text.into())),
             ("+", text) => text.into(),
-            (":", text) => Value::Int(text.parse().map_err(|_| malformed("an integer is invalid"))?),
+            (":", text) => text
+                .parse()
+                .map(Value::Int)
+                .ok()
+                .or_else(|| crate::values::integer(text))
+                .ok_or_else(|| malformed("an integer is invalid"))?,
             ("$" | "*", "-1") => Value::Nil,
             ("$", text) => {
                 let length = length(text)?;
