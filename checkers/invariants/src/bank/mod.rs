@@ -11,6 +11,7 @@
 //! log n) per account.
 
 mod amounts;
+mod nil_balances;
 
 use duress_checker_api::initial::is_same;
 use duress_checker_api::{Run, Settings, text};
@@ -63,6 +64,7 @@ fn unit(history: &Run<'_>, settings: &Settings) -> Unit {
 fn bounds(history: &Run<'_>, settings: &Settings) -> Result<Findings, UnsupportedInput> {
     let unit = unit(history, settings);
     let mut findings = Findings::default();
+    let incomplete = nil_balances::check(history, &mut findings);
     let (mut reads, mut transfers) = (0, 0);
     for (key, operations) in by_key(history) {
         let mut accounts: SortedMap<&Value, Account> = SortedMap::new();
@@ -84,10 +86,12 @@ fn bounds(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupporte
                     accounts.entry(from).or_default().moved.add(operation, -amount);
                     accounts.entry(to).or_default().moved.add(operation, amount);
                 }
+                (Function::Read, ..) if incomplete.contains(&at) => reads += 1,
                 (Function::Read, Outcome::Ok, Some(Value::Map(balances))) => {
                     reads += 1;
                     for (account, balance) in balances {
-                        let balance = unit.count(balance).map_err(|reason| UnsupportedInput::new(operation, reason))?;
+                        let balance =
+                            balance_of(balance, unit).map_err(|reason| UnsupportedInput::new(operation, reason))?;
                         accounts.entry(account).or_default().shown.push((at, balance));
                     }
                 }
@@ -160,9 +164,14 @@ fn check_account(
 /// A read, as the operation and its balances.
 type Read = (usize, SortedMap<Value, i128>);
 
+/// The balance of an account. Nil that is [no violation](nil_balances) is an account that does not exist yet.
+fn balance_of(balance: &Value, unit: Unit) -> Result<i128, String> {
+    if balance.is_nil() { Ok(0) } else { unit.count(balance) }
+}
+
 /// Parses balances from a map or a vector.
 fn balances(value: &Value, unit: Unit) -> Result<Option<SortedMap<Value, i128>>, String> {
-    let balance = |account: Value, balance: &Value| unit.count(balance).map(|amount| (account, amount));
+    let balance = |account: Value, balance: &Value| balance_of(balance, unit).map(|amount| (account, amount));
     Ok(Some(match value {
         Value::Map(entries) => {
             entries.iter().map(|(account, held)| balance(account.clone(), held)).collect::<Result<_, _>>()?
@@ -179,6 +188,7 @@ fn balances(value: &Value, unit: Unit) -> Result<Option<SortedMap<Value, i128>>,
 fn check(history: &Run<'_>, settings: &Settings, overdraft: bool) -> Result<Findings, UnsupportedInput> {
     let unit = unit(history, settings);
     let mut findings = Findings::default();
+    let incomplete = nil_balances::check(history, &mut findings);
     let mut count = 0;
     for (key, operations) in by_key(history) {
         let mut reads: Vec<Read> = Vec::new();
@@ -186,6 +196,7 @@ fn check(history: &Run<'_>, settings: &Settings, overdraft: bool) -> Result<Find
             let operation = &history.operations[at];
             match (&operation.op.f, operation.outcome, &operation.result) {
                 (Function::Transfer, ..) => {}
+                (Function::Read, ..) if incomplete.contains(&at) => count += 1,
                 (Function::Read, Outcome::Ok, _) if read_result(history, operation).is_none() => {}
                 (Function::Read, Outcome::Ok, Some(read)) => {
                     let read = balances(read, unit).map_err(|reason| UnsupportedInput::new(operation, reason))?;

@@ -13,6 +13,7 @@ mod input;
 mod location;
 mod minimize;
 mod model;
+mod nil_reads;
 mod options;
 mod timer;
 

@@ -111,7 +111,8 @@ impl Record {
             },
         };
         let call = time(Field::Call)?.ok_or_else(|| missing("invocation time (call)"))?;
-        let returned = time(Field::Return)?;
+        // Porcupine's users give a call that never returned the latest possible time.
+        let returned = time(Field::Return)?.filter(|time| *time != ParsedTimestamp::Whole(i64::MAX));
         if let Some(returned) = returned.filter(|returned| returned.is_before(call)) {
             return Err(SyntaxError::new(
                 at,

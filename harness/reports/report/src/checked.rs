@@ -200,6 +200,11 @@ impl HistoryReport<'_> {
         for remark in &self.history.account.remarks {
             facts.push(("Note", format!("{}: {}, the first on line {}", remark.what, remark.count, remark.line)));
         }
+        let discarded = self.results.reports.iter().filter_map(|report| report.figures.get("discarded_reads"));
+        if let Some(discarded) = discarded.map(|reads| *reads as usize).max() {
+            let reads = count(discarded, "read");
+            facts.push(("Note", format!("{reads} of nil not checked; use --nil-read unset if nil means \"unset\"")));
+        }
         let per_second = |amount: f64, elapsed: Duration| amount / elapsed.as_secs_f64().max(1e-9);
         let rate = |elapsed| format!("{} operations/s", metric(per_second(counts.operations as f64, elapsed)));
         for ModelSummary { model, guess, elapsed } in self.model_summaries {

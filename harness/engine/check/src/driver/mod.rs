@@ -15,6 +15,7 @@ use duress_detect::{ModelInference, ambiguity};
 use duress_linearizability::registers::{self, PackedOutcome};
 
 use crate::combine::combine;
+use crate::nil_reads::read_for_models;
 use crate::timer::Timer;
 use crate::{CheckedHistory, Error, Input, Model, ModelCheck, Options, ReadHistory, ReadPlan, applicable, doubt};
 
@@ -44,17 +45,17 @@ pub fn check_detailed(input: Input, options: &Options, plan: &ReadPlan) -> Resul
     let settings = &options.settings(DEFAULT_BUDGET);
     applicable::require_obeyed(&options.models.iter().map(Model::checker).collect::<Vec<_>>(), settings)?;
     let timer = Timer::start(settings.budget.time);
-    let (name, reading) = (input.name(), plan.clone());
-    let Some(read) = timer.run(move || input.read_repeatable(&reading))? else {
+    let (name, plan, models) = (input.name(), plan.clone(), options.models.clone());
+    let Some(read) = timer.run(move || read_for_models(&input, plan, &models))? else {
         let read =
             ReadHistory { name, history: None, bytes: None, elapsed: timer.elapsed(), unused_columns: Vec::new() };
         let report = untimed(out_of_time("history", "while reading the history"));
         return Ok(CheckedHistory::new(read, vec![report], settings.budget));
     };
-    let (read, again) = read?;
+    let ((read, again), plan) = read?;
     let check = |history: &Arc<CompactHistory>| check_history(history, &options.models, settings, timer);
     let mut checked = check(&read.history)?;
-    doubt::withhold_violations(&mut checked, &read, again, plan, timer, &check)?;
+    doubt::withhold_violations(&mut checked, &read, again, &plan, timer, &check)?;
     checked.extend(unfinished(read.history.sample()).map(untimed));
     let ReadHistory { name, history, bytes, elapsed, unused_columns } = read;
     let read = ReadHistory { name, history: Some(history), bytes, elapsed, unused_columns };
@@ -67,13 +68,13 @@ pub fn check_detailed(input: Input, options: &Options, plan: &ReadPlan) -> Resul
 /// As for [`Input::read`], and if the history has a violation that another plausible reading removes.
 pub fn read_unambiguous(input: &Input, options: &Options, plan: &ReadPlan) -> Result<ReadHistory, Error> {
     let settings = &options.settings(DEFAULT_BUDGET);
-    let (read, again) = input.read_repeatable(plan)?;
-    if !duress_formats::other_readings(read.history.sample(), &read.unused_columns, plan, false).is_empty() {
+    let ((read, again), plan) = read_for_models(input, plan.clone(), &options.models)?;
+    if !duress_formats::other_readings(read.history.sample(), &read.unused_columns, &plan, false).is_empty() {
         let timer = Timer::start(settings.budget.time);
         let check = |history: &Arc<CompactHistory>| check_history(history, &options.models, settings, timer);
         let mut checked = check(&read.history)?;
         checked.retain(|(report, _)| report.verdict == Verdict::Invalid);
-        doubt::withhold_violations(&mut checked, &read, again, plan, timer, &check)?;
+        doubt::withhold_violations(&mut checked, &read, again, &plan, timer, &check)?;
         if let Some((report, _)) = checked.iter().find(|(report, _)| report.verdict != Verdict::Invalid) {
             return Err(Error::Usage(format!("{}: {}", read.name, report.summary)));
         }
