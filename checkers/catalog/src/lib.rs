@@ -7,6 +7,7 @@ use std::sync::OnceLock;
 
 use duress_checker_api::Checker;
 use duress_health::{crashes, faults, service_level, stats};
+pub use duress_invariants::lost_writes;
 pub use duress_invariants::observed::checkers as for_observed_values;
 pub use duress_invariants::split_brain::CustomSplitBrain;
 use duress_invariants::{locks, sets, split_brain};
@@ -14,11 +15,12 @@ use duress_linearizability::models::register;
 use duress_linearizability::registers;
 
 /// The checkers that need a whole run (clients, nodes, times and faults), with their default settings.
-const RUN_CHECKERS: &[&dyn Checker] = &[
+static RUN_CHECKERS: &[&dyn Checker] = &[
     &registers::Linearizable { model: register::Register(duress_core::history::Value::Nil) },
     &locks::MutualExclusion { fencing: false, regrants: false },
     &split_brain::SplitBrain,
     &sets::Set { require_convergence: true, witnesses: 0 },
+    &lost_writes::LISTED,
     &stats::Stats { min_ok: 1 },
     &service_level::ServiceLevel { min_available: None, max_latency: None, max_messages: None },
     &faults::FaultsVerified,

@@ -19,6 +19,7 @@ mod invariant;
 pub mod kafka;
 pub mod locks;
 mod long_fork;
+pub mod lost_writes;
 pub mod observed;
 mod operations;
 mod prefix_sums;

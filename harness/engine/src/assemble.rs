@@ -1,5 +1,6 @@
 //! Chooses the generator, client policy and checkers of a scenario. Simulated and real runs share these.
 
+mod durability;
 mod examiner;
 mod program_checker;
 mod program_generator;
@@ -22,6 +23,7 @@ use duress_standard_workloads::custom;
 use duress_target_api::client::RetryPolicy;
 use duress_workload_api::{CombinedGenerator, ConfiguredWorkload, Generator, WorkloadSize};
 
+pub(crate) use self::durability::write_tracker;
 pub(crate) use self::examiner::manual_examiner;
 pub use self::examiner::{Scope, examiner};
 pub use self::program_checker::ProgramChecker;
@@ -277,7 +279,9 @@ fn default_checkers(
 
 /// The checkers of a scenario. Pass `manual_run` for the run of a long-running cluster.
 pub fn checkers(engine: &Engine, scenario: &Scenario, manual_run: Option<&Run<'_>>) -> Vec<Box<dyn Checker>> {
-    let (programs, plugins): (Vec<_>, Vec<_>) = scenario.checkers.iter().flatten().partition(|one| one.is_program());
+    // Listing `lost-writes` sets its options, and keeps a workload's default checkers.
+    let listed = scenario.checkers.iter().flatten().filter(|one| !durability::configures(one));
+    let (programs, plugins): (Vec<_>, Vec<_>) = listed.partition(|one| one.is_program());
     let mut own = Vec::new();
     for part in scenario.workload.parts() {
         let applies = |one: &&CheckerConfig| one.workload.is_none_or(|name| name == part.kind());
@@ -292,6 +296,7 @@ pub fn checkers(engine: &Engine, scenario: &Scenario, manual_run: Option<&Run<'_
         }
         own.extend(chosen.into_iter().map(|checker| restrict(checker, Some(part.kind()), scenario)));
     }
+    own.extend(durability::checker(scenario).map(|checker| Box::new(checker) as _));
     // Programs come after the searches, so that one that hangs cannot use up their time.
     own.extend(programs.iter().map(|one| restrict(Box::new(ProgramChecker::from_config(one)), one.workload, scenario)));
     let mut checkers = duress_catalog::for_run(own, scenario.target.has_leader(), scenario.limits.min_ok);

@@ -54,6 +54,7 @@ impl SimRunner {
             adapter.simulated()
         });
         let nodes = machines.fleet(target.options(), case.seed().derive("target").0, clients);
+        self.simulator.track_writes(assemble::write_tracker(&case.scenario));
         (&mut self.simulator, nodes, case.plan(clients.policy.timeout))
     }
 

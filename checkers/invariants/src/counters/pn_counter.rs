@@ -191,7 +191,13 @@ fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupported
         let marked = history.phase_start(Phase::Final).is_some();
         let last: Vec<(usize, i64)> = match marked {
             true => {
-                reads.into_iter().filter(|(at, _)| history.phase_at(invoked(*at) as usize) >= Phase::Final).collect()
+                // A run repeats the read of a node that lags, so only each node's last read counts.
+                let mut last: SortedMap<Result<&str, usize>, (usize, i64)> = SortedMap::new();
+                let node = |at: usize| history.operations[at].client.as_ref().filter(|_| !history.foreign);
+                let finals =
+                    reads.into_iter().filter(|(at, _)| history.phase_at(invoked(*at) as usize) >= Phase::Final);
+                last.extend(finals.map(|read| (node(read.0).map(|client| client.node.as_str()).ok_or(read.0), read)));
+                last.into_values().collect()
             }
             false => {
                 let mut last: SortedMap<Process, (usize, i64)> = SortedMap::new();

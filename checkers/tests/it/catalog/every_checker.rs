@@ -12,7 +12,8 @@ use duress_formats::{Format, Imported, Options, read, write};
 use duress_synth::HistoryRequest;
 
 /// Checkers that accept any operation.
-const ANY: [&str; 6] = ["split-brain", "stats", "service-level", "faults-proven", "node-ends", "exceptions"];
+const ANY: [&str; 7] =
+    ["lost-writes", "split-brain", "stats", "service-level", "faults-proven", "node-ends", "exceptions"];
 
 #[test]
 fn names_are_unique_and_found() {

@@ -5,6 +5,7 @@ mod kafka;
 mod kafka_read_back;
 mod lease_clocks;
 mod locks;
+mod lost_writes;
 mod mutations;
 mod observed;
 mod pn_counter;

@@ -49,6 +49,7 @@ pub(super) fn assemble(engine: &Engine, scenario: &Scenario, directory: &Path) -
         directory: directory.to_path_buf(),
         ready_timeout: scenario.target.facts().ready,
         settle: scenario.target.facts().settle,
+        write_tracker: crate::assemble::write_tracker(scenario),
         sabotage: sabotage(),
         online_checker: None,
         control: None,

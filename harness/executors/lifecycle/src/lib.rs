@@ -6,16 +6,19 @@
 //! - [`Lifecycle`] orders the stages of a run and the phases of its history.
 //! - [`Sessions`] assigns process numbers, client hosts and nodes. A [`Session`] is one sequential client.
 //! - [`ReadBack`] schedules the final operations, and [`FinalRead`] retries and continues one of them.
+//! - [`Repeats`] schedules the final reads again while they miss acknowledged writes.
 //! - [`Profile`] lists the decisions in which the two drivers differ.
 //!
 //! [`duress_scheduler`] plays the same role for faults.
 
 mod profile;
 mod read_back;
+mod repeats;
 mod session;
 mod stages;
 
 pub use profile::Profile;
 pub use read_back::{CONVERGENCE_POLL_INTERVAL, FinalRead, ReadBack, ReadStep, logs_agree};
+pub use repeats::{Repeats, TrackerFactory, WriteTracker};
 pub use session::{Done, MIN_SLOT_WAIT, Session, Sessions, lock_holder};
 pub use stages::{Ending, Lifecycle, Milestone, Stage, Task, Transition, header};

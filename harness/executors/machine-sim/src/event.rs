@@ -45,6 +45,8 @@ pub(crate) enum Event {
     Converge,
     /// A target without a log has had its time to converge.
     Settled,
+    /// The pause before a round of repeated final reads has ended.
+    RepeatReads,
 }
 
 /// An input to a node.

@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use duress_core::history::admin::membership_fact;
 use duress_core::history::{EventKind, Outcome, Sample};
-use duress_lifecycle::{CONVERGENCE_POLL_INTERVAL, Ending, Milestone, Profile, Stage, Task, Transition, logs_agree};
+use duress_lifecycle::{
+    CONVERGENCE_POLL_INTERVAL, Ending, Milestone, Profile, Repeats, Stage, Task, Transition, logs_agree,
+};
 use duress_scheduler::FaultActivity;
 use duress_target_api::Status;
 use duress_workload_api::FinalOp;
@@ -64,6 +66,7 @@ impl ActiveRun<'_> {
             Task::Converge { .. } => self.advance(Milestone::Converged),
             Task::ReadBack => {
                 self.read_back = self.lifecycle.read_back(self.generator.finale(), self.now());
+                self.s.repeats = Repeats::new(self.now());
                 self.start_final_reads();
             }
             Task::Finish(ending) => self.s.ended = Some(self.describe(ending)),
@@ -222,14 +225,26 @@ impl ActiveRun<'_> {
         }
     }
 
-    fn start_final_reads(&mut self) {
+    pub(crate) fn start_final_reads(&mut self) {
         while let Some((index, FinalOp { node, op })) = self.read_back.start_next(self.now()) {
             let slot = self.extra_slot(SlotPurpose::Final, index, node);
             self.perform_op(slot, op);
         }
-        if self.read_back.is_over() {
-            self.advance(Milestone::ReadBackOver);
+        if !self.read_back.is_over() {
+            return;
         }
+        let Some((pause, reads)) = self.next_round() else { return self.advance(Milestone::ReadBackOver) };
+        self.s.hash_before_repeats.get_or_insert(self.s.digest.value());
+        self.read_back = self.lifecycle.read_back(reads, self.now());
+        self.after(nanos(pause), Event::RepeatReads);
+    }
+
+    /// The next round of repeated reads. A new tracker reads the history each time, so a rewind need not restore one.
+    fn next_round(&mut self) -> Option<(Duration, Vec<FinalOp>)> {
+        let mut tracker = self.s.write_tracker.as_ref()?.0();
+        self.s.history.iter().for_each(|event| tracker.record(&event.kind));
+        let now = self.now();
+        self.s.repeats.next_round(&*tracker, &self.plan.config, now)
     }
 
     pub(crate) fn final_ended(&mut self, outcome: Outcome) {

@@ -4,7 +4,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
 use duress_core::history::EventKind;
-use duress_lifecycle::{Lifecycle, Milestone, Profile, ReadBack, Sessions, header};
+use duress_lifecycle::{Lifecycle, Milestone, Profile, ReadBack, Sessions, TrackerFactory, header};
 use duress_workload_api::Generator;
 
 use crate::clock::EPOCH;
@@ -27,6 +27,12 @@ impl Simulator {
     /// Creates a simulator, which can run any target.
     pub fn new() -> Simulator {
         Simulator::default()
+    }
+
+    /// Makes later runs repeat the final reads that this tracker finds stale.
+    #[doc(hidden)]
+    pub fn track_writes(&mut self, tracker: Option<TrackerFactory>) {
+        self.state.write_tracker = tracker;
     }
 
     /// Simulates one run. `generator` provides the operations of the main phase and the final reads.
@@ -166,7 +172,7 @@ impl<'a> ActiveRun<'a> {
         SimRun {
             numbers,
             events: std::mem::take(&mut state.history),
-            trace_hash: state.digest.value(),
+            trace_hash: state.hash_before_repeats.unwrap_or(state.digest.value()),
             ended,
             stats: state.stats,
             coverage: std::mem::take(&mut state.coverage),
@@ -214,6 +220,7 @@ impl<'a> ActiveRun<'a> {
             Event::MainOver => self.advance(Milestone::MainOver),
             Event::Deadline { stage } => self.timed_out(stage),
             Event::Converge => self.check_converged(),
+            Event::RepeatReads => self.start_final_reads(),
             Event::Settled => self.advance(Milestone::Converged),
         }
     }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use duress_core::history::{Event as HistoryEvent, EventKind, Host, Time};
 use duress_core::seed::{Decision, Seed};
-use duress_lifecycle::{Lifecycle, ReadBack, Sessions};
+use duress_lifecycle::{Lifecycle, ReadBack, Repeats, Sessions, TrackerFactory};
 use duress_scheduler::FaultScheduler;
 use duress_target_api::{NodeId, Status};
 use duress_workload_api::Generator;
@@ -79,6 +79,12 @@ pub(crate) struct State {
     pub(crate) affected_before: BTreeMap<u64, u64>,
     pub(crate) history: Vec<HistoryEvent>,
     pub(crate) digest: Digest,
+    /// The hash of the trace up to the first repeated final read, which is the run's hash if there is one. The repeats
+    /// follow from that trace, and leaving them out keeps the hash independent of the scenario's checkers.
+    pub(crate) hash_before_repeats: Option<u64>,
+    /// Chooses the final reads to repeat. It outlasts a reset.
+    pub(crate) write_tracker: Option<TrackerFactory>,
+    pub(crate) repeats: Repeats,
     pub(crate) activity: Activity,
     pub(crate) stats: Stats,
     pub(crate) coverage: Coverage,
@@ -126,6 +132,9 @@ impl Default for State {
             extended_until: 0,
             busy_slots: 0,
             slots_left: 0,
+            hash_before_repeats: None,
+            write_tracker: None,
+            repeats: Repeats::default(),
             converged: true,
             next_request: 0,
             fences: 0,
@@ -177,6 +186,7 @@ impl State {
         self.affected_before.clear();
         self.history.clear();
         self.digest = Digest::default();
+        self.hash_before_repeats = None;
         self.activity.reset();
         self.stats = Stats::default();
         self.coverage = Coverage::default();

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use duress_core::history::{Completion, EventKind, Fact, Function, Op, Value, reply_fields};
-use duress_lifecycle::{Done, MIN_SLOT_WAIT, Session, Sessions, lock_holder};
+use duress_lifecycle::{Done, MIN_SLOT_WAIT, Session, Sessions, WriteTracker, lock_holder};
 use duress_workload_api::client::{Resource, ResourceWrite};
 use duress_workload_api::{GENERATOR_FAILED, Generator, Next, Slot};
 use parking_lot::{Mutex, MutexGuard};
@@ -32,6 +32,8 @@ pub(crate) struct Clients {
     last_error: Mutex<Option<SmolStr>>,
     /// The keys that manual operations wrote. The workload's generator does not know them.
     manual_keys: Mutex<BTreeSet<Value>>,
+    /// Sees the operations in the order of the history, if final reads may be repeated.
+    pub(crate) write_tracker: Option<Mutex<Box<dyn WriteTracker>>>,
     /// How long to wait for a client host to complete a call.
     call_timeout: Duration,
 }
@@ -55,6 +57,7 @@ impl Clients {
             resource: Mutex::new(Resource::new(plan.config.fencing)),
             last_error: Mutex::default(),
             manual_keys: Mutex::default(),
+            write_tracker: plan.write_tracker.as_ref().map(|factory| Mutex::new(factory.0())),
             call_timeout: plan.config.operation_timeout,
         })
     }
@@ -88,17 +91,24 @@ impl Clients {
         self.cluster.avoid_non_members(session);
         let began = Instant::now();
         let invocation = session.invocation(op.clone(), &self.cluster.client_names, &self.cluster.node_names);
-        self.recorder.record(EventKind::Invoke(invocation));
+        self.track(EventKind::Invoke(invocation), |event| self.recorder.record(event));
         let (completion, fields) = self.call_with_fields(session, op).await;
         if let Some(error) = &completion.error {
             *self.last_error.lock() = Some(error.clone());
         }
         let node = completion.node.as_ref().unwrap_or(&self.cluster.node_names[session.node]);
         let fact = fields.clone().map(|fields| reply_fields::event(node.clone(), fields));
-        self.recorder.record_pair(EventKind::Complete(completion.clone()), fact);
+        self.track(EventKind::Complete(completion.clone()), |event| self.recorder.record_pair(event, fact));
         self.progress.operation(completion.outcome, began.elapsed());
         self.sessions().renew_if_indeterminate(session, completion.outcome);
         (completion, fields)
+    }
+
+    /// Shows an event to the write tracker, and calls `record` under its lock, so that both see one order.
+    fn track<T>(&self, event: EventKind, record: impl FnOnce(EventKind) -> T) {
+        let mut tracker = self.write_tracker.as_ref().map(Mutex::lock);
+        tracker.iter_mut().for_each(|tracker| tracker.record(&event));
+        record(event);
     }
 
     /// Records the generator's failure, if it has failed.

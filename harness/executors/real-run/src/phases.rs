@@ -224,9 +224,8 @@ impl Driver<'_> {
                 agree.map(|agree| if agree { Milestone::Converged } else { timed_out })
             }
             Task::ReadBack => {
-                let nodes = self.plan.config.serving_nodes;
                 let reads = async {
-                    read_back(&self.lifecycle, self.began, &self.clients, &self.generator, nodes).await;
+                    read_back(&self.lifecycle, self.began, &self.clients, &self.generator, &self.plan.config).await;
                     tasks::boxed(run_final_checks(&self.cluster)).await;
                     tasks::boxed(self.cluster.await_last_polls(self.plan.config.recovery)).await;
                     // Idle time is cheap only in the simulator.

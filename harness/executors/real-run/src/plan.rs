@@ -6,6 +6,7 @@ use std::time::Duration;
 use duress_core::history::Host;
 use duress_deploy_api::Placement;
 use duress_fault::{DiskModel, Fault, HostFault, TimedFault};
+use duress_lifecycle::TrackerFactory;
 use duress_scheduler::RunConfig;
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
@@ -26,6 +27,8 @@ pub struct RunPlan {
     pub ready_timeout: Duration,
     /// The pause between all nodes responding and the final reads.
     pub settle: Duration,
+    /// Chooses the final reads to repeat. Without it, none is repeated.
+    pub write_tracker: Option<TrackerFactory>,
     /// Fault kinds that are recorded but not injected, to test that such a run fails verification.
     pub sabotage: Vec<SmolStr>,
     /// An online checker, which may end the main phase early.

@@ -3,8 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use duress_core::history::{Function, Op, Outcome, Value};
-use duress_lifecycle::{CONVERGENCE_POLL_INTERVAL, FinalRead, Lifecycle, ReadStep, logs_agree};
+use duress_core::history::{EventKind, Function, Op, Outcome, Phase, Value};
+use duress_lifecycle::{CONVERGENCE_POLL_INTERVAL, FinalRead, Lifecycle, ReadBack, ReadStep, Repeats, logs_agree};
+use duress_scheduler::RunConfig;
 use duress_workload_api::FinalOp;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
@@ -13,22 +14,42 @@ use crate::RunPlan;
 use crate::clients::{Clients, SharedGenerator};
 use crate::cluster::Cluster;
 
-/// Reads the keys that were written manually, and performs the workload's final operations. `origin` is the
-/// lifecycle's time zero.
+/// Reads the keys that were written manually, performs the workload's final operations, and repeats the reads that
+/// miss acknowledged writes. `origin` is the lifecycle's time zero.
 pub(crate) async fn read_back(
     lifecycle: &Lifecycle<'_>,
     origin: Instant,
     clients: &Arc<Clients>,
     generator: &SharedGenerator,
-    nodes: usize,
+    config: &RunConfig,
 ) {
+    let nodes = config.serving_nodes;
     let manual = clients.manual_keys().into_iter().enumerate().flat_map(|(index, key)| {
         let op = Op::on(Function::Read, key, Value::Nil);
         (0..nodes.min(2)).map(move |replica| FinalOp { node: (index + replica) % nodes, op: op.clone() })
     });
     let operations = manual.chain(generator.lock().finale());
     clients.record_generator_failure(generator);
-    let mut queue = lifecycle.read_back(operations.collect(), origin.elapsed());
+    if let Some(tracker) = &clients.write_tracker {
+        tracker.lock().record(&EventKind::Phase { phase: Phase::Final });
+    }
+    let (mut operations, mut repeats) = (operations.collect(), Repeats::new(origin.elapsed()));
+    loop {
+        perform_all(lifecycle.read_back(operations, origin.elapsed()), origin, clients, generator, nodes).await;
+        let Some(tracker) = &clients.write_tracker else { return };
+        let Some((pause, reads)) = repeats.next_round(&**tracker.lock(), config, origin.elapsed()) else { return };
+        sleep(pause).await;
+        operations = reads;
+    }
+}
+
+async fn perform_all(
+    mut queue: ReadBack,
+    origin: Instant,
+    clients: &Arc<Clients>,
+    generator: &SharedGenerator,
+    nodes: usize,
+) {
     let mut running = JoinSet::new();
     loop {
         while let Some((index, operation)) = queue.start_next(origin.elapsed()) {

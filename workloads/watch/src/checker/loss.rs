@@ -51,6 +51,9 @@ pub(super) fn check(feed: &Feed<'_>, subscriber: usize, markers_from: u64, findi
         segments.iter().flat_map(|segment| &segment.deliveries).map(|delivery| delivery.event.value).collect();
     let extents = segments.iter().map(|segment| Extent::new(feed, segment));
     let extents: Vec<_> = extents.filter(|extent| !extent.progress.is_empty()).collect();
+    // A subscriber that received no marker has not shown that the target still has the earlier changes.
+    let has_marker =
+        feed.changes.iter().any(|(value, change)| change.invoked >= markers_from && received.contains(value));
     for (value, change) in feed.changes.iter().filter(|(_, change)| change.committed != NEVER) {
         if received.contains(value) {
             findings.delivered += 1;
@@ -70,7 +73,7 @@ pub(super) fn check(feed: &Feed<'_>, subscriber: usize, markers_from: u64, findi
             );
         } else if extents.last().is_some_and(|last| last.successor(change).is_some()) {
             findings.skipped += 1;
-        } else if change.committed < markers_from {
+        } else if change.committed < markers_from || !has_marker {
             findings.pending += 1;
         }
     }

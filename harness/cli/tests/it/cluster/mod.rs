@@ -16,6 +16,7 @@ mod exec_target;
 mod fault_kinds;
 mod host_clocks;
 mod interrupts;
+mod lost_writes;
 mod maelstrom;
 mod network_faults;
 mod operate;

@@ -1,6 +1,7 @@
 //! Tests of the lifecycle's decisions, without a driver.
 
 mod read_back;
+mod repeats;
 mod sessions;
 mod stages;
 

@@ -1,0 +1,138 @@
+//! Decides how each workload's acknowledged writes are compared with its final reads.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use duress_catalog::lost_writes::{self, DataType, Ledger, LostWrites, Tracking, WriteOrder};
+use duress_checker_api::isolation::{ISOLATION, Level, Order};
+use duress_core::history::{EventKind, Host, Op};
+use duress_core::plugin::{Opts, WorkloadScope};
+use duress_lifecycle::{TrackerFactory, WriteTracker};
+use duress_scenario::{CheckerConfig, Scenario, Workload};
+use duress_standard_workloads::custom;
+
+/// What a workload's checkers require of its final reads, in ascending strength.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Freshness {
+    /// Nothing: they can be ordered before the writes.
+    None,
+    /// The last one must show all acknowledged writes.
+    Eventual,
+    /// Every read must show the writes that were acknowledged before it, so waiting cannot change the verdict.
+    Immediate,
+}
+
+/// Whether an entry of `checkers` holds the options of `lost-writes`.
+pub(super) fn configures(checker: &CheckerConfig) -> bool {
+    checker.plugin.name == lost_writes::NAME
+}
+
+fn freshness_of_level(options: &Opts) -> Freshness {
+    match Level::named(options.choice(ISOLATION.name)).map(Level::order) {
+        Some(Order::RealTime) | None => Freshness::Immediate,
+        Some(_) => Freshness::None,
+    }
+}
+
+fn freshness_of_checker(checker: &CheckerConfig) -> Freshness {
+    match checker.name() {
+        "list-append" | "rw-register" | "set-add" => freshness_of_level(&checker.options),
+        "set-replicas" | "set-final" | "set-full" | "pn-counter" | "total-queue" | "exactly-once-queue" => {
+            Freshness::Eventual
+        }
+        "linearizable" | "counter-bounds" | "bank-bounds" => Freshness::Immediate,
+        name if duress_linearizability::named(name).is_some() => Freshness::Immediate,
+        _ => Freshness::None,
+    }
+}
+
+/// The objects of a standard workload, and the requirement of its default checkers. The other workloads store nothing,
+/// or have their own check of their final operations.
+fn standard(part: &Workload) -> Option<(DataType, Freshness)> {
+    Some(match part.kind() {
+        "register" | "multi-register" => (DataType::Registers, Freshness::Immediate),
+        "rw-register" | "write-skew" => (DataType::Registers, freshness_of_level(&part.options)),
+        "list-append" => (DataType::Collections, freshness_of_level(&part.options)),
+        "append-log" => (DataType::Collections, Freshness::Immediate),
+        "set" | "broadcast" => (DataType::Collections, Freshness::Eventual),
+        "set-removes" => (DataType::Memberships, Freshness::Immediate),
+        "counter" => (DataType::Counters, Freshness::Immediate),
+        "pn-counter" => (DataType::Counters, Freshness::Eventual),
+        "bank" => (DataType::Accounts, Freshness::Immediate),
+        "queue" => (DataType::Queues, Freshness::Immediate),
+        _ => return None,
+    })
+}
+
+/// The objects of any other workload. Its operations have their standard meaning only if a built-in checker is chosen.
+fn inferred(part: &Workload, chosen: &[&CheckerConfig]) -> Option<DataType> {
+    let is_chosen = |name: &str| chosen.iter().any(|checker| checker.name() == name);
+    let functions = part.plugin.functions(&part.options);
+    let has_only = |names: &[&str]| functions.iter().all(|function| names.contains(function));
+    let has_model = chosen.iter().any(|checker| duress_catalog::named(checker.name()).is_some());
+    match () {
+        () if !has_model || (part.kind() != custom::NAME && !is_chosen(lost_writes::NAME)) => None,
+        () if has_only(&["read", "get", "write", "put", "cas", "txn"]) => Some(DataType::Registers),
+        () if !has_only(&["read", "get", "add"]) => None,
+        () if is_chosen("pn-counter") => Some(DataType::Counters),
+        () => ["set-replicas", "set-final", "set-full"].into_iter().any(is_chosen).then_some(DataType::Collections),
+    }
+}
+
+/// How a workload's writes are followed, and whether `lost-writes` reports on them. Otherwise its own checkers do.
+fn tracking(scenario: &Scenario, part: &Workload) -> Option<(Tracking, bool)> {
+    let applies = |one: &&CheckerConfig| !one.is_program() && one.workload.is_none_or(|name| name == part.kind());
+    let chosen: Vec<&CheckerConfig> = scenario.checkers.iter().flatten().filter(applies).collect();
+    let options = chosen.iter().find(|one| configures(one)).map(|one| &one.options);
+    // Maelstrom defines the verdicts of its workloads, and its totally available transactions may lose writes.
+    if options.map_or(scenario.target.kind() == "maelstrom", |options| options.flag(lost_writes::ALLOW.name)) {
+        return None;
+    }
+    let (data, default) = standard(part).or_else(|| Some((inferred(part, &chosen)?, Freshness::None)))?;
+    let models = chosen.iter().filter(|one| !configures(one));
+    let freshness = models.map(|one| freshness_of_checker(one)).max().unwrap_or(default);
+    let is_reported = options.is_some() || freshness == Freshness::None;
+    let tracking = Tracking::new(data, options.map(WriteOrder::from_options).unwrap_or_default());
+    (is_reported || freshness == Freshness::Eventual).then_some((tracking, is_reported))
+}
+
+/// All workloads, with the tracking of those that `select` accepts. `None` if it accepts none.
+fn tracked(scenario: &Scenario, select: fn(bool) -> bool) -> Option<Vec<(WorkloadScope, Option<Tracking>)>> {
+    let selected = |part| tracking(scenario, part).filter(|(_, is_reported)| select(*is_reported)).map(|one| one.0);
+    let parts = scenario.workload.parts();
+    let all: Vec<Option<Tracking>> = parts.iter().map(selected).collect();
+    all.iter().any(Option::is_some).then(|| scenario.workload.scopes().into_iter().zip(all).collect())
+}
+
+/// Whether the final reads are repeated. A target with a log has had `limits.recovery` for its logs to agree instead.
+fn repeats_reads(scenario: &Scenario) -> bool {
+    !scenario.target.facts().has_log
+}
+
+/// The `lost-writes` checker, if the scenario's other checkers would accept the loss of a write.
+pub(super) fn checker(scenario: &Scenario) -> Option<LostWrites> {
+    let is_required = |one: &CheckerConfig| configures(one) && !one.options.flag(lost_writes::ALLOW.name);
+    let workloads = tracked(scenario, |is_reported| is_reported);
+    // A scenario that asks for the check is told if there is nothing to check.
+    let workloads = workloads.or_else(|| scenario.checkers.iter().flatten().any(is_required).then(Vec::new))?;
+    let max_lag = if repeats_reads(scenario) { scenario.limits.recovery } else { Duration::ZERO };
+    Some(LostWrites::new(workloads, max_lag))
+}
+
+struct Tracker(Ledger);
+
+impl WriteTracker for Tracker {
+    fn record(&mut self, event: &EventKind) {
+        self.0.record(event);
+    }
+
+    fn stale_reads(&self) -> Vec<(Host, Op)> {
+        self.0.stale_reads()
+    }
+}
+
+/// The tracker with which an executor chooses the final reads to repeat. `None` if none is ever repeated.
+pub(crate) fn write_tracker(scenario: &Scenario) -> Option<TrackerFactory> {
+    let workloads = repeats_reads(scenario).then(|| tracked(scenario, |_| true))??;
+    Some(TrackerFactory(Arc::new(move || Box::new(Tracker(Ledger::new(&workloads))))))
+}
