@@ -128,7 +128,7 @@ fn another_buffer_is_an_unmet_obligation_even_if_a_fault_emptied_it() {
     }
     let restarted =
         format!("[ -e started ] || {{ touch started; exec {perl} 0; }}; echo; seq -f 'committed %g' 3000 3001");
-    let kill = "--backend sim --set 'faults=[{at: 300ms, duration: 100ms, kill: n1}]'";
+    let kill = "--backend sim --rate 200 --set 'faults=[{at: 300ms, duration: 400ms, kill: n1}]'";
     assert_eq!(run(&cluster(&restarted), kill, 2), ["output"]);
 }
 
