@@ -8,6 +8,7 @@ mod dependencies;
 mod layout;
 mod manual;
 mod modules;
+mod prose;
 mod publishing;
 mod purity;
 mod tokens;

@@ -9,6 +9,10 @@ pub(crate) struct Token<'a> {
 }
 
 impl Token<'_> {
+    fn is_string(&self) -> bool {
+        self.text.starts_with('"')
+    }
+
     pub(crate) fn is_identifier(&self) -> bool {
         self.text.starts_with(is_identifier_char)
     }
@@ -25,6 +29,32 @@ pub(crate) fn starts_with(tokens: &[Token<'_>], pattern: &[&str]) -> bool {
 
 /// The tokens of `source`, without items that are marked `#[cfg(test)]`.
 pub(crate) fn production_code(source: &str) -> Vec<Token<'_>> {
+    code_and_literals(source).0
+}
+
+/// A string literal of production code.
+pub(crate) struct Literal<'a> {
+    /// The text between the quotes.
+    pub(crate) text: &'a str,
+    pub(crate) line: usize,
+    /// The function whose first argument the literal is. Empty if there is none.
+    pub(crate) method: &'a str,
+}
+
+/// The [production code](production_code) of `source`, and its plain string literals.
+pub(crate) fn code_and_literals(source: &str) -> (Vec<Token<'_>>, Vec<Literal<'_>>) {
+    let mut code = with_literals(source);
+    let literals = code.windows(3).filter(|window| window[2].is_string()).map(|window| Literal {
+        text: window[2].text.trim_matches('"'),
+        line: window[2].line,
+        method: if window[1].text == "(" { window[0].text } else { "" },
+    });
+    let literals = literals.collect();
+    code.retain(|token| !token.is_string());
+    (code, literals)
+}
+
+fn with_literals(source: &str) -> Vec<Token<'_>> {
     let all = lex(source);
     let (mut rest, mut code) = (&all[..], Vec::new());
     while let Some(first) = rest.first() {
@@ -65,6 +95,9 @@ fn lex(mut rest: &str) -> Vec<Token<'_>> {
             }
             length
         });
+        if first == '"' {
+            tokens.push(Token { text: &rest[..length], line });
+        }
         line += rest[..length].matches('\n').count();
         rest = &rest[length..];
     }

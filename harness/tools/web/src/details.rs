@@ -16,8 +16,6 @@ use crate::store::{RunStore, StoredRun, regular, report_headline};
 
 /// The results of a shard or a merge.
 pub(crate) const SUMMARY: &str = "summary.json";
-/// Up to version 0.2, only these beginnings of its summary identify a boundary search with a valid verdict.
-const BOUNDARY_SUMMARIES: [&str; 3] = ["SAFE from ", "The largest safe ", "The smallest safe "];
 /// A larger results file is not summarized.
 const MAX_BYTES: u64 = 16 << 20;
 /// How far from the end of a history its last event is looked for.
@@ -57,7 +55,7 @@ impl Details {
         });
         // The picture identifies a merged matrix, and one of version 0.2.
         let (is_matrix, is_shard) = (path.join("matrix.svg").exists(), run.has_scenario && path.join(SUMMARY).exists());
-        let is_boundary = BOUNDARY_SUMMARIES.iter().any(|start| details.summary.starts_with(start));
+        let is_boundary = crate::released::is_boundary_search(&details.summary);
         Details { is_partial: details.is_partial || is_matrix || is_boundary || is_shard, ..details }
     }
 }

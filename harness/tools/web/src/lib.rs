@@ -10,6 +10,7 @@ mod browse;
 mod details;
 mod live;
 mod pages;
+mod released;
 mod report;
 mod retention;
 mod server;

@@ -27,13 +27,13 @@ const DRY_RUN: &str = "PATH=$PATH:/usr/sbin:/sbin nft --check 'add table inet du
 pub fn packet_filter_error(shell: &mut Command) -> Option<String> {
     let output = run_with_input(shell.arg("sh"), DRY_RUN.as_bytes()).err()?;
     // Other errors, such as an unreachable host, say nothing about nftables.
-    let reason = output.lines().find(|line| line.contains("nft") || line.contains("Error"))?;
-    let advice = match reason {
-        _ if reason.contains("not found") => "; install `nftables` on that host",
-        _ if reason.contains("not permitted") => "; log in as root",
+    let line = output.lines().find(|line| line.contains("nft") || line.contains("Error"))?;
+    let advice = match line {
+        _ if line.contains("not found") => "; install `nftables` on that host",
+        _ if line.contains("not permitted") => "; log in as root",
         _ => "",
     };
-    Some(format!("{reason}{advice}"))
+    Some(format!("{line}{advice}"))
 }
 
 impl PeerFlow {
