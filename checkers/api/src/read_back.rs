@@ -91,5 +91,5 @@ fn check(run: &Run<'_>) -> Option<Examination> {
         _ => format!("Only a sample was read back at the end: {read} of {written}."),
     };
     let evidence = Evidence::new(Obligation::ReadBack, shortfall).with_counts(read, keys.len());
-    Some(Examination::new(Report::valid(NAME, summary)).with(evidence))
+    Some(Examination::valid(NAME, summary).with(evidence))
 }

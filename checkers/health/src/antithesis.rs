@@ -11,7 +11,7 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 use duress_checker_api::evidence::{Evidence, Examination};
-use duress_checker_api::{Deadline, Obligation, Report, text};
+use duress_checker_api::{Deadline, Obligation, text};
 use duress_logs::assertions::Writer;
 use regex_lite::{Captures, Regex};
 use serde_json::{Deserializer, Value};
@@ -170,23 +170,23 @@ impl Assertions {
     /// The verdict: invalid if an assertion failed, otherwise unknown if records may be missing.
     pub fn examination(self) -> Examination {
         let (reached, marks) = (self.marks.values().filter(|is_reached| **is_reached).count(), self.marks.len());
-        let mut failures = self.failures.iter().cloned();
-        let (signature, mut report) = match failures.next() {
-            Some((id, description)) => (id, Report::invalid(NAME, description)),
+        let (signatures, mut failures) = (self.signatures(), self.failures.iter().map(|(_, description)| description));
+        let mut report = match failures.next() {
+            Some(description) => Examination::invalid(NAME, description),
             None => {
                 let summary = format!("No assertion failed; {reached} of {} reached.", text::count(marks, "mark"));
-                (String::new(), Report::valid(NAME, summary))
+                Examination::valid(NAME, summary)
             }
         };
-        report.explanation = failures.map(|(_, description)| description).collect();
+        report.explanation = failures.cloned().collect();
         report.set_metric("failures", self.failures.len() as f64);
         report.set_metric("evaluations", self.evaluations as f64);
         let buffered = self.unflushed.iter().find(|source| !self.unbuffered.contains(&source.program()));
         let lost = buffered.map(|Source { name, path, .. }| {
             format!("Assertions of {name} may be lost in its SDK's buffer: {path} is empty or ends inside a record.")
         });
-        let examination = Examination::new(report).with(Evidence::new(Obligation::Logs, self.shortfall));
-        examination.with(Evidence::new(Obligation::Output, lost)).with_signature(signature)
+        let examination = report.with(Evidence::new(Obligation::Logs, self.shortfall));
+        examination.with(Evidence::new(Obligation::Output, lost)).with_signatures(signatures)
     }
 }
 

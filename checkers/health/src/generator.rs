@@ -36,7 +36,7 @@ impl Checker for GeneratorHealth {
         let mut lines = failure.lines().map(str::to_owned);
         let evidence = Evidence::new(Obligation::Generator, Some(lines.next().unwrap_or_default()));
         let mut examination = Examination::silent(self.name()).with(evidence.with_counts(0, 1));
-        examination.report_mut().explanation.extend(lines);
+        examination.explanation.extend(lines);
         examination
     }
 }

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use duress_checker_api::{Class, FaultSpan, Report, Results, Run, text};
+use duress_checker_api::{Class, Examination, FaultSpan, Results, Run, text};
 use duress_core::history::fault_details::FaultDetails;
 use duress_core::history::{EventKind, Host, Operation, Outcome, Phase, Stage, Time, takes_down};
 
@@ -164,6 +164,6 @@ pub fn repetition(run: &Run<'_>) -> Option<Diagnosis> {
 }
 
 /// The remark on a [repetition]. It is valid, because one run cannot tell whether the program always logs that line.
-pub fn quiescence(run: &Run<'_>) -> Option<Report> {
-    Some(Report::valid(QUIESCENCE, repetition(run)?.summary))
+pub fn quiescence(run: &Run<'_>) -> Option<Examination> {
+    Some(Examination::valid(QUIESCENCE, repetition(run)?.summary))
 }

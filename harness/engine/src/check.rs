@@ -99,7 +99,7 @@ fn check_in_scope(
         |run| program_sim::record(directory).is_some_and(|record| program_sim::storm(&record, run).is_some());
     if let Some(report) = early_end.clone().filter(|_| !run.as_ref().is_ok_and(is_storm)) {
         let evidence = Evidence::new(Obligation::Complete, Some(report.summary.clone()));
-        let decision = decide(&[Obligation::Complete], vec![Examination::new(report).with(evidence)]);
+        let decision = decide(&[Obligation::Complete], vec![report.with(evidence)]);
         return Ok(RunResults { decision, facts: Vec::new(), stored, interrupted: false });
     }
     let run = run.map_err(|e| unreadable(directory, &e))?;
@@ -111,12 +111,11 @@ fn check_in_scope(
     };
     let mut files = node_logs::examine(directory, scenario, &run, settings.budget.time);
     files.extend(early_end.map(|report| {
-        let evidence = Evidence::new(Obligation::Recovery, Some(report.summary)).with_class(Class::Unavailable);
+        let evidence = Evidence::new(Obligation::Recovery, Some(report.summary.clone())).with_class(Class::Unavailable);
         FileCheck::new(program_sim::CHECKER, Examination::silent(program_sim::CHECKER).with(evidence))
     }));
-    let examiner = files.iter().fold(examiner, |examiner, check| examiner.with(Box::new(check.clone())));
-    let mut decision = examiner.decide(&run, settings);
-    files.iter().for_each(|check| check.add_signatures(&mut decision));
+    let examiner = files.into_iter().fold(examiner, |examiner, check| examiner.with(Box::new(check)));
+    let decision = examiner.decide(&run, settings);
     drop(run);
     Ok(RunResults { decision, facts: facts(directory), stored, interrupted: false })
 }

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use duress_checker_api::evidence::{Evidence, Examination};
-use duress_checker_api::{Checker, Class, Decision, Obligation, Report, Run, Settings};
+use duress_checker_api::{Checker, Class, Obligation, Report, Run, Settings};
 use duress_core::history::Phase;
 use duress_health::antithesis::{self, Assertions, Source};
 use duress_health::liveness;
@@ -81,20 +81,11 @@ pub fn list(directory: &RunDir, required: impl IntoIterator<Item = String>) -> V
 pub(crate) struct FileCheck {
     name: &'static str,
     examination: Examination,
-    /// The signatures of all distinct failures.
-    signatures: Vec<String>,
 }
 
 impl FileCheck {
     pub(crate) fn new(name: &'static str, examination: Examination) -> FileCheck {
-        FileCheck { name, examination, signatures: Vec::new() }
-    }
-
-    /// Gives the check's violation the signatures of its further failures.
-    pub(crate) fn add_signatures(&self, decision: &mut Decision) {
-        for violation in decision.violations.iter_mut().filter(|violation| violation.checker == self.name) {
-            violation.other_signatures = self.signatures.iter().skip(1).cloned().collect();
-        }
+        FileCheck { name, examination }
     }
 }
 
@@ -123,16 +114,11 @@ impl Checker for FileCheck {
 /// Checks the logs and the assertions of a run. Each check gets all of `time`, so that a slow linearizability search
 /// cannot hide a crash.
 pub(crate) fn examine(directory: &RunDir, scenario: &Scenario, run: &Run<'_>, time: Duration) -> Vec<FileCheck> {
-    let (examination, signatures) = search(directory, scenario, run, time).unwrap_or_else(|| {
-        (Examination::silent(log_patterns::NAME).with(Evidence::new(Obligation::Logs, None)), Vec::new())
-    });
-    let examination = examination.with(output_evidence(run));
-    let mut checks = vec![FileCheck { name: log_patterns::NAME, examination, signatures }];
-    if let Some(assertions) = assertions(directory, time) {
-        let signatures = assertions.signatures();
-        checks.push(FileCheck { name: antithesis::NAME, examination: assertions.examination(), signatures });
-    }
-    checks.extend(liveness::quiescence(run).map(|one| FileCheck::new(liveness::QUIESCENCE, Examination::new(one))));
+    let logs = search(directory, scenario, run, time)
+        .unwrap_or_else(|| Examination::silent(log_patterns::NAME).with(Evidence::new(Obligation::Logs, None)));
+    let mut checks = vec![FileCheck::new(log_patterns::NAME, logs.with(output_evidence(run)))];
+    checks.extend(assertions(directory, time).map(|all| FileCheck::new(antithesis::NAME, all.examination())));
+    checks.extend(liveness::quiescence(run).map(|one| FileCheck::new(liveness::QUIESCENCE, one)));
     checks
 }
 
@@ -184,12 +170,7 @@ pub(crate) fn assertions(directory: &RunDir, time: Duration) -> Option<Assertion
 }
 
 /// Searches all logs of a run within `time`. `None` if the run has none: it was simulated, or no node was started.
-fn search(
-    directory: &RunDir,
-    scenario: &Scenario,
-    run: &Run<'_>,
-    time: Duration,
-) -> Option<(Examination, Vec<String>)> {
+fn search(directory: &RunDir, scenario: &Scenario, run: &Run<'_>, time: Duration) -> Option<Examination> {
     // Every node of a real run has a log by the time that the workload starts, so a missing one was lost.
     let all_started = !directory.is_simulated() && run.phase_start(Phase::Main).is_some();
     let logs = list(directory, scenario.node_names().iter().filter(|_| all_started).map(ToString::to_string));
@@ -201,7 +182,7 @@ fn search(
         Ok(search) => search,
         Err(error) => {
             let evidence = Evidence::new(Obligation::Logs, Some(error)).with_class(Class::Infrastructure);
-            return Some((Examination::silent(log_patterns::NAME).with(evidence), Vec::new()));
+            return Some(Examination::silent(log_patterns::NAME).with(evidence));
         }
     };
     search.expect_crashes(duress_core::history::admin::ProvokedCrash::all(run.events));
@@ -211,8 +192,7 @@ fn search(
         let size = contents.as_ref().map_or(0, io::Take::limit);
         search.search(Log { node: &log.node, name: &log.name(), size, contents });
     }
-    let signatures = search.signatures();
-    Some((search.examination(), signatures))
+    Some(search.examination())
 }
 
 /// The records of all readable logs, one log after another.

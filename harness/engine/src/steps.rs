@@ -79,7 +79,7 @@ impl Checker for ScriptedSteps {
         let invoked = self.0.iter().take_while(|(_, op)| recorded.any(|(operation, _)| operation.op == *op)).count();
         let missed = self.0.get(invoked);
         let shortfall = missed.map(|(at, op)| format!("The run ended before the step `{op}` (due at {at:?}) started."));
-        Examination::new(Report::valid(self.name(), "Every scripted operation was invoked."))
+        Examination::valid(self.name(), "Every scripted operation was invoked.")
             .with(Evidence::new(Obligation::Steps, shortfall).with_counts(invoked, self.0.len()))
     }
 }

@@ -225,12 +225,13 @@ impl Tally {
         let mut problems = self.failures.lines().chain(self.unreadable.lines());
         let first = problems.next();
         let mut report = match &first {
-            Some(first) if failures > 0 => {
-                Report::invalid(NAME, format!("{} with a crash or failure: {first}", text::count(failures, "log line")))
-            }
+            Some(first) if failures > 0 => Examination::invalid(
+                NAME,
+                format!("{} with a crash or failure: {first}", text::count(failures, "log line")),
+            ),
             _ => {
                 let crash = if expected + self.ignored > 0 { "unexpected crash" } else { "known crash message" };
-                Report::valid(NAME, format!("No {crash} in {}.", text::count(self.logs, "log")))
+                Examination::valid(NAME, format!("No {crash} in {}.", text::count(self.logs, "log")))
             }
         };
         if self.out_of_time && first.is_none() {
@@ -243,7 +244,7 @@ impl Tally {
             report.set_metric(name, count as f64);
         }
         let evidence = Evidence::new(Obligation::Logs, shortfall).with_counts(self.searched, self.size);
-        Examination::new(report).with(evidence).with_signature(self.signatures.into_iter().next().unwrap_or_default())
+        report.with(evidence).with_signatures(self.signatures)
     }
 }
 

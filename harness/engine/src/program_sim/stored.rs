@@ -1,6 +1,6 @@
 //! Reads and writes the files of a run that the supervisor shares with the engine.
 
-use duress_checker_api::{Class, Report, Run};
+use duress_checker_api::{Class, Examination, Run};
 use duress_core::history::Time;
 use duress_health::liveness::{self, Diagnosis, Storm};
 use duress_program_sim_api::{AbortCause, OPTIONS_FILE, RECORD_FILE, SimulationOptions, SimulationRecord};
@@ -31,16 +31,16 @@ pub fn record(directory: &RunDir) -> Option<SimulationRecord> {
     files::read_json(&directory.path().join(RECORD_FILE))
 }
 
-/// The only report of a simulation that ended early. Its history is not checked, because the target may have been
+/// The only examination of a simulation that ended early. Its history is not checked, because the target may have been
 /// misled by the call that the simulator could not handle.
-pub(crate) fn early_end(directory: &RunDir) -> Option<Report> {
+pub(crate) fn early_end(directory: &RunDir) -> Option<Examination> {
     let summary = match record(directory) {
         Some(SimulationRecord { aborted: Some(reason), .. }) => format!("The simulation could not continue: {reason}"),
         Some(SimulationRecord { stopped: true, .. }) => "The simulation was stopped by --until".into(),
         None if executed(directory) => format!("The simulation did not finish: {RECORD_FILE} is missing or unreadable"),
         _ => return None,
     };
-    Some(Report::unknown(CHECKER, Class::Inconclusive, summary))
+    Some(Examination::unknown(CHECKER, Class::Inconclusive, summary))
 }
 
 /// The storm that ended a simulation after all faults were healed, if one did.

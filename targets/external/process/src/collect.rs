@@ -3,6 +3,7 @@
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 use duress_adapter::{LineReader, MonitorReport};
+use duress_core::history::syntax::{from_exact_json, unescape_wide_integers};
 use duress_core::history::{Host, NodeReport};
 use duress_invariants::observed::{Entry, LOG_SOURCE, MAX_RECORDS, Reading, TERM};
 use duress_logs::Line;
@@ -94,20 +95,26 @@ fn unquoted(value: &Json) -> SmolStr {
         Json::String(text) => text.into(),
         // Adding zero removes the sign of -0.
         Json::Number(number) if number.is_f64() => (number.as_f64().unwrap_or_default() + 0.0).to_string().into(),
-        other => other.to_string().into(),
+        other => unescape_wide_integers(other.to_string()).into(),
     }
+}
+
+/// Whether a value is a number. [`from_exact_json`] stores an integer beyond 64 bits as an object.
+fn is_number(value: &Json) -> bool {
+    value.is_number() || value.is_object() && !unquoted(value).starts_with('{')
 }
 
 impl Poll {
     /// The values at the pointers in a JSON reply, and a text that shows them. Sets `numbers` to the names of the numbers.
     pub(crate) fn select(&self, reply: &str, numbers: &mut Vec<SmolStr>) -> Option<(Values, String)> {
-        let reply: Json = serde_json::from_str(reply).ok()?;
+        let reply: Json = from_exact_json(reply).ok()?;
         let found = || {
             let all = self.pointers.iter().filter_map(|(name, at)| Some((name, at, reply.pointer(at)?)));
             all.filter(|(.., value)| !value.is_null())
         };
-        *numbers = found().filter(|(.., value)| value.is_number()).map(|(name, ..)| name.clone()).collect();
-        let shown: Vec<String> = found().map(|(_, at, value)| format!("{at} = {value}")).collect();
+        *numbers = found().filter(|(.., value)| is_number(value)).map(|(name, ..)| name.clone()).collect();
+        let shown: Vec<String> =
+            found().map(|(_, at, value)| format!("{at} = {}", unescape_wide_integers(value.to_string()))).collect();
         Some((found().map(|(name, _, value)| (name.clone(), unquoted(value))).collect(), shown.join(", ")))
     }
 }

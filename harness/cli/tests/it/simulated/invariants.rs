@@ -142,6 +142,12 @@ fn every_node_owes_evidence_after_its_last_restart() {
         ("status 0.9; echo listening", "{holds: commit < 0.25}", "invalid", "commit 0.9"),
         ("status 0.1; echo commit 0.9; echo listening", "{holds: commit < 0.25}", "unknown", "not for decimal"),
         ("[ $1 = n1 ] && status 5 || status 5.0; echo listening", "{agree: commit}", "valid", "holds in"),
+        (
+            "status 10000000000000000000000${1#n}; echo listening",
+            "{agree: commit}",
+            "invalid",
+            "0000000000000000000002",
+        ),
     ];
     for (script, rule, verdict, expected) in cases {
         let workspace = polled(script, rule);
@@ -157,5 +163,5 @@ fn every_node_owes_evidence_after_its_last_restart() {
 fn a_hunt_needs_the_polls_in_every_run() {
     let workspace = polled("status 5; [ $n -gt 1 ] && rm status; echo listening", "{never_decreases: commit}");
     let text = workspace.text("hunt shell.yaml --backend sim --runs 2 --jobs 1", 2);
-    assert!(text.contains("every node answers the polls"), "{text}");
+    assert!(text.contains("UNKNOWN: no run was conclusive. The invariant rule lacks evidence"), "{text}");
 }
