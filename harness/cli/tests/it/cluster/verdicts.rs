@@ -95,8 +95,9 @@ fn a_misspelled_update_is_not_valid() {
 #[test]
 fn a_final_check_warns_about_groups_that_it_does_not_compare() {
     let check = r"target.final_checks.sums.run={command: [echo, '{name} 7 kB'], match: '{name} (\d+) (kB|MB)'}";
-    let run = on_redis("run", &[check]);
-    assert!(run.code == Some(0) && run.output.contains("only the first is compared"), "{}", run.output);
+    let run = on_redis("run", &["target.nodes=2", check]);
+    run.assert_verdict("final-checks", Verdict::Valid);
+    assert!(run.output.contains("only the first is compared"), "{}", run.output);
 }
 
 #[test]

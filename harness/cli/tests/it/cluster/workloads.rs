@@ -15,13 +15,13 @@ fn survives(arguments: &str, [isolated, killed, paused]: [&str; 3], checker: &st
         "faults=[{{at: 400ms, duration: 1s, partition: {{links: {isolated}}}}}, \
          {{at: 1700ms, duration: 800ms, pause: {paused}}}, {{at: 2800ms, duration: 500ms, kill: {killed}}}]"
     );
-    let run = real(&format!("{arguments} --duration 5s --seed 1")).set(&faults);
+    let run = real(&format!("{arguments} --duration 5s --seed 1")).set(&faults).allow_programs();
     run.valid(checker).and("faults-proven", "valid").prints("3 faults verified");
 }
 
 /// Each node is hit once, so the leader is too.
 fn bundled(target: &str, workload: &str, checker: &str) {
-    let rate = if matches!(workload, "lock" | "idle") { "" } else { "--rate 50" };
+    let rate = if workload == "lock" { "" } else { "--rate 50" };
     let arguments = format!("--target {target} --nodes 3 --workload {workload} {rate}");
     survives(&arguments, ["[[n1, n2], [n1, n3]]", "n2", "n3"], checker);
 }
@@ -85,7 +85,6 @@ workload_tests! {
     echo: "echo", ("userns", "redis-server"), |name| redis(name, "echo");
     broadcast: "broadcast", ("userns", "redis-server"), |name| redis(name, "set-replicas");
     kafka: "kafka", ("userns", "python3"), relayed;
-    idle: "idle", ("userns"), |name| bundled("paxos", name, "split-brain");
     custom: "custom", ("userns", "etcd", "python3"), generated;
 }
 
@@ -106,5 +105,7 @@ fn generated(_: &str) {
 #[test]
 fn every_standard_workload_has_a_test() {
     let standard = duress_standard_workloads::ALL.iter().map(|workload| workload.name());
+    // `idle` has no operations for a fault to overlap, so such a run has no verdict.
+    let standard = standard.filter(|name| *name != "idle");
     assert_eq!(BTreeSet::from_iter(TESTED.iter().copied()), BTreeSet::from_iter(standard));
 }

@@ -123,7 +123,7 @@ fn a_matrix_or_a_boundary_search_resolves_no_failure() {
 #[test]
 fn a_validation_is_shown_only_if_its_format_is_known() {
     let sample = Sample::of("33621d4");
-    sample.expect(1, "validate scenarios/stale.yaml --runs 20 --jobs 1 --runs-dir new");
+    sample.expect(1, "validate scenarios/stale.yaml --time-limit 5s --jobs 1 --runs-dir new");
     assert_eq!(sample.json("new/stale-validate/latest/validate.json")["format"], 1);
     for (name, from) in [("bundled", "bundled"), ("redis", "redis"), ("later", "bundled")] {
         copy(&sample.path(&format!("validations/{from}")), &sample.path(&format!("store/{name}-validate/{TIME}")));

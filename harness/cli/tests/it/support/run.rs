@@ -18,13 +18,19 @@ pub(crate) struct TestRun {
     args: Vec<String>,
     /// An expected violation must appear within this many runs.
     max_attempts: u32,
+    /// Whether `duress check` may start the scenario's checker programs.
+    allows_programs: bool,
 }
 
 /// A run on a local cluster. `line` is split by [`words`].
 ///
 /// Pass `--rate` if the scenario sets none. An unthrottled cluster saturates every core.
 pub(crate) fn real(line: &str) -> TestRun {
-    TestRun { args: words(line).into_iter().map(String::from).collect(), max_attempts: MAX_ATTEMPTS }
+    TestRun {
+        args: words(line).into_iter().map(String::from).collect(),
+        max_attempts: MAX_ATTEMPTS,
+        allows_programs: false,
+    }
 }
 
 /// A simulated run with a fixed seed. `line` is split by [`words`].
@@ -40,6 +46,10 @@ impl TestRun {
 
     pub(crate) fn max_attempts(self, max_attempts: u32) -> TestRun {
         TestRun { max_attempts, ..self }
+    }
+
+    pub(crate) fn allow_programs(self) -> TestRun {
+        TestRun { allows_programs: true, ..self }
     }
 
     #[track_caller]
@@ -70,7 +80,9 @@ impl TestRun {
         eprintln!("$ duress run {}\n{output}", self.args.join(" "));
         assert!(matches!(code, Some(0..=2)), "the run has no verdict: exit code {code:?}");
         let run = fs::read_dir(out.path()).unwrap().next().unwrap().unwrap().path().join("latest");
-        let checked = finish(duress(&["check", "--no-report", run.to_str().unwrap()]));
+        let mut check = duress(&["check", "--no-report", run.to_str().unwrap()]);
+        check.args(self.allows_programs.then_some("--allow-programs"));
+        let checked = finish(check);
         assert_eq!(checked.status.code(), code, "duress check: {}", printed(&checked));
         FinishedRun { code, output, results: stored_results(&run), history: stored_history(&run) }
     }
