@@ -1,18 +1,60 @@
-//! Withholds violations that depend on how the history was read.
+//! Withholds verdicts that depend on how the history was read.
 //!
 //! The reader lists the other plausible readings, such as an unused column as the key. An invalid history is read and
-//! checked again in each of these ways, so the test works for every model and costs valid histories nothing.
+//! checked again in each of these ways, so the test works for every model and costs valid histories nothing. A
+//! column that raises a [`Doubt`] is tested in the same way, but whatever the verdict.
 
 use std::sync::Arc;
 
 use duress_checker_api::{Class, Examination, Verdict};
 use duress_core::history::packed::CompactHistory;
-use duress_formats::{OtherReading, other_readings};
+use duress_formats::{Doubt, OtherReading, other_readings};
 
 use crate::timer::Timer;
 use crate::{Error, Input, ModelCheck, ReadHistory, ReadPlan};
 
 type Checked = Vec<(Examination, ModelCheck)>;
+
+/// `plan`, for a caller of [`withhold_doubted`].
+pub(crate) fn reporting(plan: &ReadPlan) -> ReadPlan {
+    let mut plan = plan.clone();
+    plan.reports_doubts = true;
+    plan
+}
+
+/// Makes each verdict unknown that is not the same with and without a doubted column. Returns the first doubt that had
+/// this effect.
+pub(crate) fn withhold_doubted<'d>(
+    checked: &mut Checked,
+    doubts: &'d [Doubt],
+    again: Option<&Input>,
+    reading: &ReadPlan,
+    timer: Timer,
+    check: &dyn Fn(&Arc<CompactHistory>) -> Result<Checked, Error>,
+) -> Result<Option<&'d Doubt>, Error> {
+    let mut first = None;
+    for doubt in doubts {
+        let attempt = again.cloned().zip(doubt.confirmed(reading));
+        let read = timer.run(move || attempt.map(|(input, plan)| input.read_repeatable(&plan)))?.flatten();
+        let others = match read.map(|read| check(&read?.0.history)) {
+            Some(Ok(others)) => others,
+            // A column such as `region_status`, which always has one word that is no outcome.
+            Some(Err(_)) if doubt.is_constant => continue,
+            _ => Vec::new(),
+        };
+        for (at, (report, _)) in checked.iter_mut().enumerate() {
+            let is_same = others.get(at).is_some_and(|(other, _)| other.verdict == report.verdict);
+            if report.verdict != Verdict::Unknown && !is_same {
+                let summary = format!("The verdict may depend on a column: {}.", doubt.message);
+                let without = format!("Without it, {} reports {}: {}", report.checker, report.verdict, report.summary);
+                *report =
+                    Examination::unknown(&report.checker, Class::Inconclusive, summary).with_explanation(vec![without]);
+                first = first.or(Some(doubt));
+            }
+        }
+    }
+    Ok(first)
+}
 
 /// Makes each violation unknown that an alternative reading may remove. `again` yields the text of `read`, and
 /// `check` produced `checked` from it.

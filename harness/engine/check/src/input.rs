@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use duress_core::history::packed::{CompactHistory, OperationOutline};
 use duress_core::history::{Conventions, Format, ImportMetadata, Imported, Operation};
 use duress_formats::compact::{self, Reopen};
-use duress_formats::{Order, Parsed, ReadError, merge, open_directory};
+use duress_formats::{Doubt, Order, Parsed, ReadError, merge, open_directory};
 use smol_str::SmolStr;
 
 use crate::{Error, Location, ReadOptions, ReadPlan, applicable, locate};
@@ -95,6 +95,7 @@ pub struct ReadHistory<H = Imported> {
     pub elapsed: Duration,
     /// The names of the columns that nothing used.
     pub(crate) unused_columns: Vec<SmolStr>,
+    pub(crate) doubts: Vec<Doubt>,
 }
 
 /// A history, and an input that yields its text again.
@@ -102,10 +103,10 @@ pub(crate) type Repeatable = (ReadHistory<Arc<CompactHistory>>, Option<Input>);
 
 impl ReadHistory<Arc<CompactHistory>> {
     pub(crate) fn expanded(self) -> ReadHistory {
-        let ReadHistory { name, history, bytes, elapsed, unused_columns } = self;
+        let ReadHistory { name, history, bytes, elapsed, unused_columns, doubts } = self;
         let history =
             Arc::try_unwrap(history).map_or_else(|shared| shared.expanded().clone(), CompactHistory::into_expanded);
-        ReadHistory { name, history, bytes, elapsed, unused_columns }
+        ReadHistory { name, history, bytes, elapsed, unused_columns, doubts }
     }
 }
 
@@ -166,7 +167,14 @@ impl Input {
                 require_ordered(history)?;
                 let (name, history) = (self.name(), history.clone());
                 return Ok((
-                    ReadHistory { name, history, bytes: None, elapsed: Duration::ZERO, unused_columns: Vec::new() },
+                    ReadHistory {
+                        name,
+                        history,
+                        bytes: None,
+                        elapsed: Duration::ZERO,
+                        unused_columns: Vec::new(),
+                        doubts: Vec::new(),
+                    },
                     Some(self.clone()),
                 ));
             }
@@ -216,11 +224,18 @@ fn read_text(
 ) -> Result<ReadHistory<Arc<CompactHistory>>, Error> {
     let start = Instant::now();
     let from = open().map_err(|error| Error::Usage(format!("cannot read {error}")))?;
-    let Parsed { history, unused_columns, .. } =
+    let Parsed { history, unused_columns, doubts, .. } =
         compact::parse(from, length.and(Some(open)), reading).map_err(|error| unreadable(name, &error))?;
     applicable::require_obeyed_by_reader(reading, name, history.sample().format)?;
     let bytes = length.filter(|length| *length > 0);
-    Ok(ReadHistory { name: name.into(), history: Arc::new(history), bytes, elapsed: start.elapsed(), unused_columns })
+    Ok(ReadHistory {
+        name: name.into(),
+        history: Arc::new(history),
+        bytes,
+        elapsed: start.elapsed(),
+        unused_columns,
+        doubts,
+    })
 }
 
 /// Reads several histories and merges them in the order of their times.
@@ -234,13 +249,14 @@ fn read_merged(inputs: &[Input], reading: &ReadPlan) -> Result<Repeatable, Error
     let mut each = reading.clone();
     each.order = Order::Text;
     let (mut names, mut histories, mut bytes) = (Vec::new(), Vec::new(), Some(0));
-    let (mut repeated, mut unused_columns) = (Vec::new(), Vec::new());
+    let (mut repeated, mut unused_columns, mut doubts) = (Vec::new(), Vec::new(), Vec::new());
     for input in inputs {
         let (read, again) = input.read_repeatable(&each)?;
         let read = read.expanded();
         repeated.push(again);
         bytes = bytes.zip(read.bytes).map(|(sum, more)| sum + more);
         names.push(read.name.clone());
+        doubts.extend(read.doubts);
         for column in read.unused_columns {
             if !unused_columns.contains(&column) {
                 unused_columns.push(column);
@@ -250,7 +266,10 @@ fn read_merged(inputs: &[Input], reading: &ReadPlan) -> Result<Repeatable, Error
     }
     let history = Arc::new(merge(histories).map_err(Error::Usage)?.into());
     let again = repeated.into_iter().collect::<Option<_>>().map(Input::Merged);
-    Ok((ReadHistory { name: names.join(", "), history, bytes, elapsed: start.elapsed(), unused_columns }, again))
+    Ok((
+        ReadHistory { name: names.join(", "), history, bytes, elapsed: start.elapsed(), unused_columns, doubts },
+        again,
+    ))
 }
 
 /// Verifies the order that readers guarantee and checkers rely on.

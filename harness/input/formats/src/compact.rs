@@ -46,7 +46,11 @@ pub(crate) fn read_in_blocks<'r>(
 ) -> Result<Parsed<CompactHistory>, ReadError> {
     let FastPathAttempt { parsed, text, is_spent } = fast_path::attempt(size, from, plan, reopen.is_none())?;
     if let Some(PackedParts { sample, counts, form }) = parsed {
-        return Ok(Parsed { history: CompactHistory::packed(sample, counts, form), unused_columns: Vec::new() });
+        return Ok(Parsed {
+            history: CompactHistory::packed(sample, counts, form),
+            unused_columns: Vec::new(),
+            doubts: Vec::new(),
+        });
     }
     let unreadable = |error| ReadError { line: 0, column: 0, message: format!("cannot read the history: {error}") };
     let text = match reopen.filter(|_| is_spent) {
@@ -56,6 +60,6 @@ pub(crate) fn read_in_blocks<'r>(
         }
         None => text.0,
     };
-    let Parsed { history, unused_columns } = read_text(text, plan)?;
-    Ok(Parsed { history: history.into(), unused_columns })
+    let Parsed { history, unused_columns, doubts } = read_text(text, plan)?;
+    Ok(Parsed { history: history.into(), unused_columns, doubts })
 }

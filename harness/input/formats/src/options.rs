@@ -84,4 +84,6 @@ pub struct ReadPlan {
     pub excerpt: bool,
     /// As in [`Options::max_bytes`].
     pub max_bytes: u64,
+    /// Whether a [`Doubt`](crate::Doubt) is returned with the history, and not as an error.
+    pub reports_doubts: bool,
 }

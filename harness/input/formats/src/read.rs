@@ -8,7 +8,7 @@ use smol_str::SmolStr;
 use crate::error::ReadError;
 use crate::input::source::Source;
 use crate::readers::{calls, csv, events, intervals, jepsen_log, op_map, sessions};
-use crate::{Order, ReadPlan, conventions, detect, pairing};
+use crate::{Doubt, Order, ReadPlan, conventions, detect, pairing};
 
 /// A history that was read, and the columns of its text that nothing used.
 #[derive(Debug)]
@@ -18,6 +18,8 @@ pub struct Parsed<H> {
     pub history: H,
     /// The names of the unused columns.
     pub unused_columns: Vec<SmolStr>,
+    /// Empty unless the plan [reports doubts](ReadPlan::reports_doubts).
+    pub doubts: Vec<Doubt>,
 }
 
 pub(crate) fn read_text(text: Box<dyn Read + '_>, options: &ReadPlan) -> Result<Parsed<Imported>, ReadError> {
@@ -38,7 +40,7 @@ pub(crate) fn read_text(text: Box<dyn Read + '_>, options: &ReadPlan) -> Result<
         }
         let mut history = sessions::read(&mut source, format)?;
         history.account.excerpt = options.excerpt;
-        return Ok(Parsed { history, unused_columns: Vec::new() });
+        return Ok(Parsed { history, unused_columns: Vec::new(), doubts: Vec::new() });
     }
     let stated = conventions::FileDirectives::parse(format, source.window());
     let mut pairing = pairing::Pairing::default();
@@ -63,7 +65,7 @@ pub(crate) fn read_text(text: Box<dyn Read + '_>, options: &ReadPlan) -> Result<
         Format::Plume | Format::Sessions | Format::DbCop => {}
     }
     let unused_columns = pairing.unused_columns();
-    let mut history = pairing.finish(source.end(), format, Conventions::for_format(format), options)?;
+    let (mut history, doubts) = pairing.finish(source.end(), format, Conventions::for_format(format), options)?;
     stated.apply(&mut history, options);
-    Ok(Parsed { history, unused_columns })
+    Ok(Parsed { history, unused_columns, doubts })
 }

@@ -37,13 +37,23 @@ impl From<&ColumnMap> for Columns {
 impl From<&Options> for ReadPlan {
     fn from(options: &Options) -> ReadPlan {
         let &Options { format, nil_read, failed, keys, ref columns, order, excerpt, max_bytes } = options;
-        ReadPlan { format, nil_read, failed, keys, columns: columns.into(), order, excerpt, max_bytes }
+        ReadPlan {
+            format,
+            nil_read,
+            failed,
+            keys,
+            columns: columns.into(),
+            order,
+            excerpt,
+            max_bytes,
+            reports_doubts: false,
+        }
     }
 }
 
 impl From<&ReadPlan> for Options {
     fn from(plan: &ReadPlan) -> Options {
-        let &ReadPlan { format, nil_read, failed, keys, ref columns, order, excerpt, max_bytes } = plan;
+        let &ReadPlan { format, nil_read, failed, keys, ref columns, order, excerpt, max_bytes, .. } = plan;
         Options { format, nil_read, failed, keys, columns: columns.into(), order, excerpt, max_bytes }
     }
 }

@@ -45,20 +45,27 @@ pub fn check_detailed(input: Input, options: &Options, plan: &ReadPlan) -> Resul
     let settings = &options.settings(DEFAULT_BUDGET);
     applicable::require_obeyed(&options.models.iter().map(Model::checker).collect::<Vec<_>>(), settings)?;
     let timer = Timer::start(settings.budget.time);
-    let (name, plan, models) = (input.name(), plan.clone(), options.models.clone());
+    let (name, plan, models) = (input.name(), doubt::reporting(plan), options.models.clone());
     let Some(read) = timer.run(move || read_for_models(&input, plan, &models))? else {
-        let read =
-            ReadHistory { name, history: None, bytes: None, elapsed: timer.elapsed(), unused_columns: Vec::new() };
+        let read = ReadHistory {
+            name,
+            history: None,
+            bytes: None,
+            elapsed: timer.elapsed(),
+            unused_columns: Vec::new(),
+            doubts: Vec::new(),
+        };
         let report = untimed(out_of_time("history", "while reading the history"));
         return Ok(CheckedHistory::new(read, vec![report], settings.budget));
     };
     let ((read, again), plan) = read?;
     let check = |history: &Arc<CompactHistory>| check_history(history, &options.models, settings, timer);
     let mut checked = check(&read.history)?;
+    doubt::withhold_doubted(&mut checked, &read.doubts, again.as_ref(), &plan, timer, &check)?;
     doubt::withhold_violations(&mut checked, &read, again, &plan, timer, &check)?;
     checked.extend(unfinished(read.history.sample()).map(untimed));
-    let ReadHistory { name, history, bytes, elapsed, unused_columns } = read;
-    let read = ReadHistory { name, history: Some(history), bytes, elapsed, unused_columns };
+    let ReadHistory { name, history, bytes, elapsed, unused_columns, doubts } = read;
+    let read = ReadHistory { name, history: Some(history), bytes, elapsed, unused_columns, doubts };
     Ok(CheckedHistory::new(read, checked, settings.budget))
 }
 
@@ -68,11 +75,17 @@ pub fn check_detailed(input: Input, options: &Options, plan: &ReadPlan) -> Resul
 /// As for [`Input::read`], and if the history has a violation that another plausible reading removes.
 pub fn read_unambiguous(input: &Input, options: &Options, plan: &ReadPlan) -> Result<ReadHistory, Error> {
     let settings = &options.settings(DEFAULT_BUDGET);
-    let ((read, again), plan) = read_for_models(input, plan.clone(), &options.models)?;
-    if !duress_formats::other_readings(read.history.sample(), &read.unused_columns, &plan, false).is_empty() {
+    let ((read, again), plan) = read_for_models(input, doubt::reporting(plan), &options.models)?;
+    if !read.doubts.is_empty()
+        || !duress_formats::other_readings(read.history.sample(), &read.unused_columns, &plan, false).is_empty()
+    {
         let timer = Timer::start(settings.budget.time);
         let check = |history: &Arc<CompactHistory>| check_history(history, &options.models, settings, timer);
         let mut checked = check(&read.history)?;
+        if let Some(doubt) = doubt::withhold_doubted(&mut checked, &read.doubts, again.as_ref(), &plan, timer, &check)?
+        {
+            return Err(Error::Usage(format!("{}: {}", read.name, doubt.message)));
+        }
         checked.retain(|(report, _)| report.verdict == Verdict::Invalid);
         doubt::withhold_violations(&mut checked, &read, again, &plan, timer, &check)?;
         if let Some((report, _)) = checked.iter().find(|(report, _)| report.verdict != Verdict::Invalid) {

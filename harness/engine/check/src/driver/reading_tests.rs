@@ -118,33 +118,53 @@ fn puts_take_effect_only_at_their_version() {
         expect_everywhere(&porcupine(&operations.join(";")), expected);
     }
     let table = csv("f,value,version", "put,a,0; put,b,0; get,b,2");
-    expect(&table, "", "refused: --map version=version");
+    expect(&table, "", "unknown: --map version=version");
     expect(&table, "version=version", "invalid");
     expect(&table, "ignore=version", "valid");
 }
 
 #[test]
-fn a_field_that_belongs_to_the_operations_is_refused() {
+fn a_field_that_belongs_to_the_operations_leaves_the_verdict_unknown() {
     let nested = |input, output| porcupine(&format!("'Op':1,'Value':'a'{input} -> {output}; 'Op':0 -> 'Value':'a'"));
     for (text, column) in [
         (nested(",'Lease':7", ""), "Input.Lease"),
         (nested(",'Expected':'z'", ""), "Input.Expected"),
         (nested("", "'Value':'z'"), "Output.Value"),
         (nested("", "'Applied':true"), "Output.Applied"),
-        (nested("", "'Version':9"), "Output.Version"),
         (csv("f,value,guard", "write,1,5; read,1,"), "guard"),
         (csv("f,value,done", "write,1,false; read,1,true"), "done"),
-        (csv("f,value,note", "write,1,timed out; read,1,fine"), "note"),
+        (csv("f,value,note", "write,1,fine; write,2,fine; read,1,timed out"), "note"),
         (edn("write 1 1; write 2 2 :before 1; read nil 2"), "before"),
     ] {
-        expect(&text, "", &format!("refused: --map ignore={column}"));
+        expect(&text, "", &format!("unknown: --map ignore={column}"));
         expect(&text, &format!("ignore={column}"), "valid");
     }
+    expect(&nested("", "'Version':9"), "", "refused: --map ignore=Output.Version");
+    expect(&nested("", "'Version':9"), "ignore=Output.Version", "valid");
     let statuses = csv("f,value,result", "write,1,ok; read,1,ok");
     expect(&statuses, "", "refused: --map result=");
     expect(&statuses, "result=", "valid");
     expect(&nested(",'SeqNum':7,'Ttl':0", "'ServedBy':'n1'"), "", "valid");
     expect(&csv("f,value,rack,weight,bytes", "write,1,r1,1,8; read,1,r2,2,"), "", "valid");
+}
+
+#[test]
+fn a_column_that_cannot_change_the_verdict_is_skipped() {
+    for (column, cells) in [
+        ("retried", ["false", "true", "false", "false"]),
+        ("fast_path", ["false", "true", "true", "false"]),
+        ("batched", ["true", "false", "true", "true"]),
+        ("error_count", ["0", "0", "0", "0"]),
+        ("cluster_status", ["green", "green", "green", "green"]),
+        ("routing_key", ["a", "a", "a", "a"]),
+        ("note", ["", "one timeout on the way", "", ""]),
+    ] {
+        let [a, b, c, d] = cells;
+        for (last, expected) in [(2, "valid"), (1, "invalid")] {
+            let rows = format!("write,1,{a}; read,1,{b}; write,2,{c}; read,{last},{d}");
+            expect(&csv(&format!("f,value,{column}"), &rows), "register", expected);
+        }
+    }
 }
 
 #[test]

@@ -116,8 +116,8 @@ fn a_custom_checker_runs_even_if_it_has_a_built_in_name() {
             "rejects every history"
         }
 
-        fn judge(&self, _: &Run<'_>, _: &Settings) -> Report {
-            Report::invalid(self.name(), "Rejected.")
+        fn judge(&self, _: &Run<'_>, _: &Settings) -> duress_checker_api::Report {
+            duress_checker_api::Report::invalid(self.name(), "Rejected.")
         }
     }
 

@@ -91,7 +91,8 @@ pub(crate) fn attempt<'r>(
 }
 
 fn parse(feed: &mut BlockReader<'_>, options: &ReadPlan) -> Option<PackedParts> {
-    let ReadPlan { format, nil_read: _, failed: _, keys, columns, order, excerpt, max_bytes: _ } = options;
+    let ReadPlan { format, nil_read: _, failed: _, keys, columns, order, excerpt, max_bytes: _, reports_doubts: _ } =
+        options;
     if *keys != Keys::Auto || !columns.is_empty() || *order == Order::Time || *excerpt {
         return None;
     }

@@ -6,7 +6,7 @@ use super::completion::{self, Reconciliation};
 use super::{Pairing, key_value, keys, order};
 use crate::columns::Directive;
 use crate::error::{ReadError, TextPosition};
-use crate::{Order, ReadPlan, json_keys, nil_spellings};
+use crate::{Doubt, Order, ReadPlan, json_keys, nil_spellings};
 
 impl Pairing {
     /// The names of the columns that nothing used.
@@ -21,7 +21,7 @@ impl Pairing {
         format: Format,
         conventions: Conventions,
         options: &ReadPlan,
-    ) -> Result<Imported, ReadError> {
+    ) -> Result<(Imported, Vec<Doubt>), ReadError> {
         // Native histories have explicit keys.
         let keys = if format == Format::JsonLines { crate::Keys::Single } else { options.keys };
         for (function, process, at) in std::mem::take(&mut self.crashes) {
@@ -65,9 +65,8 @@ impl Pairing {
         if format != Format::JsonLines {
             key_value::unify_appends(format, &mut self.operations);
         }
-        if let Some((line, message)) = self.unused.refusal(&self.operations, is_records, options) {
-            return Err(TextPosition { line, column: 1 }.error(message));
-        }
+        let refused = |(line, message)| TextPosition { line, column: 1 }.error(message);
+        let doubts = self.unused.doubts(&self.operations, is_records, options).map_err(refused)?;
         self.account.remarks.splice(0..0, self.unused.notes());
         let Pairing { mut operations, nemesis, entries, events, truncated, account, names, .. } = self;
         if names && matches!(format, Format::Json | Format::Records) {
@@ -91,7 +90,7 @@ impl Pairing {
                 operation.completed.iter_mut().for_each(|moment| moment.line = 0);
             }
         }
-        Ok(history)
+        Ok((history, doubts))
     }
 
     /// Resolves the cells whose meaning depends on all records: placeholders for nil, and versions.

@@ -164,7 +164,10 @@ impl Pairing {
         let is_nil_read =
             entry.kind == EntryType::Complete(Outcome::Ok) && takes_no_argument(function) && value.is_nil();
         let has_key = entry.key.is_some();
-        self.unused.add(cells, &Row { function, value, is_nil_read, has_outcome: true, has_key, line: at.line });
+        self.unused.add(
+            cells,
+            &Row { function, value, is_nil_read, is_answered_read: false, has_outcome: true, has_key, line: at.line },
+        );
     }
 
     /// Converts a time to the common unit. If that unit must become finer, earlier times are rescaled.

@@ -10,7 +10,7 @@ use super::unused_columns::Row;
 use super::{Pairing, column, completion};
 use crate::error::{ReadError, TextPosition};
 use crate::json_keys;
-use crate::record::{Record, Versions};
+use crate::record::{Record, Versions, is_zero};
 
 impl Pairing {
     /// Adds a complete operation. Records may arrive in any order and are sorted by time later.
@@ -18,7 +18,16 @@ impl Pairing {
         let is_nil_read =
             record.outcome == Outcome::Ok && takes_no_argument(&record.function) && record.result.is_nil();
         let (function, value, has_key) = (&record.function, &record.value, record.key.is_some());
-        let row = Row { function, value, is_nil_read, has_outcome: record.has_outcome, has_key, line: at.line };
+        let is_answered_read = takes_no_argument(function) && !is_zero(&record.result);
+        let row = Row {
+            function,
+            value,
+            is_nil_read,
+            is_answered_read,
+            has_outcome: record.has_outcome,
+            has_key,
+            line: at.line,
+        };
         self.unused.add(record.unused, &row);
         if record.versions != Versions::default() {
             self.versions.0.push((self.records.len(), record.versions));

@@ -1,4 +1,4 @@
-//! Columns and fields that no reader uses. A history is refused if one of them seems to belong to its operations.
+//! Columns and fields that no reader uses. One that seems to belong to the operations raises a [`Doubt`].
 //!
 //! Every reader hands its unused cells to [`UnusedColumns`], which decides by their place and their contents. Names
 //! only add hints, and exempt [annotations](is_annotation). Whether a column is the key shows only in the verdict, so
@@ -11,10 +11,10 @@ use duress_core::history::syntax::quote;
 use duress_core::history::{Function, ImportNote, Operation, Outcome, Value};
 use smol_str::SmolStr;
 
-use crate::ReadPlan;
 use crate::columns::map_flag;
 use crate::field::{Field, Unused, normalized};
 use crate::record::is_zero;
+use crate::{Doubt, ReadPlan};
 
 /// The maximum number of unused columns that are examined and reported by name.
 const MAX_COLUMNS: usize = 64;
@@ -29,7 +29,7 @@ pub(crate) const NOTE: (&str, &str) = ("values of the unused column \"", "\", sk
 /// stale read, the replicas have diverged. Spaces surround each word.
 const ANNOTATIONS: &str = " addr address attempt bytes cache cached clerk client comment conn connection coordinator \
     datacenter dc debug description duration elapsed endpoint fields follower host hostname instance latency leader \
-    member metadata ms node note ns peer process region remark replica req request retries retry rtt seq sequence \
+    member metadata ms node note ns peer process region remark replica req request retried retries retry rtt seq sequence \
     served server site size span term thread time timestamp took trace us uuid via worker zone ";
 
 /// Whether a column's name says that it describes the circumstances of an operation.
@@ -52,6 +52,8 @@ pub(super) struct Row<'r> {
     pub(super) function: &'r Function,
     pub(super) value: &'r Value,
     pub(super) is_nil_read: bool,
+    /// Whether this is a read whose result no failed call would leave behind.
+    pub(super) is_answered_read: bool,
     /// Whether a field gives the outcome or the error.
     pub(super) has_outcome: bool,
     pub(super) has_key: bool,
@@ -78,6 +80,8 @@ struct Column {
     on_nil_reads: Vec<Value>,
     /// Whether some cell is not on a nil read.
     elsewhere: bool,
+    /// Whether some cell is `false` on a read that was answered, so that `false` does not mean failure.
+    is_false_on_success: bool,
     /// Whether some cell differs from the argument of its operation.
     differs: bool,
     /// Whether some cell is in a row without an outcome, or without a key.
@@ -115,33 +119,32 @@ impl UnusedColumns {
         self.columns.iter().map(note).chain(self.overflow.clone())
     }
 
-    /// The line and the message of the error, if the history cannot be checked without an unused column.
-    pub(super) fn refusal(
+    /// The doubts about the columns, or the line and the message of the error that refuses the history.
+    pub(super) fn doubts(
         &self,
         operations: &[Operation],
         is_records: bool,
         options: &ReadPlan,
-    ) -> Option<(usize, String)> {
-        let first = operations.first().map_or(1, |first| first.invoked.line);
-        let by_name = |column: &Column| Some((column.line, column.named_field(options).filter(|_| is_records)?));
-        let missing = || {
-            let misplaced =
-                || misplaced_results(operations).filter(|_| is_records && !options.columns.decides(Field::Result));
-            let results = || {
-                self.missing_results(operations, is_records).or_else(misplaced).filter(|_| options.nil_read.is_none())
-            };
-            Some((first, self.missing_values(operations, is_records).or_else(results)?))
+    ) -> Result<Vec<Doubt>, (usize, String)> {
+        let misplaced =
+            || misplaced_results(operations).filter(|_| is_records && !options.columns.decides(Field::Result));
+        let results =
+            || self.missing_results(operations, is_records).or_else(misplaced).filter(|_| options.nil_read.is_none());
+        if let Some(message) = self.missing_values(operations, is_records).or_else(results) {
+            return Err((operations.first().map_or(1, |first| first.invoked.line), message));
+        }
+        let doubt = |column: &Column| {
+            let by_name = column.named_field(options).filter(|_| is_records);
+            let (message, field) = by_name.or_else(|| column.suspected_field(operations, is_records, options))?;
+            let meaning = field.and_then(|field| format!("{field}={}", column.name).parse().ok());
+            let is_constant = column.samples.len() == 1 && column.cells >= operations.len();
+            Some(Doubt { column: column.name.clone(), message, is_constant, line: column.line, meaning })
         };
-        let by_contents = |column: &Column| {
-            let (name, ignore) = (quote(&column.name), map_flag("ignore", &column.name));
-            let (reason, field) = column.suspicion(operations, is_records, options)?;
-            let remedy = match field.filter(|_| is_records) {
-                Some(field) => format!("pass {} if it does", map_flag(field, &column.name)),
-                None => "record it in the operation's function or value".into(),
-            };
-            Some((column.line, format!("the unused column {name} {reason}: {remedy}, or pass {ignore} to skip it")))
-        };
-        self.columns.iter().find_map(by_name).or_else(missing).or_else(|| self.columns.iter().find_map(by_contents))
+        let doubts: Vec<Doubt> = self.columns.iter().filter_map(doubt).collect();
+        match doubts.first().filter(|_| !options.reports_doubts) {
+            Some(doubt) => Err((doubt.line, doubt.message.clone())),
+            None => Ok(doubts),
+        }
     }
 
     /// The error for a history whose writes have no values.
@@ -185,6 +188,7 @@ impl Column {
     fn add(&mut self, cell: Value, row: &Row<'_>) {
         self.cells += 1;
         self.elsewhere |= !row.is_nil_read;
+        self.is_false_on_success |= row.is_answered_read && cell == Value::Bool(false);
         self.differs |= cell != *row.value;
         self.lacks_outcome |= !row.has_outcome;
         self.lacks_key |= !row.has_key;
@@ -203,8 +207,8 @@ impl Column {
         }
     }
 
-    /// The error for a column whose name hints at a field that its records lack.
-    fn named_field(&self, options: &ReadPlan) -> Option<String> {
+    /// The message and the field for a column whose name hints at a field that its records lack.
+    fn named_field(&self, options: &ReadPlan) -> Option<(String, Option<&'static str>)> {
         let hints: [(Field, bool, &[&str]); 3] = [
             (Field::Error, self.lacks_outcome, &["error", "exception", "failure", "timedout"]),
             (Field::Type, self.lacks_outcome, &["status", "outcome", "success", "failed"]),
@@ -215,11 +219,29 @@ impl Column {
         let (name, accept) = (quote(&self.name), map_flag(field.name(), &self.name));
         (is_lacking && !options.columns.decides(field)).then(|| {
             let field = field.name();
-            format!(
+            let message = format!(
                 "the column {name} may hold the operation's {field}: pass {accept} if it does, or --map {field}= to \
                  skip it"
-            )
+            );
+            (message, Some(field))
         })
+    }
+
+    /// The message and the field for a column whose contents hint that it belongs to the operations.
+    fn suspected_field(
+        &self,
+        operations: &[Operation],
+        is_records: bool,
+        options: &ReadPlan,
+    ) -> Option<(String, Option<&'static str>)> {
+        let (name, ignore) = (quote(&self.name), map_flag("ignore", &self.name));
+        let (reason, field) = self.suspicion(operations, is_records, options)?;
+        let field = field.filter(|_| is_records);
+        let remedy = match field {
+            Some(field) => format!("pass {} if it does", map_flag(field, &self.name)),
+            None => "record it in the operation's function or value".into(),
+        };
+        Some((format!("the unused column {name} {reason}: {remedy}, or pass {ignore} to skip it"), field))
     }
 
     /// The reason why the column seems to belong to the operations, and the field that it may hold.
@@ -250,7 +272,7 @@ impl Column {
             let is_set = self.samples.iter().any(|cell| !is_zero(cell));
             return is_set.then(|| ("is an argument or a result that no model checks".into(), None));
         }
-        if is_outcome_open && self.samples.contains(&Value::Bool(false)) {
+        if is_outcome_open && self.samples.contains(&Value::Bool(false)) && !self.is_false_on_success {
             return Some(("may hold the operation's outcome".into(), Some("type")));
         }
         let mut totals: BTreeMap<&str, usize> = BTreeMap::new();
