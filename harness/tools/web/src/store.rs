@@ -241,7 +241,7 @@ fn load_run(store: &Path, scenario: &str, time: &str) -> Option<StoredRun> {
         .find_map(|name| ResultsHeader::read(&regular(path.join(name))?))
         .or_else(|| report_headline(&path).map(|(verdict, _)| ResultsHeader { verdict, class: None }));
     let has_scenario = yaml.is_some();
-    if !has_scenario && !["suite.jsonl", "summary.json"].iter().any(|name| path.join(name).is_file()) {
+    if !has_scenario && !["suite.jsonl", "summary.json", "validate.json"].iter().any(|name| path.join(name).is_file()) {
         return None;
     }
     let outcome = header.as_ref().map_or_else(|| "unfinished".into(), |header| outcome_name(header.class()));
