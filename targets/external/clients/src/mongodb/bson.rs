@@ -22,6 +22,8 @@ const INT32: u8 = 0x10;
 const TIMESTAMP: u8 = 0x11;
 const INT64: u8 = 0x12;
 const DECIMAL: u8 = 0x13;
+/// Not a BSON type: an integer that no type holds exactly, or a document with one.
+const TOO_WIDE: u8 = 0;
 
 /// The exponent bias of IEEE 754's decimal128, and the bits and decimal digits of its coefficient.
 const DECIMAL_BIAS: i32 = 6176;
@@ -35,6 +37,7 @@ const MAX_DEPTH: u8 = 100;
 pub(super) fn encode(json: &str) -> Result<Vec<u8>, String> {
     match from_exact_json(json).map_err(|e| e.to_string())? {
         Element(DOCUMENT, bytes) => Ok(bytes),
+        Element(TOO_WIDE, _) => Err(format!("BSON has no exact type for integers of over {COEFFICIENT_DIGITS} digits")),
         _ => Err("expected a JSON object".into()),
     }
 }
@@ -44,6 +47,7 @@ struct Element(u8, Vec<u8>);
 
 impl Element {
     fn document(kind: u8, entries: Vec<(String, Element)>) -> Element {
+        let kind = if entries.iter().any(|(_, element)| element.0 == TOO_WIDE) { TOO_WIDE } else { kind };
         let mut bytes = vec![0; 4];
         for (name, Element(kind, value)) in entries {
             for part in [&[kind], name.as_bytes(), &[0], &value] {
@@ -57,12 +61,12 @@ impl Element {
     }
 
     /// An integer that is too wide for the integer types.
-    fn decimal<E: Error>(digits: &str) -> Result<Element, E> {
+    fn decimal(digits: &str) -> Element {
         let number =
             digits.parse::<i128>().ok().filter(|number| number.unsigned_abs() < 10u128.pow(COEFFICIENT_DIGITS));
-        let number = number.ok_or_else(|| E::custom(format!("BSON has no exact type for {digits}")))?;
+        let Some(number) = number else { return Element(TOO_WIDE, Vec::new()) };
         let bits = u128::from(number < 0) << 127 | (DECIMAL_BIAS as u128) << COEFFICIENT_BITS | number.unsigned_abs();
-        Ok(Element(DECIMAL, bits.to_le_bytes().into()))
+        Element(DECIMAL, bits.to_le_bytes().into())
     }
 }
 
@@ -97,7 +101,7 @@ impl<'de> Visitor<'de> for Encoder {
     }
 
     fn visit_u64<E: Error>(self, number: u64) -> Result<Element, E> {
-        i64::try_from(number).map_or_else(|_| Element::decimal(&number.to_string()), |small| self.visit_i64(small))
+        i64::try_from(number).map_or_else(|_| Ok(Element::decimal(&number.to_string())), |small| self.visit_i64(small))
     }
 
     fn visit_f64<E>(self, number: f64) -> Result<Element, E> {
@@ -123,7 +127,7 @@ impl<'de> Visitor<'de> for Encoder {
             let text = value.1.get(4..).and_then(|text| str::from_utf8(text.strip_suffix(&[0])?).ok());
             let digits = text.filter(|text| name == "#edn" && value.0 == STRING && integer(text).is_some());
             if let Some(digits) = digits {
-                return Element::decimal(digits);
+                return Ok(Element::decimal(digits));
             }
             if name.contains('\0') {
                 return Err(A::Error::custom("a key contains a null character"));
