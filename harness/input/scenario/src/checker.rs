@@ -127,8 +127,8 @@ impl CheckerReader<'_> {
             self.plugins.judges.iter().map(|checker| (checker.name, *checker)).collect();
         let checker =
             plugin_options::named(field, &known, expected, |plugin, mut fields| self.configure(plugin, &mut fields))?;
-        // A model could mistake another workload's operations for violations.
-        if self.workload.is_combined() && checker.workload.is_none() {
+        // A model could mistake another workload's operations for violations. `lost-writes` tells them apart.
+        if self.workload.is_combined() && checker.workload.is_none() && checker.name() != "lost-writes" {
             let problem = field.problem(format!("{} needs `workload`, because several workloads run", field.path));
             let example = format!("for example {{kind: {}, workload: {}}}", checker.name(), self.workload.kind());
             return Err(problem.suggest(example));
