@@ -133,7 +133,6 @@ fn a_field_that_belongs_to_the_operations_leaves_the_verdict_unknown() {
         (nested("", "'Applied':true"), "Output.Applied"),
         (csv("f,value,guard", "write,1,5; read,1,"), "guard"),
         (csv("f,value,done", "write,1,false; read,1,true"), "done"),
-        (csv("f,value,note", "write,1,fine; write,2,fine; read,1,timed out"), "note"),
         (edn("write 1 1; write 2 2 :before 1; read nil 2"), "before"),
     ] {
         expect(&text, "", &format!("unknown: --map ignore={column}"));
@@ -141,6 +140,9 @@ fn a_field_that_belongs_to_the_operations_leaves_the_verdict_unknown() {
     }
     expect(&nested("", "'Version':9"), "", "refused: --map ignore=Output.Version");
     expect(&nested("", "'Version':9"), "ignore=Output.Version", "valid");
+    let stale = csv("f,value,note", "write,1,fine; write,2,fine; read,1,timed out");
+    expect(&stale, "", "unknown: --map error=note");
+    expect(&stale, "ignore=note", "invalid");
     let statuses = csv("f,value,result", "write,1,ok; read,1,ok");
     expect(&statuses, "", "refused: --map result=");
     expect(&statuses, "result=", "valid");
