@@ -41,7 +41,8 @@ fn packed_histories_get_the_reports_of_their_operations() {
         let isolation = request.level.map_or(Levels::default(), |_| Levels::single(Level::Causal));
         let (settings, timer) = (Settings { isolation, ..Settings::default() }, Timer::start(Duration::from_secs(60)));
         let report = check_packed(model, &history, &settings, timer).unwrap_or_else(|| panic!("{model} in {format:?}"));
-        assert_eq!(report, check_expanded(models::named(model).unwrap(), &history, &settings, timer), "{format:?}");
+        let expanded = check_expanded(models::named(model).unwrap(), &history, &settings, timer);
+        assert_eq!((&*report, report.anomalies()), (&*expanded, expanded.anomalies()), "{format:?}");
         assert_eq!(report.verdict, verdict, "{model} in {format:?}");
         let guess = |history| {
             ModelInference::infer(history).unwrap().models.iter().map(|model| model.name()).collect::<Vec<_>>()
