@@ -15,6 +15,8 @@ const IGNORED: [&str; 2] = ["attendant", "messages"];
 struct Log {
     file: File,
     splitter: Splitter,
+    /// The bytes after the last line that was reported, and their position in the file.
+    unreported: (Vec<u8>, u64),
 }
 
 /// The logs in the `nodes` directory of a run.
@@ -38,7 +40,14 @@ impl Logs {
                     && !self.open.contains_key(&source)
                     && entry.file_type()?.is_file()
                 {
-                    self.open.insert(source, Log { file: File::open(entry.path())?, splitter: Splitter::default() });
+                    self.open.insert(
+                        source,
+                        Log {
+                            file: File::open(entry.path())?,
+                            splitter: Splitter::default(),
+                            unreported: (Vec::new(), 0),
+                        },
+                    );
                 }
             }
         }
@@ -51,15 +60,22 @@ impl Logs {
         sizes.max_by_key(|(_, size)| *size)
     }
 
-    /// Reports the source and text of each new line. With `flush`, that includes lines without a line break.
-    pub(crate) fn read(&mut self, flush: bool, mut report: impl FnMut(&str, &Line)) -> io::Result<()> {
-        for (source, Log { file, splitter }) in &mut self.open {
-            let mut bytes = Vec::new();
+    /// Reports the source, the text and the bytes of each new line. With `flush`, that includes lines without a line break.
+    pub(crate) fn read(&mut self, flush: bool, mut report: impl FnMut(&str, &Line, &[u8])) -> io::Result<()> {
+        for (source, Log { file, splitter, unreported: (bytes, position) }) in &mut self.open {
+            let known = bytes.len();
             // Without `take`, each call would also ask for the file's size and position.
-            file.take(u64::MAX).read_to_end(&mut bytes)?;
-            let mut lines = splitter.push(&bytes);
+            file.take(u64::MAX).read_to_end(bytes)?;
+            let mut lines = splitter.push(&bytes[known..]);
             lines.extend(flush.then(|| splitter.finish()).flatten());
-            lines.iter().for_each(|line| report(source, line));
+            let mut start = 0;
+            for line in &lines {
+                let end = (line.end - *position) as usize;
+                report(source, line, bytes[start..end].trim_ascii_end());
+                start = end;
+            }
+            bytes.drain(..start);
+            *position += start as u64;
         }
         Ok(())
     }

@@ -91,9 +91,9 @@ impl Debugger {
 
     fn read_logs(&mut self, cx: &mut Context, flush: bool) {
         let Some(time) = self.logged_at.take().or(flush.then(|| cx.now())) else { return };
-        let result = self.logs.read(flush, |source, line| {
+        let result = self.logs.read(flush, |source, line, bytes| {
             if self.options.trace {
-                self.trace.borrow_mut().log_line(time, source, line.plain().trim_ascii_end().as_bytes());
+                self.trace.borrow_mut().log_line(time, source, bytes);
             }
             if self.options.timeline {
                 self.timeline.borrow_mut().log_line(time, source, line);
