@@ -84,7 +84,7 @@ fn signatures_ignore_nodes_times_and_counts() {
     let mut search = Search::new(&["lost".into()], &[], &[], std::time::Duration::MAX).unwrap();
     let log = b"ready\n12:01 index 0x1f lost\nterm lost\n";
     search.search(Log { node: "n2", name: "n2", size: log.len() as u64, contents: Ok(&log[..]) });
-    assert_eq!(signatures(decide(&[], vec![search.examination()])), ["index lost"]);
+    assert_eq!(signatures(decide(&[], vec![search.examination()])), ["index lost", "term lost"]);
 
     let mut report = Report::invalid("counting", "");
     for (metric, count) in [("unexpected", 0.0), ("anomalies_g_single", 1.0), ("lost", 2.0), ("registers", 3.0)] {

@@ -207,7 +207,10 @@ fn long_histories_have_consistent_results() {
 #[test]
 fn a_long_history_is_unknown_when_the_budget_is_spent() {
     let made = run_with_input(&["generate", "--ops", "20000", "--clients", "30", "--values", "5", "--seed", "1"], b"");
-    let checked = run_with_input(&["check", "-", "--budget-time", "0s"], &made.stdout);
-    assert_eq!(checked.status.code(), Some(2), "{}", out(&checked));
-    assert!(out(&checked).contains("The search ran out of time: valid up to operation "), "{}", out(&checked));
+    // On a busy machine, the grace period can end before the search has reported its progress.
+    crate::support::retry("a search reports its progress", 10, |_| {
+        let checked = run_with_input(&["check", "-", "--budget-time", "0s"], &made.stdout);
+        assert_eq!(checked.status.code(), Some(2), "{}", out(&checked));
+        out(&checked).contains("The search ran out of time: valid up to operation ").then_some(())
+    });
 }

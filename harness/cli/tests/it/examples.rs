@@ -43,11 +43,13 @@ fn paxos_and_overlapping_quorums_are_linearizable() {
     }
 }
 
-/// Reads are stale, but each client stays on one node and therefore sees its own writes.
+/// Reads are stale, but each client stays on one node and therefore sees its own writes. Some keys end
+/// with an older write, which these models allow.
 #[test]
 fn a_run_uses_the_checkers_that_are_named() {
     simulated("examples/quorum-r1w1.yaml --checkers session,staleness --rate 300")
-        .valid("session")
+        .unknown("lost-writes")
+        .and("session", "valid")
         .and("staleness", "valid")
         .and("faults-proven", "valid")
         .and("stats", "valid");

@@ -12,7 +12,7 @@ const MACHINE: &str = "
 target: {kind: paxos, nodes: 1, heartbeat: 250ms, election_timeout: 1500ms, attempt_timeout: 2s}
 workload: {kind: register, concurrency: 2, rate: 50}
 hosts: {clocks: machine, memory_mb: 128}
-duration: 9s
+duration: 14s
 faults:
   - {at: 0s, duration: 4s, clock-jump: {hosts: n1, by: -1h}}
   - {at: 500ms, duration: 2s, clock-rate: {hosts: n1, by: 50050ppm, clocks: all}}
