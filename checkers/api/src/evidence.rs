@@ -1,9 +1,11 @@
 //! The typed findings of a checker: evidence for obligations, and violations.
 
+mod examination;
+
 use duress_core::history::Time;
 use serde::{Deserialize, Serialize};
 
-pub use crate::examination::Examination;
+pub use self::examination::Examination;
 use crate::obligation::Obligation;
 use crate::report::Class;
 

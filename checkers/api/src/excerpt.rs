@@ -1,6 +1,6 @@
 //! Verdicts on excerpts of longer histories.
 
-use crate::examination::Examination;
+use crate::evidence::Examination;
 use crate::report::Report;
 
 /// Downgrades a violation to `unknown`, because the `unseen` operations outside the excerpt could explain it.

@@ -3,7 +3,7 @@
 use duress_core::history::packed::{CompactHistory, Table};
 
 use crate::checker::{Checker, Settings};
-use crate::examination::Examination;
+use crate::evidence::Examination;
 use crate::initial::Initial;
 use crate::report::Report;
 use crate::run::Run;

@@ -12,13 +12,10 @@ use crate::anomaly::AnomalyKind;
 use crate::budget::{Budget, Deadline};
 use crate::checker::Settings;
 use crate::coverage;
-use crate::examination::Examination;
+use crate::evidence::Examination;
 use crate::report::Verdict;
 use crate::run::Run;
 use crate::runner::examine_workload;
-
-/// The metric that counts the operations of the longest prefix that a checker was seen to support.
-pub const SUPPORTED: &str = "supported_operations";
 
 /// How far a property can be decided on a prefix.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -35,7 +35,7 @@ const EXCEPTIONS: &[(&str, &str)] = &[
     ("harness/engine/src/hunt/programs/excerpt.rs", "summary"),
     ("harness/reports/artifacts/src/messages.rs", "description"),
 ];
-/// The folders that search other programs' logs, for texts that they also list.
+/// The folders that search other programs' logs, whose words may occur in any literal.
 const LOG_READERS: &[&str] = &["checkers/health/src/log_patterns/"];
 
 /// The line and the name of each value of prose that `code` parses, and of each flag that it reads from metrics.
@@ -67,12 +67,12 @@ fn only_the_readers_of_old_files_parse_prose() {
     let trees: Vec<_> = product.map(|package| package.modules()).collect();
     let modules = trees.iter().flat_map(|tree| tree.modules()).filter(|module| !module.file.ends_with("released.rs"));
     let files: Vec<_> = modules.map(|module| (relative(&module.file), code_and_literals(&module.source))).collect();
-    let is_log_reader = |file: &str| LOG_READERS.iter().any(|folder| file.starts_with(folder));
-    let own = files.iter().filter(|(file, _)| !is_log_reader(file));
-    let messages: String = own.map(|(_, (_, literals))| messages(literals)).collect();
+    let messages: String = files.iter().map(|(_, (_, literals))| messages(literals)).collect();
     let mut found = Vec::new();
     for (file, (code, literals)) in &files {
-        let all = parsed_prose(code).into_iter().chain(parsed_messages(literals, &messages));
+        let reads_logs = LOG_READERS.iter().any(|folder| file.starts_with(folder));
+        let all =
+            parsed_prose(code).into_iter().chain(parsed_messages(literals, if reads_logs { "" } else { &messages }));
         found.extend(all.map(|(line, text)| (file, line, text)));
     }
     for (path, permitted) in EXCEPTIONS {

@@ -46,6 +46,8 @@ const EXCEPTIONS: &[(&str, &str)] = &[
     ("checkers/invariants/src/comments.rs", "hash order"),
     // Options that name a file are resolved before a run starts.
     ("harness/core/src/plugin/options/values.rs", "std::fs"),
+    // Names the files of the programs that a real run starts.
+    ("harness/core/logs/src/assertions.rs", "std::env"),
     // Distributions over a stream that is itself a pure function of the seed and a key.
     ("harness/core/src/seed", "rand::"),
 ];

@@ -265,7 +265,7 @@ impl Ledger {
             self.final_reads.remove(&name);
             self.read(name.clone(), pending, result);
         }
-        let empty = || Object::Queue { enqueued: HashMap::new(), dequeued: HashSet::new(), indeterminate_dequeues: 0 };
+        let empty = || Object::Queue { enqueued: BTreeMap::new(), dequeued: HashSet::new(), indeterminate_dequeues: 0 };
         if let Object::Queue { enqueued, dequeued, indeterminate_dequeues } =
             self.objects.entry(name).or_insert_with(empty)
         {

@@ -3,7 +3,7 @@
 //! Nothing here assumes an isolation level or a consistency model. An indeterminate update may take effect at any time
 //! or never, and a failed one never does.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::mem::discriminant;
 
 use duress_core::history::{Host, Process, Value};
@@ -109,7 +109,7 @@ pub(super) enum Object {
     Account(Sum),
     Queue {
         /// The acknowledged elements, each with its operation.
-        enqueued: HashMap<Value, usize>,
+        enqueued: BTreeMap<Value, usize>,
         dequeued: HashSet<Value>,
         /// Each may have removed one element.
         indeterminate_dequeues: usize,
@@ -167,7 +167,7 @@ fn collection_miss(added: &[(Value, usize)], result: &Value) -> Option<Miss> {
     let elements = if result.is_nil() { Some(&[][..]) } else { result.as_elements() };
     let present: HashSet<&Value> = elements.unwrap_or_default().iter().collect();
     let kind = discriminant(&added.first()?.0);
-    let is_readable = elements.is_some() && present.iter().all(|element| discriminant(*element) == kind);
+    let is_readable = elements.is_some_and(|all| all.iter().all(|element| discriminant(element) == kind));
     let missing = added.iter().filter(|(element, _)| !present.contains(element)).map(|(_, operation)| *operation);
     Miss::of(if is_readable { Cause::Missing } else { Cause::Unreadable }, missing)
 }

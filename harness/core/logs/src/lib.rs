@@ -5,14 +5,11 @@
 //! - [`Records`] joins the lines of a stack trace into one [`Record`].
 //! - [`buffering`] deals with output that a program holds back.
 //! - [`assertions`] names the files to which Antithesis SDKs write.
-#![warn(missing_docs)]
 
 pub mod assertions;
 pub mod buffering;
 mod escapes;
-mod json;
 mod line;
-mod logfmt;
 mod record;
 mod splitter;
 mod structured;

@@ -3,7 +3,10 @@
 //! The first line is `LEVEL message name=value …`. A value with line breaks, such as a stack trace, follows on lines of
 //! its own. After a message with line breaks, the other fields come last.
 
-use crate::{json, logfmt, without_escapes};
+mod json;
+mod logfmt;
+
+use crate::without_escapes;
 
 /// The names and values of a line, in its order.
 pub(crate) type Fields = Vec<(String, String)>;

@@ -1,5 +1,7 @@
 //! The events of a run.
 
+mod released;
+
 use std::collections::BTreeMap;
 use std::fmt;
 
@@ -144,7 +146,8 @@ mod stored {
     use serde::Deserialize;
     use smol_str::SmolStr;
 
-    use crate::history::{Host, Op, Outcome, Process, Stage, Value, released};
+    use super::released;
+    use crate::history::{Host, Op, Outcome, Process, Stage, Value};
 
     #[derive(Deserialize)]
     pub(super) struct Evidence {

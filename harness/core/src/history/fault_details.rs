@@ -1,12 +1,14 @@
 //! The details of a fault that checkers use. A fault's description repeats them for people.
 
+pub(super) mod released;
+
 use std::fmt;
 use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
 
 use smol_str::SmolStr;
 
-use crate::history::{Event, EventKind, Fact, Host, Stage, Value, released};
+use crate::history::{Event, EventKind, Fact, Host, Stage, Value};
 
 /// The details of one fault. A history stores them as a fact that follows the fault's start.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -19,7 +19,6 @@ mod operation;
 pub mod packed;
 mod pairing;
 pub mod registers;
-mod released;
 pub mod reply_fields;
 pub mod syntax;
 pub mod transactions;

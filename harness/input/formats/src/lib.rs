@@ -49,7 +49,7 @@ pub use duress_core::history::{
 };
 
 pub use self::alternatives::{OtherReading, other_readings};
-pub use self::columns::{ColumnMap, Directive, MapEntry};
+pub use self::columns::{ColumnMap, Columns, Directive, MapEntry};
 pub use self::conventions::states_conventions;
 pub use self::detect::detect;
 pub use self::doubt::Doubt;
@@ -60,5 +60,5 @@ pub use self::input::source::MAX_ENTRY;
 pub use self::merge::merge;
 pub use self::options::{Keys, Options, Order, ReadPlan};
 pub use self::read::Parsed;
-pub use self::released::{Alternative, Columns, alternatives, read, read_again, read_from};
+pub use self::released::{Alternative, alternatives, read, read_again, read_from};
 pub use self::writers::{ConversionLoss, header_lines, losses, write};

@@ -7,14 +7,10 @@ use std::io::Read;
 
 use duress_core::history::Imported;
 
-use crate::columns::{ColumnMap, Directive, MapEntry};
+use crate::columns::{ColumnMap, Columns, Directive, MapEntry};
 use crate::pairing::unused_columns::NOTE;
 use crate::read::read_text;
 use crate::{Field, Options, OtherReading, ReadError, ReadPlan, fast_path, input, other_readings};
-
-/// Explicit field mappings, each to a field name or a column number starting at 1.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Columns(pub Vec<(Field, String)>);
 
 impl From<&Columns> for ColumnMap {
     fn from(Columns(entries): &Columns) -> ColumnMap {

@@ -6,7 +6,8 @@
 use std::time::Duration;
 
 use crate::support::*;
-use duress_core::history::jsonl;
+use duress_core::history::fault_details::FaultDetails;
+use duress_core::history::{Event, EventKind, jsonl};
 use duress_core::seed::Seed;
 use duress_kv::primary_backup::{self, Failover};
 use duress_kv::quorum;
@@ -64,7 +65,9 @@ fn fingerprint(hash: Seed, run: SimRun) -> Seed {
         other => panic!("the run was cut short: {other:?}"),
     };
     let mut text = format!("{} {} {ending}\n", run.trace_hash, run.stats.events).into_bytes();
-    for event in &run.events {
+    // The details of a fault repeat its description.
+    let is_details = |event: &Event| matches!(&event.kind, EventKind::Fact(fact) if fact.what == FaultDetails::FACT);
+    for event in run.events.iter().filter(|event| !is_details(event)) {
         jsonl::write(event, &mut text).unwrap();
     }
     hash.derive(&String::from_utf8_lossy(&text))

@@ -1,5 +1,7 @@
 //! The reason why a simulation could not continue.
 
+mod released;
+
 use std::fmt;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -71,5 +73,5 @@ pub(crate) fn serialize<S: Serializer>(abort: &Option<Abort>, serializer: S) -> 
 
 pub(crate) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Abort>, D::Error> {
     let Stored { aborted, abort } = Stored::deserialize(deserializer)?;
-    Ok(abort.or_else(|| aborted.as_deref().map(crate::released::abort)))
+    Ok(abort.or_else(|| aborted.as_deref().map(released::abort)))
 }

@@ -4,7 +4,6 @@
 
 mod abort;
 mod coverage;
-mod released;
 mod relocated;
 mod timeline;
 mod trace;

@@ -3,17 +3,18 @@
 //! An [`Examination`] keeps its [`Report`] up to date as a view for people and for stored results. Decisions read only
 //! the examination's own fields.
 
+mod released;
+
 use std::collections::BTreeMap;
 use std::ops::{Deref, DerefMut};
 
 use duress_core::history::Time;
 
+use super::{Evidence, Violation};
 use crate::anomaly::{AnomalyKind, AnomalyRecord};
 use crate::budget::Limit;
 use crate::coverage::{Coverage, OPERATIONS};
-use crate::evidence::{Evidence, Violation};
 use crate::obligation::Obligation;
-use crate::released;
 use crate::report::{Class, Report, Verdict};
 
 /// Everything that one checker found in one run. It dereferences to its report, for explanations, metrics and tables.

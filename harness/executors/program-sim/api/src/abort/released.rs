@@ -1,6 +1,6 @@
 //! Reads the data that the records of earlier releases have only as text.
 
-use crate::{Abort, AbortCause};
+use super::{Abort, AbortCause};
 
 /// The abort that a message describes.
 pub(crate) fn abort(message: &str) -> Abort {

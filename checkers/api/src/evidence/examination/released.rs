@@ -7,14 +7,15 @@ use std::collections::BTreeMap;
 
 use smol_str::{SmolStr, format_smolstr};
 
+use super::{Examination, Findings};
 use crate::anomaly::{AnomalyKind, AnomalyRecord};
 use crate::budget::Limit;
 use crate::coverage::{Coverage, OPERATIONS};
-use crate::examination::{Examination, Findings};
 use crate::report::{Class, Report, Table, Verdict};
 use crate::text;
-use crate::unclear::SUPPORTED;
 
+/// The metric that counts the operations of the longest prefix that a checker was seen to support.
+const SUPPORTED: &str = "supported_operations";
 const ANOMALY_TITLE: &str = "Anomalies";
 const ANOMALY_COLUMNS: [&str; 6] = ["anomaly", "count", "violates", "prohibited", "cycle", "lines"];
 /// The most edges and lines in one row of the table. A longer list ends in an ellipsis.

@@ -1,6 +1,6 @@
 //! Parses `key=value` pairs, as Go's `slog` and logrus and Python's structlog write them.
 
-use crate::structured::{Fields, quoted};
+use super::{Fields, quoted};
 
 /// The text before the first pair, and the pairs, if the line ends with nothing else.
 pub(crate) fn pairs(line: &str) -> Option<(&str, Fields)> {

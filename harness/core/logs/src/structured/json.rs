@@ -3,7 +3,7 @@
 //! Unlike a general parser, this keeps the order of the fields and the digits of numbers, and accepts the `NaN` and
 //! `Infinity` that Python writes.
 
-use crate::structured::Fields;
+use super::Fields;
 
 const MAX_DEPTH: usize = 32;
 /// A longer path keeps only its last name, so that the fields take space linear in the length of the line.
@@ -47,13 +47,13 @@ fn value<'a>(text: &'a str, path: &str, depth: usize, fields: &mut Fields) -> Op
 }
 
 fn string(text: &str) -> Option<(String, &str)> {
-    let (contents, rest) = crate::structured::quoted(text, b'"')?;
+    let (contents, rest) = super::quoted(text, b'"')?;
     if !contents.contains('\\') {
         return Some((contents.into(), rest));
     }
     // Some loggers leave control characters or halves of surrogate pairs in their strings.
     let strict = serde_json::from_str(&text[..contents.len() + 2]);
-    Some((strict.unwrap_or_else(|_| crate::logfmt::unescape(contents)), rest))
+    Some((strict.unwrap_or_else(|_| super::logfmt::unescape(contents)), rest))
 }
 
 /// A number or a constant.

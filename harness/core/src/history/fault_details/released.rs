@@ -1,16 +1,11 @@
 //! Reads the data that the histories of earlier releases have only in descriptions.
 
+use super::{Ending, FaultDetails, NodeExit};
 use crate::history::FaultEvent;
-use crate::history::fault_details::{Ending, FaultDetails, NodeExit};
 
 /// The status in the description of an `exit` fault, such as `signal: 11 (SIGSEGV)`. [`FaultDetails`] has it as a number.
 pub fn exit_status(description: &str) -> Option<&str> {
     Some(description.split(';').next()?.split_once("exited: ")?.1)
-}
-
-/// Whether evidence without measurements describes a fault that was abandoned.
-pub(super) fn is_not_injected(description: &str) -> bool {
-    description.contains(": not injected: ")
 }
 
 /// The details in the description of a fault's start.
