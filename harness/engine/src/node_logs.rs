@@ -14,7 +14,7 @@ use duress_health::liveness;
 use duress_health::log_patterns::{self, Log, Search};
 use duress_logs::assertions::Writer;
 use duress_logs::buffering::BufferedOutput;
-use duress_logs::{Record, Records, without_escapes};
+use duress_logs::without_escapes;
 use duress_scenario::Scenario;
 
 use crate::RunDir;
@@ -196,8 +196,12 @@ fn search(directory: &RunDir, scenario: &Scenario, run: &Run<'_>, time: Duration
 }
 
 /// The records of all readable logs, one log after another.
-pub(crate) fn records(directory: &RunDir) -> impl Iterator<Item = Record> {
-    list(directory, []).into_iter().filter_map(|log| open(&log.path).ok()).flat_map(|log| Records::new(log).flatten())
+#[cfg(feature = "run")]
+pub(crate) fn records(directory: &RunDir) -> impl Iterator<Item = duress_logs::Record> {
+    list(directory, [])
+        .into_iter()
+        .filter_map(|log| open(&log.path).ok())
+        .flat_map(|log| duress_logs::Records::new(log).flatten())
 }
 
 /// The name and the end of each readable log, without terminal escapes.
