@@ -11,7 +11,7 @@ use duress_testkit::requires;
 
 use self::Expected::{At, Finding, Nothing};
 
-/// What the log of a case must show.
+/// The expected findings in the log of one case.
 #[derive(Clone, Copy, Debug)]
 enum Expected {
     /// One failure, at the source line with this comment.

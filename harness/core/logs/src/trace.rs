@@ -5,7 +5,7 @@ use crate::Line;
 /// The first line of a Python traceback.
 pub const PYTHON_TRACEBACK: &str = "Traceback (most recent call last):";
 
-/// What the current record has shown so far.
+/// The position of the reader within a stack trace.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum State {
     /// Any other line. Frames may follow, because Java and Node.js print no heading.

@@ -11,7 +11,7 @@ use duress_lifecycle::{TrackerFactory, WriteTracker};
 use duress_scenario::{CheckerConfig, Scenario, Workload};
 use duress_standard_workloads::custom;
 
-/// What a workload's checkers require of its final reads, in ascending strength.
+/// How current the final reads must be for a workload's checkers, from weakest to strongest.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Freshness {
     /// Nothing: they can be ordered before the writes.
@@ -113,7 +113,7 @@ fn repeats_reads(scenario: &Scenario) -> bool {
 pub(super) fn checker(scenario: &Scenario) -> Option<LostWrites> {
     let is_required = |one: &CheckerConfig| configures(one) && !one.options.flag(lost_writes::ALLOW.name);
     let workloads = tracked(scenario, |is_reported| is_reported);
-    // A scenario that asks for the check is told if there is nothing to check.
+    // If the scenario lists the checker but no workload is tracked, the checker reports UNKNOWN.
     let workloads = workloads.or_else(|| scenario.checkers.iter().flatten().any(is_required).then(Vec::new))?;
     let max_lag = if repeats_reads(scenario) { scenario.limits.recovery } else { Duration::ZERO };
     Some(LostWrites::new(workloads, max_lag))
