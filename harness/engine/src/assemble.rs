@@ -296,7 +296,7 @@ pub fn checkers(engine: &Engine, scenario: &Scenario, manual_run: Option<&Run<'_
         }
         own.extend(chosen.into_iter().map(|checker| restrict(checker, Some(part.kind()), scenario)));
     }
-    own.extend(durability::checker(scenario).map(|checker| Box::new(checker) as _));
+    own.extend(durability::checkers(scenario).into_iter().map(|checker| Box::new(checker) as _));
     // Programs come after the searches, so that one that hangs cannot use up their time.
     own.extend(programs.iter().map(|one| restrict(Box::new(ProgramChecker::from_config(one)), one.workload, scenario)));
     let mut checkers = duress_catalog::for_run(own, scenario.target.has_leader(), scenario.limits.min_ok);

@@ -109,14 +109,19 @@ fn repeats_reads(scenario: &Scenario) -> bool {
     !scenario.target.facts().has_log
 }
 
-/// The `lost-writes` checker, if the scenario's other checkers would accept the loss of a write.
-pub(super) fn checker(scenario: &Scenario) -> Option<LostWrites> {
-    let is_required = |one: &CheckerConfig| configures(one) && !one.options.flag(lost_writes::ALLOW.name);
-    let workloads = tracked(scenario, |is_reported| is_reported);
-    // If the scenario lists the checker but no workload is tracked, the checker reports UNKNOWN.
-    let workloads = workloads.or_else(|| scenario.checkers.iter().flatten().any(is_required).then(Vec::new))?;
+/// The `lost-writes` checker, if the scenario's other checkers would accept the loss of a write. If an entry of
+/// `checkers` applies to no tracked workload, there is also an instance without workloads, which reports UNKNOWN.
+pub(super) fn checkers(scenario: &Scenario) -> Vec<LostWrites> {
+    let parts = scenario.workload.parts();
+    let is_required = |one: &&CheckerConfig| configures(one) && !one.options.flag(lost_writes::ALLOW.name);
+    let has_no_workload = |one: &CheckerConfig| {
+        let mut applicable = parts.iter().filter(|part| one.workload.is_none_or(|name| name == part.kind()));
+        applicable.all(|part| tracking(scenario, part).is_none())
+    };
+    let unchecked = scenario.checkers.iter().flatten().filter(is_required).any(has_no_workload).then(Vec::new);
     let max_lag = if repeats_reads(scenario) { scenario.limits.recovery } else { Duration::ZERO };
-    Some(LostWrites::new(workloads, max_lag))
+    let instances = tracked(scenario, |is_reported| is_reported).into_iter().chain(unchecked);
+    instances.map(|workloads| LostWrites::new(workloads, max_lag)).collect()
 }
 
 struct Tracker(Ledger);

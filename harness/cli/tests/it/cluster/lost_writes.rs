@@ -167,3 +167,13 @@ checkers: {checkers}"
     assert!(repeated > unrepeated && !hash.is_empty());
     assert_eq!(hash, same_hash);
 }
+
+#[test]
+fn the_check_is_unknown_for_a_workload_without_data_beside_one_that_is_checked() {
+    let scenario = "target: {kind: paxos, nodes: 3}\nworkload: [{kind: register}, {kind: lock}]\nduration: 2s
+checkers: [{kind: session, workload: register}, {kind: lost-writes, workload: lock}]";
+    let results = run(&Workspace::new(), scenario, "--backend sim");
+    let reports = results["reports"].as_array().unwrap().iter().filter(|one| one["checker"] == "lost-writes");
+    let verdicts: Vec<_> = reports.map(|one| &one["verdict"]).collect();
+    assert_eq!(verdicts, ["valid", "unknown"], "{results}");
+}
