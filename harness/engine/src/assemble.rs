@@ -68,8 +68,9 @@ fn require_plugins(engine: &Engine, scenario: &Scenario) -> Result<(), Failure> 
     }
 }
 
-/// Refuses faults that would have no effect on the scenario's target. The adversary looks ahead on a clone of a node.
+/// Refuses options and faults that would have no effect. The adversary looks ahead on a clone of a node.
 pub(crate) fn require_supported(engine: &Engine, scenario: &Scenario, kinds: &[Kind]) -> Result<(), Failure> {
+    durability::check_options(scenario).map_err(Failure::Usage)?;
     let machines = engine.target_of(scenario)?.machines();
     if kinds.contains(&Kind::Adversary) && machines.is_some_and(|machines| !machines.is_cloneable()) {
         return Err(Failure::Usage(format!(

@@ -27,6 +27,26 @@ pub(super) fn configures(checker: &CheckerConfig) -> bool {
     checker.plugin.name == lost_writes::NAME
 }
 
+/// Refuses options of `lost-writes` that contradict each other.
+pub(super) fn check_options(scenario: &Scenario) -> Result<(), String> {
+    let entries = || scenario.checkers.iter().flatten().enumerate().filter(|(_, one)| configures(one));
+    let settings =
+        |one: &CheckerConfig| (one.options.flag(lost_writes::ALLOW.name), WriteOrder::from_options(&one.options));
+    for (index, entry) in entries() {
+        let overlaps = |other: &CheckerConfig| entry.workload.zip(other.workload).is_none_or(|(a, b)| a == b);
+        if matches!(settings(entry), (true, order) if order != WriteOrder::Unknown) {
+            return Err(format!("checkers[{index}]: `allow: true` turns lost-writes off; remove it or `write_order`"));
+        }
+        if let Some((other, _)) = entries().find(|(_, other)| overlaps(other) && settings(other) != settings(entry)) {
+            return Err(format!(
+                "checkers[{index}] and checkers[{other}] give lost-writes different options for the same workload; \
+                 remove one, or give each its own `workload`"
+            ));
+        }
+    }
+    Ok(())
+}
+
 fn freshness_of_level(options: &Opts) -> Freshness {
     match Level::named(options.choice(ISOLATION.name)).map(Level::order) {
         Some(Order::RealTime) | None => Freshness::Immediate,

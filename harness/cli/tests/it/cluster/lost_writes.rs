@@ -177,3 +177,16 @@ checkers: [{kind: session, workload: register}, {kind: lost-writes, workload: lo
     let verdicts: Vec<_> = reports.map(|one| &one["verdict"]).collect();
     assert_eq!(verdicts, ["valid", "unknown"], "{results}");
 }
+
+#[test]
+fn contradictory_options_are_refused() {
+    let here = Workspace::new();
+    for (checkers, message) in [
+        ("{kind: lost-writes, allow: true, write_order: any}", "remove it or `write_order`"),
+        ("{kind: lost-writes, allow: true}, {kind: lost-writes, workload: register}", "different options"),
+    ] {
+        here.write("case.yaml", &format!("target: paxos\nworkload: register\ncheckers: [{checkers}]"));
+        let output = here.text("run case.yaml --backend sim", 255);
+        assert!(output.contains(message), "{output}");
+    }
+}
