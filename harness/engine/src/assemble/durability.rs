@@ -29,22 +29,15 @@ pub(super) fn configures(checker: &CheckerConfig) -> bool {
 
 /// Refuses options of `lost-writes` that contradict each other.
 pub(super) fn check_options(scenario: &Scenario) -> Result<(), String> {
-    let entries = || scenario.checkers.iter().flatten().enumerate().filter(|(_, one)| configures(one));
-    let settings =
-        |one: &CheckerConfig| (one.options.flag(lost_writes::ALLOW.name), WriteOrder::from_options(&one.options));
-    for (index, entry) in entries() {
-        let overlaps = |other: &CheckerConfig| entry.workload.zip(other.workload).is_none_or(|(a, b)| a == b);
-        if matches!(settings(entry), (true, order) if order != WriteOrder::Unknown) {
-            return Err(format!("checkers[{index}]: `allow: true` turns lost-writes off; remove it or `write_order`"));
+    let is_contradictory = |one: &CheckerConfig| {
+        one.options.flag(lost_writes::ALLOW.name) && WriteOrder::from_options(&one.options) != WriteOrder::Unknown
+    };
+    match scenario.checkers.iter().flatten().position(|one| configures(one) && is_contradictory(one)) {
+        Some(index) => {
+            Err(format!("checkers.{index}: `allow: true` turns lost-writes off; remove it or `write_order`"))
         }
-        if let Some((other, _)) = entries().find(|(_, other)| overlaps(other) && settings(other) != settings(entry)) {
-            return Err(format!(
-                "checkers[{index}] and checkers[{other}] give lost-writes different options for the same workload; \
-                 remove one, or give each its own `workload`"
-            ));
-        }
+        None => Ok(()),
     }
-    Ok(())
 }
 
 fn freshness_of_level(options: &Opts) -> Freshness {

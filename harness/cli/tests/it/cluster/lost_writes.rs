@@ -183,7 +183,7 @@ fn contradictory_options_are_refused() {
     let here = Workspace::new();
     for (checkers, message) in [
         ("{kind: lost-writes, allow: true, write_order: any}", "remove it or `write_order`"),
-        ("{kind: lost-writes, allow: true}, {kind: lost-writes, workload: register}", "different options"),
+        ("{kind: lost-writes, allow: true}, {kind: lost-writes, workload: register}", "listed twice"),
     ] {
         here.write("case.yaml", &format!("target: paxos\nworkload: register\ncheckers: [{checkers}]"));
         let output = here.text("run case.yaml --backend sim", 255);
