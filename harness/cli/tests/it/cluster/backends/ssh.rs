@@ -89,6 +89,20 @@ fn the_agent_forgets_connections_after_a_power_loss() {
     silent_hosts::check_run(&folder, cases, &output);
 }
 
+#[requires("userns", "fuse", "sshd", "ssh", "ssh-keygen")]
+#[test]
+fn the_agent_passes_on_failed_assertions() {
+    let (_machine, host) = (share_machine(), Loopback::start());
+    let here = &host.remote.workspace;
+    let assertion = r#"{"antithesis_assert": {"assert_type": "always", "display_type": "Always", "id": "sum", "message": "sum", "hit": true, "must_hit": true, "condition": false}}"#;
+    here.write("node.sh", &format!("echo '{assertion}' >\"$ANTITHESIS_SDK_LOCAL_OUTPUT\"\nexec sleep 1000"));
+    here.write("client.sh", r#"while read -r _; do echo '{"type": "ok", "value": null}'; done"#);
+    let target = "{kind: exec, nodes: 1, command: [sh, '{here}/node.sh'], client: {command: [sh, '{here}/client.sh']}}";
+    here.write("s.yaml", &format!("target: {target}\nworkload: {{kind: register, rate: 20, mix: {{read: 1}}}}"));
+    host.remote.expect("run s.yaml --faults none --duration 1s", 1, "");
+    assert_eq!(crate::support::stored_results(&here.latest("s"))["violations"][0]["signature"], "sum");
+}
+
 /// All remote backends share the agent, which passes on the nodes' observations and runs conformance scripts.
 #[requires("userns", "fuse", "sshd", "ssh", "ssh-keygen")]
 #[test]
