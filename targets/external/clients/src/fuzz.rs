@@ -98,6 +98,11 @@ pub fn zookeeper(input: &[u8]) -> bool {
     play(input, Zookeeper::start, templates.map(String::from))
 }
 
+/// Checks a certificate as if it had issued itself. The whole input is its encoding.
+pub fn certificate(input: &[u8]) -> bool {
+    crate::tls::accepts_as_own_issuer(input)
+}
+
 #[cfg(test)]
 mod tests {
     use std::path::Path;
@@ -111,6 +116,7 @@ mod tests {
             ("bson", bson),
             ("mysql", mysql),
             ("nats", nats),
+            ("certificate", certificate),
             ("zookeeper", zookeeper),
         ];
         for (corpus, entry) in entries {

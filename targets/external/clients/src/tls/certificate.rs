@@ -1,19 +1,23 @@
 //! Reads X.509 certificates of any version (RFC 5280, section 4).
+//!
+//! `x509-cert` is not used, because its dates cannot be before 1970. The fuzz target `certificate` covers this parser.
 
 use der::asn1::{AnyRef, BitStringRef, ObjectIdentifier};
 use der::{Decode, Reader, SliceReader, Tag, Tagged};
 
+use super::names::{Distinguished, Name};
 use super::signature::{Algorithm, Hash, PublicKey};
 
-/// The fields that verification needs. Names hold the contents of their DER sequences.
+/// The fields that verification needs.
 pub(super) struct Certificate<'a> {
     /// The whole encoding of the signed part.
     pub(super) signed: &'a [u8],
     /// `None` if the issuer's algorithm is not supported.
     pub(super) algorithm: Option<Algorithm>,
     pub(super) signature: &'a [u8],
-    pub(super) issuer: &'a [u8],
-    pub(super) subject: &'a [u8],
+    pub(super) issuer: Distinguished,
+    pub(super) subject: Distinguished,
+    pub(super) is_version_1: bool,
     /// The first and the last valid second, as the number YYYYMMDDhhmmss.
     pub(super) validity: [u64; 2],
     pub(super) key: PublicKey<'a>,
@@ -23,8 +27,13 @@ pub(super) struct Certificate<'a> {
 /// The default describes a certificate without extensions, such as one of version 1.
 #[derive(Default)]
 pub(super) struct Extensions<'a> {
-    /// For a CA, how many intermediate certificates may follow it.
-    pub(super) path_length: Option<usize>,
+    /// `None` without basic constraints.
+    pub(super) is_authority: Option<bool>,
+    /// How many intermediate certificates may follow this one.
+    pub(super) path_length: Option<u16>,
+    /// The first eight bits of the key usage, and of Netscape's certificate type.
+    pub(super) key_usage: Option<u8>,
+    pub(super) netscape_type: Option<u8>,
     pub(super) names: Vec<Name<'a>>,
     /// Name constraints on the certificates below this one.
     pub(super) permitted: Vec<Name<'a>>,
@@ -34,13 +43,9 @@ pub(super) struct Extensions<'a> {
     pub(super) has_unknown_critical: bool,
 }
 
-/// An alternative name, or a name constraint. Other kinds of names cannot identify a server.
-#[derive(Clone, Copy)]
-pub(super) enum Name<'a> {
-    Dns(&'a [u8]),
-    /// In a constraint, a mask follows the address.
-    Ip(&'a [u8]),
-}
+/// The extended key usages of a server: its own, any, and the two of server-gated cryptography.
+const SERVER_USAGES: [&str; 4] =
+    ["1.3.6.1.5.5.7.3.1", "2.5.29.37.0", "1.3.6.1.4.1.311.10.3.3", "2.16.840.1.113730.4.1"];
 
 /// The elements of a sequence or a set, given its contents.
 fn elements(contents: &[u8]) -> Option<Vec<AnyRef<'_>>> {
@@ -75,9 +80,24 @@ fn time(element: AnyRef<'_>) -> Option<u64> {
     }
 }
 
+fn distinguished(name: AnyRef<'_>) -> Option<Distinguished> {
+    let mut attributes = Vec::new();
+    for set in elements(name.value())? {
+        for attribute in elements(set.value())? {
+            let [id, text] = elements(attribute.value())?[..] else { return None };
+            let words: Vec<_> = text.value().split(u8::is_ascii_whitespace).filter(|word| !word.is_empty()).collect();
+            attributes.push((oid(id), words.join(&b' ').to_ascii_lowercase()));
+        }
+    }
+    Some(attributes)
+}
+
 fn name(element: AnyRef<'_>) -> Option<Name<'_>> {
     match field_number(element)? {
+        1 => Some(Name::Email(element.value())),
         2 => Some(Name::Dns(element.value())),
+        4 => distinguished(AnyRef::from_der(element.value()).ok()?).map(Name::Directory),
+        6 => Some(Name::Uri(element.value())),
         7 => Some(Name::Ip(element.value())),
         _ => None,
     }
@@ -126,14 +146,17 @@ impl<'a> Extensions<'a> {
         let parts = elements(extension.value())?;
         let sequence = || elements(AnyRef::from_der(parts.last()?.value()).ok()?.value());
         let is_true = |flag: &AnyRef<'_>| flag.tag() == Tag::Boolean && flag.value() != [0];
+        let flags = || Some(*AnyRef::from_der(parts.last()?.value()).ok()?.value().get(1).unwrap_or(&0));
         match oid(*parts.first()?).as_str() {
-            // Key usage and certificate policies do not restrict this client.
-            "2.5.29.15" | "2.5.29.32" => {}
+            // Like OpenSSL by default, this client checks neither policies nor revocations.
+            "2.5.29.31" | "2.5.29.32" | "2.5.29.33" | "2.5.29.36" | "2.5.29.54" | "1.3.6.1.5.5.7.48.1.5" => {}
+            "2.5.29.15" => self.key_usage = Some(flags()?),
+            "2.16.840.1.113730.1.1" => self.netscape_type = Some(flags()?),
             "2.5.29.17" => self.names = sequence()?.into_iter().filter_map(name).collect(),
             "2.5.29.19" => {
                 let constraints = sequence()?;
-                let length = constraints.get(1).map_or(Some(u16::MAX), |length| length.decode_as().ok())?;
-                self.path_length = constraints.first().is_some_and(is_true).then_some(length.into());
+                self.is_authority = Some(constraints.first().is_some_and(is_true));
+                self.path_length = constraints.get(1).map(|length| length.decode_as()).transpose().ok()?;
             }
             "2.5.29.30" => {
                 for list in sequence()? {
@@ -144,7 +167,7 @@ impl<'a> Extensions<'a> {
                 }
             }
             "2.5.29.37" => {
-                let is_server = |usage| matches!(oid(usage).as_str(), "1.3.6.1.5.5.7.3.1" | "2.5.29.37.0");
+                let is_server = |usage| SERVER_USAGES.contains(&oid(usage).as_str());
                 self.excludes_servers = !sequence()?.into_iter().any(is_server);
             }
             _ => self.has_unknown_critical |= parts.iter().any(is_true),
@@ -156,14 +179,14 @@ impl<'a> Extensions<'a> {
 impl<'a> Certificate<'a> {
     /// Returns `None` if the certificate is malformed.
     pub(super) fn parse(der: &'a [u8]) -> Option<Certificate<'a>> {
-        let contents = AnyRef::from_der(der).ok()?.value();
-        let [fields, _, signature] = elements(contents)?[..] else { return None };
+        let contents = AnyRef::from_der(der).ok().filter(|all| all.tag() == Tag::Sequence)?.value();
+        let [fields, outer_identifier, signature] = elements(contents)?[..] else { return None };
         // The version, the extensions and the other optional fields are numbered.
         let (numbered, fields): (Vec<_>, Vec<_>) =
             elements(fields.value())?.into_iter().partition(|field| field_number(*field).is_some());
         let [_serial, identifier, issuer, validity, subject, key] = fields[..] else { return None };
         let [first, last] = elements(validity.value())?[..] else { return None };
-        let mut extensions = Extensions::default();
+        let (is_version_1, mut extensions) = (numbered.is_empty(), Extensions::default());
         if let Some(list) = numbered.into_iter().find(|field| field_number(*field) == Some(3)) {
             elements(AnyRef::from_der(list.value()).ok()?.value())?
                 .into_iter()
@@ -171,22 +194,23 @@ impl<'a> Certificate<'a> {
         }
         Some(Certificate {
             signed: SliceReader::new(contents).ok()?.tlv_bytes().ok()?,
-            algorithm: algorithm(identifier),
+            algorithm: algorithm(identifier).filter(|_| identifier == outer_identifier),
             signature: bits(signature)?,
-            issuer: issuer.value(),
-            subject: subject.value(),
+            issuer: distinguished(issuer)?,
+            subject: distinguished(subject)?,
+            is_version_1,
             validity: [time(first)?, time(last)?],
             key: public_key(key)?,
             extensions,
         })
     }
 
-    pub(super) fn common_names(&self) -> impl Iterator<Item = &'a [u8]> {
-        let sets = elements(self.subject).unwrap_or_default();
-        let attributes = sets.into_iter().filter_map(|set| elements(set.value())).flatten();
-        attributes.filter_map(|attribute| match elements(attribute.value())?[..] {
-            [id, text] if oid(id) == "2.5.4.3" => Some(text.value()),
-            _ => None,
-        })
+    /// The values of one attribute of the subject.
+    pub(super) fn attribute(&self, wanted: &str) -> impl Iterator<Item = &[u8]> {
+        self.subject.iter().filter(move |(id, _)| id == wanted).map(|(_, text)| text.as_slice())
+    }
+
+    pub(super) fn is_self_issued(&self) -> bool {
+        self.subject == self.issuer
     }
 }

@@ -6,8 +6,13 @@ mod certificate;
 mod disabled;
 #[cfg(feature = "tls")]
 mod enabled;
+#[cfg(test)]
+#[cfg(feature = "tls")]
+mod generated;
 #[cfg(feature = "tls")]
 mod keys;
+#[cfg(feature = "tls")]
+mod names;
 #[cfg(feature = "tls")]
 mod signature;
 #[cfg(test)]
@@ -20,3 +25,5 @@ mod verifier;
 pub(crate) use disabled::Tls;
 #[cfg(feature = "tls")]
 pub(crate) use enabled::Tls;
+#[cfg(any(feature = "fuzz", all(test, feature = "all")))]
+pub(crate) use verifier::accepts_as_own_issuer;

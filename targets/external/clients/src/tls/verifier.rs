@@ -1,4 +1,4 @@
-//! Verifies a server's certificate as the clients of databases do.
+//! Verifies a server's certificate as OpenSSL does for the clients of databases.
 //!
 //! rustls's verifier follows the rules of the web. Test clusters break them: their certificates are of version 1, are
 //! marked as CAs, or have only a common name.
@@ -10,7 +10,8 @@ use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, Server
 use rustls::pki_types::{CertificateDer, IpAddr, ServerName, UnixTime};
 use rustls::{CertificateError, DigitallySignedStruct, Error, SignatureScheme};
 
-use super::certificate::{Certificate, Name};
+use super::certificate::{Certificate, Extensions};
+use super::names::{COMMON_NAME, EMAIL_ADDRESS, Name, has_wildcard_for, is_host_name};
 use super::signature::{Algorithm, SCHEMES};
 
 /// Bounds the search for a chain, and so its length.
@@ -25,7 +26,8 @@ pub(super) struct Verifier {
 
 /// The search for a chain from the server's certificate to a trusted one (RFC 5280, section 6).
 struct Search<'a> {
-    server: &'a Certificate<'a>,
+    /// The certificates so far, starting with the server's.
+    chain: Vec<&'a Certificate<'a>>,
     /// The possible issuers, and whether each is trusted.
     issuers: &'a [(Certificate<'a>, bool)],
     /// In the format of [`Certificate::validity`].
@@ -33,63 +35,87 @@ struct Search<'a> {
     signatures_left: u32,
 }
 
-impl Search<'_> {
-    /// `depth` is the number of certificates below `certificate`.
-    fn verify(
-        &mut self,
-        certificate: &Certificate<'_>,
-        is_trusted: bool,
-        depth: usize,
-    ) -> Result<(), CertificateError> {
-        match certificate {
+impl<'a> Search<'a> {
+    /// Extends the chain with a certificate, and then up to a trusted one.
+    fn verify(&mut self, certificate: &'a Certificate<'a>, is_trusted: bool) -> Result<(), CertificateError> {
+        match &certificate.extensions {
+            extensions if extensions.has_unknown_critical => return Err(CertificateError::UnhandledCriticalExtension),
+            extensions if extensions.excludes_servers => return Err(CertificateError::InvalidPurpose),
+            _ if self.chain.is_empty() && !may_serve(certificate) => return Err(CertificateError::InvalidPurpose),
+            _ if !self.obeys_constraints_of(certificate) => return Err(CertificateError::NotValidForName),
             // A trust anchor has no validity period (RFC 5280, section 6.1.1), so simulated dates cannot affect it.
             _ if is_trusted => return Ok(()),
             _ if self.now > certificate.validity[1] => return Err(CertificateError::Expired),
             _ if self.now < certificate.validity[0] => return Err(CertificateError::NotValidYet),
-            Certificate { extensions, .. } if extensions.has_unknown_critical => {
-                return Err(CertificateError::UnhandledCriticalExtension);
-            }
-            Certificate { extensions, .. } if extensions.excludes_servers => {
-                return Err(CertificateError::InvalidPurpose);
-            }
             _ => {}
         }
         #[expect(deprecated, reason = "its successor needs the list of supported algorithms")]
         let algorithm = certificate.algorithm.ok_or(CertificateError::UnsupportedSignatureAlgorithm)?;
         let mut result = Err(CertificateError::UnknownIssuer);
+        self.chain.push(certificate);
         for (issuer, is_trusted) in self.issuers {
-            let may_sign = *is_trusted || issuer.extensions.path_length.is_some_and(|length| depth <= length);
             let is_candidate = issuer.subject == certificate.issuer && issuer.signed != certificate.signed;
-            if result.is_err() && is_candidate && may_sign && self.signatures_left > 0 {
+            if result.is_err() && is_candidate && self.may_sign(issuer, *is_trusted) && self.signatures_left > 0 {
                 self.signatures_left -= 1;
                 if issuer.key.has_signed(algorithm, certificate.signed, certificate.signature) {
-                    result = match self.server.extensions.names.iter().all(|name| permits(issuer, *name)) {
-                        true => self.verify(issuer, *is_trusted, depth + 1),
-                        false => Err(CertificateError::NotValidForName),
-                    };
+                    result = self.verify(issuer, *is_trusted);
                 }
             }
         }
+        self.chain.pop();
         result
+    }
+
+    /// The issuers in the chain that constraints apply to. A self-issued one only replaces its issuer's key.
+    fn intermediates(&self) -> impl Iterator<Item = &'a Certificate<'a>> {
+        self.chain.iter().copied().skip(1).filter(|issuer| !issuer.is_self_issued())
+    }
+
+    fn may_sign(&self, issuer: &Certificate<'_>, is_trusted: bool) -> bool {
+        const SIGNS_CERTIFICATES: u8 = 0x04;
+        let Extensions { is_authority, path_length, key_usage, netscape_type, .. } = issuer.extensions;
+        let signs = |flags: u8| flags & SIGNS_CERTIFICATES != 0;
+        let is_old_root =
+            (issuer.is_version_1 && issuer.is_self_issued()) || key_usage.or(netscape_type).is_some_and(signs);
+        is_authority.unwrap_or(is_trusted && is_old_root)
+            && key_usage.is_none_or(signs)
+            && path_length.is_none_or(|length| self.intermediates().count() <= length.into())
+    }
+
+    /// Whether the name constraints of an issuer allow all names in the chain.
+    fn obeys_constraints_of(&self, issuer: &Certificate<'_>) -> bool {
+        let Some(&server) = self.chain.first() else { return true };
+        let has_dns_name = server.extensions.names.iter().any(|name| matches!(name, Name::Dns(_)));
+        let mut names: Vec<_> =
+            server.attribute(COMMON_NAME).filter(|name| !has_dns_name && is_host_name(name)).map(Name::Dns).collect();
+        for certificate in self.intermediates().chain([server]) {
+            names.extend(certificate.extensions.names.iter().cloned());
+            names.extend(certificate.attribute(EMAIL_ADDRESS).map(Name::Email));
+            names.extend((!certificate.subject.is_empty()).then(|| Name::Directory(certificate.subject.clone())));
+        }
+        names.iter().all(|name| {
+            let is_in = |subtrees: &[Name<'_>]| subtrees.iter().filter_map(|subtree| subtree.includes(name)).max();
+            is_in(&issuer.extensions.permitted) != Some(false) && is_in(&issuer.extensions.excluded) != Some(true)
+        })
     }
 }
 
-/// Whether the name constraints of `issuer` allow a name.
-fn permits(issuer: &Certificate<'_>, name: Name<'_>) -> bool {
-    let contains = |subtree: &Name<'_>| match (*subtree, name) {
-        (Name::Dns(domain), Name::Dns(name)) => Some(name.len().checked_sub(domain.len()).is_some_and(|start| {
-            let is_label = start == 0 || name[start - 1] == b'.' || matches!(domain, [] | [b'.', ..]);
-            is_label && name[start..].eq_ignore_ascii_case(domain)
-        })),
-        (Name::Ip(network), Name::Ip(address)) => {
-            let (network, mask) = network.split_at(network.len() / 2);
-            let mut bytes = address.iter().zip(network).zip(mask);
-            Some(address.len() == network.len() && bytes.all(|((a, b), mask)| (a ^ b) & mask == 0))
-        }
-        _ => None,
+fn may_serve(Certificate { extensions, .. }: &Certificate<'_>) -> bool {
+    /// Digital signature, key encipherment and key agreement.
+    const HANDSHAKE_USAGES: u8 = 0xa8;
+    const NETSCAPE_SERVER: u8 = 0x40;
+    extensions.key_usage.is_none_or(|usage| usage & HANDSHAKE_USAGES != 0)
+        && extensions.netscape_type.is_none_or(|kinds| kinds & NETSCAPE_SERVER != 0)
+}
+
+/// Applies the checks of both a server and its issuer to one certificate, without the signature that a fuzzer breaks.
+#[cfg(any(feature = "fuzz", all(test, feature = "all")))]
+pub(crate) fn accepts_as_own_issuer(der: &[u8]) -> bool {
+    let (Some(certificate), Ok(name)) = (&Certificate::parse(der), ServerName::try_from("n1.db.test")) else {
+        return false;
     };
-    let permitted = issuer.extensions.permitted.iter().filter_map(contains).max().unwrap_or(true);
-    permitted && !issuer.extensions.excluded.iter().filter_map(contains).any(|excluded| excluded)
+    let mut search = Search { chain: vec![certificate], issuers: &[], now: 0, signatures_left: 0 };
+    search.verify(certificate, true).is_ok() && search.may_sign(certificate, true) && has_name(certificate, &name)
 }
 
 /// As in libpq, the common name counts only if no alternative name is of the expected kind, DNS or IP.
@@ -101,16 +127,16 @@ fn has_name(certificate: &Certificate<'_>, expected: &ServerName<'_>) -> bool {
         _ => None,
     };
     let text = text.trim_end_matches('.');
-    let matches = |name: Name<'_>| match name {
+    let matches = |name: &Name<'_>| match *name {
         Name::Ip(found) => Some(found) == address,
-        Name::Dns([b'*', b'.', domain @ ..]) if address.is_none() => {
-            text.split_once('.').is_some_and(|(_, parent)| parent.as_bytes().eq_ignore_ascii_case(domain))
+        Name::Dns(found) => {
+            found.eq_ignore_ascii_case(text.as_bytes()) || address.is_none() && has_wildcard_for(found, text)
         }
-        Name::Dns(found) => found.eq_ignore_ascii_case(text.as_bytes()),
+        _ => false,
     };
     let names = &certificate.extensions.names;
-    let has_kind = names.iter().any(|name| matches!(name, Name::Ip(_)) == address.is_some());
-    names.iter().copied().any(matches) || (!has_kind && certificate.common_names().map(Name::Dns).any(matches))
+    let has_kind = names.iter().any(|name| matches!((name, address), (Name::Ip(_), Some(_)) | (Name::Dns(_), None)));
+    names.iter().any(matches) || !has_kind && certificate.attribute(COMMON_NAME).any(|name| matches(&Name::Dns(name)))
 }
 
 fn parse<'a>(der: &'a CertificateDer<'_>) -> Result<Certificate<'a>, CertificateError> {
@@ -136,8 +162,8 @@ impl ServerCertVerifier for Verifier {
         let now = DateTime::from_unix_duration(Duration::from_secs(now.as_secs())).unwrap_or(DateTime::INFINITY);
         let parts = [now.month(), now.day(), now.hour(), now.minutes(), now.seconds()];
         let now = parts.into_iter().fold(now.year().into(), |digits, part| digits * 100 + u64::from(part));
-        let mut search = Search { server, issuers: &issuers, now, signatures_left: MAX_SIGNATURES };
-        search.verify(server, self.trusted.contains(der), 0)?;
+        let mut search = Search { chain: Vec::new(), issuers: &issuers, now, signatures_left: MAX_SIGNATURES };
+        search.verify(server, self.trusted.contains(der))?;
         if self.check_name && !has_name(server, name) {
             return Err(CertificateError::NotValidForName.into());
         }
