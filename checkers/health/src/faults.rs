@@ -1,6 +1,6 @@
 //! Checks that faults took effect. Otherwise a valid verdict would mean nothing.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use duress_checker_api::evidence::Evidence;
 use duress_checker_api::{Checker, Examination, FaultSpan, Obligation, Report, Run, Settings, text};
@@ -18,6 +18,12 @@ const MAX_LISTED: usize = 20;
 const UNUSED_DISKS: &str = "unused_disks";
 /// The metric by which evidence says that it names paths that a power loss changed.
 const PATHS_LOST: &str = "paths_lost";
+
+/// The metric by which evidence says that a fault worked, but met none of the target's calls or connections.
+const IDLE: &str = "idle";
+/// A random plan can draw a fault for an idle node by chance. If this many of a kind are all idle, the scenario is the
+/// likely cause.
+const MAX_IDLE_DRAWS: usize = 3;
 
 /// The kinds of faults whose effect outlasts them.
 const LASTING: [&str; 8] =
@@ -46,7 +52,8 @@ impl Checker for FaultsVerified {
     }
 
     fn examine(&self, run: &Run<'_>, _: &Settings) -> Examination {
-        examine(run, &BTreeMap::new(), &[])
+        // Without a plan, no single fault is known to be required.
+        examine(run, &BTreeMap::new(), &[], true)
     }
 }
 
@@ -56,6 +63,8 @@ pub struct PlannedFaults {
     pub minimum: BTreeMap<&'static str, usize>,
     /// The kind of each fault in the schedule of a seed.
     pub schedule: Box<dyn Fn(Seed) -> Vec<&'static str> + Send + Sync>,
+    /// Whether the seed draws the faults, which are otherwise scripted.
+    pub is_random: bool,
 }
 
 impl Checker for PlannedFaults {
@@ -77,17 +86,29 @@ impl Checker for PlannedFaults {
     }
 
     fn examine(&self, run: &Run<'_>, _: &Settings) -> Examination {
-        examine(run, &self.minimum, &(self.schedule)(Seed(run.header.as_ref().map_or(0, |header| header.seed))))
+        examine(
+            run,
+            &self.minimum,
+            &(self.schedule)(Seed(run.header.as_ref().map_or(0, |header| header.seed))),
+            self.is_random,
+        )
     }
 }
 
-fn examine(run: &Run<'_>, minimum: &BTreeMap<&str, usize>, schedule: &[&str]) -> Examination {
-    let problems: Vec<String> = run.faults.iter().filter_map(verification_problem).collect();
+fn examine(run: &Run<'_>, minimum: &BTreeMap<&str, usize>, schedule: &[&str], is_random: bool) -> Examination {
+    let is_uncounted = |fault: &&FaultSpan| {
+        is_idle(fault) && (is_random && is_idle_by_chance(run, fault) || verification_problem(fault).is_none())
+    };
+    let (uncounted, counted): (Vec<_>, Vec<_>) = run.faults.iter().partition(is_uncounted);
+    let problems: Vec<String> = counted.into_iter().filter_map(verification_problem).collect();
     let exercised = exercised(run);
     let faults = text::count(run.faults.len(), "fault");
     let summary = match run.faults.len() {
         0 => "No faults were injected.".into(),
-        _ => format!("{faults} verified and healed; {} overlapped a fault.", text::count(exercised, "operation")),
+        all => {
+            let verified = text::count(all - uncounted.len(), "fault");
+            format!("{verified} verified and healed; {} overlapped a fault.", text::count(exercised, "operation"))
+        }
     };
     let mut report = Examination::valid(FaultsVerified.name(), summary);
     // The summary already shows a single problem.
@@ -97,6 +118,11 @@ fn examine(run: &Run<'_>, minimum: &BTreeMap<&str, usize>, schedule: &[&str]) ->
     }
     let undrawn = minimum.keys().filter(|kind| !schedule.contains(kind));
     report.explanation.extend(undrawn.map(|kind| format!("The plan drew no {} fault for this seed.", standard(kind))));
+    if !uncounted.is_empty() {
+        let kinds = Vec::from_iter(uncounted.iter().map(|fault| standard(&fault.kind)).collect::<BTreeSet<_>>());
+        let (count, kinds) = (uncounted.len(), kinds.join(", "));
+        report.add_caveat(format!("{count} of {faults} met no call or connection, and tested nothing: {kinds}."));
+    }
     explain_losses(run, &mut report);
     if let Some(model) = disk_model(run) {
         report.add_caveat(format!("Power losses used the {model} disk model."));
@@ -104,6 +130,9 @@ fn examine(run: &Run<'_>, minimum: &BTreeMap<&str, usize>, schedule: &[&str]) ->
     let lasting = run.faults.iter().filter(|fault| LASTING.contains(&fault.kind.as_str()));
     report.tables.extend(crate::action_table::table(lasting));
     report.cover("faults injected", 0, 0);
+    if !uncounted.is_empty() {
+        report.cover("faults effective", run.faults.len() - uncounted.len(), run.faults.len());
+    }
     report.set_metric("faults", run.faults.len() as f64);
     if !run.faults.is_empty() {
         report.set_metric("unproven", problems.len() as f64);
@@ -161,6 +190,18 @@ fn is_injected(fault: &FaultSpan) -> bool {
     fault.start.is_some() && marked(fault, history::Evidence::NOT_INJECTED).is_none()
 }
 
+/// Whether a fault met nothing, and has no other problem.
+fn is_idle(fault: &FaultSpan) -> bool {
+    marked(fault, IDLE).is_some() && fault.evidence.iter().all(|one| one.proven || one.measured.contains_key(IDLE))
+}
+
+/// Whether an idle fault of a random plan is like one that the seed did not draw.
+fn is_idle_by_chance(run: &Run<'_>, idle: &FaultSpan) -> bool {
+    let scheduled = || run.faults.iter().filter(|fault| is_scheduled(fault));
+    let alike = || scheduled().filter(|fault| fault.kind == idle.kind);
+    !alike().all(is_idle) || alike().count() < MAX_IDLE_DRAWS && !scheduled().all(is_idle)
+}
+
 fn skipped_members(fault: &FaultSpan) -> Option<String> {
     let skipped = marked(fault, history::Evidence::MEMBERS_SKIPPED)?.measured[history::Evidence::MEMBERS_SKIPPED];
     let (name, members) = (standard_description(&fault.what), text::count(skipped as usize, "selected member"));
@@ -210,7 +251,7 @@ fn verification_problem(fault: &FaultSpan) -> Option<String> {
     // Report contradicting evidence first, because it explains why other evidence is missing.
     for (stage, claim) in [(Stage::Start, "taken effect"), (Stage::End, "been healed")] {
         if let Some(against) = fault.evidence.iter().find(|e| e.stage == stage && !e.proven) {
-            if against.measured.contains_key(UNUSED_DISKS) {
+            if [UNUSED_DISKS, IDLE].iter().any(|metric| against.measured.contains_key(*metric)) {
                 return because(format!("tested nothing: {}.", against.what.trim_end_matches('.')));
             }
             if against.what == fault.what {

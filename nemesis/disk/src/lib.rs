@@ -25,23 +25,27 @@ mod file_glob;
 mod intercept;
 mod isolated_thread;
 mod mount;
+mod outside;
 mod overlay;
 mod probe;
+mod ranges;
 mod server;
 mod tree;
 mod volume;
 mod wire;
+mod writeback_errors;
 
 pub use data::change_data;
 pub use delay::Latency;
 pub use error::DiskError;
-pub use intercept::intercept_syncs;
+pub use intercept::intercept_calls;
 pub use isolated_thread::on_isolated_thread;
-pub use mount::{FuseDisk, open_device};
+pub use mount::{FuseDisk, open_device, take_syncfs_error};
+pub use outside::OutsideFiles;
 pub use probe::Prober;
 pub use tree::PROBE_PREFIX;
 pub use volume::{
-    DiskConditions, DiskCounters, FlippedBit, LossReport, LossTotals, LostChange, LostPath, Model, PowerCut,
-    SyncBehavior, VirtualClock,
+    DiskConditions, DiskCounters, FlippedBit, InterruptedWrite, LossReport, LossTotals, LostChange, LostPath, Model,
+    PowerCut, SyncBehavior, VirtualClock,
 };
 pub use wire::DEVICE;

@@ -1,25 +1,27 @@
 //! Mounts a disk and controls its faults.
 
+mod calls;
+
 use std::collections::BTreeMap;
 use std::fs::OpenOptions;
 use std::io;
 use std::os::fd::{AsRawFd, OwnedFd};
-use std::os::unix::fs::OpenOptionsExt;
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, mpsc};
+use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use duress_core::seed::Seed;
 use duress_deploy_api::disks::{DiskEffect, DiskRule, RuleReport};
-use nix::errno::Errno;
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use parking_lot::Mutex;
 
+pub use self::calls::take_syncfs_error;
 use crate::delay::{Delays, Latency};
 use crate::server::{Server, Shared};
 use crate::volume::{DiskConditions, DiskCounters, FlippedBit, LossReport, LossTotals, Model, PowerCut, Volume};
-use crate::{DiskError, VirtualClock, on_isolated_thread, wire};
+use crate::{DiskError, OutsideFiles, VirtualClock, on_isolated_thread, wire};
 
 /// How long to wait for the server threads after unmounting.
 const UNMOUNT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -31,7 +33,11 @@ const UNMOUNT_TIMEOUT: Duration = Duration::from_secs(2);
 #[derive(Debug)]
 pub struct FuseDisk {
     directory: PathBuf,
+    /// The `st_dev` of its files.
+    pub(crate) device: u64,
     shared: Arc<Shared>,
+    /// `None` unless the node's other files are [watched](FuseDisk::watch_outside_files).
+    pub(crate) outside: Mutex<Option<OutsideFiles>>,
     /// The server threads.
     threads: Mutex<Vec<JoinHandle<()>>>,
 }
@@ -99,9 +105,11 @@ impl FuseDisk {
         let shared = Arc::new(Shared { device: device.into(), delays: Delays::default(), volume });
         let (server, delayed) = (Server::new(Arc::clone(&shared), cached), Arc::clone(&shared));
         // If a thread fails to start, dropping the disk unmounts it.
-        let disk = FuseDisk { directory: directory.to_path_buf(), shared, threads: Mutex::default() };
+        let (outside, threads) = Default::default();
+        let mut disk = FuseDisk { directory: directory.to_path_buf(), device: 0, shared, outside, threads };
         disk.spawn("disk", move || server.run())?;
         disk.spawn("slow disk", move || delayed.delays.run())?;
+        disk.device = on_isolated_thread(|| directory.metadata()).map_err(DiskError::io("inspect", directory))?.dev();
         Ok(disk)
     }
 
@@ -183,6 +191,16 @@ impl FuseDisk {
         }
     }
 
+    /// Watches which files outside this disk the next incarnation of its node uses.
+    pub fn watch_outside_files(&self) {
+        self.outside.lock().get_or_insert_with(|| OutsideFiles::new(self.device)).restart();
+    }
+
+    /// See [`OutsideFiles::read_back`].
+    pub fn outside_state(&self) -> Vec<String> {
+        self.outside.lock().as_mut().map(OutsideFiles::read_back).unwrap_or_default()
+    }
+
     /// Selects the durability model.
     pub fn set_model(&self, model: Model) {
         if let Some(volume) = self.shared.lock().as_mut() {
@@ -197,23 +215,6 @@ impl FuseDisk {
     pub fn checkpoint(&self) -> Result<(), DiskError> {
         self.drop_cached_pages();
         self.with_volume("write back", Volume::checkpoint).map(drop)
-    }
-
-    /// Does the work of a program's `syncfs` (with `can_fail`) or `sync`, which Linux does not pass on to a FUSE
-    /// server. Blocks while the disk is slow.
-    ///
-    /// # Errors
-    /// The error that the program's call returns.
-    pub fn sync_all(&self, can_fail: bool) -> Result<(), Errno> {
-        self.drop_cached_pages();
-        let (release, released) = mpsc::channel::<()>();
-        let result = self.shared.lock().as_mut().map_or(Err(Errno::EIO), |volume| {
-            self.shared.delays.hold(volume.latency(None), move || drop(release));
-            volume.sync_all(can_fail)
-        });
-        // Returns when the sender is dropped.
-        let _ = released.recv();
-        result
     }
 
     /// How many calls of programs have tried to write, resize, create, rename or remove a file.

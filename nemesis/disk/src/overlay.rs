@@ -1,6 +1,7 @@
 //! The unsynced writes of a file, as disjoint byte ranges.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 /// A sparse map from file offsets to bytes. Each operation is logarithmic in the number of ranges, and linear in the
 /// size of those that it touches.
@@ -41,6 +42,9 @@ impl Overlay {
 
     /// Removes the bytes in `from..to`.
     pub(crate) fn cut(&mut self, from: u64, to: u64) {
+        if from >= to {
+            return;
+        }
         if let Some((start, range)) = self.ranges.range_mut(..from).next_back()
             && start + range.len() as u64 > from
         {
@@ -67,20 +71,29 @@ impl Overlay {
 
     /// Copies the stored bytes at `offset` into `out`, leaving gaps unchanged.
     pub(crate) fn read(&self, offset: u64, out: &mut [u8]) {
-        let end = offset + out.len() as u64;
-        let first = self.ranges.range(..=offset).next_back().map_or(offset, |(start, _)| *start);
-        for (&start, range) in self.ranges.range(first..end) {
-            let (from, to) = (start.max(offset), (start + range.len() as u64).min(end));
-            if from < to {
-                out[(from - offset) as usize..(to - offset) as usize]
-                    .copy_from_slice(&range[(from - start) as usize..(to - start) as usize]);
-            }
+        for (at, data) in self.within(offset..offset + out.len() as u64) {
+            out[(at - offset) as usize..][..data.len()].copy_from_slice(data);
         }
     }
 
-    /// Whether the byte at this offset is stored.
-    pub(crate) fn covers(&self, at: u64) -> bool {
-        self.ranges.range(..=at).next_back().is_some_and(|(start, range)| at < start + range.len() as u64)
+    /// The stored bytes in a range, in offset order.
+    pub(crate) fn within(&self, range: Range<u64>) -> impl Iterator<Item = (u64, &[u8])> {
+        let first = self.ranges.range(..=range.start).next_back().map_or(range.start, |(start, _)| *start);
+        self.ranges.range(first..range.end.max(first)).filter_map(move |(&start, data)| {
+            let (from, to) = (start.max(range.start), (start + data.len() as u64).min(range.end));
+            (from < to).then(|| (from, &data[(from - start) as usize..(to - start) as usize]))
+        })
+    }
+
+    /// Whether any byte in a range is stored.
+    pub(crate) fn overlaps(&self, range: Range<u64>) -> bool {
+        self.within(range).next().is_some()
+    }
+
+    /// Moves the bytes in a range to another overlay, where they replace any overlap.
+    pub(crate) fn move_to(&mut self, other: &mut Overlay, range: Range<u64>) {
+        self.within(range.clone()).for_each(|(at, data)| other.write(at, data));
+        self.cut(range.start, range.end);
     }
 
     /// The ranges in offset order.
@@ -132,7 +145,7 @@ mod tests {
                 overlay.read(7, &mut part);
                 prop_assert_eq!(&part[..], &seen[7..16]);
                 for (at, byte) in naive.iter().enumerate() {
-                    prop_assert_eq!(overlay.covers(at as u64), byte.is_some());
+                    prop_assert_eq!(overlay.overlaps(at as u64..at as u64 + 1), byte.is_some());
                 }
                 prop_assert_eq!(overlay.bytes(), naive.iter().flatten().count() as u64);
             }

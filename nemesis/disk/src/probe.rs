@@ -12,6 +12,8 @@ use duress_deploy_api::Error;
 use duress_deploy_api::disks::DiskProbe;
 use parking_lot::Mutex;
 
+use crate::content::PAGE;
+use crate::tree::CANARY_FILE;
 use crate::{PROBE_PREFIX, on_isolated_thread};
 
 /// The number of bytes that a probe overwrites.
@@ -54,7 +56,7 @@ impl Prober {
             if prober.path().exists() {
                 return Ok(());
             }
-            for path in [directory.join(canary_name()), prober.path()] {
+            for path in [directory.join(CANARY_FILE), prober.path()] {
                 fs::write(&path, unique_bytes())?;
                 File::open(path)?.sync_all()?;
             }
@@ -79,12 +81,12 @@ impl Prober {
     pub fn plant(&self, durable: ReadDurable<'_>) -> Result<Vec<u8>, Error> {
         let _guard = self.busy.lock();
         self.access(|| {
-            let Ok(file) = OpenOptions::new().write(true).open(self.directory.join(canary_name())) else { return };
+            let Ok(file) = OpenOptions::new().write(true).open(self.directory.join(CANARY_FILE)) else { return };
             // Errors here come from active faults, and are not what the canary tests.
             let _ = file.write_all_at(&unique_bytes(), 0).and_then(|()| file.sync_data());
             let _ = file.write_all_at(&unique_bytes(), 0);
         });
-        Ok(durable(&canary_name())?.unwrap_or_default())
+        Ok(durable(CANARY_FILE.as_ref())?.unwrap_or_default())
     }
 
     /// Reads the canary.
@@ -92,7 +94,7 @@ impl Prober {
     /// # Errors
     /// If the read fails.
     pub fn planted(&self) -> Result<Vec<u8>, Error> {
-        self.access(|| fs::read(self.directory.join(canary_name()))).map_err(Error::failed)
+        self.access(|| fs::read(self.directory.join(CANARY_FILE))).map_err(Error::failed)
     }
 
     /// Reads one byte. `path` is relative to the disk's root.
@@ -115,7 +117,7 @@ impl Prober {
             Ok(file) => {
                 let write = timer.time(|| file.write_all_at(&written, 0));
                 let sync = timer.time(|| file.sync_data());
-                let grow = timer.time(|| file.write_all_at(b"more", PROBE_BYTES as u64));
+                let grow = timer.time(|| file.write_all_at(b"more", PAGE));
                 let _ = file.set_len(PROBE_BYTES as u64);
                 (write, sync, grow)
             }
@@ -136,11 +138,6 @@ impl Prober {
 
 fn file_name() -> PathBuf {
     format!("{PROBE_PREFIX}-probe").into()
-}
-
-/// The canary has a file of its own, because other faults may be probed before it is read back.
-fn canary_name() -> PathBuf {
-    format!("{PROBE_PREFIX}-canary").into()
 }
 
 /// Bytes that no probe has written before, in this process or in an earlier one on the same disk.

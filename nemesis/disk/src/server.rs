@@ -1,6 +1,7 @@
 //! The FUSE server: turns each request of the kernel into a call on the [`Volume`].
 
 mod simulated;
+mod transfer;
 
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
@@ -13,7 +14,7 @@ use nix::errno::Errno;
 use parking_lot::{Mutex, MutexGuard};
 
 use crate::content::FileContent;
-use crate::delay::{Delays, Latency};
+use crate::delay::{Delays, Latency, Release};
 use crate::tree::{Directory, InodeKind, Owner, is_probe_name};
 use crate::volume::Volume;
 use crate::wire::{self, Attributes, Body, MAX_WRITE, Request, op};
@@ -39,23 +40,14 @@ pub(crate) struct Server {
     shared: Arc<Shared>,
     /// Whether files go through the page cache. Before Linux 6.6 shared mappings require that.
     cached: bool,
-    /// The open directories, by handle.
-    listings: BTreeMap<u64, Listing>,
-    next_listing: u64,
-}
-
-/// An open directory.
-struct Listing {
-    /// The volume's epoch when it was opened.
-    epoch: u64,
-    /// The names when reading began. Offsets are positions in this snapshot, so concurrent changes to the
-    /// directory neither skip nor repeat an entry.
-    names: Vec<OsString>,
+    /// For each open directory by handle, the names when reading began. Offsets are positions in this snapshot, so
+    /// concurrent changes to the directory neither skip nor repeat an entry.
+    listings: BTreeMap<u64, Vec<OsString>>,
 }
 
 impl Server {
     pub(crate) fn new(shared: Arc<Shared>, cached: bool) -> Server {
-        Server { shared, cached, listings: BTreeMap::new(), next_listing: 0 }
+        Server { shared, cached, listings: BTreeMap::new() }
     }
 
     /// Serves requests until the file system is unmounted.
@@ -63,41 +55,61 @@ impl Server {
         let shared = Arc::clone(&self.shared);
         let mut buffer = vec![0; MAX_WRITE as usize + 4096];
         loop {
-            let mut request = match nix::unistd::read(&shared.device, &mut buffer) {
-                Ok(length) => match Request::parse(&buffer[..length]) {
-                    Ok(request) => request,
-                    Err(_) => return,
-                },
+            let message = match nix::unistd::read(&shared.device, &mut buffer) {
+                Ok(length) => &buffer[..length],
                 // ENOENT: the request was aborted before it was read.
                 Err(Errno::ENOENT | Errno::EINTR | Errno::EAGAIN) => continue,
                 Err(_) => return,
             };
+            let Ok(request) = Request::parse(message) else { return };
             if matches!(request.opcode, op::FORGET | op::BATCH_FORGET) {
                 continue;
             }
             let unique = request.unique;
-            let mut guard = shared.lock();
-            let Some(volume) = guard.as_mut() else {
-                wire::reply(&shared.device, unique, Err(Errno::EIO));
-                continue;
-            };
-            let delay = match request.opcode {
-                op::READ | op::WRITE | op::FSYNC | op::FSYNCDIR => volume.latency(Some(request.inode)),
-                _ => Latency::default(),
-            };
-            let result = simulated::intercept(volume, request.clone()).transpose().unwrap_or_else(|| {
-                volume.tick(volume.now())?;
-                self.handle(volume, &mut request)
-            });
-            if delay.total().is_zero() {
-                drop(guard);
+            let result = shared.lock().as_mut().map_or(Err(Errno::EIO), |volume| self.serve(volume, request, message));
+            if let Some(result) = result.transpose() {
                 wire::reply(&shared.device, unique, result);
-            } else {
-                // Under the volume's lock, so that a concurrent heal finds the reply and releases it.
-                let sender = Arc::clone(&shared);
-                shared.delays.hold(delay, move || wire::reply(&sender.device, unique, result));
             }
         }
+    }
+
+    /// Returns the reply to a request, unless a slow disk delays it.
+    fn serve(&mut self, volume: &mut Volume, mut request: Request<'_>, message: &[u8]) -> nix::Result<Option<Body>> {
+        if let Some(pages) = transfer::Write::parse(request.clone()).ok().filter(|write| write.is_writeback) {
+            volume.receive_pages(request.inode, pages.handle, pages.offset, pages.data);
+            return Ok(Some(Body::written(pages.data.len() as u64)));
+        }
+        if matches!(request.opcode, op::READ | op::WRITE | op::FSYNC | op::FSYNCDIR) {
+            let (latency, is_cached) = (volume.latency(Some(request.inode)), !self.is_direct(volume, request.inode));
+            if latency.total().is_zero() {
+                return transfer::perform(volume, request, is_cached).map(Some);
+            }
+            // Under the volume's lock, so that a concurrent heal finds the request and releases it.
+            self.delay(latency, request.thread, message.to_vec(), is_cached);
+            return Ok(None);
+        }
+        if let Some(reply) = simulated::intercept(volume, &request)? {
+            return Ok(Some(reply));
+        }
+        volume.tick(volume.now())?;
+        self.handle(volume, &mut request).map(Some)
+    }
+
+    /// Performs a read, write or sync once its latency has passed.
+    fn delay(&self, latency: Latency, thread: u32, message: Vec<u8>, is_cached: bool) {
+        let shared = Arc::clone(&self.shared);
+        self.shared.delays.hold(latency, thread, move |release| {
+            let Ok(request) = Request::parse(&message) else { return };
+            let unique = request.unique;
+            let result = shared.lock().as_mut().map_or(Err(Errno::EIO), |volume| match release {
+                Release::Due => transfer::perform(volume, request, is_cached),
+                Release::CallerKilled => {
+                    transfer::abandon(volume, request);
+                    Err(Errno::EINTR)
+                }
+            });
+            wire::reply(&shared.device, unique, result);
+        });
     }
 
     fn handle(&mut self, volume: &mut Volume, request: &mut Request<'_>) -> nix::Result<Body> {
@@ -129,10 +141,10 @@ impl Server {
             }
             op::OPEN => {
                 let [flags] = request.u32s()?;
-                self.open(volume, inode, flags as i32 & libc::O_ACCMODE != libc::O_RDONLY, Body::default())
+                self.open(volume, inode, flags as i32, Body::default())
             }
             op::CREATE | op::TMPFILE => {
-                let [_flags, mode, _umask, _] = request.u32s()?;
+                let [flags, mode, _umask, _] = request.u32s()?;
                 let owner = owner(request, mode);
                 let file = match request.opcode {
                     op::CREATE => {
@@ -142,19 +154,7 @@ impl Server {
                 };
                 let body = entry(volume, file)?;
                 // The creation has already met the faults.
-                self.open(volume, file, false, body)
-            }
-            op::READ => {
-                let ([handle, offset], [size]) = (request.u64s()?, request.u32s()?);
-                volume.read(inode, handle, offset, size.into()).map(Body)
-            }
-            op::WRITE => {
-                let ([handle, offset], [size, _]) = (request.u64s()?, request.u32s()?);
-                let ([_lock_owner], [flags, _]) = (request.u64s()?, request.u32s()?);
-                // After a write through the page cache the kernel sends the sync itself.
-                let sync = flags as i32 & libc::O_DSYNC != 0 && self.is_direct(volume, inode);
-                let written = volume.write(inode, handle, offset, request.bytes(size as usize)?, sync)?;
-                Ok(Body::default().u32s(&[written as u32, 0]))
+                self.open(volume, file, flags as i32 & !libc::O_ACCMODE, body)
             }
             op::FALLOCATE => {
                 let ([handle, offset, length], [mode]) = (request.u64s()?, request.u32s()?);
@@ -164,19 +164,18 @@ impl Server {
                 let ([_handle, offset], [whence]) = (request.u64s()?, request.u32s()?);
                 Ok(Body::default().u64s(&[volume.seek(inode, offset, whence as i32)?]))
             }
-            op::FSYNC => volume.sync_file(inode, request.u64s::<1>()?[0]).map(done),
-            op::RELEASE => volume.close_file(inode, request.u64s::<1>()?[0]).map(done),
-            op::OPENDIR => {
-                volume.tree.open(inode)?;
-                self.next_listing += 1;
-                self.listings.insert(self.next_listing, Listing { epoch: volume.epoch, names: Vec::new() });
-                Ok(Body::default().opened(self.next_listing, false))
-            }
+            op::IOCTL => match (request.u64s()?, request.u32s()?) {
+                ([handle], [_flags, wire::TAKE_DISK_ERROR]) => {
+                    volume.take_disk_error(handle).map(|()| Body::default().u32s(&[0; 4]))
+                }
+                _ => Err(Errno::ENOTTY),
+            },
+            op::OPENDIR => Ok(Body::default().opened(volume.open_file(inode, libc::O_RDONLY)?, false)),
             op::READDIR => self.list(volume, request),
-            op::FSYNCDIR => volume.sync_directory(inode).map(done),
-            op::RELEASEDIR => {
-                let listing = self.listings.remove(&request.u64s::<1>()?[0]).ok_or(Errno::EBADF)?;
-                volume.close_file(inode, listing.epoch).map(done)
+            op::RELEASE | op::RELEASEDIR => {
+                let [handle] = request.u64s()?;
+                self.listings.remove(&handle);
+                volume.close_file(inode, handle).map(done)
             }
             op::STATFS => {
                 let room = volume.tree.backing.space()?;
@@ -195,14 +194,14 @@ impl Server {
         !self.cached || volume.is_probe(inode)
     }
 
-    fn open(&self, volume: &mut Volume, inode: u64, write: bool, body: Body) -> nix::Result<Body> {
-        let handle = volume.open_file(inode, write)?;
+    fn open(&self, volume: &mut Volume, inode: u64, flags: i32, body: Body) -> nix::Result<Body> {
+        let handle = volume.open_file(inode, flags)?;
         Ok(body.opened(handle, self.is_direct(volume, inode)))
     }
 
     fn list(&mut self, volume: &Volume, request: &mut Request<'_>) -> nix::Result<Body> {
         let ([handle, offset], [size]) = (request.u64s()?, request.u32s()?);
-        let names = &mut self.listings.get_mut(&handle).ok_or(Errno::EBADF)?.names;
+        let names = self.listings.entry(handle).or_default();
         let directory = volume.tree.directory(request.inode)?;
         if offset == 0 || names.is_empty() {
             let visible = directory.entries.keys().filter(|name| !is_probe_name(name)).cloned();

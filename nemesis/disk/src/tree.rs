@@ -14,6 +14,7 @@ use nix::errno::Errno;
 
 use crate::backing::{Backing, set_mode};
 use crate::content::FileContent;
+use crate::writeback_errors::WritebackErrors;
 
 /// The inode of the root, which has no name.
 pub(crate) const ROOT: u64 = 1;
@@ -21,6 +22,9 @@ pub(crate) const ROOT: u64 = 1;
 /// The name prefix of the harness's probe files. They are hidden from listings and counters, and exempt from torn
 /// writes and bit flips.
 pub const PROBE_PREFIX: &str = ".duress";
+
+/// The probe file that verifies power losses. It is separate, because other faults may be probed before it is read back.
+pub(crate) const CANARY_FILE: &str = ".duress-canary";
 
 /// The maximum length of a name in bytes, as in other file systems.
 const MAX_NAME: usize = 255;
@@ -31,6 +35,9 @@ const MAX_DEPTH: usize = 100;
 /// The names in a directory.
 pub(crate) type DirEntries = BTreeMap<OsString, u64>;
 
+/// The inode of a directory, and a name in it.
+pub(crate) type Entry = (u64, OsString);
+
 /// A directory.
 #[derive(Debug, Default)]
 pub(crate) struct Directory {
@@ -38,7 +45,7 @@ pub(crate) struct Directory {
     pub(crate) entries: DirEntries,
     pub(crate) durable: DirEntries,
     /// The parent inode and name under which this directory is durable.
-    pub(crate) durable_entry: Option<(u64, OsString)>,
+    pub(crate) durable_entry: Option<Entry>,
 }
 
 #[derive(Debug)]
@@ -87,9 +94,10 @@ pub(crate) struct Inode {
     /// Whether this is one of the harness's probe files.
     pub(crate) is_probe: bool,
     /// The directory and the name of each visible link.
-    pub(crate) links: Vec<(u64, OsString)>,
+    pub(crate) links: Vec<Entry>,
     /// The kinds of calls that programs have made on it, as a bit set.
     pub(crate) calls: u8,
+    pub(crate) errors: WritebackErrors,
     /// The open backing object, while the inode is in use.
     object: Option<File>,
 }
@@ -110,6 +118,7 @@ impl Inode {
             is_probe: false,
             links: Vec::new(),
             calls: 0,
+            errors: WritebackErrors::default(),
             object: None,
         }
     }
@@ -127,10 +136,8 @@ pub(crate) struct InodeTree {
     pub(crate) inodes: BTreeMap<u64, Inode>,
     pub(crate) backing: Backing,
     next: u64,
-    /// The pairs of directories with an unsynced rename between them.
-    moves: BTreeSet<(u64, u64)>,
-    /// The directories whose names changed since they were synced.
-    changed: BTreeSet<u64>,
+    /// The entries that changed since they were synced, each with the entries that a rename makes durable with it.
+    changed: BTreeMap<Entry, BTreeSet<Entry>>,
 }
 
 impl InodeTree {
@@ -140,7 +147,7 @@ impl InodeTree {
         let mut root = Inode::new(InodeKind::Directory(root), owner);
         (root.names, root.durable_names) = (1, 1);
         let inodes = BTreeMap::from([(ROOT, root)]);
-        InodeTree { inodes, backing, next: ROOT + 1, moves: BTreeSet::new(), changed: BTreeSet::new() }
+        InodeTree { inodes, backing, next: ROOT + 1, changed: BTreeMap::new() }
     }
 
     pub(crate) fn inode(&self, inode: u64) -> nix::Result<&Inode> {
@@ -162,6 +169,14 @@ impl InodeTree {
         match &mut self.inode_mut(inode)?.kind {
             InodeKind::Directory(directory) => Ok(directory),
             _ => Err(Errno::ENOTDIR),
+        }
+    }
+
+    /// The content of an inode, if it exists and is a file.
+    pub(crate) fn file(&self, inode: u64) -> Option<&FileContent> {
+        match &self.inodes.get(&inode)?.kind {
+            InodeKind::File(content) => Some(content),
+            _ => None,
         }
     }
 
@@ -247,7 +262,7 @@ impl InodeTree {
             self.inode_mut(inode)?.changed = SystemTime::now();
         }
         self.inode_mut(parent)?.touch();
-        self.changed.insert(parent);
+        self.note_change((parent, name.to_owned()));
         Ok(())
     }
 
@@ -275,8 +290,8 @@ impl InodeTree {
         self.collect(inode)
     }
 
-    /// Renames, replacing any existing entry. Returns whether a directory moved to another parent.
-    pub(crate) fn rename(&mut self, from: (u64, &OsStr), to: (u64, &OsStr)) -> nix::Result<bool> {
+    /// Renames, replacing any existing entry.
+    pub(crate) fn rename(&mut self, from: (u64, &OsStr), to: (u64, &OsStr)) -> nix::Result<()> {
         let inode = self.lookup(from.0, from.1)?;
         let moved = matches!(self.inode(inode)?.kind, InodeKind::Directory(_));
         self.check_path(to.0, to.1)?;
@@ -285,7 +300,7 @@ impl InodeTree {
         }
         if let Ok(target) = self.lookup(to.0, to.1) {
             if target == inode {
-                return Ok(false);
+                return Ok(());
             }
             let replaced = matches!(self.inode(target)?.kind, InodeKind::Directory(_));
             match (moved, replaced) {
@@ -295,28 +310,32 @@ impl InodeTree {
             }
         }
         self.set_name(from.0, from.1, None)?;
-        self.move_into(inode, from.0, to)
+        self.move_into(inode, to)?;
+        // On btrfs, a file keeps its old name too if only its new directory is synced.
+        if moved || from.0 == to.0 {
+            self.tie(to, from)?;
+        }
+        self.tie(from, to)
     }
 
-    /// Swaps two entries. Returns whether a directory moved to another parent.
-    pub(crate) fn exchange(&mut self, a: (u64, &OsStr), b: (u64, &OsStr)) -> nix::Result<bool> {
+    /// Swaps two entries.
+    pub(crate) fn exchange(&mut self, a: (u64, &OsStr), b: (u64, &OsStr)) -> nix::Result<()> {
         let (at_a, at_b) = (self.lookup(a.0, a.1)?, self.lookup(b.0, b.1)?);
         if self.ancestors(a.0).any(|ancestors| ancestors == at_b)
             || self.ancestors(b.0).any(|ancestors| ancestors == at_a)
         {
             return Err(Errno::EINVAL);
         }
-        Ok(self.move_into(at_a, a.0, b)? | self.move_into(at_b, b.0, a)?)
+        self.move_into(at_a, b)?;
+        self.move_into(at_b, a)?;
+        self.tie(a, b).and_then(|()| self.tie(b, a))
     }
 
-    /// Enters an inode that comes from the directory `from`. Returns whether it is a directory with a new parent.
-    fn move_into(&mut self, inode: u64, from: u64, to: (u64, &OsStr)) -> nix::Result<bool> {
-        self.set_name(to.0, to.1, Some(inode))?;
-        if from == to.0 {
-            return Ok(false);
+    fn move_into(&mut self, inode: u64, to: (u64, &OsStr)) -> nix::Result<()> {
+        if let Ok(directory) = self.directory_mut(inode) {
+            directory.parent = to.0;
         }
-        self.moves.insert((from, to.0));
-        Ok(self.directory_mut(inode).map(|directory| directory.parent = to.0).is_ok())
+        self.set_name(to.0, to.1, Some(inode))
     }
 
     pub(crate) fn open(&mut self, inode: u64) -> nix::Result<()> {
@@ -380,10 +399,9 @@ impl InodeTree {
     fn collect(&mut self, inode: u64) -> nix::Result<()> {
         let mut stack = vec![inode];
         while let Some(at) = stack.pop() {
-            let inode = self.inode_mut(at)?;
-            if inode.names > 0 || inode.opens > 0 {
+            let Some(inode) = self.inodes.get_mut(&at).filter(|inode| inode.names == 0 && inode.opens == 0) else {
                 continue;
-            }
+            };
             // Its unsynced data can no longer be read or synced.
             if let InodeKind::File(content) = &mut inode.kind {
                 content.discard_unsynced();
@@ -398,10 +416,11 @@ impl InodeTree {
                     for child in directory.durable.into_values() {
                         let inode = self.inode_mut(child)?;
                         inode.durable_names -= 1;
+                        if let InodeKind::Directory(directory) = &mut inode.kind {
+                            directory.durable_entry = None;
+                        }
                         stack.push(child);
                     }
-                    self.moves.retain(|(a, b)| *a != at && *b != at);
-                    self.changed.remove(&at);
                 }
                 _ => {}
             }

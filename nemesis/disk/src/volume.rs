@@ -1,17 +1,18 @@
 //! A disk without its mount: the effect of each file system call under the active fault conditions.
 
 mod durability;
+mod files;
 mod flip;
+mod handles;
 mod power;
 mod rules;
 mod simulated;
+mod syncs;
 #[cfg(test)]
 mod tests;
 
-use std::collections::VecDeque;
 use std::ffi::{OsStr, OsString};
 use std::io::Read;
-use std::ops::Range;
 use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -25,26 +26,15 @@ use nix::errno::Errno;
 
 use crate::DiskError;
 use crate::backing::{Backing, set_mode};
-use crate::content::{FileContent, MAX_LENGTH, PAGE};
+use crate::content::FileContent;
 use crate::tree::{Directory, InodeKind, InodeTree, Owner, ROOT, errno, is_probe_name};
-use durability::Pending;
+pub use durability::InterruptedWrite;
+use durability::{Metadata, Pending};
+use handles::Handles;
 use rules::{Rules, Subject};
 use simulated::Simulation;
 pub use simulated::VirtualClock;
-
-/// This many of the latest unsynced writes are remembered, for a power loss to tear or reorder.
-const MAX_RECENT: usize = 256;
-
-/// The limit on unsynced bytes. Beyond it, files are made durable, like a kernel's background writeback.
-const MAX_UNSYNCED: u64 = 64 << 20;
-
-/// An unsynced write.
-#[derive(Clone, Copy, Debug)]
-struct Write {
-    inode: u64,
-    offset: u64,
-    length: u64,
-}
+pub(crate) use syncs::SyncRequest;
 
 /// The state of a disk.
 #[derive(Debug)]
@@ -52,8 +42,6 @@ pub(crate) struct Volume {
     pub(crate) tree: InodeTree,
     pub(crate) conditions: DiskConditions,
     pub(crate) counters: DiskCounters,
-    /// The number of power losses so far. Handles from an earlier epoch are invalid.
-    pub(crate) epoch: u64,
     pub(crate) model: Model,
     /// Attempts of programs to write, resize, create, rename or remove a file.
     pub(crate) modifications: u64,
@@ -61,8 +49,7 @@ pub(crate) struct Volume {
     pub(crate) maintenance: bool,
     rules: Rules,
     pending: Pending,
-    /// The latest unsynced writes of programs, oldest first.
-    recent: VecDeque<Write>,
+    handles: Handles,
     unsynced: u64,
     /// The flipped bits that have been neither restored nor overwritten.
     flips: Vec<FlippedBit>,
@@ -115,13 +102,12 @@ impl Volume {
             tree,
             conditions: DiskConditions::default(),
             counters: DiskCounters::default(),
-            epoch: 0,
             model: Model::default(),
             modifications: 0,
             maintenance: false,
             rules: Rules::default(),
             pending: Pending::default(),
-            recent: VecDeque::new(),
+            handles: Handles::default(),
             unsynced: 0,
             flips: Vec::new(),
             simulation: None,
@@ -138,7 +124,7 @@ impl Volume {
         let inodes: Vec<u64> = self.tree.inodes.keys().copied().collect();
         for inode in inodes {
             match self.tree.inodes.get(&inode).map(|inode| &inode.kind) {
-                Some(InodeKind::File(content)) if content.is_dirty() || content.unsynced() > 0 => {
+                Some(InodeKind::File(content)) if content.has_pending_layout() || content.unsynced() > 0 => {
                     let (content, object) = self.tree.content(inode)?;
                     content.write_back(object)?;
                     self.tree.release_object(inode);
@@ -146,7 +132,7 @@ impl Volume {
                 _ => {}
             }
         }
-        self.tree.sync_changed_directories()?;
+        self.tree.sync_all_names()?;
         self.tree.backing.close()
     }
 
@@ -205,20 +191,25 @@ impl Volume {
         self.check_creation(parent, subject)?;
         let made = self.tree.make(parent, name, kind, owner)?;
         [DiskEffect::ReadOnly, DiskEffect::NoSpace].into_iter().for_each(|effect| self.note_call(effect, made));
+        self.journal(made, Metadata::Layout);
         Ok(made)
     }
 
     /// Creates a file without a name, for `O_TMPFILE`.
     pub(crate) fn make_unnamed(&mut self, parent: u64, owner: Owner) -> nix::Result<u64> {
         self.check_creation(parent, Subject::Inode(parent))?;
-        self.tree.make_unnamed(parent, InodeKind::File(FileContent::default()), owner)
+        let made = self.tree.make_unnamed(parent, InodeKind::File(FileContent::default()), owner)?;
+        self.journal(made, Metadata::Layout);
+        Ok(made)
     }
 
     /// Gives a file another name.
     pub(crate) fn link(&mut self, inode: u64, parent: u64, name: &OsStr) -> nix::Result<()> {
         self.name_changes(name);
         self.check_creation(parent, Subject::Name(parent, name))?;
-        self.tree.link(inode, parent, name)
+        self.tree.link(inode, parent, name)?;
+        self.journal(inode, Metadata::Attributes);
+        Ok(())
     }
 
     /// Removes a name.
@@ -226,6 +217,7 @@ impl Volume {
         self.name_changes(name);
         self.check_writable(parent, &[if directory { Subject::Inode(parent) } else { Subject::Name(parent, name) }])?;
         let inode = self.tree.lookup(parent, name)?;
+        self.journal(inode, Metadata::Attributes);
         self.tree.unlink(parent, name, directory)?;
         self.forget_if_gone(inode);
         Ok(())
@@ -245,199 +237,23 @@ impl Volume {
         let names = [Subject::Name(from.0, from.1), Subject::Name(to.0, to.1)];
         let directory = [Subject::Inode(inode)];
         self.check_writable(from.0, if self.tree.directory(inode).is_ok() { &directory } else { &names })?;
-        let moved_directory = match flags {
+        match flags {
             libc::RENAME_EXCHANGE => self.tree.exchange(from, to)?,
             libc::RENAME_NOREPLACE if replaced.is_some() => return Err(Errno::EEXIST),
             0 | libc::RENAME_NOREPLACE => self.tree.rename(from, to)?,
             _ => return Err(Errno::EINVAL),
-        };
-        if let (0, Some(replaced)) = (flags, replaced) {
-            self.pending.order(inode, self.now());
-            self.forget_if_gone(replaced);
         }
-        match self.model {
-            Model::Ext4 if moved_directory => self.commit(),
-            Model::Posix if moved_directory => self.tree.sync_directories([to.0].into()),
-            _ => Ok(()),
-        }
-    }
-
-    /// Opens a file and returns its handle.
-    pub(crate) fn open_file(&mut self, inode: u64, write: bool) -> nix::Result<u64> {
-        if write {
-            self.check_writable(inode, &[Subject::Inode(inode)])?;
-        }
-        self.tree.content(inode)?;
-        self.tree.open(inode)?;
-        Ok(self.epoch)
-    }
-
-    /// Closes a file.
-    pub(crate) fn close_file(&mut self, inode: u64, handle: u64) -> nix::Result<()> {
-        if handle == self.epoch {
-            self.pending.closed(inode, self.now());
-            self.tree.close(inode)?;
-            self.forget_if_gone(inode);
-        }
-        Ok(())
-    }
-
-    /// Fails with `EIO` if the handle predates a power loss.
-    fn check_handle(&self, handle: u64) -> nix::Result<()> {
-        if handle == self.epoch { Ok(()) } else { Err(Errno::EIO) }
-    }
-
-    /// Reads from a file.
-    pub(crate) fn read(&mut self, inode: u64, handle: u64, offset: u64, length: u64) -> nix::Result<Vec<u8>> {
-        self.check_handle(handle)?;
-        self.count(inode, |counters| &mut counters.reads);
-        if self.is_selected(DiskEffect::ReadError, &[Subject::Inode(inode)]) || self.conditions.read_error {
-            self.count(inode, |counters| &mut counters.reads_failed);
-            return Err(Errno::EIO);
-        }
-        let (content, object) = self.tree.content(inode)?;
-        content.read(object, offset, length).map_err(|error| errno(&error))
-    }
-
-    /// `SEEK_DATA` or `SEEK_HOLE`. Only the harness sees holes, which makes its copies of preallocated files fast. A
-    /// running program may have data in mapped pages that the volume has not received yet.
-    pub(crate) fn seek(&mut self, inode: u64, offset: u64, whence: i32) -> nix::Result<u64> {
-        let (content, object) = self.tree.content(inode)?;
-        match whence {
-            _ if offset >= content.size() => Err(Errno::ENXIO),
-            libc::SEEK_HOLE => Ok(content.size()),
-            _ if self.maintenance => content.next_data(object, offset).ok_or(Errno::ENXIO),
-            _ => Ok(offset),
-        }
-    }
-
-    /// Writes to a file, and makes it durable at once if `sync` is set. Returns the number of bytes written.
-    pub(crate) fn write(
-        &mut self,
-        inode: u64,
-        handle: u64,
-        offset: u64,
-        data: &[u8],
-        sync: bool,
-    ) -> nix::Result<usize> {
-        self.check_handle(handle)?;
-        self.count(inode, |counters| &mut counters.writes);
-        let is_probe = self.is_probe(inode);
-        self.modifications += u64::from(!is_probe);
-        let end = offset.saturating_add(data.len() as u64);
-        if end > MAX_LENGTH {
-            return Err(Errno::EFBIG);
-        }
-        let data = &data[..self.check_write(inode, offset..end)? as usize];
-        self.modify_content(inode, |content, _| {
-            content.write(offset, data);
-            Ok(())
-        })?;
-        self.tree.inode_mut(inode)?.touch();
-        if !is_probe {
-            self.pending.written(inode, self.now());
-            if self.recent.len() == MAX_RECENT {
-                self.recent.pop_front();
-            }
-            self.recent.push_back(Write { inode, offset, length: data.len() as u64 });
-        }
-        if self.unsynced > MAX_UNSYNCED {
-            self.write_back()?;
-            // On ext4 the new lengths can't become durable before earlier metadata does.
-            if self.model == Model::Ext4 && self.conditions.syncs == SyncBehavior::Work {
-                self.commit()?;
-            }
-        }
-        if sync {
-            self.sync_file(inode, handle)?;
-        }
-        Ok(data.len())
-    }
-
-    /// The number of bytes of a write that the faults let through.
-    fn check_write(&mut self, inode: u64, range: Range<u64>) -> nix::Result<u64> {
-        let subjects = [Subject::Inode(inode)];
-        self.check_writable(inode, &subjects)?;
-        if self.is_selected(DiskEffect::WriteError, &subjects) {
-            self.count(inode, |counters| &mut counters.syncs_failed);
-            return Err(Errno::EIO);
-        }
-        let size = self.tree.content(inode)?.0.size();
-        if range.end > size
-            && let Err(errno) = self.check_space(inode, &subjects)
-        {
-            // As on Linux, a write that runs beyond the file's last block is short, and leaves part of a record.
-            let allocated = size.next_multiple_of(PAGE);
-            return if range.start < allocated && allocated < range.end {
-                Ok(allocated - range.start)
-            } else {
-                Err(errno)
-            };
-        }
-        Ok(range.end - range.start)
-    }
-
-    /// Sets the length of a file.
-    pub(crate) fn truncate(&mut self, inode: u64, size: u64) -> nix::Result<()> {
-        if size > MAX_LENGTH {
-            return Err(Errno::EFBIG);
-        }
-        let grows = size > self.tree.content(inode)?.0.size();
-        self.resize(inode, grows, size == 0, |content, _| {
-            content.truncate(size);
-            Ok(())
-        })
-    }
-
-    /// `fallocate`: reserves, punches or zeroes a range.
-    pub(crate) fn allocate(&mut self, inode: u64, handle: u64, range: Range<u64>, mode: i32) -> nix::Result<()> {
-        self.check_handle(handle)?;
-        let zeroing = libc::FALLOC_FL_PUNCH_HOLE | libc::FALLOC_FL_ZERO_RANGE;
-        if mode & !(zeroing | libc::FALLOC_FL_KEEP_SIZE) != 0 {
-            return Err(Errno::EOPNOTSUPP);
-        }
-        let (end, size) = (range.end, self.tree.content(inode)?.0.size());
-        let grows = end > size && mode & libc::FALLOC_FL_PUNCH_HOLE == 0;
-        if grows && end > MAX_LENGTH {
-            return Err(Errno::EFBIG);
-        }
-        self.resize(inode, grows, false, |content, object| {
-            if mode & zeroing != 0 {
-                content.punch(object, range)?;
-            }
-            if grows && mode & libc::FALLOC_FL_KEEP_SIZE == 0 {
-                content.truncate(end);
-            }
-            Ok(())
-        })
-    }
-
-    /// Changes the length or the allocation of a file.
-    fn resize(
-        &mut self,
-        inode: u64,
-        grows: bool,
-        empties: bool,
-        work: impl FnOnce(&mut FileContent, &fs::File) -> io::Result<()>,
-    ) -> nix::Result<()> {
-        let is_probe = self.is_probe(inode);
-        self.modifications += u64::from(!is_probe);
-        self.check_writable(inode, &[Subject::Inode(inode)])?;
-        if grows {
-            self.check_space(inode, &[Subject::Inode(inode)])?;
-        }
-        self.modify_content(inode, work)?;
-        if !is_probe {
-            self.pending.resized(inode, empties, self.now());
-        }
-        self.tree.inode_mut(inode)?.touch();
-        self.tree.release_object(inode);
-        Ok(())
+        self.journal(inode, Metadata::Attributes);
+        let Some(replaced) = replaced else { return Ok(()) };
+        self.journal(replaced, Metadata::Attributes);
+        self.forget_if_gone(replaced);
+        if flags == 0 { self.write_back_replacement(inode) } else { Ok(()) }
     }
 
     /// Changes permissions or owners.
     pub(crate) fn set_owner(&mut self, inode: u64, update: impl FnOnce(&mut Owner)) -> nix::Result<()> {
         self.check_writable(inode, &[Subject::Inode(inode)])?;
+        self.journal(inode, Metadata::Attributes);
         let changed = self.tree.inode_mut(inode)?;
         update(&mut changed.owner);
         changed.changed = std::time::SystemTime::now();
@@ -452,37 +268,21 @@ impl Volume {
         Ok(())
     }
 
-    /// Modifies a file's content and updates the count of unsynced bytes.
-    fn modify_content(
+    /// Modifies a file's content, unless the file is gone, and updates the count of unsynced bytes.
+    fn modify_content<T: Default>(
         &mut self,
         inode: u64,
-        work: impl FnOnce(&mut FileContent, &fs::File) -> io::Result<()>,
-    ) -> nix::Result<()> {
+        work: impl FnOnce(&mut FileContent, &fs::File) -> io::Result<T>,
+    ) -> nix::Result<T> {
+        let Some(before) = self.tree.file(inode).map(FileContent::unsynced) else { return Ok(T::default()) };
         let (content, object) = self.tree.content(inode)?;
-        let before = content.unsynced();
         let result = work(content, object).map_err(|error| errno(&error));
         self.unsynced = (self.unsynced + content.unsynced()).saturating_sub(before);
-        result
-    }
-
-    /// Makes the files with the most unsynced bytes durable, until the total is at most half the limit.
-    fn write_back(&mut self) -> nix::Result<()> {
-        let unsynced = |tree: &InodeTree| -> Vec<(u64, u64)> {
-            let bytes_of = |kind: &InodeKind| if let InodeKind::File(content) = kind { content.unsynced() } else { 0 };
-            tree.inodes.iter().map(|(inode, at)| (bytes_of(&at.kind), *inode)).filter(|(bytes, _)| *bytes > 0).collect()
-        };
-        // Recount, because freeing an unreachable file does not subtract its bytes.
-        let mut files = unsynced(&self.tree);
-        files.sort_unstable();
-        self.unsynced = files.iter().map(|(bytes, _)| bytes).sum();
-        while self.unsynced > MAX_UNSYNCED / 2
-            && let Some((bytes, inode)) = files.pop()
-        {
-            self.counters.written_back += bytes;
-            self.modify_content(inode, |content, object| content.write_back(object))?;
-            self.tree.release_object(inode);
+        if content.has_pending_layout() {
+            self.journal(inode, Metadata::Layout);
         }
-        Ok(())
+        self.tree.release_object(inode);
+        result
     }
 
     /// The durable content of a file with a durable name.

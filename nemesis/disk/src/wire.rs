@@ -17,6 +17,9 @@ pub const DEVICE: &str = "/dev/fuse";
 /// The largest write that the kernel may send, in bytes.
 pub(crate) const MAX_WRITE: u32 = 1 << 20;
 
+/// An `ioctl` without arguments, which fails with the error that a `syncfs` on its descriptor has yet to report.
+pub(crate) const TAKE_DISK_ERROR: u32 = 0xd5_01;
+
 /// Request opcodes.
 pub(crate) mod op {
     pub(crate) const LOOKUP: u32 = 1;
@@ -44,6 +47,7 @@ pub(crate) mod op {
     pub(crate) const FSYNCDIR: u32 = 30;
     pub(crate) const CREATE: u32 = 35;
     pub(crate) const INTERRUPT: u32 = 36;
+    pub(crate) const IOCTL: u32 = 39;
     pub(crate) const BATCH_FORGET: u32 = 42;
     pub(crate) const FALLOCATE: u32 = 43;
     pub(crate) const RENAME2: u32 = 45;
@@ -61,17 +65,19 @@ pub(crate) struct Request<'a> {
     pub(crate) inode: u64,
     pub(crate) user: u32,
     pub(crate) group: u32,
+    /// The calling thread, or zero for the kernel itself.
+    pub(crate) thread: u32,
     rest: &'a [u8],
 }
 
 impl<'a> Request<'a> {
     /// Parses the header of a message.
     pub(crate) fn parse(message: &'a [u8]) -> nix::Result<Request<'a>> {
-        let mut request = Request { opcode: 0, unique: 0, inode: 0, user: 0, group: 0, rest: message };
+        let mut request = Request { opcode: 0, unique: 0, inode: 0, user: 0, group: 0, thread: 0, rest: message };
         let [_length, opcode] = request.u32s()?;
         let [unique, inode] = request.u64s()?;
-        let [user, group, _pid, _padding] = request.u32s()?;
-        Ok(Request { opcode, unique, inode, user, group, rest: request.rest })
+        let [user, group, thread, _padding] = request.u32s()?;
+        Ok(Request { opcode, unique, inode, user, group, thread, rest: request.rest })
     }
 
     /// Takes the next `length` bytes.
@@ -145,6 +151,11 @@ impl Body {
             .u64s(&times.map(|(seconds, _)| seconds))
             .u32s(&times.map(|(_, nanos)| nanos))
             .u32s(&[mode, links, user, group, 0, 4096, 0])
+    }
+
+    /// `fuse_write_out`.
+    pub(crate) fn written(bytes: u64) -> Body {
+        Body::default().u32s(&[bytes as u32, 0])
     }
 
     /// Appends `fuse_open_out`. With `direct`, reads and writes bypass the page cache.

@@ -2,6 +2,7 @@
 #![cfg(target_os = "linux")]
 #![expect(unsafe_code, reason = "raw system calls")]
 
+pub mod procfs;
 pub mod ptrace;
 pub mod seccomp;
 

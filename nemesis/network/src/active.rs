@@ -69,6 +69,12 @@ pub struct FrameRule {
 }
 
 impl FrameRule {
+    /// Whether a connection with these rules for its two directions is to be reset, and the resets can reach both ends.
+    pub fn resets_now(directions: [ActiveRule; 2], now: u64) -> bool {
+        directions.iter().any(|active| active.rule.reset)
+            && directions.iter().all(|active| !active.rule.is_cut_at(active.age(now)))
+    }
+
     /// Combines a link's rule with the flow rules that match a frame.
     pub fn new(link: ActiveRule, flows: &[ActiveFlow], has_port: impl Fn(u16) -> bool) -> FrameRule {
         let mut combined = FrameRule { active: link, shaper: None, reset_after: None };

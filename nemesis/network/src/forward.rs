@@ -1,10 +1,11 @@
 //! The forwarding thread reads frames from the ports, applies each link's rule, and writes them to their destinations.
 //!
-//! It sleeps in `epoll_wait` until a port has frames, a delayed frame is due or it is stopped. It allocates only for
-//! frames that are delayed, modified or captured.
+//! It sleeps in `epoll_wait` until a port has frames, a delayed frame is due, a rule changes or it is stopped. It
+//! allocates only for new connections, and for frames that are delayed, modified or captured.
 
 mod apply;
 mod flows;
+mod reset;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -19,6 +20,7 @@ use nix::sys::time::TimeSpec;
 use nix::sys::timerfd::{ClockId, Expiration, TimerFd, TimerFlags, TimerSetTimeFlags};
 
 use crate::active::{ActiveFlow, ActiveRule};
+use crate::connections::Connections;
 use crate::counter::add;
 use crate::delay::{DelayQueue, DelayedFrame};
 use crate::frame::{Destination, MacTable, OFFLOAD_HEADER};
@@ -52,7 +54,7 @@ pub(crate) struct Wakeups {
 }
 
 impl Wakeups {
-    pub(crate) fn new(sockets: &[PacketSocket], stop: Arc<EventFd>) -> nix::Result<Wakeups> {
+    pub(crate) fn new(sockets: &[PacketSocket], stop: Arc<EventFd>, changed: &EventFd) -> nix::Result<Wakeups> {
         let epoll = Epoll::new(EpollCreateFlags::EPOLL_CLOEXEC)?;
         let timer = TimerFd::new(ClockId::CLOCK_MONOTONIC, TimerFlags::TFD_CLOEXEC | TimerFlags::TFD_NONBLOCK)?;
         for (port, socket) in sockets.iter().enumerate() {
@@ -62,6 +64,7 @@ impl Wakeups {
         epoll.add(&*stop, EpollEvent::new(EpollFlags::EPOLLIN, stop_tag))?;
         // Edge-triggered, so that an expiry need not be read to be cleared.
         epoll.add(&timer, EpollEvent::new(EpollFlags::EPOLLIN | EpollFlags::EPOLLET, timer_tag))?;
+        epoll.add(changed, EpollEvent::new(EpollFlags::EPOLLIN | EpollFlags::EPOLLET, timer_tag))?;
         Ok(Wakeups { epoll, timer, _stop: stop })
     }
 }
@@ -78,6 +81,7 @@ pub(crate) struct Forwarder {
     rules_seen: u64,
     /// The thread's copy of the flow rules, by link.
     flows: Vec<Vec<ActiveFlow>>,
+    connections: Connections,
     /// The byte counts of connections under a limit, by link.
     quotas: Vec<Quotas>,
     /// The rate limiters, by link and TCP or UDP port.
@@ -128,6 +132,7 @@ impl Forwarder {
             rules_seen: 0,
             flows: vec![Vec::new(); ports * ports],
             quotas: vec![Quotas::default(); ports * ports],
+            connections: Connections::default(),
             shapers: BTreeMap::new(),
             frame_numbers: vec![0; ports * ports],
             ports: (0..ports)
@@ -150,7 +155,7 @@ impl Forwarder {
             released: Vec::with_capacity(BATCH),
         };
         let ports = self.sockets.len();
-        let mut events = vec![EpollEvent::empty(); ports + 2];
+        let mut events = vec![EpollEvent::empty(); ports + 3];
         loop {
             let ready = match self.wakeups.epoll.wait(&mut events, EpollTimeout::NONE) {
                 Ok(ready) => ready,
@@ -205,9 +210,9 @@ impl Forwarder {
 
     /// Sends the held frames that are due, and sets the timer for the next.
     fn release(&mut self, buffers: &mut Buffers) {
+        self.refresh_rules();
         let Some(mut next_due) = self.queue.next_due() else { return };
         let now = monotonic();
-        self.refresh_rules();
         let ports = self.sockets.len();
         while next_due <= now {
             while buffers.released.len() < BATCH

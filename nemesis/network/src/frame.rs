@@ -3,6 +3,11 @@
 //! Frames have the format of a packet socket with `PACKET_VNET_HDR`: a virtio network header, then the Ethernet frame.
 //! The header describes pending segmentation and checksum offloads, and is forwarded unchanged.
 
+use std::net::Ipv4Addr;
+
+/// The destinations and prefix lengths that a host must route to the fabric for multicast and broadcast to work.
+pub const GROUP_ROUTES: [(Ipv4Addr, u8); 2] = [(Ipv4Addr::new(224, 0, 0, 0), 4), (Ipv4Addr::BROADCAST, 32)];
+
 /// Bytes of the virtio network header before each Ethernet frame (`struct virtio_net_hdr`).
 pub(crate) const OFFLOAD_HEADER: usize = 10;
 

@@ -28,6 +28,7 @@
 mod active;
 mod burst;
 mod capture;
+mod connections;
 mod counter;
 mod delay;
 mod forward;
@@ -50,6 +51,7 @@ mod tunnel;
 pub use active::{ActiveFlow, ActiveRule, FrameRule};
 pub use burst::{BurstResult, BurstSpec};
 pub use capture::CaptureStats;
+pub use frame::GROUP_ROUTES;
 pub use links::{FabricLinks, FlowRule, LinkCounters};
 pub use matrix::{ConnectivityMatrix, LinkMismatch};
 pub use options::FabricOptions;

@@ -6,6 +6,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use nix::sys::eventfd::EventFd;
 use parking_lot::{Mutex, MutexGuard};
 
 pub use duress_deploy_api::flows::FlowRule;
@@ -57,6 +58,8 @@ pub(crate) struct Shared {
     flows: Mutex<Vec<Vec<ActiveFlow>>>,
     /// Counts changes of `rules` and `flows`; written with their mutex held.
     generation: AtomicU64,
+    /// Wakes the forwarding thread after a change.
+    changed: EventFd,
     counters: Vec<AtomicCounters>,
     /// Frames lost before the switch saw them, by port of entry.
     missed: Vec<AtomicU64>,
@@ -71,13 +74,14 @@ pub(crate) fn monotonic() -> u64 {
 }
 
 impl Shared {
-    pub(crate) fn new(names: Vec<String>, tap: Option<Tap>) -> Shared {
+    pub(crate) fn new(names: Vec<String>, tap: Option<Tap>, changed: EventFd) -> Shared {
         let (ports, links) = (names.len(), names.len() * names.len());
         Shared {
             names,
             rules: Mutex::new(vec![ActiveRule::default(); links]),
             flows: Mutex::new(vec![Vec::new(); links]),
             generation: AtomicU64::new(0),
+            changed,
             counters: (0..links).map(|_| AtomicCounters::default()).collect(),
             missed: (0..ports).map(|_| AtomicU64::new(0)).collect(),
             tap,
@@ -126,6 +130,12 @@ impl Shared {
         true
     }
 
+    fn announce_change(&self) {
+        self.generation.fetch_add(1, Ordering::Release);
+        // A write fails only after 2^64 others.
+        let _ = self.changed.write(1);
+    }
+
     fn change(&self, changes: impl IntoIterator<Item = (Link, Rule)>) {
         let now = monotonic();
         let mut notes = Vec::new();
@@ -137,7 +147,7 @@ impl Shared {
             }
             active.change(rule, now);
         }
-        self.generation.fetch_add(1, Ordering::Release);
+        self.announce_change();
         drop(rules);
         if let Some(tap) = &self.tap
             && !notes.is_empty()
@@ -209,7 +219,7 @@ impl FabricLinks {
             let current = &mut all[self.shared.link_index(*link)];
             *current = ActiveFlow::replacing(current, flows, now);
         }
-        self.shared.generation.fetch_add(1, Ordering::Release);
+        self.shared.announce_change();
     }
 
     /// The flow rules of one directed link.
@@ -260,7 +270,11 @@ mod tests {
     use super::*;
 
     fn links(n: usize) -> FabricLinks {
-        FabricLinks::new(Arc::new(Shared::new((0..n).map(|i| format!("n{i}")).collect(), None)))
+        FabricLinks::new(Arc::new(Shared::new(
+            (0..n).map(|i| format!("n{i}")).collect(),
+            None,
+            EventFd::new().unwrap(),
+        )))
     }
 
     #[test]

@@ -101,17 +101,17 @@ impl Fabric {
             .collect::<Result<Vec<_>, _>>()?;
 
         let failed = |step| move |errno: nix::Error| FabricError::Thread { step, source: errno.into() };
-        let stop = EventFd::from_flags(EfdFlags::EFD_CLOEXEC | EfdFlags::EFD_NONBLOCK)
-            .map_err(failed("create the stop signal"))?;
-        let stop = Arc::new(stop);
-        let wakeups = Wakeups::new(&sockets, Arc::clone(&stop)).map_err(failed("create the poller"))?;
+        let signal =
+            || EventFd::from_flags(EfdFlags::EFD_CLOEXEC | EfdFlags::EFD_NONBLOCK).map_err(failed("create a signal"));
+        let (stop, changed) = (Arc::new(signal()?), signal()?);
+        let wakeups = Wakeups::new(&sockets, Arc::clone(&stop), &changed).map_err(failed("create the poller"))?;
         let names: Vec<String> = ports.into_iter().map(|port| port.name).collect();
         let capture = options.capture.as_ref().map(|path| {
             let failed = |source| FabricError::Capture { path: path.clone(), source };
             CaptureWriter::start(path, &names).map_err(failed)
         });
         let (capture, tap) = capture.transpose()?.unzip();
-        let shared = Arc::new(Shared::new(names, tap));
+        let shared = Arc::new(Shared::new(names, tap, changed));
         let forwarder = Forwarder::new(seed, Arc::clone(&shared), sockets, mac_table, wakeups, options);
         let thread = std::thread::Builder::new()
             .name("fabric".to_owned())

@@ -33,7 +33,7 @@ mod run_config;
 mod scheduler;
 
 pub use command::{ClusterSnapshot, FaultCommand, FaultTimer, NodeSnapshot};
-pub use measurement::FaultFindings;
+pub use measurement::{FaultFindings, affected_calls};
 pub use quorum::QuorumSplit;
 pub use run_config::RunConfig;
 pub use scheduler::{ActiveFault, FaultActivity, FaultScheduler, FenceDecision, OutageCause};

@@ -95,6 +95,22 @@ pub trait Disk: Send + Sync + fmt::Debug {
         self.counters().writes
     }
 
+    /// Announces a start of the disk's node, whose use of other files is to be watched.
+    ///
+    /// # Errors
+    /// If the disk's host fails.
+    fn watch_outside_files(&self) -> Result<(), Error> {
+        Ok(())
+    }
+
+    /// The paths of some files outside this disk that the node kept writing, and read back after a restart.
+    ///
+    /// # Errors
+    /// If the disk's host fails.
+    fn outside_state(&self) -> Result<Vec<String>, Error> {
+        Ok(Vec::new())
+    }
+
     /// Whether the whole machine lost power with the disk and has not rebooted. The disk is inaccessible until then.
     fn is_off(&self) -> bool {
         false
@@ -186,7 +202,7 @@ pub enum SyncBehavior {
 pub struct DiskConditions {
     /// Reads, writes and syncs take this much longer.
     pub slow: Duration,
-    /// Extending files and creating names fail with `ENOSPC`. Existing data can be overwritten.
+    /// Allocating blocks and creating names fail with `ENOSPC`. Blocks that a file already has can be written.
     pub full: bool,
     /// All modifications fail with `EROFS`.
     pub read_only: bool,

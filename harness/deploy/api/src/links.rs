@@ -128,7 +128,7 @@ pub struct Rule {
     pub rate: Option<u64>,
     /// IP packets larger than this many bytes are dropped without notifying the sender.
     pub black_hole: Option<u32>,
-    /// TCP segments don't pass; both ends get a forged reset instead.
+    /// Both ends of every TCP connection get a forged reset, and new connections are refused.
     pub reset: bool,
     /// The link alternates between down and up, each for this long, starting when the rule is set.
     pub flap: Option<Duration>,
@@ -283,7 +283,7 @@ pub struct LinkCounters {
     pub tail_dropped: u64,
     /// Frames dropped because they were too large.
     pub black_holed: u64,
-    /// TCP segments answered by resets in place of being delivered.
+    /// TCP connections that were reset or refused.
     pub reset: u64,
     /// Frames dropped while a flapping link was cut.
     pub flapped: u64,

@@ -87,7 +87,21 @@ impl NetlinkBatch {
         self.push(format!("add the address {address} to interface {index}"), libc::RTM_NEWADDR, create, body);
     }
 
-    /// Removes an address. Removing the last one also flushes the interface's ARP entries.
+    /// Routes multicast and 255.255.255.255 through the interface. A default route would also make every other address
+    /// time out instead of failing at once.
+    pub(crate) fn add_group_routes(&mut self, index: u32) {
+        for (destination, prefix) in duress_network::GROUP_ROUTES {
+            // struct rtmsg: family, lengths of both prefixes, type of service, table, origin, scope, type, flags.
+            let mut body = vec![libc::AF_INET as u8, prefix, 0, 0, libc::RT_TABLE_MAIN, libc::RTPROT_KERNEL];
+            body.extend([libc::RT_SCOPE_LINK, libc::RTN_UNICAST, 0, 0, 0, 0]);
+            attribute(&mut body, libc::RTA_DST, &destination.octets());
+            attribute(&mut body, libc::RTA_OIF, &index.to_ne_bytes());
+            let create = libc::NLM_F_CREATE | libc::NLM_F_REPLACE;
+            self.push(format!("route {destination}/{prefix} to interface {index}"), libc::RTM_NEWROUTE, create, body);
+        }
+    }
+
+    /// Removes an address. Removing the last one also flushes the interface's routes and ARP entries.
     pub(crate) fn remove_address(&mut self, index: u32, address: Ipv4Addr, prefix: u8) {
         let body = interface_address(index, address, prefix);
         self.push(format!("remove the address {address} from interface {index}"), libc::RTM_DELADDR, 0, body);
@@ -214,6 +228,9 @@ fn interface_address(index: u32, address: Ipv4Addr, prefix: u8) -> Vec<u8> {
     body.extend(index.to_ne_bytes());
     attribute(&mut body, libc::IFA_LOCAL, &address.octets());
     attribute(&mut body, libc::IFA_ADDRESS, &address.octets());
+    if let Some(host_bits) = u32::MAX.checked_shr(prefix.into()) {
+        attribute(&mut body, libc::IFA_BROADCAST, &(address.to_bits() | host_bits).to_be_bytes());
+    }
     body
 }
 

@@ -50,6 +50,30 @@ pub(crate) struct Disk {
     /// torn tail.
     garbage: Vec<(usize, Vec<u8>)>,
     backups: backups::Backups,
+    pub(crate) calls: DiskCalls,
+}
+
+/// The calls that a node has made on its disk in all incarnations, including those that failed.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct DiskCalls {
+    pub(crate) opens: u64,
+    pub(crate) writes: u64,
+    pub(crate) syncs_begun: u64,
+    pub(crate) syncs_ended: u64,
+}
+
+impl DiskCalls {
+    /// The number of those that a fault affects. `None` if it changes data instead.
+    pub(crate) fn affected_by(self, fault: DiskFault) -> Option<u64> {
+        match fault {
+            DiskFault::Slow(_) => Some(self.syncs_begun),
+            DiskFault::SyncFails | DiskFault::SyncLies => Some(self.syncs_ended),
+            DiskFault::Full | DiskFault::WriteError => Some(self.writes),
+            DiskFault::ReadOnly => Some(self.writes + self.opens),
+            DiskFault::ReadError => Some(self.opens),
+            DiskFault::BitFlip => None,
+        }
+    }
 }
 
 /// The state of the log after a crash.

@@ -60,6 +60,7 @@ impl ActiveRun<'_> {
         }
         assert!(!state.up, "a node has at most one process");
         state.starting = false;
+        state.disk.calls.opens += 1;
         if state.disk.fails_to_open() {
             state.halted = true;
             return self.node_settled(node, false);

@@ -75,7 +75,7 @@ pub(crate) struct State {
     pub(crate) effects: Vec<Effect>,
     pub(crate) scheduler: FaultScheduler,
     pub(crate) admin: Admin,
-    /// By fault number: the count of affected packets on its links before injection.
+    /// By fault number: the count of affected packets on its links, or of calls on its disks, before injection.
     pub(crate) affected_before: BTreeMap<u64, u64>,
     pub(crate) history: Vec<HistoryEvent>,
     pub(crate) digest: Digest,

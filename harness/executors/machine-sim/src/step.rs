@@ -119,6 +119,7 @@ impl ActiveRun<'_> {
                 }
                 self.trace(kind::SYNCED, u64::from(node));
                 self.s.digest.word(through);
+                self.s.nodes[node_index].disk.calls.syncs_ended += 1;
                 if self.s.nodes[node_index].disk.has_fault(DiskFault::SyncFails) {
                     return self.halt(node, "stopped by a failed sync");
                 }
@@ -184,7 +185,8 @@ impl ActiveRun<'_> {
     }
 
     fn begin_sync(&mut self, node: u16, through: u64) {
-        let state = &self.s.nodes[usize::from(node)];
+        let state = &mut self.s.nodes[usize::from(node)];
+        state.disk.calls.syncs_begun += 1;
         let (slower, incarnation) = (nanos(state.disk.sync_delay()), state.incarnation);
         let own = self.s.links.link(node.into(), node.into());
         let syncs = self.s.links.number(own);
@@ -339,6 +341,8 @@ impl ActiveRun<'_> {
 
     /// Whether a node's disk accepts a write. If not, the node halts, as the real one does after a failed write.
     fn may_write(&mut self, node: u16) -> bool {
+        let state = &mut self.s.nodes[usize::from(node)];
+        state.disk.calls.writes += u64::from(state.up());
         let state = &self.s.nodes[usize::from(node)];
         if state.up() && state.disk.rejects_writes() {
             self.halt(

@@ -100,6 +100,7 @@ impl Driver<'_> {
             self.record(next.phase);
         };
         self.nemesis.end(timer_task).await;
+        tasks::boxed(self.nemesis.check_outside_state()).await?;
         samples.abort();
         self.progress.phase(Phase::End);
         self.cluster.finish_logs();

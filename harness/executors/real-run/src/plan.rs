@@ -52,6 +52,12 @@ impl RunPlan {
         selected.unwrap_or_default()
     }
 
+    /// Whether the schedule or a manual fault may cut the power.
+    pub(crate) fn may_lose_power(&self) -> bool {
+        let cuts = |fault: &Fault| matches!(fault, Fault::Hosts { effect: HostFault::PowerLoss { .. }, .. });
+        self.control.is_some() || self.config.schedule.iter().any(|timed| cuts(&timed.fault))
+    }
+
     /// Whether the schedule or a manual fault may skew clocks.
     pub(crate) fn may_skew_clocks(&self) -> bool {
         let skews_clocks = |timed: &TimedFault| {

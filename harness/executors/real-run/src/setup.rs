@@ -96,7 +96,7 @@ async fn deploy_and_run(
     let site = backend.up(&hosts, &options)?;
     let (client_frames, frames) = mpsc::channel(MAX_QUEUED_REPLIES);
     let (waker, wakeups) = mpsc::unbounded_channel();
-    let cluster = Cluster::start(site, target, recorder.clone(), plan, client_frames, waker)?;
+    let cluster = Cluster::start(site, target, recorder.clone(), plan, client_frames, waker, is_simulated(backend))?;
     let clients = Clients::new(cluster.clone(), progress.clone(), plan);
     tasks::spawn(clients.clone().listen(frames));
     let nemesis = Nemesis::new(cluster.clone(), clients.clone(), progress.clone(), plan, is_simulated(backend));

@@ -39,6 +39,8 @@ pub(crate) const PACKAGED: &[(&str, &str)] = &[
     ("javac", "default-jdk-headless"),
     ("mariadbd", "mariadb-server-core mariadb-client-core"),
     ("mke2fs", "e2fsprogs"),
+    ("mkfs.btrfs", "btrfs-progs"),
+    ("mkfs.xfs", "xfsprogs"),
     ("munged", "munge"),
     ("nats-server", "nats-server"),
     ("nft", "nftables"),

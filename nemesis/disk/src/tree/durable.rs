@@ -1,112 +1,122 @@
 //! The durable names, which the backing directory mirrors.
 //!
-//! Names become durable a directory at a time. Two rules make renames atomic. A file that was moved between
-//! directories is durable in both once either is synced. A directory that moves to another parent is synced at once
-//! (by the volume), so that the durable tree never has a cycle. Permissions and owners are durable at once.
+//! A sync of a directory makes its entries durable, and only those of other directories without which the result would
+//! not be a consistent file system. Permissions and owners are durable at once.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::{OsStr, OsString};
+use std::mem::take;
 use std::path::{Path, PathBuf};
 
-use super::{DirEntries, Directory, Inode, InodeKind, InodeTree, ROOT, is_probe_name};
+use super::{Entry, Inode, InodeKind, InodeTree, ROOT, is_probe_name};
+
+/// Beyond this many unsynced entries, a rename makes all of them durable.
+const MAX_CHANGED: usize = 1 << 18;
 
 impl InodeTree {
+    /// The durable and the visible inode of an entry.
+    fn versions(&self, (parent, name): &Entry) -> [Option<u64>; 2] {
+        let Ok(directory) = self.directory(*parent) else { return [None; 2] };
+        [&directory.durable, &directory.entries].map(|entries| entries.get(name).copied())
+    }
+
+    /// Records a change of an entry. A temporary file leaves no record.
+    pub(super) fn note_change(&mut self, entry: Entry) {
+        let [durable, visible] = self.versions(&entry);
+        if durable != visible {
+            self.changed.entry(entry).or_default();
+        } else if self.changed.get(&entry).is_some_and(BTreeSet::is_empty) {
+            self.changed.remove(&entry);
+        }
+    }
+
+    /// Makes a rename atomic: `entry` does not become durable without `other`.
+    pub(super) fn tie(&mut self, entry: (u64, &OsStr), other: (u64, &OsStr)) -> nix::Result<()> {
+        self.changed.entry((entry.0, entry.1.into())).or_default().insert((other.0, other.1.into()));
+        if self.changed.len() > MAX_CHANGED { self.sync_all_names() } else { Ok(()) }
+    }
+
+    fn changed_in(&self, directory: u64) -> impl Iterator<Item = Entry> {
+        let all_names = (directory, OsString::new())..(directory + 1, OsString::new());
+        self.changed.range(all_names).map(|(entry, _)| entry.clone())
+    }
+
     /// Makes all names durable.
-    pub(crate) fn sync_changed_directories(&mut self) -> nix::Result<()> {
-        self.sync_directories(self.changed.clone())
+    pub(crate) fn sync_all_names(&mut self) -> nix::Result<()> {
+        let entries = take(&mut self.changed).into_keys().collect();
+        self.persist(entries)
     }
 
-    /// Makes the names in these directories durable.
-    pub(crate) fn sync_directories(&mut self, mut together: BTreeSet<u64>) -> nix::Result<()> {
-        loop {
-            let before = together.len();
-            for (a, b) in &self.moves {
-                if together.contains(a) || together.contains(b) {
-                    together.extend([*a, *b]);
-                }
-            }
-            if together.len() == before {
-                break;
+    /// Makes the names in a directory durable.
+    pub(crate) fn sync_names_in(&mut self, directory: u64) -> nix::Result<()> {
+        let (mut waiting, mut entries) = (Vec::from_iter(self.changed_in(directory)), Vec::new());
+        while let Some(entry) = waiting.pop() {
+            if let Some(tied) = self.changed.remove(&entry) {
+                waiting.extend(self.prerequisites(&entry, !tied.is_empty()));
+                waiting.extend(tied);
+                entries.push(entry);
             }
         }
-        self.moves.retain(|(a, _)| !together.contains(a));
-        self.changed.retain(|inode| !together.contains(inode));
-        // Add new names first, so that a moved file always has a name.
-        let mut removed = Vec::new();
-        for inode in together {
-            // Syncing its parent may have released it.
-            if self.inodes.contains_key(&inode) {
-                removed.push((inode, self.persist_new_names(inode)?));
-            }
-        }
-        for (inode, names) in removed {
-            self.persist_removals(inode, names)?;
-        }
-        Ok(())
+        self.persist(entries)
     }
 
-    /// Makes a directory's new names durable. Returns the durable names that have been removed.
-    fn persist_new_names(&mut self, inode: u64) -> nix::Result<DirEntries> {
-        let Directory { entries, durable, .. } = self.directory(inode)?;
-        let differs = |other: &DirEntries, (name, inode): &(&OsString, &u64)| other.get(*name) != Some(*inode);
-        let owned = |(name, inode): (&OsString, &u64)| (name.clone(), *inode);
-        let new: DirEntries = entries.iter().filter(|entry| differs(durable, entry)).map(owned).collect();
-        let mut removed: DirEntries = durable.iter().filter(|entry| differs(entries, entry)).map(owned).collect();
-        let parent_path = self.durable_path(inode);
-        for (name, child) in new {
-            let path = parent_path.as_ref().map(|parent_path| parent_path.join(&name));
-            if let Some(old) = removed.remove(&name) {
-                // Only a file can atomically replace another file.
-                let is_file =
-                    |inode| self.inodes.get(inode).is_some_and(|inode| matches!(inode.kind, InodeKind::File(_)));
-                let files = [old, child].iter().all(is_file);
-                if let Some(path) = &path
-                    && !files
-                {
-                    self.backing.remove_path(path)?;
-                }
-                self.directory_mut(inode)?.durable.remove(&name);
-                self.release(old, inode, &name)?;
-            }
-            if let Some(path) = &path {
-                self.materialize(path, child)?;
-            }
-            self.directory_mut(inode)?.durable.insert(name.clone(), child);
-            let linked = self.inode_mut(child)?;
-            linked.durable_names += 1;
-            if let InodeKind::Directory(directory) = &mut linked.kind {
-                directory.durable_entry = Some((inode, name));
-            }
+    /// The entries that must be durable no later than this one.
+    fn prerequisites(&self, entry: &Entry, is_renamed: bool) -> Vec<Entry> {
+        let [old, new] = self.versions(entry);
+        let mut needed = Vec::new();
+        let links =
+            |directory| self.ancestors(directory).filter_map(|one| Some((one, self.inode(one).ok()?.links.first()?)));
+        if let Some((number, old)) = old.and_then(|old| Some((old, self.inode(old).ok()?))) {
+            // A directory is empty before it is removed, so files that were moved out of it survive.
+            needed.extend(self.changed_in(number).filter(|_| old.names == 0));
+            // A moved inode stays reachable, even if its new directory is new.
+            let homes = old.links.iter().filter(|link| link.0 != entry.0 && is_renamed);
+            needed.extend(homes.flat_map(|link| links(link.0)).map(|(_, link)| link.clone()));
         }
-        Ok(removed)
+        // Otherwise a directory could end up inside itself.
+        if new.is_some_and(|new| self.directory(new).is_ok()) {
+            let is_durable = |ancestor: u64| self.inode(ancestor).is_ok_and(|ancestor| ancestor.durable_names > 0);
+            needed.extend(links(entry.0).filter(|(ancestor, _)| is_durable(*ancestor)).map(|(_, link)| link.clone()));
+        }
+        needed
     }
 
-    /// Makes the removal of these names durable.
-    fn persist_removals(&mut self, inode: u64, removed: DirEntries) -> nix::Result<()> {
-        if !self.inodes.contains_key(&inode) {
-            return Ok(());
-        }
-        let parent_path = self.durable_path(inode);
-        for (name, child) in removed {
-            if let Some(parent_path) = &parent_path {
-                self.backing.remove_path(&parent_path.join(&name))?;
+    /// Makes the visible state of these entries durable.
+    fn persist(&mut self, entries: Vec<Entry>) -> nix::Result<()> {
+        let mut changes: Vec<_> = entries.into_iter().map(|entry| (self.versions(&entry), entry)).collect();
+        changes.retain(|([old, new], _)| old != new);
+        // Directories leave their places first, so that the durable tree never has a cycle. Files leave last, so that
+        // they keep a name if this process is killed.
+        for (versions, entry) in &changes {
+            if versions.iter().flatten().any(|inode| self.file(*inode).is_none()) {
+                self.set_durable(entry, None)?;
             }
-            self.directory_mut(inode)?.durable.remove(&name);
-            self.release(child, inode, &name)?;
         }
-        Ok(())
+        changes.sort_by_key(|([_, new], _)| new.is_none());
+        changes.iter().try_for_each(|([_, new], entry)| self.set_durable(entry, *new))?;
+        changes.iter().filter_map(|([old, _], _)| *old).try_for_each(|old| self.collect(old))
     }
 
-    /// Drops an inode's durable link in `parent`.
-    fn release(&mut self, inode: u64, parent: u64, name: &OsStr) -> nix::Result<()> {
-        let released = self.inode_mut(inode)?;
-        released.durable_names -= 1;
-        if let InodeKind::Directory(directory) = &mut released.kind
-            && directory.durable_entry.as_ref().is_some_and(|home| home.0 == parent && home.1 == name)
-        {
-            directory.durable_entry = None;
+    /// Changes one durable entry. Only a file can replace an existing inode, which must also be a file.
+    fn set_durable(&mut self, entry: &Entry, new: Option<u64>) -> nix::Result<()> {
+        let (parent, name) = entry;
+        let durable = &mut self.directory_mut(*parent)?.durable;
+        let old = match new {
+            Some(new) => durable.insert(name.clone(), new),
+            None => durable.remove(name),
+        };
+        for (inode, change, home) in [(old, -1, None), (new, 1, Some(entry))] {
+            let Some(inode) = inode.and_then(|inode| self.inodes.get_mut(&inode)) else { continue };
+            inode.durable_names = inode.durable_names.saturating_add_signed(change);
+            if let InodeKind::Directory(directory) = &mut inode.kind {
+                directory.durable_entry = home.cloned();
+            }
         }
-        self.collect(inode)
+        match (self.durable_path(*parent), new) {
+            (Some(path), Some(new)) => self.materialize(&path.join(name), new),
+            (Some(path), None) if old.is_some() => self.backing.remove_path(&path.join(name)),
+            _ => Ok(()),
+        }
     }
 
     /// Writes an inode's durable state to the backing directory, recursively.
@@ -142,14 +152,13 @@ impl InodeTree {
     /// Reverts to the durable state and closes all files. Returns the number of names that vanished or reappeared.
     pub(crate) fn revert_to_durable(&mut self) -> nix::Result<u64> {
         let mut lost = 0;
-        self.moves.clear();
         self.changed.clear();
         for inode in self.inodes.values_mut() {
             (inode.names, inode.durable_names, inode.opens) = (0, 0, 0);
-            inode.object = None;
+            (inode.object, inode.errors) = Default::default();
             inode.links.clear();
             match &mut inode.kind {
-                InodeKind::File(content) => drop(content.discard_unsynced()),
+                InodeKind::File(content) => content.discard_unsynced(),
                 InodeKind::Directory(directory) => {
                     let differs = |name: &&OsString| directory.entries.get(*name) != directory.durable.get(*name);
                     let all: BTreeSet<&OsString> = directory.entries.keys().chain(directory.durable.keys()).collect();

@@ -1,23 +1,19 @@
-//! When changes become durable: syncs, the ext4 journal, and background writeback.
+//! The ext4 journal and background writeback.
 //!
-//! Under [`Model::Posix`] a sync covers its file or directory and nothing else. [`Model::Ext4`] adds the behaviour
-//! of ext4 with its default mount options (`data=ordered`, `commit=5`, `auto_da_alloc`; see ext4(5)):
+//! Under [`Model::Posix`] only syncs make changes durable. [`Model::Ext4`] adds the behaviour of ext4 with its default
+//! mount options (`data=ordered`, `commit=5`, `auto_da_alloc`; see ext4(5)):
 //!
-//! - Metadata is journaled in order. Any sync commits every earlier creation, rename, removal and truncation.
+//! - All metadata changes join one transaction. Its commit makes them durable, with all data that was written back.
 //! - The journal commits by itself after [`COMMIT_INTERVAL`], and data is written back after [`DIRTY_EXPIRY`].
-//! - The data of a file that replaced another by a rename, or was truncated to zero, rewritten and closed, is
-//!   durable no later than the next commit.
+//! - A file is written back when it replaces another by a rename, or is closed after a truncation to zero.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::mem::take;
+use std::ops::Range;
 use std::time::{Duration, Instant};
 
-use duress_deploy_api::disks::DiskEffect;
-use nix::errno::Errno;
-
-use super::{Model, Subject, SyncBehavior, Volume};
-use crate::content::FileContent;
-use crate::tree::{InodeKind, ROOT};
+use super::{Model, SyncBehavior, Volume};
+use crate::content::{FileContent, WHOLE_FILE, pages};
 
 /// The default of ext4's mount option `commit`.
 const COMMIT_INTERVAL: Duration = Duration::from_secs(5);
@@ -25,21 +21,56 @@ const COMMIT_INTERVAL: Duration = Duration::from_secs(5);
 const DIRTY_EXPIRY: Duration = Duration::from_secs(30);
 /// The time between two searches for expired data.
 const SCAN_INTERVAL: Duration = Duration::from_secs(1);
+/// This many of the latest unsynced writes are remembered, for a power loss to tear or reorder.
+const MAX_RECENT: usize = 256;
+/// The limit on unsynced bytes. Beyond it, files are made durable, like a kernel's background writeback.
+const MAX_UNSYNCED: u64 = 64 << 20;
 
-/// The changes to files that are not durable yet. Changed directories are tracked by the tree. The harness's own
-/// files are never listed; removed files may be.
+/// The kind of a change to an inode, which decides whether a sync of that inode commits the journal.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Metadata {
+    /// Times, owners and links. `fdatasync` does not wait for these.
+    Attributes,
+    /// The inode's existence, length and blocks.
+    Layout,
+}
+
+/// An unsynced write.
+#[derive(Clone, Debug)]
+pub(super) struct Write {
+    pub(super) inode: u64,
+    pub(super) range: Range<u64>,
+}
+
+/// A synchronous or direct write whose caller was killed while it waited for the disk.
+#[derive(Clone, Debug)]
+pub struct InterruptedWrite {
+    pub inode: u64,
+    /// `None` for an append.
+    pub offset: Option<u64>,
+    pub data: Vec<u8>,
+}
+
+/// The changes to files that are not durable yet. Changed names are tracked by the tree. The harness's own files are
+/// never listed; removed files may be.
 #[derive(Debug, Default)]
 pub(super) struct Pending {
-    /// When the oldest uncommitted metadata change was made.
+    /// When the oldest uncommitted change of a name or a layout was made.
     uncommitted_since: Option<Instant>,
+    /// The inodes in the journal's transaction, each with its greatest change.
+    pub(super) transaction: BTreeMap<u64, Metadata>,
+    /// The lengths in the transaction that do not wait for their data. A power loss leaves zeros in its place, except in
+    /// the page at the optional offset, which the commit writes back.
+    pub(super) early_lengths: BTreeMap<u64, (u64, Option<u64>)>,
     /// The files with unsynced data, and since when.
     dirty: BTreeMap<u64, Instant>,
-    /// The files that were truncated, extended or had a hole punched.
-    resized: BTreeSet<u64>,
     /// The files that were truncated to zero and not closed since.
-    emptied: BTreeSet<u64>,
-    /// The files whose data the next commit includes.
-    ordered: BTreeSet<u64>,
+    pub(super) emptied: BTreeSet<u64>,
+    /// The latest unsynced writes, oldest first.
+    pub(super) recent: VecDeque<Write>,
+    pub(super) interrupted: Vec<InterruptedWrite>,
+    /// For each thread, the files and ranges of the syncs that its current call is about to make.
+    pub(super) sync_ranges: BTreeMap<u32, VecDeque<(u64, Range<u64>)>>,
     next_scan: Option<Instant>,
 }
 
@@ -48,90 +79,48 @@ impl Pending {
         self.uncommitted_since.get_or_insert(now);
     }
 
-    pub(super) fn written(&mut self, inode: u64, now: Instant) {
+    pub(super) fn dirtied(&mut self, inode: u64, now: Instant) {
         self.dirty.entry(inode).or_insert(now);
     }
 
-    pub(super) fn resized(&mut self, inode: u64, emptied: bool, now: Instant) {
-        self.metadata_changed(now);
-        self.resized.insert(inode);
-        self.emptied.extend(emptied.then_some(inode));
-    }
-
-    pub(super) fn closed(&mut self, inode: u64, now: Instant) {
-        if self.emptied.remove(&inode) {
-            self.order(inode, now);
+    pub(super) fn remember_write(&mut self, inode: u64, range: Range<u64>) {
+        if self.recent.len() == MAX_RECENT {
+            self.recent.pop_front();
         }
+        self.recent.push_back(Write { inode, range });
     }
 
-    /// Includes a file's data in the next commit.
-    pub(super) fn order(&mut self, inode: u64, now: Instant) {
-        self.metadata_changed(now);
-        self.ordered.insert(inode);
-    }
-
-    /// Forgets a file that is durable or gone.
+    /// Forgets a file that is gone.
     pub(super) fn forget(&mut self, inode: u64) {
         self.dirty.remove(&inode);
-        self.resized.remove(&inode);
-        self.ordered.remove(&inode);
+        self.transaction.remove(&inode);
+        self.emptied.remove(&inode);
+        self.early_lengths.remove(&inode);
     }
 }
 
 impl Volume {
-    /// `fsync` of an open file.
-    pub(crate) fn sync_file(&mut self, inode: u64, handle: u64) -> nix::Result<()> {
-        self.check_handle(handle)?;
-        if self.tree.content(inode)?.0.is_dirty()
-            && let Err(errno) = self.check_writable(inode, &[Subject::Inode(inode)])
-        {
-            self.count(inode, |counters| &mut counters.syncs);
-            return Err(errno);
+    /// Adds a change of an inode to the journal's transaction. A probe must not make the target's changes durable.
+    pub(super) fn journal(&mut self, inode: u64, change: Metadata) {
+        if self.is_probe(inode) {
+            return;
         }
-        let behavior = self.sync_behavior(inode);
-        if behavior == SyncBehavior::Fail {
-            self.fail_sync(inode)?;
+        let greatest = self.pending.transaction.entry(inode).or_insert(change);
+        *greatest = change.max(*greatest);
+        if change == Metadata::Layout {
+            self.pending.metadata_changed(self.now());
         }
-        self.sync(inode, behavior, |volume| {
-            volume.flush(inode)?;
-            // A probe must not make the target's changes durable.
-            if volume.model == Model::Ext4 && !volume.is_probe(inode) { volume.commit() } else { Ok(()) }
-        })
     }
 
-    /// `fsync` of a directory.
-    pub(crate) fn sync_directory(&mut self, inode: u64) -> nix::Result<()> {
-        let behavior = self.sync_behavior(inode);
-        self.sync(inode, behavior, |volume| match volume.model {
-            Model::Ext4 => volume.commit(),
-            Model::Posix => volume.tree.sync_directories([inode].into()),
-        })
-    }
-
-    /// `syncfs` or `sync`. Only `syncfs` can report an error. `sync` therefore works even while syncs fail:
-    /// otherwise the program would be blamed for a loss that it had no way to notice.
-    pub(crate) fn sync_all(&mut self, can_fail: bool) -> nix::Result<()> {
-        if self.conditions.syncs == SyncBehavior::Fail && !can_fail {
-            return self.checkpoint();
+    /// On ext4, adds a length to the transaction ahead of its data. `data=ordered` covers only new blocks whose
+    /// writeback succeeds.
+    pub(super) fn journal_length(&mut self, inode: u64, length: u64, ordered: Option<u64>) {
+        let grows = self.tree.file(inode).is_some_and(|content| content.durable_size() < length);
+        if self.model == Model::Ext4 && grows && !self.is_probe(inode) {
+            let early = self.pending.early_lengths.entry(inode).or_default();
+            *early = (length.max(early.0), ordered.or(early.1));
+            self.journal(inode, Metadata::Layout);
         }
-        // The files that a fault selects stay behind, and the others are synced.
-        let mut outcome = self.conditions.syncs;
-        for inode in self.dirty_files() {
-            match self.sync_behavior(inode) {
-                SyncBehavior::Fail if can_fail => {
-                    self.fail_sync(inode)?;
-                    self.pending.dirty.remove(&inode);
-                    outcome = SyncBehavior::Fail;
-                }
-                SyncBehavior::Lie if outcome == SyncBehavior::Fail => {}
-                SyncBehavior::Lie => outcome = SyncBehavior::Lie,
-                SyncBehavior::Work | SyncBehavior::Fail => self.flush(inode)?,
-            }
-        }
-        if self.conditions.syncs == SyncBehavior::Work {
-            self.commit()?;
-        }
-        self.sync(ROOT, outcome, |_| Ok(()))
     }
 
     /// The files with unsynced data.
@@ -139,52 +128,60 @@ impl Volume {
         self.pending.dirty.keys().copied().collect()
     }
 
-    /// Decides how one sync behaves. A failure takes precedence over a lie.
-    fn sync_behavior(&mut self, inode: u64) -> SyncBehavior {
-        let [fails, lies] = [DiskEffect::SyncFails, DiskEffect::SyncLies]
-            .map(|effect| self.is_selected(effect, &[Subject::Inode(inode)]));
-        match self.conditions.syncs {
-            _ if fails => SyncBehavior::Fail,
-            SyncBehavior::Work if lies => SyncBehavior::Lie,
-            whole_disk => whole_disk,
+    /// Writes back the pages that overlap a range.
+    pub(super) fn submit(&mut self, inode: u64, range: Range<u64>) -> nix::Result<()> {
+        self.modify_content(inode, |content, _| Ok(content.submit(pages(range)))).map(drop)
+    }
+
+    /// Writes back a range before any sync asks for it, as for `O_DIRECT`. Only ext4's commits make that observable.
+    pub(crate) fn submit_early(&mut self, inode: u64, range: Range<u64>) -> nix::Result<()> {
+        if self.model == Model::Ext4 && !self.has_sync_fault(inode) { self.submit(inode, range) } else { Ok(()) }
+    }
+
+    /// `auto_da_alloc`: writes back a file that replaces older content, unless it already has all of its blocks.
+    pub(super) fn write_back_replacement(&mut self, inode: u64) -> nix::Result<()> {
+        let applies =
+            self.model == Model::Ext4 && self.tree.file(inode).is_some_and(FileContent::has_delayed_allocation);
+        if applies { self.submit(inode, WHOLE_FILE) } else { Ok(()) }
+    }
+
+    /// Makes the layout and the submitted data of one file durable.
+    pub(super) fn commit_file(&mut self, inode: u64) -> nix::Result<()> {
+        if let Some(content) = self.tree.file(inode) {
+            self.flips.retain(|flip| flip.inode != inode || !content.replaces(flip.offset));
         }
-    }
-
-    /// Counts a sync, and does its work unless it fails or lies.
-    fn sync(
-        &mut self,
-        inode: u64,
-        behavior: SyncBehavior,
-        work: impl FnOnce(&mut Volume) -> nix::Result<()>,
-    ) -> nix::Result<()> {
-        self.count(inode, |counters| &mut counters.syncs);
-        match behavior {
-            SyncBehavior::Work => work(self),
-            SyncBehavior::Lie => {
-                self.count(inode, |counters| &mut counters.syncs_lied);
-                Ok(())
-            }
-            SyncBehavior::Fail => {
-                self.count(inode, |counters| &mut counters.syncs_failed);
-                Err(Errno::EIO)
-            }
+        self.modify_content(inode, FileContent::commit)?;
+        let is_pending = |range| self.tree.file(inode).is_some_and(|content| content.has_pending_data(range));
+        self.pending.recent.retain(|write| write.inode != inode || is_pending(write.range.clone()));
+        if !is_pending(WHOLE_FILE) {
+            self.pending.dirty.remove(&inode);
         }
+        Ok(())
     }
 
-    /// Makes all data and names of programs durable, except data whose sync has failed.
-    pub(crate) fn checkpoint(&mut self) -> nix::Result<()> {
-        take(&mut self.pending.dirty).into_keys().try_for_each(|inode| self.flush(inode))?;
-        self.commit()
-    }
-
-    /// Commits the journal: all names and lengths become durable, and the data that is ordered before them.
+    /// Commits the journal: all names and layouts become durable, with the data that was written back.
     pub(super) fn commit(&mut self) -> nix::Result<()> {
-        self.pending.uncommitted_since = None;
-        take(&mut self.pending.ordered).into_iter().try_for_each(|inode| self.flush(inode))?;
-        for inode in take(&mut self.pending.resized) {
-            self.if_file(inode, FileContent::commit_length)?;
+        for (inode, (length, ordered)) in take(&mut self.pending.early_lengths) {
+            self.modify_content(inode, |content, _| {
+                content.journal_length(length);
+                Ok(ordered.map(|at| content.submit(pages(at..at + 1))))
+            })?;
         }
-        self.tree.sync_changed_directories()
+        self.pending.uncommitted_since = None;
+        take(&mut self.pending.transaction).into_keys().try_for_each(|inode| self.commit_file(inode))?;
+        self.tree.sync_all_names()
+    }
+
+    /// Makes a file durable, except for data whose writeback has failed. The caller then commits the journal.
+    pub(super) fn flush(&mut self, inode: u64) -> nix::Result<()> {
+        self.submit(inode, WHOLE_FILE)?;
+        self.commit_file(inode)
+    }
+
+    /// Makes all data and names of programs durable, except for data whose writeback has failed.
+    pub(crate) fn checkpoint(&mut self) -> nix::Result<()> {
+        self.dirty_files().into_iter().try_for_each(|inode| self.flush(inode))?;
+        self.commit()
     }
 
     /// Does the background work that ext4 would have done by `now`. Called before every request and power loss,
@@ -198,7 +195,6 @@ impl Volume {
             let expired = self.pending.dirty.iter().filter(|(_, since)| **since + DIRTY_EXPIRY <= now);
             for inode in expired.map(|(inode, _)| *inode).collect::<Vec<_>>() {
                 self.flush(inode)?;
-                // The file's new length is metadata.
                 self.commit()?;
             }
         }
@@ -208,33 +204,23 @@ impl Volume {
         Ok(())
     }
 
-    /// Makes the content of a file durable.
-    fn flush(&mut self, inode: u64) -> nix::Result<()> {
-        if let Ok(InodeKind::File(content)) = self.tree.inode(inode).map(|inode| &inode.kind) {
-            self.flips.retain(|flip| flip.inode != inode || !content.replaces(flip.offset));
+    /// Above [`MAX_UNSYNCED`], makes the files with the most unsynced bytes durable until half of that is left.
+    pub(super) fn limit_unsynced(&mut self) -> nix::Result<()> {
+        if self.unsynced <= MAX_UNSYNCED {
+            return Ok(());
         }
-        self.pending.forget(inode);
-        self.recent.retain(|write| write.inode != inode);
-        self.if_file(inode, FileContent::sync)
-    }
-
-    fn fail_sync(&mut self, inode: u64) -> nix::Result<()> {
-        self.if_file(inode, |content, _| {
-            content.fail_sync();
-            Ok(())
-        })
-    }
-
-    /// Changes the content of a file, unless the file is gone.
-    fn if_file(
-        &mut self,
-        inode: u64,
-        work: impl FnOnce(&mut FileContent, &std::fs::File) -> std::io::Result<()>,
-    ) -> nix::Result<()> {
-        if self.tree.inode(inode).is_ok_and(|inode| matches!(inode.kind, InodeKind::File(_))) {
-            self.modify_content(inode, work)?;
-            self.tree.release_object(inode);
+        // Recount, because freeing an unreachable file does not subtract its bytes.
+        let unsynced = |inode: &u64| Some((self.tree.file(*inode)?.unsynced(), *inode));
+        let mut files: Vec<(u64, u64)> = self.tree.inodes.keys().filter_map(unsynced).collect();
+        files.sort_unstable();
+        self.unsynced = files.iter().map(|(bytes, _)| bytes).sum();
+        while self.unsynced > MAX_UNSYNCED / 2
+            && let Some((bytes, inode)) = files.pop()
+        {
+            self.counters.written_back += bytes;
+            self.modify_content(inode, FileContent::write_back)?;
         }
-        Ok(())
+        // On ext4 the new lengths can't become durable before earlier metadata does.
+        if self.model == Model::Ext4 && self.conditions.syncs == SyncBehavior::Work { self.commit() } else { Ok(()) }
     }
 }

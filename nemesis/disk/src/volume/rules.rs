@@ -10,10 +10,10 @@ use duress_core::seed::Seed;
 use duress_deploy_api::disks::{DiskEffect, DiskRule, MAX_PROBE_DELAY, RuleReport};
 use glob::PatternError;
 
-use super::{ROOT, Volume};
+use super::{ROOT, SyncBehavior, Volume};
 use crate::delay::Latency;
 use crate::file_glob::FileGlob;
-use crate::tree::{InodeKind, is_probe_name};
+use crate::tree::{CANARY_FILE, InodeKind, is_probe_name};
 
 /// The reports of this many removed rules are kept.
 const MAX_REMOVED: usize = 64;
@@ -127,6 +127,16 @@ impl Volume {
         !self.conditions.slow.is_zero() || self.rules().any(|rule| matches!(rule.effect, DiskEffect::Delay(_)))
     }
 
+    /// Whether a sync of a file may fail or lie.
+    pub(super) fn has_sync_fault(&self, inode: u64) -> bool {
+        let matches = |glob: &FileGlob| self.paths(Subject::Inode(inode)).iter().any(|path| glob.matches(path));
+        let applies = |active: &ActiveRule| {
+            matches!(active.rule.effect, DiskEffect::SyncFails | DiskEffect::SyncLies)
+                && active.glob.as_ref().is_none_or(matches)
+        };
+        self.conditions.syncs != SyncBehavior::Work || self.rules.active.iter().any(applies)
+    }
+
     /// The paths that globs are matched against. Directories and files without a name have none.
     fn paths(&self, subject: Subject<'_>) -> Vec<PathBuf> {
         match subject {
@@ -176,6 +186,17 @@ impl Volume {
         concerned.filter_map(selection).collect()
     }
 
+    /// Counts a write into allocated space for the rules of a full disk, which concern it but do not fail it.
+    pub(super) fn note_overwrite(&mut self, inode: u64) {
+        let is_concerned = |rule: &DiskRule| rule.effect == DiskEffect::NoSpace;
+        if !self.maintenance && !self.is_probe(inode) && self.rules().any(is_concerned) {
+            let paths = self.paths(Subject::Inode(inode));
+            for active in self.rules.active.iter_mut().filter(|active| is_concerned(&active.rule)) {
+                active.report.matched += u64::from(active.matches(&paths));
+            }
+        }
+    }
+
     /// Whether a rule with this effect selects a call.
     pub(super) fn is_selected(&mut self, effect: DiskEffect, subjects: &[Subject<'_>]) -> bool {
         !self.select(effect, subjects).is_empty()
@@ -192,7 +213,7 @@ impl Volume {
         Latency { whole_disk: Duration::ZERO, rules: delays.collect() }
     }
 
-    /// How long the reply to such a call is held back. Counts the call if it is.
+    /// How long such a call waits before it takes effect. Counts the call if it waits.
     pub(crate) fn latency(&mut self, inode: Option<u64>) -> Latency {
         let counted = inode.unwrap_or(ROOT);
         // A simulation delays the calls itself.
@@ -201,7 +222,10 @@ impl Volume {
             return Latency::default();
         }
         let mut latency = Latency { whole_disk: self.conditions.slow, ..self.rule_latency(inode) };
-        if self.is_probe(counted) {
+        // The canary is written just before a power loss, and the node's slow calls must not complete meanwhile.
+        if self.tree.lookup(ROOT, CANARY_FILE.as_ref()) == Ok(counted) {
+            latency = Latency::default();
+        } else if self.is_probe(counted) {
             latency = Latency { whole_disk: latency.total().min(MAX_PROBE_DELAY), rules: Vec::new() };
         } else if !latency.total().is_zero() {
             self.counters.slowed += 1;

@@ -12,8 +12,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use nix::errno::Errno;
-
 use super::Volume;
 use crate::content::PAGE;
 
@@ -38,15 +36,12 @@ pub(super) struct Simulation {
     now: Instant,
     /// The handle and the content of each page that was set aside, by inode and offset.
     pages: BTreeMap<(u64, u64), (u64, Vec<u8>)>,
-    /// The errors of deferred pages that no sync has reported yet, by inode.
-    pub(super) writeback_errors: BTreeMap<u64, Errno>,
 }
 
 impl Volume {
     pub(crate) fn simulate(&mut self, clock: VirtualClock) {
         let origin = Instant::now();
-        self.simulation =
-            Some(Simulation { clock, origin, now: origin, pages: BTreeMap::new(), writeback_errors: BTreeMap::new() });
+        self.simulation = Some(Simulation { clock, origin, now: origin, pages: BTreeMap::new() });
     }
 
     pub(crate) fn is_simulated(&self) -> bool {
@@ -64,42 +59,31 @@ impl Volume {
         }
     }
 
-    /// Sets aside pages that the kernel has written back.
-    pub(crate) fn defer_pages(&mut self, inode: u64, handle: u64, offset: u64, data: &[u8]) {
-        let Some(simulation) = &mut self.simulation else { return };
-        for (index, page) in (0..).zip(data.chunks(PAGE as usize)) {
-            simulation.pages.insert((inode, offset + index * PAGE), (handle, page.to_vec()));
+    /// Accepts mapped pages that the kernel has written back. A simulation sets them aside.
+    pub(crate) fn receive_pages(&mut self, inode: u64, handle: u64, offset: u64, data: &[u8]) {
+        for (offset, page) in (offset..).step_by(PAGE as usize).zip(data.chunks(PAGE as usize)) {
+            match &mut self.simulation {
+                Some(simulation) => drop(simulation.pages.insert((inode, offset), (handle, page.to_vec()))),
+                None => self.write_mapped_page(inode, handle, offset, page),
+            }
         }
     }
 
     /// Writes the deferred pages of a file that overlap a range of bytes.
-    pub(crate) fn apply_pages(&mut self, inode: u64, bytes: Range<u64>) -> nix::Result<()> {
-        self.apply((inode, bytes.start / PAGE * PAGE)..(inode, bytes.end))
+    pub(crate) fn apply_pages(&mut self, inode: u64, bytes: Range<u64>) {
+        self.apply((inode, bytes.start / PAGE * PAGE)..(inode, bytes.end));
     }
 
-    /// Writes all deferred pages. As after the kernel's writeback, the next sync of a file reports a failure.
+    /// Writes all deferred pages.
     pub(crate) fn apply_all_pages(&mut self) {
-        let _ = self.apply(..);
+        self.apply(..);
     }
 
-    /// Fails once if a deferred page of the file could not be written.
-    pub(crate) fn take_writeback_error(&mut self, inode: u64) -> nix::Result<()> {
-        self.simulation.as_mut().and_then(|simulation| simulation.writeback_errors.remove(&inode)).map_or(Ok(()), Err)
-    }
-
-    fn apply(&mut self, range: impl RangeBounds<(u64, u64)>) -> nix::Result<()> {
-        let Some(simulation) = &mut self.simulation else { return Ok(()) };
+    fn apply(&mut self, range: impl RangeBounds<(u64, u64)>) {
+        let Some(simulation) = &mut self.simulation else { return };
         let pages: Vec<_> = simulation.pages.extract_if(range, |_, _| true).collect();
-        let mut result = Ok(());
         for ((inode, offset), (handle, page)) in pages {
-            if let Err(errno) = self.write(inode, handle, offset, &page, false) {
-                result = result.and(Err(errno));
-                // The pages of a file that was open at a power loss concern no later program.
-                if let Some(simulation) = self.simulation.as_mut().filter(|_| handle == self.epoch) {
-                    simulation.writeback_errors.insert(inode, errno);
-                }
-            }
+            self.write_mapped_page(inode, handle, offset, &page);
         }
-        result
     }
 }

@@ -1,8 +1,9 @@
-//! The two durability models, on a volume without a mount.
+//! The parts of the durability models that the generated tests do not reach, on a volume without a mount.
 
 use std::time::{Duration, Instant};
 
 use super::*;
+use crate::content::WHOLE_FILE;
 
 const OWNER: Owner = Owner { mode: 0o644, user: 0, group: 0 };
 
@@ -11,7 +12,6 @@ enum Step {
     /// Creates the file if needed, writes at offset 0 and closes it.
     Write(&'static str, &'static str),
     Truncate(&'static str, u64),
-    Punch(&'static str, u64, u64),
     Rename(&'static str, &'static str),
     Remove(&'static str),
     Sync(&'static str),
@@ -19,7 +19,7 @@ enum Step {
     /// Seconds pass.
     Wait(u64),
 }
-use Step::{Punch, Remove, Rename, Sync, SyncAll, Truncate, Wait, Write as Put};
+use Step::{Remove, Rename, Sync, SyncAll, Truncate, Wait, Write as Put};
 
 /// A volume that has the durable files `old` and `log`.
 fn volume(model: Model) -> (tempfile::TempDir, Volume) {
@@ -33,26 +33,27 @@ fn volume(model: Model) -> (tempfile::TempDir, Volume) {
     (temporary, volume)
 }
 
-fn open(volume: &mut Volume, name: &str) -> u64 {
+fn open(volume: &mut Volume, name: &str) -> (u64, u64) {
     let found = volume.tree.lookup(ROOT, name.as_ref());
     let inode =
         found.or_else(|_| volume.make(ROOT, name.as_ref(), InodeKind::File(FileContent::default()), OWNER)).unwrap();
-    volume.open_file(inode, true).unwrap();
-    inode
+    (inode, volume.open_file(inode, libc::O_RDWR).unwrap())
 }
 
 fn apply(volume: &mut Volume, step: Step) -> nix::Result<()> {
-    let mut with = |name, work: &dyn Fn(&mut Volume, u64) -> nix::Result<()>| {
-        let inode = open(volume, name);
-        work(volume, inode)?;
-        volume.close_file(inode, 0)
+    let mut with = |name, work: &dyn Fn(&mut Volume, u64, u64) -> nix::Result<()>| {
+        let (inode, handle) = open(volume, name);
+        work(volume, inode, handle)?;
+        volume.close_file(inode, handle)
     };
-    let punch = libc::FALLOC_FL_PUNCH_HOLE | libc::FALLOC_FL_KEEP_SIZE;
     match step {
-        Put(name, text) => with(name, &|volume, inode| volume.write(inode, 0, 0, text.as_bytes(), false).map(drop)),
-        Truncate(name, size) => with(name, &|volume, inode| volume.truncate(inode, size)),
-        Punch(name, from, to) => with(name, &|volume, inode| volume.allocate(inode, 0, from..to, punch)),
-        Sync(name) => with(name, &|volume, inode| volume.sync_file(inode, 0)),
+        Put(name, text) => {
+            with(name, &|volume, inode, handle| volume.write(inode, handle, 0, text.as_bytes()).map(drop))
+        }
+        Truncate(name, size) => with(name, &|volume, inode, _| volume.truncate(inode, size)),
+        Sync(name) => with(name, &|volume, inode, handle| {
+            volume.sync_file(SyncRequest { inode, handle, range: WHOLE_FILE, is_data_only: false })
+        }),
         Rename(from, to) => volume.rename((ROOT, from.as_ref()), (ROOT, to.as_ref()), 0),
         Remove(name) => volume.unlink(ROOT, name.as_ref(), false),
         SyncAll => volume.sync_all(true),
@@ -71,22 +72,14 @@ fn survivors(model: Model, steps: &[Step]) -> String {
 }
 
 #[test]
-fn each_model_keeps_what_it_guarantees() {
+fn time_makes_changes_durable_on_ext4_and_probes_never_do() {
     let cases: &[(&[Step], &str, &str)] = &[
         // The steps, the outcome under ext4, and the outcome under POSIX.
-        (&[Put("new", "a")], "old=OLD", "old=OLD"),
         (&[Put("new", "a"), Sync("new")], "new=a old=OLD", "old=OLD"),
-        (&[Put("new", "a"), Sync("log")], "new= old=OLD", "old=OLD"),
         (&[Put("new", "a"), Sync(".duress-probe")], "old=OLD", "old=OLD"),
-        (&[Put("new", "a"), Rename("new", "old")], "old=OLD", "old=OLD"),
-        (&[Put("new", "a"), Rename("new", "old"), Sync("log")], "old=a", "old=OLD"),
-        (&[Put("tmp", "a"), Rename("tmp", "new"), Sync("log")], "new= old=OLD", "old=OLD"),
-        (&[Truncate("old", 0), Put("old", "a")], "old=OLD", "old=OLD"),
-        (&[Truncate("old", 0), Put("old", "a"), Sync("log")], "old=a", "old=OLD"),
-        (&[Truncate("old", 2), Put("old", "a"), Sync("log")], "old=OL", "old=OLD"),
-        (&[Remove("old"), Sync("log")], "", "old=OLD"),
-        (&[Punch("old", 1, 2)], "old=OLD", "old=OLD"),
-        (&[Punch("old", 1, 2), Sync("old")], "old=O\0D", "old=O\0D"),
+        (&[Put("new", "a"), Rename("new", "old"), Wait(6)], "old=a", "old=OLD"),
+        (&[Put("tmp", "a"), Rename("tmp", "new"), Wait(6)], "new= old=OLD", "old=OLD"),
+        (&[Remove("old"), Wait(6)], "", "old=OLD"),
         (&[Put("new", "a"), Put("old", "b"), Wait(6)], "new= old=OLD", "old=OLD"),
         (&[Put("new", "a"), Put("old", "b"), Wait(31)], "new=a old=bLD", "old=OLD"),
         (&[Put("new", "a"), Truncate("old", 1), SyncAll], "new=a old=O", "new=a old=O"),
@@ -113,9 +106,9 @@ fn a_power_loss_names_the_lost_paths() {
 fn reordering_keeps_the_latest_write_and_loses_the_one_before() {
     for (seed, model) in (0..8).zip([Model::Ext4, Model::Posix].into_iter().cycle()) {
         let (_temporary, mut volume) = volume(model);
-        let log = open(&mut volume, "log");
+        let (log, handle) = open(&mut volume, "log");
         for page in 0..20 {
-            volume.write(log, 0, page * 4096, &[1; 4096], false).unwrap();
+            volume.write(log, handle, page * 4096, &[1; 4096]).unwrap();
         }
         let report = volume.power_loss(PowerCut { torn: false, reorder: true, seed }).unwrap();
         let left = volume.durable("log".as_ref()).unwrap().unwrap();

@@ -234,7 +234,7 @@ pub(crate) fn file_operations_match_a_plain_file_system() {
         }
         // Once synced, all of it survives a power loss.
         (faulty.files, faulty.listeners) = Default::default();
-        disk.sync_all(true).unwrap();
+        disk.sync_all(true, None).unwrap();
         assert_eq!(disk.power_loss(None).unwrap(), duress_disk::LossTotals::default(), "seed {seed}");
         plain.files.clear();
         assert_eq!(image(&faulty.root).unwrap(), image(&plain.root).unwrap(), "seed {seed}");

@@ -144,8 +144,7 @@ pub(crate) fn a_full_disk_rejects_growth() {
     let path = mounted.durable("file", b"before");
     let file = writable(&path);
     mounted.disk.set(|conditions| conditions.full = true);
-    assert_errno(file.write_all_at(b"longer", 1), libc::ENOSPC);
-    assert_errno(file.set_len(7), libc::ENOSPC);
+    assert_errno(file.write_all_at(b"beyond", 4096), libc::ENOSPC);
     assert_errno(fs::write(mounted.path("new"), ""), libc::ENOSPC);
     assert_errno(fs::create_dir(mounted.path("new")), libc::ENOSPC);
     file.write_all_at(b"after!", 0).unwrap();
@@ -153,7 +152,7 @@ pub(crate) fn a_full_disk_rejects_growth() {
     fs::rename(&path, mounted.path("renamed")).unwrap();
     let room = nix::sys::statvfs::statvfs(&mounted.root).unwrap();
     assert_eq!(room.blocks_available(), 0);
-    assert_eq!(mounted.disk.counters().no_space, 4);
+    assert_eq!(mounted.disk.counters().no_space, 3);
     mounted.disk.set(|conditions| conditions.full = false);
     file.write_all_at(b"longer", 1).unwrap();
     assert_eq!(fs::read(mounted.path("renamed")).unwrap(), b"alonger");

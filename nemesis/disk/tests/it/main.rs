@@ -5,22 +5,25 @@
 
 mod differential;
 mod faults;
-mod model;
+mod generated;
 mod posix;
 mod rules;
 mod syncs;
 
 use std::fs;
-use std::os::fd::AsRawFd;
 use std::path::{Path, PathBuf};
-use std::process::ExitCode;
+use std::process::{Command, ExitCode};
 
 use duress_disk::FuseDisk;
+use duress_testkit::Case;
 use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, unshare};
 
 const TESTS: &[(&str, fn())] = &[
-    ("calls_and_power_losses_match_the_model", posix::calls_and_power_losses_match_the_model),
+    (
+        "generated::power_losses_keep_synced_data_in_states_that_a_disk_can_leave",
+        generated::power_losses_keep_synced_data_in_states_that_a_disk_can_leave,
+    ),
     ("mounting_and_unmounting_preserve_files", posix::mounting_and_unmounting_preserve_files),
     (
         "files_are_locked_mapped_and_used_after_their_removal",
@@ -53,6 +56,15 @@ const TESTS: &[(&str, fn())] = &[
     ("a_killed_server_leaves_only_what_is_durable", faults::a_killed_server_leaves_only_what_is_durable),
 ];
 
+/// The tests that mount real file systems.
+const ROOT_TESTS: &[(&str, fn())] = &[
+    (
+        "generated::the_manual_describes_both_models_and_ext4_as_root",
+        generated::the_manual_describes_both_models_and_ext4_as_root,
+    ),
+    ("generated::the_disk_matches_real_file_systems_as_root", generated::the_disk_matches_real_file_systems_as_root),
+];
+
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     if let [mode, directory] = arguments.as_slice()
@@ -60,10 +72,30 @@ fn main() -> ExitCode {
     {
         return faults::serve(Path::new(directory));
     }
-    duress_testkit::run(TESTS, || {
-        duress_disk::open_device().map_err(|error| error.to_string())?;
-        enter_namespaces()
-    })
+    // The root of a user namespace cannot mount block devices.
+    let is_root = nix::unistd::getuid().is_root() && unshare(CloneFlags::CLONE_NEWNS).is_ok();
+    let lacking = prepare(is_root).err();
+    let case = |name: &str, test: fn(), also_lacking: Option<String>| {
+        let run = move || {
+            test();
+            Ok(())
+        };
+        Case::new(name, run).lacking(lacking.clone().or(also_lacking))
+    };
+    let can_format = |kind: &str| Command::new(format!("mkfs.{kind}")).arg("-V").output().is_ok();
+    let can_mount = is_root && ["ext4", "xfs", "btrfs"].into_iter().all(can_format);
+    let lacks_root = (!can_mount).then(|| "root, e2fsprogs, xfsprogs and btrfs-progs".to_owned());
+    let root_cases = ROOT_TESTS.iter().map(|(name, test)| case(name, *test, lacks_root.clone()));
+    duress_testkit::run_cases(TESTS.iter().map(|(name, test)| case(name, *test, None)).chain(root_cases).collect())
+}
+
+fn prepare(is_root: bool) -> Result<(), String> {
+    duress_disk::open_device().map_err(|error| error.to_string())?;
+    if !is_root {
+        enter_namespaces()?;
+    }
+    mount(None::<&str>, "/", None::<&str>, MsFlags::MS_REC | MsFlags::MS_PRIVATE, None::<&str>)
+        .map_err(|error| format!("can't make mounts private: {error}"))
 }
 
 /// Puts the process, which must have one thread, into user and mount namespaces of its own.
@@ -75,18 +107,13 @@ fn enter_namespaces() -> Result<(), String> {
         |path: &str, text: String| fs::write(path, text).map_err(|error| format!("can't write {path}: {error}"));
     write("/proc/self/setgroups", "deny".to_owned())?;
     write("/proc/self/uid_map", format!("0 {uid} 1"))?;
-    write("/proc/self/gid_map", format!("0 {gid} 1"))?;
-    mount(None::<&str>, "/", None::<&str>, MsFlags::MS_REC | MsFlags::MS_PRIVATE, None::<&str>)
-        .map_err(|error| format!("can't make mounts private: {error}"))
+    write("/proc/self/gid_map", format!("0 {gid} 1"))
 }
 
-/// An empty disk with the POSIX model, and direct access to its backing directory.
+/// An empty disk with the POSIX model.
 struct Mounted {
     disk: FuseDisk,
     root: PathBuf,
-    /// The directory under the mount.
-    backing: PathBuf,
-    _handle: fs::File,
     _temporary: tempfile::TempDir,
 }
 
@@ -95,11 +122,9 @@ impl Mounted {
         let temporary = tempfile::tempdir().unwrap();
         let root = temporary.path().join("data");
         fs::create_dir(&root).unwrap();
-        let handle = fs::File::open(&root).unwrap();
-        let backing = PathBuf::from(format!("/proc/self/fd/{}", handle.as_raw_fd()));
         let disk = FuseDisk::mount(&root).unwrap();
         disk.set_model(duress_disk::Model::Posix);
-        Mounted { disk, root, backing, _handle: handle, _temporary: temporary }
+        Mounted { disk, root, _temporary: temporary }
     }
 
     fn path(&self, name: &str) -> PathBuf {

@@ -27,7 +27,6 @@ fn append(path: &Path) -> Result<(), Errno> {
 pub(crate) fn each_effect_spares_other_files() {
     // The result of an append to the matching file, and that file after two appends and power losses.
     for (effect, result, content) in [
-        (DiskEffect::NoSpace, Err(Errno::ENOSPC), "old"),
         (DiskEffect::ReadOnly, Err(Errno::EROFS), "old"),
         (DiskEffect::WriteError, Err(Errno::EIO), "old"),
         (DiskEffect::SyncFails, Err(Errno::EIO), "old"),
@@ -55,7 +54,7 @@ pub(crate) fn each_effect_spares_other_files() {
 pub(crate) fn globs_follow_renames_and_combine() {
     let mounted = Mounted::new();
     fs::create_dir(mounted.path("new")).unwrap();
-    let (first, second) = (mounted.durable("new/1", b"old"), mounted.durable("2", b"old"));
+    let (first, second) = (mounted.durable("new/1", b"old"), mounted.durable("2", &[b'-'; 4095]));
     let rules = [
         DiskRule::new(1, DiskEffect::WriteError).on_files("wal/*"),
         DiskRule::new(2, DiskEffect::NoSpace).on_files("*.snap"),
@@ -76,9 +75,12 @@ pub(crate) fn globs_follow_renames_and_combine() {
     for name in ["wal/1", "2.snap"] {
         OpenOptions::new().write(true).open(mounted.path(name)).unwrap().write_all_at(b"NEW", 0).unwrap();
     }
-    assert_eq!(mounted.disk.sync_all(true), Err(Errno::EIO));
+    assert_eq!(mounted.disk.sync_all(true, None), Err(Errno::EIO));
     mounted.disk.power_loss(None).unwrap();
-    assert_eq!(["wal/1", "2.snap"].map(|name| fs::read_to_string(mounted.path(name)).unwrap()), ["old++", "NEW+"]);
+    assert_eq!(
+        ["wal/1", "2.snap"].map(|name| fs::read_to_string(mounted.path(name)).unwrap().replace('-', "")),
+        ["old++", "NEW+"]
+    );
 }
 
 pub(crate) fn the_seed_selects_a_share_of_the_calls() {

@@ -5,12 +5,12 @@ use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use duress_disk::{SyncBehavior, intercept_syncs};
+use duress_disk::{SyncBehavior, intercept_calls};
 
 use crate::Mounted;
 
 pub(crate) fn sync_and_syncfs_make_everything_durable() {
-    let Mounted { disk, root, _handle, _temporary, .. } = Mounted::new();
+    let Mounted { disk, root, _temporary } = Mounted::new();
     let disk = Arc::new(disk);
     // The command, the state of the disk, whether the command succeeds, and whether the file survives.
     for (sync, syncs, succeeds, survives) in [
@@ -24,7 +24,7 @@ pub(crate) fn sync_and_syncfs_make_everything_durable() {
         disk.set(|conditions| conditions.syncs = syncs);
         let mut command = Command::new("sh");
         command.args(["-c", &format!("d=$(mktemp -dp .) && echo $d && echo data > $d/file && {sync}")]);
-        let (child, intercepted) = intercept_syncs(&disk, || command.current_dir(&root).stdout(Stdio::piped()).spawn());
+        let (child, intercepted) = intercept_calls(&disk, || command.current_dir(&root).stdout(Stdio::piped()).spawn());
         intercepted.unwrap();
         let output = child.unwrap().wait_with_output().unwrap();
         disk.power_loss(None).unwrap();

@@ -10,7 +10,7 @@ use crate::counter::add;
 use crate::delay::DelayedFrame;
 use crate::links::monotonic;
 use crate::packet::stream::{Segment, shortened};
-use crate::packet::{can_be_reset, damaged, resets, wire_size};
+use crate::packet::{can_be_reset, damaged, wire_size};
 use crate::port::PortId;
 use crate::rule::{Delivery, DropCause, FrameAction, FrameInfo, Link, decide};
 use crate::socket::ReceiveBatch;
@@ -28,6 +28,7 @@ impl Forwarder {
         let rule = self.rule_for(link_index, frame);
         let active = rule.active;
         if !active.is_faulty {
+            self.connections.observe(from, to, frame);
             self.ports[to].outbox.push(i);
             return self.record(from, Direction::Sent, frame, || Cow::Borrowed(""));
         }
@@ -41,6 +42,9 @@ impl Forwarder {
             age: active.age(now),
         };
         let action = decide(&active.rule, self.seed, link, &info);
+        if !matches!(action, FrameAction::Drop(_)) {
+            self.connections.observe(from, to, frame);
+        }
         let within_limit =
             rule.reset_after.and_then(|limit| self.quotas[link_index].exceeds(Segment::parse(frame)?, limit));
         if let (FrameAction::Deliver(delivery), Some(length)) = (action, within_limit) {
@@ -146,21 +150,6 @@ impl Forwarder {
         });
     }
 
-    /// Answers a TCP segment with resets to both ends, after the first `delivered` bytes of its payload.
-    fn reset(&mut self, from: usize, to: usize, due: u64, frame: &[u8], delivered: u32) {
-        let shared = self.shared.clone();
-        add(&shared.counters(from * self.sockets.len() + to).reset, 1);
-        self.record(from, Direction::Sent, frame, || Cow::Borrowed("dropped: connection reset"));
-        let Some(resets) = resets(frame, delivered) else { return };
-        let both = [Some((to, from, resets.to_sender)), resets.to_receiver.map(|reset| (from, to, reset))];
-        for (source, target, reset) in both.into_iter().flatten() {
-            self.record(target, Direction::Received, &reset, || Cow::Borrowed("forged: reset"));
-            if !self.queue.push(due, source, target, reset) {
-                add(&shared.counters(source * self.sockets.len() + target).overflowed, 1);
-            }
-        }
-    }
-
     /// Whether a delayed frame must be dropped because its link has since been cut. A partition also affects frames in
     /// flight.
     pub(super) fn drop_if_cut(&self, link_index: usize, now: u64, held: &DelayedFrame) -> bool {
@@ -177,7 +166,13 @@ impl Forwarder {
     }
 
     /// Hands a frame to the capture, if there is one.
-    fn record(&self, port: usize, direction: Direction, frame: &[u8], comment: impl FnOnce() -> Cow<'static, str>) {
+    pub(super) fn record(
+        &self,
+        port: usize,
+        direction: Direction,
+        frame: &[u8],
+        comment: impl FnOnce() -> Cow<'static, str>,
+    ) {
         if let Some(tap) = self.shared.tap() {
             tap.frame(port, direction, frame, comment());
         }

@@ -17,6 +17,7 @@ impl Forwarder {
                 *quotas = Quotas::default();
             }
         }
+        self.reset_open_connections();
     }
 
     pub(super) fn rule_for(&self, link_index: usize, frame: &[u8]) -> FrameRule {

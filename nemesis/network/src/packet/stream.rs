@@ -1,6 +1,9 @@
 //! Reads a packet's ports and its position in a TCP stream, and shortens TCP segments.
 
-use super::{FIN, IP, Layout, RST, SYN, TCP, UDP, double_word, layout, offload, segments, word};
+use super::{
+    ACK, FIN, IP, Layout, RST, ResetFrame, Resets, SYN, TCP, TCP_HEADER, UDP, double_word, forge, layout, offload,
+    segments, word,
+};
 
 /// The source and destination port of a TCP or UDP packet, or of its first fragment.
 pub(crate) fn ports(frame: &[u8]) -> Option<[u16; 2]> {
@@ -30,6 +33,55 @@ impl Segment {
             length: (layout.end - layout.payload) as u32,
             is_syn_or_reset: frame[layout.transport + 13] & (SYN | RST) != 0,
         })
+    }
+}
+
+/// The headers of a TCP segment, without their options.
+#[derive(Clone, Copy)]
+pub(crate) struct Header {
+    bytes: ResetFrame,
+    /// The number of payload bytes.
+    length: u32,
+}
+
+impl Header {
+    const TCP: usize = IP + 20;
+
+    pub(crate) fn parse(frame: &[u8]) -> Option<Header> {
+        let layout = layout(frame).filter(|layout| layout.protocol == TCP)?;
+        let mut bytes: ResetFrame = *frame.first_chunk()?;
+        bytes[Header::TCP..].copy_from_slice(&frame[layout.transport..][..TCP_HEADER]);
+        Some(Header { bytes, length: (layout.end - layout.payload) as u32 })
+    }
+
+    pub(crate) fn ports(&self) -> [u16; 2] {
+        [0, 2].map(|at| word(&self.bytes, Header::TCP + at))
+    }
+
+    fn has(&self, flags: u8) -> bool {
+        self.bytes[Header::TCP + 13] & flags != 0
+    }
+
+    pub(crate) fn opens(&self) -> bool {
+        self.has(SYN) && !self.has(ACK)
+    }
+
+    pub(crate) fn finishes(&self) -> bool {
+        self.has(FIN)
+    }
+
+    pub(crate) fn aborts(&self) -> bool {
+        self.has(RST)
+    }
+
+    /// The resets for both ends, once the segment has arrived.
+    pub(crate) fn resets(&self) -> Resets {
+        let [sequence, acknowledged] = [4, 8].map(|at| double_word(&self.bytes, Header::TCP + at));
+        let end = sequence.wrapping_add(self.length + u32::from(self.has(SYN | FIN)));
+        Resets {
+            to_sender: forge(&self.bytes, Header::TCP, true, acknowledged, end),
+            to_receiver: Some(forge(&self.bytes, Header::TCP, false, end, acknowledged)),
+        }
     }
 }
 

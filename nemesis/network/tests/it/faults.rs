@@ -191,15 +191,14 @@ fn both_ends_of_a_connection_are_reset() {
     let links = fabric.links();
     let port = ports(&links);
     let mut buffer = [0; 16];
-    // Reset an idle connection, one after a short message, and one in mid-stream.
-    for (number, (before, data)) in [(0, &b"x"[..]), (5, b"hello"), (300_000, &[7; 5000])].into_iter().enumerate() {
+    // Reset an unused connection, one after a short message, and one after a long stream. None sends again.
+    for (number, before) in [0, 5, 300_000].into_iter().enumerate() {
         let (mut client, mut server) = connect(&hosts, 7000 + number as u16);
         for _ in 0..before / 1000 + usize::from(before > 0) {
             client.write_all(&vec![1; before.min(1000)]).expect("the link is open");
             server.read_exact(&mut vec![0; before.min(1000)]).expect("the link is open");
         }
         reset_both_ways(&links, &port);
-        client.write_all(data).expect("there is room to send");
         for (end, stream) in [("near", &mut client), ("far", &mut server)] {
             let error = stream.read(&mut buffer).expect_err("the connection is gone");
             assert_eq!(error.kind(), ErrorKind::ConnectionReset, "{end}, after {before} bytes: {error}");
@@ -210,7 +209,7 @@ fn both_ends_of_a_connection_are_reset() {
         server.read_exact(&mut buffer[..5]).expect("the link is healed");
     }
     let resets: u64 = links.all().map(|link| links.counters(link.from, link.to).reset).sum();
-    assert!(resets >= 3, "{resets}");
+    assert_eq!(resets, 3, "closed connections do not count");
     assert!(!prober(&hosts).matrix(TIMEOUT).compare(&|_, _| false).iter().any(|_| true), "UDP is left alone");
 }
 

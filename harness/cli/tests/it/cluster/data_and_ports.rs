@@ -71,7 +71,10 @@ fn damage_ignores_disk_faults_and_survives_a_power_loss() {
     let faults =
         "{at: 100ms, duration: 700ms, read-error: n1}, {at: 400ms, damage: {hosts: n1, files: '*.txt', how: bit-flip}},
       {at: 1s, duration: 200ms, power-loss: n1}";
-    let here = run(faults, 0, &[("faults-proven", "valid")]);
+    // The harness's own reads do not verify the first fault.
+    let here = run(faults, 2, &[("linearizable", "valid"), ("faults-proven", "unknown")]);
+    let is_verified = |fault| evidence(&here, fault).iter().all(|stage| stage["proven"] == true);
+    assert_eq!([1, 2, 3].map(is_verified), [false, true, true]);
     let offset = node_file(&here, "data/extra.txt").iter().zip(b"0123456789").position(|(a, b)| a != b).unwrap();
     let start = &evidence(&here, 2)[0];
     assert!(start["what"].as_str().unwrap().contains(&format!("byte {offset} of extra.txt")), "{start}");

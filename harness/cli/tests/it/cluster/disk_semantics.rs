@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use duress_testkit::requires;
 use serde_json::Value;
 
-use crate::support::{duress, finish, report, share_machine};
+use crate::support::{Workspace, duress, finish, report, root, share_machine, stored_results};
 
 /// A register per file. The second argument says how a write is made durable before it is acknowledged.
 const STORE: &str = r#"
@@ -180,6 +180,56 @@ faults: {faults}
     let summary = unused.expect("faults-proven", "unknown")["summary"].as_str().unwrap();
     assert!(summary.contains("`*.wal`") && summary.contains("incr.aof"), "{summary}");
     assert_eq!(unused.measured("calls_failed"), 0.0);
+
+    // Redis writes its manifest and reads its files only at start-up.
+    for fault in ["write-error: {hosts: n1, files: '*.manifest'}", "read-error: n1"] {
+        let idle = run("sim", &format!("[{{at: 100ms, duration: 500ms, {fault}}}]"));
+        idle.expect("faults-proven", "unknown");
+        assert_eq!(idle.measured("idle"), 1.0);
+    }
+}
+
+#[test]
+fn an_idle_fault_is_excused_only_if_a_seed_drew_it_by_chance() {
+    // A running Paxos node never reads its log.
+    for (faults, duration, verdict) in [
+        ("[{at: 1s, duration: 1s, read-error: n1}]", 3, "unknown"),
+        ("[{at: 1s, duration: 1s, read-error: n1}, {at: 1200ms, duration: 100ms, kill: n1}]", 3, "valid"),
+        ("{kinds: [read-error], interval: 1s, duration: 500ms}", 3, "unknown"),
+        ("{kinds: [read-error, delay], interval: 1s, duration: 500ms}", 4, "valid"),
+        ("{kinds: [read-error, delay], interval: 1s, duration: 500ms}", 20, "unknown"),
+    ] {
+        let target = "target: paxos\nworkload: {kind: register, rate: 20}\nseed: 1";
+        let run = Run::of(&format!("{target}\nduration: {duration}s\nfaults: {faults}"), "sim");
+        assert_eq!(run.report("faults-proven")["verdict"], verdict, "{faults} for {duration} s");
+        assert_eq!(run.measured("idle") > 0.0, !faults.contains("kill"), "{faults}");
+    }
+}
+
+#[requires("userns", "fuse", "/usr/bin/python3")]
+#[test]
+fn a_power_loss_names_the_state_outside_the_data_directory() {
+    let (_machine, here) = (share_machine(), Workspace::new());
+    here.write("client.sh", r#"while read -r _; do echo '{"type": "ok", "value": null}'; done"#);
+    let scenario = "
+target:
+  kind: exec
+  nodes: 2
+  command: [/usr/bin/python3, -S, '{here}/outside.py', /tmp]
+  ready: {log: started}
+  client: {command: [sh, '{here}/client.sh']}
+workload: {kind: register, rate: 20, mix: {read: 1}}
+duration: 4s
+faults: [{at: 2s, duration: 100ms, power-loss: n1}]";
+    here.write("s.yaml", scenario);
+    std::fs::copy(root().join("harness/cli/tests/programs/disks/outside.py"), here.path("outside.py")).unwrap();
+    for backend in ["local", "sim"] {
+        here.json(&format!("run s.yaml --backend {backend} --no-report"), 2);
+        let summary = report(&stored_results(&here.latest("s")), "faults-proven")["summary"].to_string();
+        let names: Vec<_> =
+            summary.split("/tmp/").skip(1).filter_map(|path| path.split([',', ';', '/']).next()).collect();
+        assert_eq!(names, ["appended", "keys", "mapped", "replaced"], "{backend}: {summary}");
+    }
 }
 
 /// After its power loss n1 cannot start until the stall ends, and the nemesis waits for that start. Both faults are

@@ -60,7 +60,12 @@ fn inject_in_sequence(kinds: &[Kind], sabotage: &str) -> (Option<i32>, String, B
     let fault = |(at, kind): (usize, &Kind)| {
         format!("{{at: {}ms, lasts: {LASTS}ms, {}}}", 200 + at as u64 * EVERY, scripted(*kind))
     };
-    let faults: Vec<String> = kinds.iter().enumerate().map(fault).collect();
+    let mut faults: Vec<String> = kinds.iter().enumerate().map(fault).collect();
+    // A node reads its log only when it starts.
+    if let Some(at) = kinds.iter().position(|kind| *kind == Kind::ReadError) {
+        faults[at] = faults[at].replace(&format!("lasts: {LASTS}ms"), "name: unreadable, lasts: 700ms");
+        faults.push("{when: {starts: unreadable}, lasts: 1ms, crash: n1}".into());
+    }
     let faults = format!("faults=[{}]", faults.join(", "));
     let time = format!("{}ms", 500 + kinds.len() as u64 * EVERY);
     let mut command = duress(&["run", "--nodes", "3", "--rate", "300", "--time", &time, "--set", &faults]);

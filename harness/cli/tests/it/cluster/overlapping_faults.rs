@@ -42,7 +42,7 @@ fn one_fault_does_not_spoil_the_proof_of_another() {
         "4s",
         "50",
         "{at: 0s, lasts: 4s, partition: {links: [[n3, n2]], one_way: true}},
-         {at: 200ms, lasts: 300ms, reset: {links: [[n2, n3]], one_way: true}}",
+         {at: 200ms, lasts: 300ms, reset: {links: [[n2, n3], [n2, n1], [n1, n3]], one_way: true}}",
     );
 }
 

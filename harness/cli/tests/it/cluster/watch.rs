@@ -12,7 +12,9 @@ fn etcd_watches_continue_after_a_reset_and_a_deletion() {
     let scenario = |name: &str| {
         real(&format!("examples/systems/{name}.yaml --duration 60s --seed 1"))
             .set("workload={kind: watch, rate: 60, ops: 140, concurrency: 4}")
-            .set(&format!("faults=[{{at: 500ms, duration: 500ms, reset: {{links: [[c1, n1]]}}}}, {delete}]"))
+            .set(&format!(
+                "faults=[{{when: {{operations: 30}}, duration: 500ms, reset: {{links: [[c1, n1]]}}}}, {delete}]"
+            ))
     };
     scenario("etcd-watch").set("workload.value_size=8192").valid("watch");
     scenario("etcd")

@@ -94,6 +94,6 @@ fn blocking_calls_on_a_faulty_disk_conform_and_repeat() {
     let mut suite = Suite::new(
         "files.mappings files.locks pipes.fifo_open pipes.splice_files pipes.sendfile_waits_for_space unix.backlog",
     );
-    suite.settings.push("faults=[{at: 200ms, duration: 400ms, full-disk: n1}]".to_owned());
+    suite.settings.push("faults=[{at: 200ms, duration: 400ms, slow-disk: {hosts: n1, by: 1ms}}]".to_owned());
     assert_eq!(suite.assert_conforms(), suite.run("sim").0);
 }

@@ -40,6 +40,7 @@ fn redis_loses_writes_in_a_power_loss_unless_it_always_syncs() {
 fn disk_faults_take_effect_and_repeat() {
     let faults = "faults=[{at: 200ms, duration: 600ms, slow-disk: {hosts: n1, by: 10s}}, \
                   {at: 1s, duration: 400ms, full-disk: n1}, {at: 2s, duration: 400ms, read-error: n1}, \
+                  {at: 2100ms, duration: 50ms, kill: n1}, \
                   {at: 3s, duration: 400ms, power-loss: {hosts: n1, torn: true}}]";
     assert_repeats(&Workspace::new(), &[ALWAYS, faults], "valid");
 }

@@ -5,6 +5,8 @@ from support import *
 IP_PKTINFO, IP_MTU_DISCOVER, IP_RECVERR, IP_RECVTTL, IP_MTU, IP_FREEBIND, IP_RECVORIGDSTADDR = 8, 10, 11, 12, 14, 15, 20
 SO_TIMESTAMP, SO_TIMESTAMPNS, SO_RXQ_OVFL = 29, 35, 40
 UDP_CORK, UDP_SEGMENT, UDP_GRO = 1, 103, 104
+IP_ADD_SOURCE_MEMBERSHIP, MCAST_JOIN_GROUP, IP_MULTICAST_ALL = 39, 42, 49
+GROUP = "239.1.2.3"
 
 
 def _socket():
@@ -159,9 +161,67 @@ def options():
     yield attempt(sock.getsockopt, IPPROTO_IP, IP_MTU), attempt(sock.setsockopt, IPPROTO_IP, IP_MULTICAST_IF, bytes(4))
 
 
-def multicast_needs_an_interface():
-    sock, group = _socket(), "239.1.2.3"
-    yield attempt(sock.setsockopt, IPPROTO_IP, IP_ADD_MEMBERSHIP, inet_aton(group) + bytes(4))
-    yield attempt(_socket().bind, (group, 0)), sock.setsockopt(SOL_SOCKET, SO_BROADCAST, 1)
-    for host in group, "255.255.255.255", "10.255.255.255":
-        yield attempt(sock.sendto, b"x", (host, 9)), attempt(sock.connect, (host, 9))
+def _membership(sock, option, *addresses):
+    return attempt(sock.setsockopt, IPPROTO_IP, option, b"".join(map(inet_aton, addresses)))
+
+
+def _listeners(*hosts):
+    """Sockets that share a port."""
+    sockets, port = [_socket() for _ in hosts], 0
+    for sock, host in zip(sockets, hosts):
+        sock.setsockopt(SOL_SOCKET, SO_REUSEADDR, 1)
+        sock.bind((host, port))
+        port = sock.getsockname()[1]
+    return sockets, port
+
+
+def _heard(sockets):
+    return [sock.recvfrom(9)[1][0] if select.select([sock], [], [], 0.05)[0] else None for sock in sockets]
+
+
+def groups_are_reachable():
+    for host in GROUP, "255.255.255.255", "10.87.255.255", "10.255.255.255":
+        sock = _socket()
+        yield attempt(sock.sendto, b"x", (host, 9)), sock.setsockopt(SOL_SOCKET, SO_BROADCAST, 1)
+        yield attempt(sock.sendto, b"x", (host, 9)), attempt(sock.connect, (host, 9)), sock.getsockname()[0]
+        yield attempt(_socket().bind, (host, 0)), attempt(socket().connect, (host, 9))
+
+
+def memberships():
+    sock = _socket()
+    for interface in "0.0.0.0", ADDRESS, LOOPBACK, "10.1.1.1":
+        yield _membership(sock, IP_ADD_MEMBERSHIP, GROUP, interface), _membership(sock, IP_MULTICAST_IF, interface)
+    yield [_membership(sock, IP_DROP_MEMBERSHIP, GROUP, ADDRESS) for _ in range(2)]
+    yield _membership(sock, IP_ADD_MEMBERSHIP, ADDRESS, ADDRESS), _membership(sock, IP_ADD_MEMBERSHIP, GROUP)
+    yield _membership(socket(), IP_ADD_MEMBERSHIP, GROUP, ADDRESS)
+
+
+def multicast_delivery():
+    (sockets, port), sender = _listeners("", "", "", GROUP, ADDRESS), _socket()
+    sockets[2].setsockopt(IPPROTO_IP, IP_MULTICAST_ALL, 0)
+    yield sender.sendto(b"x", (GROUP, port)), _heard(sockets)
+    request = struct.pack("I4x128s", if_nametoindex("eth0"), sockaddr((GROUP, 0)))
+    sockets[0].setsockopt(IPPROTO_IP, MCAST_JOIN_GROUP, request)
+    yield sender.sendto(b"x", (GROUP, port)), _heard(sockets)
+    sender.setsockopt(IPPROTO_IP, IP_MULTICAST_LOOP, 0)
+    yield sender.sendto(b"x", (GROUP, port)), _heard(sockets)
+    _membership(sender, IP_MULTICAST_IF, LOOPBACK)
+    _membership(sockets[2], IP_ADD_MEMBERSHIP, GROUP, LOOPBACK)
+    yield sender.sendto(b"x", (GROUP, port)), _heard(sockets)
+
+
+def multicast_sources_and_headers():
+    sockets, port = _listeners("", "")
+    for sock, source in zip(sockets, [ADDRESS, "10.86.0.99"]):
+        yield _membership(sock, IP_ADD_SOURCE_MEMBERSHIP, GROUP, ADDRESS, source)
+    for option in IP_PKTINFO, IP_RECVTTL:
+        sockets[0].setsockopt(IPPROTO_IP, option, 1)
+    _socket().sendto(b"x", (GROUP, port))
+    yield [data[-8:] for _, _, data in sockets[0].recvmsg(9, 99)[1]], _heard(sockets)
+
+
+def broadcast_delivery():
+    (sockets, port), sender = _listeners("", "", ADDRESS, "255.255.255.255"), _socket()
+    sender.setsockopt(SOL_SOCKET, SO_BROADCAST, 1)
+    for host in "255.255.255.255", "10.87.255.255":
+        yield sender.sendto(b"x", (host, port)), _heard(sockets)

@@ -98,6 +98,14 @@ impl Disk for RemoteDisk {
             .call_persistent(&AgentRequest::Disk { number: self.number, operation: DiskRequest::SetModel(model) })
     }
 
+    fn watch_outside_files(&self) -> Result<(), Error> {
+        self.call(DiskRequest::WatchOutsideFiles)
+    }
+
+    fn outside_state(&self) -> Result<Vec<String>, Error> {
+        self.call(DiskRequest::OutsideState)
+    }
+
     fn checkpoint(&self) -> Result<(), Error> {
         self.call(DiskRequest::Checkpoint)
     }

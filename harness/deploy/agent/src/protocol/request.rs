@@ -94,6 +94,8 @@ pub(crate) enum DiskRequest {
     Unmount,
     SetRules(Vec<DiskRule>),
     RuleReports,
+    WatchOutsideFiles,
+    OutsideState,
 }
 
 /// Encodes a reply for transmission.

@@ -362,6 +362,8 @@ fn handle_disk(disk: &dyn Disk, operation: DiskRequest) -> Result<Vec<u8>, Error
         DiskRequest::Set(conditions) => encode_reply(&disk.set(conditions)),
         DiskRequest::SetRules(rules) => encode_reply(&disk.set_rules(&rules)?),
         DiskRequest::RuleReports => encode_reply(&disk.rule_reports()),
+        DiskRequest::WatchOutsideFiles => encode_reply(&disk.watch_outside_files()?),
+        DiskRequest::OutsideState => encode_reply(&disk.outside_state()?),
         DiskRequest::Counters => encode_reply(&disk.counters()),
         DiskRequest::IsDamaged => encode_reply(&disk.is_damaged()),
         DiskRequest::CutPower(cut) => encode_reply(&disk.cut_power(cut)?),

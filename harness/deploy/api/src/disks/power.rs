@@ -9,7 +9,7 @@ use super::LossTotals;
 /// The rules that decide when a change becomes durable.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Model {
-    /// Like ext4 with its default mount options: metadata is journaled in order, and any sync commits the journal.
+    /// Like ext4 with its default mount options: metadata is journaled in order, and most syncs commit the journal.
     #[default]
     Ext4,
     /// Only what POSIX guarantees: data is durable once its file is synced, a name once its directory is.

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 pub enum DiskEffect {
     /// A read, write or sync takes this much longer.
     Delay(Duration),
-    /// Extending or creating a file fails with `ENOSPC`.
+    /// Allocating blocks or creating a file fails with `ENOSPC`.
     NoSpace,
     /// A modification fails with `EROFS`.
     ReadOnly,

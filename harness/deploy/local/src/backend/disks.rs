@@ -22,7 +22,7 @@ static MOUNTED: Mutex<BTreeMap<String, Weak<FuseDisk>>> = Mutex::new(BTreeMap::n
 /// that process and its descendants reach it.
 pub fn with_disk_of<T: Send>(host: &str, spawn: impl FnOnce() -> T + Send) -> T {
     let Some(disk) = disk_of(host) else { return spawn() };
-    let (spawned, intercepted) = duress_disk::intercept_syncs(&disk, spawn);
+    let (spawned, intercepted) = duress_disk::intercept_calls(&disk, spawn);
     if let Err(error) = intercepted {
         tracing::warn!(host, "sync and syncfs will have no effect: cannot install a seccomp listener: {error}");
     }
@@ -102,6 +102,15 @@ impl Disk for MountedDisk {
     fn set_model(&self, model: Model) -> Result<(), Error> {
         self.disk.set_model(model);
         Ok(())
+    }
+
+    fn watch_outside_files(&self) -> Result<(), Error> {
+        self.disk.watch_outside_files();
+        Ok(())
+    }
+
+    fn outside_state(&self) -> Result<Vec<String>, Error> {
+        Ok(self.disk.outside_state())
     }
 
     fn checkpoint(&self) -> Result<(), Error> {

@@ -133,8 +133,6 @@ struct TcpProbe {
 impl ProbeConnection for TcpProbe {
     fn see_reset(mut self: Box<Self>) -> Result<(), Error> {
         let TcpProbe { link: (from, to), client, server } = &mut *self;
-        // If the connection is already reset, the read reports that too.
-        let _ = client.write_all(b"connection probe");
         for (host, stream) in [(&*from, client), (&*to, server)] {
             let found = match stream.read(&mut [0; 64]) {
                 Err(error) if error.kind() == ErrorKind::ConnectionReset => continue,

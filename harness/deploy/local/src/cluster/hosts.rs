@@ -126,6 +126,7 @@ pub(super) fn readdress(old: Ipv4Addr, new: Ipv4Addr, neighbours: Vec<(Ipv4Addr,
     let mut batch = NetlinkBatch::default();
     batch.remove_address(INTERFACE_INDEX, old, PREFIX);
     batch.add_address(INTERFACE_INDEX, new, PREFIX);
+    batch.add_group_routes(INTERFACE_INDEX);
     neighbours.iter().for_each(|(address, mac)| batch.add_neighbour(INTERFACE_INDEX, *address, *mac));
     batch.send()
 }
@@ -195,7 +196,7 @@ fn proxy_address(index: usize) -> Ipv4Addr {
 
 /// Whether an address belongs to a proxy. Frames sent to it are not tunnelled.
 pub fn is_proxy_address(address: Ipv4Addr) -> bool {
-    address.octets().starts_with(&PROXY_PREFIX)
+    address.octets()[..3] == proxy_address(0).octets()[..3]
 }
 
 /// A locally administered MAC address. `side` is 0 for the host's end and 1 for the switch's.
@@ -261,6 +262,7 @@ fn configure_namespace(
         &VethEnd { name: port, mac: mac(index, 1), index: port_index(index), namespace: Some(switch.as_fd()) },
     );
     batch.add_address(INTERFACE_INDEX, if is_proxy { proxy_address(index) } else { address(index) }, PREFIX);
+    batch.add_group_routes(INTERFACE_INDEX);
     for other in (0..is_remote.len()).filter(|other| *other != index) {
         batch.add_neighbour(INTERFACE_INDEX, address(other), mac(other, 0));
         if is_remote[other] {

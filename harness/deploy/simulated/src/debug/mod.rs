@@ -180,7 +180,7 @@ impl Subsystem for Debugger {
         Some(self.origin?.saturating_add(self.options.until_ns.filter(|_| self.options.gdb.is_none())?))
     }
 
-    fn before_call(&mut self, cx: &mut Context) {
+    fn before_call(&mut self, cx: &mut Context, _: &Call) {
         self.read_logs(cx, false);
     }
 

@@ -87,7 +87,8 @@ impl ActiveRun<'_> {
     /// Injects a fault. Returns the problems that existed beforehand.
     fn apply(&mut self, number: u64, resolved: &ResolvedFault) -> Vec<String> {
         self.cover(resolved);
-        let affected_before = self.affected_packets(&self.links_of(resolved));
+        let affected_before =
+            self.disk_calls(resolved).unwrap_or_else(|| self.affected_packets(&self.links_of(resolved)));
         self.s.affected_before.insert(number, affected_before);
         let before = self.measure_before(resolved);
         match resolved.effect {
@@ -120,6 +121,12 @@ impl ActiveRun<'_> {
             | AdminFault::Upgrade(_)
             | AdminFault::Data(DataFault::Damage { .. }) => {}
         }
+    }
+
+    /// For a disk fault, the number of calls so far that it would affect.
+    fn disk_calls(&self, resolved: &ResolvedFault) -> Option<u64> {
+        let Effect::Hosts(HostFault::Disk(fault)) = resolved.effect else { return None };
+        self.victims(resolved).into_iter().map(|node| self.s.nodes.get(node)?.disk.calls.affected_by(fault)).sum()
     }
 
     fn victims(&self, resolved: &ResolvedFault) -> Vec<usize> {
@@ -196,6 +203,11 @@ impl ActiveRun<'_> {
         for host in self.victims(&active.resolved) {
             let claim = self.measure_host(active, fault, host, stage, &mut findings.metrics);
             findings.record(claim);
+        }
+        if let (HostFault::Disk(fault), Stage::End) = (fault, stage)
+            && self.disk_calls(&active.resolved).is_some_and(|calls| self.s.affected_before[&active.number] == calls)
+        {
+            findings.record_idle_disks(&active.resolved.hosts, fault, None);
         }
         findings
     }

@@ -21,20 +21,20 @@ const SEEDS: u64 = 10;
 type Case = (&'static str, fn(&mut SimPlan), u64);
 
 const CASES: &[Case] = &[
-    ("default", |_| {}, 0xbe9f8343a5cfb05d),
-    ("silent hosts", |plan| plan.network.silent_hosts = true, 0xe40ff917cca7fa9d),
-    ("quorum first", |plan| plan.config.heal_first = Some(2), 0x0cbc22dc895b8dd0),
-    ("minority first", |plan| plan.config.heal_first = Some(1), 0x1148ed95b7164697),
-    ("recovery timeout", |plan| plan.config.recovery = Duration::from_millis(30), 0x10e3c0deca5fabac),
-    ("operation limit", |plan| plan.config.max_operations = 20, 0x79bf02ade2b9b068),
-    ("minimum time", |plan| plan.config.min_time = plan.config.time, 0x59b1e15b1aa97af8),
+    ("default", |_| {}, 0xb07ac1bd8203e3d4),
+    ("silent hosts", |plan| plan.network.silent_hosts = true, 0x7308069f7ca3fe1c),
+    ("quorum first", |plan| plan.config.heal_first = Some(2), 0xf7cc2da97cae1592),
+    ("minority first", |plan| plan.config.heal_first = Some(1), 0x7b4ae98ae9bf42f4),
+    ("recovery timeout", |plan| plan.config.recovery = Duration::from_millis(30), 0x6576adea4744f411),
+    ("operation limit", |plan| plan.config.max_operations = 20, 0x13f974c18e558070),
+    ("minimum time", |plan| plan.config.min_time = plan.config.time, 0xf7981be7a991bc67),
     ("no slots", |plan| plan.config.concurrency = 0, 0xc835e2aa672c6bec),
-    ("one serving node", |plan| (plan.config.serving_nodes, plan.config.heal_first) = (1, Some(2)), 0x06e3fe61983514e9),
-    ("slow start", |plan| plan.startup.high = Duration::from_secs(30), 0xaab22b0ade2a9a76),
+    ("one serving node", |plan| (plan.config.serving_nodes, plan.config.heal_first) = (1, Some(2)), 0xdbfd81a48d4a576b),
+    ("slow start", |plan| plan.startup.high = Duration::from_secs(30), 0x3e3915fe1cbe210b),
     (
         "packet loss",
         |plan| (plan.network.loss, plan.config.recovery) = (0.2, Duration::from_secs(2)),
-        0x46dd8f03239af06a,
+        0x1eed4048ae6d3c3e,
     ),
 ];
 

@@ -6,6 +6,7 @@
 //! serves Linux AIO. [`VirtualDisks`] controls the disks from inside the simulation.
 
 mod aio;
+mod in_flight;
 mod mount;
 mod protocol;
 mod stub;

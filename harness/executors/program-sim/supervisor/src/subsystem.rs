@@ -18,7 +18,7 @@ pub trait Subsystem {
     fn start(&mut self, cx: &mut Context) {}
 
     /// Precedes each call that reaches the subsystems. Linux has finished the previous one.
-    fn before_call(&mut self, cx: &mut Context) {}
+    fn before_call(&mut self, cx: &mut Context, call: &Call) {}
 
     /// Handles a call that the kernel has passed on. Subsystems are asked in order, and before the supervisor's own
     /// handlers.

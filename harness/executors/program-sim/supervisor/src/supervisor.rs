@@ -279,7 +279,7 @@ impl Supervisor {
 
     /// Also returns the index of the subsystem that has decided.
     fn dispatch_to_subsystems(&mut self, call: &Call) -> (Result<Outcome, Errno>, Option<usize>) {
-        self.each(|subsystem, cx| subsystem.before_call(cx));
+        self.each(|subsystem, cx| subsystem.before_call(cx, call));
         if call.number == CONTROL_CALL {
             // A subsystem may start threads, which would inherit the trap.
             switching::trap_rdtsc(false);

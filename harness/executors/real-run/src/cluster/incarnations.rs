@@ -64,6 +64,9 @@ impl Cluster {
         if plan.monitor.is_some() {
             plan = plan.reporting_as(&Writer::Node { incarnation: state.incarnation + 1, sidecar: None }, &directory);
         }
+        if let Some(disk) = self.disk(node).filter(|_| self.may_lose_power && plan.monitor.is_some()) {
+            disk.watch_outside_files()?;
+        }
         let failed_before = self.failed_calls(node);
         let (monitor, stop) = (plan.monitor.clone(), plan.stop);
         let prepared = self.skews.prepare(&*self.site, name);

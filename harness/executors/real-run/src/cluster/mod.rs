@@ -79,6 +79,8 @@ pub(crate) struct Cluster {
     pub(crate) timeout_scale: u32,
     /// The durability model of all disks.
     pub(crate) disk_model: DiskModel,
+    /// Whether the nodes' files outside their disks matter.
+    may_lose_power: bool,
     /// Whether a user, rather than a workload, decides what the nodes do.
     pub(crate) is_manual: bool,
     /// For each node, the latest incarnation that became ready.
@@ -194,6 +196,7 @@ impl Cluster {
         plan: &RunPlan,
         client_frames: mpsc::Sender<Vec<u8>>,
         wakeups: mpsc::UnboundedSender<FaultTimer>,
+        is_simulated: bool,
     ) -> Result<Arc<Cluster>, RunError> {
         let mut addresses = Vec::new();
         for name in plan.config.nodes.iter().chain(&plan.config.clients) {
@@ -248,6 +251,8 @@ impl Cluster {
             mount_error,
             timeout_scale,
             disk_model: plan.disk_model(),
+            // A simulated run must not depend on its later faults.
+            may_lose_power: is_simulated || plan.may_lose_power(),
             is_manual: plan.control.is_some(),
             ready: plan.config.nodes.iter().map(|_| watch::Sender::new(0)).collect(),
             ready_timeout: plan.ready_timeout * timeout_scale,

@@ -146,7 +146,7 @@ impl Nemesis {
                 cluster.set_paused(&host, paused).or_else(|error| if exited() { Ok(()) } else { Err(error) })
             })
         };
-        let stalled = self.lift_stall(host, state).await?;
+        let stalled = self.lift_stall(host, std::time::Duration::ZERO, state).await?;
         let report = match set_paused(true).await? {
             Ok(()) => self.change_data(host, operation).await,
             Err(error) => Ok(Err(error.to_string())),

@@ -1,6 +1,7 @@
 //! Injects faults into the file systems under the nodes' data directories, and verifies them with system calls.
 
 mod rules;
+mod stalls;
 mod usage;
 
 use std::collections::{HashMap, HashSet};
@@ -10,11 +11,12 @@ use std::time::Duration;
 
 use duress_core::history::{Host, Stage};
 use duress_core::seed::Seed;
+use duress_deploy_api::Error;
 use duress_deploy_api::disks::{
     Disk, DiskConditions, DiskCounters, DiskEffect, DiskProbe, DiskRule, FlippedBit, LossReport, MAX_PROBE_DELAY,
     PowerCut, SyncBehavior, SyscallResult,
 };
-use duress_fault::{AdminFault, DiskFault, DiskScope, Effect, HostFault, ResolvedFault};
+use duress_fault::{DiskFault, DiskScope, Effect, HostFault, ResolvedFault};
 use tokio::time::Instant;
 
 use super::{FaultFindings, InjectedFault, Nemesis, blocking};
@@ -42,6 +44,8 @@ pub(super) struct DiskFaultState {
     planted: HashMap<Host, Vec<u8>>,
     /// The disk counters before each fault.
     before: HashMap<(u64, Host), DiskCounters>,
+    /// For each healed fault, the number of the nodes' own calls that met it.
+    calls_met: HashMap<u64, u64>,
     /// The modifications of all disks when the workload started.
     at_start: u64,
 }
@@ -67,6 +71,26 @@ impl DiskFaultState {
 
     fn rules(&self, host: &Host) -> &[DiskRule] {
         self.rules.get(host).map_or(&[], Vec::as_slice)
+    }
+
+    /// A blocking function that gives a disk its active faults, with no delay above `max_delay`.
+    fn setter(
+        &self,
+        host: &Host,
+        disk: Arc<dyn Disk>,
+        max_delay: Duration,
+    ) -> impl FnOnce() -> Result<(), Error> + use<> {
+        let (mut conditions, mut rules) = (self.conditions(host), self.rules.get(host).cloned());
+        conditions.slow = conditions.slow.min(max_delay);
+        for rule in rules.iter_mut().flatten() {
+            if let DiskEffect::Delay(by) = &mut rule.effect {
+                *by = max_delay.min(*by);
+            }
+        }
+        move || {
+            disk.set(conditions);
+            rules.map_or(Ok(()), |rules| disk.set_rules(&rules))
+        }
     }
 
     /// Whether reads of some file may fail.
@@ -120,7 +144,7 @@ impl Nemesis {
                         continue;
                     }
                     let (disk, seed) = (self.disk(host)?, self.seed_of("flip", number, host));
-                    self.apply_faults(host, &state.disks, Duration::MAX).await?;
+                    self.apply_faults(host, &state.disks).await?;
                     if disk_fault == DiskFault::BitFlip
                         && let Some(flip) = blocking(move || disk.flip(seed)).await??
                     {
@@ -133,61 +157,9 @@ impl Nemesis {
         Ok(())
     }
 
-    /// Makes a node's disk show its active faults, with no delay above `max_delay`.
-    async fn apply_faults(&self, host: &Host, state: &DiskFaultState, max_delay: Duration) -> Result<(), RunError> {
-        let (disk, mut conditions, mut rules) =
-            (self.disk(host)?, state.conditions(host), state.rules.get(host).cloned());
-        conditions.slow = conditions.slow.min(max_delay);
-        for rule in rules.iter_mut().flatten() {
-            if let DiskEffect::Delay(by) = &mut rule.effect {
-                *by = max_delay.min(*by);
-            }
-        }
-        let apply = move || {
-            disk.set(conditions);
-            rules.map_or(Ok(()), |rules| disk.set_rules(&rules))
-        };
-        Ok(self.on_site(apply).await??)
-    }
-
-    /// A process that waits for a stalled disk reacts to no signal. Lifts the stalls of the nodes that a fault is
-    /// about to kill or stop, so that it takes effect on time. Returns those nodes.
-    pub(super) async fn lift_stalls(
-        &self,
-        resolved: &ResolvedFault,
-        state: &super::FaultState,
-    ) -> Result<Vec<Host>, RunError> {
-        use HostFault::{Kill, NewAddress, PowerLoss, Stop};
-        let signals = match &resolved.effect {
-            Effect::Admin(AdminFault::Data(fault)) => super::data::kills(fault),
-            effect => matches!(effect, Effect::Hosts(Kill | NewAddress | PowerLoss { .. } | Stop)),
-        };
-        let mut lifted = Vec::new();
-        for host in resolved.hosts.iter().filter(|_| signals) {
-            lifted.extend(self.lift_stall(host, state).await?);
-        }
-        Ok(lifted)
-    }
-
-    /// Lifts the stall of one node. Returns the node if its disk was stalled.
-    pub(super) async fn lift_stall(&self, host: &Host, state: &super::FaultState) -> Result<Option<Host>, RunError> {
-        let stalls = |rule: &DiskRule| matches!(rule.effect, DiskEffect::Delay(by) if by > MAX_PROBE_DELAY);
-        let is_stalled =
-            state.disks.conditions(host).slow > MAX_PROBE_DELAY || state.disks.rules(host).iter().any(stalls);
-        // The simulator can stop a process in the middle of a call.
-        if !is_stalled || self.is_simulated || self.disk(host)?.is_off() {
-            return Ok(None);
-        }
-        self.apply_faults(host, &state.disks, MAX_PROBE_DELAY).await?;
-        Ok(Some(host.clone()))
-    }
-
-    /// Undoes [`lift_stalls`](Self::lift_stalls).
-    pub(super) async fn restore_stalls(&self, hosts: Vec<Host>, state: &super::FaultState) -> Result<(), RunError> {
-        for host in hosts {
-            self.apply_faults(&host, &state.disks, Duration::MAX).await?;
-        }
-        Ok(())
+    /// Makes a node's disk show its active faults.
+    async fn apply_faults(&self, host: &Host, state: &DiskFaultState) -> Result<(), RunError> {
+        Ok(self.on_site(state.setter(host, self.disk(host)?, Duration::MAX)).await??)
     }
 
     /// The disks of a power loss whose machines have yet to boot.
@@ -224,8 +196,12 @@ impl Nemesis {
             if let Some(rules) = state.disks.rules.get_mut(host) {
                 rules.retain(|rule| rule.id != number);
             }
-            self.apply_faults(host, &state.disks, Duration::MAX).await?;
+            self.apply_faults(host, &state.disks).await?;
             let disk = self.disk(host)?;
+            if let (HostFault::Disk(fault), Some(before)) = (fault, state.disks.before.get(&(number, host.clone()))) {
+                let [before, now] = [*before, disk.counters()].map(|counters| usage::calls_met(fault, &counters));
+                *state.disks.calls_met.entry(number).or_default() += now.saturating_sub(before);
+            }
             if let Some(flip) = state.disks.flips.get(&(number, host.clone())).cloned() {
                 blocking(move || disk.mend(&flip)).await??;
             }
@@ -307,7 +283,7 @@ impl Nemesis {
             self.measure_scope(active, (fault, scope), stage, &mut findings).await?;
         } else if power_loss == (stage == Stage::Start) {
             // A power loss acts on earlier writes, the other faults on the calls during them.
-            self.check_usage(active, power_loss, &state.disks, &mut findings)?;
+            self.check_usage(active, fault, &state.disks, &mut findings)?;
         }
         if power_loss && stage == Stage::Start {
             usage::report_losses(active, &state.disks, &mut findings);

@@ -1,8 +1,8 @@
 //! Translates link faults into rules and verifies them with probes.
 //!
 //! There are three measurements. Small probes on all links distinguish cut links from open ones and measure latency.
-//! Bursts of numbered datagrams on a fault's own links give statistics ([`evidence`]). TCP connections opened
-//! beforehand show resets. A fault that another one masks, such as loss on a cut link, can't be measured, so we only
+//! Bursts of numbered datagrams on a fault's own links give statistics ([`evidence`]). The target's own connections
+//! show resets. A fault that another one masks, such as loss on a cut link, can't be measured, so we only
 //! check that the backend reports its rule. The probes and bursts for a fault of one port are sent from that port.
 
 mod evidence;
@@ -23,7 +23,7 @@ use evidence::{
     PROBE_TIMEOUT, affected_count, check_bursts, is_masked, latency_lower_bound, latency_upper_bound, passes_probes,
     plan_bursts,
 };
-use flows::is_selective_reset;
+use flows::is_reset;
 pub(super) use state::LinkFaultState;
 use state::flow_rule;
 
@@ -42,11 +42,6 @@ impl Nemesis {
         state: &mut super::FaultState,
         real: bool,
     ) -> Result<(), RunError> {
-        if fault == LinkFault::Reset && resolved.port.is_none() {
-            let links = connectable(resolved, &state.links);
-            let connections = self.connect(links).await?.into_iter().flatten().collect();
-            *state.links.connections.lock() = connections;
-        }
         for link in &resolved.links {
             state.links.add(link, fault, resolved.port);
         }
@@ -151,8 +146,8 @@ impl Nemesis {
         stage: Stage,
     ) -> Result<FaultFindings, RunError> {
         let resolved = &active.resolved;
-        if is_selective_reset(resolved) {
-            return self.measure_selective_reset(active, state, stage).await;
+        if is_reset(resolved) {
+            return self.measure_reset(active, state, stage).await;
         }
         let probed = self.probe(&state.links, resolved.port).await?;
         let mut findings = FaultFindings { problems: probed.problems, ..FaultFindings::default() };
@@ -171,7 +166,6 @@ impl Nemesis {
                 findings.confirmed.push(format!("{scope}{silent} links blocked, {arrived} open"));
                 let counts = match fault {
                     LinkFault::Cut => true,
-                    LinkFault::Reset => self.verify_resets(resolved, &state.links, &mut findings).await?,
                     _ => self.verify_with_bursts(resolved, fault, &state.links, &mut findings).await?,
                 };
                 if resolved.port.is_some() {
@@ -183,12 +177,8 @@ impl Nemesis {
             }
             Stage::End => {
                 findings.confirmed.push("the links are restored".into());
-                match fault {
-                    LinkFault::Cut => {}
-                    LinkFault::Reset => {
-                        findings.problems.extend(self.connection_problems(resolved, &state.links).await?)
-                    }
-                    _ => findings.problems.extend(self.burst_problems(resolved, state).await?),
+                if fault != LinkFault::Cut {
+                    findings.problems.extend(self.burst_problems(resolved, state).await?);
                 }
             }
         }
@@ -236,31 +226,6 @@ impl Nemesis {
             }
         }
         Ok(problems)
-    }
-
-    /// Verifies that the connections opened beforehand were reset. Returns false if other faults prevented opening any.
-    async fn verify_resets(
-        self: &Arc<Self>,
-        resolved: &ResolvedFault,
-        state: &LinkFaultState,
-        findings: &mut FaultFindings,
-    ) -> Result<bool, RunError> {
-        findings.problems.extend(self.rule_problems(resolved, state).await?);
-        let connections = std::mem::take(&mut *state.connections.lock());
-        let count = connections.len();
-        if count == 0 {
-            findings
-                .confirmed
-                .push(format!("{} links have the rule, but other faults mask its effect", resolved.links.len()));
-            return Ok(false);
-        }
-        let reset = |all: Vec<Box<dyn ProbeConnection>>| {
-            all.into_iter().filter_map(|one| one.see_reset().err().map(|e| e.to_string())).collect::<Vec<_>>()
-        };
-        findings.problems.extend(blocking(move || reset(connections)).await?);
-        findings.metrics.insert("connections_reset".into(), count as f64);
-        findings.confirmed.push(format!("{count} connections were reset at both ends"));
-        Ok(true)
     }
 
     /// Verifies a fault with probe bursts on its links, or from the installed rules if other faults mask it. Returns

@@ -45,7 +45,10 @@ pub fn summary(decision: &Decision, facts: &[Fact], caveat: Option<&str>, option
 pub fn headline(results: &Results) -> String {
     let reason = decisive(results).map_or("no checker ran.", |report| &report.summary);
     let faults = results.reports.iter().find_map(|report| report.figures.get("faults"));
-    match (results.verdict, results.class, faults) {
+    // If some faults were left out or tested nothing, the lines below say so.
+    let of_faults = results.reports.iter().filter(|report| report.checker == "faults-proven");
+    let is_whole = of_faults.flat_map(Report::coverage).all(|coverage| coverage.is_complete());
+    match (results.verdict, results.class, faults.filter(|_| is_whole)) {
         (Verdict::Valid, _, None) => "VALID: no violation found.".into(),
         (Verdict::Valid, _, Some(0.0)) => "VALID: no violation found. No faults were injected.".into(),
         (Verdict::Valid, ..) => "VALID: no violation found. Every injected fault was verified.".into(),

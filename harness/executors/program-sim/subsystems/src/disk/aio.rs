@@ -1,6 +1,6 @@
 //! Linux AIO in virtual time; see io_submit(2).
 //!
-//! The supervisor performs a request when its latency has passed, so a power loss until then finds none of its effects.
+//! The supervisor performs a request when its latency has passed, so a power loss until then can at most tear it.
 //! As on Linux, only syncs and transfers with `O_DIRECT` are asynchronous: `io_submit` waits for any other request.
 //! `IOCB_CMD_POLL` fails as it did before Linux 4.18.
 
@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::mem::take;
 
 use duress_deploy_api::Error;
-use duress_disk::{FuseDisk, Latency};
+use duress_disk::{FuseDisk, InterruptedWrite, Latency};
 use duress_supervisor::{Call, Context, Errno, Host, Interrupt, Nanos, Outcome, Pid, Tid, Wait};
 
 use self::request::Request;
@@ -91,11 +91,13 @@ impl Aio {
         self.waiters.retain(|(_, waiter)| *waiter != tid);
     }
 
-    /// Drops the contexts of a process, and the requests that it can no longer wait for.
-    pub(super) fn forget(&mut self, pid: Pid) {
+    /// Drops the contexts of a process, and the requests that it can no longer wait for. Returns the writes that were
+    /// on their way to a disk, each with the disk's `st_dev`.
+    pub(super) fn forget(&mut self, pid: Pid) -> Vec<(u64, InterruptedWrite)> {
         self.queues.retain(|(owner, _), _| *owner != pid);
-        self.pending.retain(|_, pending| pending.queue.0 != pid);
         self.waiters.retain(|((owner, _), _)| *owner != pid);
+        let dropped = self.pending.extract_if(.., |_, pending| pending.queue.0 == pid);
+        dropped.filter_map(|(_, Pending { request, .. })| Some((request.file.0, request.interrupt()?))).collect()
     }
 
     pub(super) fn next_deadline(&self) -> Option<Nanos> {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use duress_deploy_api::Error;
 use duress_deploy_api::disks::DiskRule;
-use duress_disk::Latency;
+use duress_disk::{Latency, OutsideFiles};
 use duress_supervisor::{Context, Host, Nanos};
 
 use crate::disk::worker::Worker;
@@ -27,6 +27,7 @@ pub(super) struct Mount {
     pub(super) slow: Duration,
     /// The rules that delay calls.
     pub(super) delays: Vec<DiskRule>,
+    pub(super) outside: OutsideFiles,
 }
 
 impl Mount {

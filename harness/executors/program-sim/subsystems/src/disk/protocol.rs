@@ -34,5 +34,7 @@ pub(crate) enum Operation {
     ChangeData(PathBuf, DataOperation),
     /// Returns and resets the delay of the latest probe of a slow disk.
     TakeProbeDelay,
+    WatchOutsideFiles,
+    OutsideState,
     Unmount,
 }

@@ -106,6 +106,14 @@ impl Disk for VirtualDisk {
         call(self.host, Operation::SetModel(model))
     }
 
+    fn watch_outside_files(&self) -> Result<(), Error> {
+        call(self.host, Operation::WatchOutsideFiles)
+    }
+
+    fn outside_state(&self) -> Result<Vec<String>, Error> {
+        call(self.host, Operation::OutsideState)
+    }
+
     fn checkpoint(&self) -> Result<(), Error> {
         call(self.host, Operation::Checkpoint)
     }

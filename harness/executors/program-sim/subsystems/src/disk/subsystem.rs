@@ -2,16 +2,17 @@
 
 use std::collections::BTreeMap;
 use std::mem::take;
+use std::os::fd::AsFd;
 use std::time::Duration;
 
 use duress_deploy_api::Error;
 use duress_deploy_api::disks::{DiskEffect, MAX_PROBE_DELAY};
-use duress_disk::{FuseDisk, Latency, VirtualClock};
+use duress_disk::{FuseDisk, InterruptedWrite, Latency, OutsideFiles, VirtualClock, take_syncfs_error};
 use duress_supervisor::{Call, Context, Errno, Interrupt, Nanos, Outcome, Pid, Rule, Subsystem, Tid, Wait, control};
-use nix::fcntl::{FcntlArg, fcntl};
 use nix::sys::stat::stat;
 
 use crate::disk::aio::{self, Aio};
+use crate::disk::in_flight::{capture, write_flags};
 use crate::disk::mount::{Mount, Mounts, SYNC_LATENCY, draw_latency, mount_of};
 use crate::disk::protocol::{Operation, Reply, Request, SUBSYSTEM};
 use crate::disk::worker::Worker;
@@ -32,16 +33,11 @@ pub struct DiskSubsystem {
     aio: Aio,
     /// The threads that wait for a slow disk, with the delays that rules gave their calls.
     slowed: BTreeMap<Tid, Latency>,
+    /// The parked writes that a power loss can tear, each with the `st_dev` of its disk.
+    in_flight: BTreeMap<(Pid, Tid), (u64, InterruptedWrite)>,
     /// The delay that the controller's latest call was spared, because waiting would postpone the next fault.
     probe_delay: Duration,
     next_writeback: Nanos,
-}
-
-/// Whether a write includes a sync. `O_DSYNC`, which `O_SYNC` includes, is fixed when a file is opened.
-fn is_synchronous(cx: &Context, call: &Call) -> bool {
-    let flags = || fcntl(&*cx.borrow_argument(call, 0).ok()?, FcntlArg::F_GETFL).ok();
-    call.number == libc::SYS_pwritev2 && call.args[5] as i32 & (libc::RWF_DSYNC | libc::RWF_SYNC) != 0
-        || flags().is_some_and(|flags| flags & libc::O_DSYNC != 0)
 }
 
 impl DiskSubsystem {
@@ -85,7 +81,7 @@ impl DiskSubsystem {
         Ok(added)
     }
 
-    /// Parks a call until its latency has passed. A power loss meanwhile finds none of its effects on the disk.
+    /// Parks a call until its latency has passed. Until then it has no effect, unless a power loss tears it.
     fn delay(&mut self, cx: &mut Context, call: &Call, is_sync: bool) -> Result<Outcome, Error> {
         let base = match call.woken {
             _ if !is_sync || call.pid == cx.controller() => 0,
@@ -95,6 +91,12 @@ impl DiskSubsystem {
         let added = self.fault_latency(cx, call)?;
         let done = (call.started + base).saturating_add(added);
         if cx.now() < done {
+            if call.woken.is_none()
+                && WRITES.contains(&call.number)
+                && let Some((&Mount { device, .. }, Some(inode))) = self.mount_of(cx, call)
+            {
+                self.in_flight.extend(capture(cx, call, inode).map(|write| ((call.pid, call.tid), (device, write))));
+            }
             return Ok(Outcome::Park(Wait {
                 deadline: Some(done),
                 interrupt: Interrupt::Never,
@@ -103,6 +105,11 @@ impl DiskSubsystem {
             }));
         }
         self.slowed.remove(&call.tid);
+        self.in_flight.remove(&(call.pid, call.tid));
+        if let (libc::SYS_msync, Some(mount)) = (call.number, self.mounts.get(&call.host)) {
+            let (thread, args) = (call.tid as u32, call.args);
+            mount.worker.run(move |disk| disk.before_msync(thread, args))?;
+        }
         if !matches!(call.number, libc::SYS_sync | libc::SYS_syncfs) {
             return Ok(Outcome::Native);
         }
@@ -110,7 +117,10 @@ impl DiskSubsystem {
         let can_fail = call.number == libc::SYS_syncfs;
         let result = match self.mount_of(cx, call) {
             Some((mount, _)) => {
-                mount.worker.run(move |disk| disk.sync_all(can_fail))?.map_err(|errno| Errno(errno as i32))
+                let synced = mount.worker.run(move |disk| disk.sync_all(can_fail, None))?;
+                let descriptor = can_fail.then(|| cx.borrow_argument(call, 0).ok()).flatten();
+                let earlier = descriptor.map_or(Ok(()), |descriptor| take_syncfs_error(descriptor.as_fd()));
+                synced.and(earlier).map_err(|errno| Errno(errno as i32))
             }
             None if can_fail => cx.borrow(call.tid, call.args[0] as i32).map(drop),
             None => Ok(()),
@@ -118,16 +128,36 @@ impl DiskSubsystem {
         Ok(Outcome::Return(result.map_or_else(|Errno(errno)| -i64::from(errno), |()| 0)))
     }
 
+    /// Drops the requests of a process. Returns its writes in flight, each with the `st_dev` of its disk.
+    fn forget(&mut self, pid: Pid) -> Vec<(u64, InterruptedWrite)> {
+        let parked = self.in_flight.extract_if((pid, 0)..=(pid, Tid::MAX), |_, _| true).map(|(_, write)| write);
+        self.aio.forget(pid).into_iter().chain(parked).collect()
+    }
+
     fn serve(&mut self, cx: &mut Context, (host, operation): Request) -> Reply {
         match (self.mounts.get_mut(&host), &operation) {
             (None, Operation::Mount(directory)) => {
                 let worker = Worker::mount(directory, self.clock.clone())?;
                 let device = stat(directory).map_err(Error::failed)?.st_dev;
-                self.mounts.insert(host, Mount { worker, device, slow: Duration::ZERO, delays: Vec::new() });
+                self.mounts.insert(
+                    host,
+                    Mount {
+                        worker,
+                        device,
+                        slow: Duration::ZERO,
+                        delays: Vec::new(),
+                        outside: OutsideFiles::new(device),
+                    },
+                );
                 Ok(serde_json::Value::Null)
             }
             (_, Operation::TakeProbeDelay) => serde_json::to_value(take(&mut self.probe_delay)).map_err(Error::failed),
             (None, _) => Err(Error::failed("the host has no disk")),
+            (Some(mount), Operation::WatchOutsideFiles) => {
+                mount.outside.restart();
+                Ok(serde_json::Value::Null)
+            }
+            (Some(mount), Operation::OutsideState) => Ok(mount.outside.read_back().into()),
             (Some(mount), Operation::Set(_) | Operation::SetRules(_)) => {
                 if let Operation::Set(conditions) = &operation {
                     mount.slow = conditions.slow;
@@ -168,7 +198,7 @@ impl Subsystem for DiskSubsystem {
             libc::SYS_msync if call.args[2] as i32 & libc::MS_SYNC != 0 => true,
             number if SYNCS.contains(&number) => true,
             number if READS.contains(&number) && is_regular() => false,
-            number if WRITES.contains(&number) && is_regular() => is_synchronous(cx, call),
+            number if WRITES.contains(&number) && is_regular() => write_flags(cx, call) & libc::O_DSYNC != 0,
             number if aio::CALLS.contains(&number) => {
                 self.clock.set(cx.now());
                 return self.aio.syscall(cx, call, &self.mounts);
@@ -189,11 +219,18 @@ impl Subsystem for DiskSubsystem {
     }
 
     fn exec(&mut self, _: &mut Context, pid: Pid) {
-        self.aio.forget(pid);
+        self.forget(pid);
     }
 
-    fn exit(&mut self, _: &mut Context, pid: Pid, _: i32) {
-        self.aio.forget(pid);
+    fn exit(&mut self, cx: &mut Context, pid: Pid, _: i32) {
+        self.clock.set(cx.now());
+        for (device, write) in self.forget(pid) {
+            let passed =
+                mount_of(&self.mounts, device).map(|mount| mount.worker.run(|disk| disk.interrupt_write(write)));
+            if let Some(Err(error)) = passed {
+                cx.abort(error.to_string());
+            }
+        }
     }
 
     fn next_deadline(&self) -> Option<Nanos> {
@@ -203,6 +240,7 @@ impl Subsystem for DiskSubsystem {
     fn settle(&mut self, cx: &mut Context) {
         self.clock.set(cx.now());
         self.aio.complete_due(cx);
+        self.mounts.values_mut().for_each(|mount| mount.outside.sample(Duration::from_nanos(cx.now())));
         if cx.now() < self.next_writeback {
             return;
         }
@@ -214,8 +252,11 @@ impl Subsystem for DiskSubsystem {
         }
     }
 
-    fn before_call(&mut self, cx: &mut Context) {
+    fn before_call(&mut self, cx: &mut Context, call: &Call) {
         self.clock.set(cx.now());
+        if let Some(Mount { outside, .. }) = self.mounts.get_mut(&call.host) {
+            outside.observe(call.tid, call.number, call.args);
+        }
     }
 
     /// Leaves ordinary directories behind if the controller did not get to unmount them.

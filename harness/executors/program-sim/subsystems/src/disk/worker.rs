@@ -53,7 +53,9 @@ impl Worker {
     pub(crate) fn apply(&self, operation: Operation) -> Reply {
         self.run(move |disk| match operation {
             Operation::Mount(_) => Err(Error::failed("the host already has a disk")),
-            Operation::TakeProbeDelay => Err(Error::failed("only the subsystem knows the delays")),
+            Operation::TakeProbeDelay | Operation::WatchOutsideFiles | Operation::OutsideState => {
+                Err(Error::failed("only the subsystem sees the programs' calls"))
+            }
             Operation::Set(conditions) => encode(&disk.set(|active| *active = conditions)),
             Operation::SetRules(rules) => encode(&disk.set_rules(&rules).map_err(Error::failed)?),
             Operation::RuleReports => encode(&disk.rule_reports()),

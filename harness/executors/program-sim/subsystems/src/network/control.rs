@@ -73,12 +73,14 @@ pub(crate) fn serve(model: &mut Model, request: Request) -> Result<Reply, Error>
             for (link, (_, rule)) in ends(&mut rules.iter().map(|(link, _)| link))?.into_iter().zip(&rules) {
                 wire.link(link).active.change(*rule, now);
             }
+            model.reset_open_connections();
             Reply::Done
         }
         Request::SetFlows(rules) => {
             for (link, (_, flows)) in ends(&mut rules.iter().map(|(link, _)| link))?.into_iter().zip(&rules) {
                 wire.link(link).set_flows(flows, now);
             }
+            model.reset_open_connections();
             Reply::Done
         }
         Request::Look(links) => {

@@ -2,6 +2,7 @@
 
 use std::net::{Ipv4Addr, SocketAddr};
 
+use duress_network::GROUP_ROUTES;
 use duress_supervisor::{Call, Context, Errno, Outcome};
 
 use super::address;
@@ -17,6 +18,10 @@ pub(super) const REQUESTS: [u64; 13] = [
 /// The size of an `ifreq`, which starts with the interface's name.
 const REQUEST_BYTES: usize = 40;
 pub(super) const QUEUE_LENGTH: u32 = 1000;
+
+pub(super) fn mask(prefix: u8) -> Ipv4Addr {
+    Ipv4Addr::from_bits(u32::MAX << (32 - prefix))
+}
 
 #[derive(Clone, Copy)]
 pub(super) struct Interface {
@@ -47,7 +52,18 @@ impl Interface {
     }
 
     pub(super) fn mask(&self) -> Ipv4Addr {
-        Ipv4Addr::from_bits(u32::MAX << (32 - self.prefix()))
+        mask(self.prefix())
+    }
+
+    pub(super) fn broadcast(&self) -> Option<Ipv4Addr> {
+        (!self.is_loopback()).then(|| self.ip | !self.mask())
+    }
+
+    /// The destinations that it reaches, with the lengths of their prefixes.
+    pub(super) fn routes(&self) -> impl Iterator<Item = (Ipv4Addr, u8)> {
+        [(self.ip & self.mask(), self.prefix())]
+            .into_iter()
+            .chain(GROUP_ROUTES.into_iter().filter(|_| !self.is_loopback()))
     }
 
     pub(super) fn flags(&self) -> u32 {
@@ -93,7 +109,7 @@ pub(super) fn ioctl(cx: &Context, call: &Call, own: Ipv4Addr) -> Result<Outcome,
     let value = match request {
         libc::SIOCGIFFLAGS => (interface.flags() as u16).to_ne_bytes().into(),
         libc::SIOCGIFADDR | libc::SIOCGIFDSTADDR => socket_address(interface.ip),
-        libc::SIOCGIFBRDADDR => socket_address(Ipv4Addr::UNSPECIFIED),
+        libc::SIOCGIFBRDADDR => socket_address(interface.broadcast().unwrap_or(Ipv4Addr::UNSPECIFIED)),
         libc::SIOCGIFNETMASK => socket_address(interface.mask()),
         libc::SIOCGIFMETRIC => vec![0; 4],
         libc::SIOCGIFMAP => vec![0; 24],

@@ -3,7 +3,7 @@
 use std::net::{Ipv4Addr, Ipv6Addr};
 
 use super::address::octets;
-use super::interfaces::{Interface, QUEUE_LENGTH};
+use super::interfaces::{Interface, QUEUE_LENGTH, mask};
 use super::model::Protocol;
 use super::tables::Row;
 
@@ -78,8 +78,8 @@ pub(super) fn route(own: Ipv4Addr, kind: u16, body: &[u8], is_dump: bool) -> Rep
             all(libc::RTM_NEWADDR, ipv4.chain(has_family(libc::AF_INET6).then(|| ipv6_address(loopback))).collect())
         }
         (libc::RTM_GETROUTE, true) => {
-            let subnet = route_entry(ethernet, own & ethernet.mask(), ethernet.prefix());
-            all(libc::RTM_NEWROUTE, Vec::from_iter(has_family(libc::AF_INET).then_some(subnet)))
+            let routes = ethernet.routes().filter(|_| has_family(libc::AF_INET));
+            all(libc::RTM_NEWROUTE, routes.map(|(subnet, prefix)| route_entry(ethernet, subnet, prefix)).collect())
         }
         (libc::RTM_GETROUTE, false) => {
             let destination = body.get(12..).and_then(|attributes| find_attribute(attributes, libc::RTA_DST));
@@ -87,7 +87,8 @@ pub(super) fn route(own: Ipv4Addr, kind: u16, body: &[u8], is_dump: bool) -> Rep
                 .and_then(|bytes| <[u8; 4]>::try_from(bytes).ok())
                 .map(Ipv4Addr::from)
                 .ok_or(libc::ENETUNREACH)?;
-            let interface = interfaces.into_iter().find(|one| to & one.mask() == one.ip & one.mask());
+            let interface =
+                interfaces.into_iter().find(|one| one.routes().any(|(subnet, prefix)| to & mask(prefix) == subnet));
             all(libc::RTM_NEWROUTE, vec![route_entry(interface.ok_or(libc::ENETUNREACH)?, to, 32)])
         }
         _ if kind > MAX_ROUTE_TYPE => Err(libc::EOPNOTSUPP),
@@ -146,6 +147,7 @@ fn ipv4_address(interface: Interface) -> Vec<u8> {
             .concat(),
         attribute(libc::IFA_ADDRESS, &interface.ip.octets()),
         attribute(libc::IFA_LOCAL, &interface.ip.octets()),
+        interface.broadcast().map(|ip| attribute(libc::IFA_BROADCAST, &ip.octets())).unwrap_or_default(),
         attribute(libc::IFA_LABEL, &[interface.name.as_bytes(), &[0]].concat()),
     ]
     .concat()

@@ -4,7 +4,7 @@ use std::fmt::Write;
 use std::net::{Ipv4Addr, SocketAddr};
 
 use super::address::octets;
-use super::interfaces::Interface;
+use super::interfaces::{Interface, mask};
 use super::model::Protocol;
 
 /// A socket as `/proc/net` and sock_diag(7) show it.
@@ -31,9 +31,13 @@ pub(super) fn text(name: &str, own: Ipv4Addr, rows: &[Row]) -> String {
         "if_inet6" => format!("{:032x} 01 80 10 80       lo\n", 1),
         "route" => {
             let [_, interface] = Interface::all(own);
-            let [subnet, mask] = [own & interface.mask(), interface.mask()].map(|ip| u32::from_ne_bytes(ip.octets()));
+            let line = |(subnet, prefix)| {
+                let [subnet, mask] = [subnet, mask(prefix)].map(|ip| u32::from_ne_bytes(ip.octets()));
+                let flags = if prefix == 32 { libc::RTF_UP | libc::RTF_HOST } else { libc::RTF_UP };
+                format!("{}\t{subnet:08X}\t00000000\t{flags:04X}\t0\t0\t0\t{mask:08X}\t0\t0\t0\n", interface.name)
+            };
             let header = "Iface\tDestination\tGateway \tFlags\tRefCnt\tUse\tMetric\tMask\t\tMTU\tWindow\tIRTT";
-            format!("{header}\n{}\t{subnet:08X}\t00000000\t0001\t0\t0\t0\t{mask:08X}\t0\t0\t0\n", interface.name)
+            format!("{header}\n{}", interface.routes().map(line).collect::<String>())
         }
         _ => sockets(if name.starts_with("tcp") { Protocol::Tcp } else { Protocol::Udp }, name.ends_with('6'), rows),
     }

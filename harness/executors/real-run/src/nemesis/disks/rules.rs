@@ -6,7 +6,7 @@ use duress_core::history::{Host, Stage};
 use duress_core::seed::Seed;
 use duress_deploy_api::disks::{DiskEffect, DiskRule, RuleReport};
 use duress_fault::{DiskFault, DiskScope, Share};
-use duress_scheduler::FaultFindings;
+use duress_scheduler::{FaultFindings, affected_calls};
 
 use super::super::{InjectedFault, Nemesis, blocking};
 use crate::RunError;
@@ -31,21 +31,8 @@ pub(super) fn rule(number: u64, fault: DiskFault, scope: DiskScope, seed: Seed) 
     })
 }
 
-/// The calls that a fault concerns.
-fn calls(fault: DiskFault) -> &'static str {
-    match fault {
-        DiskFault::Slow(_) => "reads, writes or syncs",
-        DiskFault::Full => "calls that need space",
-        DiskFault::ReadOnly | DiskFault::BitFlip => "changes",
-        DiskFault::ReadError => "reads",
-        DiskFault::WriteError => "writes",
-        DiskFault::SyncFails | DiskFault::SyncLies => "syncs",
-    }
-}
-
 impl Nemesis {
-    /// Verifies a fault with a scope. As with a whole disk, the files may be idle during the fault, but the node must
-    /// have made such calls on them at some time.
+    /// Verifies a fault with a scope. Each node must use such files, and some call must meet the fault.
     pub(super) async fn measure_scope(
         &self,
         active: &InjectedFault,
@@ -53,7 +40,7 @@ impl Nemesis {
         stage: Stage,
         findings: &mut FaultFindings,
     ) -> Result<(), RunError> {
-        let (calls, mut seen, mut unused) = (calls(fault), Vec::new(), Vec::new());
+        let (calls, mut seen, mut unused) = (affected_calls(fault), Vec::new(), Vec::new());
         let (mut matched, mut affected) = (0, 0);
         for host in &active.resolved.hosts {
             let disk = self.disk(host)?;
@@ -78,6 +65,8 @@ impl Nemesis {
         if unused.is_empty() && scope.share < Share::ALL && affected == 0 {
             let share = scope.share;
             unused.push(format!("a share of {share} selected none of {matched} {calls}; raise `share` or `duration`"));
+        } else if unused.is_empty() && matched == 0 {
+            findings.record_idle_disks(&active.resolved.hosts, fault, scope.files);
         }
         findings.metrics.insert("unused_disks".into(), unused.len() as f64);
         findings.problems.extend(unused);

@@ -1,8 +1,9 @@
-//! Evidence about the target's own files: whether it uses the faulty disks at all, and what a power loss destroyed.
+//! Evidence about the target's own files: whether its data and calls meet a fault, and what a power loss destroyed.
 
-use duress_core::history::Host;
-use duress_deploy_api::disks::LossReport;
-use duress_scheduler::FaultFindings;
+use duress_core::history::{Evidence, Host, Stage};
+use duress_deploy_api::disks::{DiskCounters, LossReport};
+use duress_fault::{DiskFault, HostFault};
+use duress_scheduler::{FaultCommand, FaultFindings};
 
 use super::super::{InjectedFault, Nemesis};
 use super::DiskFaultState;
@@ -11,7 +12,45 @@ use crate::RunError;
 /// After this many successful operations a target that stores anything has written to its disks.
 const MIN_OPERATIONS: u64 = 20;
 
+/// The count of a node's own calls that grows while they meet a fault of the whole disk.
+pub(super) fn calls_met(fault: DiskFault, counters: &DiskCounters) -> u64 {
+    match fault {
+        DiskFault::Slow(_) => counters.slowed,
+        // A node that has reserved its space passes this test without a failed call.
+        DiskFault::Full => counters.no_space + counters.writes,
+        DiskFault::ReadOnly => counters.read_only,
+        DiskFault::ReadError => counters.reads_failed,
+        DiskFault::WriteError | DiskFault::SyncFails => counters.syncs_failed,
+        DiskFault::SyncLies => counters.syncs_lied,
+        // This fault changes the node's data, not its calls.
+        DiskFault::BitFlip => counters.bits_flipped,
+    }
+}
+
 impl Nemesis {
+    /// Refutes the first power loss of each node that keeps state outside its disk. A node may read that state back as
+    /// late as the final reads.
+    pub(crate) async fn check_outside_state(&self) -> Result<(), RunError> {
+        let state = self.state.lock().await;
+        for host in &self.cluster.node_names {
+            let losses = state.disks.losses.keys().filter(|(_, lost)| lost == host);
+            let Some(fault) = losses.map(|(number, _)| *number).min() else { continue };
+            let disk = self.disk(host)?;
+            let paths = self.on_site(move || disk.outside_state()).await??;
+            if !paths.is_empty() {
+                let what = format!(
+                    "{host} keeps its state in {}; a power loss reaches only the data directory ({{data}}, or a Compose \
+                     volume)",
+                    paths.join(", ").escape_debug()
+                );
+                let measured = [("unused_disks".into(), 1.0)].into();
+                let evidence = Evidence { fault, stage: Stage::End, proven: false, what, measured };
+                self.cluster.scheduler.execute(&FaultCommand::Evidence(evidence));
+            }
+        }
+        Ok(())
+    }
+
     /// Notes how much the nodes wrote before the workload. Those writes stay as volatile as later ones, but they do
     /// not show that the workload's data is on the disks.
     pub(crate) async fn note_startup_writes(&self) {
@@ -28,11 +67,11 @@ impl Nemesis {
     pub(super) fn check_usage(
         &self,
         active: &InjectedFault,
-        power_loss: bool,
+        fault: HostFault,
         state: &DiskFaultState,
         findings: &mut FaultFindings,
     ) -> Result<(), RunError> {
-        let hosts = &active.resolved.hosts;
+        let (hosts, power_loss) = (&active.resolved.hosts, matches!(fault, HostFault::PowerLoss { .. }));
         let mut unused = Vec::new();
         for host in hosts {
             let disk = self.disk(host)?;
@@ -51,6 +90,12 @@ impl Nemesis {
             unused.extend(hosts.iter().map(Host::as_str));
             "no node has written to its faulty disk since the workload started".into()
         } else {
+            if let (HostFault::Disk(fault), Some(&met)) = (fault, state.calls_met.get(&active.number)) {
+                findings.metrics.insert("calls_matched".into(), met as f64);
+                if met == 0 {
+                    findings.record_idle_disks(hosts, fault, None);
+                }
+            }
             return Ok(());
         };
         findings

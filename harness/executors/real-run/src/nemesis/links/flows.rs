@@ -10,14 +10,8 @@ use super::{LinkFaultState, connectable};
 use crate::RunError;
 use crate::nemesis::{FaultFindings, FaultState, InjectedFault, Nemesis};
 
-/// Whether a fault is a reset that only the target's own connections can show. A probe connection can neither share
-/// the target's port nor predict whether the target reaches a byte limit.
-pub(super) fn is_selective_reset(resolved: &ResolvedFault) -> bool {
-    match resolved.effect {
-        Effect::Links(LinkFault::ResetAfter { .. }) => true,
-        Effect::Links(LinkFault::Reset) => resolved.port.is_some(),
-        _ => false,
-    }
+pub(super) fn is_reset(resolved: &ResolvedFault) -> bool {
+    matches!(resolved.effect, Effect::Links(LinkFault::Reset | LinkFault::ResetAfter { .. }))
 }
 
 impl Nemesis {
@@ -37,7 +31,7 @@ impl Nemesis {
         let mut problems = probed.problems;
         match resolved.effect {
             Effect::Links(LinkFault::Cut) => {}
-            _ if is_selective_reset(resolved) => problems.extend(self.connection_problems(resolved, state).await?),
+            _ if is_reset(resolved) => problems.extend(self.connection_problems(resolved, state).await?),
             _ => problems.extend(self.unclean_links(resolved, state, None).await?),
         }
         findings.problems.extend(problems.iter().map(|problem| format!("on other ports, {problem}")));
@@ -56,8 +50,8 @@ impl Nemesis {
         Ok(made.filter_map(|made| made.and_then(|made| made.carry().map_err(|e| e.to_string())).err()).collect())
     }
 
-    /// Verifies a [selective reset](is_selective_reset): by its end, it must have reset a connection of the target.
-    pub(super) async fn measure_selective_reset(
+    /// Verifies that a reset has met a connection of the target by its end. No probe opens one that it could meet.
+    pub(super) async fn measure_reset(
         self: &Arc<Self>,
         active: &InjectedFault,
         state: &FaultState,
@@ -75,14 +69,14 @@ impl Nemesis {
             return Ok(findings);
         }
         let resets = self.affected_frames(resolved).await?.saturating_sub(active.affected_before);
-        findings.metrics.insert("frames_affected".into(), resets as f64);
+        findings.metrics.extend(["connections_reset", "frames_affected"].map(|name| (name.into(), resets as f64)));
         findings.problems.extend(self.connection_problems(resolved, &state.links).await?);
-        findings.record(match resets {
-            0 => ("no connection was reset; check `port`, or lower `after`".into(), false),
-            _ => {
-                (format!("the links are restored, {resets} of the target's segments were answered with a reset"), true)
-            }
-        });
+        findings
+            .confirmed
+            .push(format!("the links are restored, {resets} of the target's connections were reset or refused"));
+        if resets == 0 {
+            findings.record_idle("no connection was reset; check `links` and `port`, or lower `after`".into());
+        }
         Ok(findings)
     }
 }

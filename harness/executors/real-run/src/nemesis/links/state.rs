@@ -4,9 +4,8 @@ use std::collections::HashMap;
 
 use duress_core::history::Host;
 use duress_deploy_api::flows::FlowRule;
-use duress_deploy_api::links::{Link, ProbeConnection, Rule};
+use duress_deploy_api::links::{Link, Rule};
 use duress_fault::LinkFault;
-use parking_lot::Mutex;
 
 use super::evidence::rule_of;
 
@@ -15,8 +14,6 @@ use super::evidence::rule_of;
 pub(in crate::nemesis) struct LinkFaultState {
     /// The faults of each link, with the port that they are limited to.
     faults: HashMap<Link, Vec<(LinkFault, Option<u16>)>>,
-    /// Connections opened before a reset fault, to observe the reset.
-    pub(super) connections: Mutex<Vec<Box<dyn ProbeConnection>>>,
 }
 
 /// The rule of a fault that a link's own [`Rule`] cannot express.

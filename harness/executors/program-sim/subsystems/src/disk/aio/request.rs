@@ -5,6 +5,7 @@ use std::io::{self, Write};
 use std::os::fd::{AsFd, AsRawFd};
 use std::os::unix::fs::FileExt;
 
+use duress_disk::InterruptedWrite;
 use duress_supervisor::{Call, Context, Errno, Pid, Tid};
 use nix::fcntl::{FcntlArg, fcntl};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
@@ -113,6 +114,15 @@ impl Request {
         if let Some(notifier) = self.notifier {
             notifier.signal();
         }
+    }
+
+    /// Abandons the request. Returns it if it is a synchronous or direct write.
+    pub(super) fn interrupt(mut self) -> Option<InterruptedWrite> {
+        let flags = fcntl(&self.descriptor, FcntlArg::F_GETFL).ok()?;
+        let appends = flags & libc::O_APPEND != 0 || self.iocb.rw_flags & libc::RWF_APPEND != 0;
+        let (offset, data) = ((!appends).then_some(self.iocb.offset as u64), self.data.split_off(self.start));
+        let reaches_disk = self.iocb.is_write() && (self.syncs || self.is_asynchronous);
+        reaches_disk.then_some(InterruptedWrite { inode: self.file.1, offset, data })
     }
 
     fn perform(&mut self, cx: &Context, pid: Pid) -> Result<usize, Errno> {

@@ -8,7 +8,7 @@ use libc::{IPPROTO_IP, IPPROTO_IPV6, IPPROTO_UDP, SOL_SOCKET};
 use super::memory::Message;
 use super::{CallResult, SocketCall};
 use crate::network::address;
-use crate::network::model::{Datagram, IpHeader};
+use crate::network::model::{Datagram, IpHeader, is_group};
 
 /// The size of a `cmsghdr`.
 const HEADER: usize = 16;
@@ -96,7 +96,12 @@ impl SocketCall<'_> {
         let arrived_at = self.cx.wall_clock(self.call.host).saturating_sub(self.cx.now() - datagram.arrived_at);
         let time = |unit: u64| [arrived_at / SECOND, arrived_at % SECOND / unit].map(u64::to_ne_bytes).concat();
         let int = |value: u32| value.to_ne_bytes().to_vec();
-        let interface = int(if datagram.is_local && to.ip().is_loopback() { 1 } else { 2 });
+        let own = match is_group(to.ip()) {
+            true if datagram.is_local => from.ip(),
+            true => self.bridge.model.wire.address(self.call.host as usize).into(),
+            false => to.ip(),
+        };
+        let interface = int(if datagram.is_local && own.is_loopback() { 1 } else { 2 });
         let socket = self.socket()?;
         let (ip, is_ipv4) = (address::octets(to.ip(), false), to.is_ipv4());
         let candidates = [
@@ -110,7 +115,13 @@ impl SocketCall<'_> {
                 libc::IPV6_PKTINFO,
                 [address::octets(to.ip(), true), interface.clone()].concat(),
             ),
-            (is_ipv4, IPPROTO_IP, libc::IP_PKTINFO, libc::IP_PKTINFO, [interface, ip.clone(), ip].concat()),
+            (
+                is_ipv4,
+                IPPROTO_IP,
+                libc::IP_PKTINFO,
+                libc::IP_PKTINFO,
+                [interface, address::octets(own, false), ip].concat(),
+            ),
             (is_ipv4, IPPROTO_IP, libc::IP_RECVTTL, libc::IP_TTL, int(header.hop_limit.into())),
             (is_ipv4, IPPROTO_IP, libc::IP_RECVTOS, libc::IP_TOS, vec![header.traffic_class]),
             (is_ipv4, IPPROTO_IP, libc::IP_RECVORIGDSTADDR, libc::IP_ORIGDSTADDR, address::encode(to, false)),

@@ -96,11 +96,7 @@ impl SocketCall<'_> {
     pub(super) fn destination(&mut self, bytes: &[u8]) -> CallResult<SocketAddr> {
         let socket = self.socket()?;
         let takes_ipv4 = socket.protocol == Protocol::Udp && address::family(bytes)? == libc::AF_INET;
-        let to = address::decode(bytes, socket.is_ipv6 && !takes_ipv4)?;
-        if socket.would_broadcast(to.ip()) {
-            self.cx.unsupported(self.call, "IP multicast or broadcast");
-        }
-        Ok(to)
+        Ok(address::decode(bytes, socket.is_ipv6 && !takes_ipv4)?)
     }
 
     pub(super) fn shutdown(&mut self) -> CallResult {

@@ -6,6 +6,7 @@ mod connections;
 mod create;
 mod datagram;
 mod memory;
+mod multicast;
 mod options;
 mod splice;
 mod stream;

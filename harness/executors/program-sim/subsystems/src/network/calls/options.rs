@@ -3,13 +3,13 @@
 //! Linux checks and rounds each value on the socket's placeholder, and supplies the defaults. An option that the model
 //! lacks is refused.
 
-use std::ops::Range;
 use std::os::fd::AsRawFd;
 
 use duress_supervisor::{Errno, Outcome};
 use libc::*;
 
 use super::memory::Message;
+use super::multicast::{JOINS, LEAVES};
 use super::{CallResult, SUCCESS, SocketCall};
 use crate::network::interfaces::Interface;
 use crate::network::model::{LOOPBACK_MTU, MSS, MTU, Phase, Protocol, Socket};
@@ -21,7 +21,7 @@ const MAX_VALUE: usize = 16;
 const MAX_BUFFER: i32 = 4 << 20;
 
 /// Whether the model obeys an option, or no program could tell the difference. The latter holds for hints about
-/// batching and priorities, and for the settings of multicast, whose use ends a run.
+/// batching and priorities, and for the settings of IPv6 multicast, whose use ends a run.
 fn is_supported(protocol: Protocol, level: i32, name: i32) -> bool {
     match level {
         SOL_SOCKET if matches!(name, SO_TIMESTAMP | SO_TIMESTAMPNS | SO_RXQ_OVFL) => protocol == Protocol::Udp,
@@ -148,10 +148,11 @@ impl SocketCall<'_> {
         let given = self.cx.read_vec(self.call.tid, self.call.args[3], length.min(MAX_VALUE))?;
         let Socket { protocol, local, is_ipv6, .. } = *self.socket()?;
         let (name, value) = match (level, name) {
-            (IPPROTO_IP, IP_ADD_MEMBERSHIP) => return self.join_group(4..length.clamp(8, 12)),
-            (IPPROTO_IP, IP_ADD_SOURCE_MEMBERSHIP) => return self.join_group(4..8),
-            (IPPROTO_IPV6, IPV6_ADD_MEMBERSHIP) => return self.join_group(16..20),
-            (IPPROTO_IP | IPPROTO_IPV6, MCAST_JOIN_GROUP | MCAST_JOIN_SOURCE_GROUP) => return self.join_group(0..4),
+            (IPPROTO_IP, _) if JOINS.contains(&name) || LEAVES.contains(&name) => {
+                return self.change_membership(name, length);
+            }
+            (IPPROTO_IPV6, IPV6_ADD_MEMBERSHIP) => return self.join_ipv6_group(16..20),
+            (IPPROTO_IPV6, MCAST_JOIN_GROUP | MCAST_JOIN_SOURCE_GROUP) => return self.join_ipv6_group(0..4),
             (IPPROTO_IPV6, IPV6_V6ONLY) if local.port() != 0 => return Err(Errno(EINVAL)),
             (SOL_SOCKET, SO_SNDBUF | SO_SNDBUFFORCE) => (SO_SNDBUF, buffer_size(&given, 4608)?),
             (SOL_SOCKET, SO_RCVBUF | SO_RCVBUFFORCE) => (SO_RCVBUF, buffer_size(&given, 2304)?),
@@ -160,8 +161,9 @@ impl SocketCall<'_> {
                 let interface = Interface::named(self.bridge.model.wire.address(self.call.host as usize), &given);
                 (name, [interface.ok_or(Errno(ENODEV))?.name.as_bytes(), &[0]].concat())
             }
-            // The placeholder's namespace has no such interface, and sending to a group ends the run anyway.
-            (IPPROTO_IP, IP_MULTICAST_IF) | (IPPROTO_IPV6, IPV6_MULTICAST_IF) => (name, given),
+            // The placeholder's namespace has no such interface.
+            (IPPROTO_IP, IP_MULTICAST_IF) => (name, self.multicast_interface(&given)?),
+            (IPPROTO_IPV6, IPV6_MULTICAST_IF) => (name, given),
             // Linux would round these to its own clock tick.
             (SOL_SOCKET, SO_RCVTIMEO | SO_SNDTIMEO) => (name, checked(self.cx.execute_call(self.call)).and(Ok(given))?),
             _ if is_supported(protocol, level, name) => {
@@ -182,17 +184,6 @@ impl SocketCall<'_> {
             self.uncork(&sending)?;
         }
         SUCCESS
-    }
-
-    /// Handles a request to join a multicast group, which names an interface in the given bytes. Without one, it fails
-    /// as on any host without a default route. Otherwise the run ends: after a failure, a node could form its own
-    /// cluster.
-    fn join_group(&mut self, interface: Range<usize>) -> CallResult {
-        let request = self.cx.read_vec(self.call.tid, self.call.args[3], interface.end)?;
-        match request[interface].iter().all(|byte| *byte == 0) {
-            true => Err(self.cx.refuse(self.call, "IP multicast", ENODEV)),
-            false => Ok(self.cx.unsupported(self.call, "IP multicast")),
-        }
     }
 
     #[expect(unsafe_code, reason = "nix has no getsockopt for any option")]

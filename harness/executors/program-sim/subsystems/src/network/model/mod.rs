@@ -1,6 +1,7 @@
 //! The network as a pure state machine: links, UDP and TCP. Times are virtual nanoseconds.
 
 mod burst;
+mod groups;
 mod operations;
 mod options;
 mod packet;
@@ -19,10 +20,11 @@ pub(crate) use operations::MAX_PACKET;
 use packet::{Frame, Header, Segment, SegmentKind};
 pub(crate) use packet::{IpHeader, LOOPBACK_MTU, MTU, SocketId};
 pub use packet::{Packet, PacketKind, Protocol};
-pub(crate) use socket::{Datagram, Phase, Socket};
+pub(crate) use socket::{Datagram, Membership, Phase, Socket};
 pub(crate) use tcp::MSS;
 use tcp::{Connection, SECOND, State};
 use wire::Wire;
+pub(crate) use wire::is_group;
 
 /// The bytes of a refused datagram that ICMP returns.
 const ICMP_PAYLOAD: usize = 520;
@@ -104,12 +106,13 @@ impl Model {
         let is_local = frame.from.host == frame.to.host;
         match frame.header {
             Header::Tcp(id, segment) => self.receive_segment(id, segment, frame),
+            Header::Udp(header) if is_group(to.ip()) => {
+                self.group_receivers(&frame)
+                    .into_iter()
+                    .for_each(|id| self.deliver_datagram(id, header, frame.clone()));
+            }
             Header::Udp(header) => match self.receiver(&frame, Protocol::Udp) {
-                Some((id, socket)) => {
-                    let (drops, payload) = (socket.drops, frame.payload);
-                    socket.push_datagram(Datagram { from, to, is_local, header, arrived_at, drops, payload });
-                    self.changed.insert(id);
-                }
+                Some((id, _)) => self.deliver_datagram(id, header, frame),
                 None => {
                     let payload = frame.payload[..frame.payload.len().min(ICMP_PAYLOAD)].to_vec();
                     self.wire.send(self.now, Frame { payload, ..frame.reply(Header::PortUnreachable) });
@@ -179,10 +182,7 @@ impl Model {
     fn receiver(&mut self, frame: &Frame, protocol: Protocol) -> Option<(SocketId, &mut Socket)> {
         let rank = |socket: &Socket| {
             let exact = socket.local == frame.to.address;
-            let matches = socket.covers(socket.local.ip(), frame.to.address.ip())
-                && socket.may_use(frame.from.host, frame.to.address.ip())
-                && socket.remote.is_none_or(|remote| remote == frame.from)
-                && (protocol == Protocol::Udp || socket.phase == Phase::Listening);
+            let matches = socket.matches(frame) && (protocol == Protocol::Udp || socket.phase == Phase::Listening);
             matches.then_some((socket.remote.is_some(), exact, !socket.is_ipv6))
         };
         let bound = || self.bound_to(frame.to.host, protocol, frame.to.address.port());
@@ -233,6 +233,24 @@ impl Model {
                 None => self.close(id, true),
             }
         }
+    }
+
+    /// Resets the open connections that the rules select. One on a cut link waits for the next change of the rules.
+    pub(crate) fn reset_open_connections(&mut self) {
+        for (id, socket) in self.sockets.iter().filter(|(_, socket)| socket.phase == Phase::Connected) {
+            let Some(to) = socket.remote else { continue };
+            let from = packet::Endpoint { host: socket.host, address: socket.local };
+            let header = Header::Tcp(id.peer(), Segment::default());
+            self.wire.reset_if_selected(self.now, &Frame { from, to, header, payload: Vec::new() });
+        }
+    }
+
+    fn deliver_datagram(&mut self, id: SocketId, header: IpHeader, frame: Frame) {
+        let Some(socket) = self.sockets.get_mut(&id) else { return };
+        let (from, to, is_local) = (frame.from.address, frame.to.address, frame.from.host == frame.to.host);
+        let (arrived_at, drops, payload) = (self.now, socket.drops, frame.payload);
+        socket.push_datagram(Datagram { from, to, is_local, header, arrived_at, drops, payload });
+        self.changed.insert(id);
     }
 
     /// Removes a host's closed sockets that still have a connection, and returns their number.

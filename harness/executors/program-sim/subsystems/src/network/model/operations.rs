@@ -6,10 +6,10 @@ use std::ops::RangeInclusive;
 use libc::{IPPROTO_IP, IPPROTO_IPV6, SOL_SOCKET};
 use nix::errno::Errno;
 
-use super::Model;
 use super::packet::{Endpoint, Frame, Header, IpHeader, MTU, Protocol, SocketId};
 use super::socket::{Datagram, Phase, Socket};
 use super::tcp::{Connection, State};
+use super::{Model, is_group};
 
 const EPHEMERAL_PORTS: RangeInclusive<u16> = 32_768..=60_999;
 const MAX_BACKLOG: usize = 4096;
@@ -54,7 +54,7 @@ impl Model {
         if ip.is_ipv4() && socket.is_ipv6_only() {
             return Err(Errno::EINVAL);
         }
-        if !ip.is_unspecified() && !ip.is_multicast() && !is_free && !self.wire.owns(socket.host, ip) {
+        if !ip.is_unspecified() && !ip.is_multicast() && !is_group(ip) && !is_free && !self.wire.owns(socket.host, ip) {
             return Err(Errno::EADDRNOTAVAIL);
         }
         if socket.local.port() != 0 || socket.phase != Phase::Idle {
@@ -131,17 +131,20 @@ impl Model {
     ) -> Result<(Endpoint, Endpoint), Errno> {
         let loopback: IpAddr = if address.is_ipv4() { Ipv4Addr::LOCALHOST.into() } else { Ipv6Addr::LOCALHOST.into() };
         let socket = self.sockets.get(&id).ok_or(Errno::EINVAL)?;
-        let (host, bound) = (socket.host, source.or(Some(socket.local.ip())).filter(|ip| !ip.is_unspecified()));
+        let (host, bound) =
+            (socket.host, source.or(Some(socket.local.ip())).filter(|ip| !ip.is_unspecified() && !is_group(*ip)));
         if address.ip().is_unspecified() {
             address.set_ip(bound.filter(|ip| ip.is_ipv4() == address.is_ipv4()).unwrap_or(loopback));
         }
         let is_allowed =
             |to: &usize| socket.may_use(*to, address.ip()) && !(address.is_ipv4() && socket.is_ipv6_only());
-        let to = Endpoint {
-            host: self.wire.route(host, address.ip()).filter(is_allowed).ok_or(Errno::ENETUNREACH)?,
-            address,
+        let (next_host, is_loopback) = match address.ip() {
+            // Each datagram is copied to the other hosts.
+            group if is_group(group) => socket.check_group(group).map(|()| (host, socket.selects_loopback(group)))?,
+            ip => (self.wire.route(host, ip).filter(is_allowed).ok_or(Errno::ENETUNREACH)?, ip.is_loopback()),
         };
-        let ip = bound.unwrap_or(if address.ip().is_loopback() { loopback } else { self.wire.address(host).into() });
+        let to = Endpoint { host: next_host, address };
+        let ip = bound.unwrap_or(if is_loopback { loopback } else { self.wire.address(host).into() });
         if ip.is_ipv4() != address.is_ipv4() || source.is_some_and(|ip| !self.wire.owns(host, ip)) {
             return Err(Errno::ENETUNREACH);
         }
@@ -155,7 +158,10 @@ impl Model {
     pub(crate) fn connect(&mut self, id: SocketId, address: SocketAddr) -> Result<(), Errno> {
         let ((from, to), now) = (self.route(id, None, address)?, self.now);
         let socket = self.socket(id)?;
-        (socket.local, socket.remote) = (from.address, Some(to));
+        socket.remote = Some(to);
+        if !is_group(socket.local.ip()) {
+            socket.local = from.address;
+        }
         if socket.protocol == Protocol::Tcp {
             (socket.shut_read, socket.shut_write, socket.error) = (false, false, None);
             socket.connection = Some(Box::new(Connection::open(now, State::SynSent, socket.options.settings())));
@@ -215,7 +221,11 @@ impl Model {
         if size > if is_whole { MTU } else { MAX_PACKET } {
             return Err(Errno::EMSGSIZE);
         }
-        self.wire.send(self.now, Frame { from, to, header: Header::Udp(header), payload });
+        let frame = Frame { from, to, header: Header::Udp(header), payload };
+        if is_group(to.address.ip()) {
+            return self.flood(id, frame, header);
+        }
+        self.wire.send(self.now, frame);
         Ok(())
     }
 

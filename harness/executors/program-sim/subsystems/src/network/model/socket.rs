@@ -7,9 +7,8 @@ use libc::{POLLERR, POLLHUP, POLLIN, POLLOUT, POLLRDHUP, POLLRDNORM, POLLWRBAND,
 use nix::errno::Errno;
 
 use super::options::Options;
-use super::packet::{Endpoint, IpHeader, Protocol, SocketId};
+use super::packet::{Endpoint, Frame, IpHeader, Protocol, SocketId};
 use super::tcp::{Connection, State};
-use super::wire::PREFIX;
 
 /// The buffer space that a datagram takes beyond its payload, in bytes.
 const DATAGRAM_OVERHEAD: usize = 256;
@@ -39,6 +38,16 @@ pub(crate) struct Datagram {
     pub(crate) payload: Vec<u8>,
 }
 
+/// A socket's membership in a multicast group.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Membership {
+    pub(crate) group: Ipv4Addr,
+    /// Whether it is on `lo`, and not on `eth0`.
+    pub(crate) is_loopback: bool,
+    /// The only sender that it accepts, if any.
+    pub(crate) source: Option<Ipv4Addr>,
+}
+
 pub(crate) struct Socket {
     pub(crate) host: usize,
     pub(crate) protocol: Protocol,
@@ -47,6 +56,7 @@ pub(crate) struct Socket {
     /// The address that `bind` was given. Its unspecified parts are released when the socket disconnects.
     pub(super) requested: Option<SocketAddr>,
     pub(crate) options: Options,
+    pub(super) memberships: Vec<Membership>,
     /// The pending error, which the program sees once.
     pub(crate) error: Option<Errno>,
     pub(crate) phase: Phase,
@@ -85,6 +95,7 @@ impl Socket {
             ),
             requested: None,
             options: Options::default(),
+            memberships: Vec::new(),
             error: None,
             phase: Phase::Idle,
             is_connect_pending: false,
@@ -108,7 +119,8 @@ impl Socket {
     /// A new socket with the same addresses and options.
     pub(super) fn offspring(&self) -> Socket {
         let Socket { host, protocol, is_ipv6, local, requested, .. } = *self;
-        Socket { local, requested, options: self.options.clone(), ..Socket::new(host, protocol, is_ipv6) }
+        let (options, memberships) = (self.options.clone(), self.memberships.clone());
+        Socket { local, requested, options, memberships, ..Socket::new(host, protocol, is_ipv6) }
     }
 
     /// The wildcard address of the socket's family.
@@ -139,17 +151,11 @@ impl Socket {
         }
     }
 
-    /// Whether Linux would send the socket's packets for `ip` to several hosts. A host has no default route, so a group
-    /// is unreachable unless the socket has chosen an interface.
-    pub(crate) fn would_broadcast(&self, ip: IpAddr) -> bool {
-        let IpAddr::V4(ip) = ip else { return false };
-        let is_set =
-            |level, name| self.options.get(level, name).is_some_and(|value| value.iter().any(|byte| *byte != 0));
-        let has_interface = !self.local.ip().is_unspecified()
-            || is_set(libc::IPPROTO_IP, libc::IP_MULTICAST_IF)
-            || is_set(libc::SOL_SOCKET, libc::SO_BINDTODEVICE);
-        let is_subnet = ip.octets() == [PREFIX[0], PREFIX[1], u8::MAX, u8::MAX];
-        self.protocol == Protocol::Udp && (is_subnet || has_interface && (ip.is_multicast() || ip.is_broadcast()))
+    /// Whether the socket's addresses and interface fit a frame for its port.
+    pub(super) fn matches(&self, frame: &Frame) -> bool {
+        self.covers(self.local.ip(), frame.to.address.ip())
+            && self.may_use(frame.from.host, frame.to.address.ip())
+            && self.remote.is_none_or(|remote| remote == frame.from)
     }
 
     /// The bytes that the program has yet to read.

@@ -1,7 +1,8 @@
 //! Hosts, their addresses, and the frames in flight between them. Faults use the same decisions as the fabric.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
+use std::ops::Range;
 use std::time::Duration;
 
 use duress_core::seed::Seed;
@@ -20,7 +21,14 @@ const LATENCY: u64 = 100_000;
 const MAX_BYTES_IN_FLIGHT: usize = 256 << 20;
 const MAX_HOSTS: usize = 250;
 /// An address is this prefix, the number of times that the host was renumbered, and the host's index.
-pub(super) const PREFIX: [u8; 2] = [10, 86];
+const PREFIX: [u8; 2] = [10, 86];
+/// The last address of the network, whose prefix has 15 bits.
+const SUBNET_BROADCAST: Ipv4Addr = Ipv4Addr::new(PREFIX[0], PREFIX[1] + 1, 255, 255);
+
+/// Whether an address stands for several hosts.
+pub(crate) fn is_group(ip: IpAddr) -> bool {
+    matches!(ip, IpAddr::V4(ip) if ip.is_multicast() || ip.is_broadcast() || ip == SUBNET_BROADCAST)
+}
 
 /// Converts to nanoseconds, capped at a century so that sums cannot overflow.
 pub(crate) fn nanos(duration: Duration) -> u64 {
@@ -85,6 +93,8 @@ pub(crate) struct Wire {
     in_flight: BTreeMap<(u64, u64), Frame>,
     bytes_in_flight: usize,
     queued: u64,
+    /// The connecting ends of the connections that a rule has reset.
+    reset: BTreeSet<SocketId>,
     /// Packets that arrived or were dropped, until the caller takes them.
     pub(crate) trace: Vec<Packet>,
 }
@@ -99,6 +109,7 @@ impl Wire {
             in_flight: BTreeMap::new(),
             bytes_in_flight: 0,
             queued: 0,
+            reset: BTreeSet::new(),
             trace: Vec::new(),
         }
     }
@@ -106,7 +117,15 @@ impl Wire {
     /// A copy with the same hosts and rules, and no frame in flight.
     pub(super) fn without_frames(&self) -> Wire {
         let (hosts, links) = (self.hosts.clone(), self.links.clone());
-        Wire { hosts, links, in_flight: BTreeMap::new(), bytes_in_flight: 0, trace: Vec::new(), ..*self }
+        Wire {
+            hosts,
+            links,
+            in_flight: BTreeMap::new(),
+            bytes_in_flight: 0,
+            reset: BTreeSet::new(),
+            trace: Vec::new(),
+            ..*self
+        }
     }
 
     /// Counts the frames that a [copy](Self::without_frames) has carried.
@@ -125,8 +144,13 @@ impl Wire {
         Ok(())
     }
 
+    /// The indices of all hosts except the controller's.
+    pub(super) fn hosts(&self) -> Range<usize> {
+        1..self.hosts.len()
+    }
+
     pub(crate) fn host(&self, name: &str) -> Result<usize, Error> {
-        let index = (1..self.hosts.len()).find(|index| self.hosts[*index].0 == name);
+        let index = self.hosts().find(|index| self.hosts[*index].0 == name);
         index.ok_or_else(|| Error::failed(format!("unknown host {name}")))
     }
 
@@ -234,11 +258,25 @@ impl Wire {
         }
     }
 
+    /// Resets the connection that would carry a segment, if the rule of the segment's link says so.
+    pub(super) fn reset_if_selected(&mut self, now: u64, frame: &Frame) {
+        let (from, to) = (frame.from.host, frame.to.host);
+        let rules = [(from, to), (to, from)].map(|ends| self.link(ends).rule_for(frame).active);
+        if rules[0].rule.reset && FrameRule::resets_now(rules, now) {
+            self.forge_resets(now + 2 * LATENCY, frame);
+        }
+    }
+
     /// Answers a segment with resets to both ends.
     fn reset(&mut self, now: u64, due: u64, frame: &Frame) {
-        let Header::Tcp(socket, _) = frame.header else { return };
-        self.link((frame.from.host, frame.to.host)).counters.reset += 1;
         self.record(now, frame, true);
+        self.forge_resets(due, frame);
+    }
+
+    fn forge_resets(&mut self, due: u64, frame: &Frame) {
+        let Header::Tcp(socket, _) = frame.header else { return };
+        let is_first = self.reset.insert(socket.min(socket.peer()));
+        self.link((frame.from.host, frame.to.host)).counters.reset += u64::from(is_first);
         let to_sender = frame.reply(Header::Tcp(socket.peer(), Segment::default()));
         self.queue(due, to_sender.reply(Header::Tcp(socket, Segment::default())));
         self.queue(due, to_sender);
@@ -276,7 +314,7 @@ impl Wire {
             link.counters.frames += 1;
             link.counters.bytes += frame.wire_size() as u64;
         }
-        let dropped = is_cut || !self.owns(frame.to.host, frame.to.address.ip());
+        let dropped = is_cut || !(self.owns(frame.to.host, frame.to.address.ip()) || is_group(frame.to.address.ip()));
         self.record(now, &frame, dropped);
         (!dropped).then_some(frame)
     }

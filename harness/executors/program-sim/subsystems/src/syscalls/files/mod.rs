@@ -252,7 +252,7 @@ impl Subsystem for Files {
             libc::SYS_mount => self.mount(cx, call)?,
             libc::SYS_io_submit | libc::SYS_msync if call.woken.is_none() => {
                 let written = match call.number {
-                    libc::SYS_msync => modification::written_by_mappings(cx, call),
+                    libc::SYS_msync => modification::written_by_mappings(call),
                     _ => modification::written_by_requests(cx, call),
                 };
                 written.into_iter().for_each(|file| inodes.get(file).modify(now));

@@ -182,14 +182,7 @@ pub(super) fn written_by_requests(cx: &Context, call: &Call) -> Vec<FileId> {
 
 /// The files with shared writable mappings in the range of an `msync`. Writes to memory are not seen, and POSIX lets
 /// the times of the file change as late as this call.
-pub(super) fn written_by_mappings(cx: &Context, call: &Call) -> Vec<FileId> {
-    let hex = |(first, second)| Some((u64::from_str_radix(first, 16).ok()?, u64::from_str_radix(second, 16).ok()?));
-    let maps = cx.maps(call.tid);
-    let files = maps.lines().filter(|line| line.contains(" rw-s ")).filter_map(|line| {
-        let [range, _, _, device, inode, ..] = line.split(' ').collect::<Vec<_>>()[..] else { return None };
-        let ((start, end), (major, minor)) = (hex(range.split_once('-')?)?, hex(device.split_once(':')?)?);
-        let overlaps = start < call.args[0].saturating_add(call.args[1]) && call.args[0] < end;
-        overlaps.then_some((libc::makedev(major as u32, minor as u32), inode.parse().ok()?))
-    });
-    files.collect()
+pub(super) fn written_by_mappings(call: &Call) -> Vec<FileId> {
+    let mappings = duress_linux::procfs::shared_mappings(call.tid, call.args[0], call.args[1]).into_iter();
+    mappings.filter(|(mapping, _)| mapping.writable).map(|(mapping, _)| (mapping.device, mapping.inode)).collect()
 }

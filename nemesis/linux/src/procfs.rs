@@ -1,26 +1,26 @@
-//! The facts about traced threads that only /proc offers.
+//! The facts about other threads that only /proc offers; see proc(5).
 
 use std::fs::File;
 use std::io::Read;
 use std::ops::Range;
 
-use crate::{Pid, Tid};
+use libc::pid_t;
 
 /// Reads a file of a thread. The text is empty if the thread is gone.
-pub(crate) fn read(tid: Tid, name: &str) -> String {
+pub fn read(tid: pid_t, name: &str) -> String {
     let mut bytes = Vec::with_capacity(4096);
     let _ = File::open(format!("/proc/{tid}/{name}")).and_then(|mut file| file.read_to_end(&mut bytes));
     String::from_utf8_lossy(&bytes).into_owned()
 }
 
 /// The name of a process's program.
-pub(crate) fn name(pid: Pid) -> String {
+pub fn name(pid: pid_t) -> String {
     read(pid, "comm").lines().next().unwrap_or("a program").to_owned()
 }
 
 /// The signals that are pending for a thread and for its process, and those that are blocked, ignored and caught. Every
 /// breakpoint needs them, so this avoids parsing the rest of the file.
-pub(crate) fn signal_sets(tid: Tid) -> Option<[u64; 5]> {
+pub fn signal_sets(tid: pid_t) -> Option<[u64; 5]> {
     let mut bytes = [0; 4096];
     let length = File::open(format!("/proc/{tid}/status")).and_then(|mut file| file.read(&mut bytes)).ok()?;
     let status = &bytes[..length];
@@ -30,21 +30,21 @@ pub(crate) fn signal_sets(tid: Tid) -> Option<[u64; 5]> {
 }
 
 /// The rest of the line that starts with `label`.
-pub(crate) fn field<'a>(text: &'a str, label: &str) -> &'a str {
+pub fn field<'a>(text: &'a str, label: &str) -> &'a str {
     text.lines().find_map(|line| line.strip_prefix(label)).unwrap_or_default().trim()
 }
 
-pub(crate) fn hex(text: &str) -> Option<u64> {
+pub fn hex(text: &str) -> Option<u64> {
     u64::from_str_radix(text, 16).ok()
 }
 
 /// The process to which a pidfd refers.
-pub(crate) fn pidfd_target(tid: Tid, fd: i32) -> Option<Pid> {
+pub fn pidfd_target(tid: pid_t, fd: i32) -> Option<pid_t> {
     field(&read(tid, &format!("fdinfo/{fd}")), "Pid:").parse().ok()
 }
 
 /// A line of /proc/PID/maps.
-pub(crate) struct Mapping {
+pub struct Mapping {
     pub range: Range<u64>,
     pub writable: bool,
     pub executable: bool,
@@ -56,7 +56,7 @@ pub(crate) struct Mapping {
 }
 
 impl Mapping {
-    pub(crate) fn parse(line: &str) -> Option<Self> {
+    pub fn parse(line: &str) -> Option<Self> {
         let mut fields = line.splitn(6, ' ');
         let (start, end) = fields.next()?.split_once('-')?;
         let permissions = fields.next()?;
@@ -68,22 +68,42 @@ impl Mapping {
             executable: permissions.contains('x'),
             shared: permissions.contains('s'),
             offset,
-            device: hex(major)? << 32 | hex(minor)?,
+            device: libc::makedev(hex(major)? as u32, hex(minor)? as u32),
             inode: fields.next()?.parse().ok()?,
             path: fields.next().unwrap_or_default().trim().to_owned(),
         })
     }
 
     /// The position in the mapped file of an address in the range.
-    pub(crate) fn file_offset(&self, address: u64) -> u64 {
+    pub fn file_offset(&self, address: u64) -> u64 {
         self.offset + (address - self.range.start)
     }
 }
 
-pub(crate) fn mappings(tid: Tid) -> Vec<Mapping> {
+pub fn mappings(tid: pid_t) -> Vec<Mapping> {
     read(tid, "maps").lines().filter_map(Mapping::parse).collect()
 }
 
-pub(crate) fn mapping_at(tid: Tid, address: u64) -> Option<Mapping> {
+pub fn mapping_at(tid: pid_t, address: u64) -> Option<Mapping> {
     mappings(tid).into_iter().find(|mapping| mapping.range.contains(&address))
+}
+
+/// The shared mappings that overlap the range of an `msync`, each with the covered range of its file.
+pub fn shared_mappings(tid: pid_t, address: u64, length: u64) -> Vec<(Mapping, Range<u64>)> {
+    let overlap = |mapping: Mapping| {
+        let (start, end) = (mapping.range.start.max(address), mapping.range.end.min(address.saturating_add(length)));
+        let range = (mapping.shared && start < end).then(|| mapping.file_offset(start)..mapping.file_offset(end))?;
+        Some((mapping, range))
+    };
+    mappings(tid).into_iter().filter_map(overlap).collect()
+}
+
+/// The process to which a thread belongs.
+pub fn process_of(tid: pid_t) -> Option<pid_t> {
+    field(&read(tid, "status"), "Tgid:").parse().ok()
+}
+
+/// Whether a thread has been killed, although it may still be waiting in the kernel.
+pub fn is_killed(tid: pid_t) -> bool {
+    signal_sets(tid).is_none_or(|[thread, process, ..]| (thread | process) >> (libc::SIGKILL - 1) & 1 != 0)
 }

@@ -1,0 +1,79 @@
+//! Generated sequences of file operations leave the same files on real processes as in the simulator.
+
+#[path = "../../../../../nemesis/disk/tests/it/generated/sequence.rs"]
+mod sequence;
+
+use std::fs;
+use std::process::Command;
+
+use duress_core::seed::Seed;
+use duress_testkit::requires;
+
+use self::sequence::{SET_UP, generate};
+use crate::support::{Workspace, root, share_machine, transcript};
+
+/// The number of sequences of each node in `sequences.yaml`.
+const SEQUENCES: u64 = 12;
+
+/// A sequence whose last call, on a file of its own, waits for the disk until the power fails.
+fn script(seed: u64) -> String {
+    let (flags, last) = if seed.is_multiple_of(2) { (nix::libc::O_DSYNC, "write 4 2 40 90") } else { (0, "fsync 4") };
+    let steps: Vec<String> = SET_UP.iter().chain(&generate(Seed(seed))).map(ToString::to_string).collect();
+    let (steps, unsynced) = (steps.join("\n"), if flags == 0 { "write 4 2 40 90\n" } else { "" });
+    format!("open 4 pending {flags} 9\nwrite 4 0 64 89\n{steps}\n{unsynced}list .\nrename pending stalled\n{last}\n")
+}
+
+/// `DURESS_SEQUENCES` sets the seeds, as in `0..480`.
+fn compare(model: &str) {
+    let (_machine, here, programs) =
+        (share_machine(), Workspace::new(), root().join("harness/cli/tests/programs/disks"));
+    let source = root().join("nemesis/disk/tests/it/generated/steps.c");
+    assert!(Command::new("cc").arg(source).arg("-o").arg(here.path("steps")).status().unwrap().success());
+    fs::copy(programs.join("sequences.sh"), here.path("sequences.sh")).unwrap();
+    here.write("client.sh", r#"while read -r _; do echo '{"type": "ok", "value": null}'; done"#);
+    here.write("s.yaml", &fs::read_to_string(programs.join("sequences.yaml")).unwrap().replace("MODEL", model));
+    let range = std::env::var("DURESS_SEQUENCES").unwrap_or("0..24".into());
+    let [first, end] = <[&str; 2]>::from(range.split_once("..").unwrap()).map(|seed| seed.parse::<u64>().unwrap());
+    for batch in (first..end).step_by(2 * SEQUENCES as usize) {
+        for at in 0..2 * SEQUENCES {
+            here.write(&format!("n{}.{}", 1 + at / SEQUENCES, at % SEQUENCES), &script(batch + at));
+        }
+        let [local, simulated] = ["local", "sim"].map(|backend| {
+            eprintln!(
+                "{}",
+                transcript(here.command(&format!("run s.yaml --backend {backend} --seed 1 --no-report"))).1
+            );
+            ["n1", "n2"].map(|node| here.read(&format!("duress-runs/s/latest/nodes/{node}/log")))
+        });
+        // `Z` is the data of the interrupted call, and only the power losses of n2 tear it.
+        for ((local, simulated), is_torn) in local.iter().zip(&simulated).zip([false, true]) {
+            let left: Vec<&str> = simulated.lines().filter(|line| line.starts_with("left 0,")).collect();
+            assert_eq!(left.len() as u64, SEQUENCES, "{simulated}");
+            assert!(
+                left.iter().all(|line| line.contains('Z') == is_torn && !line.contains(&"Z".repeat(40))),
+                "{left:#?}"
+            );
+            // On a busy machine, the real run may end before its last sequences.
+            let complete = &local[..local.rfind("started").unwrap()];
+            assert!(complete.matches("left 0,").count() > 2, "{local}");
+            for (number, (local, simulated)) in complete.split("started").zip(simulated.split("started")).enumerate() {
+                assert!(
+                    local.is_empty() || local == simulated,
+                    "batch {batch}, start {number}:\n{local:?}\n{simulated:?}"
+                );
+            }
+        }
+    }
+}
+
+#[requires("userns", "fuse", "cc")]
+#[test]
+fn both_backends_agree_with_the_ext4_model() {
+    compare("ext4");
+}
+
+#[requires("userns", "fuse", "cc")]
+#[test]
+fn both_backends_agree_with_the_posix_model() {
+    compare("posix");
+}

@@ -1,0 +1,35 @@
+"""Writes to its data directory, and uses files in another directory in the ways that their names say."""
+
+import contextlib
+import itertools
+import mmap
+import os
+import sys
+import time
+
+journal = os.open("journal", os.O_WRONLY | os.O_CREAT)
+os.chdir(sys.argv[1])
+os.makedirs("keys", exist_ok=True)
+for name in ["appended", "replaced", "lock", *(f"keys/{key}" for key in sorted(os.listdir("keys"))[-1:])]:
+    with contextlib.suppress(FileNotFoundError):
+        os.read(os.open(name, os.O_RDONLY), 9)
+
+
+def create(name, flags=os.O_TRUNC):
+    return os.open(name, os.O_RDWR | os.O_CREAT | flags)
+
+
+os.write(create("lock"), b"written at start-up")
+appended, log, scratch = create("appended", os.O_APPEND), create("log", os.O_APPEND), create("scratch")
+mapped = create("mapped", os.O_APPEND)
+memory = mmap.mmap(mapped, os.write(mapped, b"x"))
+print("started", flush=True)
+for number in itertools.count(1000):
+    new, key = create("new"), create(f"keys/{number}")
+    for file in journal, appended, log, scratch, mapped, new, key:
+        os.write(file, b"x" * (number - 999))
+    os.pread(scratch, 1, 0)
+    os.close(new)
+    os.close(key)
+    os.rename("new", "replaced")
+    time.sleep(0.1)
