@@ -1,6 +1,7 @@
 // Executes the steps of sequence.rs from standard input in the given directory, and prints one line for each.
 // Offsets and lengths count cells of 128 bytes. A file's permissions identify it, because inode numbers are reused.
 #define _GNU_SOURCE
+#include <ctype.h>
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -133,7 +134,7 @@ int main(int count, char **arguments) {
     umask(0);
     for (char line[256]; fgets(line, sizeof line, stdin); fflush(stdout)) {
         char *step = strtok(line, " "), *subject = word();
-        long result = *subject >= '0' && *subject <= '9' ? on_descriptor(step, &slots[atoi(subject)]) : on_path(step, subject);
+        long result = isdigit(*subject) ? on_descriptor(step, &slots[atoi(subject)]) : on_path(step, subject);
         printf("%ld\n", result < 0 ? -errno : result);
     }
 }
