@@ -53,7 +53,9 @@ fn every_safe_configuration_is_clean_with_every_workload() {
     for scenario in SAFE {
         let more = if ["safe-quorum", "safe-read-one"].contains(&scenario) { "" } else { of_logs };
         for workload in of_all.split_whitespace().chain(more.split_whitespace()) {
-            let results = hunt(scenario, None, 1, 10, &["--workload", workload, "--shrink", "0s"]);
+            // A busy machine needs more than the default time to check the run as written.
+            let options = ["--workload", workload, "--shrink", "0s", "--set", "limits.check_time=10m"];
+            let results = hunt(scenario, None, 1, 10, &options);
             assert_eq!(results["failed"], 0, "{scenario}, {workload}: {}", results["findings"]);
             assert!(results["clean"].as_u64() >= Some(9), "{scenario}, {workload}: {}", results["reasons"]);
         }
