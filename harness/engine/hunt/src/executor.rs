@@ -192,6 +192,12 @@ impl Control<'_> {
         self.limits.is_past_deadline(GRACE)
     }
 
+    /// The time for checking a run: all of `allowed`, unless that outlasts the search by more than [`GRACE`].
+    pub(crate) fn check_time(&self, allowed: Duration) -> Duration {
+        let left = self.limits.deadline.map(|deadline| deadline.saturating_duration_since(Instant::now()));
+        left.map_or(allowed, |left| allowed.min(left.saturating_add(GRACE)))
+    }
+
     /// Whether a run in progress can be abandoned without a result.
     pub fn is_cancelled(&self) -> bool {
         self.limits.is_stopped() || self.limits.is_needless(self.position)
@@ -316,6 +322,22 @@ impl RunResult {
             (Some(class), _) => (Verdict::Invalid, Some(class)),
             (None, Some(Undecided(class, ..))) => (Verdict::Unknown, Some(*class)),
             (None, None) => (Verdict::Valid, None),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_end_of_the_search_shortens_a_check() {
+        let (progress, allowed, now) = (&HuntProgress::default(), Duration::from_secs(600), Instant::now());
+        for (deadline, expected) in [(None, allowed), (Some(now + allowed * 100), allowed), (Some(now), GRACE)] {
+            let limits = &Limits { progress, deadline, keep_going: false, is_exact: true, end: u64::MAX.into() };
+            let purpose = Purpose::Regression;
+            let control = Control { purpose, attempt: 0, seed: Seed(1), position: 0, is_required: true, limits };
+            assert_eq!(control.check_time(allowed), expected);
         }
     }
 }

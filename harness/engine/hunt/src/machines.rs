@@ -9,9 +9,7 @@ use duress_core::seed::Seed;
 use duress_machine_sim::SimRun;
 use duress_scenario::{Faults, Scenario};
 
-use crate::executor::{
-    Capabilities, Control, GRACE, KeptRun, Measurements, Origin, RunResult, Task, Variation, Worker,
-};
+use crate::executor::{Capabilities, Control, KeptRun, Measurements, Origin, RunResult, Task, Variation, Worker};
 use crate::guided::{Explored, Repertoire, Root, SearchSpace};
 use crate::recipe::random::Random;
 use crate::{BUDGET, Case, CaseRunner, Divergence, ExtraFaults, RunCheck, Undecided, check_run, determinism, swarm};
@@ -149,8 +147,10 @@ impl MachineWorker<'_> {
             return Ok(Vec::from_iter((!control.is_cancelled()).then(|| RunResult::overdue(origin.clone()))));
         };
         let limits = &case.scenario.limits;
-        let budget =
-            Budget { time: limits.check_time.min(GRACE), memory_bytes: (limits.check_memory_mb as usize) << 20 };
+        let budget = Budget {
+            time: control.check_time(limits.check_time),
+            memory_bytes: (limits.check_memory_mb as usize) << 20,
+        };
         let checked = check_run(&run, &self.runner.checkers_as_written(&case.scenario), &budget);
         Ok(vec![self.machines.result(origin.clone(), &run, checked)?])
     }
