@@ -1,6 +1,6 @@
 # Three Paxos nodes with a read lease longer than the election timeout. Clocks drift within the
 # configured bound, and leaders are partitioned with some clients.
-# Expected: valid without a planted bug.
+# Expected: valid without a planted bug. A few seeds are unknown, because no leader is elected in time for a fault.
 #
 #   duress hunt examples/bugs/paxos-leases.yaml --bug stale-lease-after-leader-change
 

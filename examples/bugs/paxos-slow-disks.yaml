@@ -1,6 +1,6 @@
 # Five Paxos nodes. n3 promises n2's ballot while it is still syncing entries from n1. It must not
 # acknowledge those entries under n2's ballot.
-# Expected: valid without a planted bug.
+# Expected: valid without a planted bug. A few seeds are unknown, because a trigger does not fire.
 #
 #   duress hunt examples/bugs/paxos-slow-disks.yaml --bug acceptance-outlives-promise
 

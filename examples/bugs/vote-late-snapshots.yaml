@@ -1,6 +1,6 @@
 # Failover by vote with three nodes. n2's log has committed entries followed by divergent ones. n1
 # sends it a snapshot that ends before both.
-# Expected: valid without a planted bug.
+# Expected: valid without a planted bug. A few seeds are unknown, because a trigger does not fire.
 #
 #   duress hunt examples/bugs/vote-late-snapshots.yaml --bug snapshot-replaces-whole-log
 

@@ -1,6 +1,6 @@
 # A primary and two backups that repeatedly restart from snapshots, and clients that retry after a
 # short timeout.
-# Expected: valid without a planted bug.
+# Expected: valid without a planted bug. A few seeds are unknown, because no leader is elected in time for a fault.
 #
 #   duress hunt examples/bugs/vote-snapshots.yaml --bug client-table-lost-in-snapshot
 
