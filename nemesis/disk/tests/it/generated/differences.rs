@@ -3,7 +3,7 @@
 use duress_disk::Model;
 use libc::{EEXIST, ENOSPC, ENOTEMPTY};
 
-use super::real::{BTRFS, EXT4, Kind};
+use super::real::{BTRFS, EXT4, Kind, XFS};
 use super::reference::Part;
 use super::run::Outcome;
 use super::sequence::{KEEP_SIZE, PUNCH, Step};
@@ -13,6 +13,7 @@ pub(super) const SAME_RESULTS: &str = "same results on a full disk";
 const LOSES_MORE: &str = "early writeback";
 pub(super) const WRITEBACK_IN_FLIGHT: &str = "writeback in flight";
 const FAILED_DATA: &str = "data after a failed sync";
+const ZEROED_FAILED_DATA: &str = "zeroing after a failed sync";
 const JOURNAL_ERRORS: &str = "errors of the journal";
 const FULL_NAMES: &str = "names on a full disk";
 const FULL_BLOCKS: &str = "blocks on a full disk";
@@ -65,11 +66,15 @@ pub(super) fn compare(kind: Kind, model: Model, ours: &Outcome, theirs: &Outcome
             _ => Err(format!("{}: {problem}", kind.0)),
         };
     }
+    let mut since_failure = ours.results.iter().skip_while(|(step, _)| !matches!(step, Step::Failing(_)));
+    let zeroes_failed_data =
+        since_failure.any(|one| matches!(one, (Step::Allocate(.., mode), 0) if mode & !KEEP_SIZE != 0));
     let kept = reference.older_parts(&their_state, &our_state);
     match kept.iter().find(|part| !reference.is_truncated_tail(part)) {
         // The test syncs a full disk after every step, to take the space that it has freed.
         _ if has(|one| matches!(one.0, Step::Fill)) => Ok(SAME_RESULTS),
         Some(_) if reference.has_partial_sync => Ok(STALE_LENGTH),
+        Some(_) if kind == XFS && zeroes_failed_data => Ok(ZEROED_FAILED_DATA),
         Some(part) => Err(format!("{model:?} keeps {part:?}\n  ours {:?}\n  real {:?}", ours.left, theirs.left)),
         None if !kept.is_empty() => Ok(TRUNCATED_TAIL),
         None if our_state == their_state => Ok(SAME),
