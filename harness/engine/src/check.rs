@@ -6,8 +6,9 @@ mod recheck;
 use std::io::BufReader;
 
 use duress_checker_api::evidence::{Evidence, Examination};
-use duress_checker_api::{Budget, Checker, Class, Decision, Obligation, Results, Run, Settings, decide};
+use duress_checker_api::{Checker, Class, Decision, Obligation, Results, Run, Settings, decide};
 use duress_core::history::jsonl::{self, StoredHistory};
+pub use duress_hunt::budget_of;
 use duress_scenario::Scenario;
 
 #[cfg(feature = "check")]
@@ -49,11 +50,6 @@ impl RunResults {
     pub fn run(&self) -> Option<Run<'_>> {
         Run::new(&self.stored.events, self.stored.truncated).ok()
     }
-}
-
-/// The time and memory that a scenario allows for checking.
-pub fn budget_of(scenario: &Scenario) -> Budget {
-    Budget { time: scenario.limits.check_time, memory_bytes: scenario.limits.check_memory_mb as usize * (1 << 20) }
 }
 
 /// Checks a run that has just ended, and stores the results in its directory.

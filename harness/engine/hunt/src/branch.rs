@@ -12,7 +12,7 @@ use duress_core::seed::Seed;
 use duress_fault::TimedFault;
 use duress_machine_sim::Latency;
 
-use crate::{BUDGET, Case, CaseRunner, Property, TraceEvent, TraceStep, check_run, counterexample};
+use crate::{Case, CaseRunner, Property, TraceEvent, TraceStep, budget_of, check_run, counterexample};
 
 /// The number of moments that are spread over a run of state machines, in addition to the starts of its faults.
 const SAMPLES: usize = 16;
@@ -61,7 +61,7 @@ struct Brancher<'a> {
 pub fn branch(runner: &mut dyn CaseRunner, case: &Case, property: &Property, futures: u32) -> Option<Branches> {
     let (checkers, mut traced) = (runner.checkers_for(&case.scenario, property), Vec::new());
     let run = runner.traced(case, &mut |step| traced.push(step));
-    check_run(&run, &checkers, &BUDGET).violation_of(property)?;
+    check_run(&run, &checkers, &budget_of(&case.scenario)).violation_of(property)?;
     let past = &Past::new(&run.events, traced);
     let mut brancher = Brancher { runner, checkers, case, property, past };
     past.explore(SAMPLES, futures, &mut |moment, seeds| {
@@ -163,7 +163,8 @@ impl Brancher<'_> {
             });
         });
         let run = result.expect("the hook does not pause");
-        let fails = check_run(&run, &self.checkers, &BUDGET).violation_of(self.property).is_some();
+        let fails =
+            check_run(&run, &self.checkers, &budget_of(&self.case.scenario)).violation_of(self.property).is_some();
         self.runner.recycle(run);
         fails
     }

@@ -70,5 +70,5 @@ pub use swarm::{ExtraFaults, draw, implied, skews_clocks};
 pub use totals::{NoFaults, ProcessCounts, Totals, UndecidedRuns, WrittenRuns};
 pub use trace::{TraceEvent, TraceStep};
 pub use tracking::Searched;
-pub use violation::{BUDGET, Property, RunCheck, Violation, check_run};
+pub use violation::{BUDGET, Property, RunCheck, Violation, budget_of, check_run};
 pub use wall_clocks::WallClocks;

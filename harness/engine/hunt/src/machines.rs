@@ -12,7 +12,7 @@ use duress_scenario::{Faults, Scenario};
 use crate::executor::{Capabilities, Control, KeptRun, Measurements, Origin, RunResult, Task, Variation, Worker};
 use crate::guided::{Explored, Repertoire, Root, SearchSpace};
 use crate::recipe::random::Random;
-use crate::{BUDGET, Case, CaseRunner, Divergence, ExtraFaults, RunCheck, Undecided, check_run, determinism, swarm};
+use crate::{Case, CaseRunner, Divergence, ExtraFaults, RunCheck, Undecided, budget_of, check_run, determinism, swarm};
 
 /// The mean length and the mean number of operations of a varied run.
 const VARIED_SECONDS: f64 = 2.5;
@@ -90,6 +90,11 @@ impl Machines {
         Some(divergence)
     }
 
+    fn budget(&self, control: &Control<'_>) -> Budget {
+        let allowed = budget_of(&self.scenario);
+        Budget { time: control.check_time(allowed.time), ..allowed }
+    }
+
     fn take_diverged(&self, origin: &Origin) -> Option<SimRun> {
         let mut diverged = self.diverged.lock().unwrap_or_else(PoisonError::into_inner);
         diverged.take_if(|(seed, _)| *origin == Origin::Seed(*seed)).map(|(_, run)| run)
@@ -124,7 +129,8 @@ impl Worker for MachineWorker<'_> {
             Task::Run(origin) => {
                 let diverged = self.machines.take_diverged(origin);
                 let run = diverged.unwrap_or_else(|| self.runner.simulate(&self.machines.case(origin)));
-                let result = self.machines.result(origin.clone(), &run, check_run(&run, &self.varied, &BUDGET));
+                let checked = check_run(&run, &self.varied, &self.machines.budget(control));
+                let result = self.machines.result(origin.clone(), &run, checked);
                 self.runner.recycle(run);
                 Ok(vec![result?])
             }
@@ -146,11 +152,7 @@ impl MachineWorker<'_> {
         let Some(run) = ended else {
             return Ok(Vec::from_iter((!control.is_cancelled()).then(|| RunResult::overdue(origin.clone()))));
         };
-        let limits = &case.scenario.limits;
-        let budget = Budget {
-            time: control.check_time(limits.check_time),
-            memory_bytes: (limits.check_memory_mb as usize) << 20,
-        };
+        let budget = self.machines.budget(control);
         let checked = check_run(&run, &self.runner.checkers_as_written(&case.scenario), &budget);
         Ok(vec![self.machines.result(origin.clone(), &run, checked)?])
     }
@@ -167,7 +169,7 @@ impl MachineWorker<'_> {
         };
         space.run(&starts, random, runner.as_mut(), &mut |explored| {
             let Explored { recipe, features, run, shared } = explored;
-            let (recipe, checked) = (Arc::new(recipe), check_run(run, varied, &BUDGET));
+            let (recipe, checked) = (Arc::new(recipe), check_run(run, varied, &machines.budget(control)));
             let origin = match task {
                 Task::Fresh(Root::Swarm(seed)) => Origin::Seed(*seed),
                 _ => Origin::Derived(recipe.clone()),
@@ -188,7 +190,7 @@ impl MachineWorker<'_> {
         if let Some((origin, steered, checked)) = suspect {
             // The finding is the run of the recorded schedule. If that differs and passes, the steered run still counts.
             let run = runner.simulate(&machines.case(&origin));
-            let again = check_run(&run, varied, &BUDGET);
+            let again = check_run(&run, varied, &machines.budget(control));
             let (run, checked) = if again.failed.is_empty() { (&steered, checked) } else { (&run, again) };
             results.push(machines.result(origin, run, checked)?);
         }

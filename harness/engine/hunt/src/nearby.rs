@@ -5,7 +5,7 @@
 
 use duress_machine_sim::{Numbering, RandomizedMessages, SimRun};
 
-use crate::{BUDGET, Case, CaseRunner, Property, Selection, Violation, check_run};
+use crate::{Case, CaseRunner, Property, Selection, Violation, budget_of, check_run};
 
 /// The result of a search.
 #[derive(Default)]
@@ -42,7 +42,7 @@ pub fn search_nearby(
     while keep_going(nearby.runs) {
         let case = variant(case, nearby.runs);
         let run = simulator.simulate(&case);
-        let checked = check_run(&run, &checkers, &BUDGET);
+        let checked = check_run(&run, &checkers, &budget_of(&case.scenario));
         nearby.runs += 1;
         if let Some(violation) = checked.violation_of(property).cloned() {
             nearby.found = Some(Recurrence { case, run, violation });

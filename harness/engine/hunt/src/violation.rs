@@ -11,8 +11,14 @@ use smol_str::SmolStr;
 
 use crate::{Anomaly, FailedCheck, Undecided};
 
-/// The budget for checking one varied run, which usually takes milliseconds.
+/// The budget for checking a candidate of the shrinker, which usually takes milliseconds. Skipping a slower candidate
+/// only leaves the repro larger. Every check that gives a verdict uses [`budget_of`].
 pub const BUDGET: Budget = Budget { time: Duration::from_secs(5), memory_bytes: 256 << 20 };
+
+/// The time and memory that a scenario allows for checking.
+pub fn budget_of(scenario: &Scenario) -> Budget {
+    Budget { time: scenario.limits.check_time, memory_bytes: (scenario.limits.check_memory_mb as usize) << 20 }
+}
 
 /// A property that a run can violate. Findings are grouped by property.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 use duress_fault::Kind;
 use duress_hunt::guided::{CaseFormat, can_guide};
 use duress_hunt::{
-    BUDGET, Capabilities, CaseSize, Divergence, Example, Executor, ExtraFaults, FindingRecord, KeptRun, Machines,
-    Origin, Property, Repro, Shrunk, Totals, Worker, check_run, coverage,
+    Capabilities, CaseSize, Divergence, Example, Executor, ExtraFaults, FindingRecord, KeptRun, Machines, Origin,
+    Property, Repro, Shrunk, Totals, Worker, budget_of, check_run, coverage,
 };
 use duress_scenario::Scenario;
 
@@ -51,7 +51,8 @@ impl<'a> MachineExecutor<'a> {
             _ => {
                 let (case, mut simulator) = (self.machines.case(&example.origin), simulator(self.engine));
                 let run = simulator.simulate(&case);
-                let checked = check_run(&run, &simulator.checkers_for(&case.scenario, &property), &BUDGET);
+                let checked =
+                    check_run(&run, &simulator.checkers_for(&case.scenario, &property), &budget_of(&case.scenario));
                 (case, run, checked.into_violation(&example.anomaly)?)
             }
         };
@@ -77,7 +78,7 @@ impl<'a> MachineExecutor<'a> {
         seeds.take_while(|_| began.elapsed() < self.shrink).find_map(|origin| {
             let case = self.machines.case(&origin);
             let run = simulator.simulate(&case);
-            let violation = check_run(&run, &checkers, &BUDGET).into_violation(&example.anomaly)?;
+            let violation = check_run(&run, &checkers, &budget_of(&case.scenario)).into_violation(&example.anomaly)?;
             let kept = KeptRun::InMemory(Arc::new((case, run, vec![violation])));
             Some(Example { origin, kept, ..example.clone() })
         })

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use duress_checker_api::Verdict;
 use duress_hunt::{
-    BUDGET, CaseRunner, Recurrence, Repro, RunCheck, TraceEvent, TraceStep, check_run, counterexample, search_nearby,
+    CaseRunner, Recurrence, Repro, RunCheck, TraceEvent, TraceStep, budget_of, check_run, counterexample, search_nearby,
 };
 use duress_machine_sim::SimRun;
 
@@ -45,7 +45,11 @@ pub fn replay(
     assemble::require_supported(engine, &repro.case.scenario, &kinds)?;
     let mut simulator = simulator(engine);
     let (run, trace) = simulate(simulator.as_mut(), repro, options)?;
-    let checked = check_run(&run, &simulator.checkers_for(&repro.case.scenario, &repro.property), &BUDGET);
+    let checked = check_run(
+        &run,
+        &simulator.checkers_for(&repro.case.scenario, &repro.property),
+        &budget_of(&repro.case.scenario),
+    );
     let same = run.trace_hash == repro.trace_hash;
     let search = (!same && checked.violation_of(&repro.property).is_none() && !options.search.is_zero())
         .then(|| search(engine, simulator.as_mut(), repro, options));

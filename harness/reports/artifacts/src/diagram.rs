@@ -6,7 +6,7 @@ use std::time::Duration;
 use duress_core::history::{Event, EventKind, Time};
 use duress_engine::simulation::{simulator, trace};
 use duress_engine::{Engine, Failure, RunDir, assemble, check, files, program, program_sim, replay, scenario};
-use duress_hunt::{BUDGET, Case, Repro};
+use duress_hunt::{Case, Repro, budget_of};
 use duress_machine_sim::SimRun;
 use duress_report::diagram::Diagram;
 
@@ -160,7 +160,7 @@ fn captured(
 /// The interval around the violation, or else around the workload's first operation.
 fn default_window(engine: &Engine, case: &Case, run: &SimRun) -> (Time, Time) {
     let checkers = simulator(engine).checkers(&case.scenario);
-    let outcome = duress_hunt::check_run(run, &checkers, &BUDGET);
+    let outcome = duress_hunt::check_run(run, &checkers, &budget_of(&case.scenario));
     let core = outcome.violations.iter().map(|violation| &violation.core).find(|core| !core.is_empty());
     let is_workload_invocation =
         |event: &Event| matches!(&event.kind, EventKind::Invoke(invocation) if !invocation.op.is_probe());

@@ -151,7 +151,8 @@ fn describe_drill(scenario: &Scenario, run: &Run<'_>) -> String {
 fn finding_diagrams(engine: &Engine, finding: &hunt::Finding) -> String {
     let Ok(run) = Run::new(&finding.shrunk.run.events, false) else { return String::new() };
     let examiner = simulator(engine).checkers_for(&finding.shrunk.case.scenario, &finding.property);
-    let mut reports = examiner.decide(&run, &duress_hunt::BUDGET.into()).results.reports.into_iter();
+    let budget = duress_hunt::budget_of(&finding.shrunk.case.scenario);
+    let mut reports = examiner.decide(&run, &budget.into()).results.reports.into_iter();
     let report = reports.find(|report| {
         report.verdict == duress_checker_api::Verdict::Invalid && report.checker == finding.property.name()
     });

@@ -10,7 +10,7 @@ use duress_engine::program_sim::{RECORD_FILE, RunFingerprint};
 use duress_engine::replay::ReproHeader;
 use duress_engine::simulation::{simulator, trace};
 use duress_engine::{Engine, Failure, RunDir, assemble, check, files, node_logs, program, scenario};
-use duress_hunt::{BUDGET, Case, Repro, check_run};
+use duress_hunt::{Case, Repro, budget_of, check_run};
 use duress_scenario::Scenario;
 use serde::Deserialize;
 
@@ -258,7 +258,7 @@ fn repro_from_simulation(engine: &Engine, directory: &RunDir) -> Result<Option<R
     let mut simulator = simulator(engine);
     let run = simulator.simulate(&case);
     let checkers = simulator.checkers(&case.scenario);
-    let first = check_run(&run, &checkers, &BUDGET).violations.into_iter().next();
+    let first = check_run(&run, &checkers, &budget_of(&case.scenario)).violations.into_iter().next();
     Ok(first.map(|violation| Repro {
         version: program::version(),
         property: violation.property,

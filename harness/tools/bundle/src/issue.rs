@@ -5,7 +5,7 @@ use std::path::Path;
 
 use duress_engine::simulation::{simulator, trace};
 use duress_engine::{Engine, program, scenario};
-use duress_hunt::{BUDGET, Repro, check_run, counterexample};
+use duress_hunt::{Repro, budget_of, check_run, counterexample};
 use duress_report::text::{markdown, shell_path, shell_word};
 use duress_scenario::Scenario;
 use serde_yaml::Value;
@@ -195,7 +195,11 @@ impl Issue<'_> {
             let _ = writeln!(text, "{}\n\n{}\n", self.inline(&repro.summary), self.inline(&note));
             return;
         }
-        let outcome = check_run(&run, &simulator.checkers_for(&repro.case.scenario, &repro.property), &BUDGET);
+        let outcome = check_run(
+            &run,
+            &simulator.checkers_for(&repro.case.scenario, &repro.property),
+            &budget_of(&repro.case.scenario),
+        );
         let violation = outcome.violation_of(&repro.property);
         for point in counterexample::render(&run.events, violation.map_or(&[][..], |violation| &violation.core)) {
             let _ = writeln!(text, "{}", self.inline(&point));

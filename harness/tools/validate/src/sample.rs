@@ -5,7 +5,7 @@ use std::time::Duration;
 use duress_checker_api::{Class, Tally, Verdict};
 use duress_engine::simulation::simulator;
 use duress_engine::{Engine, Failure};
-use duress_hunt::{BUDGET, Case, CaseRunner, check_run};
+use duress_hunt::{Case, CaseRunner, budget_of, check_run};
 use duress_machine_sim::{Latency, SimRun};
 use duress_scenario::Scenario;
 use rayon::prelude::*;
@@ -63,7 +63,7 @@ impl Sampler<'_> {
     ) -> Result<Vec<Checked<T>>, Failure> {
         let examiner = simulator(self.engine).checkers(scenario);
         self.measure(scenario, latency, &|run| {
-            let (check, measured) = (check_run(run, &examiner, &BUDGET), measure(run));
+            let (check, measured) = (check_run(run, &examiner, &budget_of(scenario)), measure(run));
             let violated = !check.violations.is_empty();
             match check.harness_failure.or(check.unknown.map(|undecided| undecided.to_string())) {
                 Some(reason) if !violated => Err(Undecided { tally: Tally::of(Verdict::Unknown, None), reason }),

@@ -3,12 +3,12 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 
-use duress_checker_api::Examiner;
+use duress_checker_api::{Budget, Examiner};
 use duress_machine_sim::SimRun;
 use rayon::prelude::*;
 
 use crate::repro::has_valid_faults;
-use crate::{Anomaly, BUDGET, Case, CaseRunner, ExecutedOp, RunnerFactory, Violation, check_run};
+use crate::{Anomaly, BUDGET, Case, CaseRunner, ExecutedOp, RunnerFactory, Violation, budget_of, check_run};
 
 pub(super) struct WorkerPool<'a> {
     /// `None` when running on one thread.
@@ -16,6 +16,7 @@ pub(super) struct WorkerPool<'a> {
     /// One per thread. The lock is held during simulation, but not during checking.
     simulators: Vec<Mutex<Box<dyn CaseRunner>>>,
     checkers: Examiner,
+    budget: Budget,
     anomaly: &'a Anomaly,
     tried: AtomicU64,
 }
@@ -27,7 +28,7 @@ impl WorkerPool<'_> {
         let simulators: Vec<_> = (0..pool.as_ref().map_or(1, |_| jobs)).map(|_| make()).collect();
         let checkers = simulators[0].checkers(&case.scenario);
         let simulators = simulators.into_iter().map(Mutex::new).collect();
-        WorkerPool { pool, simulators, checkers, anomaly, tried: AtomicU64::new(0) }
+        WorkerPool { pool, simulators, checkers, budget: budget_of(&case.scenario), anomaly, tried: AtomicU64::new(0) }
     }
 
     /// How many candidates are tried at a time.
@@ -62,14 +63,14 @@ impl WorkerPool<'_> {
 
     /// The run's violation of the property, if any.
     pub(super) fn violation(&self, run: &SimRun) -> Option<Violation> {
-        check_run(run, &self.checkers, &BUDGET).into_violation(self.anomaly)
+        check_run(run, &self.checkers, &self.budget).into_violation(self.anomaly)
     }
 
     /// Whether the case violates the property and can be stored as a repro.
     pub(super) fn violates(&self, case: &Case) -> bool {
         self.tried.fetch_add(1, Ordering::Relaxed);
         let run = self.simulate(case);
-        let violates = self.violation(&run).is_some();
+        let violates = check_run(&run, &self.checkers, &BUDGET).into_violation(self.anomaly).is_some();
         self.recycle(run);
         violates && has_valid_faults(case)
     }
