@@ -36,8 +36,11 @@ def simulate(duress: str, name: str, seed: int, is_safe: bool) -> str:
     runs = ROOT / "target/benchmarks/durability" / f"{name}-{'safe' if is_safe else 'unsafe'}-{seed}"
     command = [duress, "run", str(ROOT / scenario), "--backend=sim", f"--seed={seed}", f"--runs-dir={runs}"]
     command += ["--no-report", "--duration=10s", "--rate=30", "--concurrency=3"]
-    command += [f"--set=limits.recovery={20 if is_safe else 2}s", f"--set=faults={FAULTS}"]
+    command += ["--set=limits.recovery=20s", f"--set=faults={FAULTS}"]
     command += [f"--set=target.environment.{variable}" for variable in variables[: 1 if is_safe else 2]]
+    if name == "etcd" and not is_safe:
+        # Otherwise the first power loss erases the list of members, and no later read can show the lost writes.
+        command += ["--set=target.setup=[{on: each, run: [find, '{data}', -exec, sync, '{}', +]}]"]
     done = subprocess.run(command, capture_output=True, text=True, timeout=600, check=False)
     if done.returncode not in VERDICTS:
         sys.exit(done.stderr)
@@ -52,10 +55,15 @@ def main() -> None:
     parser.add_argument("--seeds", type=int, default=50, help="for the safe setting; the unsafe one gets a tenth")
     parser.add_argument("systems", nargs="*", default=list(SYSTEMS), help=", ".join(SYSTEMS))
     args = parser.parse_args()
+    failed = []
     for name in args.systems:
         for is_safe, seeds in (True, args.seeds), (False, max(1, args.seeds // 10)):
             counts = collections.Counter(simulate(args.duress, name, 1 + seed, is_safe) for seed in range(seeds))
             print(name, "safe:" if is_safe else "unsafe:", dict(counts), flush=True)
+            if counts["valid" if is_safe else "invalid"] != seeds:
+                failed.append(name)
+    if failed:
+        sys.exit(f"unexpected verdicts: {', '.join(failed)}; the runs are in target/benchmarks/durability")
 
 
 if __name__ == "__main__":
