@@ -1,9 +1,9 @@
 //! Compares the disk with a real file system. Each accepted difference is a row in the manual.
 
 use duress_disk::Model;
-use libc::{EEXIST, ENOSPC, ENOTEMPTY};
+use libc::{EEXIST, ENOSPC, ENOTEMPTY, O_DIRECT};
 
-use super::real::{BTRFS, EXT4, Kind, XFS};
+use super::real::{BTRFS, EXT4, Kind};
 use super::reference::Part;
 use super::run::Outcome;
 use super::sequence::{KEEP_SIZE, PUNCH, Step};
@@ -13,11 +13,13 @@ pub(super) const SAME_RESULTS: &str = "same results on a full disk";
 const LOSES_MORE: &str = "early writeback";
 pub(super) const WRITEBACK_IN_FLIGHT: &str = "writeback in flight";
 const FAILED_DATA: &str = "data after a failed sync";
-const ZEROED_FAILED_DATA: &str = "zeroing after a failed sync";
+const FAILED_PAGE: &str = "page of a failed sync";
+const EARLY_ALLOCATION: &str = "rename after `sync_file_range`";
 const JOURNAL_ERRORS: &str = "errors of the journal";
 const FULL_NAMES: &str = "names on a full disk";
 const FULL_BLOCKS: &str = "blocks on a full disk";
 const TRUNCATED_TAIL: &str = "tail of a truncated block";
+const REUSED_NAME: &str = "name reused after a move";
 const LOG_REPLAY: &str = "renames on btrfs";
 const STALE_LENGTH: &str = "length after a partial sync";
 
@@ -66,15 +68,31 @@ pub(super) fn compare(kind: Kind, model: Model, ours: &Outcome, theirs: &Outcome
             _ => Err(format!("{}: {problem}", kind.0)),
         };
     }
-    let mut since_failure = ours.results.iter().skip_while(|(step, _)| !matches!(step, Step::Failing(_)));
-    let zeroes_failed_data =
-        since_failure.any(|one| matches!(one, (Step::Allocate(.., mode), 0) if mode & !KEEP_SIZE != 0));
+    let follows = |is_first: fn(&Step) -> bool, is_second: &dyn Fn(&Step) -> bool| {
+        let mut since = ours.results.iter().skip_while(|(step, _)| !is_first(step));
+        since.any(|(step, result)| *result >= 0 && is_second(step))
+    };
+    let is_direct = |slot| {
+        ours.results
+            .iter()
+            .any(|one| matches!(one.0, Step::Open(opened, _, flags, _) if opened == slot && flags & O_DIRECT != 0))
+    };
+    let bypasses_cache = |step: &Step| match step {
+        Step::Allocate(.., mode) => kind != EXT4 && mode & !KEEP_SIZE != 0,
+        Step::Write(slot, ..) => is_direct(*slot),
+        _ => false,
+    };
+    let rewrites_failed_page = follows(|step| matches!(step, Step::Failing(_)), &bypasses_cache);
+    let renames_allocated_file = model == Model::Ext4
+        && follows(|step| matches!(step, Step::SyncFileRange(_)), &|step| matches!(step, Step::Rename(..)));
     let kept = reference.older_parts(&their_state, &our_state);
     match kept.iter().find(|part| !reference.is_truncated_tail(part)) {
         // The test syncs a full disk after every step, to take the space that it has freed.
         _ if has(|one| matches!(one.0, Step::Fill)) => Ok(SAME_RESULTS),
         Some(_) if reference.has_partial_sync => Ok(STALE_LENGTH),
-        Some(_) if kind == XFS && zeroes_failed_data => Ok(ZEROED_FAILED_DATA),
+        Some(Part::Cell(..) | Part::Length(_)) if rewrites_failed_page => Ok(FAILED_PAGE),
+        Some(Part::Cell(..) | Part::Length(_)) if renames_allocated_file => Ok(EARLY_ALLOCATION),
+        Some(_) if kind != EXT4 && kept.iter().all(|part| reference.is_reused_name(part)) => Ok(REUSED_NAME),
         Some(part) => Err(format!("{model:?} keeps {part:?}\n  ours {:?}\n  real {:?}", ours.left, theirs.left)),
         None if !kept.is_empty() => Ok(TRUNCATED_TAIL),
         None if our_state == their_state => Ok(SAME),

@@ -239,6 +239,15 @@ impl Reference {
         lengths.windows(2).any(|pair| (pair[1]..pair[0].min(pair[1].next_multiple_of(PAGE))).contains(&at))
     }
 
+    /// Whether a part is a name that an inode from another directory has had, and has left again.
+    pub(super) fn is_reused_name(&self, part: &Part) -> bool {
+        let Part::Entry((directory, _)) = part else { return false };
+        let latest = self.visible().value(part);
+        let earlier: BTreeSet<Id> = self.states.iter().map(|one| one.value(part)).filter(|id| *id != latest).collect();
+        let mut entries = self.states.iter().flat_map(|state| &state.entries);
+        entries.any(|((parent, _), id)| parent != directory && earlier.contains(id))
+    }
+
     /// The parts that are older than their last sync.
     pub(super) fn lost_parts(&self, left: &State) -> Vec<&Part> {
         self.parts().filter(|part| self.times(part, left).next().is_none() && left.shows(part)).collect()
