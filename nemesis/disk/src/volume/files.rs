@@ -150,8 +150,9 @@ impl Volume {
         let (reserves, zeroes) = (mode & FALLOC_FL_PUNCH_HOLE == 0, mode & !FALLOC_FL_KEEP_SIZE != 0);
         self.check_change(inode, if reserves { range.end } else { 0 })?;
         let content = self.tree.file(inode).ok_or(Errno::ENODEV)?;
-        // As on ext4, punching frees no space that is reserved beyond the end.
-        let range = range.start..if reserves { range.end } else { range.end.min(pages(0..content.size()).end) };
+        // As on ext4, punching past the end frees all of the last page, but no space that is reserved beyond it.
+        let is_past_end = !reserves && range.end > content.size();
+        let range = range.start..if is_past_end { pages(0..content.size()).end } else { range.end };
         if !reserves && range.start >= content.size() {
             return self.modified(inode);
         }

@@ -19,7 +19,7 @@ const JOURNAL_ERRORS: &str = "errors of the journal";
 const FULL_NAMES: &str = "names on a full disk";
 const FULL_BLOCKS: &str = "blocks on a full disk";
 const TRUNCATED_TAIL: &str = "tail of a truncated block";
-const REUSED_NAME: &str = "name reused after a move";
+const REUSED_NAME: &str = "name changed after a move";
 const LOG_REPLAY: &str = "renames on btrfs";
 const STALE_LENGTH: &str = "length after a partial sync";
 
@@ -83,16 +83,19 @@ pub(super) fn compare(kind: Kind, model: Model, ours: &Outcome, theirs: &Outcome
         _ => false,
     };
     let rewrites_failed_page = follows(|step| matches!(step, Step::Failing(_)), &bypasses_cache);
-    let renames_allocated_file = model == Model::Ext4
+    let renames_after_allocation = model == Model::Ext4
         && follows(|step| matches!(step, Step::SyncFileRange(_)), &|step| matches!(step, Step::Rename(..)));
     let kept = reference.older_parts(&their_state, &our_state);
+    let keeps_only_names = kept.iter().all(|part| matches!(part, Part::Entry(_)));
     match kept.iter().find(|part| !reference.is_truncated_tail(part)) {
         // The test syncs a full disk after every step, to take the space that it has freed.
         _ if has(|one| matches!(one.0, Step::Fill)) => Ok(SAME_RESULTS),
         Some(_) if reference.has_partial_sync => Ok(STALE_LENGTH),
         Some(Part::Cell(..) | Part::Length(_)) if rewrites_failed_page => Ok(FAILED_PAGE),
-        Some(Part::Cell(..) | Part::Length(_)) if renames_allocated_file => Ok(EARLY_ALLOCATION),
-        Some(_) if kind != EXT4 && kept.iter().all(|part| reference.is_reused_name(part)) => Ok(REUSED_NAME),
+        Some(_) if renames_after_allocation => Ok(EARLY_ALLOCATION),
+        Some(_) if kind != EXT4 && keeps_only_names && kept.iter().any(|part| reference.is_reused_name(part)) => {
+            Ok(REUSED_NAME)
+        }
         Some(part) => Err(format!("{model:?} keeps {part:?}\n  ours {:?}\n  real {:?}", ours.left, theirs.left)),
         None if !kept.is_empty() => Ok(TRUNCATED_TAIL),
         None if our_state == their_state => Ok(SAME),

@@ -26,6 +26,8 @@ use self::sequence::{Step, generate};
 const MAX_FAILURES: usize = 20;
 /// Long enough for writeback in the background to end.
 const PAUSE: Duration = Duration::from_millis(3);
+/// Sequences with rare situations, such as a hole that reaches past the end of a file on a full disk.
+const RARE_SEEDS: [u64; 8] = [6106, 6233, 10379, 10893, 11034, 17276, 19069, 19473];
 
 fn seeds() -> Range<u64> {
     let range = std::env::var("DURESS_SEQUENCES").unwrap_or("0..200".into());
@@ -81,7 +83,7 @@ pub(crate) fn the_disk_matches_real_file_systems_as_root() {
     let mut file_systems = [EXT4, XFS, BTRFS].map(|kind| (kind, RealFileSystem::new(interpreter.scratch(), kind)));
     let run = |steps: &[Step], model| interpreter.run_on_disk(steps, model, PowerCut::default(), false);
     let (mut counts, mut failures) = (BTreeMap::<_, usize>::new(), 0);
-    for seed in seeds() {
+    for seed in seeds().chain(RARE_SEEDS) {
         let steps = generate(Seed(seed));
         let posix = run(&steps, Model::Posix);
         for (kind, real) in &mut file_systems {
