@@ -86,16 +86,13 @@ pub(super) fn compare(kind: Kind, model: Model, ours: &Outcome, theirs: &Outcome
     let renames_after_allocation = model == Model::Ext4
         && follows(|step| matches!(step, Step::SyncFileRange(_)), &|step| matches!(step, Step::Rename(..)));
     let kept = reference.older_parts(&their_state, &our_state);
-    let keeps_only_names = kept.iter().all(|part| matches!(part, Part::Entry(_)));
     match kept.iter().find(|part| !reference.is_truncated_tail(part)) {
         // The test syncs a full disk after every step, to take the space that it has freed.
         _ if has(|one| matches!(one.0, Step::Fill)) => Ok(SAME_RESULTS),
         Some(_) if reference.has_partial_sync => Ok(STALE_LENGTH),
         Some(Part::Cell(..) | Part::Length(_)) if rewrites_failed_page => Ok(FAILED_PAGE),
         Some(_) if renames_after_allocation => Ok(EARLY_ALLOCATION),
-        Some(_) if kind != EXT4 && keeps_only_names && kept.iter().any(|part| reference.is_reused_name(part)) => {
-            Ok(REUSED_NAME)
-        }
+        Some(_) if kind != EXT4 && kept.iter().all(|part| reference.changed_after_move(part)) => Ok(REUSED_NAME),
         Some(part) => Err(format!("{model:?} keeps {part:?}\n  ours {:?}\n  real {:?}", ours.left, theirs.left)),
         None if !kept.is_empty() => Ok(TRUNCATED_TAIL),
         None if our_state == their_state => Ok(SAME),

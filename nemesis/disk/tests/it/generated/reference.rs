@@ -239,13 +239,15 @@ impl Reference {
         lengths.windows(2).any(|pair| (pair[1]..pair[0].min(pair[1].next_multiple_of(PAGE))).contains(&at))
     }
 
-    /// Whether a part is a name that an inode from another directory has had, and has left again.
-    pub(super) fn is_reused_name(&self, part: &Part) -> bool {
+    /// Whether a part is one of the names of an inode that came from another directory, and then lost a name here.
+    pub(super) fn changed_after_move(&self, part: &Part) -> bool {
         let Part::Entry((directory, _)) = part else { return false };
-        let latest = self.visible().value(part);
-        let earlier: BTreeSet<Id> = self.states.iter().map(|one| one.value(part)).filter(|id| *id != latest).collect();
-        let mut entries = self.states.iter().flat_map(|state| &state.entries);
-        entries.any(|((parent, _), id)| parent != directory && earlier.contains(id))
+        let latest = self.visible().entries;
+        self.states.iter().map(|state| state.value(part)).any(|id| {
+            let names = || self.states.iter().flat_map(|state| &state.entries).filter(|(_, named)| **named == id);
+            names().any(|(entry, _)| entry.0 != *directory)
+                && names().any(|(entry, _)| entry.0 == *directory && latest.get(entry) != Some(&id))
+        })
     }
 
     /// The parts that are older than their last sync.
