@@ -9,6 +9,8 @@ use tempfile::TempDir;
 use crate::support::{duress, finish, root};
 
 const DURABLE_REDIS: &str = "appendonly yes\nappendfsync always\nrequirepass hunter2\n";
+const PATRONI: &str = "scope: demo\nname: a\netcd3: {host: etcd}\nrestapi: {listen: '127.0.0.1:8008'}\npostgresql:
+  {listen: '127.0.0.1:5432', data_dir: /data, authentication: {superuser: {username: a}, replication: {username: b}}}";
 
 /// A temporary working directory with these files.
 fn directory(files: &[(&str, &str)]) -> TempDir {
@@ -44,7 +46,7 @@ fn the_verdict_is_about_the_stated_guarantees() {
     let directory = directory(&[
         ("durable.conf", DURABLE_REDIS),
         ("local.conf", "synchronous_standby_names = 'ANY 1 (a, b)'\nsynchronous_commit = local\n"),
-        ("patroni.yml", "scope: demo\nname: a\n"),
+        ("patroni.yml", PATRONI),
         ("etcd.yml", "heartbeat-interval: 500\nelection-timeout: 1000\n"),
         ("sentinel.conf", "sentinel monitor main 127.0.0.1 6379 2\n"),
         ("comments", "# appendonly yes\n"),
@@ -93,8 +95,8 @@ fn unexamined_settings_are_listed_without_values_or_control_characters() {
     assert_eq!(result["unexamined"][0], json!({ "setting": "requirepass", "place": "redis.conf:3" }));
     assert_eq!(result["examined"].as_array().unwrap().len(), 2);
     let text = String::from_utf8(validate(&directory, "redis.conf").stdout).unwrap();
-    assert!(text.contains("Not examined: requirepass, module.") && !text.contains('\u{1b}'), "{text}");
-    assert!(text.contains("Nothing was run") && text.contains("validate --run redis.conf"), "{text}");
+    assert!(text.contains("reported above: requirepass, module.") && !text.contains('\u{1b}'), "{text}");
+    assert!(text.contains("No faults were injected") && text.contains("validate --run redis.conf"), "{text}");
     assert!(!text.contains("hunter2") && !result.to_string().contains("hunter2"));
 }
 
@@ -157,4 +159,67 @@ fn options_that_only_tune_runs_are_a_warning() {
     let printed = crate::support::printed(&output);
     assert_eq!(output.status.code(), workspace.run("validate redis.conf").0.into(), "{printed}");
     assert!(printed.contains("warning: ignoring --seed, --runs-dir"), "{printed}");
+}
+
+#[duress_testkit::requires("userns", "redis-server")]
+#[test]
+fn the_installed_server_decides_startup_without_the_users_paths() {
+    let directory = directory(&[("refused.conf", &format!("{DURABLE_REDIS}dbfilename /var/lib/redis/dump.rdb\n"))]);
+    for arguments in ["refused.conf", "refused.conf --run"] {
+        let (code, result) = validate_json(&directory, arguments);
+        let rule = &result["rules"][0];
+        assert_eq!(
+            (code, &rule["impact"], &rule["place"]),
+            (1, &json!("rejected"), &json!("refused.conf:4")),
+            "{result:#}"
+        );
+    }
+    let paths = format!("{DURABLE_REDIS}logfile {0}/log\npidfile {0}/pid\ndir {0}\n", directory.path().display());
+    std::fs::write(directory.path().join("paths.conf"), paths).unwrap();
+    assert_eq!(validate_json(&directory, "paths.conf").1["startup_checked"], true);
+    assert_eq!(directory.path().read_dir().unwrap().count(), 2);
+    let mut command = duress(&["validate", "refused.conf", "--json"]);
+    command.current_dir(directory.path()).env("PATH", directory.path());
+    let result: Value = serde_json::from_slice(&finish(command).stdout).unwrap();
+    assert!(result["summary"].as_str().unwrap().contains("Start-up was not checked"), "{result:#}");
+}
+
+#[test]
+fn members_are_checked_against_each_other() {
+    let directory = directory(&[
+        ("primary.conf", "listen_addresses = '*'\nsynchronous_standby_names = '*'\n"),
+        ("closed.conf", "synchronous_standby_names = '*'\n"),
+        ("standby.conf", "include 'primary.conf'\nprimary_conninfo = 'host=db'\n"),
+        ("small.conf", "include 'standby.conf'\nmax_connections = 50\n"),
+    ]);
+    for (arguments, expected) in
+        [("primary.conf standby.conf", 0), ("primary.conf small.conf", 1), ("closed.conf standby.conf", 2)]
+    {
+        let (code, result) = validate_json(&directory, arguments);
+        assert_eq!(code, expected, "{result:#}");
+    }
+}
+
+#[duress_testkit::requires("git")]
+#[test]
+fn unrelated_services_get_their_own_verdicts_and_one_diff() {
+    let project = "services:
+  queue: {image: 'redis:7', volumes: ['./a:/data']}
+  db: {image: 'postgres:17', volumes: ['./b:/var/lib/postgresql/data'], environment: {MODE: fast}}
+";
+    let directory = directory(&[("compose.yaml", project)]);
+    let (code, result) = validate_json(&directory, "compose.yaml --patch a.diff");
+    assert_eq!(
+        (code, &result["deployments"][1]),
+        (1, &json!({"name": "db", "product": "postgresql", "verdict": "unknown"}))
+    );
+    assert!(
+        std::process::Command::new("git").args(["apply", "a.diff"]).current_dir(&directory).status().unwrap().success()
+    );
+    for (options, expected) in
+        [("--server queue", 0), ("--server db", 2), ("--trust MODE", 0), ("--run", 255), ("--patch compose.yaml", 255)]
+    {
+        let (code, result) = validate_json(&directory, &format!("compose.yaml {options}"));
+        assert_eq!(code, expected, "{options}: {result:#}");
+    }
 }

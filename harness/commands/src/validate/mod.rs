@@ -47,7 +47,8 @@ Each workload is simulated many times under the scenario's faults. A violation i
 counterexample and a replay command. A target of programs gets a few whole runs instead.
 
 SCENARIO can also be a configuration file of PostgreSQL, Patroni, Redis, Valkey, Sentinel, etcd or
-ZooKeeper. Such a file is checked against static rules, and is run only with --run.
+ZooKeeper, or a Kubernetes manifest, Compose file or systemd unit that runs one of them. Rules check
+its settings, and the installed server checks its start-up. Faults are injected only with --run.
 
 Exit codes: 0 safe, 1 unsafe, 2 unknown, 254 harness failure, 255 usage error. --matrix exits with 0 even if
 combinations are unsafe, and with 255 if the target rejects all of them. --minimize exits with 1 only if both

@@ -48,6 +48,8 @@ pub(crate) const PACKAGED: &[(&str, &str)] = &[
     ("openssl", "openssl"),
     ("perl", "perl"),
     ("postgres|/usr/lib/postgresql/*/bin/postgres", "postgresql"),
+    ("patch", "patch"),
+    ("patroni", "patroni python3-etcd"),
     ("python3", "python3"),
     ("qemu-aarch64", "qemu-user"),
     ("qemu-system-x86_64", "qemu-system-x86"),
@@ -78,6 +80,7 @@ pub(crate) const OTHERS: &[(&str, &str)] = &[
     ("root", "run the tests as root"),
     ("userns", "allow unprivileged user namespaces; see `duress doctor`"),
     ("x86_64", "use an x86-64 machine"),
+    ("valkey-server", "install conda-forge's valkey-server"),
 ];
 
 /// Names the missing requirements. Cargo rebuilds the tests that have requirements when its value changes.

@@ -1,10 +1,11 @@
 //! The result of an analysis: effective settings, findings, and the status of each guarantee.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::str::FromStr;
 
-use crate::{Location, Product};
+use crate::launch::Launch;
+use crate::{Location, Product, Startup};
 
 /// The limit on the findings of one impact that an analysis keeps.
 const MAX_FINDINGS_PER_IMPACT: usize = 50;
@@ -42,7 +43,7 @@ impl Guarantee {
 /// Whether the settings provide a guarantee. Ordered from best to worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Status {
-    /// No rule found a setting that breaks the guarantee.
+    /// Every part of the input is accounted for, and none breaks the guarantee.
     Provided,
     /// The guarantee depends on something outside the files, or the product rejects them.
     Undetermined,
@@ -76,6 +77,8 @@ pub struct Finding {
     pub message: String,
     /// The cause or the remedy, as a sentence without a full stop.
     pub advice: String,
+    /// Whether the finding is only a doubt, which [`Analysis::trust`] withdraws.
+    pub can_be_trusted: bool,
 }
 
 /// The effective value of a setting, after includes and overrides.
@@ -123,12 +126,19 @@ pub struct Analysis {
     pub assumption: Option<String>,
     /// The analysis of each server's own file, if there are several. Sentinels follow the servers.
     pub nodes: Vec<Analysis>,
+    /// The analysis of each deployment, if the input has several unrelated ones.
+    pub deployments: Vec<Analysis>,
+    /// What the installed servers showed about start-up.
+    pub startup: BTreeSet<Startup>,
+    /// The parts that the user vouched for.
+    pub trusted: BTreeSet<String>,
     /// The host of the server that reads this file, if the file names it.
     pub(crate) own_host: Option<String>,
     /// The lines that the installed server can decide.
     pub(crate) unrecognized: Vec<Unrecognized>,
-    /// Whether there are more such lines than the server is asked about.
-    pub(crate) has_unasked_lines: bool,
+    /// The names of the settings that the product is known to ignore.
+    pub(crate) ignored: BTreeSet<String>,
+    pub(crate) launch: Launch,
     /// The directives of a Redis server, in order.
     pub(crate) server_directives: Vec<Directive>,
     /// The directives of a Sentinel, in order.
@@ -154,6 +164,14 @@ impl Analysis {
         }
     }
 
+    /// What can override the settings from outside the input.
+    pub fn external_overrides(&self) -> &'static str {
+        match self.launch.workload.is_some() || !self.deployments.is_empty() {
+            true => "settings that clients change at run time or have stored in the data directory",
+            false => self.product.external_overrides(),
+        }
+    }
+
     pub(crate) fn has(&self, impact: Impact) -> bool {
         self.findings.iter().any(|finding| finding.impact == impact)
     }
@@ -170,7 +188,11 @@ impl Analysis {
             assumption: None,
             nodes: Vec::new(),
             own_host: None,
-            has_unasked_lines: false,
+            ignored: BTreeSet::new(),
+            launch: Launch::default(),
+            deployments: Vec::new(),
+            startup: BTreeSet::new(),
+            trusted: BTreeSet::new(),
             unrecognized: Vec::new(),
             server_directives: Vec::new(),
             sentinel_directives: None,
@@ -179,7 +201,8 @@ impl Analysis {
     }
 
     pub(crate) fn finish(mut self, files: Vec<PathBuf>) -> Analysis {
-        self.files = files;
+        let mut seen = BTreeSet::new();
+        self.files = files.into_iter().filter(|file| seen.insert(file.clone())).collect();
         // An assumption about other hosts cannot decide a guarantee that is violated anyway.
         if self.has(Impact::Violates(Guarantee::Failover)) {
             self.assumption = None;
@@ -201,7 +224,7 @@ impl Analysis {
 
     /// The server that reads this file.
     pub(crate) fn own_member(&self) -> Member {
-        let name = self.value("name").map_or_else(|| self.file_name(), String::from);
+        let name = self.value("name").map_or_else(|| self.name(), String::from);
         Member { name, host: self.own_host.clone(), votes: true }
     }
 
@@ -209,6 +232,7 @@ impl Analysis {
     pub(crate) fn absorb(&mut self, other: &Analysis) {
         other.findings.iter().for_each(|finding| self.push(finding.clone()));
         self.omitted_findings += other.omitted_findings;
+        self.startup.extend(other.startup.iter().cloned());
     }
 
     /// The value of a setting, without counting it as examined.
@@ -253,7 +277,14 @@ impl Analysis {
     fn finding(&self, impact: Impact, key: &str, message: String, advice: String) -> Finding {
         let setting = self.settings.get(key);
         let name = setting.map_or(key, |setting| &setting.name).to_owned();
-        Finding { impact, setting: name, location: setting.map(|setting| setting.location.clone()), message, advice }
+        Finding {
+            impact,
+            setting: name,
+            location: setting.map(|setting| setting.location.clone()),
+            message,
+            advice,
+            can_be_trusted: false,
+        }
     }
 
     /// Adds a finding about a line that is not among the effective settings.
@@ -266,7 +297,14 @@ impl Analysis {
         advice: impl Into<String>,
     ) {
         let location = Some(at.clone());
-        self.push(Finding { impact, setting: name.into(), location, message: message.into(), advice: advice.into() });
+        self.push(Finding {
+            impact,
+            setting: name.into(),
+            location,
+            message: message.into(),
+            advice: advice.into(),
+            can_be_trusted: false,
+        });
     }
 
     /// Marks every guarantee as undetermined because of the line at `at`.
@@ -281,7 +319,7 @@ impl Analysis {
         self.findings.iter().filter(|finding| finding.impact == impact).count() >= MAX_FINDINGS_PER_IMPACT
     }
 
-    fn push(&mut self, finding: Finding) {
+    pub(crate) fn push(&mut self, finding: Finding) {
         if self.is_full(finding.impact) {
             self.omitted_findings += 1;
         } else if !self.findings.contains(&finding) {

@@ -26,7 +26,7 @@ pub(crate) fn report_gap(analysis: &mut Analysis, at: &Location, message: &str, 
     analysis.report_undetermined(UNREAD, at, message, advice);
     // `unread` must find the gap even if the findings are at their limit.
     if is_full && let Some(last) = analysis.findings.iter_mut().rfind(|one| one.impact == Undetermined(Failover)) {
-        (last.setting, last.location) = (UNREAD.into(), Some(at.clone()));
+        (last.setting, last.location, last.can_be_trusted) = (UNREAD.into(), Some(at.clone()), false);
         (last.message, last.advice) = (message.into(), advice.into());
     }
 }

@@ -15,7 +15,15 @@ const MAX_NODES: usize = 100;
 impl Analysis {
     /// Joins the analyses of one deployment's files: one per node, and for Redis also those of its Sentinels. Each
     /// guarantee gets the worst status of any file. The error explains why the files do not belong together.
-    pub fn join(mut analyses: Vec<Analysis>) -> Result<Analysis, String> {
+    pub fn join(analyses: Vec<Analysis>) -> Result<Analysis, String> {
+        let workloads: Vec<_> = analyses.iter().map(|one| one.launch.workload.clone()).collect();
+        let mut joined = Analysis::join_settings(analyses)?;
+        crate::deployments::check_replicas(&mut joined, &workloads);
+        let files = std::mem::take(&mut joined.files);
+        Ok(joined.finish(files))
+    }
+
+    fn join_settings(mut analyses: Vec<Analysis>) -> Result<Analysis, String> {
         if analyses.len() <= 1 {
             return analyses.pop().ok_or_else(|| "no configuration was given".into());
         }
@@ -48,7 +56,10 @@ fn check_belonging(analyses: &[Analysis]) -> Result<(), String> {
         return Err(format!("more than {MAX_NODES} configurations were given"));
     }
     let first = &analyses[0];
-    let lines = |one: &Analysis| one.settings.values().map(|setting| setting.location.clone()).collect::<Vec<_>>();
+    let lines = |one: &Analysis| {
+        let workload = one.launch.workload.as_ref().map(|workload| workload.at.clone());
+        one.settings.values().map(|setting| setting.location.clone()).chain(workload).collect::<Vec<_>>()
+    };
     for (index, one) in analyses.iter().enumerate() {
         if one.product != first.product && (first.product, one.product) != (Product::Redis, Product::Sentinel) {
             let [first, other] = [first, one].map(|one| format!("{} is for {}", one.file_name(), one.product.name()));
@@ -137,6 +148,7 @@ fn merge(nodes: &[Analysis]) -> Option<Analysis> {
         }
         Product::PostgreSql => {
             let copies = nodes.iter().map(|node| postgresql::rules::copies(node)).min()?;
+            postgresql::members::check(&mut joined, &nodes);
             standbys(&mut joined, own, "listen_addresses", copies);
         }
         Product::Redis => {

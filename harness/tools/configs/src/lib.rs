@@ -2,25 +2,30 @@
 //! settings provide?
 //!
 //! Each product has a module that parses the product's own grammar and applies rules to the effective settings. A
-//! setting that the file omits has the product's default. Nothing is executed and no host name is resolved.
+//! setting that the file omits has the product's default. A guarantee is provided only if all of the input is
+//! accounted for. [`InstalledServers`] asks the real server whether it starts, and
 //! [`sandbox`] translates the settings into a target that can be run.
 
+mod accounting;
 mod analysis;
 mod catalog;
 mod coverage;
+mod deployments;
 mod detect;
 mod etcd;
 mod input;
 mod join;
+mod launch;
 pub mod patch;
 mod patroni;
 mod postgresql;
-mod probe;
 mod redis;
 pub mod sandbox;
 mod sentinel;
 mod shared_rules;
 mod source;
+mod startup;
+mod table;
 #[cfg(test)]
 mod tests;
 mod topology;
@@ -34,8 +39,8 @@ pub use analysis::{Analysis, Finding, Guarantee, Impact, Member, Setting, Status
 pub use coverage::unread;
 pub use detect::detect;
 pub use input::{read, read_isolated};
-pub use probe::ask_installed_server;
 pub use source::{Error, Location};
+pub use startup::{InstalledServers, Startup};
 
 /// A product whose configuration files can be analyzed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -71,6 +76,11 @@ impl Product {
         }
     }
 
+    /// The product whose deployments this one is part of.
+    pub(crate) fn family(self) -> Product {
+        if self == Product::Sentinel { Product::Redis } else { self }
+    }
+
     /// The name in prose.
     pub fn name(self) -> &'static str {
         match self {
@@ -102,11 +112,16 @@ impl Product {
 /// the configuration could not be read completely.
 pub fn analyze(product: Product, path: &Path, contents: &[u8]) -> Result<Analysis, Error> {
     let (loader, file) = source::Loader::open(path, contents)?;
-    apply_rules(product, &file, loader)
+    apply_rules(product, &file, loader, launch::Launch::default())
 }
 
-fn apply_rules(product: Product, file: &source::Source, mut loader: source::Loader) -> Result<Analysis, Error> {
-    let mut analysis = Analysis::new(product);
+fn apply_rules(
+    product: Product,
+    file: &source::Source,
+    mut loader: source::Loader,
+    launch: launch::Launch,
+) -> Result<Analysis, Error> {
+    let mut analysis = Analysis { launch, ..Analysis::new(product) };
     let run = match product {
         Product::PostgreSql => postgresql::analyze,
         Product::Patroni => patroni::analyze,
@@ -117,5 +132,6 @@ fn apply_rules(product: Product, file: &source::Source, mut loader: source::Load
     };
     run(file, &mut loader, &mut analysis)?;
     coverage::check(file, &mut analysis);
+    accounting::check_settings(&mut analysis);
     Ok(analysis.finish(loader.into_paths()))
 }

@@ -8,9 +8,9 @@ use crate::Impact::{Rejected, Undetermined, Violates, Warning};
 use crate::analysis::on_off;
 use crate::catalog::{Kind, closest};
 use crate::postgresql::{self, PARAMETERS};
-use crate::shared_rules::{persistent_directory, warn_ignored};
+use crate::shared_rules::{persistent_directory, unreachable, warn_ignored};
 use crate::source::{Loader, Source, quote};
-use crate::topology::{assume_separate_standbys, host_of_address};
+use crate::topology::{LOCAL, assume_separate_standbys, host_of_address, listening_host};
 use crate::yaml::{self, Entry, Node};
 use crate::{Analysis, Error, Location};
 
@@ -94,6 +94,8 @@ pub(crate) fn analyze(file: &Source, _: &mut Loader, analysis: &mut Analysis) ->
         reader.misplaced(root);
     }
 
+    apply_variables(analysis);
+    listener(analysis);
     let address =
         ["postgresql.connect_address", "restapi.connect_address"].into_iter().find_map(|key| analysis.get(key));
     analysis.own_host = address.filter(|text| !text.contains(['$', '{', '%'])).map(|text| host_of_address(&text));
@@ -122,6 +124,34 @@ pub(crate) fn analyze(file: &Source, _: &mut Loader, analysis: &mut Analysis) ->
         );
     }
     Ok(())
+}
+
+/// Patroni's variables override its file.
+fn apply_variables(analysis: &mut Analysis) {
+    for key in [
+        "scope",
+        "name",
+        "postgresql.data_dir",
+        "postgresql.listen",
+        "postgresql.connect_address",
+        "restapi.listen",
+        "restapi.connect_address",
+    ] {
+        let name = format!("PATRONI_{}", key.to_ascii_uppercase().replace('.', "_"));
+        if let Some((at, value)) = analysis.launch.variables.get(&name).filter(|(_, value)| !value.is_empty()).cloned()
+        {
+            analysis.set(key, &name, value, &at);
+            analysis.launch.spellings.insert((at, name.to_lowercase()), format!("{name}="));
+        }
+    }
+}
+
+fn listener(analysis: &mut Analysis) {
+    let hosts = analysis.value("postgresql.listen").map(|text| text.rsplit_once(':').map_or(text, |(hosts, _)| hosts));
+    let is_closed = hosts.and_then(|hosts| listening_host(hosts.split(','))).is_some_and(|host| host == LOCAL);
+    if is_closed && analysis.value("postgresql.connect_address").is_some_and(|text| host_of_address(text) != LOCAL) {
+        unreachable(analysis, "postgresql.listen", "postgresql.connect_address", &[Failover]);
+    }
 }
 
 /// The mapping at a path of keys.
@@ -171,6 +201,14 @@ impl Reader<'_> {
             } else if needs_mapping {
                 let message = format!("{path} is not a mapping");
                 self.analysis.report_at(Rejected, &path, &at, message, "Write indented `key: value` lines below it");
+            } else if ["bootstrap.initdb", "postgresql.basebackup"].contains(&section) && !node.items().is_empty() {
+                // Each item is an option, with or without a value.
+                for item in node.items() {
+                    self.flatten(&format!("{path}."), item);
+                    if let Some(option) = item.as_text().map(|option| format!("{path}.{option}")) {
+                        self.analysis.set(&option, &option, "", &self.file.at(item.location));
+                    }
+                }
             } else if path.ends_with(".pg_hba") && !key.contains('.') {
                 let rules: Vec<_> = node.items().iter().map(yaml::text).collect();
                 self.analysis.set(&path, &path, rules.join("\n"), &at);

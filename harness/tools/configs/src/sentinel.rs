@@ -201,7 +201,7 @@ fn apply(
 fn atoi(text: &str) -> i64 {
     let sign = usize::from(text.starts_with(['+', '-']));
     let digits = text[sign..].bytes().take_while(u8::is_ascii_digit).count();
-    text[..sign + digits].parse().unwrap_or(0)
+    i64::from(text[..sign + digits].parse::<i64>().unwrap_or(0) as i32)
 }
 
 fn check_primary(primary: &str, analysis: &mut Analysis) {

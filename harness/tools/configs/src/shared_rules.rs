@@ -1,43 +1,69 @@
 //! Rules and messages that apply to more than one product.
 
-use std::path::{Component, Path, PathBuf};
+use std::path::Path;
 
-use crate::Guarantee::Durability;
-use crate::Impact::{Rejected, Undetermined, Violates, Warning};
-use crate::source::{Source, quote};
+use crate::Guarantee::{self, Durability};
+use crate::Impact::{Rejected, Violates, Warning};
+use crate::accounting::Part;
+use crate::source::{Source, normalize, quote};
 use crate::{Analysis, Location};
+
+/// The storage that a path on a host implies. Source: file-hierarchy(7).
+pub(crate) enum Medium {
+    Disk,
+    Memory,
+    /// A place that is cleared at boot or after some days, or whose name suggests memory.
+    Scratch,
+    /// A variable decides.
+    Variable,
+}
+
+pub(crate) fn medium(directory: &str) -> Medium {
+    const MEMORY: [&str; 4] = ["/dev", "/run", "/var/run", "/var/lock"];
+    // Only the text before the first variable, command or template placeholder is known.
+    let (known, variable) = directory.split_at(directory.find(['$', '`', '{']).unwrap_or(directory.len()));
+    let path = normalize(Path::new(known));
+    let under = |root: &&str| path.starts_with(root);
+    // Removable disks are mounted under /run/media, and Docker Desktop's under /run/desktop.
+    if MEMORY.iter().any(under) && !["/run/media", "/run/desktop"].iter().any(under) {
+        Medium::Memory
+    } else if !variable.is_empty() && MEMORY.iter().any(|root| root.starts_with(known)) {
+        Medium::Variable
+    } else if ["/tmp", "/var/tmp"].iter().any(under) || ["ramdisk", "tmpfs"].iter().any(|name| known.contains(name)) {
+        Medium::Scratch
+    } else {
+        Medium::Disk
+    }
+}
 
 /// Checks that the directory in the setting `key` survives a reboot.
 pub(crate) fn persistent_directory(analysis: &mut Analysis, key: &str) {
-    const MEMORY: [&str; 3] = ["/dev/shm", "/run", "/var/run"];
-    let Some(directory) = analysis.get(key) else { return };
-    // Only the text before the first variable, command or template placeholder is known.
-    let (known, variable) = directory.split_at(directory.find(['$', '`', '{']).unwrap_or(directory.len()));
-    let mut path = PathBuf::new();
-    for component in Path::new(known).components() {
-        match component {
-            Component::ParentDir if path.is_absolute() => drop(path.pop()),
-            other => path.push(other),
+    let Some(directory) = analysis.get(key).filter(|_| !analysis.launch.is_container) else { return };
+    let (setting, shown) = (&analysis.settings[key], quote(&directory));
+    let doubt = match medium(&directory) {
+        Medium::Disk => return,
+        Medium::Scratch => "is a temporary directory, which many systems clear",
+        Medium::Variable => "depends on a variable, which can name a memory file system",
+        Medium::Memory => {
+            let advice = "Stop the server without rebooting, copy the directory to a persistent disk, and only then \
+                          change the setting: a server that starts on an empty directory has lost its data";
+            let message = format!("{shown} is on a memory file system, so a reboot loses the data");
+            return analysis.report(Violates(Durability), key, message, advice);
         }
-    }
-    let under = |root: &&str| path.starts_with(root);
-    let advice = "Stop the server without rebooting, copy the directory to a persistent disk, and only then change the \
-                  setting: a server that starts on an empty directory has lost its data";
-    // Removable disks are mounted under /run/media.
-    if MEMORY.iter().any(under) && !under(&"/run/media") {
-        let message = format!("{} is on a memory file system, so a reboot loses the data", quote(&directory));
-        analysis.report(Violates(Durability), key, message, advice);
-    } else if !variable.is_empty() && MEMORY.iter().any(|root| root.starts_with(known)) {
-        let message = format!("{} depends on a variable, which can name a memory file system", quote(&directory));
-        analysis.report(Undetermined(Durability), key, message, "Write out the path that the server uses now");
-    } else if under(&"/tmp") {
-        let message = format!("{} is under /tmp, which many systems clear at boot", quote(&directory));
-        analysis.report(Warning, key, message, advice);
-    }
+    };
+    analysis.report_part(&Part::new(&setting.name, &setting.location, format!("{shown} {doubt}")), &[Durability]);
+}
+
+/// Reports a server that listens, by the setting `key`, only where its peers do not connect. A proxy could forward them.
+pub(crate) fn unreachable(analysis: &mut Analysis, key: &str, advertised: &str, guarantees: &[Guarantee]) {
+    let Some(setting) = analysis.settings.get(key).or(analysis.settings.get(advertised)) else { return };
+    let message = format!("The other servers cannot reach this one: {key} does not cover the address in {advertised}");
+    analysis.report_part(&Part::new(&setting.name, &setting.location, message), guarantees);
 }
 
 /// Warns of a key that the product ignores, and that is probably meant as `known`.
 pub(crate) fn warn_ignored(analysis: &mut Analysis, name: &str, at: &Location, known: &str) {
+    analysis.ignored.insert(name.into());
     let message = format!("{} ignores {}", analysis.product.name(), quote(name));
     analysis.report_at(Warning, name, at, message, format!("Did you mean `{known}`?"));
 }

@@ -1,27 +1,40 @@
 //! Bounded reading of a configuration file and the files that it includes.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::fs::File;
-use std::io::Read;
-use std::path::{Path, PathBuf};
+use std::io::{self, Read};
+use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
 
 /// The limit on the size of one file.
-const MAX_FILE_BYTES: usize = 1 << 20;
+pub(crate) const MAX_FILE_BYTES: usize = 1 << 20;
 /// The limit on the size of all files together. A file counts each time that it is included.
-const MAX_TOTAL_BYTES: usize = 4 << 20;
+pub(crate) const MAX_TOTAL_BYTES: usize = 4 << 20;
 /// The limit on the number of includes, and on the entries of an included directory.
 pub(crate) const MAX_FILES: usize = 1_000;
 /// The limit on include nesting, which is PostgreSQL's own.
 pub(crate) const MAX_INCLUDE_DEPTH: usize = 10;
 
+/// A piece of text, with the line that holds it.
+pub(crate) type Line = (Location, String);
+/// Contents that replace those on disk, by absolute path.
+pub(crate) type Overlay = BTreeMap<PathBuf, String>;
+
 /// A line of a file.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Location {
     /// The file's path as given or as included.
     pub file: Arc<Path>,
     /// The line number, starting at 1.
     pub line: usize,
+}
+
+impl Location {
+    /// Another line of the same file.
+    pub(crate) fn on(&self, line: usize) -> Location {
+        Location { file: self.file.clone(), line }
+    }
 }
 
 impl fmt::Display for Location {
@@ -53,14 +66,13 @@ pub(crate) struct Source {
     /// Canonical paths of the files that include this one, outermost first, followed by its own.
     chain: Vec<PathBuf>,
     /// If the text was taken out of a larger input, the line of the input for each of its own.
-    origins: Option<Vec<usize>>,
+    origins: Option<Vec<Location>>,
 }
 
 impl Source {
     pub(crate) fn at(&self, line: usize) -> Location {
-        let origin =
-            |origins: &Vec<usize>| origins.get(line.saturating_sub(1)).or(origins.last()).copied().unwrap_or(1);
-        Location { file: self.path.clone(), line: self.origins.as_ref().map_or(line, origin) }
+        let origin = self.origins.as_ref().and_then(|all| all.get(line.saturating_sub(1)).or(all.last()));
+        origin.cloned().unwrap_or_else(|| Location { file: self.path.clone(), line })
     }
 
     /// Whether the text was taken out of a larger input, so that its paths do not refer to this machine.
@@ -83,21 +95,22 @@ pub(crate) struct Loader {
     paths: Vec<PathBuf>,
     includes: usize,
     total_bytes: usize,
+    pub(crate) overlay: Overlay,
 }
 
 impl Loader {
     /// Starts with the main file.
     pub(crate) fn open(path: &Path, contents: &[u8]) -> Result<(Loader, Source), Error> {
-        let mut loader = Loader { paths: Vec::new(), includes: 0, total_bytes: 0 };
+        let mut loader = Loader { paths: Vec::new(), includes: 0, total_bytes: 0, overlay: Overlay::new() };
         let source = loader.decode(path, contents, vec![path.canonicalize().unwrap_or_else(|_| path.to_owned())])?;
         Ok((loader, source))
     }
 
-    /// Starts with lines that were taken out of the file at `path`, each with its line number there.
-    pub(crate) fn embedded(path: &Path, lines: &[(usize, String)]) -> Result<(Loader, Source), Error> {
+    /// Starts with lines that were taken out of the file at `path`, or out of the files that it names.
+    pub(crate) fn embedded(path: &Path, lines: &[Line]) -> Result<(Loader, Source), Error> {
         let text = lines.iter().map(|(_, text)| text.as_str()).collect::<Vec<_>>().join("\n");
         let (loader, source) = Loader::open(path, text.as_bytes())?;
-        Ok((loader, Source { origins: Some(lines.iter().map(|(line, _)| *line).collect()), ..source }))
+        Ok((loader, Source { origins: Some(lines.iter().map(|(at, _)| at.clone()).collect()), ..source }))
     }
 
     /// Reads `path`, which the directive at `at` in `parent` names.
@@ -114,17 +127,9 @@ impl Loader {
             return Err(failed(&format!("includes are nested deeper than {MAX_INCLUDE_DEPTH} levels")));
         }
         self.count_include(at)?;
-        // Opening a FIFO or a terminal would block.
-        if !canonical.is_file() && canonical != Path::new("/dev/null") {
-            return Err(failed(&"not a regular file"));
-        }
-        // So would reading past the stated length of some files in /proc.
-        let mut contents = Vec::new();
-        let mut read = |file: File| {
-            let length = file.metadata()?.len().min(MAX_FILE_BYTES as u64 + 1);
-            file.take(length).read_to_end(&mut contents)
-        };
-        File::open(&canonical).and_then(&mut read).map_err(|error| failed(&error))?;
+        let contents =
+            self.overlay.get(&absolute(path)).map_or_else(|| read_regular(&canonical), |text| Ok(text.clone().into()));
+        let contents = contents.map_err(|error| failed(&error))?;
         self.decode(path, &contents, parent.chain.iter().cloned().chain([canonical]).collect())
     }
 
@@ -161,6 +166,34 @@ impl Loader {
     pub(crate) fn into_paths(self) -> Vec<PathBuf> {
         self.paths
     }
+}
+
+/// Reads a file, up to one byte more than the limit.
+pub(crate) fn read_regular(path: &Path) -> io::Result<Vec<u8>> {
+    // Opening a FIFO or a terminal would block. So would reading past the stated length of some files in /proc.
+    let metadata = path.metadata()?;
+    if !metadata.is_file() && path.canonicalize()? != Path::new("/dev/null") {
+        return Err(io::Error::other("not a regular file"));
+    }
+    let mut contents = Vec::new();
+    File::open(path)?.take(metadata.len().min(MAX_FILE_BYTES as u64 + 1)).read_to_end(&mut contents)?;
+    Ok(contents)
+}
+
+/// A path without `.` and `..`.
+pub(crate) fn normalize(path: &Path) -> PathBuf {
+    let mut normal = PathBuf::new();
+    for component in path.components() {
+        match component {
+            Component::ParentDir if normal.is_absolute() => drop(normal.pop()),
+            other => normal.push(other),
+        }
+    }
+    normal
+}
+
+pub(crate) fn absolute(path: &Path) -> PathBuf {
+    normalize(&std::path::absolute(path).unwrap_or_else(|_| path.into()))
 }
 
 /// Resolves a path that the product resolves against its working directory, which no file states. The file's own

@@ -1,32 +1,23 @@
 //! Names and enum values that the catalogs do not have.
 //!
-//! A catalog can lag behind the product, so only an evident mistake counts as a rejection. Anything else is a warning,
-//! or leaves the guarantees undetermined if it may concern them, until [`crate::probe`] asks the installed server.
+//! A catalog can lag behind the product, so only an evident mistake counts as a rejection. Anything else leaves the
+//! guarantees undetermined, unless the installed server refuses it or the user vouches for it.
 
-use crate::Impact::{Rejected, Warning};
+use crate::Impact::Rejected;
+use crate::accounting::Part;
 use crate::analysis::Unrecognized;
 use crate::catalog::{Catalog, closest};
 use crate::shared_rules::reject_value;
 use crate::source::quote;
-use crate::{Analysis, Location};
+use crate::{Analysis, Guarantee, Location};
 
 /// The limit on the lines of one configuration that the installed server is asked about.
 const MAX_PROBES: usize = 20;
-
-/// Parts of the names of the settings that a guarantee depends on, without separators.
-const DECISIVE: [&str; 7] =
-    ["fsync", "appendonly", "maxmemorypolicy", "synchronouscommit", "synchronousstandby", "fullpage", "wallevel"];
 
 /// Whether `text` can be a name or an enum value. Such a word needs no quoting, and names no other directory.
 fn is_word(text: &str) -> bool {
     let is_valid = |c: char| c.is_ascii_alphanumeric() || "-_".contains(c);
     text.len() <= 80 && text.starts_with(|c: char| c.is_ascii_alphanumeric()) && text.chars().all(is_valid)
-}
-
-/// Whether a setting of this name can affect a guarantee.
-pub(crate) fn is_decisive(name: &str) -> bool {
-    let name = name.to_ascii_lowercase().replace(['-', '_'], "");
-    DECISIVE.iter().any(|part| name.contains(part))
 }
 
 /// Reports a name that is not in the catalog. `releases` describes the releases that the catalog covers.
@@ -80,13 +71,5 @@ pub(crate) fn value(analysis: &mut Analysis, name: &str, members: &'static str, 
 }
 
 fn report_doubt(analysis: &mut Analysis, Unrecognized { name, at, .. }: &Unrecognized, message: &str) {
-    let advice = "A server that does not know it refuses to start; validate where the server is installed";
-    // The first line that the server is not asked about stands for all of them.
-    let is_first_unasked = analysis.unrecognized.len() >= MAX_PROBES && !analysis.has_unasked_lines;
-    analysis.has_unasked_lines |= is_first_unasked;
-    if is_decisive(name) || is_first_unasked {
-        analysis.report_undetermined(name, at, message, advice);
-    } else {
-        analysis.report_at(Warning, name, at, message, advice);
-    }
+    analysis.report_part(&Part::new(name, at, message), &Guarantee::ALL);
 }

@@ -4,10 +4,10 @@ use std::path::Path;
 
 use duress_artifacts::ci::relative_path;
 use duress_checker_api::{Tally, Verdict, text};
-use duress_configs::{Analysis, Finding, Guarantee, Impact, Member, Setting, Status};
+use duress_configs::{Analysis, Finding, Guarantee, Impact, Member, Product, Setting, Startup, Status};
 use duress_report::ci::{CiCheck, CiRun};
 
-use crate::output::config_file::{GuaranteeRow, SettingRow};
+use crate::output::config_file::{DeploymentRow, GuaranteeRow, SettingRow};
 use crate::output::{RuleRow, ValidateDetails, ValidateOutput};
 
 /// The limit on the unexamined settings that the text lists. JSON has all of them.
@@ -17,6 +17,7 @@ const MAX_LISTED_SETTINGS: usize = 200;
 pub struct ConfigAssessment<'a> {
     path: &'a Path,
     analysis: &'a Analysis,
+    selected: Vec<Guarantee>,
     required: Vec<Guarantee>,
     /// Invalid if the product rejects the file, and otherwise the worst verdict on a required guarantee.
     pub verdict: Verdict,
@@ -25,11 +26,11 @@ pub struct ConfigAssessment<'a> {
 impl<'a> ConfigAssessment<'a> {
     /// An empty `selected` stands for the default guarantees.
     pub fn new(path: &'a Path, analysis: &'a Analysis, selected: &[Guarantee]) -> ConfigAssessment<'a> {
-        let selected = if selected.is_empty() { &analysis.default_guarantees } else { selected };
-        let required: Vec<_> = Guarantee::ALL.into_iter().filter(|guarantee| selected.contains(guarantee)).collect();
+        let wanted = if selected.is_empty() { &analysis.default_guarantees } else { selected };
+        let required: Vec<_> = Guarantee::ALL.into_iter().filter(|guarantee| wanted.contains(guarantee)).collect();
         let worst = required.iter().map(|guarantee| analysis.status(*guarantee)).max().unwrap_or(Status::Undetermined);
         let verdict = if analysis.rejected() { Verdict::Invalid } else { verdict_of(worst) };
-        ConfigAssessment { path, analysis, required, verdict }
+        ConfigAssessment { path, analysis, selected: selected.into(), required, verdict }
     }
 
     /// The required guarantees that have this status, as in "durability and failover".
@@ -44,14 +45,41 @@ impl<'a> ConfigAssessment<'a> {
         self.analysis.assumption.as_deref().filter(|_| matters)
     }
 
+    /// The verdict, with the limits of the evidence for it.
     fn summary(&self) -> String {
-        let product = self.analysis.product.name();
+        let mut sentences = vec![self.conclusion()];
+        let trusted = Vec::from_iter(self.analysis.trusted.iter().cloned());
+        sentences.extend((!trusted.is_empty()).then(|| format!("Trusted: {}.", trusted.join(", "))));
+        sentences.extend(self.analysis.startup.iter().filter(|_| !self.analysis.rejected()).map(startup_text));
+        sentences.join(" ")
+    }
+
+    /// The names of the input's products.
+    fn products(&self) -> String {
+        let all = || self.analysis.deployments.iter().chain([self.analysis]);
+        let present = Product::ALL.into_iter().filter(|product| all().any(|one| one.product == *product));
+        present.map(Product::name).collect::<Vec<_>>().join(" and ")
+    }
+
+    /// The verdict on each of several unrelated deployments.
+    fn deployments(&self) -> Vec<DeploymentRow> {
+        let row = |one: &Analysis| DeploymentRow {
+            name: one.name(),
+            product: one.product.id().into(),
+            verdict: ConfigAssessment::new(self.path, one, &self.selected).verdict,
+        };
+        self.analysis.deployments.iter().map(row).collect()
+    }
+
+    fn conclusion(&self) -> String {
+        let rejected = self.analysis.deployments.iter().find(|one| one.rejected());
+        let product = rejected.map_or_else(|| self.products(), |one| one.product.name().into());
         let provided = self.required_with(Status::Provided);
         match self.verdict {
             _ if self.analysis.rejected() => format!("UNSAFE: {product} does not start with this configuration."),
             Verdict::Valid => {
                 let assuming = self.assumption().map(|text| format!(", assuming that {text}")).unwrap_or_default();
-                format!("SAFE for {provided}, as far as the examined {product} settings show{assuming}.")
+                format!("SAFE for {provided} with these {product} settings{assuming}.")
             }
             Verdict::Unknown => {
                 format!(
@@ -110,23 +138,28 @@ impl<'a> ConfigAssessment<'a> {
         if !unexamined.is_empty() {
             let names: Vec<_> = unexamined.iter().take(MAX_LISTED_SETTINGS).map(|setting| &*setting.name).collect();
             let more = if unexamined.len() > names.len() { ", and more (see --json)" } else { "" };
-            lines.push(format!("Not examined: {}{more}.", names.join(", ")));
+            lines.push(format!("Harmless unless reported above: {}{more}.", names.join(", ")));
         }
-        lines.push(format!("Not visible in the file: {}.", self.analysis.product.external_overrides()));
+        lines.push(format!("Not visible in the input: {}.", self.analysis.external_overrides()));
         lines
     }
 
     /// The findings, the coverage and the verdict, for a terminal.
     pub fn text(&self) -> String {
         let analysis = self.analysis;
-        let mut lines = vec![format!("{}: {}", self.path.display(), analysis.product.name())];
+        let mut lines = vec![format!("{}: {}", self.path.display(), self.products())];
         lines.extend(analysis.files.iter().skip(1).map(|file| format!("  also read {}", file.display())));
         if !analysis.members.is_empty() {
             let members: Vec<_> = analysis.members.iter().take(MAX_LISTED_SETTINGS).map(member_text).collect();
             lines.push(format!("  members: {}", members.join(", ")));
         }
         for finding in &analysis.findings {
+            let has_twin = |guarantee| {
+                analysis.findings.contains(&Finding { impact: Impact::Undetermined(guarantee), ..finding.clone() })
+            };
             let label = match finding.impact {
+                Impact::Undetermined(Guarantee::Failover) if has_twin(Guarantee::Durability) => continue,
+                Impact::Undetermined(Guarantee::Durability) if has_twin(Guarantee::Failover) => "undetermined".into(),
                 Impact::Rejected => "rejected at startup".into(),
                 Impact::Violates(guarantee) => format!("breaks {}{}", guarantee.id(), self.note(guarantee)),
                 Impact::Undetermined(guarantee) => format!("{} undetermined{}", guarantee.id(), self.note(guarantee)),
@@ -149,6 +182,12 @@ impl<'a> ConfigAssessment<'a> {
             let note = self.note(guarantee);
             lines.push(format!("{:<10}  {status:<12}  {}{note}", guarantee.id(), guarantee.statement()));
         }
+        lines.extend((!analysis.deployments.is_empty()).then(String::new));
+        lines.extend(
+            self.deployments()
+                .iter()
+                .map(|one| format!("{:<10}  {} ({})", safety_name(one.verdict), one.name, one.product)),
+        );
         lines.extend([String::new(), self.summary()]);
         lines.iter().map(|line| printable(line) + "\n").collect()
     }
@@ -195,6 +234,12 @@ impl<'a> ConfigAssessment<'a> {
                 examined: Some(analysis.settings.values().filter(|one| one.examined).map(setting).collect()),
                 unexamined: Some(self.unexamined().into_iter().map(setting).collect()),
                 assumption: self.assumption().map(String::from),
+                startup_checked: Some(
+                    !analysis.startup.is_empty()
+                        && analysis.startup.iter().all(|one| matches!(one, Startup::Checked { .. })),
+                ),
+                trusted: Some(analysis.trusted.iter().cloned().collect()),
+                deployments: Some(self.deployments()).filter(|rows| !rows.is_empty()),
                 real_runs: Some(Vec::new()),
                 ..Default::default()
             },
@@ -242,6 +287,17 @@ impl<'a> ConfigAssessment<'a> {
             counterexample: steps,
             ..CiRun::default()
         }
+    }
+}
+
+fn startup_text(startup: &Startup) -> String {
+    match startup {
+        Startup::Checked { server, omitted } if omitted.is_empty() => format!("Start-up was checked with {server}."),
+        Startup::Checked { server, omitted } => format!(
+            "Start-up was checked with {server}, except for {}, which that release refuses.",
+            text::list(omitted, 5)
+        ),
+        Startup::NotChecked(cause) => format!("Start-up was not checked: {cause}."),
     }
 }
 

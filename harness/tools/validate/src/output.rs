@@ -82,6 +82,15 @@ pub struct ValidateDetails {
     /// The part of the topology that the verdict assumes because the files omit it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub assumption: Option<String>,
+    /// Whether the installed servers started with the configuration.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub startup_checked: Option<bool>,
+    /// The parts of the input that `--trust` settled.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub trusted: Option<Vec<String>>,
+    /// The verdict on each deployment, if the input has several unrelated ones.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub deployments: Option<Vec<config_file::DeploymentRow>>,
     /// The change of settings for the broken guarantees of a configuration file.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub patch: Option<PatchRow>,

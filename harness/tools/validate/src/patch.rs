@@ -9,6 +9,7 @@ fn edit_text(edit: &Edit) -> String {
     let (file, text) = (edit.file.display(), &edit.text);
     match edit.line {
         Some(line) => format!("  {file}:{line}: change to  {text}"),
+        None if let Some(place) = edit.command_line() => format!("  {file}: to {place}, add  {text}"),
         None if edit.section.is_empty() => format!("  {file}: add  {text}"),
         None => format!("  {file}: under {}, add  {text}", edit.section),
     }

@@ -1,6 +1,6 @@
 //! A Compose file as a target: each container is a node, on the network and disks that faults apply to.
 //!
-//! 1. `load` resolves the files into one document when the scenario is read. Stored runs keep that document.
+//! 1. `duress-compose-file` resolves the files into one document when the scenario is read. Stored runs keep that document.
 //! 2. `model` reads its services, and `layout` assigns them to nodes.
 //! 3. `storage` and `names` plan a node's mounts and host names.
 //! 4. `container` runs inside each container, where it starts the service and watches its readiness.
@@ -8,19 +8,15 @@
 
 mod container;
 mod exits;
-mod field;
 mod layout;
-mod load;
 mod model;
 mod names;
 mod options;
 mod resolve;
-mod shell_words;
 mod storage;
 mod target;
 #[cfg(test)]
 mod tests;
-mod yaml;
 
 use duress_adapter::TargetAdapter;
 

@@ -4,9 +4,9 @@ use std::path::Path;
 
 use duress_core::plugin::{OptionError, Opts, Value};
 
-use crate::load::{self, Input, Request, Variables};
 use crate::model::Project;
-use crate::yaml::{self, Node};
+use duress_compose_file::load::{self, Input, Request, Variables};
+use duress_compose_file::yaml::{self, Node};
 
 /// Loads the project that `options` name. `base` is the scenario's directory.
 ///

@@ -71,7 +71,7 @@ fn usages(layout: &ComposeLayout) -> BTreeMap<Store<'_>, Usage> {
 pub(crate) fn warnings(layout: &ComposeLayout) -> Vec<String> {
     let shared = usages(layout).into_iter().filter(|(_, usage)| usage.is_shared()).map(|(store, _)| match store {
         Store::Volume(name) => name.to_owned(),
-        Store::Host(path) => super::yaml::shorten(&path.to_string_lossy(), 200),
+        Store::Host(path) => duress_compose_file::yaml::shorten(&path.to_string_lossy(), 200),
     });
     let shared = Some(shared.collect::<Vec<_>>().join(", ")).filter(|names| !names.is_empty());
     shared

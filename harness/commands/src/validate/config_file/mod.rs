@@ -9,10 +9,11 @@ use std::process::ExitCode;
 
 use clap::Args;
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
-use duress_configs::patch::Patch;
-use duress_configs::{Analysis, Guarantee, Product};
+use duress_configs::patch::{Input, Patch};
+use duress_configs::sandbox::Programs;
+use duress_configs::{Analysis, Guarantee, InstalledServers, Product};
 use duress_engine::{Failure, files, program};
-use duress_report::text::shell_path;
+use duress_report::text::{shell_path, shell_word};
 use duress_validate::config_file::{ConfigAssessment, printable};
 use duress_validate::guarantees::Check;
 
@@ -38,6 +39,15 @@ pub(super) struct FileArgs {
     /// The product that reads the file [default: detected from the file]
     #[arg(long, value_name = "NAME", value_parser = product_parser())]
     product: Option<Product>,
+    /// Check only the deployment of this workload or service
+    #[arg(long, value_name = "NAME", conflicts_with = "companions")]
+    server: Option<String>,
+    /// Vouch that a part of the input with an unknown effect is harmless; may be repeated
+    #[arg(long, value_name = "NAME")]
+    trust: Vec<String>,
+    /// Write the patch as a diff for `patch -p1` or `git apply`
+    #[arg(long, value_name = "FILE")]
+    patch: Option<PathBuf>,
 }
 
 fn guarantee_parser() -> PossibleValuesParser {
@@ -56,78 +66,123 @@ fn product_parser() -> impl TypedValueParser<Value = Product> {
 
 /// Validates the file argument if it is a configuration file. Returns `None` for a scenario.
 pub(super) fn validate(args: &ValidateArgs) -> Result<Option<ExitCode>, Failure> {
-    let FileArgs { run, guarantee: selected, product, companions } = &args.file;
+    let FileArgs { run, guarantee: selected, product, companions, server, trust, patch: diff } = &args.file;
+    let mut inputs = Vec::new();
     let mut analyses =
-        args.scenario_args.scenario.as_deref().map_or(Ok(Vec::new()), |path| analyze(path, *product, false))?;
+        args.scenario_args.scenario.as_deref().map_or(Ok(Vec::new()), |path| analyze(path, *product, &mut inputs))?;
     let (Some(path), Some(first)) = (&args.scenario_args.scenario, analyses.first()) else {
-        if *run || product.is_some() || !selected.is_empty() || !companions.is_empty() {
-            let message = "--run, --guarantee, --product and a second file need a configuration file, such as \
-                           postgresql.conf or redis.conf";
+        let names_part = server.is_some() || !trust.is_empty();
+        if *run || names_part || diff.is_some() || product.is_some() || !selected.is_empty() || !companions.is_empty() {
+            let message = "--run, --guarantee, --product, --server, --trust, --patch and a second file need a \
+                           configuration file, such as postgresql.conf or redis.conf";
             return Err(add_hint(args, Failure::Usage(message.into())));
         }
         return Ok(None);
     };
     refuse_scenario_options(args, path, first.product)?;
     for path in companions {
-        let more = analyze(path, *product, true)?;
+        let more = analyze(path, *product, &mut inputs)?;
         if more.is_empty() {
             return Err(Failure::Usage(format!("{} was not recognized as a configuration file", path.display())));
         }
         analyses.extend(more);
     }
-    if let Some(gap) = analyses.iter().find_map(duress_configs::unread).filter(|_| *run) {
-        let place = gap.location.as_ref().map(|location| format!("{location}: ")).unwrap_or_default();
-        let message = format!("{place}--run needs all of the server's settings. {}. {}", gap.message, gap.advice);
-        return Err(Failure::Usage(printable(&message)));
-    }
-    analyses.iter_mut().for_each(duress_configs::ask_installed_server);
-    let mut analysis = Analysis::join(analyses).map_err(|message| Failure::Usage(printable(&message)))?;
-    // Manifests hold several configurations in one file.
-    analysis.files.dedup();
-    let path = analysis.files.first().unwrap_or(path);
     let is_selected = |id: &str| selected.iter().any(|name| name == id);
+    let guarantees: Vec<_> = Guarantee::ALL.into_iter().filter(|one| is_selected(one.id())).collect();
+    if let Some(name) = selected.iter().find(|name| !run && guarantees.iter().all(|one| one.id() != *name)) {
+        return Err(Failure::Usage(format!("--guarantee {name} has no static rules; add --run")));
+    }
+    let analysis = combine(&args.file, analyses, &guarantees).map_err(|message| Failure::Usage(printable(&message)))?;
+    let path = analysis.files.first().unwrap_or(path);
+    let patch = Patch::new(&analysis, if guarantees.is_empty() { &analysis.default_guarantees } else { &guarantees });
+    if let Some(file) = diff {
+        write_diff(file, patch.as_ref(), &inputs, &analysis)
+            .map_err(|message| Failure::Usage(printable(&format!("--patch: {message}"))))?;
+    }
     if *run && !analysis.rejected() {
         let covers =
             |check: &Check| is_selected(check.id()) || check.guarantee().is_some_and(|one| is_selected(one.id()));
         return run::run(args, path, &analysis, &Check::ALL.into_iter().filter(covers).collect::<Vec<_>>()).map(Some);
     }
-    let guarantees: Vec<_> = Guarantee::ALL.into_iter().filter(|one| is_selected(one.id())).collect();
-    if let Some(name) = selected.iter().find(|name| !run && guarantees.iter().all(|one| one.id() != *name)) {
-        return Err(Failure::Usage(format!("--guarantee {name} has no static rules; add --run")));
-    }
     let (outcome, json) = (ConfigAssessment::new(path, &analysis, &guarantees), args.scenario_args.json);
-    let patch = Patch::new(&analysis, if guarantees.is_empty() { &analysis.default_guarantees } else { &guarantees });
     if json {
         let mut output = outcome.json();
         output.details.patch = patch.as_ref().map(duress_validate::patch::json);
         console::json(None, &output);
     } else if analysis.rejected() {
-        println!("{}\nNothing was run. Correct the file, then test it on real servers with --run.", outcome.text());
+        println!(
+            "{}\nNo faults were injected. Correct the file, then test it on real servers with --run.",
+            outcome.text()
+        );
     } else {
         print!("{}", outcome.text());
         patch.iter().for_each(run_report::print_patch);
-        println!("\nNothing was run. To test these settings on real servers under faults:");
-        console::print_unwrapped(&format!("  {}", run_command(args)));
+        if duress_configs::unread(&analysis).is_none() {
+            println!("\nNo faults were injected. To test these settings on real servers under faults:");
+            console::print_unwrapped(&printable(&format!("  {}", run_command(args, &analysis))));
+        }
     }
     Ok(Some(reports::publish_with_exit_code(&args.reports, &outcome.ci_reports(), outcome.verdict, json)))
 }
 
+/// Asks the installed servers, and joins the configurations that belong together.
+fn combine(args: &FileArgs, mut analyses: Vec<Analysis>, guarantees: &[Guarantee]) -> Result<Analysis, String> {
+    let servers = InstalledServers::new(Programs::from_environment());
+    analyses.iter_mut().for_each(|analysis| servers.ask(analysis));
+    let mut analysis = match args.companions.is_empty() {
+        true => Analysis::separate(analyses, guarantees, args.server.as_deref())?,
+        false => Analysis::join(analyses)?,
+    };
+    analysis.trust(&args.trust);
+    for name in args.trust.iter().filter(|name| !analysis.trusted.contains(*name)) {
+        engine().warn(&printable(&format!("warning: --trust={name} settles no finding")));
+    }
+    if args.run && !analysis.deployments.is_empty() {
+        let names: Vec<_> = analysis.deployments.iter().map(Analysis::name).collect();
+        return Err(format!("--run tests one deployment; add --server with one of: {}", names.join(", ")));
+    }
+    if let Some(gap) = duress_configs::unread(&analysis).filter(|_| args.run) {
+        let place = gap.location.as_ref().map(|location| format!("{location}: ")).unwrap_or_default();
+        return Err(format!("{place}--run needs all of the server's settings. {}. {}", gap.message, gap.advice));
+    }
+    Ok(analysis)
+}
+
+/// Without edits the file is empty, so that an earlier diff cannot be taken for this one.
+fn write_diff(file: &Path, patch: Option<&Patch>, inputs: &[Input], analysis: &Analysis) -> Result<(), String> {
+    let is_input =
+        |path: PathBuf| analysis.files.iter().any(|input| input.canonicalize().is_ok_and(|input| input == path));
+    if file.is_file()
+        && (file.canonicalize().is_ok_and(is_input)
+            || std::fs::read(file).is_ok_and(|old| !old.is_empty() && !old.starts_with(b"--- ")))
+    {
+        return Err(format!("{} exists and is not a diff; name a new file", file.display()));
+    }
+    let diff = patch.map_or(Ok(String::new()), |patch| patch.diff(inputs))?;
+    std::fs::write(file, diff).map_err(|error| format!("cannot write {}: {error}", file.display()))
+}
+
 /// Applies the static rules to each configuration in a file. A scenario has none.
-fn analyze(path: &Path, product: Option<Product>, is_companion: bool) -> Result<Vec<Analysis>, Failure> {
+fn analyze(path: &Path, product: Option<Product>, inputs: &mut Vec<Input>) -> Result<Vec<Analysis>, Failure> {
     let contents = files::read(path)?;
     // `--product` names the servers' product, and their Sentinels' files may follow, or the other way round.
-    let is_partner = |found: &Product| is_companion && matches!(found, Product::Redis | Product::Sentinel);
+    let is_partner = |found: &Product| !inputs.is_empty() && matches!(found, Product::Redis | Product::Sentinel);
     let product = product.map(|product| duress_configs::detect(path, &contents).filter(is_partner).unwrap_or(product));
-    duress_configs::read(path, &contents, product).map_err(|error| Failure::Usage(printable(&error.to_string())))
+    let analyses = duress_configs::read(path, &contents, product);
+    inputs.push(Input { path: path.into(), contents, product });
+    analyses.map_err(|error| Failure::Usage(printable(&error.to_string())))
 }
 
 /// The current command with `--run`.
-fn run_command(args: &ValidateArgs) -> String {
-    let FileArgs { guarantee, product, companions, .. } = &args.file;
+fn run_command(args: &ValidateArgs, analysis: &Analysis) -> String {
+    let FileArgs { guarantee, product, companions, server, trust, .. } = &args.file;
     let mut arguments = vec![format!("{} validate --run", program::name())];
     arguments.extend(args.scenario_args.scenario.iter().chain(companions).map(|file| shell_path(file)));
     arguments.extend(product.map(|product| format!("--product {}", product.id())));
     arguments.extend((!guarantee.is_empty()).then(|| format!("--guarantee {}", guarantee.join(","))));
+    let server = server.clone().or(analysis.deployments.first().map(Analysis::name));
+    arguments.extend(server.map(|name| format!("--server={}", shell_word(&name))));
+    arguments.extend(trust.iter().map(|name| format!("--trust={}", shell_word(name))));
     arguments.join(" ")
 }
 

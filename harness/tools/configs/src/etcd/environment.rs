@@ -11,8 +11,9 @@ use super::{Format, SETTINGS, analyze_yaml, check_enum, record_unknown, rules};
 use crate::Impact::{Rejected, Undetermined, Warning};
 use crate::analysis::on_off;
 use crate::catalog::{Kind, closest};
+use crate::launch::Variables;
 use crate::shared_rules::{reject_value, warn_ignored};
-use crate::source::{Loader, Source, locate};
+use crate::source::{Line, Loader, Source, locate};
 use crate::yaml::prefixed_integer;
 use crate::{Analysis, Error, Location};
 
@@ -20,10 +21,10 @@ use crate::{Analysis, Error, Location};
 const ARGUMENT_VARIABLES: [&str; 5] = ["DAEMON_ARGS", "ETCD_OPTS", "ETCD_ARGS", "ETCD_OPTIONS", "ETCD_EXTRA_ARGS"];
 
 /// A value for one of etcd's flags, from a variable or from a command line.
-struct Flag {
-    name: String,
-    value: String,
-    at: Location,
+pub(crate) struct Flag {
+    pub(crate) name: String,
+    pub(crate) value: String,
+    pub(crate) at: Location,
 }
 
 /// Whether a line assigns one of etcd's variables.
@@ -44,12 +45,16 @@ fn split_assignment(line: &str) -> Option<(&str, &str)> {
 }
 
 pub(super) fn analyze(file: &Source, loader: &mut Loader, analysis: &mut Analysis) -> Result<(), Error> {
-    let variables = parse(file, analysis);
+    let arguments = analysis.launch.arguments.clone();
+    let variables = if arguments.is_some() { analysis.launch.variables.clone() } else { parse(file, analysis) };
     let mut flags = BTreeMap::new();
-    let mut command_line = Vec::new();
-    for (name, (value, at)) in variables {
+    let mut command_line = parse_flags(arguments.as_deref().unwrap_or_default());
+    for (name, (at, value)) in variables {
         match name.strip_prefix("ETCD_") {
-            _ if ARGUMENT_VARIABLES.contains(&&*name) => command_line.extend(split_flags(&value, &at)),
+            _ if arguments.is_none() && ARGUMENT_VARIABLES.contains(&&*name) => {
+                let words = value.split_whitespace().map(|word| (at.clone(), word.replace(['"', '\''], "")));
+                command_line.extend(parse_flags(&words.collect::<Vec<_>>()));
+            }
             // etcd treats an empty variable as unset.
             Some(_) if value.is_empty() => {}
             Some(suffix) if !suffix.contains(|c: char| c.is_ascii_lowercase()) => {
@@ -73,19 +78,31 @@ pub(super) fn analyze(file: &Source, loader: &mut Loader, analysis: &mut Analysi
     }
     for flag in command_line {
         let (name, at) = (flag.name.clone(), flag.at.clone());
-        let variable = flags.insert(name[2..].to_owned(), flag).filter(|earlier| earlier.name != name);
+        if name.contains(['$', '`']) {
+            let message = "The command line contains a variable or a command, which can add any flag";
+            analysis.report_undetermined(&name, &at, message, "Write the flags out");
+            continue;
+        }
+        let Some(key) = name.strip_prefix("--") else {
+            let advice = "Start each flag with `--`, and attach the value of a boolean with `=`";
+            analysis.report_at(Rejected, "", &at, "etcd refuses an argument that is not a flag", advice);
+            continue;
+        };
+        // Go checks every occurrence of a flag.
+        if let Some(Err(expected)) =
+            SETTINGS.get(key).filter(|_| !flag.value.contains(['$', '`'])).map(|(_, kind)| normalize(kind, &flag.value))
+        {
+            reject_value(analysis, &name, &flag.value, &at, &expected);
+        }
+        let variable = flags.insert(key.to_owned(), flag).filter(|earlier| earlier.name != name);
         if let Some(variable) = variable {
             let message = format!("{name} conflicts with the variable {}", variable.name);
             analysis.report_at(Rejected, &name, &at, message, "Remove one of the two");
         }
     }
-    let shell = is_for_shell(file);
+    let shell = is_for_shell(file) || arguments.is_some();
     let mut resolved = true;
     for (key, Flag { name, value, at }) in &flags {
-        if key.contains(['$', '`']) {
-            let message = "The command line contains a variable or a command, which can add any flag";
-            analysis.report_undetermined(name, at, message, "Write the flags out");
-        }
         let Some((_, kind)) = SETTINGS.get(key) else {
             record_unknown(analysis, key, name, value, at);
             continue;
@@ -114,7 +131,9 @@ pub(super) fn analyze(file: &Source, loader: &mut Loader, analysis: &mut Analysi
     if resolved {
         rules::check(analysis, Format::Environment);
     } else {
-        analysis.mark_replicated();
+        if flags.keys().any(|key| key == "initial-cluster" || key.starts_with("discovery")) {
+            analysis.mark_replicated();
+        }
         rules::durability(analysis);
     }
     Ok(())
@@ -134,34 +153,43 @@ fn is_for_shell(file: &Source) -> bool {
 }
 
 /// The last value of each variable.
-fn parse(file: &Source, analysis: &mut Analysis) -> BTreeMap<String, (String, Location)> {
-    let shell = is_for_shell(file);
-    let mut variables = BTreeMap::new();
-    let text = file.text.trim_start_matches('\u{feff}').replace("\r\n", "\n").replace('\r', "\n");
-    let mut chars = text.chars().peekable();
-    let mut line = 1;
+fn parse(file: &Source, analysis: &mut Analysis) -> Variables {
+    let (shell, mut variables) = (is_for_shell(file), Variables::new());
+    for (line, assignment) in read_assignments(&file.text, shell) {
+        let (at, message) = (file.at(line), "The line is not an assignment");
+        match assignment {
+            Some((name, Some(value))) => drop(variables.insert(name, (at, value))),
+            Some((name, None)) => {
+                analysis.report_undetermined(&name, &at, "A quote is never closed", "Close the quote")
+            }
+            None if shell => analysis.report_undetermined("", &at, message, "Validate a file without shell commands"),
+            None => analysis.report_at(Warning, "", &at, message, "systemd ignores it; write NAME=value"),
+        }
+    }
+    variables
+}
+
+/// A name, and its value unless a quote is never closed.
+type Assignment = (String, Option<String>);
+
+/// The number of each line that is not a comment, with its assignment if it is one.
+pub(crate) fn read_assignments(text: &str, shell: bool) -> Vec<(usize, Option<Assignment>)> {
+    let text = text.trim_start_matches('\u{feff}').replace("\r\n", "\n").replace('\r', "\n");
+    let (mut chars, mut line, mut assignments) = (text.chars().peekable(), 1, Vec::new());
     while chars.peek().is_some() {
-        let at = file.at(line);
-        let mut head = String::new();
+        let (first, mut head) = (line, String::new());
         while let Some(c) = chars.next_if(|c| *c != '\n' && !head.ends_with('=')) {
             head.push(c);
         }
-        if let Some((name, _)) = split_assignment(&head) {
-            match read_value(&mut chars, &mut line, shell) {
-                Some(value) => drop(variables.insert(name.to_owned(), (value, at))),
-                None => analysis.report_undetermined(name, &at, "A quote is never closed", "Close the quote"),
-            }
-        } else if !head.trim().is_empty() && !head.trim_start().starts_with(['#', ';']) {
-            let message = "The line is not an assignment";
-            match shell {
-                true => analysis.report_undetermined("", &at, message, "Validate a file without shell commands"),
-                false => analysis.report_at(Warning, "", &at, message, "systemd ignores it; write NAME=value"),
-            }
+        let head = head.trim_start();
+        if !head.is_empty() && !head.starts_with(['#', ';']) {
+            let name = split_assignment(head).filter(|_| shell || !head.starts_with("export "));
+            assignments.push((first, name.map(|(name, _)| (name.into(), read_value(&mut chars, &mut line, shell)))));
         }
         chars.by_ref().find(|c| *c == '\n');
         line += 1;
     }
-    variables
+    assignments
 }
 
 /// Reads a value up to the end of its last line, counting the lines that it spans. `None` if a quote is unclosed.
@@ -200,17 +228,20 @@ fn read_value(chars: &mut Peekable<Chars<'_>>, line: &mut usize, shell: bool) ->
     quote.is_none().then_some(value)
 }
 
-/// Splits a command line into flags. A flag without a value is a boolean that is set.
-fn split_flags(command_line: &str, at: &Location) -> Vec<Flag> {
-    let mut flags = Vec::new();
-    let mut words = command_line.split_whitespace().peekable();
-    while let Some(word) = words.next() {
-        let word = word.trim_start_matches('-');
-        let (key, value) = word.split_once('=').unwrap_or_else(|| {
-            let boolean = matches!(SETTINGS.get(word), Some((_, Kind::Bool)));
-            (word, words.next_if(|next| !boolean && !next.starts_with('-')).unwrap_or("true"))
+/// The flags of a command line. A flag without a value is a boolean that is set. A word that is no flag is its own name.
+pub(crate) fn parse_flags(words: &[Line]) -> Vec<Flag> {
+    let (mut words, mut flags) = (words.iter().peekable(), Vec::new());
+    while let Some((at, word)) = words.next() {
+        let Some(flag) = word.strip_prefix("--").or(word.strip_prefix('-')) else {
+            flags.push(Flag { name: word.clone(), value: String::new(), at: at.clone() });
+            continue;
+        };
+        let (key, value) = flag.split_once('=').unwrap_or_else(|| {
+            let takes =
+                |(_, next): &&Line| SETTINGS.get(flag).map_or(!next.starts_with('-'), |(_, kind)| kind != Kind::Bool);
+            (flag, words.next_if(takes).map_or("true", |(_, next)| next))
         });
-        flags.push(Flag { name: format!("--{key}"), value: value.trim_matches(['"', '\'']).into(), at: at.clone() });
+        flags.push(Flag { name: format!("--{key}"), value: value.into(), at: at.clone() });
     }
     flags
 }

@@ -6,15 +6,22 @@ pub(crate) mod urls;
 
 use std::sync::LazyLock;
 
-use crate::Impact::Warning;
+use crate::Impact::{Rejected, Warning};
+use crate::accounting::Part;
 use crate::analysis::on_off;
 use crate::catalog::{Catalog, Kind};
 use crate::shared_rules::{reject_value, warn_ignored};
 use crate::source::{Loader, Source};
+use crate::table::matches;
 use crate::yaml::{self, Entry, Node};
-use crate::{Analysis, Error, Location};
+use crate::{Analysis, Error, Finding, Guarantee, Location};
 
 pub(crate) static SETTINGS: LazyLock<Catalog> = LazyLock::new(|| Catalog::parse(include_str!("settings.txt")));
+
+/// The keys and variables that some of the known releases ignore, whatever their value.
+const NOT_IN_ALL_RELEASES: &str = "experimental-* listen-client-http-urls feature-gates compact* corrupt-* snapshot-catchup-* \
+    max-learners memory-mlock peer-skip-* socket-* self-signed-* tls-m* v2-* warning-* watch-* backend-bbolt-* log-format \
+    *log-rotation* *client-cert-file *client-key-file *crl-file proxy-* enable-v2 debug log-package-levels";
 
 /// The origin of the settings. etcd applies slightly different defaults to each.
 #[derive(Clone, Copy, PartialEq)]
@@ -24,11 +31,22 @@ enum Format {
 }
 
 pub(crate) fn analyze(file: &Source, loader: &mut Loader, analysis: &mut Analysis) -> Result<(), Error> {
-    if environment::is_environment_file(&file.text) {
-        environment::analyze(file, loader, analysis)
+    if analysis.launch.arguments.is_some() || environment::is_environment_file(&file.text) {
+        environment::analyze(file, loader, analysis)?;
     } else {
-        analyze_yaml(file, analysis)
+        analyze_yaml(file, analysis)?;
     }
+    let may_be_ignored = |one: &mut Finding| {
+        let key = one.setting.trim_start_matches("ETCD_").to_ascii_lowercase().replace('_', "-");
+        one.impact == Rejected
+            && !key.starts_with("--")
+            && NOT_IN_ALL_RELEASES.split(' ').any(|pattern| matches(pattern, &key))
+    };
+    for one in Vec::from_iter(analysis.findings.extract_if(.., may_be_ignored)) {
+        let message = format!("{}, so the releases that read this setting do not start", one.message);
+        analysis.report_part(&Part::new(&one.setting, &one.location.unwrap_or(file.at(1)), message), &Guarantee::ALL);
+    }
+    Ok(())
 }
 
 fn analyze_yaml(file: &Source, analysis: &mut Analysis) -> Result<(), Error> {
@@ -41,6 +59,27 @@ fn analyze_yaml(file: &Source, analysis: &mut Analysis) -> Result<(), Error> {
     entries.sort_by_key(|entry| &entry.key);
     for Entry { key: name, location: line, value: node } in entries {
         let (key, at) = (name.to_ascii_lowercase(), file.at(*line));
+        if let Some(section) = tls_section(&key) {
+            let advice = format!("Write it under {section}, without the prefix `peer-`");
+            analysis.report_at(
+                Warning,
+                name,
+                &at,
+                format!("etcd ignores {key} at the top level of a YAML file"),
+                advice,
+            );
+            continue;
+        }
+        for entry in
+            node.entries().iter().filter(|entry| key.ends_with("-transport-security") && !entry.value.is_null())
+        {
+            let (inner, at) = (entry.key.to_ascii_lowercase(), file.at(entry.location));
+            let path = format!("{key}.{inner}");
+            match normalize(&inner, SETTINGS.get(&inner).map_or(Kind::List, |(_, kind)| kind), &entry.value) {
+                Ok(value) => analysis.set(&path, &path, value, &at),
+                Err(expected) => reject_value(analysis, &path, yaml::text(&entry.value), &at, &expected),
+            }
+        }
         match SETTINGS.get(&key).map(|(_, kind)| normalize(&key, kind, node)) {
             Some(Ok(value)) => analysis.set(&key, name, value, &at),
             Some(Err(expected)) => reject_value(analysis, name, yaml::text(node), &at, &expected),
@@ -51,12 +90,20 @@ fn analyze_yaml(file: &Source, analysis: &mut Analysis) -> Result<(), Error> {
     Ok(())
 }
 
+/// The section of a YAML file that holds what is a flag elsewhere.
+fn tls_section(key: &str) -> Option<&'static str> {
+    const NESTED: [&str; 5] = ["cert-file", "key-file", "trusted-ca-file", "client-cert-auth", "auto-tls"];
+    let section = if key.starts_with("peer-") { "peer-transport-security" } else { "client-transport-security" };
+    NESTED.contains(&key.trim_start_matches("peer-")).then_some(section)
+}
+
 /// Records a setting that is not in the catalog, with a warning if it resembles one that is.
 fn record_unknown(analysis: &mut Analysis, key: &str, name: &str, value: &str, at: &Location) {
     // Real settings that happen to resemble another one.
     const DISTINCT: [&str; 2] = ["log-output", "config-file"];
     analysis.set(key, name, value, at);
-    if analysis.is_full(Warning) || DISTINCT.contains(&key) {
+    // etcd refuses an unknown flag.
+    if analysis.is_full(Warning) || name.starts_with("--") || DISTINCT.contains(&key) {
         return;
     }
     if let Some(known) = SETTINGS.suggest(key) {
@@ -81,6 +128,7 @@ fn normalize(key: &str, kind: Kind, node: &Node) -> Result<String, String> {
         }
         Kind::List => match (node.scalar(), key) {
             (Some(_), "log-outputs" | "cipher-suites") => Err("a list, as in [a, b]".into()),
+            _ if key.ends_with("-transport-security") && !node.is_map() => Err("a mapping".into()),
             _ => Ok(yaml::text(node).into()),
         },
         _ => match node.scalar() {

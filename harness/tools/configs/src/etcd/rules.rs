@@ -6,7 +6,7 @@ use super::Format;
 use super::urls::{self, Url};
 use crate::Guarantee::{self, Durability, Failover};
 use crate::Impact::{Rejected, Undetermined, Violates, Warning};
-use crate::shared_rules::persistent_directory;
+use crate::shared_rules::{persistent_directory, unreachable};
 use crate::source::quote;
 use crate::topology::majority;
 use crate::{Analysis, Member};
@@ -29,6 +29,7 @@ pub(super) fn check(analysis: &mut Analysis, format: Format) {
     durability(analysis);
     timing(analysis);
     client_urls(analysis, format);
+    certificates(analysis, format);
     membership(analysis, format);
     if !analysis.flag("strict-reconfig-check", true) {
         let message = "etcd accepts membership changes that cause a loss of quorum";
@@ -104,6 +105,24 @@ fn client_urls(analysis: &mut Analysis, format: Format) {
     }
 }
 
+/// A listener with `https` needs a certificate.
+fn certificates(analysis: &mut Analysis, format: Format) {
+    for (side, flag) in [("client", ""), ("peer", "peer-")] {
+        let prefix = if format == Format::Yaml { format!("{side}-transport-security.") } else { flag.into() };
+        let is_set = |name| {
+            ["", "$"].iter().any(|mark| {
+                analysis.value(&format!("{mark}{prefix}{name}")).is_some_and(|value| !["", "off"].contains(&value))
+            })
+        };
+        let key = format!("listen-{side}-urls");
+        let has_certificate = is_set("auto-tls") || (is_set("cert-file") && is_set("key-file"));
+        if analysis.value(&key).is_some_and(|urls| urls.contains("https://")) && !has_certificate {
+            let advice = format!("Set {prefix}cert-file and {prefix}key-file");
+            analysis.report(Rejected, &key, format!("{key} has an https URL, but no certificate"), advice);
+        }
+    }
+}
+
 fn membership(analysis: &mut Analysis, format: Format) {
     let listen = url_list(analysis, "listen-peer-urls");
     let advertised = url_list(analysis, ADVERTISE_PEERS);
@@ -152,7 +171,17 @@ fn membership(analysis: &mut Analysis, format: Format) {
         return;
     }
     // Service files commonly set ETCD_NAME to the host name.
-    let name = analysis.get("name").or((format == Format::Yaml).then(|| "default".into()));
+    let name = analysis
+        .get("name")
+        .or((format == Format::Yaml || analysis.launch.arguments.is_some()).then(|| "default".into()));
+    // An environment file may leave the listener to its service's command line.
+    let is_whole = format == Format::Yaml || analysis.launch.arguments.is_some();
+    let listeners = listen.clone().or_else(|| urls::parse_list("http://localhost:2380").ok().filter(|_| is_whole));
+    if let Some((listeners, advertised)) = listeners.zip(advertised.as_ref()).filter(|_| members.len() > 1)
+        && !advertised.iter().any(|url| listeners.iter().any(|listener| listener.may_serve(url)))
+    {
+        unreachable(analysis, "listen-peer-urls", ADVERTISE_PEERS, &Guarantee::ALL);
+    }
     let wildcard = listen.is_some_and(|urls| urls[0].is_wildcard());
     local_member(analysis, &members, name.as_deref(), advertised, wildcard);
 }

@@ -51,6 +51,23 @@ impl Url {
         self.host == "0.0.0.0"
     }
 
+    /// Whether a listener on this URL can get the connections to `advertised`, without a proxy.
+    pub(super) fn may_serve(&self, advertised: &Url) -> bool {
+        let is_reached = match (self.address(), advertised.address()) {
+            (Some(own), _) if own.is_unspecified() => true,
+            (Some(own), Some(other)) => own == other,
+            (own, _) => !own.is_some_and(|own| own.is_loopback()),
+        };
+        is_reached && self.scheme == advertised.scheme && self.port == advertised.port
+    }
+
+    /// The URL with a substitute for its host or socket.
+    pub(crate) fn with_host(&self, substitute: impl FnOnce(&str) -> String) -> String {
+        let host = substitute(&self.host);
+        let host = if host.contains(':') { format!("[{host}]") } else { host };
+        format!("{}://{host}:{}", self.scheme, if self.port.is_empty() { "0" } else { &self.port })
+    }
+
     /// Whether the two URLs can be equal after their host names are resolved.
     pub(super) fn may_equal(&self, other: &Url) -> bool {
         let hosts_differ = matches!((self.address(), other.address()), (Some(a), Some(b)) if a != b);
@@ -68,7 +85,7 @@ impl Url {
     }
 }
 
-pub(super) fn parse_list(text: &str) -> Result<Vec<Url>, String> {
+pub(crate) fn parse_list(text: &str) -> Result<Vec<Url>, String> {
     text.split(',').map(Url::parse).collect()
 }
 

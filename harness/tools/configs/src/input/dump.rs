@@ -1,14 +1,20 @@
 //! The settings of a running server, as `redis-cli CONFIG GET '*'` and psql's `SHOW ALL` print them.
 
+use std::collections::BTreeMap;
+
+use super::columns::{self, Table};
 use super::excerpt::Excerpt;
-use crate::Product;
+use super::inventory::{MAX_ITEMS, too_many};
+use crate::accounting::{Part, is_accounted};
 use crate::catalog::Kind;
+use crate::launch::Workload;
 use crate::postgresql::PARAMETERS;
 use crate::redis::DIRECTIVES;
 use crate::redis::syntax::split_arguments;
+use crate::{Error, Location, Product};
 
 /// A line number, a name and a value.
-type Row = (usize, String, String);
+pub(super) type Row = (usize, String, String);
 
 /// Settings that every complete listing has, and that the rules depend on.
 const REDIS_REQUIRED: [&str; 6] =
@@ -25,42 +31,72 @@ const SESSION: [&str; 6] = [
     "transaction_deferrable",
 ];
 
-/// The settings in `text`, if it is such a listing.
-pub(super) fn excerpt(text: &str) -> Option<Excerpt<'static>> {
+/// The settings of each server in `text`. Empty if it is no such listing.
+pub(super) fn excerpts(file: &Location, text: &str) -> Result<Vec<Excerpt>, Error> {
+    let text = text.replace("\r\n", "\n").replace('\r', "\n");
     let lines: Vec<(usize, &str)> = (1..).zip(text.lines()).collect();
     let is_redis = |rows: &Vec<Row>| mostly(rows, |name| DIRECTIVES.contains(name));
     let redis = [numbered, one_line, alternating, spaced].into_iter().find_map(|style| style(&lines).filter(is_redis));
-    let (product, rows, required) = match redis {
-        Some(rows) => (Product::Redis, rows, &REDIS_REQUIRED[..]),
-        None => (Product::PostgreSql, table(&lines)?, &POSTGRESQL_REQUIRED[..]),
+    let redis = redis.map(Table::of).or_else(|| columns::read(&lines, |name| DIRECTIVES.contains(name)));
+    let (product, table, required) = match (redis, columns::read(&lines, |name| PARAMETERS.contains(name))) {
+        (Some(table), _) => (Product::Redis, table, &REDIS_REQUIRED[..]),
+        (_, Some(table)) => (Product::PostgreSql, table, &POSTGRESQL_REQUIRED[..]),
+        _ => return Ok(Vec::new()),
     };
+    // A server lists each name once, so a repetition belongs to the next server.
+    let (mut listings, mut counts) = (Vec::<Vec<&Row>>::new(), BTreeMap::new());
+    for row in &table.rows {
+        let index: usize = *counts.entry(&row.1).and_modify(|count| *count += 1).or_default();
+        if index == MAX_ITEMS {
+            return Err(too_many(&file.on(row.0), "listings"));
+        }
+        listings.resize_with(listings.len().max(index + 1), Vec::new);
+        listings[index].push(row);
+    }
+    let mut excerpts: Vec<_> =
+        listings.iter().zip(1..).map(|(rows, number)| excerpt(file, product, rows, required, number)).collect();
+    let is_decisive = |name: &str| required.contains(&name) || name == "data_directory";
+    let cells = table.unknown.iter().filter(|(_, name, _)| is_decisive(name));
+    excerpts[0].parts.extend(cells.map(|(line, _, column)| Part::unlisted("column", column, &file.on(*line))));
+    let unread = table.others.iter().filter(|(_, name)| is_decisive(name));
+    excerpts[0].gaps.extend(unread.map(|(line, _)| (file.on(*line), "The line is not a row of the listing".into())));
+    Ok(excerpts)
+}
+
+fn excerpt(file: &Location, product: Product, rows: &[&Row], required: &[&str], number: usize) -> Excerpt {
     let mut excerpt = Excerpt::new(product);
-    excerpt.is_running = true;
-    for (line, name, value) in &rows {
-        let is_settable = match product {
-            Product::Redis => DIRECTIVES.contains(name) && name != "include" && (!value.is_empty() || name == "save"),
-            _ => {
-                let is_unset = value == "(disabled)" || (value.is_empty() && name.starts_with("recovery_target"));
-                let is_known = PARAMETERS.get(name).map_or(name.contains('.'), |(_, kind)| kind != Kind::ReadOnly);
-                is_known && !is_unset && !SESSION.contains(&name.as_str())
-            }
+    excerpt.launch.is_running = true;
+    excerpt.launch.workload = Some(Workload::new(&format!("listing-{number}"), &file.on(rows[0].0)));
+    for (line, name, value) in rows {
+        let (kind, is_unset) = match product {
+            Product::Redis => (DIRECTIVES.get(name), name == "include" || (value.is_empty() && name != "save")),
+            _ => (
+                PARAMETERS.get(name),
+                value == "(disabled)"
+                    || (value.is_empty() && name.starts_with("recovery_target"))
+                    || SESSION.contains(&name.as_str()),
+            ),
         };
-        match is_settable {
-            true => excerpt.set(*line, name, &[value]),
-            false => excerpt.listed.push((*line, name.clone())),
+        let at = file.on(*line);
+        match kind {
+            Some((_, kind)) if !is_unset && kind != Kind::ReadOnly => excerpt.set(&at, name, &[value]),
+            None if !is_unset && !is_accounted(product.id(), name, value) => {
+                excerpt.parts.push(Part::unlisted("setting", name, &at))
+            }
+            _ => excerpt.listed.push((at, name.clone())),
         }
     }
     if let Some(missing) = required.iter().find(|required| rows.iter().all(|(_, name, _)| name != *required)) {
-        excerpt.gaps.push((1, format!("The listing is incomplete: it does not have {missing}")));
+        excerpt.gaps.push((file.on(rows[0].0), format!("The listing is incomplete: it does not have {missing}")));
     }
-    Some(excerpt)
+    excerpt
 }
 
 fn mostly(rows: &[Row], is_known: impl Fn(&str) -> bool) -> bool {
     rows.iter().filter(|(_, name, _)| is_known(name)).count() * 2 > rows.len()
 }
 
-fn is_name(text: &str) -> bool {
+pub(super) fn is_name(text: &str) -> bool {
     text.starts_with(|c: char| c.is_ascii_alphabetic())
         && text.chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c))
 }
@@ -92,13 +128,17 @@ fn numbered(lines: &[(usize, &str)]) -> Option<Vec<Row>> {
 
 /// The output of `--csv` and `--json`.
 fn one_line(lines: &[(usize, &str)]) -> Option<Vec<Row>> {
-    let text = lines.iter().map(|(_, text)| *text).collect::<String>();
-    let json = if text.starts_with('"') { format!("[{text}]") } else { text };
-    let items: Vec<String> = match serde_json::from_str::<std::collections::BTreeMap<String, String>>(&json) {
-        Ok(map) => map.into_iter().flat_map(<[String; 2]>::from).collect(),
-        Err(_) => serde_json::from_str(&json).ok()?,
+    let parse = |line: usize, text: &str| {
+        let json = if text.starts_with('"') { format!("[{text}]") } else { text.into() };
+        let items: Vec<String> = match serde_json::from_str::<BTreeMap<String, String>>(&json) {
+            Ok(map) => map.into_iter().flat_map(<[String; 2]>::from).collect(),
+            Err(_) => serde_json::from_str(&json).ok()?,
+        };
+        pairs(&items.into_iter().map(|item| (line, item)).collect::<Vec<_>>())
     };
-    pairs(&items.into_iter().map(|item| (1, item)).collect::<Vec<_>>())
+    let each = lines.iter().filter(|(_, text)| !text.is_empty()).map(|(line, text)| parse(*line, text));
+    let each = each.collect::<Option<Vec<_>>>().map(|listings| listings.concat());
+    each.or_else(|| parse(1, &lines.iter().map(|(_, text)| *text).collect::<String>()))
 }
 
 /// Names and values on alternate lines, which is the default in a pipe.
@@ -123,42 +163,4 @@ fn spaced(lines: &[(usize, &str)]) -> Option<Vec<Row>> {
     let is_output = |(_, text): &&(usize, &str)| !text.is_empty() && !text.starts_with("Warning: ");
     let rows: Vec<Row> = lines.iter().filter(is_output).map(row).collect::<Option<_>>()?;
     (rows.iter().filter(|(_, _, value)| value.is_empty()).count() >= 5).then_some(rows)
-}
-
-/// psql's aligned, unaligned, expanded and CSV tables, with or without a header.
-fn table(lines: &[(usize, &str)]) -> Option<Vec<Row>> {
-    let mut rows: Vec<Row> = Vec::new();
-    let mut others = 0;
-    // The name in an expanded record, until its value follows.
-    let mut record = None;
-    for (line, text) in lines {
-        let text = text.trim().trim_start_matches(['|', '│']).trim_start();
-        let (name, rest) = text.split_at(text.find(['|', '│', ',']).unwrap_or(text.len()));
-        let (name, mut rest) = (name.trim_end().to_ascii_lowercase(), rest.chars());
-        let Some(separator) = rest.next().filter(|_| is_name(&name)) else {
-            others += usize::from(is_name(text.split([' ', '=']).next().unwrap_or_default()));
-            continue;
-        };
-        let value = cell(rest.as_str(), separator);
-        match name.as_str() {
-            "name" => record = Some((*line, value.to_ascii_lowercase())),
-            "setting" => rows.extend(record.take().map(|(line, name)| (line, name, value))),
-            "description" => {}
-            _ => rows.push((*line, name, value)),
-        }
-    }
-    (rows.len() > others && mostly(&rows, |name| PARAMETERS.contains(name))).then_some(rows)
-}
-
-/// The first cell of `text`.
-fn cell(text: &str, separator: char) -> String {
-    match text.strip_prefix('"').filter(|_| separator == ',') {
-        // A listing has no NUL, so it can stand for an escaped quote.
-        Some(quoted) => quoted.replace("\"\"", "\0").split('"').next().unwrap_or_default().replace('\0', "\""),
-        // A command can contain a bar, but a description does not.
-        None if separator == '|' => {
-            text.trim_end_matches('|').rsplit_once('|').map_or(text, |(value, _)| value).trim().into()
-        }
-        None => text.split(separator).next().unwrap_or_default().trim().into(),
-    }
 }

@@ -1,86 +1,112 @@
 //! Finds the configurations in a file as operators hold it: a product's own file, the settings that a running server
-//! printed, or Kubernetes manifests.
+//! printed, Kubernetes manifests, a Compose file or a systemd unit.
 
-mod command;
-mod container;
+mod columns;
+mod compose;
 mod dump;
 mod excerpt;
+mod files;
 mod foreign;
-mod manifest;
-mod objects;
+mod inventory;
+mod kubernetes;
+mod process;
+mod server;
+mod shell;
+mod systemd;
 
 use std::path::Path;
 
 use self::excerpt::Excerpt;
+pub(crate) use self::files::shortened;
+use self::files::{Context, File, FileSystem};
 use crate::detect::{detect, is_scenario, readable_text};
-use crate::source::Loader;
-use crate::{Analysis, Error, Finding, Location, Product};
+use crate::launch::Launch;
+use crate::source::{Loader, Overlay};
+use crate::{Analysis, Error, Location, Product};
 
 /// Analyzes each configuration in `contents`, which was read from `path`. The result is empty for a scenario, and for a
 /// file that is not recognized.
 ///
-/// `product` names the product of a plain file, and selects among the products in manifests. The file of a known
+/// `product` names the product of a plain file, and selects among the products in other inputs. The file of a known
 /// product without rules is an [`Error`] that says what to do instead.
 pub fn read(path: &Path, contents: &[u8], product: Option<Product>) -> Result<Vec<Analysis>, Error> {
-    read_with(path, contents, product, |product| crate::analyze(product, path, contents))
+    read_with(path, contents, product, &Context::default())
 }
 
 /// Like [`read`], but opens no other file: a configuration with includes is undetermined.
 pub fn read_isolated(path: &Path, contents: &[u8], product: Option<Product>) -> Result<Vec<Analysis>, Error> {
-    read_with(path, contents, product, |product| {
-        let (_, source) = Loader::open(path, contents)?;
-        let file = excerpt::File {
-            name: "main".into(),
-            lines: (1..).zip(source.text.split('\n').map(String::from)).collect(),
-        };
-        let mut excerpt = Excerpt::new(product);
-        excerpt.append(&file, &[]);
-        excerpt.analyze(path)
-    })
+    read_with(path, contents, product, &Context { is_isolated: true, ..Context::default() })
+}
+
+/// Like [`read`], with other contents for some of the files that the input names.
+pub(crate) fn read_edited(
+    path: &Path,
+    contents: &[u8],
+    product: Option<Product>,
+    overlay: Overlay,
+) -> Result<Vec<Analysis>, Error> {
+    read_with(path, contents, product, &Context { overlay, ..Context::default() })
 }
 
 fn read_with(
     path: &Path,
     contents: &[u8],
     product: Option<Product>,
-    plain: impl FnOnce(Product) -> Result<Analysis, Error>,
+    context: &Context,
 ) -> Result<Vec<Analysis>, Error> {
-    let failed = |line, message: String| Error::new(&Location { file: path.into(), line }, message);
-    let text = readable_text(contents);
+    let (file, text) = (&Location { file: path.into(), line: 1 }, readable_text(contents));
     if product.is_none() && is_scenario(&text) {
         return Ok(Vec::new());
     }
-    if objects::is_manifest(&text) {
-        Loader::open(path, contents)?;
-        let analyses = manifest::read(&text, product, |excerpt| excerpt.analyze(path));
-        analyses.map_err(|(line, message)| failed(line, message))?.into_iter().collect::<Result<_, _>>().map(distinct)
-    } else if let Some(excerpt) =
-        dump::excerpt(&text).filter(|one| product.is_none_or(|product| product == one.product))
-    {
-        Loader::open(path, contents)?;
-        Ok(vec![excerpt.analyze(path)?])
-    } else if let Some(message) = foreign::describe(path, &text) {
-        Err(failed(1, message))
-    } else {
-        product.or_else(|| detect(path, contents)).map(plain).into_iter().collect()
+    let reader = match &text {
+        text if kubernetes::is_manifest(text) => kubernetes::read,
+        text if systemd::is_unit(text) => systemd::read,
+        text if compose::is_project(text) => compose::read,
+        text => return read_settings(file, contents, text, product, context),
+    };
+    Loader::open(path, contents)?;
+    let analyses = reader(file, &text, context)?.analyze(path, product, context)?;
+    if !context.charge(0) {
+        return Err(Error::new(
+            file,
+            format!("the variables and files expand to more than {} MiB", Context::MAX_BYTES >> 20),
+        ));
     }
+    if analyses.is_empty() {
+        let product = product.map_or("a supported product", Product::name);
+        let message = format!(
+            "the input has no ConfigMap, Secret, container or command that configures {product}. If an operator or a \
+             script generates the settings, validate those of a running server"
+        );
+        return Err(Error::new(file, message));
+    }
+    Ok(analyses)
 }
 
-/// Merges the analyses of containers that take all their settings from the same lines.
-fn distinct(analyses: Vec<Analysis>) -> Vec<Analysis> {
-    let lines = |one: &Analysis| one.settings.values().map(|setting| setting.location.line).collect::<Vec<_>>();
-    let mut kept: Vec<Analysis> = Vec::new();
-    for mut analysis in analyses {
-        let own = lines(&analysis);
-        let Some(earlier) = kept.iter_mut().find(|earlier| lines(earlier) == own) else {
-            kept.push(analysis);
-            continue;
-        };
-        let same =
-            |a: &Finding, b: &Finding| (a.impact, &a.location, &a.message) == (b.impact, &b.location, &b.message);
-        analysis.findings.retain(|new| !earlier.findings.iter().any(|old| same(old, new)));
-        earlier.findings.append(&mut analysis.findings);
-        earlier.findings.sort_by_key(|finding| finding.impact);
+/// Reads a product's own file, or a listing.
+fn read_settings(
+    file: &Location,
+    contents: &[u8],
+    text: &str,
+    product: Option<Product>,
+    context: &Context,
+) -> Result<Vec<Analysis>, Error> {
+    let path = &*file.file;
+    let listings = dump::excerpts(file, text)?;
+    if listings.first().is_some_and(|one| product.is_none_or(|product| product == one.product)) {
+        Loader::open(path, contents)?;
+        return listings.iter().map(|listing| listing.analyze(path)).collect();
     }
-    kept
+    if let Some(message) = foreign::describe(path, text) {
+        return Err(Error::new(file, message));
+    }
+    let Some(product) = product.or_else(|| detect(path, contents)) else { return Ok(Vec::new()) };
+    let (mut loader, source) = Loader::open(path, contents)?;
+    if context.is_isolated {
+        let mut excerpt = Excerpt::new(product);
+        excerpt.append(path, &File::new(path, &source.text), &FileSystem::new(context));
+        return Ok(vec![excerpt.analyze(path)?]);
+    }
+    loader.overlay.clone_from(&context.overlay);
+    Ok(vec![crate::apply_rules(product, &source, loader, Launch::default())?])
 }

@@ -16,6 +16,7 @@ pub(super) fn steps(analysis: &Analysis, edits: &[Edit]) -> Vec<String> {
     let mut steps = match analysis.product {
         _ if settings.is_empty() => Vec::new(),
         Product::Redis | Product::Sentinel => redis(analysis, &settings),
+        Product::PostgreSql if settings.iter().any(|edit| edit.is_argument) => postgresql_restart(&settings),
         Product::PostgreSql => postgresql(&settings),
         Product::Patroni => patroni(analysis, &settings),
         Product::Etcd | Product::ZooKeeper => vec![
@@ -84,6 +85,13 @@ fn postgresql(edits: &[&Edit]) -> Vec<String> {
         steps.extend(standbys.iter().map(alter).chain([RELOAD.into()]));
     }
     steps
+}
+
+fn postgresql_restart(edits: &[&Edit]) -> Vec<String> {
+    let standbys = has(edits, "synchronous_standby_names")
+        .then_some("# Commits block while no standby streams, so start two first.");
+    let comments = ["# The command line overrides ALTER SYSTEM, so make the edits above.", "# Restart the server."];
+    standbys.into_iter().chain(comments).map(String::from).chain(flush(edits)).collect()
 }
 
 /// The new settings do not protect the data that was written under the old ones.

@@ -4,16 +4,20 @@
 //! reveal the next finding: `appendfsync` matters only once `appendonly` is on. A patch contains only values from
 //! `remedy`, never text from the files, so it cannot show a secret.
 
+mod diff;
 mod live;
 mod remedy;
+mod rewrite;
 #[cfg(test)]
 mod tests;
 
 use std::path::PathBuf;
 
+pub use self::diff::Input;
 use self::remedy::Remedy;
 use crate::analysis::Directive;
-use crate::{Analysis, Finding, Guarantee, Impact, Location, Product, Status};
+use crate::launch::Additions;
+use crate::{Analysis, Finding, Guarantee, Impact, Location, Product};
 use crate::{etcd, patroni, postgresql, redis, zookeeper};
 
 /// The limit on the edits of one server's settings. No product has that many remedies.
@@ -32,9 +36,26 @@ pub struct Edit {
     pub section: String,
     /// The setting with its new value, in the file's syntax.
     pub text: String,
+    /// Whether the setting is a flag or a variable, which a running server cannot reload.
+    pub is_argument: bool,
+    /// The place of an added setting.
+    additions: Additions,
     /// The canonical name.
     key: String,
     remedy: Remedy,
+}
+
+impl Edit {
+    /// The place of an added flag, as a noun phrase.
+    pub fn command_line(&self) -> Option<String> {
+        match &self.additions {
+            Additions::Arguments((at, _)) | Additions::NewArguments(at) => {
+                Some(format!("the arguments of the server at line {}", at.line))
+            }
+            Additions::Variable(name) => Some(format!("the variable {name}")),
+            Additions::File | Additions::After(_) => None,
+        }
+    }
 }
 
 /// The edits that provide some guarantees, and the guarantees that no edit provides.
@@ -55,15 +76,20 @@ pub struct Patch {
 impl Patch {
     /// The patch for the broken guarantees among `required`. `None` if there are none, or if the product rejects the files.
     pub fn new(analysis: &Analysis, required: &[Guarantee]) -> Option<Patch> {
-        let is_broken = |one: &Guarantee| required.contains(one) && analysis.status(*one) == Status::Violated;
+        let is_broken = |one: &Guarantee| {
+            required.contains(one) && analysis.findings.iter().any(|finding| needs_edit(analysis, finding, &[*one]))
+        };
         let broken: Vec<_> = Guarantee::ALL.into_iter().filter(is_broken).collect();
         if broken.is_empty() || analysis.rejected() {
             return None;
         }
+        if !analysis.deployments.is_empty() {
+            return Patch::of_deployments(analysis, &broken);
+        }
         let (mut fixed, mut unfixed) = (Vec::new(), Vec::new());
         for guarantee in broken {
             let (patched, _) = apply(analysis, &[guarantee]);
-            match patched.findings.iter().find(|finding| needs_edit(finding, &[guarantee])) {
+            match patched.findings.iter().find(|finding| needs_edit(&patched, finding, &[guarantee])) {
                 Some(finding) => unfixed.push((guarantee, obstacle(analysis.product, guarantee, finding))),
                 None => fixed.push(guarantee),
             }
@@ -71,12 +97,41 @@ impl Patch {
         let (patched, edits) = apply(analysis, &fixed);
         Some(Patch { live_steps: live::steps(analysis, &edits), edits, fixed, unfixed, patched })
     }
+
+    fn of_deployments(analysis: &Analysis, broken: &[Guarantee]) -> Option<Patch> {
+        let patches = analysis.deployments.iter().filter_map(|one| {
+            let is_waived = |guarantee: &Guarantee| {
+                analysis.default_guarantees.contains(guarantee) && !one.default_guarantees.contains(guarantee)
+            };
+            let mut patch = Patch::new(one, &Vec::from_iter(broken.iter().copied().filter(|one| !is_waived(one))))?;
+            patch.live_steps.splice(..0, (!patch.edits.is_empty()).then(|| format!("# For {}:", one.name())));
+            patch.unfixed.iter_mut().for_each(|(_, text)| text.insert_str(0, &format!("{}: ", one.name())));
+            Some(patch)
+        });
+        patches.reduce(|mut all, mut patch| {
+            patch.edits.retain(|edit| !all.edits.contains(edit));
+            patch.fixed.retain(|guarantee| !all.fixed.contains(guarantee));
+            all.edits.append(&mut patch.edits);
+            all.fixed.append(&mut patch.fixed);
+            all.unfixed.append(&mut patch.unfixed);
+            all.live_steps.append(&mut patch.live_steps);
+            all
+        })
+    }
+}
+
+/// Whether a finding is about a setting that names a data directory.
+pub(crate) fn moves_directory(analysis: &Analysis, finding: &Finding) -> bool {
+    finding.impact != Impact::Warning && edit_for(analysis, finding).is_some_and(|edit| edit.remedy.is_directory())
 }
 
 /// An edit can conflict with another setting, so a rejection needs an edit too.
-fn needs_edit(finding: &Finding, guarantees: &[Guarantee]) -> bool {
+fn needs_edit(analysis: &Analysis, finding: &Finding, guarantees: &[Guarantee]) -> bool {
     match finding.impact {
         Impact::Violates(guarantee) => guarantees.contains(&guarantee),
+        Impact::Undetermined(guarantee) => {
+            guarantees.contains(&guarantee) && finding.can_be_trusted && moves_directory(analysis, finding)
+        }
         impact => impact == Impact::Rejected,
     }
 }
@@ -110,7 +165,7 @@ fn apply(original: &Analysis, guarantees: &[Guarantee]) -> (Analysis, Vec<Edit>)
     let applies = |finding: &Finding| contains(&original.findings, finding) || !contains(&before, finding);
     for _ in 0..MAX_EDITS {
         let findings = rule_findings(&patched);
-        let mut open = findings.iter().filter(|finding| needs_edit(finding, guarantees) && applies(finding));
+        let mut open = findings.iter().filter(|finding| needs_edit(&patched, finding, guarantees) && applies(finding));
         let Some(edit) = open.find_map(|finding| edit_for(&patched, finding)) else { break };
         set(&mut patched, &edit);
         // The settings of a joined analysis repeat those of a node.
@@ -138,6 +193,7 @@ fn contains(findings: &[Finding], one: &Finding) -> bool {
 fn rule_findings(analysis: &Analysis) -> Vec<Finding> {
     let mut copy = Analysis::new(analysis.product);
     copy.settings = analysis.settings.clone();
+    copy.launch.is_container = analysis.launch.is_container;
     match analysis.product {
         Product::PostgreSql => {
             postgresql::rules::startup(&mut copy);
@@ -170,15 +226,30 @@ fn edit_for(analysis: &Analysis, finding: &Finding) -> Option<Edit> {
     if current.is_some_and(|(_, setting)| setting.value == remedy.canonical()) {
         return None;
     }
-    let (section, text) = remedy.render(analysis.product, &finding.setting);
-    let at = finding.location.as_ref();
-    let file = at.map(|at| at.file.to_path_buf()).or_else(|| analysis.files.first().cloned())?;
+    let (at, launch) = (finding.location.as_ref(), &analysis.launch);
+    let (spelling, place) = match (at, &launch.additions) {
+        (Some(at), _) => (launch.spellings.get(&(at.clone(), finding.setting.to_lowercase())).cloned(), Some(at)),
+        (None, Additions::File) => (None, None),
+        (None, Additions::After(at)) => (None, Some(at)),
+        (None, _) => (Some(format!("--{key}{}", if analysis.product == Product::Redis { ' ' } else { '=' })), None),
+    };
+    let (section, text) = match &spelling {
+        Some(spelling) => (String::new(), format!("{spelling}{}", remedy.value)),
+        None => remedy.render(analysis.product, &finding.setting),
+    };
+    let place = place.or(match &launch.additions {
+        Additions::Arguments((at, _)) | Additions::NewArguments(at) => Some(at),
+        _ => None,
+    });
+    let file = place.map(|at| at.file.to_path_buf()).or_else(|| analysis.files.first().cloned())?;
     Some(Edit {
         setting: finding.setting.clone(),
         file,
         line: at.map(|at| at.line),
         section,
         text,
+        is_argument: spelling.is_some(),
+        additions: if at.is_some() { Additions::File } else { launch.additions.clone() },
         key: key.clone(),
         remedy,
     })

@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use super::*;
+use crate::Status;
 
 /// Makes the edits in the text, as a user would.
 fn edited(text: &str, edits: &[Edit]) -> String {

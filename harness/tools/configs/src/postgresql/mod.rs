@@ -1,5 +1,6 @@
 //! PostgreSQL: computes the effective parameters from `postgresql.conf`, its includes and `postgresql.auto.conf`.
 
+pub(crate) mod members;
 pub(crate) mod rules;
 pub(crate) mod syntax;
 pub(crate) mod values;

@@ -3,10 +3,11 @@
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
-use crate::Impact::{Rejected, Warning};
+use crate::Impact::Rejected;
+use crate::accounting::Part;
 use crate::shared_rules::reject_byte_order_mark;
 use crate::source::{Loader, MAX_FILES, Source, quote};
-use crate::{Analysis, Error, Location};
+use crate::{Analysis, Error, Guarantee, Location};
 
 /// One `name = value` line, with the value unquoted.
 pub(super) struct Assignment {
@@ -44,8 +45,8 @@ pub(super) fn read(
             "include" => vec![target()],
             "include_dir" => loader.count_include(&at).and_then(|()| conf_files(&target(), &at))?,
             "include_if_exists" if is_missing(&target()) => {
-                let message = format!("{} does not exist here and was skipped", quote(&value));
-                analysis.report_at(Warning, name, &at, message, "If it exists on the server, validate there");
+                let message = format!("{} does not exist here, but may exist on the server", quote(&value));
+                analysis.report_part(&Part::new(&value, &at, message), &Guarantee::ALL);
                 continue;
             }
             "include_if_exists" => vec![target()],

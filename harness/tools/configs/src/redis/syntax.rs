@@ -2,11 +2,12 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::Impact::{Rejected, Warning};
+use crate::Impact::Rejected;
+use crate::accounting::Part;
 use crate::analysis::Directive;
 use crate::shared_rules::reject_byte_order_mark;
 use crate::source::{Loader, MAX_FILES, Source, locate, quote};
-use crate::{Analysis, Error, Location};
+use crate::{Analysis, Error, Guarantee, Location};
 
 /// The directives of `file` and of its includes, in the order that the server reads them.
 pub(crate) fn read(file: &Source, loader: &mut Loader, analysis: &mut Analysis) -> Result<Vec<Directive>, Error> {
@@ -68,8 +69,8 @@ impl Reader<'_> {
             paths = glob(Path::new(""), pattern, at)?;
         }
         if paths.is_empty() {
-            let message = format!("{} matches no file here", quote(pattern));
-            self.analysis.report_at(Warning, "include", at, message, "If it matches on the server, validate there");
+            let message = format!("{} matches no file here, but may match on the server", quote(pattern));
+            self.analysis.report_part(&Part::new(pattern, at, message), &Guarantee::ALL);
         }
         Ok(paths)
     }

@@ -16,23 +16,24 @@ pub(super) const KEY_STORE: &str = "{files}/keystore.pem";
 /// Numbers the texts of one deployment in order of appearance. Equal texts get equal substitutes, and different texts
 /// different ones. A substitute reveals nothing else about its text.
 #[derive(Default)]
-pub(super) struct Substitutes(BTreeMap<(&'static str, String), usize>);
+pub(crate) struct Substitutes(BTreeMap<(&'static str, String), usize>);
 
 impl Substitutes {
     /// The substitute for a name of some kind, such as `user`.
-    pub(super) fn name(&mut self, kind: &'static str, text: &str) -> String {
+    pub(crate) fn name(&mut self, kind: &'static str, text: &str) -> String {
         let next = self.0.len() + 1;
         format!("{kind}-{}", self.0.entry((kind, text.into())).or_insert(next))
     }
 
     /// The substitute for a password. An empty password means none, and stays empty.
-    pub(super) fn password(&mut self, text: &str) -> String {
+    pub(crate) fn password(&mut self, text: &str) -> String {
         if text.is_empty() { String::new() } else { self.name("secret", &sha256(text)) }
     }
 
     /// The SHA-256 hash of the substitute for the password with this hash.
     pub(super) fn password_hash(&mut self, hash: &str) -> String {
-        sha256(&self.name("secret", hash))
+        let is_hash = hash.len() == 64 && hash.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
+        if is_hash { sha256(&self.name("secret", hash)) } else { "malformed".into() }
     }
 }
 

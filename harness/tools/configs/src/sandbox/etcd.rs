@@ -25,7 +25,8 @@ const HARMLESS_TEXT: [&str; 6] = [
 ];
 
 /// The settings that give a member a certificate for its peers.
-const PEER_CERTIFICATE: [&str; 3] = ["peer-transport-security", "peer-cert-file", "peer-auto-tls"];
+const PEER_CERTIFICATE: [&str; 4] =
+    ["peer-transport-security.cert-file", "peer-transport-security.auto-tls", "peer-cert-file", "peer-auto-tls"];
 
 pub(super) fn find(programs: &Programs) -> Result<String, DeployError> {
     programs.find("etcd", "install the etcd-server package, or add it to PATH")
@@ -116,7 +117,7 @@ pub(super) fn deploy(
     })
 }
 
-fn is_environment(file: &Analysis) -> bool {
+pub(crate) fn is_environment(file: &Analysis) -> bool {
     file.settings.values().any(|setting| setting.name.starts_with("ETCD_") || setting.name.starts_with("--"))
 }
 

@@ -6,13 +6,13 @@
 //! and certificates get substitutes. Every difference is recorded as an [`Override`], with the guarantees that it could
 //! change.
 
-mod credentials;
-mod etcd;
+pub(crate) mod credentials;
+pub(crate) mod etcd;
 mod overrides;
 mod patroni;
 mod postgresql;
 mod programs;
-mod redis;
+pub(crate) mod redis;
 #[cfg(test)]
 mod tests;
 mod zookeeper;

@@ -10,6 +10,7 @@ use super::{
     DeployError, Deployment, Failover, Programs, assumption, copies, is_listed, node_count, node_files, node_names,
     number, shared_hosts, unsupported, value,
 };
+use crate::accounting::are_passive_libraries;
 use crate::catalog::Kind;
 use crate::postgresql::{PARAMETERS, values};
 use crate::{Analysis, Setting};
@@ -24,18 +25,12 @@ const HARMLESS_TEXT: &str = "application_name client_encoding cluster_name dates
 const REMOVED: &str = "port ssl bonjour krb_ logging_collector recovery_target stats_temp_directory huge_page";
 /// Prefixes of the parameters whose values must exist on the machine.
 const MACHINE: &str = "lc_ timezone log_timezone default_text_search_config huge_page";
-/// Modules that only observe the server or check passwords.
-const PASSIVE_MODULES: &str = "pg_stat_statements auto_explain pgaudit pg_stat_kcache pg_stat_monitor pg_qualstats \
-    pg_wait_sampling pg_prewarm passwordcheck auth_delay plpgsql";
-
 /// Records the removal of the parameter `key`, which the file calls `name`.
 pub(super) fn remove(overrides: &mut Overrides, key: &str, name: &str, setting: &Setting) {
     let text = setting.value.as_str();
-    let is_passive =
-        |module: &str| is_listed(PASSIVE_MODULES, module.trim_matches([' ', '"']).trim_start_matches("$libdir/"));
     let affects = match key {
         _ if text.is_empty() => Affects::Nothing,
-        _ if key.ends_with("_preload_libraries") && !text.split(',').all(is_passive) => Affects::Everything,
+        _ if key.ends_with("_preload_libraries") && !are_passive_libraries(text) => Affects::Everything,
         "default_table_access_method" if text != "heap" => Affects::Everything,
         "recovery_target_timeline" if text == "latest" => Affects::Nothing,
         "restore_command" | "recovery_end_command" => Affects::Replication,

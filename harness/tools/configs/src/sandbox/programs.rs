@@ -56,7 +56,7 @@ impl Programs {
     }
 
     /// The class path of a ZooKeeper release or of Debian's package, with a logger that writes to the console.
-    pub(super) fn zookeeper_class_path(&self) -> Result<String, DeployError> {
+    pub(crate) fn zookeeper_class_path(&self) -> Result<String, DeployError> {
         const PACKAGED: &str = "/usr/share/java/zookeeper.jar";
         // TLS between servers needs Netty's codecs, which the package's manifest omits.
         const ADDED: &str = "/usr/share/java/slf4j-simple.jar:/usr/share/java/netty-codec.jar";

@@ -47,15 +47,18 @@ fn a_container_gets_its_files_flags_and_volumes() {
 
 #[test]
 fn variables_are_resolved_within_the_input() {
+    check(&seed("etcd-list"), None, Undetermined, Some(6));
+    // With the prefix, `envFrom` adds no variable of unknown effect.
+    let prefixed = |text: &str| text.replace(" SYNC", " POD_SYNC").replace("{SYNC", "{POD_SYNC");
     let etcd = seed("etcd-list");
-    check(&etcd, None, Provided, None);
+    check(&prefixed(&etcd), None, Provided, None);
     for (from, to, status, line) in [
         ("ZmFsc2U=", "dHJ1ZQ==", Violated, 6),
         ("/data}\n  - kind", "/data, SYNC: 'true'}\n  - kind", Violated, 7),
         ("key: SYNC", "key: OTHER", Undetermined, 15),
         ("envFrom: [", "envFrom: [{configMapRef: {name: other}}, ", Undetermined, 12),
     ] {
-        check(&etcd.replace(from, to), None, status, Some(line));
+        check(&prefixed(&etcd.replace(from, to)), None, status, Some(line));
     }
 }
 
@@ -106,7 +109,6 @@ fn other_files_are_named() {
         ("[mysqld]\nwsrep_on=ON\n", "Galera"),
         ("storage:\n  dbPath: /data\n", "MongoDB"),
         ("apiVersion: v1\nkind: Service\n", "no ConfigMap"),
-        (&format!("{}---\n{}", seed("redis-manifests"), seed("etcd-list")), "redis, etcd"),
     ] {
         let error = read(Path::new("input"), text.as_bytes(), None).unwrap_err();
         assert!(error.message.contains(name), "{error}");

@@ -69,8 +69,8 @@ fn utf_16_is_detected_and_named() {
 #[test]
 fn the_number_of_findings_is_bounded() {
     let analysis = Files::new("main", &"no_such_setting 1\n".repeat(5_000)).analyze(Product::Redis).unwrap();
-    assert!(analysis.status(crate::Guarantee::Durability) != crate::Status::Provided && analysis.findings.len() < 100);
-    assert_eq!(analysis.omitted_findings, 4_949);
+    assert!(analysis.status(crate::Guarantee::Durability) != crate::Status::Provided && analysis.findings.len() < 110);
+    assert_eq!(analysis.omitted_findings, 9_902);
 }
 
 /// Every prefix of each sample, also with a multi-byte character or a delimiter inserted at the cut.

@@ -2,8 +2,10 @@
 
 mod embedded;
 mod etcd;
+mod generated;
 mod inputs;
 mod postgresql;
+mod processes;
 mod redis;
 mod rules;
 mod topology;
@@ -55,9 +57,16 @@ impl Files {
     /// The analysis, or `None` if it predicts that the product does not start.
     fn accepted(&self, product: Product) -> Option<Analysis> {
         let mut analysis = self.analyze(product).ok()?;
-        crate::ask_installed_server(&mut analysis);
+        // The rules alone must be right about the names that they know.
+        if !analysis.unrecognized.is_empty() {
+            servers().ask(&mut analysis);
+        }
         (!analysis.rejected()).then_some(analysis)
     }
+}
+
+fn servers() -> crate::InstalledServers {
+    crate::InstalledServers::new(crate::sandbox::Programs::from_environment())
 }
 
 fn value<'a>(analysis: &'a Analysis, key: &str) -> Option<&'a str> {

@@ -97,7 +97,7 @@ const CASES: &[(&str, &[&str])] = &[
     ),
 ];
 
-#[duress_testkit::requires("postgres|/usr/lib/postgresql/*/bin/postgres")]
+#[duress_testkit::requires("userns", "postgres|/usr/lib/postgresql/*/bin/postgres")]
 #[test]
 fn effective_values_and_rejections_match_the_server() {
     let postgres = installed("postgres");
@@ -118,7 +118,7 @@ fn effective_values_and_rejections_match_the_server() {
     assert_agreement(&disagreements);
 }
 
-#[duress_testkit::requires("postgres|/usr/lib/postgresql/*/bin/postgres")]
+#[duress_testkit::requires("userns", "postgres|/usr/lib/postgresql/*/bin/postgres")]
 #[test]
 fn the_catalog_covers_every_parameter_of_the_server() {
     let postgres = installed("postgres");

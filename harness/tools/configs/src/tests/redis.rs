@@ -82,7 +82,7 @@ fn query(files: &Files, command: &str) -> BTreeMap<String, String> {
     (0..length / 2).map(|_| (string(), string())).collect()
 }
 
-#[duress_testkit::requires("redis-server")]
+#[duress_testkit::requires("userns", "redis-server")]
 #[test]
 fn effective_values_and_rejections_match_the_server() {
     let program = installed("redis-server");
@@ -112,7 +112,7 @@ fn effective_values_and_rejections_match_the_server() {
     assert_agreement(&disagreements);
 }
 
-#[duress_testkit::requires("redis-server")]
+#[duress_testkit::requires("userns", "redis-server")]
 #[test]
 fn the_catalog_accepts_every_default_of_the_server() {
     let program = installed("redis-server");
@@ -126,7 +126,7 @@ fn the_catalog_accepts_every_default_of_the_server() {
     assert!(!analysis.rejected(), "{:#?}", analysis.findings);
 }
 
-#[duress_testkit::requires("redis-server")]
+#[duress_testkit::requires("userns", "redis-server")]
 #[test]
 fn monitored_primaries_and_rejections_match_sentinel() {
     let program = installed("redis-server");
@@ -150,7 +150,7 @@ fn monitored_primaries_and_rejections_match_sentinel() {
     assert_agreement(&disagreements);
 }
 
-#[duress_testkit::requires("redis-server")]
+#[duress_testkit::requires("userns", "redis-server")]
 #[test]
 fn the_installed_server_decides_an_unknown_name() {
     let mut analysis = Files::new("redis.conf", "hz 10\nno-such-directive 1").analyze(Product::Redis).unwrap();
@@ -158,8 +158,9 @@ fn the_installed_server_decides_an_unknown_name() {
     // The same question about a name that the server knows, and for which `0` is no valid value.
     let mut known = analysis.clone();
     known.unrecognized[0].name = "activerehashing".into();
+    known.server_directives[1].name = "activerehashing".into();
     for (analysis, rejected, expected) in [(&mut analysis, true, "refuses"), (&mut known, false, "accepts")] {
-        crate::ask_installed_server(analysis);
+        super::servers().ask(analysis);
         let findings = format!("{:#?}", analysis.findings);
         assert_eq!(analysis.rejected(), rejected, "{findings}");
         assert!(findings.contains("he installed ") && findings.contains(expected), "{findings}");

@@ -53,10 +53,10 @@ fn postgresql() {
         ("wal_level = minimal", "rejected:wal_level"),
         ("max_connections = 3", "rejected:max_connections"),
         ("wal_keep_segments = 8", "warning:wal_keep_segments"),
-        ("new_parameter = 1", "warning:new_parameter"),
+        ("new_parameter = 1", "durability?:new_parameter failover?:new_parameter"),
         ("fsnyc = off", "rejected:fsnyc"),
         ("fsync_enabled = off", "durability?:fsync_enabled failover?:fsync_enabled"),
-        ("wal_compression = brotli", "warning:wal_compression"),
+        ("wal_compression = brotli", "durability?:wal_compression failover?:wal_compression"),
         ("synchronous_commit = remote_aply", "rejected:synchronous_commit"),
         ("synchronous_commit = never", "durability?:synchronous_commit failover?:synchronous_commit"),
         ("log_min_messages = 'warning, autovacuum:debug1'", "warning:log_min_messages"),
@@ -84,7 +84,7 @@ fn redis() {
         ("replicaof db 6379\nreplicaof NO ONE", "(failover):replicaof"),
         ("cluster-enabled yes", "failover:cluster-enabled"),
         ("cluster-enabled yes\nreplicaof db 6379", "rejected:replicaof failover:cluster-enabled"),
-        ("loadmodule a.so\nmodule-option 1", "(failover):replicaof"),
+        ("loadmodule a.so\nmodule-option 1", "(failover):replicaof durability?:loadmodule failover?:loadmodule"),
     ];
     check(Product::Redis, "APPENDONLY yes\nappendfsync always\n", &cases);
 }
@@ -100,8 +100,7 @@ fn sentinel_checks_each_primary() {
 
 #[test]
 fn etcd_yaml() {
-    let base =
-        "name: a\ninitial-advertise-peer-urls: http://a:1\ninitial-cluster: a=http://a:1,b=http://b:1,c=http://c:1\n";
+    let base = "name: a\nlisten-peer-urls: http://0.0.0.0:1\ninitial-advertise-peer-urls: http://a:1\ninitial-cluster: a=http://a:1,b=http://b:1,c=http://c:1\n";
     let cases = [
         ("", ""),
         ("unsafe-no-fsync: Yes", "durability:unsafe-no-fsync"),
@@ -142,7 +141,8 @@ fn etcd_environment() {
         ),
         ("ECTD_INITIAL_CLUSTER_STATE=new", "warning:ECTD_INITIAL_CLUSTER_STATE"),
         ("ETCD_NAME=${HOSTNAME}", "failover?:ETCD_NAME"),
-        ("export A=1\n. /etc/other", "durability?: failover?:"),
+        ("LD_PRELOAD=a.so", "durability?:LD_PRELOAD failover?:LD_PRELOAD"),
+        ("export TZ=UTC\n. /etc/other", "durability?: failover?:"),
     ];
     check(Product::Etcd, base, &cases);
 }
@@ -189,7 +189,7 @@ fn zookeeper() {
         ("forceSync=false", "warning:forceSync"),
         ("zookeeper.forceSync=no", "warning:zookeeper.forceSync"),
         ("server4=d:1:2\nzk.5=e:1:2", "warning:server4 warning:zk.5"),
-        ("dataDir=/tmp/zookeeper", "warning:dataDir"),
+        ("dataDir=/tmp/zookeeper", "durability?:dataDir"),
         ("server.3=c:1:2:observer", "warning:server.1"),
         ("group.1=1:2:3\nweight.1=5", "failover?:group.1"),
     ];

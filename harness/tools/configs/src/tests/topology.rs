@@ -52,7 +52,7 @@ fn the_files_of_a_cluster_must_agree() {
     assert_eq!((joined.nodes.len(), joined.members[0].host.as_deref()), (3, Some("a")));
     check(&["a b c", "a b d"].map(zookeeper), Undetermined, "different members");
     let etcd = |name: &str, extra: &str| {
-        let cluster = "initial-cluster: a=http://a:1,b=http://b:1,c=http://c:1";
+        let cluster = "listen-peer-urls: http://0.0.0.0:1\ninitial-cluster: a=http://a:1,b=http://b:1,c=http://c:1";
         (Etcd, format!("name: {name}\ninitial-advertise-peer-urls: http://{name}:1\n{cluster}\n{extra}"))
     };
     check(&[etcd("a", ""), etcd("b", "")], Provided, "[]");

@@ -45,7 +45,7 @@ pub(crate) const BOOLEANS: [&str; 9] = [
     "multiAddress.enabled",
 ];
 /// Booleans that depend on certificates, credentials or networks outside the file.
-const SECURITY_BOOLEANS: [&str; 5] = [
+pub(crate) const SECURITY_BOOLEANS: [&str; 5] = [
     "quorum.auth.enableSasl",
     "quorum.auth.learnerRequireSasl",
     "quorum.auth.serverRequireSasl",
@@ -65,6 +65,12 @@ const STRINGS: [&str; 8] = [
 
 pub(crate) fn known_keys() -> impl Iterator<Item = &'static str> {
     INTEGERS.into_iter().chain(BOOLEANS).chain(STRINGS)
+}
+
+/// Whether ZooKeeper reads a setting from the system property `zookeeper.KEY`, and not only from its file.
+pub(crate) fn is_system_property(key: &str) -> bool {
+    ["forceSync", "snapshot.trust.empty"].contains(&key)
+        || !(known_keys().any(|known| known == key) || is_membership_key(key))
 }
 
 pub(crate) fn analyze(file: &Source, loader: &mut Loader, analysis: &mut Analysis) -> Result<(), Error> {

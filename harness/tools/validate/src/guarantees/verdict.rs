@@ -109,7 +109,9 @@ pub(super) fn apply_rules(
         let guarantee = result.check.guarantee();
         // Stale reads and a second leader are consequences of an unsafe failover.
         let causes = findings(Impact::Violates(guarantee.unwrap_or(Guarantee::Failover))).cloned().collect::<Vec<_>>();
-        let undetermined = guarantee.and_then(|guarantee| findings(Impact::Undetermined(guarantee)).next());
+        // The sandbox lacks the parts whose effect is unknown, and has addresses that always work.
+        let mut doubts = findings(Impact::Undetermined(guarantee.unwrap_or(Guarantee::Failover)));
+        let undetermined = doubts.find(|finding| guarantee.is_some() || finding.can_be_trusted);
         match (result.check, result.status) {
             (Check::Availability, Status::Violated) => {
                 let (setting, advice) = &deployment.availability_advice;
@@ -125,6 +127,7 @@ pub(super) fn apply_rules(
                     location: analysis.settings.get(setting).map(|setting| setting.location.clone()),
                     message: "The remaining nodes did not acknowledge writes".into(),
                     advice: advice.into(),
+                    can_be_trusted: false,
                 }];
             }
             // A restart of all nodes can also change the leader.
@@ -145,7 +148,7 @@ pub(super) fn apply_rules(
                 names.dedup();
                 if let Some(finding) = undetermined {
                     result.status = Status::Unknown;
-                    result.evidence = format!("no loss in the sandbox. {}", finding.message);
+                    result.evidence = format!("no violation in the sandbox. {}", finding.message);
                 } else if !names.is_empty() {
                     result.status = Status::Unknown;
                     result.evidence = format!("no violation, but the sandbox overrides {}", text::list(&names, 5));

@@ -64,6 +64,16 @@ pub struct GuaranteeRow {
     pub required: bool,
 }
 
+/// One of the unrelated deployments in an input.
+#[derive(Clone, Debug, Serialize)]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
+pub struct DeploymentRow {
+    /// The name of its first workload or service.
+    pub name: String,
+    pub product: String,
+    pub verdict: duress_checker_api::Verdict,
+}
+
 /// A setting in a configuration file.
 #[derive(Clone, Debug, Serialize)]
 #[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]

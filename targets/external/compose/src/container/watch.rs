@@ -22,7 +22,7 @@ use super::launch::{Context, set_environment};
 use super::user::Identity;
 use super::{Marker, POLL_INTERVAL};
 use crate::model::Hook;
-use crate::yaml::shorten;
+use duress_compose_file::yaml::shorten;
 
 /// The pause between two runs of a failing health check.
 const HEALTH_INTERVAL: Duration = Duration::from_millis(250);

@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use super::ComposeDiagnostics;
-use crate::field::Field;
-use crate::yaml::Result;
+use duress_compose_file::field::Field;
+use duress_compose_file::yaml::Result;
 
 /// Checks an image reference, so that the engine cannot mistake it for a flag.
 pub(super) fn image_name(text: &str) -> Option<String> {

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use super::mounts::MAX_MOUNTS;
 use super::{ComposeDiagnostics, Mount, Service, Source};
-use crate::field::Field;
-use crate::yaml::Result;
+use duress_compose_file::field::Field;
+use duress_compose_file::yaml::Result;
 
 /// Replaces every `volumes_from` with the mounts that it stands for.
 pub(super) fn inherit_mounts(services: &mut [Service], root: &Field<'_>) -> Result<()> {

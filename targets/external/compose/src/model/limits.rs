@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use super::ComposeDiagnostics;
-use crate::field::{Field, is_name};
-use crate::yaml::Result;
+use duress_compose_file::field::{Field, is_name};
+use duress_compose_file::yaml::Result;
 
 /// Linux capabilities, in the order of their numbers.
 #[rustfmt::skip]

@@ -12,9 +12,9 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(crate) use mounts::{Mount, Source};
 pub(crate) use service::{Condition, Healthcheck, Hook, Process, Restart, Service};
 
-use crate::field::Field;
-use crate::load::UNSET_VARIABLES;
-use crate::yaml::{Node, Result};
+use duress_compose_file::field::Field;
+use duress_compose_file::load::UNSET_VARIABLES;
+use duress_compose_file::yaml::{Node, Result};
 
 /// Reading stops after this many errors; locating each one parses its file again.
 const MAX_ERRORS: usize = 10;
@@ -67,7 +67,7 @@ impl ComposeDiagnostics {
 }
 
 impl Project {
-    /// Reads a [loaded](super::load::load) document. Errors are collected in the report.
+    /// Reads a [loaded](duress_compose_file::load::load) document. Errors are collected in the report.
     pub(crate) fn read(document: &Node) -> Project {
         let (root, mut report, mut services) = (Field::root(document), ComposeDiagnostics::default(), Vec::new());
         report.check(|_| {
@@ -75,7 +75,10 @@ impl Project {
         });
         report.check(|report| {
             for name in root.at(UNSET_VARIABLES).texts()? {
-                report.differs(&super::yaml::shorten(&name, 60), "variables that are not set and read as empty");
+                report.differs(
+                    &duress_compose_file::yaml::shorten(&name, 60),
+                    "variables that are not set and read as empty",
+                );
             }
             let fields = root.at("services").map()?;
             if fields.is_empty() {

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::path::{Component, Path, PathBuf};
 
 use super::ComposeDiagnostics;
-use crate::field::{Field, bytes, is_name};
-use crate::yaml::Result;
+use duress_compose_file::field::{Field, bytes, is_name};
+use duress_compose_file::yaml::Result;
 
 /// The limit on the mounts of one service.
 pub(super) const MAX_MOUNTS: usize = 200;

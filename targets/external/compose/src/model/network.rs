@@ -4,8 +4,8 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::ops::RangeInclusive;
 
 use super::ComposeDiagnostics;
-use crate::field::{Field, is_name};
-use crate::yaml::Result;
+use duress_compose_file::field::{Field, is_name};
+use duress_compose_file::yaml::Result;
 
 /// Only this many ports of a service are kept: they serve only to pick the client port and to detect readiness.
 const MAX_PORTS: usize = 64;

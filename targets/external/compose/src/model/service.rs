@@ -9,9 +9,9 @@ use serde::{Deserialize, Serialize};
 
 use super::network::Networking;
 use super::{ComposeDiagnostics, Mount, build, limits, mounts};
-use crate::field::{Field, is_name};
-use crate::shell_words;
-use crate::yaml::Result;
+use duress_compose_file::field::{Field, is_name};
+use duress_compose_file::shell_words;
+use duress_compose_file::yaml::Result;
 
 /// One service of a project.
 #[derive(Clone, Debug, Default, PartialEq)]

@@ -67,7 +67,7 @@ pub(super) fn sentinel_lines<'a>(directives: &'a [Directive], subcommands: &str)
 }
 
 /// The lines of the `aclfile`: none if there is no such directive, and `None` if the file cannot be read.
-pub(super) fn acl_lines(directives: &[Directive]) -> Option<Vec<String>> {
+pub(crate) fn acl_lines(directives: &[Directive]) -> Option<Vec<String>> {
     let Some(name) = first_argument(directives, "aclfile") else { return Some(Vec::new()) };
     let at = &directives.iter().rfind(|one| one.name == "aclfile")?.at;
     let path = locate(at.file.parent().unwrap_or(Path::new("")), name);
@@ -218,9 +218,9 @@ fn user_name(name: &str, substitutes: &mut Substitutes) -> String {
 }
 
 /// The name and the rules of an ACL user, with substitutes for the name and the passwords.
-fn acl_user(words: &[String], substitutes: &mut Substitutes) -> Vec<String> {
+pub(crate) fn acl_user(words: &[String], substitutes: &mut Substitutes) -> Vec<String> {
     let Some((name, rules)) = words.split_first() else { return Vec::new() };
-    let mut translated = vec![user_name(name, substitutes)];
+    let mut translated = vec![user_name(name, substitutes) + if name.contains(' ') { " " } else { "" }];
     translated.extend(rules.iter().map(|rule| match rule.split_at_checked(1) {
         Some((sign @ (">" | "<"), password)) => format!("{sign}{}", substitutes.password(password)),
         Some((sign @ ("#" | "!"), hash)) => format!("{sign}{}", substitutes.password_hash(hash)),
@@ -238,7 +238,7 @@ fn is_harmless(key: &str, kind: Kind) -> bool {
 }
 
 /// Quotes an argument. Braces are escaped too, so that they cannot form a placeholder.
-fn quote(argument: &str) -> String {
+pub(crate) fn quote(argument: &str) -> String {
     if is_plain(argument, "-.%<>#!~&*+@|:_") {
         return argument.into();
     }

@@ -1,6 +1,6 @@
 //! Deploys a Redis or Valkey server, a primary with replicas, or a replicated set under Sentinel.
 
-mod file;
+pub(crate) mod file;
 mod layout;
 
 use std::collections::BTreeSet;

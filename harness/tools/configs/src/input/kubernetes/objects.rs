@@ -3,29 +3,33 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 
-use super::excerpt::{File, Line};
+use crate::input::files::{File, Files};
 use crate::source::quote;
 use crate::yaml::{self, Entry, Node};
+use crate::{Error, Location};
 
 /// A ConfigMap or a Secret.
 pub(super) struct Store {
     pub(super) is_secret: bool,
     pub(super) name: String,
     pub(super) namespace: Option<String>,
-    pub(super) files: Vec<File>,
+    pub(super) files: Files,
 }
 
-pub(super) fn is_manifest(text: &str) -> bool {
+pub(in crate::input) fn is_manifest(text: &str) -> bool {
     let has = |key: &str| text.split(['\n', '\r']).any(|line| line.starts_with(key));
     let is_json = text.trim_start().starts_with('{') && text.contains("\"apiVersion\"") && text.contains("\"kind\"");
     is_json || (has("apiVersion:") && has("kind:"))
 }
 
 /// Every object, with lists replaced by their items.
-pub(super) fn parse(text: &str) -> Result<Vec<Node>, Line> {
+pub(super) fn parse(file: &Location, text: &str) -> Result<Vec<Node>, Error> {
     let mut pending = yaml::parse_all(text).map_err(|error| {
         let advice = if text.contains("{{") { "; render a chart with `helm template` first" } else { "" };
-        (error.span.start.line, format!("the Kubernetes manifest is not valid YAML: {}{advice}", error.kind))
+        Error::new(
+            &file.on(error.span.start.line),
+            format!("the Kubernetes manifest is not valid YAML: {}{advice}", error.kind),
+        )
     })?;
     pending.reverse();
     let mut objects = Vec::new();
@@ -53,7 +57,7 @@ pub(super) fn metadata<'a>(object: &'a Node, key: &str) -> Option<&'a str> {
 }
 
 /// The ConfigMaps and Secrets among `objects`. `input` is the text that they were parsed from.
-pub(super) fn stores(objects: &[Node], input: &str) -> Result<Vec<Store>, Line> {
+pub(super) fn stores(file: &Location, objects: &[Node], input: &str) -> Result<Vec<Store>, Error> {
     let input: Vec<&str> = input.lines().collect();
     let mut stores = Vec::new();
     for object in objects {
@@ -63,27 +67,23 @@ pub(super) fn stores(objects: &[Node], input: &str) -> Result<Vec<Store>, Line> 
             _ => continue,
         };
         // As in Kubernetes, `stringData` replaces `data`.
-        let mut files = std::collections::BTreeMap::new();
+        let mut files = Files::new();
         for section in [encoded, plain] {
             for Entry { key, location, value } in object.get(section).map_or(&[][..], Node::entries) {
                 let mut text = value.as_text().unwrap_or_default().to_owned();
                 if section == encoded {
                     let bytes = STANDARD.decode(text.replace(['\n', '\r'], ""));
-                    let bytes = bytes.map_err(|_| (*location, format!("the value of {} is not base64", quote(key))))?;
+                    let bytes = bytes.map_err(|_| {
+                        Error::new(&file.on(*location), format!("the value of {} is not base64", quote(key)))
+                    })?;
                     text = String::from_utf8_lossy(&bytes).into_owned();
                 }
-                // Only a literal block has a line of the input for each of its own.
-                let locate = |(index, text): (usize, &str)| {
-                    let is_literal = input.get(location + index).is_some_and(|line| line.trim() == text.trim());
-                    (if is_literal { location + index + 1 } else { *location }, text.to_owned())
-                };
-                files
-                    .insert(key, File { name: key.clone(), lines: text.split('\n').enumerate().map(locate).collect() });
+                files.insert(key.clone(), File::embedded(&file.on(*location), &text, &input));
             }
         }
         let name = metadata(object, "name").unwrap_or_default().into();
         let namespace = metadata(object, "namespace").map(String::from);
-        stores.push(Store { is_secret, name, namespace, files: files.into_values().collect() });
+        stores.push(Store { is_secret, name, namespace, files });
     }
     Ok(stores)
 }

@@ -6,7 +6,7 @@ use super::{Loader, Variables, normalize};
 use crate::field::Field;
 use crate::yaml::{self, Entry, Node, Result, Value};
 
-impl Loader {
+impl Loader<'_> {
     /// Folds `env_file` into `environment`, and fills in the values that come from the project's variables.
     pub(super) fn resolve_environment(&mut self, root: &mut Node, variables: &Variables) -> Result<()> {
         let inherit = |map: Option<&mut Node>| {
@@ -42,12 +42,14 @@ impl Loader {
             .filter_map(|entry| Some((entry.key.clone(), entry.value.as_text()?.to_owned())))
             .collect();
         outer.extend(variables.clone());
-        let mut values = Variables::new();
+        let (mut values, mut unread) = (Variables::new(), Vec::new());
         for file in Field::new(&files, &format!("services.{name}.env_file")).list()? {
             file.allow(&["path", "required", "format"])?;
             let path = file.at("path").text()?;
             let raw = file.at("format").choice(&["raw"])?.is_some();
-            if file.at("required").flag_or(true)? || Path::new(&path).exists() {
+            if self.partial.is_some() && self.read(Path::new(&path)).is_err() {
+                unread.push(file.node.clone());
+            } else if file.at("required").flag_or(true)? || Path::new(&path).exists() {
                 let text = self.read(Path::new(&path)).map_err(|message| file.error(message))?;
                 self.interpolator.env_file(&path, &text, raw, &outer, &mut values)?;
             }
@@ -56,6 +58,9 @@ impl Loader {
             files.with(Value::Map(values.into_iter().map(|(k, v)| Entry::new(k, files.with_text(v))).collect()));
         own.into_iter().for_each(|own| normalize::merge(&mut environment, own, "environment"));
         service.set("environment", environment);
+        if !unread.is_empty() {
+            service.set("env_file", files.with(Value::List(unread)));
+        }
         Ok(())
     }
 }

@@ -2,7 +2,7 @@
 //! no shell runs, so nothing is expanded.
 
 /// The arguments of a command line. The line ends at its first unquoted shell operator, which is returned if more follows.
-pub(crate) fn split(line: &str) -> Result<(Vec<String>, Option<char>), String> {
+pub fn split(line: &str) -> Result<(Vec<String>, Option<char>), String> {
     let (mut words, mut word, mut cut) = (Vec::new(), None::<String>, None);
     // The character that closes the open quote. `$(…)` and backticks group like quotes, but stay in the word.
     let mut closing = None;

@@ -8,21 +8,21 @@ use duress_yaml::{Dialect, Limits, Reader, Span};
 const LIMITS: Limits = Limits { values: 50_000, text_mib: 2 };
 
 /// The tag that removes a value of an earlier file.
-pub(crate) const RESET: &str = "!reset";
+pub const RESET: &str = "!reset";
 /// The tag that replaces a value of an earlier file instead of merging with it.
 const OVERRIDE: &str = "!override";
 
 /// An error message that starts with its location.
-pub(crate) type Result<T> = std::result::Result<T, String>;
+pub type Result<T> = std::result::Result<T, String>;
 
 /// Numbers and booleans are kept as text, because any of them may also come from a variable.
-pub(crate) type Node = duress_yaml::Node<Origin>;
-pub(crate) type Value = duress_yaml::Value<Origin>;
-pub(crate) type Entry = duress_yaml::Entry<Origin>;
+pub type Node = duress_yaml::Node<Origin>;
+pub type Value = duress_yaml::Value<Origin>;
+pub type Entry = duress_yaml::Entry<Origin>;
 
 /// The file and line of a value, displayed as `file:line`.
 #[derive(Clone, Debug)]
-pub(crate) struct Origin {
+pub struct Origin {
     file: Rc<File>,
     line: usize,
 }
@@ -41,8 +41,16 @@ impl fmt::Display for Origin {
 }
 
 impl Origin {
+    pub fn file(&self) -> &str {
+        &self.file.name
+    }
+
+    pub fn line(&self) -> usize {
+        self.line
+    }
+
     /// An error about the value that is here, at the dotted `path`.
-    pub(crate) fn error(&self, path: &str, message: impl fmt::Display) -> String {
+    pub fn error(&self, path: &str, message: impl fmt::Display) -> String {
         let path = if path.is_empty() { String::new() } else { shorten(path, 150) + ": " };
         let cause = self.file.misplaced_space.as_ref().map(|space| format!("; {space}")).unwrap_or_default();
         format!("{self}: {path}{}{cause}", shorten(&message.to_string(), 400))
@@ -50,7 +58,7 @@ impl Origin {
 }
 
 /// Parses the documents of a file. `name` is used in messages.
-pub(crate) fn parse(name: &str, text: &str) -> Result<Vec<Node>> {
+pub fn parse(name: &str, text: &str) -> Result<Vec<Node>> {
     let misplaced_space = duress_yaml::misplaced_space(text, Dialect::Compose);
     let file = Rc::new(File { name: name.into(), misplaced_space });
     let locate = |span: Span| Origin { file: file.clone(), line: span.start.line };
@@ -92,20 +100,20 @@ fn prepare(node: &mut Node) -> Result<()> {
 }
 
 /// Makes the user's text safe for a message: at most `limit` characters, none of them a control character.
-pub(crate) fn shorten(text: &str, limit: usize) -> String {
+pub fn shorten(text: &str, limit: usize) -> String {
     let mut short: String = text.chars().take(limit).map(|c| if c.is_control() { ' ' } else { c }).collect();
     short.extend(text.chars().nth(limit).map(|_| '…'));
     short
 }
 
 /// The approximate size of a value in bytes, written out.
-pub(crate) fn size(node: &Node) -> usize {
+pub fn size(node: &Node) -> usize {
     let entries = node.entries().iter().map(|entry| entry.key.len() + size(&entry.value));
     8 + node.as_text().map_or(0, str::len) + entries.chain(node.items().iter().map(size)).sum::<usize>()
 }
 
 /// A value for writing, with `$` escaped so that interpolation restores it.
-pub(crate) fn escaped(node: &Node) -> serde_yaml::Value {
+pub fn escaped(node: &Node) -> serde_yaml::Value {
     match &node.value {
         Value::Scalar { .. } => node.as_text().map_or(serde_yaml::Value::Null, |text| text.replace('$', "$$").into()),
         Value::List(items) => items.iter().map(escaped).collect(),

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::yaml::{Node, Result, Value, shorten};
 
-pub(crate) type Variables = BTreeMap<String, String>;
+pub type Variables = BTreeMap<String, String>;
 
 /// How deeply `${A:-${B:-…}}` may nest.
 const MAX_NESTING: usize = 32;
@@ -18,11 +18,16 @@ pub(super) struct Interpolator {
     /// Variables that were used without being set and without a default.
     pub(super) unset: RefCell<BTreeSet<String>>,
     substituted: Cell<usize>,
+    keeps_unset: bool,
 }
 
 type Lookup<'a> = &'a dyn Fn(&str) -> Option<&'a String>;
 
 impl Interpolator {
+    pub(super) fn keeping_unset() -> Interpolator {
+        Interpolator { keeps_unset: true, ..Interpolator::default() }
+    }
+
     /// Interpolates every string value below `node`, which is at `path`. Keys are left alone.
     pub(super) fn tree(&self, node: &mut Node, path: &str, variables: &Variables) -> Result<()> {
         if let Some(text) = node.as_text() {
@@ -78,6 +83,7 @@ impl Interpolator {
         match (operator, value) {
             _ if name.is_empty() || modifier == ":" => Err(invalid()),
             (None | Some('-' | '?'), Some(value)) => Ok(value),
+            (None | Some('?'), None) if self.keeps_unset => Ok(format!("${{{name}}}")),
             (None, None) => {
                 self.unset.borrow_mut().insert(name.into());
                 Ok(String::new())

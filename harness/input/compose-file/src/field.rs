@@ -12,18 +12,18 @@ const MAX_DURATION: Duration = Duration::from_secs(365 * 86_400);
 
 /// A value at a dotted path. A missing key reads as null, located at its parent.
 #[derive(Clone)]
-pub(crate) struct Field<'a> {
-    pub(crate) node: &'a Node,
+pub struct Field<'a> {
+    pub node: &'a Node,
     path: String,
     missing: bool,
 }
 
 impl<'a> Field<'a> {
-    pub(crate) fn new(node: &'a Node, path: &str) -> Field<'a> {
+    pub fn new(node: &'a Node, path: &str) -> Field<'a> {
         Field { node, path: path.into(), missing: false }
     }
 
-    pub(crate) fn root(node: &'a Node) -> Field<'a> {
+    pub fn root(node: &'a Node) -> Field<'a> {
         Field::new(node, "")
     }
 
@@ -38,28 +38,28 @@ impl<'a> Field<'a> {
         Field { node: node.unwrap_or(self.node), path, missing: node.is_none() }
     }
 
-    pub(crate) fn at(&self, key: &str) -> Field<'a> {
+    pub fn at(&self, key: &str) -> Field<'a> {
         self.child(key, self.node.get(key).filter(|_| !self.missing))
     }
 
-    pub(crate) fn is_null(&self) -> bool {
+    pub fn is_null(&self) -> bool {
         self.value().is_none()
     }
 
-    pub(crate) fn is_text(&self) -> bool {
+    pub fn is_text(&self) -> bool {
         matches!(self.value(), Some(Value::Scalar { .. }))
     }
 
-    pub(crate) fn error(&self, message: impl Display) -> String {
+    pub fn error(&self, message: impl Display) -> String {
         self.node.location.error(&self.path, message)
     }
 
     /// The error for a valid key that cannot be honoured.
-    pub(crate) fn unsupported<T>(&self, reason: &str) -> Result<T> {
+    pub fn unsupported<T>(&self, reason: &str) -> Result<T> {
         Err(self.error(format!("not supported: {reason}")))
     }
 
-    pub(crate) fn unknown_key(&self, key: &str, known: &[&str]) -> String {
+    pub fn unknown_key(&self, key: &str, known: &[&str]) -> String {
         let key = shorten(key, 60);
         let nearest = known.iter().map(|known| (strsim::damerau_levenshtein(&key, known), known)).min();
         match nearest.filter(|(distance, _)| *distance <= 2) {
@@ -69,7 +69,7 @@ impl<'a> Field<'a> {
     }
 
     /// Checks that the value is a map, or null, with no keys but `known` and extensions (`x-…`).
-    pub(crate) fn allow(&self, known: &[&str]) -> Result<()> {
+    pub fn allow(&self, known: &[&str]) -> Result<()> {
         match self.attributes()?.into_iter().find(|(key, _)| !known.contains(key)) {
             Some((key, field)) => Err(field.unknown_key(key, known)),
             None => Ok(()),
@@ -77,7 +77,7 @@ impl<'a> Field<'a> {
     }
 
     /// The entries of a map; none if the value is null.
-    pub(crate) fn map(&self) -> Result<Vec<(&'a str, Field<'a>)>> {
+    pub fn map(&self) -> Result<Vec<(&'a str, Field<'a>)>> {
         match self.value() {
             None => Ok(Vec::new()),
             Some(Value::Map(entries)) => {
@@ -88,12 +88,12 @@ impl<'a> Field<'a> {
     }
 
     /// The entries of a map, without extensions.
-    pub(crate) fn attributes(&self) -> Result<Vec<(&'a str, Field<'a>)>> {
+    pub fn attributes(&self) -> Result<Vec<(&'a str, Field<'a>)>> {
         Ok(self.map()?.into_iter().filter(|(key, _)| !key.starts_with("x-")).collect())
     }
 
     /// The items of a list; none if the value is null.
-    pub(crate) fn list(&self) -> Result<Vec<Field<'a>>> {
+    pub fn list(&self) -> Result<Vec<Field<'a>>> {
         match self.value() {
             None => Ok(Vec::new()),
             Some(Value::List(items)) => Ok(items.iter().map(|item| Field::new(item, &self.path)).collect()),
@@ -101,7 +101,7 @@ impl<'a> Field<'a> {
         }
     }
 
-    pub(crate) fn optional_text(&self) -> Result<Option<String>> {
+    pub fn optional_text(&self) -> Result<Option<String>> {
         match self.value() {
             None => Ok(None),
             Some(Value::Scalar { text, .. }) if text.contains('\0') => Err(self.error("contains a NUL character")),
@@ -110,16 +110,16 @@ impl<'a> Field<'a> {
         }
     }
 
-    pub(crate) fn text(&self) -> Result<String> {
+    pub fn text(&self) -> Result<String> {
         self.optional_text()?.ok_or_else(|| self.error("a value is required"))
     }
 
-    pub(crate) fn texts(&self) -> Result<Vec<String>> {
+    pub fn texts(&self) -> Result<Vec<String>> {
         self.list()?.iter().map(Field::text).collect()
     }
 
     /// One of `choices`, or none if the value is null.
-    pub(crate) fn choice(&self, choices: &[&'static str]) -> Result<Option<&'static str>> {
+    pub fn choice(&self, choices: &[&'static str]) -> Result<Option<&'static str>> {
         let Some(text) = self.optional_text()? else { return Ok(None) };
         match choices.iter().find(|choice| **choice == text) {
             Some(choice) => Ok(Some(choice)),
@@ -127,7 +127,7 @@ impl<'a> Field<'a> {
         }
     }
 
-    pub(crate) fn flag_or(&self, default: bool) -> Result<bool> {
+    pub fn flag_or(&self, default: bool) -> Result<bool> {
         let Some(text) = self.optional_text()? else { return Ok(default) };
         match text.to_lowercase().as_str() {
             "true" | "yes" | "y" | "on" => Ok(true),
@@ -137,37 +137,37 @@ impl<'a> Field<'a> {
     }
 
     /// Converts a string, if there is one. `expected` describes the valid values, for the error.
-    pub(crate) fn convert<T>(&self, expected: &str, convert: impl FnOnce(&str) -> Option<T>) -> Result<Option<T>> {
+    pub fn convert<T>(&self, expected: &str, convert: impl FnOnce(&str) -> Option<T>) -> Result<Option<T>> {
         let Some(text) = self.optional_text()? else { return Ok(None) };
         convert(&text).map(Some).ok_or_else(|| self.error(format!("expected {expected}, found `{text}`")))
     }
 
-    pub(crate) fn parse<T: FromStr>(&self, expected: &str) -> Result<Option<T>> {
+    pub fn parse<T: FromStr>(&self, expected: &str) -> Result<Option<T>> {
         self.convert(expected, |text| text.parse().ok())
     }
 
-    pub(crate) fn duration(&self) -> Result<Option<Duration>> {
+    pub fn duration(&self) -> Result<Option<Duration>> {
         self.convert("a duration such as 1m30s", |text| duration::parse(text).filter(|time| *time <= MAX_DURATION))
     }
 
-    pub(crate) fn bytes(&self) -> Result<Option<u64>> {
+    pub fn bytes(&self) -> Result<Option<u64>> {
         self.convert("a size such as 512m", bytes)
     }
 
-    pub(crate) fn host_name(&self) -> Result<String> {
+    pub fn host_name(&self) -> Result<String> {
         let name = self.text()?;
         if is_name(&name) { Ok(name) } else { Err(self.error(format!("`{name}` is not a valid host name"))) }
     }
 }
 
 /// Whether a text is valid as the name of a service, volume or host.
-pub(crate) fn is_name(text: &str) -> bool {
+pub fn is_name(text: &str) -> bool {
     let allowed = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
     (1..=253).contains(&text.len()) && text.chars().all(allowed) && text.chars().any(|c| c != '.')
 }
 
 /// Parses a size with a binary unit: `512m`, `1.5GB`, `64 KiB`.
-pub(crate) fn bytes(text: &str) -> Option<u64> {
+pub fn bytes(text: &str) -> Option<u64> {
     let (number, unit) = text.split_at(text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len()));
     let number: f64 = number.parse().ok()?;
     let unit = unit.trim().to_lowercase();

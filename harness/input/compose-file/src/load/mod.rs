@@ -12,13 +12,13 @@ use std::path::{Path, PathBuf};
 
 use normalize::Directories;
 use variables::Interpolator;
-pub(crate) use variables::Variables;
+pub use variables::Variables;
 
 use crate::field::Field;
 use crate::yaml::{self, Node, Result, Value};
 
 /// The size limit of one input file, and of the loaded document.
-pub(crate) const MAX_FILE_BYTES: usize = 1 << 20;
+pub const MAX_FILE_BYTES: usize = 1 << 20;
 /// The limit on files read for one project, counting repeats.
 const MAX_READS: usize = 500;
 /// The limit on the total size of everything parsed or copied while loading.
@@ -31,11 +31,11 @@ const MAX_SERVICES: usize = 500;
 /// The sections that define named resources.
 const SECTIONS: [&str; 6] = ["services", "volumes", "networks", "configs", "secrets", "models"];
 /// The key under which the loaded document keeps the names of unset variables, for a warning.
-pub(crate) const UNSET_VARIABLES: &str = "x-unset-variables";
+pub const UNSET_VARIABLES: &str = "x-unset-variables";
 
 /// A Compose file to load.
 #[derive(Clone, Debug)]
-pub(crate) enum Input {
+pub enum Input {
     Path(PathBuf),
     /// Text from a scenario.
     Inline(String),
@@ -43,23 +43,34 @@ pub(crate) enum Input {
 
 /// The equivalent of a `docker compose` command line.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Request {
+pub struct Request {
     /// The main file, then its overrides.
-    pub(crate) files: Vec<Input>,
+    pub files: Vec<Input>,
     /// The absolute directory that relative paths start from.
-    pub(crate) directory: PathBuf,
+    pub directory: PathBuf,
     /// Files of variables to interpolate. If empty, `.env` is read unless the main file is inline.
-    pub(crate) env_files: Vec<PathBuf>,
-    pub(crate) profiles: Vec<String>,
+    pub env_files: Vec<PathBuf>,
+    pub profiles: Vec<String>,
     /// Services that are active whatever their profiles.
-    pub(crate) services: Vec<String>,
+    pub services: Vec<String>,
     /// The process environment.
-    pub(crate) environment: Variables,
+    pub environment: Variables,
 }
 
 /// Loads a project. The result has no variables, relative paths, short syntax or inactive services.
-pub(crate) fn load(request: &Request) -> Result<Node> {
-    let mut loader = Loader::default();
+pub fn load(request: &Request) -> Result<Node> {
+    load_with(request, Loader::default())
+}
+
+/// Loads a project that is deployed elsewhere, with `read` in place of the file system. A variable without a value or a
+/// default stays `${NAME}`, and a service keeps the entries of `env_file` that cannot be read.
+pub fn load_partial(request: &Request, read: ReadFile<'_>) -> Result<Node> {
+    load_with(request, Loader { interpolator: Interpolator::keeping_unset(), partial: Some(read), ..Loader::default() })
+}
+
+type ReadFile<'a> = &'a dyn Fn(&Path) -> io::Result<String>;
+
+fn load_with(request: &Request, mut loader: Loader<'_>) -> Result<Node> {
     let from_file = matches!(request.files.first(), Some(Input::Path(_)));
     let default = from_file.then_some(request.directory.as_path());
     let variables = loader.variables(&request.env_files, default, &request.environment)?;
@@ -90,7 +101,9 @@ fn has_service(root: &Node, name: &str) -> bool {
 }
 
 #[derive(Default)]
-struct Loader {
+struct Loader<'a> {
+    /// The reader of [`load_partial`].
+    partial: Option<ReadFile<'a>>,
     interpolator: Interpolator,
     reads: usize,
     work: usize,
@@ -100,7 +113,7 @@ struct Loader {
     deferred: Vec<(String, String)>,
 }
 
-impl Loader {
+impl Loader<'_> {
     /// Loads a main file with its overrides and everything that they include.
     fn project(&mut self, files: &[Input], directory: &Path, mut variables: Variables) -> Result<Node> {
         let mut documents = Vec::new();
@@ -265,7 +278,8 @@ impl Loader {
         if self.reads > MAX_READS {
             return Err(format!("{}: the project refers to more than {MAX_READS} files", path.display()));
         }
-        let text = read_text(path).map_err(|e| format!("cannot read {}: {e}", path.display()))?;
+        let text =
+            self.partial.unwrap_or(&read_text)(path).map_err(|e| format!("cannot read {}: {e}", path.display()))?;
         self.charge(text.len())?;
         Ok(text)
     }

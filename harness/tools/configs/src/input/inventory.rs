@@ -1,0 +1,137 @@
+//! Collects the configurations in a manifest, Compose file or unit: one for each process that runs a server, and one
+//! for each file that no such process reads.
+
+use std::path::Path;
+use std::rc::Rc;
+
+use super::excerpt::Excerpt;
+use super::files::{Content, Context, File, FileSystem, Files};
+use super::process::Process;
+use super::server::{Server, lookalike};
+use crate::accounting::Part;
+use crate::source::quote;
+use crate::{Analysis, Error, Location, Product, detect, etcd};
+
+/// The limit on the processes, and on the configuration files, in one input.
+pub(super) const MAX_ITEMS: usize = 200;
+
+#[derive(Default)]
+pub(super) struct Inventory<'a> {
+    pub(super) processes: Vec<Process<'a>>,
+    /// The files of each ConfigMap and Secret.
+    pub(super) stores: Vec<Files>,
+    /// The parts that can affect any server.
+    pub(super) parts: Vec<Part>,
+}
+
+pub(super) fn too_many(at: &Location, items: &str) -> Error {
+    Error::new(at, format!("the input has more than {MAX_ITEMS} {items}; select one deployment"))
+}
+
+fn contains(files: &[Rc<File>], file: &Rc<File>) -> bool {
+    files.iter().any(|one| Rc::ptr_eq(one, file))
+}
+
+impl Inventory<'_> {
+    /// Analyzes the configurations of `wanted`, or of all products.
+    pub(super) fn analyze(
+        &self,
+        path: &Path,
+        wanted: Option<Product>,
+        context: &Context,
+    ) -> Result<Vec<Analysis>, Error> {
+        let mut servers: Vec<_> = self.processes.iter().map(Server::of).collect();
+        let traced: Vec<_> = servers.iter().flatten().flat_map(|server| server.excerpt.files.clone()).collect();
+        let mut loose = self.loose_files(traced, context)?;
+        for (name, excerpt) in &mut loose {
+            let file = &excerpt.files[0];
+            let mut mounts = self.processes.iter().flat_map(|process| &process.files.mounts);
+            let is_mounted = mounts.any(
+                |mount| matches!(&mount.content, Content::Files(all) if all.values().any(|one| Rc::ptr_eq(one, file))),
+            );
+            let has_server = servers.iter().flatten().any(|server| server.excerpt.product == excerpt.product);
+            let message = format!("No server in the input is known to read {}", quote(name));
+            if is_mounted || has_server {
+                excerpt.gaps.push((file.at().clone(), message));
+                excerpt.launch.is_container = true;
+            }
+        }
+        let mut excerpts = Vec::new();
+        for (_, excerpt) in loose {
+            // A script usually copies such a file, so its lines can show a violation.
+            let is_owner = |server: &&mut Server<'_>| server.lacks_file && server.excerpt.product == excerpt.product;
+            match servers.iter_mut().flatten().find(is_owner).filter(|_| excerpt.product != Product::Etcd) {
+                Some(server) => {
+                    server.excerpt.lines.splice(..0, excerpt.lines);
+                    server.lacks_file = false;
+                }
+                None => excerpts.push(excerpt),
+            }
+        }
+        if self.processes.is_empty() {
+            excerpts.extend(self.stores.iter().filter_map(etcd_variables).take(MAX_ITEMS));
+        }
+        let is_wanted = |product: Product| wanted.is_none_or(|wanted| wanted == product || wanted == product.family());
+        let all: Vec<_> = self.processes.iter().zip(servers.iter().map(Option::is_some)).collect();
+        let lookalikes = all.iter().filter(|(_, is_server)| !is_server).filter_map(|(process, _)| lookalike(process));
+        let parts: Vec<_> = self.parts.iter().cloned().chain(lookalikes).take(MAX_ITEMS).collect();
+        let mut analyses = Vec::new();
+        for (index, server) in servers.iter_mut().enumerate() {
+            if let Some(server) = server.as_mut().filter(|server| is_wanted(server.excerpt.product)) {
+                server.excerpt.parts.extend(parts.clone());
+                analyses.push(server.analyze(path, &[&all[..index], &all[index + 1..]].concat())?);
+            }
+        }
+        for mut excerpt in excerpts.into_iter().filter(|excerpt| is_wanted(excerpt.product)) {
+            excerpt.parts.extend(parts.clone());
+            analyses.push(excerpt.analyze(path)?);
+        }
+        Ok(analyses)
+    }
+
+    /// The configuration files that are neither among `read` nor included by another one, with their names.
+    fn loose_files(&self, mut read: Vec<Rc<File>>, context: &Context) -> Result<Vec<(&str, Excerpt)>, Error> {
+        let mut found = Vec::new();
+        for store in &self.stores {
+            let siblings = FileSystem { loose: Content::Files(store.clone()), ..FileSystem::new(context) };
+            for (name, file) in store {
+                let text = file.text();
+                // A user name or a password can be the name of a setting.
+                let is_other = text.starts_with("#!")
+                    || name.ends_with(".sh")
+                    || !text.trim().contains([' ', '\t', '\n', '=', ':']);
+                if is_other || contains(&read, file) {
+                    continue;
+                }
+                let Some(product) = detect(Path::new(name), text.as_bytes()) else { continue };
+                if found.len() == MAX_ITEMS {
+                    return Err(too_many(file.at(), "configurations"));
+                }
+                let mut excerpt = Excerpt::new(product);
+                let auto = store
+                    .get("postgresql.auto.conf")
+                    .filter(|auto| product == Product::PostgreSql && !Rc::ptr_eq(auto, file));
+                [file].into_iter().chain(auto).for_each(|one| excerpt.append(Path::new(name), one, &siblings));
+                found.push((name.as_str(), excerpt));
+            }
+        }
+        found.sort_by_key(|(_, excerpt)| std::cmp::Reverse(excerpt.files.len()));
+        found.retain(|(_, excerpt)| {
+            let is_main = !contains(&read, &excerpt.files[0]);
+            read.extend(excerpt.files.iter().filter(|_| is_main).cloned());
+            is_main
+        });
+        Ok(found)
+    }
+}
+
+/// A ConfigMap or Secret that is meant for `envFrom`.
+fn etcd_variables(store: &Files) -> Option<Excerpt> {
+    let key = |name: &String| Some(name.strip_prefix("ETCD_")?.to_ascii_lowercase().replace('_', "-"));
+    store.keys().filter_map(key).find(|key| etcd::SETTINGS.contains(key))?;
+    let mut excerpt = Excerpt::new(Product::Etcd);
+    excerpt.launch.arguments = Some(Vec::new());
+    excerpt.launch.variables =
+        store.iter().map(|(name, file)| (name.clone(), (file.at().clone(), file.text()))).collect();
+    Some(excerpt)
+}

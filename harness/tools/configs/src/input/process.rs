@@ -1,0 +1,116 @@
+//! One model of a process for Kubernetes containers, Compose services and systemd units.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use super::files::{Context, FileSystem};
+use super::shell::Script;
+use crate::Location;
+use crate::accounting::{EFFECTS, Effect, Part};
+use crate::launch::{Variables, Workload};
+use crate::source::{Line, normalize};
+
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Platform {
+    Kubernetes,
+    Compose,
+    Systemd,
+}
+
+#[derive(Clone)]
+pub(super) struct Process<'a> {
+    pub(super) platform: Platform,
+    pub(super) workload: Workload,
+    pub(super) name: String,
+    pub(super) at: Location,
+    pub(super) image: Option<Line>,
+    /// Whether `words` go to the image's entry point.
+    pub(super) has_entry_point: bool,
+    pub(super) words: Vec<Line>,
+    /// A value that the input does not have contains `$`.
+    pub(super) variables: Variables,
+    /// The variables that were substituted into other text.
+    pub(super) substituted: BTreeSet<String>,
+    /// The sources of variables that the input does not have.
+    pub(super) missing_variables: Vec<Part>,
+    pub(super) working_directory: Option<String>,
+    pub(super) files: FileSystem<'a>,
+    pub(super) has_ports: bool,
+    /// Whether it runs to completion, like a job or an init container.
+    pub(super) is_task: bool,
+    /// The commands of probes and hooks, by name.
+    pub(super) hooks: Vec<(String, Vec<Line>)>,
+    pub(super) parts: Vec<Part>,
+    /// The reasons why the process may have settings that the input does not show.
+    pub(super) gaps: Vec<Line>,
+}
+
+impl<'a> Process<'a> {
+    pub(super) fn new(platform: Platform, workload: Workload, context: &'a Context) -> Self {
+        Process {
+            platform,
+            name: workload.name.clone(),
+            at: workload.at.clone(),
+            workload,
+            image: None,
+            has_entry_point: false,
+            words: Vec::new(),
+            variables: Variables::new(),
+            substituted: BTreeSet::new(),
+            missing_variables: Vec::new(),
+            working_directory: None,
+            files: FileSystem::new(context),
+            has_ports: false,
+            is_task: false,
+            hooks: Vec::new(),
+            parts: Vec::new(),
+            gaps: Vec::new(),
+        }
+    }
+
+    /// A variable that is not empty.
+    pub(super) fn variable(&self, name: &str) -> Option<Line> {
+        self.variables.get(name).filter(|(_, value)| !value.is_empty()).cloned()
+    }
+
+    pub(super) fn set_variable(&mut self, name: &str, at: &Location, value: &str) {
+        if self.files.context.charge(name.len() + value.len()) {
+            self.variables.insert(name.into(), (at.clone(), value.into()));
+        }
+    }
+
+    /// The value of a variable, for use in other text.
+    pub(super) fn substitute(&mut self, name: &str) -> Option<Line> {
+        let value = self.variables.get(name).filter(|(_, value)| self.files.context.charge(value.len()))?;
+        self.substituted.insert(name.into());
+        Some(value.clone())
+    }
+
+    /// The result is relative if the working directory is not known.
+    pub(super) fn resolve(&self, path: impl AsRef<Path>) -> PathBuf {
+        normalize(&Path::new(self.working_directory.as_deref().unwrap_or_default()).join(path))
+    }
+
+    /// Looks up a field of the platform in a section of the tables.
+    pub(super) fn account_field(&mut self, section: &str, name: &str, value: &str, at: &Location) {
+        self.account(EFFECTS.label(section, name, value), Part::unlisted("field", name, at));
+    }
+
+    pub(super) fn account(&mut self, effect: Option<Effect>, part: Part) {
+        match effect {
+            Some(Effect::Accounted) => {}
+            _ if !self.files.context.charge(part.name.len() + part.message.len()) => {}
+            Some(Effect::Gap) => self.gaps.push((part.at, part.message)),
+            _ => self.parts.push(part),
+        }
+    }
+
+    /// The commands that a command line runs in this process's environment, which stays unchanged.
+    pub(super) fn preview(&self, words: &[Line]) -> Script {
+        let size = self.variables.iter().map(|(name, (_, value))| name.len() + value.len()).sum::<usize>();
+        match self.files.context.charge(size + self.hooks.len() + self.parts.len()) {
+            true => Script::run(&mut self.clone(), words),
+            false => Script::default(),
+        }
+    }
+}

@@ -1,0 +1,189 @@
+//! Finds the server that a process starts, and derives its settings from the process's files, flags and variables.
+
+mod images;
+mod postgresql;
+mod settings;
+mod storage;
+mod surroundings;
+mod zookeeper;
+
+use std::path::{Path, PathBuf};
+
+use self::images::{Image, Reference};
+use super::excerpt::Excerpt;
+use super::files::{Backing, Mount};
+use super::process::{Platform, Process};
+use super::shell::{Script, base_name, is_harmless};
+use crate::Product::{self, Etcd, Patroni, PostgreSql, Redis, Sentinel, ZooKeeper};
+use crate::accounting::{Part, is_accounted};
+use crate::launch::Additions;
+use crate::source::{Line, quote};
+use crate::{Analysis, Error};
+
+pub(super) struct Server<'a> {
+    pub(super) process: Process<'a>,
+    pub(super) excerpt: Excerpt,
+    /// Whether the server may read a file that could not be traced to the input.
+    pub(super) lacks_file: bool,
+    image: Option<&'static Image>,
+    /// The data directory that applies unless a setting names one.
+    data_directory: Option<PathBuf>,
+    /// The directory of PostgreSQL's write-ahead log, if it is outside the data directory.
+    log_directory: Option<PathBuf>,
+}
+
+fn by_program(command: &[Line]) -> Option<Product> {
+    let has = |is_wanted: fn(&str) -> bool| command.iter().any(|(_, word)| is_wanted(word));
+    Some(match base_name(&command.first()?.1) {
+        "redis-server" | "valkey-server" if !has(|word| word == "--sentinel") => Redis,
+        "redis-server" | "valkey-server" | "redis-sentinel" | "valkey-sentinel" => Sentinel,
+        "postgres" | "postmaster" | "pg_ctl" | "pg_ctlcluster" => PostgreSql,
+        "patroni" | "patroni.py" => Patroni,
+        "etcd" => Etcd,
+        "zkServer.sh" | "zookeeper-server-start.sh" | "zookeeper-server-start" => ZooKeeper,
+        "java" if has(|word| word.starts_with("org.apache.zookeeper.server.")) => ZooKeeper,
+        _ => return None,
+    })
+}
+
+/// The product, its command line, and whether the server gets exactly that.
+fn start(process: &mut Process<'_>, reference: Option<&Reference>) -> Option<(Product, Vec<Line>, bool)> {
+    let (mut words, suggested) = (process.words.clone(), reference.and_then(Reference::product));
+    let is_argument = |(_, word): &Line| word.starts_with('-') || word.ends_with(".conf");
+    if let Some(product) = suggested.filter(|_| process.has_entry_point && words.first().is_none_or(is_argument)) {
+        let is_sentinel = words.iter().any(|(_, word)| word == "--sentinel");
+        let is_exact = reference
+            .and_then(Reference::image)
+            .is_some_and(|image| words.is_empty() || (image.is_complete && matches!(product, Redis | PostgreSql)));
+        words.insert(0, (process.at.clone(), String::new()));
+        return Some((if is_sentinel { Sentinel } else { product }, words, is_exact));
+    }
+    let mut script = Script::run(process, &words);
+    if let Some(index) = script.commands.iter().rposition(|command| by_program(command).is_some()) {
+        let command = script.commands.remove(index);
+        let has_unknown_entry_point = process.has_entry_point && reference.is_some_and(|one| one.image().is_none());
+        // An entry point prepares nothing for a shell.
+        process.has_entry_point = script.calls_entry_point || (process.has_entry_point && command == words);
+        return Some((
+            by_program(&command)?,
+            command,
+            !has_unknown_entry_point && !script.branches && script.is_harmless(),
+        ));
+    }
+    // An unknown wrapper, such as eatmydata or `docker run`.
+    let wrapped = script.commands.iter().filter(|command| !is_harmless(command)).flat_map(|command| {
+        let is_program = |at: &usize| {
+            !command[at - 1].1.starts_with('-') && (suggested.is_some() || process.platform == Platform::Systemd)
+        };
+        (1..command.len().min(8)).filter(is_program).map(|at| &command[at..]).collect::<Vec<_>>()
+    });
+    if let Some((product, command)) = wrapped.filter_map(|command| Some((by_program(command)?, command))).next() {
+        return Some((product, command.to_vec(), false));
+    }
+    // Sidecars and clients use the server's image too, but serve no port and keep no data.
+    let has = |names: &[&str]| names.iter().any(|name| process.variables.contains_key(*name));
+    let product = suggested
+        .or(has(&["ETCD_DATA_DIR", "ETCD_UNSAFE_NO_FSYNC", "ETCD_INITIAL_CLUSTER", "ETCD_LISTEN_CLIENT_URLS"])
+            .then_some(Etcd))
+        .or(has(&["PATRONI_SCOPE", "PATRONI_NAME"]).then_some(Patroni))
+        .or(has(&["PGDATA"]).then_some(PostgreSql))?;
+    let is_client = |command: &Vec<Line>| is_harmless(command) || surroundings::is_client(product, &command[0].1);
+    let may_serve = words.is_empty() || process.has_ports || !script.commands.iter().all(is_client);
+    may_serve.then(|| (product, vec![(process.at.clone(), String::new())], false))
+}
+
+/// A process without a known server whose image is named like one.
+pub(super) fn lookalike(process: &Process<'_>) -> Option<Part> {
+    let (at, name) = process.image.as_ref().filter(|_| !process.is_task)?;
+    let reference = Reference::parse(name);
+    let message = format!("The image {} may run a server, which was not checked", quote(name));
+    (reference.product().is_none() && !is_accounted("images", base_name(&reference.repository), ""))
+        .then(|| Part::new(&process.name, at, message))
+}
+
+/// Gives a process the variables, volumes and working directory of its image.
+fn apply_image(process: &mut Process<'_>, image: &Image, reference: &Reference) {
+    let at = process.image.as_ref().map_or(&process.at, |(at, _)| at).clone();
+    let directory = Some(image.working_directory.to_owned()).filter(|directory| !directory.is_empty());
+    process.working_directory = process.working_directory.take().or(directory);
+    // The data directory depends on the release.
+    if image.product == PostgreSql && !reference.is_described_by(image) {
+        return;
+    }
+    let major = reference.release.unwrap_or(*image.releases.start()).to_string();
+    for (name, value) in image.variables.split(' ').filter_map(|pair| pair.split_once('=')) {
+        process.variables.entry(name.into()).or_insert_with(|| (at.clone(), value.replace("MAJOR", &major)));
+    }
+    for path in image.volumes.split_whitespace() {
+        let volume = format!("the image's anonymous volume at {path}");
+        let backing = match process.files.mount_of(Path::new(path)).filter(|outer| outer.path != Path::new(path)) {
+            Some(Mount { backing: Backing::Persistent, .. }) if process.platform == Platform::Kubernetes => {
+                Backing::Unknown(format!("{volume}, unless the container runtime ignores such volumes"))
+            }
+            Some(_) => Backing::Temporary(format!("{volume}, which a new container does not get")),
+            None => continue,
+        };
+        process.files.mounts.push(Mount::new(path, &at, backing));
+    }
+}
+
+impl<'a> Server<'a> {
+    /// The server that a process runs, if any.
+    pub(super) fn of(process: &Process<'a>) -> Option<Server<'a>> {
+        let mut process = Some(process).filter(|process| !process.is_task)?.clone();
+        let reference = process.image.as_ref().map(|(_, name)| Reference::parse(name));
+        let image = reference.as_ref().and_then(Reference::image);
+        if let Some((image, reference)) = image.zip(reference.as_ref()) {
+            apply_image(&mut process, image, reference);
+        }
+        let (product, mut command, is_exact) = start(&mut process, reference.as_ref())?;
+        let image = image.filter(|image| image.product == product.family());
+        // A vendor's entry point prepares nothing for another command.
+        process.has_entry_point &= image.is_some_and(|image| image.is_complete || process.words.is_empty());
+        let mut excerpt = Excerpt::new(product);
+        excerpt.directory = process.resolve("");
+        excerpt.launch.is_container = process.platform != Platform::Systemd;
+        excerpt.launch.workload = Some(process.workload.clone());
+        excerpt.launch.release = reference.as_ref().and_then(|reference| reference.release);
+        excerpt.launch.additions = match (command.last().filter(|_| !process.words.is_empty()), image, &process.image) {
+            (Some(last), ..) => Additions::Arguments(last.clone()),
+            (_, Some(image), _) if !image.is_complete => Additions::Variable(image.flags),
+            (.., named) => Additions::NewArguments(named.as_ref().map_or(&process.at, |(at, _)| at).clone()),
+        };
+        if !is_exact {
+            let message = "A script or the image's entry point starts the server, and can change its settings";
+            excerpt.gaps.push((process.at.clone(), message.into()));
+        } else if let Some(((at, name), reference)) = process.image.as_ref().zip(reference)
+            && !image.is_some_and(|image| image.is_complete && reference.is_described_by(image))
+        {
+            let message = format!(
+                "The image {} may have other defaults, variables or start-up steps than are known",
+                quote(name)
+            );
+            excerpt.parts.push(Part::new("image", at, message));
+        }
+        let flags = image.filter(|_| process.has_entry_point).and_then(|image| process.substitute(image.flags));
+        command.extend(flags.iter().flat_map(settings::split));
+        let mut server =
+            Server { process, excerpt, lacks_file: !is_exact, image, data_directory: None, log_directory: None };
+        let (program, arguments) = (base_name(&command[0].1), &command[1..]);
+        match product {
+            Redis | Sentinel => server.read_redis(arguments),
+            PostgreSql => server.read_postgresql(program, arguments),
+            Etcd => server.read_etcd(arguments),
+            ZooKeeper => server.read_zookeeper(&command),
+            Patroni => server.read_patroni(arguments),
+        }
+        server.account_process();
+        Some(server)
+    }
+
+    /// `others` are the input's other processes, each with whether it is a server.
+    pub(super) fn analyze(&self, path: &Path, others: &[(&Process<'_>, bool)]) -> Result<Analysis, Error> {
+        let mut analysis = self.excerpt.analyze(path)?;
+        let storage = self.check_storage(&mut analysis);
+        self.check_neighbors(&mut analysis, &storage, others);
+        let files = analysis.files.clone();
+        Ok(analysis.finish(files))
+    }
+}

@@ -1,0 +1,135 @@
+//! PostgreSQL's command line, and the first start of its official image.
+
+use std::path::Path;
+
+use super::Server;
+use super::settings::split;
+use crate::accounting::{Part, is_accounted};
+use crate::input::files::Content;
+use crate::postgresql::syntax::parse_line;
+use crate::source::{Line, quote};
+
+const INIT_DIRECTORY: &str = "/docker-entrypoint-initdb.d";
+
+impl Server<'_> {
+    pub(super) fn read_postgresql(&mut self, program: &str, arguments: &[Line]) {
+        if program.starts_with("pg_ctl") {
+            return self.gap(
+                &self.process.at.clone(),
+                format!("{program} starts the server, with options that were not read"),
+            );
+        }
+        let (mut file, mut directory) = (None, self.process.variable("PGDATA"));
+        let (mut words, mut flags) = (arguments.iter(), Vec::new());
+        while let Some((at, word)) = words.next() {
+            let (option, attached) = word.split_at_checked(2).unwrap_or((word, ""));
+            let mut value = || match attached {
+                "" => words.next().map_or((at, ""), |(at, next)| (at, next.as_str())),
+                _ => (at, attached),
+            };
+            let (name, (at, value)) = match option {
+                "-c" | "--" => {
+                    let (at, assignment) = value();
+                    let (name, value) = assignment.split_once('=').unwrap_or(("?", assignment));
+                    (name, (at, value))
+                }
+                "-F" if attached.is_empty() => ("fsync", (at, "off")),
+                "-i" if attached.is_empty() => ("listen_addresses", (at, "*")),
+                "-p" => ("port", value()),
+                "-h" => ("listen_addresses", value()),
+                "-k" => ("unix_socket_directories", value()),
+                "-N" => ("max_connections", value()),
+                "-B" => ("shared_buffers", value()),
+                "-D" => {
+                    directory = Some((at.clone(), value().1.into()));
+                    continue;
+                }
+                _ => {
+                    self.gap(at, format!("The option {} was not read", quote(option)));
+                    continue;
+                }
+            };
+            let spelling = format!("{}{name}=", if word == "-c" { "" } else { "--" });
+            match name.replace('-', "_").to_ascii_lowercase() {
+                name if name == "config_file" => file = Some((at.clone(), value.to_owned())),
+                name => flags.push((at, spelling, name, value)),
+            }
+        }
+        self.data_directory = directory.as_ref().map(|(_, directory)| self.process.resolve(directory));
+        self.read_generated();
+        if self.process.has_entry_point {
+            self.read_initialization();
+        }
+        match file.or_else(|| self.in_data_directory("postgresql.conf")) {
+            Some(file) => self.read_file(&file),
+            // The file that initdb writes changes no setting that a guarantee depends on.
+            None if self.process.has_entry_point => {}
+            None => self.report_hidden_file(),
+        }
+        let in_file = self.excerpt.lines.iter().filter_map(|(_, text)| parse_line(text).ok()?);
+        let all = in_file.chain(flags.iter().map(|(_, _, name, value)| (name.as_str(), (*value).to_owned())));
+        if let Some((_, directory)) = all.filter(|(name, _)| name.eq_ignore_ascii_case("data_directory")).last() {
+            self.data_directory = Some(self.process.resolve(directory));
+        }
+        self.in_data_directory("postgresql.auto.conf").inspect(|file| self.read_file(file));
+        for (at, spelling, name, value) in flags {
+            self.set(at, &spelling, &name, &[value]);
+        }
+    }
+
+    /// The path of a file in the data directory, if there is evidence that it exists.
+    fn in_data_directory(&self, name: &str) -> Option<Line> {
+        let (path, files) = (self.data_directory.as_ref()?.join(name), &self.process.files);
+        let is_hidden =
+            files.mount_of(&path).is_some_and(|mount| match (&mount.content, path.strip_prefix(&mount.path)) {
+                _ if mount.path == path => true,
+                (Content::Local(root), Ok(rest)) => {
+                    !self.process.has_entry_point && root.join(rest).try_exists().is_err()
+                }
+                _ => false,
+            });
+        (is_hidden || files.file(&path).is_some()).then(|| (self.process.at.clone(), path.display().to_string()))
+    }
+
+    /// Accounts for the options of initdb, and for the scripts that follow it.
+    fn read_initialization(&mut self) {
+        const OPTIONS: &str = "POSTGRES_INITDB_ARGS";
+        let process = &mut self.process;
+        let log = process.variable("POSTGRES_INITDB_WALDIR").or(process.variable("POSTGRES_INITDB_XLOGDIR"));
+        self.log_directory = log.map(|(_, directory)| process.resolve(directory));
+        let is_known = |word: &str| {
+            !word.contains(['$', '`', ';', '&', '|']) && (!word.starts_with('-') || is_accounted("initdb", word, ""))
+        };
+        if let Some((at, _)) = process.variable(OPTIONS).iter().flat_map(split).find(|(_, word)| !is_known(word)) {
+            process.parts.push(Part::unlisted("variable", OPTIONS, &at));
+        }
+        let Some(mount) = process.files.mounts.iter().find(|mount| mount.path.starts_with(INIT_DIRECTORY)) else {
+            return;
+        };
+        let Some(scripts) = process.files.find(&Path::new(INIT_DIRECTORY).join("*.s*")) else {
+            let message = format!("The image runs the scripts in {INIT_DIRECTORY}, which are not in the input");
+            return process.parts.push(Part::new(INIT_DIRECTORY, &mount.at, message));
+        };
+        for (name, file) in
+            scripts.iter().filter(|(name, file)| !name.ends_with(".sql") || !is_harmless_sql(&file.text()))
+        {
+            let message =
+                format!("The image runs {}, which can change settings or create unlogged tables", quote(name));
+            process.parts.push(Part::new(name, file.at(), message));
+        }
+    }
+}
+
+/// Whether a script only defines and fills ordinary tables. Every `;` ends a statement, and comments are dropped only if
+/// they fill a line, so quoting cannot hide a statement.
+fn is_harmless_sql(text: &str) -> bool {
+    let is_comment = |line: &&str| line.trim_start().starts_with("--") && !line.contains(';');
+    let words: Vec<_> =
+        text.split(['\n', '\r']).filter(|line| !is_comment(line)).flat_map(str::split_whitespace).collect();
+    words
+        .join(" ")
+        .to_lowercase()
+        .split(';')
+        .map(str::trim)
+        .all(|one| one.is_empty() || is_accounted("statements", one, ""))
+}

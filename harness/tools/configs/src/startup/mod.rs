@@ -1,0 +1,279 @@
+//! Asks the installed server whether it starts with a configuration.
+//!
+//! The server runs in a sandbox, on an empty directory, with [substitutes](stand_ins) for the user's paths, secrets and
+//! commands. Its refusal counts only if it does start with its defaults.
+
+mod etcd;
+pub(crate) mod jail;
+pub(crate) mod patroni;
+mod postgresql;
+mod redis;
+mod stand_ins;
+mod zookeeper;
+
+use std::cell::OnceCell;
+use std::io;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use tempfile::TempDir;
+
+use self::stand_ins::StandIns;
+use crate::Impact::{Rejected, Warning};
+use crate::accounting::Part;
+use crate::catalog::Kind;
+use crate::sandbox::Programs;
+use crate::{Analysis, Guarantee, Location, Product};
+
+/// The limit on the starts for one configuration. Each setting of another release takes one.
+const MAX_STARTS: usize = 40;
+/// No server is started after this time.
+const MAX_TOTAL_TIME: Duration = Duration::from_secs(300);
+/// The limit on a quoted line of a server's output.
+const MAX_QUOTED_CHARS: usize = 200;
+
+/// What is known about the start of a server.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Startup {
+    /// The server with this name and version started, without the settings that only other releases know.
+    Checked { server: String, omitted: Vec<String> },
+    /// No server was asked, for this reason.
+    NotChecked(String),
+}
+
+/// The installed servers.
+pub struct InstalledServers {
+    programs: Programs,
+    /// An initialized data directory of PostgreSQL.
+    cluster: OnceCell<TempDir>,
+    pub(crate) deadline: Instant,
+}
+
+/// What a server's objection to one setting means.
+#[derive(Clone, Copy, PartialEq)]
+enum Objection {
+    /// Other releases know the name.
+    Name,
+    /// Other releases know the name and the value.
+    Value,
+    /// The name is unknown to us, and the value is a placeholder.
+    Placeholder,
+    /// The configuration is refused.
+    Final,
+}
+
+impl Objection {
+    fn of(kind: Kind) -> Objection {
+        match kind {
+            Kind::Bool | Kind::Enum(_) => Objection::Value,
+            Kind::Removed(_) => Objection::Final,
+            _ => Objection::Name,
+        }
+    }
+}
+
+fn is_typed(kind: Kind) -> bool {
+    !matches!(kind, Kind::Text | Kind::List | Kind::Removed(_))
+}
+
+/// One setting that the server gets.
+struct Entry {
+    name: String,
+    /// The value, in the syntax that the product's `start` expects.
+    value: String,
+    /// `None` for a setting that the sandbox adds.
+    at: Option<Location>,
+    objection: Objection,
+}
+
+impl Entry {
+    fn added(name: &str, value: impl Into<String>) -> Entry {
+        Entry { name: name.into(), value: value.into(), at: None, objection: Objection::Final }
+    }
+}
+
+struct Refusal {
+    /// The server's own words.
+    quoted: String,
+    /// The index of the entry that the server names.
+    entry: Option<usize>,
+    is_unknown_name: bool,
+}
+
+impl Refusal {
+    /// A refusal that is about the entry with the longest name that it mentions.
+    fn naming(quoted: &str, entries: &[Entry], is_unknown_name: bool) -> Refusal {
+        let is_named = |entry: &Entry| {
+            entry.at.is_some() && quoted.to_lowercase().contains(entry.name.to_lowercase().trim_start_matches('-'))
+        };
+        let entry = (0..entries.len()).filter(|at| is_named(&entries[*at])).max_by_key(|at| entries[*at].name.len());
+        Refusal { quoted: quoted.into(), entry, is_unknown_name }
+    }
+}
+
+/// One start of a server.
+struct Trial<'a> {
+    servers: &'a InstalledServers,
+    program: &'a Path,
+    product: Product,
+    directory: &'a Path,
+}
+
+/// The settings of an analysis that a server gets.
+type Entries = fn(&Analysis, &mut StandIns<'_>) -> io::Result<Vec<Entry>>;
+/// Starts a server, and returns its refusal. Without entries, the server must start.
+type Start = fn(&Trial<'_>, &[Entry]) -> io::Result<Option<Refusal>>;
+
+fn steps(product: Product) -> (&'static [&'static str], Entries, Start) {
+    match product {
+        Product::Redis | Product::Sentinel => (&["redis-server", "valkey-server"], redis::entries, redis::start),
+        Product::PostgreSql => (&["postgres"], postgresql::entries, postgresql::start),
+        Product::Patroni => (&["patroni"], patroni::entries, patroni::start),
+        Product::Etcd => (&["etcd"], etcd::entries, etcd::start),
+        Product::ZooKeeper => (&["java"], zookeeper::entries, zookeeper::start),
+    }
+}
+
+/// The answer of one server.
+struct Answer {
+    server: String,
+    /// Whether the input names an image of another major release.
+    is_other_release: bool,
+    omitted: Vec<Entry>,
+    refusal: Option<(String, Option<Entry>)>,
+}
+
+impl InstalledServers {
+    pub fn new(programs: Programs) -> InstalledServers {
+        InstalledServers { programs, cluster: OnceCell::new(), deadline: Instant::now() + MAX_TOTAL_TIME }
+    }
+
+    /// Adds the server's answer to the analysis of one configuration. Call it before [`Analysis::join`].
+    pub fn ask(&self, analysis: &mut Analysis) {
+        self.ask_among(analysis, |_| true);
+    }
+
+    pub(crate) fn ask_among(&self, analysis: &mut Analysis, is_asked: impl Fn(&str) -> bool) {
+        let is_guess = |at: &Option<Location>| analysis.unrecognized.iter().any(|line| Some(&line.at) == at.as_ref());
+        let is_rejected = analysis.findings.iter().any(|one| one.impact == Rejected && !is_guess(&one.location));
+        // A file of nothing but unknown lines counts as unread, although the server would get exactly these.
+        let is_partial =
+            crate::unread(analysis).is_some() && (analysis.launch.workload.is_some() || !analysis.settings.is_empty());
+        if is_rejected || analysis.launch.is_running || is_partial {
+            return;
+        }
+        let (product, (names, ..)) = (analysis.product, steps(analysis.product));
+        let programs = names.iter().filter(|name| is_asked(name)).filter_map(|name| self.programs.path(name));
+        let answers = programs.map(|program| self.answer(analysis, &program));
+        // The file can be meant for any of the servers, so the most favorable answer counts.
+        let best = answers.min_by_key(|answer| {
+            answer.as_ref().map_or((2, 0), |one| (u8::from(one.refusal.is_some()), one.omitted.len()))
+        });
+        match best.unwrap_or_else(|| Err(io::Error::other(format!("{} is not installed", product.name())))) {
+            Ok(answer) => record(analysis, answer),
+            Err(error) => drop(analysis.startup.insert(Startup::NotChecked(error.to_string()))),
+        }
+        analysis.findings.sort_by_key(|finding| finding.impact);
+    }
+
+    fn answer(&self, analysis: &Analysis, program: &Path) -> io::Result<Answer> {
+        let (product, (_, entries, start)) = (analysis.product, steps(analysis.product));
+        let scratch = tempfile::tempdir()?;
+        let trial = Trial { servers: self, program, product, directory: scratch.path() };
+        let (server, release) = version(&trial)?;
+        let is_other_release =
+            analysis.launch.release.zip(release).is_some_and(|(image, installed)| image != installed);
+        // Unlike Redis, PostgreSQL adds settings only in major releases.
+        let is_same_release = product == Product::PostgreSql && analysis.launch.release.is_some() && !is_other_release;
+        let mut answer = Answer { server, is_other_release, omitted: Vec::new(), refusal: None };
+        let mut entries = entries(analysis, &mut StandIns::new(scratch.path()))?;
+        for _ in (0..MAX_STARTS).take_while(|_| Instant::now() < self.deadline) {
+            let Some(Refusal { quoted, entry, is_unknown_name }) = start(&trial, &entries)? else { return Ok(answer) };
+            let entry = entry.filter(|at| *at < entries.len()).map(|at| entries.remove(at));
+            match (entry.as_ref().map(|entry| entry.objection), is_unknown_name) {
+                (Some(Objection::Placeholder), false) => {}
+                (Some(Objection::Name), true) | (Some(Objection::Value), _)
+                    if !is_same_release && (is_unknown_name || is_bad_choice(&quoted)) =>
+                {
+                    answer.omitted.extend(entry)
+                }
+                _ => {
+                    let quoted: String = quoted
+                        .replace(&*scratch.path().to_string_lossy(), "...")
+                        .chars()
+                        .take(MAX_QUOTED_CHARS)
+                        .collect();
+                    let control = tempfile::tempdir()?;
+                    if lacks_resources(&quoted) || start(&Trial { directory: control.path(), ..trial }, &[])?.is_some()
+                    {
+                        return Err(io::Error::other(format!("{} cannot run here: {quoted}", answer.server)));
+                    }
+                    return Ok(Answer { refusal: Some((quoted, entry)), ..answer });
+                }
+            }
+        }
+        Err(io::Error::other(format!("{} needed too many starts", answer.server)))
+    }
+}
+
+/// Whether a server says that a value is not among those that it knows.
+fn is_bad_choice(quoted: &str) -> bool {
+    ["must be one of", "must be 'yes'", "invalid value", "Boolean value"].iter().any(|words| quoted.contains(words))
+}
+
+fn lacks_resources(quoted: &str) -> bool {
+    ["of memory", "allocate", "no space", "shared memory", "semaphore", "ulimit", "family not"]
+        .iter()
+        .any(|words| quoted.to_lowercase().contains(words))
+}
+
+/// The product and its version, as in "Redis 7.0.15", and its major release.
+fn version(trial: &Trial<'_>) -> io::Result<(String, Option<u32>)> {
+    if trial.product == Product::ZooKeeper {
+        return Ok((trial.product.name().into(), None));
+    }
+    let mut command = jail::command(trial.program, trial.directory);
+    command.arg("--version").env("ETCD_UNSUPPORTED_ARCH", "arm64");
+    let outcome = jail::run(command, |_| false)
+        .map_err(|error| io::Error::other(format!("the sandbox is not available: {error}")))?;
+    let jail::Outcome::Exited(output) = outcome else { return Err(io::ErrorKind::Other.into()) };
+    let mut words = output.split_whitespace().map(|word| word.trim_start_matches("v="));
+    let number = words.find(|word| word.starts_with(|c: char| c.is_ascii_digit())).unwrap_or_default();
+    let name = if trial.program.ends_with("valkey-server") { "Valkey" } else { trial.product.family().name() };
+    Ok((format!("{name} {number}"), number.split('.').next().and_then(|major| major.parse().ok())))
+}
+
+fn record(analysis: &mut Analysis, Answer { server, is_other_release, omitted, refusal }: Answer) {
+    for (name, at) in omitted.iter().filter_map(|entry| Some((&entry.name, entry.at.as_ref()?))) {
+        let message = format!("The installed {server} refuses this {name}, which other releases accept");
+        analysis.report_at(Warning, name, at, message, "Validate where the intended release is installed");
+    }
+    let Some((quoted, entry)) = refusal else {
+        for line in std::mem::take(&mut analysis.unrecognized) {
+            analysis.findings.retain(|one| one.location.as_ref() != Some(&line.at) || one.setting != line.name);
+            let message = format!("The installed {server} accepts this {}, but no rule knows its effect", line.name);
+            analysis.report_part(&Part::new(&line.name, &line.at, message), &Guarantee::ALL);
+        }
+        analysis
+            .startup
+            .insert(Startup::Checked { server, omitted: omitted.into_iter().map(|entry| entry.name).collect() });
+        return;
+    };
+    let whole = analysis.launch.workload.as_ref().map(|workload| workload.at.clone());
+    let whole = whole.unwrap_or_else(|| Location { file: Path::new(&analysis.file_name()).into(), line: 1 });
+    let (name, at) = entry.and_then(|entry| Some((entry.name, entry.at?))).unwrap_or(("startup".into(), whole));
+    let message = format!("The installed {server} refuses to start: {}", quoted.trim().trim_end_matches('.'));
+    analysis.findings.retain(|one| !one.can_be_trusted || one.location.as_ref() != Some(&at) || one.setting != name);
+    // A module or Patroni's variables can supply what the sandbox lacks.
+    if is_other_release || analysis.product == Product::Patroni || analysis.settings.contains_key("loadmodule") {
+        analysis.report_part(&Part::new(&name, &at, message), &Guarantee::ALL);
+    } else {
+        analysis.report_at(
+            Rejected,
+            &name,
+            &at,
+            message,
+            "Correct the configuration, or validate where the intended release is installed",
+        );
+    }
+}
