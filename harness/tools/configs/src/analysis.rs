@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::str::FromStr;
 
 use crate::launch::Launch;
-use crate::{Location, Product, Startup};
+use crate::{Location, Product};
 
 /// The limit on the findings of one impact that an analysis keeps.
 const MAX_FINDINGS_PER_IMPACT: usize = 50;
@@ -105,6 +105,15 @@ pub struct Member {
     pub votes: bool,
 }
 
+/// What is known about the start of a server.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Startup {
+    /// The server with this name and version started, without the settings that only other releases know.
+    Checked { server: String, omitted: Vec<String> },
+    /// No server was asked, for this reason.
+    NotChecked(String),
+}
+
 /// Everything that the rules found in one configuration.
 #[derive(Clone, Debug)]
 pub struct Analysis {
@@ -139,6 +148,10 @@ pub struct Analysis {
     /// The names of the settings that the product is known to ignore.
     pub(crate) ignored: BTreeSet<String>,
     pub(crate) launch: Launch,
+    /// Whether a setting names a directory that may not survive a reboot.
+    pub(crate) has_volatile_directory: bool,
+    /// The values that PostgreSQL checks although later ones replace them.
+    pub(crate) superseded: Vec<Setting>,
     /// The directives of a Redis server, in order.
     pub(crate) server_directives: Vec<Directive>,
     /// The directives of a Sentinel, in order.
@@ -190,6 +203,8 @@ impl Analysis {
             own_host: None,
             ignored: BTreeSet::new(),
             launch: Launch::default(),
+            has_volatile_directory: false,
+            superseded: Vec::new(),
             deployments: Vec::new(),
             startup: BTreeSet::new(),
             trusted: BTreeSet::new(),

@@ -1,7 +1,8 @@
-//! Keeps a verdict from resting on defaults when the server's settings were not read.
+//! Keeps a verdict from resting on settings that were not read, or whose effect is not known.
 
-use crate::Guarantee::Failover;
+use crate::Guarantee::{self, Failover};
 use crate::Impact::{Undetermined, Violates, Warning};
+use crate::accounting::{EFFECTS, Effect, Part, are_passive_libraries, is_accounted};
 use crate::source::Source;
 use crate::{Analysis, Finding, Location, Product, etcd, patroni, postgresql, redis, zookeeper};
 
@@ -82,4 +83,44 @@ fn is_known(product: Product, key: &str) -> bool {
             [] => false,
         },
     }
+}
+
+/// Reports the settings that no rule examined and that no table lists as harmless.
+pub(crate) fn check_settings(analysis: &mut Analysis) {
+    let open = analysis.settings.iter().filter(|(_, one)| !one.examined && !analysis.ignored.contains(&one.name));
+    let parts: Vec<_> = open
+        .filter_map(|(key, setting)| {
+            let guarantees: &[Guarantee] =
+                match effect(analysis, analysis.product, key.trim_start_matches('$'), &setting.value) {
+                    Effect::Accounted => return None,
+                    Effect::Failover => &[Guarantee::Failover],
+                    Effect::Unknown | Effect::Gap => &Guarantee::ALL,
+                };
+            Some((Part::unlisted("setting", &setting.name, &setting.location), guarantees))
+        })
+        .collect();
+    parts.iter().for_each(|(part, guarantees)| analysis.report_part(part, guarantees));
+}
+
+fn effect(analysis: &Analysis, product: Product, key: &str, value: &str) -> Effect {
+    let is_known = match product {
+        Product::PostgreSql if key.ends_with("_preload_libraries") => are_passive_libraries(value),
+        Product::PostgreSql => postgresql::PARAMETERS.contains(key),
+        Product::Patroni => match key.strip_prefix(patroni::PARAMETER) {
+            Some(parameter) => return effect(analysis, Product::PostgreSql, parameter, value),
+            None => false,
+        },
+        Product::Redis if key == "loadmodule" => {
+            let mut modules = analysis.server_directives.iter().filter(|one| one.name == key);
+            modules.all(|one| one.arguments.first().is_some_and(|path| is_accounted("redis modules", path, "")))
+        }
+        // A module's setting acts only through its module.
+        Product::Redis => redis::DIRECTIVES.contains(key) || analysis.settings.contains_key("loadmodule"),
+        // No setting of Sentinel can provide a guarantee.
+        Product::Sentinel => true,
+        Product::Etcd => etcd::SETTINGS.contains(key) || is_accounted("variables", key, value),
+        Product::ZooKeeper => zookeeper::known_keys().any(|known| known == key),
+    };
+    let listed = EFFECTS.label(product.id(), key.trim_start_matches("bootstrap.dcs."), value);
+    listed.unwrap_or(if is_known { Effect::Accounted } else { Effect::Unknown })
 }

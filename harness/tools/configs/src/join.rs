@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::Guarantee::{Durability, Failover};
 use crate::Impact::{self, Undetermined, Violates, Warning};
+use crate::accounting::Part;
 use crate::redis::access;
 use crate::source::quote;
 use crate::topology::{self, LOCAL, Needs};
@@ -41,6 +42,7 @@ impl Analysis {
         };
         if joined.product == Product::Redis {
             access::check_deployment(&mut joined, servers, sentinels);
+            check_redis_listeners(&mut joined, &analyses);
         }
         let files = analyses.iter().flat_map(|one| one.files.clone()).collect();
         if servers.len() > 1 || sentinels.len() > 1 {
@@ -176,6 +178,20 @@ fn merge(nodes: &[Analysis]) -> Option<Analysis> {
         }
     }
     Some(joined)
+}
+
+/// Reports the servers and Sentinels that listen only on loopback, although the primary has another address.
+fn check_redis_listeners(joined: &mut Analysis, nodes: &[Analysis]) {
+    let settings = nodes.iter().flat_map(|node| &node.settings);
+    let mut primaries = settings.filter(|(key, _)| *key == "replicaof" || key.starts_with("sentinel monitor "));
+    let is_remote =
+        primaries.any(|(_, one)| one.value.split(' ').next().is_some_and(|host| topology::host(host) != LOCAL));
+    for bind in nodes.iter().filter(|_| is_remote).filter_map(|node| node.settings.get("bind")) {
+        if topology::listening_host(bind.value.split(' ')).as_deref() == Some(LOCAL) {
+            let message = "The other servers cannot reach this one, which listens only on loopback";
+            joined.report_part(&Part::new("bind", &bind.location, message), &[Failover]);
+        }
+    }
 }
 
 fn with_sentinel(mut server: Analysis, mut sentinel: Analysis) -> Analysis {

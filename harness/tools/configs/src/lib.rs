@@ -35,12 +35,12 @@ mod zookeeper;
 
 use std::path::Path;
 
-pub use analysis::{Analysis, Finding, Guarantee, Impact, Member, Setting, Status};
+pub use analysis::{Analysis, Finding, Guarantee, Impact, Member, Setting, Startup, Status};
 pub use coverage::unread;
 pub use detect::detect;
 pub use input::{read, read_isolated};
 pub use source::{Error, Location};
-pub use startup::{InstalledServers, Startup};
+pub use startup::InstalledServers;
 
 /// A product whose configuration files can be analyzed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -132,6 +132,6 @@ fn apply_rules(
     };
     run(file, &mut loader, &mut analysis)?;
     coverage::check(file, &mut analysis);
-    accounting::check_settings(&mut analysis);
+    coverage::check_settings(&mut analysis);
     Ok(analysis.finish(loader.into_paths()))
 }

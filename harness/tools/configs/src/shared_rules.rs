@@ -39,6 +39,7 @@ pub(crate) fn medium(directory: &str) -> Medium {
 /// Checks that the directory in the setting `key` survives a reboot.
 pub(crate) fn persistent_directory(analysis: &mut Analysis, key: &str) {
     let Some(directory) = analysis.get(key).filter(|_| !analysis.launch.is_container) else { return };
+    analysis.has_volatile_directory |= !matches!(medium(&directory), Medium::Disk);
     let (setting, shown) = (&analysis.settings[key], quote(&directory));
     let doubt = match medium(&directory) {
         Medium::Disk => return,

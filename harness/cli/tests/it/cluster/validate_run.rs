@@ -65,7 +65,7 @@ fn exec_targets_are_validated_and_compared_with_real_runs() {
 target:
   kind: exec
   nodes: 1
-  command: [sh, -c, "exec redis-server --protected-mode no --appendonly $AOF"]
+  command: [sh, -c, "exec redis-server --protected-mode no --appendfsync no --appendonly $AOF"]
   environment: {AOF: "yes"}
   port: 6379
   client: {redis: {read: "GET {key}", write: "SET {key} {value}"}}
@@ -80,4 +80,19 @@ faults: [{at: 1s, duration: 200ms, kill: n1}]
     let (code, output) = workspace.run("compare s.yaml --with target.environment.AOF=no --runs 2 --jobs 4 --json");
     assert_matches_schema(&output);
     assert_eq!(json!([code, output["a"]["broke"], output["b"]["broke"]]), json!([0, 0, 2]), "{output:#}");
+}
+
+#[requires("userns", "/usr/lib/postgresql/*/bin/initdb")]
+#[test]
+fn a_standby_that_keeps_exiting_ends_the_run_with_its_reason() {
+    let (_machine, workspace) = (share_machine(), Workspace::new());
+    workspace.write("a.conf", "max_connections = 50\n");
+    workspace.write("b.conf", "max_connections = 20\n");
+    let (code, output) = workspace.run("validate --run a.conf b.conf --guarantee crash --no-report --json");
+    assert_eq!((code, results(&output)), (2, json!({"crash": "unknown"})), "{output:#}");
+    let text = output.to_string();
+    assert!(
+        text.contains("n2 exited before it was ready") && text.contains("insufficient parameter settings"),
+        "{output:#}"
+    );
 }

@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 use crate::Impact::Undetermined;
 use crate::source::quote;
 use crate::table::Table;
-use crate::{Analysis, Finding, Guarantee, Location, Product, etcd, patroni, postgresql, redis, zookeeper};
+use crate::{Analysis, Finding, Guarantee, Location};
 
 /// What the tables know about a part.
 #[derive(Clone, Copy, PartialEq)]
@@ -82,46 +82,6 @@ impl Analysis {
         let withdrawn = self.findings.extract_if(.., |one| one.can_be_trusted && names.contains(&one.setting));
         self.trusted.extend(withdrawn.map(|one| one.setting));
     }
-}
-
-/// Reports the settings that no rule examined and that no table lists as harmless.
-pub(crate) fn check_settings(analysis: &mut Analysis) {
-    let open = analysis.settings.iter().filter(|(_, one)| !one.examined && !analysis.ignored.contains(&one.name));
-    let parts: Vec<_> = open
-        .filter_map(|(key, setting)| {
-            let guarantees: &[Guarantee] =
-                match effect(analysis, analysis.product, key.trim_start_matches('$'), &setting.value) {
-                    Effect::Accounted => return None,
-                    Effect::Failover => &[Guarantee::Failover],
-                    Effect::Unknown | Effect::Gap => &Guarantee::ALL,
-                };
-            Some((Part::unlisted("setting", &setting.name, &setting.location), guarantees))
-        })
-        .collect();
-    parts.iter().for_each(|(part, guarantees)| analysis.report_part(part, guarantees));
-}
-
-fn effect(analysis: &Analysis, product: Product, key: &str, value: &str) -> Effect {
-    let is_known = match product {
-        Product::PostgreSql if key.ends_with("_preload_libraries") => are_passive_libraries(value),
-        Product::PostgreSql => postgresql::PARAMETERS.contains(key),
-        Product::Patroni => match key.strip_prefix(patroni::PARAMETER) {
-            Some(parameter) => return effect(analysis, Product::PostgreSql, parameter, value),
-            None => false,
-        },
-        Product::Redis if key == "loadmodule" => {
-            let mut modules = analysis.server_directives.iter().filter(|one| one.name == key);
-            modules.all(|one| one.arguments.first().is_some_and(|path| is_accounted("redis modules", path, "")))
-        }
-        // A module's setting acts only through its module.
-        Product::Redis => redis::DIRECTIVES.contains(key) || analysis.settings.contains_key("loadmodule"),
-        // No setting of Sentinel can provide a guarantee.
-        Product::Sentinel => true,
-        Product::Etcd => etcd::SETTINGS.contains(key) || is_accounted("variables", key, value),
-        Product::ZooKeeper => zookeeper::known_keys().any(|known| known == key),
-    };
-    let listed = EFFECTS.label(product.id(), key.trim_start_matches("bootstrap.dcs."), value);
-    listed.unwrap_or(if is_known { Effect::Accounted } else { Effect::Unknown })
 }
 
 /// Whether a list of PostgreSQL's libraries has only those that leave commits alone.

@@ -1,11 +1,18 @@
 //! Tables of settings: psql's aligned, unaligned, expanded and CSV formats, with or without a header.
 
-use super::dump::{Row, is_name};
 use crate::accounting::is_accounted;
 
 /// Two spaces stand for columns that are only aligned.
 const SEPARATORS: [&str; 6] = ["|", "│", "\t", ",", ";", "  "];
 const VALUE_COLUMNS: [&str; 3] = ["setting", "current_setting", "value"];
+
+/// A line number, a name and a value.
+pub(super) type Row = (usize, String, String);
+
+pub(super) fn is_name(text: &str) -> bool {
+    text.starts_with(|c: char| c.is_ascii_alphabetic())
+        && text.chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c))
+}
 
 #[derive(Default)]
 pub(super) struct Table {
@@ -22,9 +29,14 @@ pub(super) fn read(lines: &[(usize, &str)], is_known: impl Fn(&str) -> bool) -> 
     let known = |table: &Table| table.rows.iter().filter(|(_, name, _)| is_known(name)).count();
     let tables = SEPARATORS.into_iter().filter_map(|separator| {
         let table = parse(lines, separator);
-        // A configuration file can separate names and values with white space too, but has no third column or empty value.
-        let is_listing = |(_, text): &(usize, &str)| matches!(text.split('\t').collect::<Vec<_>>()[..], [name, ""] | [name, _, _] if is_name(name) && !text.contains(['#', '=']) && text.ends_with(['.', '\t']));
-        let is_table = table.has_header || !separator.trim().is_empty() || (separator == "\t" && lines.iter().any(is_listing));
+        // A configuration file can have tabs between names and values too, but no description or empty value.
+        let is_listing = |(_, text): &(usize, &str)| match &cells(text, "\t")[..] {
+            [name, value] => is_name(name) && value.is_empty(),
+            [name, value, third, ..] => is_name(name) && is_name(value) && !text.contains('#') && third.ends_with('.'),
+            _ => false,
+        };
+        let is_table =
+            table.has_header || !separator.trim().is_empty() || (separator == "\t" && lines.iter().any(is_listing));
         (is_table && table.rows.len() > table.others.len() && known(&table) * 2 > table.rows.len()).then_some(table)
     });
     tables.rev().max_by_key(known)

@@ -11,6 +11,7 @@ use super::inventory::{Inventory, MAX_ITEMS, too_many};
 use super::process::{Platform, Process};
 use crate::accounting::Part;
 use crate::launch::Workload;
+use crate::shared_rules::{Medium, medium};
 use crate::source::{Line, quote};
 use crate::{Error, Location};
 
@@ -60,7 +61,7 @@ pub(super) fn read<'a>(file: &Location, text: &str, context: &'a Context) -> Res
     };
     let read = |one: &Path| if one == path { Ok(text.to_owned()) } else { context.text(one) };
     let root = load_partial(&request, &read)
-        .map_err(|message| Error::new(file, format!("cannot load the Compose project: {message}")))?;
+        .map_err(|message| Error::new(file, format!("in this Compose project, {message}")))?;
     let services = root.get("services").map_or(&[][..], Node::entries);
     if services.len() > MAX_ITEMS {
         return Err(too_many(file, "services"));
@@ -184,7 +185,10 @@ impl Project<'_> {
 
     /// The place of this copy of the project says nothing about that of the deployed one.
     fn bound(&self, path: &str) -> Backing {
-        let relative = Path::new(path).strip_prefix(self.directory).ok().filter(|_| self.directory.iter().count() > 2);
+        let relative = Path::new(path)
+            .strip_prefix(self.directory)
+            .ok()
+            .filter(|_| self.directory.iter().count() > 2 && !matches!(medium(path), Medium::Memory));
         Backing::of_host_path(relative.and_then(Path::to_str).unwrap_or(path))
     }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::columns::{self, Table};
+use super::columns::{self, Row, Table, is_name};
 use super::excerpt::Excerpt;
 use super::inventory::{MAX_ITEMS, too_many};
 use crate::accounting::{Part, is_accounted};
@@ -12,9 +12,6 @@ use crate::postgresql::PARAMETERS;
 use crate::redis::DIRECTIVES;
 use crate::redis::syntax::split_arguments;
 use crate::{Error, Location, Product};
-
-/// A line number, a name and a value.
-pub(super) type Row = (usize, String, String);
 
 /// Settings that every complete listing has, and that the rules depend on.
 const REDIS_REQUIRED: [&str; 6] =
@@ -94,11 +91,6 @@ fn excerpt(file: &Location, product: Product, rows: &[&Row], required: &[&str], 
 
 fn mostly(rows: &[Row], is_known: impl Fn(&str) -> bool) -> bool {
     rows.iter().filter(|(_, name, _)| is_known(name)).count() * 2 > rows.len()
-}
-
-pub(super) fn is_name(text: &str) -> bool {
-    text.starts_with(|c: char| c.is_ascii_alphabetic())
-        && text.chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c))
 }
 
 fn pairs(items: &[(usize, String)]) -> Option<Vec<Row>> {

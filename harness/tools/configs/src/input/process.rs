@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use super::files::{Context, FileSystem};
-use super::shell::Script;
 use crate::Location;
 use crate::accounting::{EFFECTS, Effect, Part};
 use crate::launch::{Variables, Workload};
@@ -102,15 +101,6 @@ impl<'a> Process<'a> {
             _ if !self.files.context.charge(part.name.len() + part.message.len()) => {}
             Some(Effect::Gap) => self.gaps.push((part.at, part.message)),
             _ => self.parts.push(part),
-        }
-    }
-
-    /// The commands that a command line runs in this process's environment, which stays unchanged.
-    pub(super) fn preview(&self, words: &[Line]) -> Script {
-        let size = self.variables.iter().map(|(name, (_, value))| name.len() + value.len()).sum::<usize>();
-        match self.files.context.charge(size + self.hooks.len() + self.parts.len()) {
-            true => Script::run(&mut self.clone(), words),
-            false => Script::default(),
         }
     }
 }

@@ -58,6 +58,17 @@ impl Script {
     }
 }
 
+impl Process<'_> {
+    /// The commands that a command line runs in this process's environment, which stays unchanged.
+    pub(super) fn preview(&self, words: &[Line]) -> Script {
+        let size = self.variables.iter().map(|(name, (_, value))| name.len() + value.len()).sum::<usize>();
+        match self.files.context.charge(size + self.hooks.len() + self.parts.len()) {
+            true => Script::run(&mut self.clone(), words),
+            false => Script::default(),
+        }
+    }
+}
+
 struct Shell<'a, 'b> {
     process: &'a mut Process<'b>,
     script: Script,

@@ -121,7 +121,7 @@ impl Patch {
 }
 
 /// Whether a finding is about a setting that names a data directory.
-pub(crate) fn moves_directory(analysis: &Analysis, finding: &Finding) -> bool {
+fn moves_directory(analysis: &Analysis, finding: &Finding) -> bool {
     finding.impact != Impact::Warning && edit_for(analysis, finding).is_some_and(|edit| edit.remedy.is_directory())
 }
 

@@ -26,12 +26,15 @@ pub(crate) fn analyze(file: &Source, loader: &mut Loader, analysis: &mut Analysi
     if !file.path.ends_with(AUTO_CONF) && !file.is_embedded() {
         read_auto_conf(file, loader, analysis, &mut assignments)?;
     }
-    // The server skips an assignment, even an invalid one, if a later one spells the name in the same way.
-    let last: HashMap<&str, usize> = assignments.iter().enumerate().map(|(index, one)| (&*one.name, index)).collect();
-    for (index, assignment) in assignments.iter().enumerate() {
-        if last[&*assignment.name] == index {
-            apply(assignment, analysis);
-        }
+    // The server skips a line, even an invalid one, if a later line spells the name in the same way. It checks all flags.
+    let is_flag = |one: &Assignment| analysis.launch.spellings.contains_key(&(one.at.clone(), one.name.clone()));
+    let lines = assignments.iter().enumerate().filter(|(_, one)| !is_flag(one));
+    let last: HashMap<&str, usize> = lines.map(|(index, one)| (&*one.name, index)).collect();
+    let checked: Vec<_> =
+        assignments.iter().enumerate().filter(|(index, one)| is_flag(one) || last[&*one.name] == *index).collect();
+    for (_, assignment) in checked {
+        analysis.superseded.extend(analysis.settings.remove(&assignment.name.to_ascii_lowercase()));
+        apply(assignment, analysis);
     }
     rules::startup(analysis);
     rules::single_server(analysis, "");

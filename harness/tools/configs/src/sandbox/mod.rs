@@ -219,7 +219,7 @@ fn is_listed(list: &str, word: &str) -> bool {
 }
 
 /// Whether `text` has only letters, digits and characters of `punctuation`, and so needs no escaping.
-fn is_plain(text: &str, punctuation: &str) -> bool {
+pub(crate) fn is_plain(text: &str, punctuation: &str) -> bool {
     !text.is_empty() && text.chars().all(|c| c.is_ascii_alphanumeric() || punctuation.contains(c))
 }
 

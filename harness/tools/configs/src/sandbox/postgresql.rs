@@ -18,6 +18,9 @@ use crate::{Analysis, Setting};
 pub(super) const STANDBY_NAMES: &str = "synchronous_standby_names";
 pub(super) const HBA: [&str; 2] = ["host all all all trust", "host replication all all trust"];
 
+/// Without `hot_standby`, a running standby refuses connections, for which `pg_isready` exits with 1.
+const IS_READY: &str =
+    r#""$0/pg_isready" -qh "$1" -U duress -d postgres || test "$?$(sed -n '8s/ //gp' "$2/postmaster.pid")" = 1standby"#;
 /// Text parameters that name nothing outside the server.
 const HARMLESS_TEXT: &str = "application_name client_encoding cluster_name datestyle debug_io_direct log_connections \
     log_line_prefix search_path wal_consistency_checking";
@@ -209,7 +212,8 @@ fn target(programs: &Programs, bin: &str, texts: &[String], nodes: usize, tls: b
             "start.sh": include_str!("postgresql-start.sh"),
         },
         "port": 5432,
-        "ready": {"within": "3m"},
+        // A standby listens before its recovery can fail, and a node that was once ready is restarted without end.
+        "ready": {"command": programs.command(&["sh", "-c", IS_READY, bin, "{address}", "{data}/db"]), "within": "3m"},
         // With asynchronous commits, only the checkpoint makes the table durable.
         "setup": [setup_step(programs, bin, &create_table(nodes - 1)), setup_step(programs, bin, "CHECKPOINT")],
         "client": client("{n1}"),

@@ -43,6 +43,7 @@ pub(super) fn entries(analysis: &Analysis, stand_ins: &mut StandIns<'_>) -> io::
             (Some(_), _) if key.ends_with("-urls") && !has_unresolved_urls && !IDENTITY.contains(&key) => {
                 urls(&parse_list(text).unwrap_or_default(), "", stand_ins)
             }
+            _ if marked == "name" && text.is_empty() && analysis.members.is_empty() => String::new(),
             (None, _) | (_, Shape::Omit) => continue,
             (_, Shape::Copy) if key != marked || IDENTITY.contains(&key) => continue,
             (Some(Kind::Bool), _) => (text == "on").to_string(),

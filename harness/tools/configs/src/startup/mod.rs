@@ -23,7 +23,7 @@ use crate::Impact::{Rejected, Warning};
 use crate::accounting::Part;
 use crate::catalog::Kind;
 use crate::sandbox::Programs;
-use crate::{Analysis, Guarantee, Location, Product};
+use crate::{Analysis, Guarantee, Location, Product, Startup};
 
 /// The limit on the starts for one configuration. Each setting of another release takes one.
 const MAX_STARTS: usize = 40;
@@ -31,15 +31,6 @@ const MAX_STARTS: usize = 40;
 const MAX_TOTAL_TIME: Duration = Duration::from_secs(300);
 /// The limit on a quoted line of a server's output.
 const MAX_QUOTED_CHARS: usize = 200;
-
-/// What is known about the start of a server.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Startup {
-    /// The server with this name and version started, without the settings that only other releases know.
-    Checked { server: String, omitted: Vec<String> },
-    /// No server was asked, for this reason.
-    NotChecked(String),
-}
 
 /// The installed servers.
 pub struct InstalledServers {

@@ -8,6 +8,7 @@ use super::jail::{self, Outcome};
 use super::stand_ins::{Shape, StandIns, shape};
 use super::{Entry, Objection, Refusal, Trial, postgresql};
 use crate::patroni::PARAMETER;
+use crate::sandbox::is_plain;
 use crate::{Analysis, Product};
 
 const STORES: [&str; 7] = ["etcd", "etcd3", "consul", "zookeeper", "exhibitor", "kubernetes", "raft"];
@@ -66,6 +67,9 @@ pub(super) fn entries(analysis: &Analysis, stand_ins: &mut StandIns<'_>) -> io::
         }
         let (host, port) = text.rsplit_once(':').map_or((text, ""), |(host, _)| text.split_at(host.len()));
         let value = match shape(Product::Patroni, key, text, false) {
+            // The options of initdb go through a shell.
+            _ if !is_plain(key, "._-") => continue,
+            _ if key.contains("initdb") && !text.is_empty() && !is_plain(text, "_-") => continue,
             // Patroni connects to its own listener.
             _ if key.ends_with(".listen") => {
                 format!("{}{port}", if ["0.0.0.0", "*"].contains(&host) { host } else { "127.0.0.1" })

@@ -25,14 +25,8 @@ pub(super) fn parameter(key: &str, setting: &Setting, stand_ins: &mut StandIns<'
         || key.contains("locks_per")
         || key == "max_prepared_transactions";
     let value = match (shape(Product::PostgreSql, key, text, is_typed(kind)), kind) {
-        (_, Kind::Removed(_)) => {
-            return Ok(Some(Entry {
-                name: key.into(),
-                value: "0".into(),
-                at: Some(setting.location.clone()),
-                objection: Objection::Placeholder,
-            }));
-        }
+        (_, Kind::Removed(_)) if key.ends_with("_directory") => stand_ins.value(Shape::Directory, text)?,
+        (_, Kind::Removed(_)) => stand_ins.value(if text.contains('/') { Shape::File } else { Shape::Copy }, text)?,
         (Shape::Omit, _) => return Ok(None),
         (Shape::Host, _) => {
             let hosts =
@@ -59,6 +53,12 @@ fn add_certificate(entries: &mut Vec<Entry>, stand_ins: &mut StandIns<'_>) -> io
 
 pub(super) fn entries(analysis: &Analysis, stand_ins: &mut StandIns<'_>) -> io::Result<Vec<Entry>> {
     let mut entries = Vec::new();
+    // The server checks a replaced line only if its name is spelled differently.
+    for (setting, capitals) in analysis.superseded.iter().zip(1..) {
+        let key = setting.name.to_ascii_lowercase();
+        let name = key.char_indices().map(|(at, c)| if at < capitals { c.to_ascii_uppercase() } else { c }).collect();
+        entries.extend(parameter(&key, setting, stand_ins)?.map(|entry| Entry { name, ..entry }));
+    }
     for (key, setting) in &analysis.settings {
         entries.extend(parameter(key, setting, stand_ins)?);
     }

@@ -5,9 +5,11 @@ use std::{fs, io};
 use super::jail::{self, Outcome};
 use super::stand_ins::{Shape, StandIns, shape};
 use super::{Entry, Objection, Refusal, Trial, is_typed};
+use crate::accounting::is_accounted;
 use crate::analysis::Directive;
 use crate::redis::DIRECTIVES;
 use crate::redis::syntax::split_arguments;
+use crate::sandbox::is_plain;
 use crate::sandbox::redis::file::{acl_lines, acl_user, quote};
 use crate::{Analysis, Product};
 
@@ -32,7 +34,16 @@ pub(super) fn entries(analysis: &Analysis, stand_ins: &mut StandIns<'_>) -> io::
                 objection = if line.value.is_some() { Objection::Final } else { Objection::Placeholder };
                 line.value.clone().map_or(vec!["0".into(); line.arguments.min(8)], |value| vec![value])
             }
-            // The settings of modules.
+            // The settings of modules, which Redis 8 may have built in.
+            (_, [value], _)
+                if known.is_none()
+                    && name == key
+                    && is_accounted("redis", &key, "")
+                    && is_plain(&key, "-")
+                    && is_plain(value, "") =>
+            {
+                vec![value.clone()]
+            }
             _ if known.is_none() && name == key => continue,
             ("user", ..) => acl_user(arguments, &mut stand_ins.names),
             ("rename-command", [kept @ .., new], _) => {

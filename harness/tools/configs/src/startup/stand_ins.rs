@@ -65,6 +65,10 @@ impl<'a> StandIns<'a> {
         if bare.parse::<IpAddr>().is_ok() || ["", "*", "::*", "localhost"].contains(&bare) {
             return text.into();
         }
+        // A comment, a list or a port in place of a host stays invalid.
+        if text.contains(['#', ',', ' ', ':']) && !text.contains(['/', '[', '%', '$']) {
+            return "#".into();
+        }
         let index = self.hosts.iter().position(|known| known == text).unwrap_or(self.hosts.len());
         self.hosts.extend((index == self.hosts.len() && index < 1_000).then(|| text.into()));
         // The range for benchmarks (RFC 2544).

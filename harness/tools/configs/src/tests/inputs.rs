@@ -97,3 +97,17 @@ fn damaged_files_never_panic() {
         }
     }
 }
+
+#[duress_testkit::requires("userns", "patroni", "etcd", "/usr/lib/postgresql/*/bin/initdb")]
+#[test]
+fn a_start_runs_none_of_the_users_commands() {
+    let text = "{scope: a, name: b, etcd3: {host: c}, restapi: {listen: '127.0.0.1:8008'},
+        bootstrap: {post_init: RUN, initdb: [encoding: 'UTF8 $(RUN)', '$(RUN)ttl']},
+        postgresql: {listen: '127.0.0.1:5432', data_dir: $DIR/data, pgpass: $DIR/pass, callbacks: {on_start: RUN},
+          authentication: {superuser: {username: '$(RUN)'}, replication: {username: d}}}}";
+    let files = Files::new("patroni.yml", &text.replace("RUN", "touch $DIR/ran"));
+    let mut analysis = files.analyze(Product::Patroni).unwrap();
+    super::servers().ask(&mut analysis);
+    assert!(matches!(analysis.startup.first(), Some(crate::Startup::Checked { .. })), "{analysis:#?}");
+    assert_eq!(files.path().read_dir().unwrap().count(), 1);
+}

@@ -114,3 +114,8 @@ fn replicas_and_sentinels_need_logins_commands_and_a_quorum() {
     assert!(join(std::slice::from_ref(&sentinel)).members.is_empty());
     assert_eq!(check(&[sentinel.clone(), sentinel], Violated, "there are 2").members.len(), 2);
 }
+
+#[test]
+fn a_redis_on_loopback_is_out_of_its_replicas_reach() {
+    check(&[(Redis, "bind 127.0.0.1".into()), (Redis, "replicaof 10.0.0.1 6379".into())], Violated, "only on loopback");
+}

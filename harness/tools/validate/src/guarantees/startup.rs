@@ -22,19 +22,24 @@ fn tail(path: &Path) -> Option<String> {
     Some(String::from_utf8_lossy(&bytes).into_owned())
 }
 
-/// The reason that the servers never formed a cluster, with the last error in a server's log. `None` if they did, or if
-/// the harness failed.
+/// The reason that the servers never formed a cluster, with the last error in each server's log. `None` if they did, or
+/// if the harness failed.
 pub(super) fn not_formed(run: &RealRun) -> Option<String> {
     let reason = ControllerFailure::read(run.directory.as_ref()?)?.not_formed?;
     let mut nodes: Vec<_> = fs::read_dir(run.directory.as_ref()?.path().join("nodes")).ok()?.flatten().collect();
     nodes.sort_by_key(fs::DirEntry::file_name);
-    let logged = nodes.iter().find_map(|node| {
+    let logged = nodes.iter().filter_map(|node| {
         let log = tail(&node.path().join("log"))?;
-        let is_error = |line: &&str| !line.starts_with("duress") && ERROR_WORDS.iter().any(|word| line.contains(word));
+        // PostgreSQL logs each refused readiness probe as fatal.
+        let is_error = |line: &&str| {
+            !line.starts_with("duress")
+                && !line.contains("the database system is")
+                && ERROR_WORDS.iter().any(|word| line.contains(word))
+        };
         let line: String = log.lines().rfind(is_error)?.chars().take(MAX_LINE_CHARS).collect();
         Some(format!("; {} logged `{}`", node.file_name().display(), line.trim()))
     });
-    Some(format!("{reason}{}", logged.unwrap_or_default()))
+    Some(format!("{reason}{}", logged.collect::<String>()))
 }
 
 /// The reason that a simulated run says nothing about the program. A cluster that does not form may lack something

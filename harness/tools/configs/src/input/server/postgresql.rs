@@ -67,8 +67,8 @@ impl Server<'_> {
             None => self.report_hidden_file(),
         }
         let in_file = self.excerpt.lines.iter().filter_map(|(_, text)| parse_line(text).ok()?);
-        let all = in_file.chain(flags.iter().map(|(_, _, name, value)| (name.as_str(), (*value).to_owned())));
-        if let Some((_, directory)) = all.filter(|(name, _)| name.eq_ignore_ascii_case("data_directory")).last() {
+        let mut all = in_file.chain(flags.iter().map(|(_, _, name, value)| (name.as_str(), (*value).to_owned())));
+        if let Some((_, directory)) = all.rfind(|(name, _)| name.eq_ignore_ascii_case("data_directory")) {
             self.data_directory = Some(self.process.resolve(directory));
         }
         self.in_data_directory("postgresql.auto.conf").inspect(|file| self.read_file(file));

@@ -60,8 +60,11 @@ impl Server<'_> {
         };
         let is_host = process.platform == Platform::Systemd;
         // The rules have checked the paths that a host's settings spell out.
-        let is_reported = is_host && analysis.findings.iter().any(|one| crate::patch::moves_directory(analysis, one));
-        for path in self.durable_directories(analysis).into_iter().filter(|_| !is_reported) {
+        let is_reported = is_host && analysis.has_volatile_directory;
+        let is_open = |path: &PathBuf| {
+            !is_reported || matches!(Backing::of_host_path(&path.to_string_lossy()), Backing::Persistent)
+        };
+        for path in self.durable_directories(analysis).into_iter().filter(is_open) {
             let text = path.to_string_lossy();
             let is_known = path.is_absolute() && !text.contains('$');
             let holder = process.files.mount_of(&path).filter(|_| is_known);

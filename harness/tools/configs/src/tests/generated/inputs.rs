@@ -121,7 +121,7 @@ pub(super) fn redis(random: &mut Random, program: &str) -> Case {
         "requirepass=secret",
         "user=app on >a ~* +@all|app on #12 +get|b +nothing|b allkeys ~a",
         "rename-command=KEYS b|FLUSHALL b|NOTHING c",
-        "bind=127.0.0.1|10.0.0.1 127.0.0.1|127.0.0.1 127.0.0.1",
+        "bind=127.0.0.1|127.0.0.1,10.0.0.1|10.0.0.1 127.0.0.1|127.0.0.1 127.0.0.1",
         "replicaof=127.0.0.2 1|no one",
         "client-output-buffer-limit=replica 1mb 1mb 60|other 0 0 0",
         "notify-keyspace-events=KEA|Q",
