@@ -177,6 +177,7 @@ page_tests! {
     readme: "README.md", ("userns");
     bug_reports: "docs/bug-reports.md", ("userns", "python3");
     clients: "docs/clients.md", ("python3");
+    configs: "docs/configs.md", ("patch");
     maelstrom: "docs/maelstrom.md", ("userns", "python3");
     operators: "docs/operators.md", ("userns", "ptrace", "curl");
     own_system: "docs/own-system.md", ("userns", "python3");
