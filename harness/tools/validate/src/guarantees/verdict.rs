@@ -111,7 +111,15 @@ pub(super) fn apply_rules(
         let causes = findings(Impact::Violates(guarantee.unwrap_or(Guarantee::Failover))).cloned().collect::<Vec<_>>();
         // The sandbox lacks the parts whose effect is unknown, and has addresses that always work.
         let mut doubts = findings(Impact::Undetermined(guarantee.unwrap_or(Guarantee::Failover)));
-        let undetermined = doubts.find(|finding| guarantee.is_some() || finding.can_be_trusted);
+        // A doubt about durability alone is about the storage, which a crash of the server leaves in place.
+        let is_about_storage = |finding: &Finding| {
+            finding.can_be_trusted
+                && findings(Impact::Undetermined(Guarantee::Failover)).all(|other| other.setting != finding.setting)
+        };
+        let undetermined = doubts.find(|finding| match result.check {
+            Check::Crash => !is_about_storage(finding),
+            _ => guarantee.is_some() || finding.can_be_trusted,
+        });
         match (result.check, result.status) {
             (Check::Availability, Status::Violated) => {
                 let (setting, advice) = &deployment.availability_advice;

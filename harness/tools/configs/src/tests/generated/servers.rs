@@ -85,6 +85,7 @@ pub(super) const ZOOKEEPER: Subject = Subject {
         show() {
             echo forceSync=yes
             jcmd -J-XX:TieredStopAtLevel=1 $! VM.system_properties | sed -n 's/\\//g; s/^zookeeper\.forceSync/forceSync/p'
+            rm -f /tmp/.java_pid$! # The socket of jcmd would block another user's run with the same process ID.
             sed -n 's/.*tickTime \(set to \)\?\([0-9]*\).*/tickTime=\2/p' log
         }",
     defaults: "forceSync=yes,tickTime=3000",
