@@ -105,7 +105,7 @@ pub struct Member {
     pub votes: bool,
 }
 
-/// What is known about the start of a server.
+/// The result of the start-up check of one server.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Startup {
     /// The server with this name and version started, without the settings that only other releases know.
@@ -137,7 +137,7 @@ pub struct Analysis {
     pub nodes: Vec<Analysis>,
     /// The analysis of each deployment, if the input has several unrelated ones.
     pub deployments: Vec<Analysis>,
-    /// What the installed servers showed about start-up.
+    /// The results of the start-up checks.
     pub startup: BTreeSet<Startup>,
     /// The parts that the user vouched for.
     pub trusted: BTreeSet<String>,
@@ -177,7 +177,7 @@ impl Analysis {
         }
     }
 
-    /// What can override the settings from outside the input.
+    /// The sources outside the input that can override its settings.
     pub fn external_overrides(&self) -> &'static str {
         match self.launch.workload.is_some() || !self.deployments.is_empty() {
             true => "settings that clients change at run time or have stored in the data directory",

@@ -1,4 +1,4 @@
-//! What a manifest, a Compose file, a unit or a listing adds to a server's own file.
+//! The context that a manifest, a Compose file, a unit or a listing adds to a server's own file.
 
 use std::collections::BTreeMap;
 

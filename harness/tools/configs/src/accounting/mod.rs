@@ -8,7 +8,7 @@ use crate::source::quote;
 use crate::table::Table;
 use crate::{Analysis, Finding, Guarantee, Location};
 
-/// What the tables know about a part.
+/// The effect of a part on the guarantees, according to the tables.
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum Effect {
     /// It cannot change a guarantee, or the code that builds the server's settings reads it.

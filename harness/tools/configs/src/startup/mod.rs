@@ -40,7 +40,7 @@ pub struct InstalledServers {
     pub(crate) deadline: Instant,
 }
 
-/// What a server's objection to one setting means.
+/// The meaning of a server's objection to one setting.
 #[derive(Clone, Copy, PartialEq)]
 enum Objection {
     /// Other releases know the name.

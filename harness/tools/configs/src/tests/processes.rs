@@ -60,7 +60,7 @@ fn analyze(files: &Files) -> Analysis {
     Analysis::separate(read(&files.main, &std::fs::read(&files.main).unwrap(), None).unwrap(), &[], None).unwrap()
 }
 
-/// What a change makes of durability, and how that is settled.
+/// The effect of a change on durability, and its remedy.
 enum Effect {
     Is(Status),
     /// It is undetermined until this name is trusted.
@@ -131,6 +131,8 @@ fn kubernetes() {
             ("int);", "int); ALTER SYSTEM SET fsync = off", Trust("a.sql")),
             ("chown -R 999", "rm -r", Trust("owner")),
             ("exit 1", "psql -f a", Trust("readinessProbe")),
+            ("exit 1", "psql -f a -c \"select 1\"", Trust("readinessProbe")),
+            ("exit 1", "cat a | nc localhost 6379", Trust("readinessProbe")),
             ("{name: data}}", "{name: data}, spec: {storageClassName: tmpfs}}", Trust("data")),
             ("---", "---\nkind: PersistentVolume\nspec: {hostPath: {path: /run/a}}\n---", Trust("data")),
             ("---", "---\nkind: ClusterPolicy\n---", Trust("ClusterPolicy")),

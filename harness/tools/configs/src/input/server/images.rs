@@ -1,4 +1,4 @@
-//! What the common images do before they start their servers.
+//! The defaults and entry points of common images.
 
 use std::ops::RangeInclusive;
 
@@ -42,7 +42,7 @@ const fn image(repositories: &'static str, product: Product, releases: RangeIncl
 
 const POSTGRES: &str = "library/postgres postgis/postgis pgvector/pgvector timescale/timescaledb";
 
-/// Of the rows of one repository, the newest comes first. Each comment names the source.
+/// A repository's newest row comes first. Each comment names the source.
 const IMAGES: &[Image] = &[
     // github.com/redis/docker-library-redis and github.com/valkey-io/valkey-container
     Image { working_directory: "/data", ..image("library/redis", Redis, 3..=8) },
