@@ -23,12 +23,13 @@ impl Analysis {
         if all.len() <= 1 {
             return all.pop().ok_or_else(|| format!("--server: expected one of {}", Vec::from_iter(names).join(", ")));
         }
+        if !selected.is_empty() {
+            all.iter_mut().for_each(|one| one.default_guarantees = selected.into());
+        }
         let mut combined = Analysis::new(all[0].product);
         let required: BTreeSet<_> = all.iter().flat_map(|one| one.default_guarantees.clone()).collect();
         for (index, one) in all.iter().enumerate() {
-            let is_waived = |guarantee| {
-                selected.is_empty() && required.contains(&guarantee) && !one.default_guarantees.contains(&guarantee)
-            };
+            let is_waived = |guarantee| required.contains(&guarantee) && !one.default_guarantees.contains(&guarantee);
             let mut one = one.clone();
             one.findings
                 .retain(|finding| !matches!(finding.impact, Violates(about) | Undetermined(about) if is_waived(about)));
@@ -46,6 +47,11 @@ impl Analysis {
         let files = all.iter().flat_map(|one| one.files.clone()).collect();
         (combined.default_guarantees, combined.deployments) = (required.into_iter().collect(), all);
         Ok(combined.finish(files))
+    }
+
+    /// Whether these are workloads, services or units that cannot be one deployment, because their products differ.
+    pub fn are_unrelated(analyses: &[Analysis]) -> bool {
+        analyses.iter().any(|one| one.launch.workload.is_some() && one.product.family() != analyses[0].product.family())
     }
 
     /// The name of the server's workload, service or unit, or else of its file.

@@ -8,7 +8,7 @@ use crate::accounting::Part;
 use crate::redis::access;
 use crate::source::quote;
 use crate::topology::{self, LOCAL, Needs};
-use crate::{Analysis, Member, Product, patroni, postgresql, sentinel};
+use crate::{Analysis, Location, Member, Product, patroni, postgresql, sentinel};
 
 /// The limit on the files of one deployment, which are compared in pairs.
 const MAX_NODES: usize = 100;
@@ -190,6 +190,13 @@ fn check_redis_listeners(joined: &mut Analysis, nodes: &[Analysis]) {
         if topology::listening_host(bind.value.split(' ')).as_deref() == Some(LOCAL) {
             let message = "The other servers cannot reach this one, which listens only on loopback";
             joined.report_part(&Part::new("bind", &bind.location, message), &[Failover]);
+        }
+    }
+    for node in nodes.iter().filter(|node| is_remote && access::is_protected(node)) {
+        let start = node.files.first().map(|file| Location { file: file.as_path().into(), line: 1 });
+        let message = "The other servers cannot connect to this one, which is in protected mode and has no password";
+        if let Some(at) = node.settings.get("protected-mode").map(|setting| setting.location.clone()).or(start) {
+            joined.report_part(&Part::new("protected-mode", &at, message), &[Failover]);
         }
     }
 }

@@ -38,7 +38,7 @@ use std::path::Path;
 pub use analysis::{Analysis, Finding, Guarantee, Impact, Member, Setting, Startup, Status};
 pub use coverage::unread;
 pub use detect::detect;
-pub use input::{read, read_isolated};
+pub use input::{Input, read, read_all, read_isolated};
 pub use source::{Error, Location};
 pub use startup::InstalledServers;
 

@@ -9,9 +9,9 @@ use std::process::ExitCode;
 
 use clap::Args;
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
-use duress_configs::patch::{Input, Patch};
+use duress_configs::patch::Patch;
 use duress_configs::sandbox::Programs;
-use duress_configs::{Analysis, Guarantee, InstalledServers, Product};
+use duress_configs::{Analysis, Guarantee, Input, InstalledServers, Product};
 use duress_engine::{Failure, files, program};
 use duress_report::text::{shell_path, shell_word};
 use duress_validate::config_file::{ConfigAssessment, printable};
@@ -26,7 +26,7 @@ use crate::{console, reports};
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Configuration files")]
 pub(super) struct FileArgs {
-    /// More configuration files of the same deployment: one for each node, and those of its Sentinels
+    /// More configuration files of the same deployment: one for each node, those of its Sentinels, or more manifests
     #[arg(value_name = "FILES")]
     companions: Vec<PathBuf>,
     /// Start real servers with the file's settings, and test each guarantee under faults
@@ -40,7 +40,7 @@ pub(super) struct FileArgs {
     #[arg(long, value_name = "NAME", value_parser = product_parser())]
     product: Option<Product>,
     /// Check only the deployment of this workload or service
-    #[arg(long, value_name = "NAME", conflicts_with = "companions")]
+    #[arg(long, value_name = "NAME")]
     server: Option<String>,
     /// Vouch that a part of the input with an unknown effect is harmless; may be repeated
     #[arg(long, value_name = "NAME")]
@@ -67,26 +67,23 @@ fn product_parser() -> impl TypedValueParser<Value = Product> {
 /// Validates the file argument if it is a configuration file. Returns `None` for a scenario.
 pub(super) fn validate(args: &ValidateArgs) -> Result<Option<ExitCode>, Failure> {
     let FileArgs { run, guarantee: selected, product, companions, server, trust, patch: diff } = &args.file;
-    let mut inputs = Vec::new();
-    let mut analyses =
-        args.scenario_args.scenario.as_deref().map_or(Ok(Vec::new()), |path| analyze(path, *product, &mut inputs))?;
+    let paths = args.scenario_args.scenario.iter().chain(companions).enumerate();
+    let inputs = paths.map(|(index, path)| input(path, *product, index == 0)).collect::<Result<Vec<_>, _>>()?;
+    let analyses = match &inputs[..] {
+        [only] => duress_configs::read(&only.path, &only.contents, only.product),
+        all => duress_configs::read_all(all),
+    };
+    let analyses = analyses.map_err(|error| Failure::Usage(printable(&error.to_string())))?;
     let (Some(path), Some(first)) = (&args.scenario_args.scenario, analyses.first()) else {
         let names_part = server.is_some() || !trust.is_empty();
-        if *run || names_part || diff.is_some() || product.is_some() || !selected.is_empty() || !companions.is_empty() {
-            let message = "--run, --guarantee, --product, --server, --trust, --patch and a second file need a \
+        if *run || names_part || diff.is_some() || product.is_some() || !selected.is_empty() {
+            let message = "--run, --guarantee, --product, --server, --trust and --patch need a \
                            configuration file, such as postgresql.conf or redis.conf";
             return Err(add_hint(args, Failure::Usage(message.into())));
         }
         return Ok(None);
     };
     refuse_scenario_options(args, path, first.product)?;
-    for path in companions {
-        let more = analyze(path, *product, &mut inputs)?;
-        if more.is_empty() {
-            return Err(Failure::Usage(format!("{} was not recognized as a configuration file", path.display())));
-        }
-        analyses.extend(more);
-    }
     let is_selected = |id: &str| selected.iter().any(|name| name == id);
     let guarantees: Vec<_> = Guarantee::ALL.into_iter().filter(|one| is_selected(one.id())).collect();
     if let Some(name) = selected.iter().find(|name| !run && guarantees.iter().all(|one| one.id() != *name)) {
@@ -129,7 +126,7 @@ pub(super) fn validate(args: &ValidateArgs) -> Result<Option<ExitCode>, Failure>
 fn combine(args: &FileArgs, mut analyses: Vec<Analysis>, guarantees: &[Guarantee]) -> Result<Analysis, String> {
     let servers = InstalledServers::new(Programs::from_environment());
     analyses.iter_mut().for_each(|analysis| servers.ask(analysis));
-    let mut analysis = match args.companions.is_empty() {
+    let mut analysis = match args.companions.is_empty() || args.server.is_some() || Analysis::are_unrelated(&analyses) {
         true => Analysis::separate(analyses, guarantees, args.server.as_deref())?,
         false => Analysis::join(analyses)?,
     };
@@ -162,15 +159,12 @@ fn write_diff(file: &Path, patch: Option<&Patch>, inputs: &[Input], analysis: &A
     std::fs::write(file, diff).map_err(|error| format!("cannot write {}: {error}", file.display()))
 }
 
-/// Applies the static rules to each configuration in a file. A scenario has none.
-fn analyze(path: &Path, product: Option<Product>, inputs: &mut Vec<Input>) -> Result<Vec<Analysis>, Failure> {
+fn input(path: &Path, product: Option<Product>, is_first: bool) -> Result<Input, Failure> {
     let contents = files::read(path)?;
     // `--product` names the servers' product, and their Sentinels' files may follow, or the other way round.
-    let is_partner = |found: &Product| !inputs.is_empty() && matches!(found, Product::Redis | Product::Sentinel);
+    let is_partner = |found: &Product| !is_first && matches!(found, Product::Redis | Product::Sentinel);
     let product = product.map(|product| duress_configs::detect(path, &contents).filter(is_partner).unwrap_or(product));
-    let analyses = duress_configs::read(path, &contents, product);
-    inputs.push(Input { path: path.into(), contents, product });
-    analyses.map_err(|error| Failure::Usage(printable(&error.to_string())))
+    Ok(Input { path: path.into(), contents, product })
 }
 
 /// The current command with `--run`.

@@ -109,6 +109,9 @@ impl RunReport<'_> {
         if let Some(assumption) = self.deployment.assumption() {
             let _ = write!(summary, " This assumes that {assumption}.");
         }
+        if !self.analysis.trusted.is_empty() {
+            let _ = write!(summary, " Trusted: {}.", Vec::from_iter(self.analysis.trusted.iter().cloned()).join(", "));
+        }
         let summary = printable(&summary);
         let untested = self.names(|result| result.status == Status::Untested);
         if untested.is_empty() { summary } else { format!("{summary} Not tested: {untested}.") }

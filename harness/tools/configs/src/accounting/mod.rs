@@ -1,6 +1,8 @@
 //! Accounts for every part of an input. A part is examined by a rule, or listed as harmless in a table, or it leaves
 //! the guarantees undetermined until the user vouches for it.
 
+pub(crate) mod commands;
+
 use std::sync::LazyLock;
 
 use crate::Impact::Undetermined;

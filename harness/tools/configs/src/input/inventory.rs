@@ -32,30 +32,39 @@ fn contains(files: &[Rc<File>], file: &Rc<File>) -> bool {
     files.iter().any(|one| Rc::ptr_eq(one, file))
 }
 
+fn mounts(process: &Process<'_>, file: &Rc<File>) -> bool {
+    let mut contents = process.files.mounts.iter().map(|mount| &mount.content);
+    contents.any(|content| matches!(content, Content::Files(all) if all.values().any(|one| Rc::ptr_eq(one, file))))
+}
+
 impl Inventory<'_> {
-    /// Analyzes the configurations of `wanted`, or of all products.
+    /// Analyzes the configurations of `wanted`, or of all products. `paths` are the files that the user gave.
     pub(super) fn analyze(
         &self,
-        path: &Path,
+        paths: &[&Path],
         wanted: Option<Product>,
         context: &Context,
     ) -> Result<Vec<Analysis>, Error> {
         let mut servers: Vec<_> = self.processes.iter().map(Server::of).collect();
         let traced: Vec<_> = servers.iter().flatten().flat_map(|server| server.excerpt.files.clone()).collect();
         let mut loose = self.loose_files(traced, context)?;
-        for (name, excerpt) in &mut loose {
-            let file = &excerpt.files[0];
-            let mut mounts = self.processes.iter().flat_map(|process| &process.files.mounts);
-            let is_mounted = mounts.any(
-                |mount| matches!(&mount.content, Content::Files(all) if all.values().any(|one| Rc::ptr_eq(one, file))),
-            );
-            let has_server = servers.iter().flatten().any(|server| server.excerpt.product == excerpt.product);
+        loose.retain_mut(|(name, excerpt)| {
+            let (file, product) = (&excerpt.files[0], excerpt.product);
             let message = format!("No server in the input is known to read {}", quote(name));
-            if is_mounted || has_server {
+            let mut own: Vec<_> = servers.iter_mut().flatten().filter(|one| one.excerpt.product == product).collect();
+            // A file that its server ignores is a mistake, and not the file of another member.
+            if own.iter().all(|one| one.excerpt.gaps.is_empty())
+                && let Some(server) = own.iter_mut().find(|one| mounts(&one.process, file))
+            {
+                server.excerpt.parts.push(Part::new(name, file.at(), message));
+                return false;
+            }
+            if !own.is_empty() || self.processes.iter().any(|process| mounts(process, file)) {
                 excerpt.gaps.push((file.at().clone(), message));
                 excerpt.launch.is_container = true;
             }
-        }
+            true
+        });
         let mut excerpts = Vec::new();
         for (_, excerpt) in loose {
             // A script usually copies such a file, so its lines can show a violation.
@@ -75,16 +84,20 @@ impl Inventory<'_> {
         let all: Vec<_> = self.processes.iter().zip(servers.iter().map(Option::is_some)).collect();
         let lookalikes = all.iter().filter(|(_, is_server)| !is_server).filter_map(|(process, _)| lookalike(process));
         let parts: Vec<_> = self.parts.iter().cloned().chain(lookalikes).take(MAX_ITEMS).collect();
+        let own = |at: Option<&Location>| {
+            *paths.iter().find(|path| at.is_some_and(|at| *at.file == ***path)).unwrap_or(&paths[0])
+        };
         let mut analyses = Vec::new();
         for (index, server) in servers.iter_mut().enumerate() {
             if let Some(server) = server.as_mut().filter(|server| is_wanted(server.excerpt.product)) {
                 server.excerpt.parts.extend(parts.clone());
-                analyses.push(server.analyze(path, &[&all[..index], &all[index + 1..]].concat())?);
+                analyses
+                    .push(server.analyze(own(Some(&server.process.at)), &[&all[..index], &all[index + 1..]].concat())?);
             }
         }
         for mut excerpt in excerpts.into_iter().filter(|excerpt| is_wanted(excerpt.product)) {
             excerpt.parts.extend(parts.clone());
-            analyses.push(excerpt.analyze(path)?);
+            analyses.push(excerpt.analyze(own(excerpt.files.first().map(|file| file.at())))?);
         }
         Ok(analyses)
     }

@@ -12,13 +12,16 @@ mod kubernetes;
 mod process;
 mod server;
 mod shell;
+#[cfg(test)]
+mod shell_tests;
 mod systemd;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use self::excerpt::Excerpt;
 pub(crate) use self::files::shortened;
 use self::files::{Context, File, FileSystem};
+use self::inventory::Inventory;
 use crate::detect::{detect, is_scenario, readable_text};
 use crate::launch::Launch;
 use crate::source::{Loader, Overlay};
@@ -38,14 +41,40 @@ pub fn read_isolated(path: &Path, contents: &[u8], product: Option<Product>) -> 
     read_with(path, contents, product, &Context { is_isolated: true, ..Context::default() })
 }
 
-/// Like [`read`], with other contents for some of the files that the input names.
-pub(crate) fn read_edited(
-    path: &Path,
-    contents: &[u8],
-    product: Option<Product>,
-    overlay: Overlay,
-) -> Result<Vec<Analysis>, Error> {
-    read_with(path, contents, product, &Context { overlay, ..Context::default() })
+/// The arguments of one call of [`read`].
+#[derive(Clone)]
+pub struct Input {
+    pub path: PathBuf,
+    pub contents: Vec<u8>,
+    pub product: Option<Product>,
+}
+
+/// Like [`read`], for several files. Kubernetes manifests see each other's objects, and a file that is not recognized is
+/// an [`Error`].
+pub fn read_all(inputs: &[Input]) -> Result<Vec<Analysis>, Error> {
+    read_edited(inputs, &Overlay::new())
+}
+
+/// Like [`read_all`], with other contents for some of the files that the inputs name.
+pub(crate) fn read_edited(inputs: &[Input], overlay: &Overlay) -> Result<Vec<Analysis>, Error> {
+    let context = || Context { overlay: overlay.clone(), ..Context::default() };
+    let start = |input: &Input| Location { file: input.path.as_path().into(), line: 1 };
+    let texts: Vec<_> = inputs.iter().map(|input| readable_text(&input.contents)).collect();
+    let sources: Vec<_> = inputs.iter().map(start).zip(texts.iter().map(|text| &**text)).collect();
+    if inputs.len() > 1 && texts.iter().all(|text| kubernetes::is_manifest(text)) {
+        inputs.iter().try_for_each(|input| Loader::open(&input.path, &input.contents).map(drop))?;
+        if kubernetes::are_disjoint(&sources) {
+            let (context, paths) = (context(), Vec::from_iter(inputs.iter().map(|input| &*input.path)));
+            return analyze(&kubernetes::read(&sources, &context)?, &paths, inputs[0].product, &context);
+        }
+    }
+    let read = |input: &Input| match read_with(&input.path, &input.contents, input.product, &context())? {
+        found if found.is_empty() => {
+            Err(Error::new(&start(input), "the file was not recognized as a configuration file"))
+        }
+        found => Ok(found),
+    };
+    Ok(inputs.iter().map(read).collect::<Result<Vec<_>, _>>()?.concat())
 }
 
 fn read_with(
@@ -58,14 +87,25 @@ fn read_with(
     if product.is_none() && is_scenario(&text) {
         return Ok(Vec::new());
     }
-    let reader = match &text {
-        text if kubernetes::is_manifest(text) => kubernetes::read,
+    let reader: for<'a> fn(&Location, &str, &'a Context) -> Result<Inventory<'a>, Error> = match &text {
+        text if kubernetes::is_manifest(text) => {
+            |file, text, context| kubernetes::read(&[(file.clone(), text)], context)
+        }
         text if systemd::is_unit(text) => systemd::read,
         text if compose::is_project(text) => compose::read,
         text => return read_settings(file, contents, text, product, context),
     };
     Loader::open(path, contents)?;
-    let analyses = reader(file, &text, context)?.analyze(path, product, context)?;
+    analyze(&reader(file, &text, context)?, &[path], product, context)
+}
+
+fn analyze(
+    inventory: &Inventory<'_>,
+    paths: &[&Path],
+    product: Option<Product>,
+    context: &Context,
+) -> Result<Vec<Analysis>, Error> {
+    let (file, analyses) = (&Location { file: paths[0].into(), line: 1 }, inventory.analyze(paths, product, context)?);
     if !context.charge(0) {
         return Err(Error::new(
             file,

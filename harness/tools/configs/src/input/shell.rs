@@ -8,7 +8,7 @@ use std::str::Chars;
 
 use super::process::Process;
 use crate::Location;
-use crate::accounting::is_accounted;
+use crate::accounting::commands;
 use crate::source::Line;
 
 /// The limit on the nesting of scripts and substitutions.
@@ -19,8 +19,12 @@ const KEYWORDS: [&str; 12] = ["if", "then", "elif", "else", "fi", "while", "unti
 pub(super) struct Script {
     /// The simple commands, without wrappers such as `exec`. None is empty.
     pub(super) commands: Vec<Vec<Line>>,
-    /// Whether it has branches, loops, pipes or background jobs.
-    pub(super) branches: bool,
+    /// Whether it has branches, loops, pipes, background jobs, or anything else that leaves its words in doubt.
+    branches: bool,
+    /// The number of commands before the last assignment.
+    assigned_after: usize,
+    /// The first command that must be the last one. It ends a shell, or variables end with it.
+    last: Option<usize>,
     /// Whether it redirects to or from a file, or could not be followed.
     pub(super) is_opaque: bool,
     pub(super) calls_entry_point: bool,
@@ -31,9 +35,12 @@ pub(super) fn base_name(path: &str) -> &str {
 }
 
 pub(super) fn is_harmless(command: &[Line]) -> bool {
-    let arguments = command[1..].iter().map(|(_, word)| word.as_str());
-    let words: Vec<_> = [base_name(&command[0].1)].into_iter().chain(arguments).collect();
-    is_accounted("commands", &words.join(" ").to_lowercase(), "")
+    commands::is_harmless(base_name(&command[0].1), command[1..].iter().map(|(_, word)| word.as_str()))
+}
+
+/// Whether a word may be replaced by file names. No file is expected to have a name such as `listen_addresses=a`.
+fn is_glob(word: &str) -> bool {
+    word.chars().find(|c| "=*?[".contains(*c)).is_some_and(|c| c != '=')
 }
 
 fn is_name_character(c: char) -> bool {
@@ -47,10 +54,17 @@ fn assignment(word: &str) -> Option<(&str, &str)> {
 impl Script {
     /// Follows `words`, and sets the variables that they export in `process`.
     pub(super) fn run(process: &mut Process<'_>, words: &[Line]) -> Script {
-        let mut shell = Shell { process, script: Script::default(), locals: Vec::new(), depth: 0 };
+        let mut shell = Shell { process, script: Script::default(), locals: Vec::new(), assignments: 0, depth: 0 };
         shell.command(words);
         shell.process.variables.retain(|name, _| !shell.locals.contains(name));
         shell.script
+    }
+
+    /// Whether command `index` runs with exactly its words and the process's variables, and all others are harmless.
+    pub(super) fn is_exact(&self, index: usize) -> bool {
+        !(self.branches || self.is_opaque)
+            && (self.assigned_after..=self.last.unwrap_or(index)).contains(&index)
+            && self.commands.iter().enumerate().all(|(at, command)| at == index || is_harmless(command))
     }
 
     pub(super) fn is_harmless(&self) -> bool {
@@ -74,13 +88,15 @@ struct Shell<'a, 'b> {
     script: Script,
     /// The variables that were assigned, but not exported.
     locals: Vec<String>,
+    assignments: usize,
     depth: usize,
 }
 
 impl Shell<'_, '_> {
     fn command(&mut self, mut words: &[Line]) {
         let is_local = words.iter().all(|(_, word)| assignment(word).is_some());
-        let mut has_prefix = false;
+        let (first, mut is_last) = (self.script.commands.len(), false);
+        let is_export = words.first().is_some_and(|(_, word)| word == "export");
         while let [(at, word), rest @ ..] = words {
             words = match (assignment(word), base_name(word)) {
                 (Some((name, value)), _) => {
@@ -90,10 +106,17 @@ impl Shell<'_, '_> {
                         false => self.locals.retain(|local| local != name),
                     }
                     self.process.set_variable(name, at, value);
-                    has_prefix = true;
+                    self.assignments += 1;
+                    self.script.assigned_after = first;
+                    self.script.branches |= name == "IFS";
+                    is_last |= !(is_local || is_export);
                     rest
                 }
-                (_, "exec" | "env" | "export" | "tini" | "dumb-init" | "--" | "python3") => rest,
+                (_, "exec") => {
+                    is_last |= !rest.is_empty();
+                    rest
+                }
+                (_, "env" | "export" | "tini" | "dumb-init" | "--" | "python3") => rest,
                 (_, "gosu" | "su-exec" | "timeout") => rest.get(1..).unwrap_or_default(),
                 (_, "docker-entrypoint.sh") if self.process.files.mount_of(&self.process.resolve(word)).is_none() => {
                     self.script.calls_entry_point = true;
@@ -106,11 +129,12 @@ impl Shell<'_, '_> {
                 _ => break,
             };
         }
-        let Some(((_, program), arguments)) = words.split_first() else { return };
-        // Such a variable ends with its command, and `set -a` exports all variables.
-        let exports_all =
-            program == "set" && arguments.iter().any(|(_, word)| word.starts_with('-') && word.contains('a'));
-        self.script.branches |= exports_all || (has_prefix && is_harmless(words));
+        let Some(((_, program), arguments)) = words.split_first() else {
+            self.script.branches |= is_last;
+            return;
+        };
+        is_last |= ["exit", "false"].contains(&&**program);
+        self.script.branches |= program == "printf" && arguments.first().is_some_and(|(_, word)| word.starts_with('-'));
         let is_shell = ["sh", "bash", "ash", "dash"].contains(&base_name(program));
         let (options, operands) =
             arguments.split_at(arguments.iter().take_while(|(_, word)| word.starts_with('-')).count());
@@ -127,9 +151,16 @@ impl Shell<'_, '_> {
         };
         match script {
             Some((at, text)) if self.process.files.context.charge(text.len()) => {
-                self.parse(&at, &mut text.chars().peekable(), None)
+                // A new shell inherits only the exported variables, and its own end with it.
+                take(&mut self.locals).iter().for_each(|name| drop(self.process.variables.remove(name)));
+                self.parse(&at, &mut text.chars().peekable(), None);
+                self.script.branches |= self.script.commands.len() == first;
+                is_last = true;
             }
             _ => self.script.commands.push(words.to_vec()),
+        }
+        if is_last {
+            self.script.last.get_or_insert(self.script.commands.len().saturating_sub(1));
         }
     }
 
@@ -141,6 +172,7 @@ impl Shell<'_, '_> {
         }
         self.depth += 1;
         let (mut words, mut word, mut quote) = (Vec::new(), None::<Line>, None);
+        let mut previous = ' ';
         let empty = || (at.clone(), String::new());
         while let Some(c) = chars.next().filter(|c| quote.is_some() || Some(*c) != end) {
             match (quote, c) {
@@ -155,7 +187,13 @@ impl Shell<'_, '_> {
                 },
                 (None | Some('"'), '$' | '`') => {
                     let (origin, value) = self.expand(at, c, chars);
-                    let is_assigned = word.as_ref().is_some_and(|(_, text)| assignment(text).is_some());
+                    let assigns = |(_, text): &Line| assignment(text).is_some();
+                    let is_export = words.first().is_some_and(|(_, first): &Line| first == "export");
+                    let is_assigned = word.as_ref().is_some_and(assigns) && (is_export || words.iter().all(assigns));
+                    // An assignment would see those before it in the same command.
+                    self.script.branches |= is_assigned && !is_export && !words.is_empty();
+                    self.script.branches |= quote.is_none() && !is_assigned && value.split_whitespace().any(is_glob);
+                    self.process.files.context.charge(words.len());
                     for c in value.chars() {
                         match c.is_ascii_whitespace() && quote.is_none() && !is_assigned {
                             true => words.extend(word.take()),
@@ -163,10 +201,13 @@ impl Shell<'_, '_> {
                         }
                     }
                 }
-                (None, '#') if word.is_none() => while chars.next_if(|c| *c != '\n').is_some() {},
+                (None, '#') if word.is_none() && !"$`".contains(previous) => {
+                    while chars.next_if(|c| *c != '\n').is_some() {}
+                }
                 (None, ' ' | '\t') => words.extend(word.take()),
                 (None, '<' | '>') => {
-                    words.extend(word.take().filter(|(_, descriptor)| descriptor.parse::<u8>().is_err()));
+                    let is_descriptor = |(_, text): &Line| *text == previous.to_string() && previous.is_ascii_digit();
+                    words.extend(word.take().filter(|word| !is_descriptor(word)));
                     while chars.next_if(|c| "> ".contains(*c)).is_some() {}
                     let target: String = std::iter::from_fn(|| chars.next_if(|c| !" \t\n;|)".contains(*c))).collect();
                     let is_harmless =
@@ -174,12 +215,19 @@ impl Shell<'_, '_> {
                     self.script.is_opaque |= !is_harmless;
                 }
                 (None, '\n' | ';' | '&' | '|' | '(' | ')') => {
+                    self.script.branches |= c != '\n' && words.is_empty() && word.is_none();
                     self.script.branches |= !("\n;".contains(c) || (c == '&' && chars.next_if_eq(&'&').is_some()));
                     words.extend(word.take());
                     self.command(&take(&mut words));
                 }
-                _ => word.get_or_insert_with(empty).1.push(c),
+                _ => {
+                    let text = &mut word.get_or_insert_with(empty).1;
+                    text.push(c);
+                    self.script.branches |=
+                        quote.is_none() && ("~{".contains(c) || ("*?[".contains(c) && is_glob(text)));
+                }
             }
+            previous = c;
         }
         self.script.is_opaque |= quote.is_some();
         words.extend(word);
@@ -190,7 +238,9 @@ impl Shell<'_, '_> {
     /// The value of the substitution that starts with `first`. It contains `$` if the input does not determine it.
     fn expand(&mut self, at: &Location, first: char, chars: &mut Peekable<Chars<'_>>) -> Line {
         if first == '`' || chars.next_if_eq(&'(').is_some() {
+            let assignments = self.assignments;
             self.parse(at, chars, Some(if first == '`' { first } else { ')' }));
+            self.script.branches |= self.assignments > assignments;
             return (at.clone(), "$(...)".into());
         }
         let name: String = match chars.next_if_eq(&'{') {

@@ -10,21 +10,14 @@ use super::{Edit, Patch, rewrite};
 use crate::input::{read_edited, shortened};
 use crate::launch::Additions;
 use crate::source::{Overlay, absolute, read_regular};
-use crate::{Analysis, Product};
-
-/// The arguments of one call of [`read`](crate::read).
-pub struct Input {
-    pub path: PathBuf,
-    pub contents: Vec<u8>,
-    pub product: Option<Product>,
-}
+use crate::{Analysis, Input};
 
 fn read_all(inputs: &[Input], overlay: &Overlay) -> Option<Vec<Analysis>> {
-    let read = |input: &Input| {
-        let contents = overlay.get(&absolute(&input.path)).map_or(&input.contents[..], String::as_bytes);
-        read_edited(&input.path, contents, input.product, overlay.clone()).ok()
+    let edited = |input: &Input| match overlay.get(&absolute(&input.path)) {
+        Some(text) => Input { contents: text.clone().into_bytes(), ..input.clone() },
+        None => input.clone(),
     };
-    Some(inputs.iter().map(read).collect::<Option<Vec<_>>>()?.concat())
+    read_edited(&Vec::from_iter(inputs.iter().map(edited)), overlay).ok()
 }
 
 /// Whether the edit is meant for this server.

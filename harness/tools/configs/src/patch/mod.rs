@@ -13,7 +13,6 @@ mod tests;
 
 use std::path::PathBuf;
 
-pub use self::diff::Input;
 use self::remedy::Remedy;
 use crate::analysis::Directive;
 use crate::launch::Additions;

@@ -1,9 +1,9 @@
 //! Whether replicas and Sentinels can log in to a server, and run the commands that they need there.
 
-use crate::Analysis;
 use crate::Impact::Warning;
 use crate::analysis::Directive;
 use crate::source::quote;
+use crate::{Analysis, Product};
 
 /// The commands that Sentinel sends to the servers that it monitors.
 const SENTINEL_COMMANDS: [&str; 10] =
@@ -75,6 +75,14 @@ fn refusal(server: &Analysis, user: Option<&str>, password: Option<&str>, comman
         let denied = commands.iter().find(|command| !allows(&rules, command))?;
         Some(format!("does not allow {} to the user {}", denied.to_uppercase(), quote(user)))
     }
+}
+
+/// Whether a server accepts only local clients. The mode is off by default in Sentinel and in the official images.
+pub(crate) fn is_protected(server: &Analysis) -> bool {
+    let default = server.product == Product::Redis && !server.launch.is_container;
+    server.value("protected-mode").map_or(default, |value| value == "on")
+        && nonempty(server, "aclfile").is_none()
+        && refusal(server, None, None, &[]).is_none()
 }
 
 /// The `rename-command` lines of `server` for any of `commands`, with the command and its new name.

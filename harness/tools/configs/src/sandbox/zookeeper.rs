@@ -75,7 +75,8 @@ pub(super) fn deploy(
             "command": command,
             "files": texts,
             "port": 2181,
-            "ready": {"within": "2m"},
+            // A server listens before its start can fail, and a node that was once ready is restarted without end.
+            "ready": {"log": "Using checkIntervalMs|New election", "within": "2m"},
             "role": {"log": "Peer state changed: (?<role>[a-z]+)", "leader_roles": ["leading"]},
             "client": {"zookeeper": {"read": "sync get /{key}", "write": "set /{key} {value}"}},
         }),

@@ -2,7 +2,7 @@
 
 mod embedded;
 mod etcd;
-mod generated;
+pub(crate) mod generated;
 mod inputs;
 mod postgresql;
 mod processes;

@@ -3,8 +3,8 @@
 use super::Files;
 use crate::Guarantee::{self, Durability, Failover};
 use crate::Status::{self, Provided, Undetermined, Violated};
-use crate::patch::{Input, Patch};
-use crate::{Analysis, read};
+use crate::patch::Patch;
+use crate::{Analysis, Input, read};
 
 const STATEFUL_SET: &str = "apiVersion: apps/v1
 kind: StatefulSet
@@ -114,6 +114,9 @@ fn kubernetes() {
         &[
             ("postgres:17", "postgres:18", Is(Violated)),
             ("postgres:17", "postgres@sha256:1", Is(Undetermined)),
+            ("postgres:17", "postgis/postgis", Is(Undetermined)),
+            ("postgres:17", "timescale/timescaledb:2.17.2-pg16-bitnami", Is(Undetermined)),
+            ("---", "---\nkind: StorageClass\nmountOptions: ['noatime,nobarrier']\n---", Trust("data")),
             ("postgres:17", "example/postgres:17", Is(Undetermined)),
             ("postgresql/data}", "postgresql}", Trust("/var/lib/postgresql/data")),
             ("postgresql/data}", "postgresql/data, subPathExpr: $(POD)}", Trust("subPathExpr")),
@@ -127,6 +130,7 @@ fn kubernetes() {
             ("env: [", "envFrom: [{secretRef: {name: more}}]\n          env: [", Trust("more")),
             ("env: [", "args: [-c, fsync=off, --synchronous-commit=0]\n          env: [", Patched),
             ("env: [", "args: [eatmydata, postgres]\n          env: [", Is(Undetermined)),
+            ("data: {a.sql", "data: {postgresql.conf: 'max_connections = 200', a.sql", Trust("postgresql.conf")),
             ("CREATE TABLE", "CREATE UNLOGGED TABLE", Trust("a.sql")),
             ("int);", "int); ALTER SYSTEM SET fsync = off", Trust("a.sql")),
             ("chown -R 999", "rm -r", Trust("owner")),
@@ -267,4 +271,38 @@ fn the_expansion_of_variables_is_bounded() {
     let doubling = "{name: A, value: a$(A)$(A)}, ".repeat(64);
     let text = STATEFUL_SET.replace("env: [", &format!("env: [{doubling}"));
     assert!(read("db.yaml".as_ref(), text.as_bytes(), None).unwrap_err().message.contains("expand to more than"));
+}
+
+#[test]
+fn manifests_share_their_objects() {
+    let (set, map) = STATEFUL_SET.split_once("---\n").unwrap();
+    for (table, expected) in [("TABLE", Provided), ("UNLOGGED TABLE", Undetermined)] {
+        let inputs =
+            [("map.yaml", format!("apiVersion: v1\n{}", map.replace("TABLE", table))), ("set.yaml", set.into())];
+        let all = crate::read_all(&inputs.map(|(path, text)| Input {
+            path: path.into(),
+            contents: text.into(),
+            product: None,
+        }));
+        assert_eq!(Analysis::join(all.unwrap()).unwrap().status(Durability), expected);
+    }
+}
+
+#[test]
+fn protected_mode_keeps_remote_replicas_out() {
+    for (line, is_protected) in
+        [("", true), ("protected-mode yes", true), ("protected-mode no", false), ("requirepass a", false)]
+    {
+        let files = [
+            ("redis.conf", format!("appendonly yes\n{line}")),
+            ("sentinel.conf", "sentinel monitor a 10.0.0.1 6379 2".into()),
+        ];
+        let all = crate::read_all(&files.map(|(path, text)| Input {
+            path: path.into(),
+            contents: text.into(),
+            product: None,
+        }));
+        let findings = Analysis::join(all.unwrap()).unwrap().findings;
+        assert_eq!(findings.iter().any(|one| one.setting == "protected-mode"), is_protected, "{line}");
+    }
 }

@@ -3,6 +3,8 @@
 mod objects;
 mod volumes;
 
+use std::collections::{BTreeMap, BTreeSet};
+
 pub(super) use self::objects::is_manifest;
 use self::objects::{Store, at, items, metadata};
 use super::files::{Context, Files};
@@ -26,12 +28,28 @@ struct Pod<'a> {
     spec: &'a Node,
 }
 
-pub(super) fn read<'a>(file: &Location, text: &str, context: &'a Context) -> Result<Inventory<'a>, Error> {
-    let objects = objects::parse(file, text)?;
-    let stores = objects::stores(file, &objects, text)?;
+/// Whether the files can be applied together. Those of separate hosts, such as static pods, repeat their names.
+pub(super) fn are_disjoint(sources: &[(Location, &str)]) -> bool {
+    let mut owners = BTreeMap::new();
+    sources.iter().enumerate().all(|(index, (file, text))| {
+        objects::parse(file, text).unwrap_or_default().iter().filter(|one| metadata(one, "name").is_some()).all(|one| {
+            let identity = [one.text_at("kind"), metadata(one, "name"), metadata(one, "namespace")];
+            *owners.entry(identity.map(|part| part.map(String::from))).or_insert(index) == index
+        })
+    })
+}
+
+pub(super) fn read<'a>(sources: &[(Location, &str)], context: &'a Context) -> Result<Inventory<'a>, Error> {
+    let (mut objects, mut files, mut stores) = (Vec::new(), Vec::new(), Vec::new());
+    for (file, text) in sources {
+        let own = objects::parse(file, text)?;
+        stores.extend(objects::stores(file, &own, text)?);
+        objects.extend(own);
+        files.resize(objects.len(), file);
+    }
     let mut inventory = Inventory::default();
-    let mut seen = std::collections::BTreeSet::new();
-    for object in objects.iter().filter(|object| !object.is_null()) {
+    let mut seen = BTreeSet::new();
+    for (object, file) in objects.iter().zip(files).filter(|(object, _)| !object.is_null()) {
         let (kind, place) = (object.text_at("kind").unwrap_or("document"), file.on(object.location));
         if !is_accounted("kinds", kind, "") {
             inventory.parts.push(Part::unlisted("object", kind, &place));

@@ -32,7 +32,7 @@ impl Pod<'_> {
             .collect();
         let place = self.file.on(template.or(volume).unwrap_or(node).location);
         let mut mount = Mount::new(node.text_at("mountPath").unwrap_or_default(), &place, Backing::Persistent);
-        (mount.name, mount.storage) = (name.into(), Some(format!("{} {name}", self.object.location)));
+        (mount.name, mount.storage) = (name.into(), Some(format!("{} {name}", self.file.on(self.object.location))));
         let deleted =
             |kind: &str| Backing::Temporary(format!("a volume of type {kind}, which is deleted with its pod"));
         mount.backing = match (template, &sources[..]) {
@@ -130,12 +130,12 @@ impl Pod<'_> {
                 words.extend([value.to_owned(), format!("{}={value}", entry.key)]);
             }
         }
-        let is_doubtful = |word: &&String| {
+        let is_doubtful = |word: &&str| {
             let word = word.to_lowercase();
             let (name, value) = word.split_once('=').unwrap_or((&word, ""));
             !is_accounted("storage", name, value) || !matches!(Backing::of_host_path(name), Backing::Persistent)
         };
-        words.iter().find(is_doubtful).map_or(Backing::Persistent, |word| {
+        words.iter().flat_map(|list| list.split(',')).find(is_doubtful).map_or(Backing::Persistent, |word| {
             Backing::Unknown(format!("storage with {}, which may not persist", quote(word)))
         })
     }

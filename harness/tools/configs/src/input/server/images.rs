@@ -88,6 +88,7 @@ const IMAGES: &[Image] = &[
         ..image("bitnami/redis bitnamilegacy/redis", Redis, 5..=8)
     },
     Image {
+        volumes: "/bitnami/postgresql",
         variables: "POSTGRESQL_DATA_DIR=/bitnami/postgresql/data",
         settings: "data_directory=$POSTGRESQL_DATA_DIR fsync=$POSTGRESQL_FSYNC",
         flags: "POSTGRESQL_EXTRA_FLAGS",
@@ -134,10 +135,14 @@ impl Reference {
         let (named, digest) = text.split_once('@').unwrap_or((text, ""));
         let (name, tag) = base_name(named).split_once(':').unwrap_or((base_name(named), ""));
         let owner = named.rsplit('/').nth(1).filter(|owner| *owner != "docker.io").unwrap_or("library");
+        // Such a tag is built on another base image than the rest of its repository.
+        let owner = if tag.ends_with("-bitnami") { "bitnami" } else { owner };
         // The tags of extensions end with PostgreSQL's release, as in `2.17-pg16`.
         let number = tag.rsplit("pg").next().unwrap_or(tag).trim_start_matches('v');
         let release = number.split(|c: char| !c.is_ascii_digit()).next().and_then(|major| major.parse().ok());
-        let is_latest = digest.is_empty() && ["", "latest", "alpine", "bookworm", "trixie"].contains(&tag);
+        // The `latest` of PostGIS lags behind PostgreSQL's.
+        let is_latest =
+            digest.is_empty() && name != "postgis" && ["", "latest", "alpine", "bookworm", "trixie"].contains(&tag);
         Reference { repository: format!("{owner}/{name}"), release, is_latest }
     }
 

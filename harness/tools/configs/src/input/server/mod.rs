@@ -58,17 +58,13 @@ fn start(process: &mut Process<'_>, reference: Option<&Reference>) -> Option<(Pr
         words.insert(0, (process.at.clone(), String::new()));
         return Some((if is_sentinel { Sentinel } else { product }, words, is_exact));
     }
-    let mut script = Script::run(process, &words);
+    let script = Script::run(process, &words);
     if let Some(index) = script.commands.iter().rposition(|command| by_program(command).is_some()) {
-        let command = script.commands.remove(index);
+        let command = script.commands[index].clone();
         let has_unknown_entry_point = process.has_entry_point && reference.is_some_and(|one| one.image().is_none());
         // An entry point prepares nothing for a shell.
         process.has_entry_point = script.calls_entry_point || (process.has_entry_point && command == words);
-        return Some((
-            by_program(&command)?,
-            command,
-            !has_unknown_entry_point && !script.branches && script.is_harmless(),
-        ));
+        return Some((by_program(&command)?, command, !has_unknown_entry_point && script.is_exact(index)));
     }
     // An unknown wrapper, such as eatmydata or `docker run`.
     let wrapped = script.commands.iter().filter(|command| !is_harmless(command)).flat_map(|command| {

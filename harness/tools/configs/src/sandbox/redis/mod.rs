@@ -190,7 +190,8 @@ pub(super) fn deploy(
             "kind": "exec",
             "nodes": 1,
             "command": command,
-            "ready": {"within": "1m"},
+            // A server listens before its start can fail, and a node that was once ready is restarted without end.
+            "ready": {"log": "Ready to accept connections|Sentinel ID is", "within": "1m"},
             "client": {"redis": {"read": "GET {key}", "write": "SET {key} {value}"}},
         }),
         program,

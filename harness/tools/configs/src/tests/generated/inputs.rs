@@ -8,14 +8,14 @@ use crate::catalog::{Catalog, Kind};
 use crate::table::matches;
 use crate::{etcd, postgresql, redis};
 
-pub(super) struct Random(Seed, u64);
+pub(crate) struct Random(Seed, u64);
 
 impl Random {
-    pub(super) fn new(seed: u64) -> Random {
+    pub(crate) fn new(seed: u64) -> Random {
         Random(Seed(seed), 0)
     }
 
-    fn below(&mut self, bound: usize) -> usize {
+    pub(crate) fn below(&mut self, bound: usize) -> usize {
         self.1 += 1;
         self.0.decide(&[self.1]).below(bound as u64) as usize
     }
@@ -25,7 +25,7 @@ impl Random {
     }
 
     /// One of the texts between bars.
-    fn pick<'a>(&mut self, texts: &'a str) -> &'a str {
+    pub(crate) fn pick<'a>(&mut self, texts: &'a str) -> &'a str {
         self.choose(&texts.split('|').collect::<Vec<_>>())
     }
 

@@ -13,13 +13,14 @@ use std::time::Instant;
 
 use duress_testkit::requires;
 
-use self::inputs::{Case, Random};
+use self::inputs::Case;
+pub(crate) use self::inputs::Random;
 use self::servers::Subject;
 use super::{Files, TIMEOUT};
 use crate::Guarantee::Durability;
-use crate::patch::{Input, Patch};
+use crate::patch::Patch;
 use crate::startup::jail::{self, Outcome};
-use crate::{Analysis, InstalledServers, Product, Startup, Status};
+use crate::{Analysis, Input, InstalledServers, Product, Startup, Status};
 
 /// A test ends after this many failures.
 const MAX_FAILURES: usize = 8;
@@ -145,12 +146,16 @@ impl Oracle {
     }
 }
 
-fn run(subject: Subject, count: u64) {
+pub(crate) fn seeds(count: u64) -> std::ops::Range<u64> {
     let range = std::env::var("DURESS_CONFIGS").unwrap_or(format!("0..{count}"));
     let (first, end) = range.split_once("..").expect("DURESS_CONFIGS is a range such as 0..2000");
+    first.parse().unwrap()..end.parse().unwrap()
+}
+
+fn run(subject: Subject, count: u64) {
     let servers = super::servers();
     let (mut oracle, mut counts, mut failures) = (Oracle { subject, servers }, BTreeMap::<_, u32>::new(), 0);
-    for seed in first.parse().unwrap()..end.parse().unwrap() {
+    for seed in seeds(count) {
         let mut case = (oracle.subject.generate)(&mut Random::new(seed));
         match oracle.check(&case) {
             Ok(label) => *counts.entry(label).or_default() += 1,
@@ -202,11 +207,11 @@ fn etcd() {
 #[requires("userns", "patch", "java", "/usr/share/java/zookeeper.jar")]
 #[test]
 fn zookeeper() {
-    run(servers::ZOOKEEPER, 12);
+    run(servers::ZOOKEEPER, 24);
 }
 
 #[requires("userns", "patch", "patroni", "etcd", "/usr/lib/postgresql/*/bin/initdb")]
 #[test]
 fn patroni() {
-    run(servers::PATRONI, 6);
+    run(servers::PATRONI, 24);
 }
