@@ -5,11 +5,13 @@
 
 use crate::Guarantee::{self, Durability, Failover};
 use crate::Impact::{Rejected, Undetermined, Violates, Warning};
+use crate::accounting::Part;
 use crate::analysis::on_off;
 use crate::catalog::{Kind, closest};
 use crate::postgresql::{self, PARAMETERS};
 use crate::shared_rules::{persistent_directory, unreachable, warn_ignored};
 use crate::source::{Loader, Source, quote};
+use crate::table::matches;
 use crate::topology::{LOCAL, assume_separate_standbys, host_of_address, listening_host};
 use crate::yaml::{self, Entry, Node};
 use crate::{Analysis, Error, Location};
@@ -59,6 +61,11 @@ pub(crate) const DYNAMIC_KEYS: [&str; 19] = [
     "pause",
 ];
 
+/// The dynamic keys and parameters that Patroni converts to integers.
+pub(crate) const INTEGER_KEYS: &str = "ttl loop_wait retry_timeout maximum_lag_on_* check_timeline *_start_timeout \
+    *_stop_timeout synchronous_node_count max_connections max_wal_senders wal_keep_segments max_prepared_transactions \
+    max_locks_per_transaction max_replication_slots max_worker_processes";
+
 /// Keys that describe the topology, by the section that holds them.
 const TOPOLOGY_KEYS: [(&str, &[&str]); 5] = [
     ("", &LOCAL_KEYS),
@@ -89,6 +96,7 @@ pub(crate) fn analyze(file: &Source, _: &mut Loader, analysis: &mut Analysis) ->
     let prefix = if local { "bootstrap.dcs." } else { "" };
     reader.flatten("", root);
     reader.parameters(prefix, dynamic);
+    dynamic.inspect(|dynamic| reader.integers(prefix, dynamic));
     if local {
         reader.parameters("", Some(root));
         reader.misplaced(root);
@@ -256,6 +264,23 @@ impl Reader<'_> {
         }
     }
 
+    /// Patroni 3 logs an exception for a dynamic value that Python's `int` refuses, and then runs with its defaults.
+    fn integers(&mut self, prefix: &str, dynamic: &Node) {
+        let parameters = section(dynamic, &["postgresql", "parameters"]).map_or(&[][..], Node::entries);
+        let all = dynamic.entries().iter().map(|one| ("", one)).chain(parameters.iter().map(|one| (PARAMETER, one)));
+        for (section, Entry { key, location, value }) in all {
+            let is_integer = value.boolean().is_some() || canonical(value).trim().parse::<i64>().is_ok();
+            if !is_integer && INTEGER_KEYS.split(' ').any(|pattern| matches(pattern, &key.to_ascii_lowercase())) {
+                let message =
+                    format!("{} is not a whole number, so Patroni may ignore all dynamic settings", quote(key));
+                self.analysis.report_part(
+                    &Part::new(&format!("{prefix}{section}{key}"), &self.file.at(*location), message),
+                    &Guarantee::ALL,
+                );
+            }
+        }
+    }
+
     /// Warns of dynamic settings in the places where they are often written by mistake.
     fn misplaced(&mut self, root: &Node) {
         for path in [&[][..], &["bootstrap"], &["postgresql"], &["bootstrap", "dcs", "postgresql"]] {
@@ -324,16 +349,7 @@ pub(crate) fn replication(analysis: &mut Analysis, prefix: &str, citus: bool, st
 fn timeouts(analysis: &mut Analysis, prefix: &str) {
     let [ttl, loop_wait, retry_timeout] =
         [("ttl", 30.0), ("loop_wait", 10.0), ("retry_timeout", 10.0)].map(|(name, default)| {
-            let key = format!("{prefix}{name}");
-            let Some(value) = analysis.get(&key) else { return default };
-            value.parse::<f64>().unwrap_or_else(|_| {
-                let message =
-                    format!("{} is not a number, so Patroni cannot apply the dynamic configuration", quote(&value));
-                for guarantee in Guarantee::ALL {
-                    analysis.report(Undetermined(guarantee), &key, &message, "Use a number of seconds without a unit");
-                }
-                default
-            })
+            analysis.get(&format!("{prefix}{name}")).and_then(|value| value.parse::<f64>().ok()).unwrap_or(default)
         });
     if loop_wait + 2.0 * retry_timeout > ttl {
         let message = format!(

@@ -306,3 +306,17 @@ fn protected_mode_keeps_remote_replicas_out() {
         assert_eq!(findings.iter().any(|one| one.setting == "protected-mode"), is_protected, "{line}");
     }
 }
+
+#[test]
+fn a_malformed_number_puts_all_dynamic_settings_of_patroni_in_doubt() {
+    let text =
+        "ttl: 30\nloop_wait: 10\nmaximum_lag_on_failover: 1048576\npostgresql: {parameters: {max_connections: '50'}}\n";
+    check(
+        "patroni.yml",
+        text,
+        &[
+            ("1048576", "1MB", Trust("maximum_lag_on_failover")),
+            ("'50'", "many", Trust("postgresql.parameters.max_connections")),
+        ],
+    );
+}

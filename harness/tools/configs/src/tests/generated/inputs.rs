@@ -311,6 +311,6 @@ pub(super) fn patroni(random: &mut Random) -> Case {
             _ => (Included, format!("        {line}")),
         }
     });
-    let dynamic = random.pick("ttl: 30|synchronous_mode: true|retry_timeout: '5'|maximum_lag_on_failover: 1MB");
+    let dynamic = random.rarely("ttl: 30|synchronous_mode: true|retry_timeout: '5'", "maximum_lag_on_failover: 1MB");
     Case { file: FILE.replace("<dcs>", dynamic), command: "patroni server.conf".into(), items }
 }

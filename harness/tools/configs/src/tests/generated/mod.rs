@@ -19,7 +19,9 @@ use self::servers::Subject;
 use super::{Files, TIMEOUT};
 use crate::Guarantee::Durability;
 use crate::patch::Patch;
+use crate::patroni::INTEGER_KEYS;
 use crate::startup::jail::{self, Outcome};
+use crate::table::matches;
 use crate::{Analysis, Input, InstalledServers, Product, Startup, Status};
 
 /// A test ends after this many failures.
@@ -122,7 +124,13 @@ impl Oracle {
                 ours.findings.iter().find(|one| one.can_be_trusted)
             ));
         }
-        if crate::unread(&ours).is_some() {
+        // Releases of Patroni differ in whether they discard the dynamic settings after a malformed number.
+        let is_number = |name: &str| {
+            INTEGER_KEYS.split(' ').any(|key| matches(&format!("bootstrap.*.{key}"), &name.to_lowercase()))
+        };
+        if crate::unread(&ours).is_some()
+            || ours.findings.iter().any(|one| one.can_be_trusted && is_number(&one.setting))
+        {
             return Ok("started, and undetermined");
         }
         self.compare(&ours, &before)?;
