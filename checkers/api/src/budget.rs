@@ -8,8 +8,15 @@ pub struct Budget {
     /// Wall time shared by all checkers. Linear-time checkers ignore the limit; searches return `unknown` when it
     /// expires.
     pub time: Duration,
-    /// Approximate memory limit for a search's visited states, in bytes. Excludes the history and allocator overhead.
+    /// Approximate memory limit for a search's visited states, in bytes. A stored run's history may take as much again.
     pub memory_bytes: usize,
+}
+
+impl Budget {
+    /// The memory for a stored run's history, in bytes. A small limit is meant for searches, so this is at least 64 MiB.
+    pub fn history_bytes(&self) -> usize {
+        self.memory_bytes.max(64 << 20)
+    }
 }
 
 impl Default for Budget {

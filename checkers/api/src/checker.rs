@@ -2,13 +2,13 @@
 
 use duress_core::plugin::{Opt, Opts};
 
-use crate::budget::Budget;
-use crate::evidence::Examination;
+use crate::budget::{Budget, Limit};
+use crate::evidence::{Evidence, Examination};
 use crate::initial::Initial;
 use crate::isolation::Levels;
 use crate::obligation::Obligation;
-use crate::report::Report;
-use crate::run::Run;
+use crate::report::{Class, Report};
+use crate::run::{Run, RunView};
 
 /// Settings shared by all checkers.
 #[derive(Clone, Debug, Default)]
@@ -29,6 +29,20 @@ impl From<Budget> for Settings {
     fn from(budget: Budget) -> Settings {
         Settings { budget, ..Settings::default() }
     }
+}
+
+/// The part of a [`Run`] that a checker reads. Only that part of a stored history is expanded for it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Reads {
+    /// Anything.
+    All,
+    /// The operations, and the events other than invocations and completions. It does not index the events.
+    Operations,
+    /// The same without the harness's probes, as in [`examine_workload`](crate::examine_workload).
+    Workload,
+    /// The same without any operation.
+    OtherEvents,
 }
 
 /// Computes a verdict for a live, stored or imported history.
@@ -68,6 +82,43 @@ pub trait Checker: Send + Sync {
     fn examine(&self, run: &Run<'_>, settings: &Settings) -> Examination {
         Examination::from_report(self.name(), self.judge(run, settings))
     }
+
+    /// The part of a run that [`examine`](Self::examine) reads.
+    fn reads(&self) -> Reads {
+        Reads::All
+    }
+
+    /// Like [`examine`](Self::examine). Override it to check a long history without expanding it.
+    fn examine_view(&self, run: &RunView<'_>, settings: &Settings) -> Examination {
+        examine_expanded(&self, run, settings)
+    }
+}
+
+/// Gives a checker the part of a run that it reads, if that fits in the memory budget.
+fn examine_expanded(checker: &dyn Checker, run: &RunView<'_>, settings: &Settings) -> Examination {
+    let part = match checker.reads() {
+        Reads::OtherEvents => return checker.examine(&run.without_operations(), settings),
+        Reads::Workload if !run.foreign => Some(run.filter(|one| !one.op.is_probe())),
+        _ => None,
+    };
+    let (run, with_events) = (part.as_ref().map_or(run, |(part, _)| part), checker.reads() == Reads::All);
+    match run.with_run(with_events, settings.budget.history_bytes(), |run| checker.examine(run, settings)) {
+        Ok(mut examination) => {
+            part.inspect(|(_, indices)| examination.renumber(indices));
+            examination
+        }
+        Err(bytes) => {
+            let summary = format!(
+                "The history needs about {} MiB for this checker, which exceeds the memory budget.",
+                bytes >> 20
+            );
+            let mut examination = Examination::unknown(checker.name(), Class::Inconclusive, summary);
+            examination.give_up(Limit::Memory);
+            // The remedy is a larger budget, and not more input.
+            let inputs = checker.obligations().into_iter().filter(|one| matches!(one, Obligation::Input { .. }));
+            inputs.map(|one| Evidence::new(one, None)).fold(examination, Examination::with)
+        }
+    }
 }
 
 /// Restricts a checker to the named operations of a mixed history.
@@ -100,8 +151,12 @@ impl Checker for FilteredChecker {
     }
 
     fn examine(&self, run: &Run<'_>, settings: &Settings) -> Examination {
+        self.examine_view(&run.into(), settings)
+    }
+
+    fn examine_view(&self, run: &RunView<'_>, settings: &Settings) -> Examination {
         let (part, indices) = run.filter(|operation| self.functions.contains(&operation.op.f.name()));
-        let mut examination = self.judge.examine(&part, settings);
+        let mut examination = self.judge.examine_view(&part, settings);
         examination.renumber(&indices);
         examination
     }
@@ -138,5 +193,13 @@ impl<J: Checker + ?Sized> Checker for &J {
 
     fn examine(&self, run: &Run<'_>, settings: &Settings) -> Examination {
         (**self).examine(run, settings)
+    }
+
+    fn reads(&self) -> Reads {
+        (**self).reads()
+    }
+
+    fn examine_view(&self, run: &RunView<'_>, settings: &Settings) -> Examination {
+        (**self).examine_view(run, settings)
     }
 }

@@ -6,7 +6,7 @@ use crate::checker::{Checker, Settings};
 use crate::evidence::{Evidence, Examination};
 use crate::obligation::Obligation;
 use crate::report::{Class, Report, Verdict};
-use crate::run::Run;
+use crate::run::{Run, RunView};
 use crate::text;
 
 /// The `complete` checker. Other tools' histories pass, because they do not record how a run ended.
@@ -29,7 +29,11 @@ impl Checker for Completion {
         self.examine(run, settings).into_report()
     }
 
-    fn examine(&self, run: &Run<'_>, _: &Settings) -> Examination {
+    fn examine(&self, run: &Run<'_>, settings: &Settings) -> Examination {
+        self.examine_view(&run.into(), settings)
+    }
+
+    fn examine_view(&self, run: &RunView<'_>, _: &Settings) -> Examination {
         let interrupted = (!run.foreign && !run.complete)
             .then(|| format!("The run was interrupted after {}, so its history is incomplete.", run.end));
         let unrecovered = recovery_failure(run)
@@ -41,7 +45,7 @@ impl Checker for Completion {
 }
 
 /// How the target failed to recover in a complete run, if it did.
-fn recovery_failure(run: &Run<'_>) -> Option<String> {
+fn recovery_failure(run: &RunView<'_>) -> Option<String> {
     if run.foreign || !run.complete {
         return None;
     }
@@ -50,8 +54,8 @@ fn recovery_failure(run: &Run<'_>) -> Option<String> {
     let Some((.., last)) = run.phases.iter().find(|(phase, ..)| *phase == Phase::Final) else {
         return Some("some nodes did not recover".into());
     };
-    let finals = &run.operations[run.spans.partition_point(|span| span.invoked <= *last)..];
-    let all_failed = !finals.is_empty() && finals.iter().all(|operation| operation.outcome != Outcome::Ok);
+    let finals = run.invoked_before(last + 1)..run.operation_count();
+    let all_failed = !finals.is_empty() && finals.clone().all(|at| run.operation(at).outcome != Outcome::Ok);
     all_failed.then(|| format!("none of {} succeeded", text::count(finals.len(), "final operation")))
 }
 

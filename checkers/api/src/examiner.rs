@@ -7,8 +7,8 @@ use crate::decision::{Decision, decide};
 use crate::obligation::Obligation;
 use crate::read_back::ReadBack;
 use crate::report::Results;
-use crate::run::Run;
-use crate::runner::examine;
+use crate::run::{Run, RunView};
+use crate::runner::examine_view;
 
 /// The checkers that every run gets, whatever its scenario.
 const ALWAYS: [&dyn Checker; 2] = [&ReadBack, &Completion];
@@ -50,6 +50,11 @@ impl Examiner {
 
     /// Runs the checkers in order under one shared time budget, and [decides](decide) the run.
     pub fn decide(&self, run: &Run<'_>, settings: &Settings) -> Decision {
+        self.decide_view(&run.into(), settings)
+    }
+
+    /// Like [`decide`](Self::decide).
+    pub fn decide_view(&self, run: &RunView<'_>, settings: &Settings) -> Decision {
         decide_with(self.checkers.iter().map(Box::as_ref), &self.obligations, run, settings)
     }
 }
@@ -58,20 +63,20 @@ impl Examiner {
 pub fn check_all(run: &Run<'_>, checkers: &[Box<dyn Checker>], settings: &Settings) -> Results {
     let checkers = checkers.iter().map(Box::as_ref).chain(ALWAYS);
     let obligations: Vec<Obligation> = checkers.clone().flat_map(Checker::obligations).collect();
-    decide_with(checkers, &obligations, run, settings).results
+    decide_with(checkers, &obligations, &run.into(), settings).results
 }
 
 fn decide_with<'c>(
     checkers: impl Iterator<Item = &'c (dyn Checker + 'static)>,
     obligations: &[Obligation],
-    run: &Run<'_>,
+    run: &RunView<'_>,
     settings: &Settings,
 ) -> Decision {
     let deadline = Deadline::after(settings.budget.time);
     let mut settings = settings.clone();
     let examinations = checkers.map(|checker| {
         settings.budget = Budget { time: deadline.remaining(), ..settings.budget };
-        examine(checker, run, &settings)
+        examine_view(checker, run, &settings)
     });
     decide(obligations, examinations.collect())
 }

@@ -43,7 +43,7 @@ pub mod values;
 
 pub use self::anomaly::{AnomalyKind, AnomalyRecord};
 pub use self::budget::{Budget, Deadline, Limit};
-pub use self::checker::{Checker, FilteredChecker, Settings};
+pub use self::checker::{Checker, FilteredChecker, Reads, Settings};
 pub use self::completion::unfinished;
 pub use self::coverage::Coverage;
 pub use self::decision::{Decision, Unmet, decide};
@@ -54,6 +54,6 @@ pub use self::lock_op::LockOp;
 pub use self::obligation::Obligation;
 pub use self::register_op::RegisterOp;
 pub use self::report::{Bar, Class, DeadEnd, Drawing, Report, Results, Table, Verdict};
-pub use self::run::{FaultSpan, Run, Span};
+pub use self::run::{FaultSpan, Run, RunView, Span};
 pub use self::runner::{check_workload, examine, examine_workload, run_checker};
 pub use self::tally::{Conclusion, Doubt, Tally, combine};

@@ -3,10 +3,10 @@
 //! Under Knossos's convention a successful read of `nil` is discarded. Reports count those reads, and a history is not
 //! valid if no other read remains or if it has no values at all.
 
-use duress_core::history::{KnownEffect, Operation, Outcome, Value};
+use duress_core::history::{KnownEffect, NilRead, OperationRef, Outcome, Value};
 
 use crate::report::{Class, Report, Verdict};
-use crate::run::Run;
+use crate::run::{Run, RunView};
 use crate::text;
 
 /// The start of the report's line about discarded reads.
@@ -43,8 +43,16 @@ impl Reads {
 
 /// Applies both rules to the report on a history.
 pub fn account(run: &Run<'_>, report: &mut Report) {
+    account_view(&run.into(), report);
+}
+
+#[doc(hidden)]
+pub fn account_view(run: &RunView<'_>, report: &mut Report) {
+    if !run.foreign && run.conventions.nil_read == NilRead::Unset {
+        return;
+    }
     let mut reads = Reads::default();
-    for read in run.operations.iter().filter(|operation| operation.op.f.is_read() && operation.outcome == Outcome::Ok) {
+    for read in run.operations().filter(|operation| operation.op.f.is_read() && operation.outcome == Outcome::Ok) {
         match read.effect(run.conventions) {
             KnownEffect::Nothing => reads.discarded += 1,
             _ => reads.used += 1,
@@ -52,14 +60,14 @@ pub fn account(run: &Run<'_>, report: &mut Report) {
     }
     reads.account(report);
     // Lock operations have no values by nature.
-    let is_lock = |operation: &Operation| {
+    let is_lock = |operation: OperationRef<'_>| {
         ["acquire", "release", "lock"].iter().any(|word| operation.op.f.name().to_lowercase().contains(word))
     };
     let is_blank =
-        |operation: &Operation| operation.op.value.is_nil() && operation.result.as_ref().is_none_or(Value::is_nil);
+        |operation: OperationRef<'_>| operation.op.value.is_nil() && operation.result.is_none_or(Value::is_nil);
     // `exceptions` only counts errors.
     let uses_values = report.checker != "exceptions";
-    if uses_values && run.foreign && run.operations.iter().all(is_blank) && !run.operations.iter().any(is_lock) {
+    if uses_values && run.foreign && run.operations().all(is_blank) && !run.operations().any(is_lock) {
         downgrade(report, "Nothing to check: no operation has a value.");
     }
 }

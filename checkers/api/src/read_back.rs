@@ -3,15 +3,14 @@
 //! The workload's checker can only detect the loss of a key that is read afterwards. This checker reports how many keys
 //! were read, and makes the run unknown if a key could not be read.
 
-use std::collections::BTreeMap;
-
 use duress_core::history::{Outcome, Phase};
+use foldhash::HashMap;
 
 use crate::checker::{Checker, Settings};
 use crate::evidence::{Evidence, Examination};
 use crate::obligation::Obligation;
 use crate::report::Report;
-use crate::run::Run;
+use crate::run::{Run, RunView};
 use crate::stored_keys::{self, Key};
 use crate::text;
 
@@ -46,30 +45,34 @@ impl Checker for ReadBack {
         self.examine(run, settings).into_report()
     }
 
-    fn examine(&self, run: &Run<'_>, _: &Settings) -> Examination {
+    fn examine(&self, run: &Run<'_>, settings: &Settings) -> Examination {
+        self.examine_view(&run.into(), settings)
+    }
+
+    fn examine_view(&self, run: &RunView<'_>, _: &Settings) -> Examination {
         check(run).unwrap_or_else(|| Examination::silent(NAME).with(Evidence::new(Obligation::ReadBack, None)))
     }
 }
 
 /// `None` if the run has no complete final phase, or stored nothing. Other obligations cover both cases.
-fn check(run: &Run<'_>) -> Option<Examination> {
+fn check(run: &RunView<'_>) -> Option<Examination> {
     if run.foreign || !run.complete {
         return None;
     }
     let (.., final_from) = run.phases.iter().find(|(phase, ..)| *phase == Phase::Final)?;
-    let first_final = run.spans.partition_point(|span| span.invoked < *final_from);
-    let mut keys: BTreeMap<Key<'_>, Status> = BTreeMap::new();
-    for operation in &run.operations[..first_final] {
+    let first_final = run.invoked_before(*final_from);
+    let mut keys: HashMap<Key<'_>, Status> = HashMap::default();
+    for operation in run.operations().take(first_final) {
         if operation.outcome == Outcome::Ok && !operation.op.is_probe() {
-            keys.extend(stored_keys::written(&operation.op).map(|key| (key, Status::NotRequested)));
+            keys.extend(stored_keys::written_ref(operation.op).map(|key| (key, Status::NotRequested)));
         }
     }
     if keys.is_empty() {
         return None;
     }
-    for (index, operation) in run.operations.iter().enumerate().skip(first_final) {
+    for (index, operation) in run.operations().enumerate().skip(first_final) {
         let outcome = if operation.outcome == Outcome::Ok { Status::Read } else { Status::Unreadable(index) };
-        for key in stored_keys::touched(&operation.op) {
+        for key in stored_keys::touched(operation.op) {
             keys.entry(key).and_modify(|status| *status = outcome.max(*status));
         }
     }
@@ -81,7 +84,7 @@ fn check(run: &Run<'_>) -> Option<Examination> {
     });
     let written = text::count(keys.len(), "written key");
     let shortfall = failures.clone().min().map(|first| {
-        let operation = &run.operations[first];
+        let operation = run.operation(first);
         let error = operation.error_name().map(|error| format!(" with {error:?}")).unwrap_or_default();
         format!("{} of {written} could not be read back; for example, {} ended{error}.", failures.count(), operation.op)
     });

@@ -1,6 +1,6 @@
 //! Register operations and their encoding in histories.
 
-use duress_core::history::{Function, Op, Value};
+use duress_core::history::{Function, Op, OpRef, Value};
 
 /// An operation on a register.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -33,7 +33,13 @@ impl<'a> RegisterOp<&'a Value> {
     /// Decodes a history operation. Returns `None` if it is not a register operation.
     #[inline]
     pub fn from_op(op: &'a Op) -> Option<RegisterOp<&'a Value>> {
-        match (&op.f, &op.value) {
+        Self::from_ref(op.into())
+    }
+
+    /// Like [`Self::from_op`].
+    #[inline]
+    pub fn from_ref(op: OpRef<'a>) -> Option<RegisterOp<&'a Value>> {
+        match (op.f, op.value) {
             (Function::Read | Function::Get, _) => Some(RegisterOp::Read),
             (Function::Write | Function::Put, value) => Some(RegisterOp::Write(value)),
             (Function::Cas, value) => match value.as_sequence() {

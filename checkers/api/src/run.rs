@@ -1,13 +1,17 @@
 //! A history prepared for checking: paired operations, fault intervals and phases.
 
+mod view;
+
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use duress_core::history::{
-    Conventions, Event, EventKind, Evidence, FaultEvent, Format, Function, Header, Host, Imported, KnownEffect,
-    Malformed, Operation, Outcome, Phase, Process, Stage, Time, operations,
+    Conventions, Event, EventKind, Evidence, FaultEvent, Format, Header, Host, Imported, Malformed, Operation,
+    OperationRef, Outcome, Phase, Process, Stage, Time, operations,
 };
 use smol_str::SmolStr;
+
+pub use self::view::RunView;
 
 /// One fault, from its start to its end.
 #[derive(Clone, Debug, PartialEq)]
@@ -48,7 +52,8 @@ pub struct Span {
 }
 
 impl Span {
-    fn from_operation(operation: &Operation) -> Span {
+    #[inline]
+    fn of(operation: OperationRef<'_>) -> Span {
         Span {
             invoked: operation.invoked.index as usize,
             completed: operation.completed.map(|moment| moment.index as usize),
@@ -103,7 +108,7 @@ impl<'a> Run<'a> {
         let end = history.operations.iter().flat_map(|o| [Some(o.invoked), o.completed]).flatten();
         Run {
             events: &[],
-            spans: operations.iter().map(Span::from_operation).collect(),
+            spans: operations.iter().map(|one| Span::of(one.into())).collect(),
             operations,
             conventions: history.conventions,
             foreign: true,
@@ -121,7 +126,7 @@ impl<'a> Run<'a> {
     fn from_events(events: &'a [Event], operations: Cow<'a, [Operation]>, truncated: bool) -> Run<'a> {
         let mut run = Run {
             events,
-            spans: operations.iter().map(Span::from_operation).collect(),
+            spans: operations.iter().map(|one| Span::of(one.into())).collect(),
             operations,
             conventions: Conventions::NATIVE,
             foreign: false,
@@ -204,9 +209,7 @@ impl<'a> Run<'a> {
     /// Filters the operations and returns the original indices of those that remain.
     pub fn filter(&self, predicate: impl Fn(&Operation) -> bool) -> (Run<'_>, Vec<usize>) {
         let indices: Vec<usize> = (0..self.operations.len()).filter(|at| predicate(&self.operations[*at])).collect();
-        let operations = indices.iter().map(|at| self.operations[*at].clone()).collect();
-        let spans = indices.iter().map(|at| self.spans[*at]).collect();
-        (Run { operations: Cow::Owned(operations), spans, ..self.clone() }, indices)
+        (RunView::from(self).select(&indices).expanded(), indices)
     }
 
     /// Marks operations that began before the excerpt as indeterminate, because the initial state may already include
@@ -224,7 +227,11 @@ impl<'a> Run<'a> {
                 (operation.outcome, operation.result) = (Outcome::Info, None);
             }
         }
-        Some(Run { operations: Cow::Owned(operations), ..self.clone() })
+        Some(Run {
+            operations: Cow::Owned(operations),
+            spans: self.spans.clone(),
+            ..RunView::from(self).without_operations()
+        })
     }
 
     /// Whether operation `earlier` was over before operation `later` was invoked.
@@ -237,27 +244,18 @@ impl<'a> Run<'a> {
     /// (and in imported histories, which have none) that is [`Phase::Main`].
     #[inline]
     pub fn phase_at(&self, position: usize) -> Phase {
-        let entered = self.phases.partition_point(|(_, _, at)| *at <= position);
-        entered.checked_sub(1).map_or(Phase::Main, |last| self.phases[last].0)
+        RunView::from(self).phase_at(position)
     }
 
     /// The time at which a phase was first entered.
     pub fn phase_start(&self, phase: Phase) -> Option<Time> {
-        self.phases.iter().find(|(p, ..)| *p == phase).map(|(_, time, _)| *time)
+        RunView::from(self).phase_start(phase)
     }
 
     /// Whether any operation observes the state: a read, a removal or a successful CAS. Without one, no violation is
     /// detectable.
     pub fn observes_state(&self) -> bool {
-        let observes = |operation: &Operation| {
-            let answered = matches!(operation.result, Some(duress_core::history::Value::Bool(_)));
-            operation.op.f == Function::Cas
-                || answered
-                || !operation.op.is_write_only()
-                || crate::appends::reported_by_append(operation).is_some()
-        };
-        let known = |operation: &Operation| matches!(operation.effect(self.conventions), KnownEffect::Happened(_));
-        self.operations.iter().any(|operation| known(operation) && observes(operation))
+        RunView::from(self).observes_state()
     }
 
     /// The `ok` operations and their indices.

@@ -6,7 +6,7 @@ use crate::checker::{Checker, Settings};
 use crate::evidence::Examination;
 use crate::nil_reads;
 use crate::report::{Class, Report};
-use crate::run::Run;
+use crate::run::{Run, RunView};
 
 /// Runs one checker. A panic yields an unknown verdict of class [`Class::Infrastructure`].
 pub fn run_checker(checker: &dyn Checker, run: &Run<'_>, settings: &Settings) -> Report {
@@ -15,10 +15,14 @@ pub fn run_checker(checker: &dyn Checker, run: &Run<'_>, settings: &Settings) ->
 
 /// Like [`run_checker`], with the typed findings.
 pub fn examine(checker: &dyn Checker, run: &Run<'_>, settings: &Settings) -> Examination {
+    examine_view(checker, &run.into(), settings)
+}
+
+pub(crate) fn examine_view(checker: &dyn Checker, run: &RunView<'_>, settings: &Settings) -> Examination {
     // Checkers keep no state between runs, so a panic leaves none inconsistent.
-    let examination = catch_unwind(AssertUnwindSafe(|| checker.examine(run, settings).with_edits()))
+    let examination = catch_unwind(AssertUnwindSafe(|| checker.examine_view(run, settings).with_edits()))
         .unwrap_or_else(|panic| panic_report(checker.name(), panic.as_ref()).with_input(checker.name()));
-    let core = examination.core.iter().filter_map(|at| run.operations.get(*at));
+    let core = examination.core.iter().filter_map(|at| run.get(*at));
     let end = core.map(|operation| operation.completed_at().unwrap_or(operation.invoked_at())).max();
     examination.at(end)
 }

@@ -88,7 +88,8 @@ fn prefix<'r>(run: &Run<'r>, length: usize) -> Run<'r> {
         }
     }
     Run {
-        events: &run.events[..cut.min(run.events.len())],
+        events: &run.events
+            [..cut.min(run.events.partition_point(|event| event.time <= run.operations[length].invoked_at()))],
         operations: Cow::Owned(operations),
         spans,
         header: run.header.clone(),

@@ -1,8 +1,9 @@
 //! Results with two possible interpretations. Each model documents the one it uses. An inferred model gives no verdict
 //! that depends on that choice.
 
+use std::collections::BTreeMap;
+
 use duress_checker_api::{Class, Examination, Verdict};
-use duress_collections::SortedMap;
 use duress_core::history::{Function, Imported, Moment, Operation, Outcome, Value};
 
 /// Reinterprets adds that returned `false` as failures instead of duplicates. `None` if there are no such adds.
@@ -24,7 +25,7 @@ pub fn drains_out_of_order(history: &Imported) -> bool {
         return false;
     }
     let enqueues = history.operations.iter().filter(|operation| operation.op.f == Function::Enqueue);
-    let mut known: SortedMap<(Option<&Value>, &Value), Option<&Operation>> = SortedMap::new();
+    let mut known: BTreeMap<(Option<&Value>, &Value), Option<&Operation>> = BTreeMap::new();
     for enqueue in enqueues {
         // An element that was enqueued twice cannot be matched to one enqueue.
         let first = known.entry((enqueue.op.key.as_ref(), &enqueue.op.value));

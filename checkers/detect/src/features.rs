@@ -1,8 +1,7 @@
 //! The features of a history that tell models apart, and the candidate models for them.
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 
-use duress_collections::{SortedMap, SortedSet};
 use duress_core::history::{Function, Imported, Outcome, Process, Value};
 
 /// Alternative model names, of which the first registered one is used.
@@ -10,7 +9,7 @@ type ModelAlternatives = &'static [&'static str];
 
 /// The function names and value shapes of a history.
 pub(crate) struct HistoryFeatures<'h> {
-    pub(crate) functions: SortedSet<&'h str>,
+    pub(crate) functions: BTreeSet<&'h str>,
     /// Some reads returned vectors, lists or sets.
     collections: bool,
     /// Some reads returned integers.
@@ -82,7 +81,7 @@ impl HistoryFeatures<'_> {
             rows: reads().next().is_some() && reads().all(row),
             texts: written().all(|o| matches!(o.op.value, Value::Text(_))),
             unwritten_elements: collections && {
-                let written: SortedSet<&Value> = written().map(|o| &o.op.value).collect();
+                let written: BTreeSet<&Value> = written().map(|o| &o.op.value).collect();
                 reads().filter_map(Value::as_elements).flatten().any(|element| !written.contains(element))
             },
             versions: reads().next().is_some()
@@ -250,7 +249,7 @@ fn rewritten(history: &Imported) -> bool {
 
 /// Whether a process acquires a lock that it already holds.
 fn reacquires(history: &Imported) -> bool {
-    let mut holds: SortedMap<(Process, Option<&Value>), bool> = SortedMap::new();
+    let mut holds: BTreeMap<(Process, Option<&Value>), bool> = BTreeMap::new();
     history.operations.iter().filter(|operation| operation.outcome == Outcome::Ok).any(|operation| {
         let Some(takes) = duress_checker_api::operation::acquires(&operation.op.f) else { return false };
         holds.insert((operation.process, operation.op.key.as_ref()), takes) == Some(true) && takes

@@ -1,11 +1,11 @@
 //! Availability: among the 100 ms windows with a pending request, the share in which the target was
 //! [serving](crate::load).
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
-use duress_checker_api::{Run, text};
-use duress_collections::SortedMap;
+use duress_checker_api::{RunView, text};
 use duress_core::history::{Host, Time};
 
 use crate::load::{Gap, Load, Request};
@@ -17,17 +17,17 @@ pub(crate) struct Availability {
     /// `None` if no window has a request.
     pub(crate) overall: Option<f64>,
     /// The same share, by responding node.
-    pub(crate) by_node: SortedMap<Host, f64>,
+    pub(crate) by_node: BTreeMap<Host, f64>,
 }
 
 impl Availability {
-    pub(crate) fn new(run: &Run<'_>, load: &Load<'_>, (start, end): (Time, Time)) -> Availability {
+    pub(crate) fn new(run: &RunView<'_>, load: &Load<'_>, (start, end): (Time, Time)) -> Availability {
         // A last window that is not full is left out, unless it is the only one.
         let count = ((end.0 - start.0) / WINDOW).max(1);
         let windows = |from: u64, to: u64| (from - start.0) / WINDOW..((to - start.0) / WINDOW + 1).min(count);
-        let demanded = union(load.requests.iter().map(|request| windows(request.invoked, request.ended)).collect());
+        let demanded = Windows::of(load.requests.iter().map(|request| windows(request.invoked, request.ended))).count();
         if demanded == 0 {
-            return Availability { overall: None, by_node: SortedMap::new() };
+            return Availability { overall: None, by_node: BTreeMap::new() };
         }
         let serving = |request: &Request<'_>| {
             // A request that is shorter than a window may still cross into the next one.
@@ -36,29 +36,47 @@ impl Availability {
         };
         let served = || load.requests.iter().filter(|request| request.served || request.ordinary);
         let nodes = run.header.iter().flat_map(|header| &header.nodes);
-        let mut by_node: SortedMap<&Host, Vec<Range<u64>>> = nodes.map(|node| (node, Vec::new())).collect();
+        let mut by_node: BTreeMap<&Host, Windows> = nodes.map(|node| (node, Windows::default())).collect();
         for request in served() {
             if let Some(node) = request.node {
                 by_node.entry(node).or_default().push(serving(request));
             }
         }
-        let share = |windows| union(windows) as f64 / demanded as f64;
+        let share = |windows: Windows| windows.count() as f64 / demanded as f64;
         Availability {
-            overall: Some(share(served().map(serving).collect())),
+            overall: Some(share(Windows::of(served().map(serving)))),
             by_node: by_node.into_iter().map(|(node, windows)| (node.clone(), share(windows))).collect(),
         }
     }
 }
 
-/// The number of windows in at least one of the ranges.
-fn union(mut ranges: Vec<Range<u64>>) -> u64 {
-    ranges.sort_unstable_by_key(|range| range.start);
-    let (mut count, mut through) = (0, 0);
-    for range in ranges {
-        count += range.end.saturating_sub(range.start.max(through));
-        through = through.max(range.end);
+/// A set of windows, as ranges that may overlap.
+#[derive(Default)]
+struct Windows(Vec<Range<u64>>);
+
+impl Windows {
+    fn of(ranges: impl Iterator<Item = Range<u64>>) -> Windows {
+        let mut all = Windows::default();
+        ranges.for_each(|range| all.push(range));
+        all
     }
-    count
+
+    fn push(&mut self, range: Range<u64>) {
+        match self.0.last_mut() {
+            Some(last) if (last.start..=last.end).contains(&range.start) => last.end = last.end.max(range.end),
+            _ => self.0.push(range),
+        }
+    }
+
+    fn count(mut self) -> u64 {
+        self.0.sort_unstable_by_key(|range| range.start);
+        let (mut count, mut through) = (0, 0);
+        for range in self.0 {
+            count += range.end.saturating_sub(range.start.max(through));
+            through = through.max(range.end);
+        }
+        count
+    }
 }
 
 /// The start and length of the longest gap in service, up to the next reply or the end of the main phase.

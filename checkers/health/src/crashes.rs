@@ -3,8 +3,7 @@
 use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
 
-use duress_checker_api::{Checker, Class, Examination, FaultSpan, Report, Run, Settings, text};
-use duress_collections::SharedSort;
+use duress_checker_api::{Checker, Class, Examination, FaultSpan, Reads, Report, Run, Settings, text};
 use duress_core::history::fault_details::{Ending, FaultDetails, NodeExit};
 use duress_core::history::observed::SidecarExit;
 use duress_core::history::{EventKind, Phase, Time};
@@ -43,7 +42,7 @@ fn exits(run: &Run<'_>) -> Vec<Exit> {
         _ => None,
     });
     let mut exits: Vec<_> = nodes.chain(sidecars).collect();
-    exits.shared_sort_by_key(|exit| exit.time);
+    exits.sort_by_key(|exit| exit.time);
     exits
 }
 
@@ -81,6 +80,10 @@ impl Checker for UnexpectedExits {
 
     fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
         self.examine(run, settings).into_report()
+    }
+
+    fn reads(&self) -> Reads {
+        Reads::OtherEvents
     }
 
     fn examine(&self, run: &Run<'_>, _: &Settings) -> Examination {

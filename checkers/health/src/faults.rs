@@ -3,11 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use duress_checker_api::evidence::Evidence;
-use duress_checker_api::{Checker, Examination, FaultSpan, Obligation, Report, Run, Settings, text};
-use duress_collections::{SharedSort, SortedMap};
+use duress_checker_api::{Checker, Examination, FaultSpan, Obligation, Report, Run, RunView, Settings, text};
 use duress_core::history::fault_details::FaultDetails;
 use duress_core::history::fault_names::{standard, standard_description};
-use duress_core::history::{self, Operation, Phase, Stage};
+use duress_core::history::{self, OperationRef, Phase, Stage};
 use duress_core::seed::Seed;
 use smol_str::SmolStr;
 
@@ -51,7 +50,11 @@ impl Checker for FaultsVerified {
         self.examine(run, settings).into_report()
     }
 
-    fn examine(&self, run: &Run<'_>, _: &Settings) -> Examination {
+    fn examine(&self, run: &Run<'_>, settings: &Settings) -> Examination {
+        self.examine_view(&run.into(), settings)
+    }
+
+    fn examine_view(&self, run: &RunView<'_>, _: &Settings) -> Examination {
         // Without a plan, no single fault is known to be required.
         examine(run, &BTreeMap::new(), &[], true)
     }
@@ -85,7 +88,11 @@ impl Checker for PlannedFaults {
         self.examine(run, settings).into_report()
     }
 
-    fn examine(&self, run: &Run<'_>, _: &Settings) -> Examination {
+    fn examine(&self, run: &Run<'_>, settings: &Settings) -> Examination {
+        self.examine_view(&run.into(), settings)
+    }
+
+    fn examine_view(&self, run: &RunView<'_>, _: &Settings) -> Examination {
         examine(
             run,
             &self.minimum,
@@ -95,7 +102,7 @@ impl Checker for PlannedFaults {
     }
 }
 
-fn examine(run: &Run<'_>, minimum: &BTreeMap<&str, usize>, schedule: &[&str], is_random: bool) -> Examination {
+fn examine(run: &RunView<'_>, minimum: &BTreeMap<&str, usize>, schedule: &[&str], is_random: bool) -> Examination {
     let is_uncounted = |fault: &&FaultSpan| {
         is_idle(fault) && (is_random && is_idle_by_chance(run, fault) || verification_problem(fault).is_none())
     };
@@ -154,12 +161,12 @@ fn examine(run: &Run<'_>, minimum: &BTreeMap<&str, usize>, schedule: &[&str], is
 }
 
 /// For each kind, the injected faults out of those in the schedule.
-fn injections(run: &Run<'_>, minimum: &BTreeMap<&str, usize>, schedule: &[&str]) -> Vec<Evidence> {
+fn injections(run: &RunView<'_>, minimum: &BTreeMap<&str, usize>, schedule: &[&str]) -> Vec<Evidence> {
     let scheduled = || run.faults.iter().filter(|fault| is_scheduled(fault));
     // The history stands in for an unknown schedule.
     let recorded: Vec<&str> = scheduled().map(|fault| fault.kind.as_str()).collect();
     let planned = if recorded.len() > schedule.len() { &recorded } else { schedule };
-    let mut totals: SortedMap<&str, usize> = minimum.keys().map(|kind| (*kind, 0)).collect();
+    let mut totals: BTreeMap<&str, usize> = minimum.keys().map(|kind| (*kind, 0)).collect();
     planned.iter().for_each(|kind| *totals.entry(kind).or_default() += 1);
     let evidence = |(kind, total): (&str, usize)| {
         let injected = scheduled().filter(|fault| fault.kind == kind && is_injected(fault)).count();
@@ -196,7 +203,7 @@ fn is_idle(fault: &FaultSpan) -> bool {
 }
 
 /// Whether an idle fault of a random plan is like one that the seed did not draw.
-fn is_idle_by_chance(run: &Run<'_>, idle: &FaultSpan) -> bool {
+fn is_idle_by_chance(run: &RunView<'_>, idle: &FaultSpan) -> bool {
     let scheduled = || run.faults.iter().filter(|fault| is_scheduled(fault));
     let alike = || scheduled().filter(|fault| fault.kind == idle.kind);
     !alike().all(is_idle) || alike().count() < MAX_IDLE_DRAWS && !scheduled().all(is_idle)
@@ -209,13 +216,13 @@ fn skipped_members(fault: &FaultSpan) -> Option<String> {
 }
 
 /// The disk model of the run's power losses, if it has any. They share one model.
-fn disk_model(run: &Run<'_>) -> Option<SmolStr> {
+fn disk_model(run: &RunView<'_>) -> Option<SmolStr> {
     run.faults.iter().find(|fault| fault.kind == "power-loss")?;
     FaultDetails::all(run.events).into_iter().find_map(|details| details.disk_model)
 }
 
 /// Adds the evidence of power losses that destroyed something: it names the paths, which often explain a violation.
-fn explain_losses(run: &Run<'_>, report: &mut Examination) {
+fn explain_losses(run: &RunView<'_>, report: &mut Examination) {
     let evidence = run.faults.iter().flat_map(|fault| &fault.evidence);
     let losses: Vec<_> = evidence.filter(|evidence| evidence.measured.contains_key(PATHS_LOST)).collect();
     for loss in losses.iter().take(MAX_LISTED) {
@@ -273,7 +280,7 @@ fn verification_problem(fault: &FaultSpan) -> Option<String> {
 
 /// The number of operations that overlap an active fault. Operations in flight at the injection count: they are the
 /// most exposed, and after a crash of most nodes no client may be free to start another.
-fn exercised(run: &Run<'_>) -> usize {
+fn exercised(run: &RunView<'_>) -> usize {
     // All later operations test the state that a lasting fault or a fault during start-up has left.
     let main = run.phase_start(Phase::Main);
     let end = |fault: &FaultSpan| {
@@ -282,7 +289,7 @@ fn exercised(run: &Run<'_>) -> usize {
     };
     // Faults may overlap: count on the union of their spans.
     let mut spans: Vec<_> = run.faults.iter().filter_map(|f| Some((f.start?, end(f)))).collect();
-    spans.shared_sort();
+    spans.sort();
     let mut union: Vec<(_, _)> = Vec::new();
     for (start, end) in spans {
         match union.last_mut() {
@@ -290,10 +297,10 @@ fn exercised(run: &Run<'_>) -> usize {
             _ => union.push((start, end)),
         }
     }
-    let under = |operation: &&Operation| {
+    let under = |operation: &OperationRef<'_>| {
         let ended = operation.completed_at().unwrap_or(run.end);
         let before = union.partition_point(|(start, _)| *start <= ended);
         before > 0 && union[before - 1].1 >= operation.invoked_at()
     };
-    run.operations.iter().filter(under).count()
+    run.operations().filter(under).count()
 }

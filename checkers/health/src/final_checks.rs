@@ -1,8 +1,9 @@
 //! The `final-checks` checker: evaluates the commands that a scenario runs on every member after recovery.
 
+use std::collections::BTreeMap;
+
 use duress_checker_api::evidence::Evidence;
-use duress_checker_api::{Checker, Examination, Obligation, Report, Run, Settings, text};
-use duress_collections::{SharedSort, SortedMap};
+use duress_checker_api::{Checker, Examination, Obligation, Reads, Report, Run, Settings, text};
 use duress_core::history::admin::FinalCheckResult;
 use smol_str::SmolStr;
 
@@ -41,6 +42,10 @@ impl Checker for FinalChecks {
         self.examine(run, settings).into_report()
     }
 
+    fn reads(&self) -> Reads {
+        Reads::OtherEvents
+    }
+
     fn examine(&self, run: &Run<'_>, _: &Settings) -> Examination {
         let results = FinalCheckResult::all(run.events);
         let evaluated = self.names.iter().zip(self.obligations()).map(|(name, obligation)| {
@@ -49,7 +54,7 @@ impl Checker for FinalChecks {
             (outcome, format!("The final check {name} {description}.").replace(char::is_control, " "), obligation)
         });
         let mut outcomes: Vec<(Outcome, String, Obligation)> = evaluated.collect();
-        outcomes.shared_sort_by_key(|(outcome, ..)| *outcome);
+        outcomes.sort_by_key(|(outcome, ..)| *outcome);
         let mut report = match outcomes.first() {
             Some((Outcome::Failed, summary, _)) => Examination::invalid(NAME, summary),
             Some((_, summary, _)) => Examination::valid(NAME, summary),
@@ -69,7 +74,7 @@ fn evaluate(results: &[&FinalCheckResult]) -> (Outcome, String) {
     let Some(first) = results.first() else {
         return (Outcome::Incomplete, "did not run, because the run ended before its final phase".into());
     };
-    let mut nodes_by_value: SortedMap<&str, Vec<&str>> = SortedMap::new();
+    let mut nodes_by_value: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for result in results.iter().filter(|result| result.compares && result.succeeded == Some(true)) {
         nodes_by_value.entry(&result.output).or_default().push(&result.node);
     }

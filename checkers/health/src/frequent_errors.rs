@@ -1,8 +1,9 @@
 //! Quotes the server's reply for each kind of operation that mostly fails, which is often a mistake in a template.
 
-use duress_checker_api::{Run, Table, text};
-use duress_collections::SortedMap;
-use duress_core::history::{Operation, Outcome};
+use std::collections::BTreeMap;
+
+use duress_checker_api::{RunView, Table, text};
+use duress_core::history::{Function, OperationRef, Outcome};
 
 use crate::load::is_declined;
 
@@ -13,37 +14,41 @@ const MIN_ERRORS: usize = 5;
 /// The maximum length of a quote, in characters.
 const MAX_QUOTE: usize = 300;
 
-pub(crate) fn table(run: &Run<'_>) -> Option<Table> {
-    let mut kinds: SortedMap<&str, Vec<&Operation>> = SortedMap::new();
-    for operation in run.operations.iter().filter(|operation| !operation.op.is_probe()) {
-        kinds.entry(operation.op.name()).or_default().push(operation);
+pub(crate) fn table(run: &RunView<'_>) -> Option<Table> {
+    // For each function: the number of invocations, whether one succeeded, and those that ended in an error.
+    let mut kinds: BTreeMap<&Function, (usize, bool, Vec<usize>)> = BTreeMap::new();
+    for (at, operation) in run.operations().enumerate().filter(|(_, operation)| !operation.op.is_probe()) {
+        let (invoked, some_succeeded, failed) = kinds.entry(operation.op.f).or_default();
+        *invoked += 1;
+        *some_succeeded |= operation.outcome == Outcome::Ok;
+        failed.extend((operation.outcome != Outcome::Ok && !is_declined(operation)).then_some(at));
     }
-    let rows: Vec<_> = kinds.iter().filter_map(|(name, operations)| row(name, operations)).collect();
+    let mut rows: Vec<_> = kinds.into_iter().filter_map(|(f, kind)| row(run, f.name(), kind)).collect();
+    rows.sort();
     let columns = ["operation", "errors", "invoked", "most frequent reply"].map(Into::into).into();
     (!rows.is_empty()).then(|| Table { title: FREQUENT_ERRORS.into(), columns, rows })
 }
 
-fn row(name: &str, operations: &[&Operation]) -> Option<Vec<String>> {
-    let some_succeeded = operations.iter().any(|operation| operation.outcome == Outcome::Ok);
+fn row(
+    run: &RunView<'_>,
+    name: &str,
+    (invoked, some_succeeded, failed): (usize, bool, Vec<usize>),
+) -> Option<Vec<String>> {
     // A working service declines most of these, and a client program may use any label for that.
     let is_contended = some_succeeded && matches!(name, "cas" | "acquire" | "renew" | "release" | "transfer");
-    let is_error = |operation: &&&Operation| match operation.outcome {
-        Outcome::Ok => false,
-        Outcome::Fail => !is_contended && !is_declined(operation),
-        Outcome::Info => true,
-    };
-    let errors = || operations.iter().filter(is_error).filter_map(|operation| operation.error_name());
+    let is_error = |operation: &OperationRef<'_>| !is_contended || operation.outcome == Outcome::Info;
+    let errors = || failed.iter().map(|at| run.operation(*at)).filter(is_error).filter_map(|one| one.error_name());
     let count = errors().count();
-    if count * 2 <= operations.len() || count < if some_succeeded { MIN_ERRORS } else { 2 } {
+    if count * 2 <= invoked || count < if some_succeeded { MIN_ERRORS } else { 2 } {
         return None;
     }
     // Replies that differ only in keys, addresses or revisions count as one.
-    let mut replies: SortedMap<String, (usize, &str)> = SortedMap::new();
+    let mut replies: BTreeMap<String, (usize, &str)> = BTreeMap::new();
     for error in errors() {
         replies.entry(text::without_numbers(error)).or_insert((0, error)).0 += 1;
     }
     let (_, reply) = replies.values().max_by_key(|(count, _)| *count)?;
-    Some(vec![name.into(), count.to_string(), operations.len().to_string(), quote(reply)])
+    Some(vec![name.into(), count.to_string(), invoked.to_string(), quote(reply)])
 }
 
 /// One line of bounded length, in which control characters are visible.

@@ -1,7 +1,7 @@
 //! Notices a generator that failed, so that the workload did not run as requested.
 
 use duress_checker_api::evidence::{Evidence, Examination};
-use duress_checker_api::{Checker, Obligation, Report, Run, Settings};
+use duress_checker_api::{Checker, Obligation, Reads, Report, Run, Settings};
 use duress_core::history::EventKind;
 use duress_core::history::observed::GENERATOR_FAILED;
 
@@ -24,6 +24,10 @@ impl Checker for GeneratorHealth {
 
     fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
         self.examine(run, settings).into_report()
+    }
+
+    fn reads(&self) -> Reads {
+        Reads::OtherEvents
     }
 
     fn examine(&self, run: &Run<'_>, _: &Settings) -> Examination {

@@ -4,9 +4,10 @@
 //! whole duration of a request whose latency is *ordinary*: typical of the run without faults, or of its operation at
 //! that time. Any other served request was blocked, and shows service only at the moment of its reply.
 
-use duress_checker_api::Run;
-use duress_collections::{SharedSort, SortedMap};
-use duress_core::history::{Host, Operation, Outcome, Time};
+use std::collections::BTreeMap;
+
+use duress_checker_api::RunView;
+use duress_core::history::{Host, OperationRef, Outcome, Time};
 
 /// Errors with which a working service declines a request.
 const DECLINED: [&str; 6] = ["cas-mismatch", "lock-held", "not-holder", "not-done", "conflict", "empty"];
@@ -16,7 +17,8 @@ const SPREAD: u64 = 3;
 const STREAK: usize = 3;
 
 /// Whether a working service answered the request with a refusal.
-pub(crate) fn is_declined(operation: &Operation) -> bool {
+#[inline]
+pub(crate) fn is_declined(operation: OperationRef<'_>) -> bool {
     operation.outcome == Outcome::Fail && operation.error_name().is_some_and(|name| DECLINED.contains(&name))
 }
 
@@ -30,7 +32,8 @@ pub(crate) struct Request<'r> {
     /// Whether it was served with an ordinary latency, possibly after the main phase.
     pub(crate) ordinary: bool,
     pub(crate) node: Option<&'r Host>,
-    name: &'r str,
+    /// The number of its function, in order of appearance.
+    function: u32,
 }
 
 impl Request<'_> {
@@ -57,11 +60,14 @@ pub(crate) struct Load<'r> {
 }
 
 impl<'r> Load<'r> {
-    pub(crate) fn new(run: &'r Run<'_>, (start, end): (Time, Time)) -> Load<'r> {
+    pub(crate) fn new(run: &'r RunView<'_>, (start, end): (Time, Time)) -> Load<'r> {
         // An `access` uses the resource that a lock protects, and never reaches the target.
-        let is_load =
-            |o: &&Operation| (start..end).contains(&o.invoked_at()) && !o.op.is_probe() && o.op.name() != "access";
-        let request = |o: &'r Operation| {
+        let is_load = |o: &OperationRef<'_>| {
+            (start..end).contains(&o.invoked_at()) && !o.op.is_probe() && o.op.name() != "access"
+        };
+        let mut functions = BTreeMap::new();
+        let request = |o: OperationRef<'r>| {
+            let next = functions.len() as u32;
             let answered = o.outcome == Outcome::Ok || is_declined(o);
             let completed = o.completed_at().filter(|at| *at <= end);
             Request {
@@ -69,13 +75,13 @@ impl<'r> Load<'r> {
                 ended: completed.unwrap_or(end).max(o.invoked_at()).0,
                 served: answered && completed.is_some(),
                 ordinary: answered,
-                node: o.node.as_ref(),
-                name: o.op.name(),
+                node: o.node,
+                function: *functions.entry(o.op.f).or_insert(next),
             }
         };
-        let mut requests: Vec<_> = run.operations.iter().filter(is_load).map(request).collect();
+        let mut requests: Vec<_> = run.operations().filter(is_load).map(request).collect();
         // The timestamps of imported histories need not be monotonic.
-        requests.sort_by_number(|request| request.invoked);
+        requests.sort_by_key(|request| request.invoked);
         let limit = fault_free_latency(run, &requests).saturating_mul(SPREAD);
         requests.iter_mut().for_each(|request| request.ordinary &= request.latency() <= limit);
         mark_slow_streaks(&mut requests);
@@ -84,7 +90,7 @@ impl<'r> Load<'r> {
 }
 
 /// The 90th percentile of the latencies of the served requests that overlap no fault, or 0 if there are none.
-fn fault_free_latency(run: &Run<'_>, requests: &[Request<'_>]) -> u64 {
+fn fault_free_latency(run: &RunView<'_>, requests: &[Request<'_>]) -> u64 {
     let mut faults: Vec<(u64, u64)> =
         run.faults.iter().filter_map(|fault| Some((fault.start?.0, fault.end.map_or(u64::MAX, |end| end.0)))).collect();
     faults.sort_unstable();
@@ -105,11 +111,11 @@ fn fault_free_latency(run: &Run<'_>, requests: &[Request<'_>]) -> u64 {
 /// Marks the requests of periods in which an operation was served again and again at a similar latency, as on a slow
 /// disk. Blocked requests all wait for the same moment, so they do not follow one another.
 fn mark_slow_streaks(requests: &mut [Request<'_>]) {
-    let mut by_name: SortedMap<&str, Vec<&mut Request<'_>>> = SortedMap::new();
+    let mut by_function: BTreeMap<u32, Vec<&mut Request<'_>>> = BTreeMap::new();
     for request in requests.iter_mut().filter(|request| request.served) {
-        by_name.entry(request.name).or_default().push(request);
+        by_function.entry(request.function).or_default().push(request);
     }
-    for mut served in by_name.into_values() {
+    for mut served in by_function.into_values() {
         // A round starts with the first request that is invoked after the previous round's first one has ended.
         let mut rounds = vec![0];
         for (index, request) in served.iter().enumerate().skip(1) {
@@ -132,15 +138,21 @@ fn gaps(requests: &[Request<'_>]) -> Vec<Gap> {
     let serving = requests.iter().filter(|request| request.served || request.ordinary);
     let period =
         |request: &Request<'_>| (if request.ordinary { request.invoked } else { request.ended }, request.ended);
-    let mut periods: Vec<(u64, u64)> = serving.map(period).collect();
+    // Each period has its start, its end and its first reply. Most overlap the previous one, and are merged with it.
+    let mut periods: Vec<(u64, u64, u64)> = Vec::new();
+    for (from, to) in serving.map(period) {
+        match periods.last_mut() {
+            Some(last) if (last.0..=last.1).contains(&from) => *last = (last.0, last.1.max(to), last.2.min(to)),
+            _ => periods.push((from, to, to)),
+        }
+    }
     periods.sort_unstable();
-    let mut first_replies: Vec<u64> = periods.iter().map(|(_, reply)| *reply).collect();
-    for at in (1..first_replies.len()).rev() {
-        first_replies[at - 1] = first_replies[at - 1].min(first_replies[at]);
+    for at in (1..periods.len()).rev() {
+        periods[at - 1].2 = periods[at - 1].2.min(periods[at].2);
     }
     let invoked_before = |time: u64| requests.partition_point(|request| request.invoked < time);
     let (mut gaps, mut next) = (Vec::new(), 0);
-    for ((from, to), reply) in periods.into_iter().zip(first_replies) {
+    for (from, to, reply) in periods {
         if requests.get(next).is_some_and(|request| request.invoked < from) {
             gaps.push(Gap { requests: (next, invoked_before(from)), resumed: Some((from, reply)) });
         }

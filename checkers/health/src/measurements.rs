@@ -11,8 +11,7 @@
 use std::collections::BTreeMap;
 
 use duress_checker_api::text::MEASUREMENT_FACT;
-use duress_checker_api::{Run, Table};
-use duress_collections::SortedMap;
+use duress_checker_api::{RunView, Table};
 use duress_core::history::{EventKind, Value};
 use smol_str::{SmolStr, format_smolstr};
 
@@ -32,7 +31,7 @@ struct Sample {
 struct Quantity<'a> {
     samples: Vec<Sample>,
     /// The index of each subject's sample.
-    subjects: SortedMap<&'a Value, usize>,
+    subjects: BTreeMap<&'a Value, usize>,
     /// Whether theory gives an upper bound instead of a mean.
     is_bounded: bool,
 }
@@ -92,8 +91,8 @@ fn significant(number: f64) -> String {
 }
 
 /// The table of measurements, if a node reported any. Adds its figures to `metrics`.
-pub(crate) fn table(run: &Run<'_>, metrics: &mut BTreeMap<SmolStr, f64>) -> Option<Table> {
-    let mut quantities: SortedMap<&str, Quantity<'_>> = SortedMap::new();
+pub(crate) fn table(run: &RunView<'_>, metrics: &mut BTreeMap<SmolStr, f64>) -> Option<Table> {
+    let mut quantities: BTreeMap<&str, Quantity<'_>> = BTreeMap::new();
     for event in run.events {
         if let EventKind::Fact(fact) = &event.kind
             && fact.what == MEASUREMENT_FACT

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use duress_checker_api::{FaultSpan, Run, Table, text};
+use duress_checker_api::{FaultSpan, RunView, Table, text};
 use duress_core::history::Time;
 use duress_core::history::fault_names::standard_description;
 use smol_str::{SmolStr, format_smolstr};
@@ -147,7 +147,7 @@ impl<'l> Outages<'l> {
     /// The table of outages, if a fault started in the main phase. Adds the measured times to `metrics`.
     pub(crate) fn outage_table(
         &self,
-        run: &Run<'_>,
+        run: &RunView<'_>,
         main: (Time, Time),
         metrics: &mut BTreeMap<SmolStr, f64>,
     ) -> Option<Table> {

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use duress_checker_api::evidence::Evidence;
-use duress_checker_api::{Checker, Class, Examination, Obligation, Report, Run, Settings, text};
+use duress_checker_api::{Checker, Class, Examination, Obligation, Report, Run, RunView, Settings, text};
 use duress_core::plugin::{Opt, Opts};
 
 use crate::stats;
@@ -59,7 +59,11 @@ impl Checker for ServiceLevel {
         self.examine(run, settings).into_report()
     }
 
-    fn examine(&self, run: &Run<'_>, _: &Settings) -> Examination {
+    fn examine(&self, run: &Run<'_>, settings: &Settings) -> Examination {
+        self.examine_view(&run.into(), settings)
+    }
+
+    fn examine_view(&self, run: &RunView<'_>, _: &Settings) -> Examination {
         let service = stats::service(run);
         // For each obligation: the measurement and whether it passes, and the limit as text.
         let mut checks: Vec<(Option<(String, bool)>, String)> = Vec::new();

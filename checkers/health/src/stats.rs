@@ -4,14 +4,13 @@
 //! Metrics have names such as `ok`, `throughput_per_s`, `availability_<node>`, `<operation>_p99_ms` and `recovery_ms`.
 //! Shares are between 0 and 1. Latencies are exact, and cover successful operations from invocation to completion.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use duress_checker_api::evidence::Evidence;
-use duress_checker_api::{Checker, Class, Examination, Obligation, Report, Run, Settings, Table, text};
-use duress_collections::{SharedSort, SortedMap, SortedSet};
+use duress_checker_api::{Checker, Class, Examination, Obligation, Report, Run, RunView, Settings, Table, text};
 use duress_core::history::fault_names::standard_description;
-use duress_core::history::{EventKind, Host, Operation, Outcome, Phase, Time};
+use duress_core::history::{EventKind, Host, Outcome, Phase, Time};
 use smol_str::{SmolStr, format_smolstr};
 
 use crate::availability::{Availability, longest_gap};
@@ -50,7 +49,11 @@ impl Checker for Stats {
         self.examine(run, settings).into_report()
     }
 
-    fn examine(&self, run: &Run<'_>, _: &Settings) -> Examination {
+    fn examine(&self, run: &Run<'_>, settings: &Settings) -> Examination {
+        self.examine_view(&run.into(), settings)
+    }
+
+    fn examine_view(&self, run: &RunView<'_>, _: &Settings) -> Examination {
         let kinds = kinds(run);
         let [ok, fail, info] = kinds
             .values()
@@ -66,8 +69,9 @@ impl Checker for Stats {
         let recoveries = recoveries(run);
 
         // Probes and final reads do not count towards the minimum.
-        let clients = || run.operations.iter().filter(|o| run.phase_at(o.invoked.index as usize) == Phase::Main);
-        let (invoked, succeeded) = (clients().count(), clients().filter(|o| o.outcome == Outcome::Ok).count());
+        let clients = run.operations().filter(|o| run.phase_at(o.invoked.index as usize) == Phase::Main);
+        let (invoked, succeeded) =
+            clients.fold((0, 0), |(all, ok), o| (all + 1, ok + usize::from(o.outcome == Outcome::Ok)));
         let served = succeeded * 2 > invoked;
         let class = if served { Class::Inconclusive } else { Class::Unavailable };
         let shortfall = ((succeeded as u64) < self.min_ok).then(|| {
@@ -158,7 +162,7 @@ pub(crate) struct ServiceMetrics {
     pub messages: Option<f64>,
 }
 
-pub(crate) fn service(run: &Run<'_>) -> ServiceMetrics {
+pub(crate) fn service(run: &RunView<'_>) -> ServiceMetrics {
     let main = main_phase(run);
     let began = run.confirmed().filter(|(_, operation)| (main.0..main.1).contains(&operation.invoked_at()));
     let latencies =
@@ -171,7 +175,7 @@ pub(crate) fn service(run: &Run<'_>) -> ServiceMetrics {
 }
 
 /// Successful operations per second in the main phase, which begins as the first probe completes.
-fn throughput(run: &Run<'_>, main: (Time, Time)) -> f64 {
+fn throughput(run: &RunView<'_>, main: (Time, Time)) -> f64 {
     let seconds = text::between(main.0, main.1).as_secs_f64();
     let ended = run.confirmed().filter(|(_, o)| !o.op.is_probe()).filter_map(|(_, o)| o.completed_at());
     let ended = ended.filter(|at| *at >= main.0 && *at < main.1).count();
@@ -179,18 +183,18 @@ fn throughput(run: &Run<'_>, main: (Time, Time)) -> f64 {
 }
 
 /// Messages per operation. Runs of Maelstrom nodes use Maelstrom's definition, so that its published figures apply.
-fn messages_each(run: &Run<'_>, main: (Time, Time), throughput: f64) -> Option<f64> {
+fn messages_each(run: &RunView<'_>, main: (Time, Time), throughput: f64) -> Option<f64> {
     if is_maelstrom(run) { messages_per_operation(run) } else { sent_each(run, "messages", main, throughput) }
 }
 
 /// How many messages or bytes nodes sent for each operation that succeeded.
-fn sent_each(run: &Run<'_>, counter: &str, main: (Time, Time), throughput: f64) -> Option<f64> {
+fn sent_each(run: &RunView<'_>, counter: &str, main: (Time, Time), throughput: f64) -> Option<f64> {
     let each = sent(run, counter, main)? / throughput;
     (each.is_finite() && each >= 0.05).then_some(each)
 }
 
 /// The mean and maximum number of rounds to decide, if nodes report them.
-fn rounds(run: &Run<'_>) -> Option<(f64, u64)> {
+fn rounds(run: &RunView<'_>) -> Option<(f64, u64)> {
     let decided = run.events.iter().filter_map(|event| match &event.kind {
         EventKind::Fact(fact) if fact.what == ROUNDS => fact.value.as_u64(),
         _ => None,
@@ -208,11 +212,11 @@ struct FunctionStats {
     info: usize,
 }
 
-fn kinds<'r>(run: &'r Run<'_>) -> SortedMap<&'r str, FunctionStats> {
-    let mut kinds: SortedMap<&str, FunctionStats> = SortedMap::new();
+fn kinds<'r>(run: &'r RunView<'_>) -> BTreeMap<&'r str, FunctionStats> {
+    let mut kinds: BTreeMap<&str, FunctionStats> = BTreeMap::new();
     // Probes never reach a Maelstrom node.
     let with_probes = !is_maelstrom(run);
-    for operation in run.operations.iter().filter(|operation| with_probes || !operation.op.is_probe()) {
+    for operation in run.operations().filter(|operation| with_probes || !operation.op.is_probe()) {
         let kind = kinds.entry(operation.op.name()).or_default();
         match operation.outcome {
             Outcome::Ok => {
@@ -230,9 +234,9 @@ fn kinds<'r>(run: &'r Run<'_>) -> SortedMap<&'r str, FunctionStats> {
 }
 
 /// A sentence suffix that names the most frequent error.
-fn common_error(run: &Run<'_>) -> String {
-    let mut errors: SortedMap<String, usize> = SortedMap::new();
-    for error in run.operations.iter().filter_map(|operation| operation.error.as_ref()) {
+fn common_error(run: &RunView<'_>) -> String {
+    let mut errors: BTreeMap<String, usize> = BTreeMap::new();
+    for error in run.operations().filter_map(|operation| operation.error) {
         let message = error.to_string();
         *errors.entry(message.trim_matches([':', '"']).to_owned()).or_default() += 1;
     }
@@ -248,7 +252,7 @@ fn percentile(sorted: &[u64], per_mille: usize) -> Option<Duration> {
 
 const PERCENTILES: [(&str, usize); 5] = [("p50", 500), ("p90", 900), ("p99", 990), ("p99.9", 999), ("max", 1000)];
 
-fn operations_table(kinds: &SortedMap<&str, FunctionStats>, metrics: &mut BTreeMap<SmolStr, f64>) -> Table {
+fn operations_table(kinds: &BTreeMap<&str, FunctionStats>, metrics: &mut BTreeMap<SmolStr, f64>) -> Table {
     let mut columns: Vec<String> = ["operation", "ok", "fail", "info"].map(Into::into).into();
     columns.extend(PERCENTILES.map(|(name, _)| name.to_string()));
     let mut rows = Vec::new();
@@ -270,9 +274,9 @@ fn operations_table(kinds: &SortedMap<&str, FunctionStats>, metrics: &mut BTreeM
 }
 
 /// Repeats the `read_*` figures of a set as `elements_*`, the names under which they were first released.
-fn alias_set_reads(run: &Run<'_>, metrics: &mut BTreeMap<SmolStr, f64>) {
-    let is_set = |name: &str| run.operations.iter().any(|one| one.op.name() == name && one.op.key.is_none());
-    if is_set("add") && is_set("read") {
+fn alias_set_reads(run: &RunView<'_>, metrics: &mut BTreeMap<SmolStr, f64>) {
+    let is_set = |name: &str| run.operations().any(|one| one.op.name() == name && one.op.key.is_none());
+    if metrics.contains_key("add_ok") && is_set("add") && is_set("read") {
         let alias = |(name, value): (&SmolStr, &f64)| {
             Some((format_smolstr!("elements_{}", name.strip_prefix("read_")?), *value))
         };
@@ -281,9 +285,9 @@ fn alias_set_reads(run: &Run<'_>, metrics: &mut BTreeMap<SmolStr, f64>) {
     }
 }
 
-fn errors_table(run: &Run<'_>) -> Option<Table> {
-    let mut errors: SortedMap<(&str, Outcome), usize> = SortedMap::new();
-    for operation in run.operations.iter().filter(|o| o.outcome != Outcome::Ok) {
+fn errors_table(run: &RunView<'_>) -> Option<Table> {
+    let mut errors: BTreeMap<(&str, Outcome), usize> = BTreeMap::new();
+    for operation in run.operations().filter(|o| o.outcome != Outcome::Ok) {
         let unanswered = if operation.completed_at().is_none() { "never-completed" } else { "unnamed" };
         *errors.entry((operation.error_name().unwrap_or(unanswered), operation.outcome)).or_default() += 1;
     }
@@ -294,13 +298,13 @@ fn errors_table(run: &Run<'_>) -> Option<Table> {
 
 /// Messages or bytes per second between nodes in the main phase, if they are counted. The counters are sampled
 /// periodically, and restart from zero in each incarnation.
-fn sent(run: &Run<'_>, counter: &str, main: (Time, Time)) -> Option<f64> {
+fn sent(run: &RunView<'_>, counter: &str, main: (Time, Time)) -> Option<f64> {
     struct Counted {
         since: Time,
         last: (Time, f64),
         sum: f64,
     }
-    let mut hosts: SortedMap<&Host, Counted> = SortedMap::new();
+    let mut hosts: BTreeMap<&Host, Counted> = BTreeMap::new();
     for event in run.events.iter().filter(|event| (main.0..=main.1).contains(&event.time)) {
         let EventKind::Sample(sample) = &event.kind else { continue };
         if sample.what != counter {
@@ -319,24 +323,29 @@ fn sent(run: &Run<'_>, counter: &str, main: (Time, Time)) -> Option<f64> {
 }
 
 /// The start and end of the main phase, or of the whole history if it has no phases.
-fn main_phase(run: &Run<'_>) -> (Time, Time) {
+fn main_phase(run: &RunView<'_>) -> (Time, Time) {
     let start = run.phase_start(Phase::Main);
     let next = run.phases.iter().find(|(phase, ..)| *phase != Phase::Main).map(|(_, time, _)| *time);
-    let first = run.operations.first().map_or(Time(0), Operation::invoked_at);
+    let first = run.get(0).map_or(Time(0), |first| first.invoked_at());
     let start = start.unwrap_or(first);
     (start, next.unwrap_or(run.end).max(start))
 }
 
 /// The start and length of the longest period of the main phase in which requests were not served.
 pub fn outage(run: &Run<'_>) -> (Time, Duration) {
+    longest_outage(&run.into())
+}
+
+/// Like [`outage`].
+pub fn longest_outage(run: &RunView<'_>) -> (Time, Duration) {
     let main = main_phase(run);
     longest_gap(&Load::new(run, main), main)
 }
 
-fn availability_table(run: &Run<'_>, availability: &Availability) -> Option<Table> {
-    let mut answered: SortedMap<&Host, usize> = SortedMap::new();
+fn availability_table(run: &RunView<'_>, availability: &Availability) -> Option<Table> {
+    let mut answered: BTreeMap<&Host, usize> = BTreeMap::new();
     for (_, operation) in run.confirmed() {
-        if let Some(node) = &operation.node {
+        if let Some(node) = operation.node {
             *answered.entry(node).or_default() += 1;
         }
     }
@@ -360,9 +369,9 @@ fn availability_table(run: &Run<'_>, availability: &Availability) -> Option<Tabl
 }
 
 /// The nodes that never led, provided that only leaders responded. Their silence is not an outage.
-fn never_leading<'r>(run: &'r Run<'_>, answered: impl Iterator<Item = &'r Host>) -> SortedSet<&'r Host> {
-    let mut led = SortedSet::new();
-    let mut known = SortedSet::new();
+fn never_leading<'r>(run: &'r RunView<'_>, answered: impl Iterator<Item = &'r Host>) -> BTreeSet<&'r Host> {
+    let mut led = BTreeSet::new();
+    let mut known = BTreeSet::new();
     for event in run.events {
         if let EventKind::Observation(report) = &event.kind {
             known.insert(&report.node);
@@ -372,7 +381,7 @@ fn never_leading<'r>(run: &'r Run<'_>, answered: impl Iterator<Item = &'r Host>)
         }
     }
     let only_leaders = answered.into_iter().all(|node| led.contains(node));
-    if only_leaders { known.difference(&led).copied().collect() } else { SortedSet::new() }
+    if only_leaders { known.difference(&led).copied().collect() } else { BTreeSet::new() }
 }
 
 /// The time until the next successful operation.
@@ -388,28 +397,25 @@ struct Recovery {
 
 /// After each fault's heal, and after the beginning of the recovery phase: the time until the
 /// first completion of an operation that was invoked after that moment and succeeded.
-fn recoveries(run: &Run<'_>) -> Vec<Recovery> {
-    let mut ok: Vec<&Operation> = run.confirmed().map(|(_, operation)| operation).collect();
-    ok.sort_by_number(|operation| operation.invoked_at().0);
-    // Suffix minima of the completion times.
-    let mut earliest: Vec<Time> = ok.iter().map(|o| o.completed_at().unwrap_or(o.invoked_at())).collect();
-    for at in (1..earliest.len()).rev() {
-        earliest[at - 1] = earliest[at - 1].min(earliest[at]);
-    }
-    let recovery = |after: String, at: Time, last: bool| {
-        let first = ok.partition_point(|o| o.invoked_at() < at);
-        let took = earliest.get(first).map(|back| text::between(at, *back));
-        Recovery { after, at, duration: took, last }
-    };
-    let mut found: Vec<Recovery> = run
-        .faults
-        .iter()
-        .filter_map(|fault| {
-            Some(recovery(format!("the end of {}", standard_description(&fault.what)), fault.end?, false))
-        })
-        .collect();
-    if let Some(at) = run.phase_start(Phase::Recovery) {
-        found.push(recovery("healing all faults".into(), at, true));
+fn recoveries(run: &RunView<'_>) -> Vec<Recovery> {
+    let recovery = |after: String, at: Time, last: bool| Recovery { after, at, duration: None, last };
+    let healed = run.faults.iter().filter_map(|fault| {
+        Some(recovery(format!("the end of {}", standard_description(&fault.what)), fault.end?, false))
+    });
+    let last = run.phase_start(Phase::Recovery).map(|at| recovery("healing all faults".into(), at, true));
+    let mut found: Vec<Recovery> = healed.chain(last).collect();
+    let mut latest_first: Vec<&mut Recovery> = found.iter_mut().collect();
+    latest_first.sort_by_key(|one| std::cmp::Reverse(one.at));
+    // Only our own histories have faults, and their operations are in order of time.
+    let (mut next, mut earliest) = (run.operation_count(), None);
+    for recovery in latest_first {
+        while let Some(one) =
+            next.checked_sub(1).map(|at| run.operation(at)).filter(|one| one.invoked_at() >= recovery.at)
+        {
+            earliest = one.completed_at().filter(|_| one.outcome == Outcome::Ok).into_iter().chain(earliest).min();
+            next -= 1;
+        }
+        recovery.duration = earliest.map(|end| text::between(recovery.at, end));
     }
     found
 }

@@ -2,8 +2,8 @@
 //! an operation that never succeeds exercises nothing.
 
 use duress_checker_api::evidence::{Evidence, Examination};
-use duress_checker_api::{Checker, Obligation, Report, Run, Settings, stored_keys, text};
-use duress_core::history::{Function, Op, Operation, Outcome};
+use duress_checker_api::{Checker, Obligation, Report, Run, RunView, Settings, stored_keys, text};
+use duress_core::history::{Function, OpRef, OperationRef, Outcome};
 use duress_core::plugin::WorkloadScope;
 
 use crate::load::is_declined;
@@ -32,14 +32,18 @@ impl Updates {
     }
 
     /// The invocations of these functions. Read-only transactions count only if the workload has no others.
-    fn attempts<'r>(&'r self, run: &'r Run<'_>, names: &'r [&str]) -> impl Iterator<Item = &'r Operation> + Clone {
-        let counts = move |op: &Op| {
+    fn attempts<'r>(
+        &'r self,
+        run: &'r RunView<'_>,
+        names: &'r [&str],
+    ) -> impl Iterator<Item = OperationRef<'r>> + Clone {
+        let counts = move |op: OpRef<'_>| {
             names.contains(&op.name())
                 && !op.is_probe()
-                && self.scope.contains(op)
-                && (op.f != Function::Txn || self.updates.is_empty() || stored_keys::written(op).next().is_some())
+                && self.scope.contains_ref(op)
+                && (*op.f != Function::Txn || self.updates.is_empty() || stored_keys::written_ref(op).next().is_some())
         };
-        run.operations.iter().filter(move |operation| counts(&operation.op))
+        run.operations().filter(move |operation| counts(operation.op))
     }
 }
 
@@ -60,7 +64,11 @@ impl Checker for Updates {
         self.examine(run, settings).into_report()
     }
 
-    fn examine(&self, run: &Run<'_>, _: &Settings) -> Examination {
+    fn examine(&self, run: &Run<'_>, settings: &Settings) -> Examination {
+        self.examine_view(&run.into(), settings)
+    }
+
+    fn examine_view(&self, run: &RunView<'_>, _: &Settings) -> Examination {
         let any_update = self.any_update().map(|obligation| {
             let shortfall = failures(self.attempts(run, &self.updates))
                 .map(|detail| format!("No update of the {} workload succeeded: {detail}.", self.scope.workload));
@@ -77,17 +85,17 @@ impl Checker for Updates {
 }
 
 /// Whether failed attempts show that an operation cannot succeed. A correct target declines a few compare-and-sets.
-fn is_conclusive<'r>(mut attempts: impl Iterator<Item = &'r Operation> + Clone) -> bool {
+fn is_conclusive<'r>(mut attempts: impl Iterator<Item = OperationRef<'r>> + Clone) -> bool {
     let count = attempts.clone().count();
     count >= MAX_DECLINED_ATTEMPTS || count > 0 && !attempts.any(is_declined)
 }
 
 /// Describes the attempts if none succeeded.
-fn failures<'r>(attempts: impl Iterator<Item = &'r Operation> + Clone) -> Option<String> {
+fn failures<'r>(attempts: impl Iterator<Item = OperationRef<'r>> + Clone) -> Option<String> {
     if attempts.clone().any(|operation| operation.outcome == Outcome::Ok) {
         return None;
     }
-    let error = attempts.clone().find_map(Operation::error_name);
+    let error = attempts.clone().find_map(|one| one.error_name());
     let error = error.map_or(String::new(), |error| format!(", the first with the error {error:?}"));
     Some(match attempts.count() {
         0 => "none was invoked".into(),

@@ -2,7 +2,6 @@
 
 use duress_checker_api::operation::location;
 use duress_checker_api::text;
-use duress_collections::SharedSort;
 use duress_core::history::{Operation, Time, Value};
 
 /// ` of key 3`, where the history has keys.
@@ -43,7 +42,7 @@ pub(crate) fn abbreviate(value: &Value) -> String {
 /// Formats a sorted, truncated list of values.
 pub(crate) fn list_values(values: &[&Value]) -> String {
     let mut values = values.to_vec();
-    values.shared_sort();
+    values.sort();
     let names: Vec<String> = values.iter().take(13).map(|value| abbreviate(value)).collect();
     let more = values.len() - names.len().min(12);
     if values.len() > names.len() || names.len() > 12 {

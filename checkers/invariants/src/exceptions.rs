@@ -4,8 +4,9 @@
 //! Such errors reflect the test client rather than the target, so the verdict is always valid. Digits are ignored when
 //! grouping, and exceptions are grouped by class, as in Jepsen. Expected linear time.
 
+use std::collections::BTreeMap;
+
 use duress_checker_api::{Run, Settings, Table, text};
-use duress_collections::{SharedSort, SortedMap};
 use duress_core::history::{Outcome, Value};
 
 use crate::describe::describe_op;
@@ -27,7 +28,7 @@ const MAX_KIND_CHARS: usize = 120;
 fn check(history: &Run<'_>, _: &Settings) -> Result<Findings, UnsupportedInput> {
     let mut findings = Findings::default();
     // kind → (count, first operation)
-    let mut kinds: SortedMap<String, (usize, usize)> = SortedMap::new();
+    let mut kinds: BTreeMap<String, (usize, usize)> = BTreeMap::new();
     let mut incomplete = 0;
     for (at, operation) in history.operations.iter().enumerate().filter(|(_, o)| o.outcome == Outcome::Info) {
         match &operation.error {
@@ -36,7 +37,7 @@ fn check(history: &Run<'_>, _: &Settings) -> Result<Findings, UnsupportedInput> 
         }
     }
     let mut kinds: Vec<(String, (usize, usize))> = kinds.into_iter().collect();
-    kinds.shared_sort_by_key(|(_, (count, _))| std::cmp::Reverse(*count));
+    kinds.sort_by_key(|(_, (count, _))| std::cmp::Reverse(*count));
     let total = kinds.iter().map(|(_, (n, _))| n).sum();
     findings.metric("errors", total);
     findings.metric("kinds", kinds.len());

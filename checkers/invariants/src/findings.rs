@@ -1,9 +1,9 @@
 //! Collects a checker's findings and converts them to a report.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use duress_checker_api::{AnomalyKind, Class, Deadline, Examination, Limit, Table, Verdict, text};
-use duress_collections::SortedMap;
 
 /// Maximum number of violations listed.
 const MAX_LISTED: usize = 5;
@@ -28,7 +28,7 @@ pub(crate) struct Findings {
     pub(crate) valid_summary: String,
     /// Notes that do not affect the verdict.
     pub(crate) remarks: Vec<String>,
-    pub(crate) metrics: SortedMap<&'static str, f64>,
+    pub(crate) metrics: BTreeMap<&'static str, f64>,
     /// How often each kind of anomaly occurs.
     pub(crate) anomalies: Vec<(AnomalyKind, usize)>,
     pub(crate) tables: Vec<Table>,

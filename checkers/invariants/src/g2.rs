@@ -4,8 +4,9 @@
 //! anti-dependency cycle (G2 in Adya, *Weak Consistency*, 1999), which serializability forbids. An insert is `[key
 //! [a-id nil]]` or `[key [nil b-id]]`. Expected linear time.
 
+use std::collections::BTreeMap;
+
 use duress_checker_api::{Run, Settings, text};
-use duress_collections::SortedMap;
 use duress_core::history::{Outcome, Value};
 
 use crate::describe::describe_op;
@@ -20,7 +21,7 @@ pub(crate) const G2: InvariantChecker = InvariantChecker {
 
 fn check(history: &Run<'_>, _: &Settings) -> Result<Findings, UnsupportedInput> {
     let mut findings = Findings::default();
-    let mut keys: SortedMap<&Value, Vec<usize>> = SortedMap::new();
+    let mut keys: BTreeMap<&Value, Vec<usize>> = BTreeMap::new();
     for (at, operation) in history.operations.iter().enumerate() {
         if operation.op.f.name() != "insert" {
             return Err(UnsupportedInput::function(operation, "insert"));

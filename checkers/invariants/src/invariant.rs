@@ -1,7 +1,7 @@
 //! Adapts a checking function to the checker trait.
 
 use duress_checker_api::unclear::{Property, check_supported};
-use duress_checker_api::{Checker, Examination, Initial, Report, Run, Settings, Verdict, excerpt};
+use duress_checker_api::{Checker, Examination, Initial, Reads, Report, Run, Settings, Verdict, excerpt};
 use duress_core::history::{Operation, Phase};
 
 use crate::findings::Findings;
@@ -74,6 +74,10 @@ impl Checker for InvariantChecker {
 
     fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
         self.examine(run, settings).into_report()
+    }
+
+    fn reads(&self) -> Reads {
+        Reads::Workload
     }
 
     fn examine(&self, history: &Run<'_>, settings: &Settings) -> Examination {

@@ -6,10 +6,9 @@
 //! inclusion. A value that was never written is also a violation. If distinct groups share a key, the verdict is
 //! unknown. O(n log n) in the elements read.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 
 use duress_checker_api::{Initial, Run, Settings, text};
-use duress_collections::{SharedSort, SortedMap};
 use duress_core::history::{Function, Operation, Outcome, Value};
 
 use crate::describe::{describe_op, of_key};
@@ -125,7 +124,7 @@ fn forks(
     findings: &mut Findings,
 ) {
     // key group → its reads, each with the keys that it saw written
-    let mut groups: SortedMap<Vec<&Value>, Vec<(Vec<&Value>, usize)>> = SortedMap::new();
+    let mut groups: BTreeMap<Vec<&Value>, Vec<(Vec<&Value>, usize)>> = BTreeMap::new();
     for (at, read) in reads {
         let keys = read.iter().map(|(key, _)| *key).collect();
         let seen = read.iter().filter(|(key, value)| !is_initial(key, value)).map(|(key, _)| *key).collect();
@@ -140,7 +139,7 @@ fn forks(
     }
     for reads in groups.values_mut() {
         // Sorted by size, each read must contain the previous one.
-        reads.shared_sort_by_key(|(seen, at)| (seen.len(), *at));
+        reads.sort_by_key(|(seen, at)| (seen.len(), *at));
         for pair in reads.windows(2) {
             let ((few, first), (many, second)) = (&pair[0], &pair[1]);
             let Some(only) = few.iter().find(|key| many.binary_search(key).is_err()) else { continue };

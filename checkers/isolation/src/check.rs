@@ -4,7 +4,6 @@ use std::cell::OnceCell;
 use std::time::{Duration, Instant};
 
 use duress_checker_api::isolation::{Level, Levels, Order, Phenomenon};
-use duress_collections::SharedSort;
 
 use crate::anomaly::{self, Anomaly, AnomalyEvidence};
 use crate::components::{Components, NodeTimes};
@@ -113,7 +112,7 @@ pub(crate) fn check_within(
     } else if let Err(OutOfTime) = check.cycles(certify) {
         check.report.doubt = Some(UndecidedReason::OutOfTime);
     }
-    check.report.anomalies.shared_sort_by_key(|anomaly| (anomaly.level().rank(), anomaly.order, anomaly.phenomenon));
+    check.report.anomalies.sort_by_key(|anomaly| (anomaly.level().rank(), anomaly.order, anomaly.phenomenon));
     check.report
 }
 
@@ -252,7 +251,7 @@ impl LevelCheck<'_, '_> {
         // Small groups have small cycles.
         const MAX_GROUPS: usize = 32;
         let mut by_size: Vec<&Vec<u32>> = groups.iter().collect();
-        by_size.shared_sort_by_key(|group| group.len());
+        by_size.sort_by_key(|group| group.len());
         let mut smallest: Option<Cycle> = None;
         for group in by_size.into_iter().take(MAX_GROUPS) {
             let cycle = cyclic.smallest(group, shape, order, &mut self.effort);
@@ -378,7 +377,7 @@ impl LevelCheck<'_, '_> {
 fn serial(facts: &HistoryFacts<'_>, components: &Components) -> Vec<u32> {
     let mut order = components.order();
     order.retain(|node| facts.committed.get(*node as usize).copied().unwrap_or(false));
-    order.sort_by_number(|node| components.earliest(*node).into());
+    order.sort_by_cached_key(|node| components.earliest(*node));
     order
 }
 

@@ -7,7 +7,6 @@
 use std::time::Instant;
 
 use duress_checker_api::isolation::Order;
-use duress_collections::SharedSort;
 
 use crate::components::{Components, NodeTimes};
 use crate::graph::{DependencyKind, EdgeMask, Graph};
@@ -156,7 +155,7 @@ impl CyclicSubgraph {
             return Ok(Vec::new());
         }
         let mut nodes = components.cyclic_nodes(graph, reasons, None);
-        nodes.sort_by_number(|node| components.component_of(*node).into());
+        nodes.sort_by_cached_key(|node| components.component_of(*node));
         let original = |group: &[u32]| {
             let mut group: Vec<u32> = group.iter().map(|node| if doubled { node / 2 } else { *node }).collect();
             group.sort_unstable();
@@ -165,7 +164,7 @@ impl CyclicSubgraph {
         };
         let grouped = nodes.chunk_by(|a, b| components.component_of(*a) == components.component_of(*b));
         let mut groups: Vec<Vec<u32>> = grouped.map(original).collect();
-        groups.shared_sort();
+        groups.sort();
         Ok(groups)
     }
 

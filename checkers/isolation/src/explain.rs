@@ -1,7 +1,8 @@
 //! Renders anomalies as text and diagrams.
 
+use std::collections::BTreeMap;
+
 use duress_checker_api::isolation::{KeyOrder, Phenomenon};
-use duress_collections::SortedMap;
 use duress_core::history::Value;
 
 use crate::anomaly::{Anomaly, AnomalyEvidence, CycleEdge, EdgeEvidence};
@@ -125,7 +126,7 @@ impl<'a, 'h> AnomalyExplainer<'a, 'h> {
             AnomalyEvidence::Pair { first, .. } => vec![*first],
             AnomalyEvidence::Together(transactions) => transactions.clone(),
         };
-        let mut numbers: SortedMap<u32, usize> =
+        let mut numbers: BTreeMap<u32, usize> =
             numbered.iter().copied().enumerate().rev().map(|(at, it)| (it, at)).collect();
         for transaction in &transactions {
             numbers.entry(*transaction).or_insert_with(|| {

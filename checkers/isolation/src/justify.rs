@@ -1,9 +1,8 @@
 //! Finds the operations that justify each edge of a cycle.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 use duress_checker_api::isolation::{Order, Phenomenon};
-use duress_collections::{SharedSort, SortedSet};
 
 use crate::anomaly::{AnomalyEvidence, CycleEdge, EdgeEvidence};
 use crate::cycles::Cycle;
@@ -17,9 +16,9 @@ use crate::weak::causal::CausalPast;
 pub(crate) fn links(facts: &HistoryFacts<'_>, forced: &[Forced], cycle: &Cycle) -> Vec<CycleEdge> {
     let transactions = facts.history.len() as u32;
     let steps: Vec<(u32, DependencyKind)> = cycle.iter().copied().filter(|(node, _)| *node < transactions).collect();
-    let on_cycle: SortedSet<u32> = steps.iter().map(|(node, _)| *node).collect();
+    let on_cycle: BTreeSet<u32> = steps.iter().map(|(node, _)| *node).collect();
     let mut forced: Vec<Forced> = forced.iter().copied().filter(|forced| on_cycle.contains(&forced.from)).collect();
-    forced.shared_sort_by_key(|forced| (forced.from, forced.to));
+    forced.sort_by_key(|forced| (forced.from, forced.to));
     let link = |(at, (from, kind)): (usize, &(u32, DependencyKind))| {
         let to = steps[(at + 1) % steps.len()].0;
         CycleEdge { from: *from, to, because: evidence(facts, &forced, *from, to, *kind) }

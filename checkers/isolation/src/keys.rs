@@ -4,8 +4,9 @@
 //! Each assumption orders pairs of versions. A contradiction among them is a cycle of write dependencies (G0), or an
 //! `incompatible-order` if it involves the initial state. Elle calls both `cyclic-versions`.
 
+use std::collections::BTreeMap;
+
 use duress_checker_api::isolation::{KeyOrder, Phenomenon};
-use duress_collections::SortedMap;
 
 use crate::anomaly::AnomalyEvidence;
 use crate::facts::HistoryFacts;
@@ -32,7 +33,7 @@ pub(crate) fn assume(facts: &mut HistoryFacts<'_>) {
     for (accesses, key) in by_key.iter().zip(0..).filter(|_| history.key_order >= KeyOrder::Sequential) {
         let is_timed = history.key_order == KeyOrder::Linearizable && history.timed;
         // Per session, or once for real time: the accesses that no later one is known to follow.
-        let mut frontiers: SortedMap<u32, Vec<Access>> = SortedMap::new();
+        let mut frontiers: BTreeMap<u32, Vec<Access>> = BTreeMap::new();
         for access in accesses {
             let transaction = history.transactions[access.transaction as usize];
             let frontier = frontiers.entry(if is_timed { 0 } else { transaction.session }).or_default();

@@ -9,7 +9,7 @@
 //! b 1-3: y=[] x+1
 //! ```
 
-use duress_collections::{SharedSort, SortedMap};
+use std::collections::BTreeMap;
 
 use crate::history::{
     NONE, StepOp, Transaction, TransactionHistory, TransactionHistoryBuilder, TransactionKind, TransactionOutcome,
@@ -43,7 +43,7 @@ pub fn parse(text: &str) -> Result<Vec<ParsedTransaction>, String> {
     let parsed: Result<Vec<ParsedTransaction>, String> =
         lines.map(|line| transaction(line).map_err(|e| format!("{line}: {e}"))).collect();
     let mut parsed = parsed?;
-    parsed.shared_sort_by_key(|transaction| transaction.begin);
+    parsed.sort_by_key(|transaction| transaction.begin);
     Ok(parsed)
 }
 
@@ -88,8 +88,8 @@ fn transaction(line: &str) -> Result<ParsedTransaction, String> {
 /// Interns key names and values as ids.
 #[derive(Clone, Debug, Default)]
 pub struct NotationInterner {
-    keys: SortedMap<String, u32>,
-    versions: SortedMap<(u32, i64), u32>,
+    keys: BTreeMap<String, u32>,
+    versions: BTreeMap<(u32, i64), u32>,
 }
 
 impl NotationInterner {

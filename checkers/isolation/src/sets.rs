@@ -4,9 +4,8 @@
 //! reduction is exact because additions commute. (It does not apply to counters: a sum does not identify its
 //! increments.)
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 
-use duress_collections::SortedSet;
 use duress_core::history::{Operation, Outcome, Value};
 
 use crate::read::{InvalidTransaction, is_dataless, parts, short};
@@ -56,7 +55,7 @@ fn steps(operation: &Operation) -> Result<Vec<SetStep<'_>>, String> {
 pub fn sets(operations: &[Operation]) -> Result<Vec<Operation>, InvalidTransaction> {
     let invalid = |operation: usize, reason: String| InvalidTransaction { operation, why: reason };
     // All elements added to or read from each set.
-    let mut elements: HashMap<(Option<&Value>, &Value), SortedSet<&Value>> = HashMap::new();
+    let mut elements: HashMap<(Option<&Value>, &Value), BTreeSet<&Value>> = HashMap::new();
     let mut all = Vec::with_capacity(operations.len());
     for (at, operation) in operations.iter().enumerate() {
         let steps = steps(operation).map_err(|reason| invalid(at, reason))?;
@@ -90,7 +89,7 @@ pub fn sets(operations: &[Operation]) -> Result<Vec<Operation>, InvalidTransacti
                 // The reads of an unsuccessful transaction are unknown.
                 SetStep::Read(..) if operation.outcome != Outcome::Ok => {}
                 SetStep::Read(key, found) => {
-                    let found: SortedSet<&Value> = found.unwrap_or_default().iter().collect();
+                    let found: BTreeSet<&Value> = found.unwrap_or_default().iter().collect();
                     for element in &elements[&(operation.op.key.as_ref(), key)] {
                         let value = if found.contains(element) { Value::Bool(true) } else { Value::Nil };
                         requested.push(register("r", key, element, Value::Nil));

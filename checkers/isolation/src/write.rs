@@ -1,6 +1,5 @@
 //! Decodes a transaction history into generic operations.
 
-use duress_collections::SharedSort;
 use duress_core::history::{Function, Moment, Op, Operation, Outcome, Process, Value};
 
 use crate::history::{self, NONE, StepOp, TransactionHistory, TransactionOutcome, TransactionStep};
@@ -16,7 +15,7 @@ pub fn operations(history: &TransactionHistory) -> Vec<Operation> {
     let values: Vec<i64> = history.key_of.iter().map(value).collect();
     let ends = |at: &history::Transaction| [Some(at.invoked), Some(at.completed).filter(|end| *end != NONE)];
     let mut entries: Vec<u32> = history.transactions.iter().flat_map(ends).flatten().collect();
-    entries.shared_sort();
+    entries.sort();
     let moment = |index: u32| {
         let position = entries.partition_point(|entry| *entry < index);
         Moment { index: position as u64, time_ns: Some(position as i64 * 1_000), line: position + 1 }

@@ -1,7 +1,7 @@
 //! Binds a checker to the initial state that a scenario gives.
 
 use duress_checker_api::initial::INITIAL;
-use duress_checker_api::{Checker, Examination, Initial, Report, Run, Settings};
+use duress_checker_api::{Checker, Examination, Initial, Report, Run, RunView, Settings};
 use duress_core::plugin::Opts;
 
 /// A checker with a configured initial state.
@@ -34,8 +34,12 @@ impl Checker for WithInitial {
     }
 
     fn examine(&self, run: &Run<'_>, settings: &Settings) -> Examination {
+        self.examine_view(&run.into(), settings)
+    }
+
+    fn examine_view(&self, run: &RunView<'_>, settings: &Settings) -> Examination {
         // An initial state in the settings comes from the command line and overrides the scenario's.
         let initial = if settings.initial == Initial::Usual { &self.initial } else { &settings.initial };
-        self.checker.examine(run, &Settings { initial: initial.clone(), ..settings.clone() })
+        self.checker.examine_view(run, &Settings { initial: initial.clone(), ..settings.clone() })
     }
 }

@@ -4,12 +4,11 @@
 //! §3.3), so partitions are searched separately and in parallel. [`Partitions`] supplies the steps that depend on the
 //! model. Long register histories in compact form are searched by the engine, and join here at [`PartitionTotals`].
 
-use std::collections::HashMap;
 use std::time::Duration;
 
 use duress_checker_api::{Class, DeadEnd, Deadline, Examination, Limit, Settings, Verdict, coverage, text};
-use duress_collections::SharedSort;
 use duress_core::history::Value;
+use foldhash::HashMap;
 use rayon::prelude::*;
 
 use crate::search::Outcome;
@@ -229,7 +228,7 @@ pub(crate) fn check(
             PartitionVerdict::Conflict(reason) => conflict = conflict.or(Some(reason)),
         }
     }
-    invalid.sort_by_number(|partition| failed_at(history, *partition, &answers[*partition]));
+    invalid.sort_by_cached_key(|partition| failed_at(history, *partition, &answers[*partition]));
     let mut report = if let Some(reason) = conflict {
         contradiction(checker, reason)
     } else if !invalid.is_empty() {
@@ -266,10 +265,10 @@ pub(crate) fn search_all(
     } else {
         // The largest go first, so that no thread is left with several of them at the end.
         let mut order: Vec<usize> = (0..sizes.len()).collect();
-        order.shared_sort_by_key(|partition| std::cmp::Reverse(sizes[*partition].0));
+        order.sort_by_key(|partition| std::cmp::Reverse(sizes[*partition].0));
         let order = order.into_par_iter().with_max_len(1.max(sizes.len() / 1024));
         let mut numbered: Vec<_> = order.map(|partition| (partition, search(partition, share))).collect();
-        numbered.sort_by_number(|(partition, _)| *partition as u64);
+        numbered.sort_by_key(|(partition, _)| *partition);
         numbered.into_iter().map(|(_, answer)| answer).collect()
     };
     for (partition, answer) in answers.iter_mut().enumerate() {

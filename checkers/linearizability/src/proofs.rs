@@ -4,9 +4,10 @@
 //! nonetheless: a read of an overwritten value, or more acquisitions than releases. A proof usually only explains a
 //! verdict, but it decides one when indeterminate calls make the search expensive.
 
+use std::collections::BTreeMap;
+
 use duress_checker_api::RegisterOp;
 use duress_checker_api::values::NIL;
-use duress_collections::{SharedSort, SortedMap};
 
 use crate::models::counter::{Counter, CounterOp, CounterRet};
 use crate::models::locks::{Lock, LockOp};
@@ -64,11 +65,11 @@ pub(crate) fn register(entries: &Entries<Register<u32>>) -> Option<ViolationProo
         (RegisterOp::Cas { from, .. }, Some((_, RegisterRet::Done))) => Some(*from),
         _ => None,
     };
-    let mut setters: SortedMap<u32, Vec<usize>> = SortedMap::new();
+    let mut setters: BTreeMap<u32, Vec<usize>> = BTreeMap::new();
     let mut changes: Vec<(u64, usize, u32)> = Vec::new();
     let mut observations: Vec<(u64, usize, u32)> = Vec::new();
     // Successful cas that replaced a value.
-    let mut taken: SortedMap<u32, Vec<usize>> = SortedMap::new();
+    let mut taken: BTreeMap<u32, Vec<usize>> = BTreeMap::new();
     for at in 0..entries.len() {
         if let Some(value) = sets(at) {
             setters.entry(value).or_default().push(at);
@@ -97,7 +98,7 @@ pub(crate) fn register(entries: &Entries<Register<u32>>) -> Option<ViolationProo
     // For each value and each invocation that sets it: the two setters so far that return last.
     let running = |setters: &[usize]| {
         let mut setters = setters.to_vec();
-        setters.sort_by_number(|at| entries[*at].invoked);
+        setters.sort_by_key(|at| entries[*at].invoked);
         let mut last = [None; 2];
         let add = |at: usize| {
             let this = Some((end(at), at));
@@ -106,7 +107,7 @@ pub(crate) fn register(entries: &Entries<Register<u32>>) -> Option<ViolationProo
         };
         setters.into_iter().map(add).collect::<Vec<_>>()
     };
-    let last_setters: SortedMap<u32, _> = setters.iter().map(|(value, setters)| (*value, running(setters))).collect();
+    let last_setters: BTreeMap<u32, _> = setters.iter().map(|(value, setters)| (*value, running(setters))).collect();
     let replaced = |(_, at, value): &(u64, usize, u32)| {
         let by =
             last_setters.get(value).and_then(|by| by[..by.partition_point(|(invoked, _)| *invoked <= end(*at))].last());
@@ -133,7 +134,7 @@ pub(crate) fn register(entries: &Entries<Register<u32>>) -> Option<ViolationProo
         let setters = setters.get(value).map_or(&[][..], Vec::as_slice);
         let occurrences = setters.len() + usize::from(*value == NIL);
         let mut taken = taken.clone();
-        taken.sort_by_number(|at| end(*at));
+        taken.sort_by_key(|at| end(*at));
         taken.truncate(occurrences + 1);
         let calls = taken.iter().chain(setters).copied();
         let reason = if occurrences == 1 {
@@ -164,7 +165,7 @@ pub(crate) fn per_register<'e, O: 'e, R: 'e>(
     entries: &'e [Entry<O, R>],
     views: impl Fn(&'e Entry<O, R>) -> Vec<(u32, RegisterView)>,
 ) -> Option<ViolationProof> {
-    let mut registers: SortedMap<u32, (Vec<usize>, Vec<RegisterView>)> = SortedMap::new();
+    let mut registers: BTreeMap<u32, (Vec<usize>, Vec<RegisterView>)> = BTreeMap::new();
     for (at, entry) in entries.iter().enumerate() {
         for (register, view) in views(entry) {
             let (calls, seen) = registers.entry(register).or_default();
@@ -298,7 +299,7 @@ pub(crate) fn counter(entries: &Entries<Counter>) -> Option<ViolationProof> {
 fn first_miscount(entries: &Entries<Counter>) -> Option<usize> {
     // Sums of [increments, decrements] over invoked calls and over completed calls.
     let (mut started, mut completed) = ([0i128; 2], [0i128; 2]);
-    let mut sure_at_call = SortedMap::new();
+    let mut sure_at_call = BTreeMap::new();
     for (_, returns, at) in sorted_events(entries) {
         match (entries[at].op, returns, entries[at].returned) {
             (CounterOp::Add(amount), false, _) => started[usize::from(amount < 0)] += i128::from(amount),

@@ -1,7 +1,8 @@
 //! Proves planted anomalies from real-time order. It inspects only the finished history, and shares no code with the
 //! checkers.
 
-use duress_collections::SortedMap;
+use std::collections::BTreeMap;
+
 use duress_core::history::{Function, Imported, Operation, Outcome, Value};
 
 /// The operations on one object.
@@ -68,7 +69,7 @@ type Cells = Vec<(Value, Value)>;
 /// Proves a stale or torn read of registers with unique values.
 pub(crate) fn overwritten(ops: &KeyOperations<'_>, planted: usize, parts: fn(&Operation) -> (Cells, Cells)) -> bool {
     let planted = ops.get(planted);
-    let mut writers: SortedMap<(Value, Value), &Operation> = SortedMap::new();
+    let mut writers: BTreeMap<(Value, Value), &Operation> = BTreeMap::new();
     let split: Vec<(&Operation, Cells, Cells)> = ops
         .possible()
         .map(|op| {
@@ -125,7 +126,7 @@ pub(crate) fn transaction(op: &Operation) -> (Cells, Cells) {
 pub(crate) fn held(ops: &KeyOperations<'_>, planted: usize, owned: bool) -> bool {
     let grant = ops.get(planted);
     let (from, to) = (grant.invoked.index, end(grant));
-    let mut holds: SortedMap<u64, i64> = SortedMap::new();
+    let mut holds: BTreeMap<u64, i64> = BTreeMap::new();
     for op in ops.possible() {
         let owner = if owned { op.process.0 } else { 0 };
         let definite = if owned { end(op) < from } else { end(op) <= to };
@@ -212,8 +213,8 @@ pub(crate) enum RemovalOrder {
 pub(crate) fn misplaced(ops: &KeyOperations<'_>, planted: usize, first: RemovalOrder) -> bool {
     let planted = ops.get(planted);
     let inserts = |op: &Operation| is(op, &["enqueue", "push", "insert"]);
-    let mut removals: SortedMap<&Value, &Operation> = SortedMap::new();
-    let mut insertions: SortedMap<&Value, &Operation> = SortedMap::new();
+    let mut removals: BTreeMap<&Value, &Operation> = BTreeMap::new();
+    let mut insertions: BTreeMap<&Value, &Operation> = BTreeMap::new();
     let mut perhaps_taken = false;
     for op in ops.possible() {
         if inserts(op) {

@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{Hash, Hasher};
 use std::ops::Bound::{Excluded, Included, Unbounded};
 
-use duress_collections::{SharedSort, SortedMap, SortedSet};
 use duress_core::seed::Seed;
 
 /// Every write to a hasher, because a trace hash may depend on their boundaries.
@@ -31,7 +30,7 @@ fn appearance(value: &(impl Hash + std::fmt::Debug + serde::Serialize)) -> (Vec<
 #[test]
 fn a_sorted_map_behaves_as_a_b_tree() {
     for keys in [1, 8, 200, 2_000] {
-        let (mut ours, mut oracle, mut max_len) = (SortedMap::new(), BTreeMap::new(), 0);
+        let (mut ours, mut oracle, mut max_len) = (BTreeMap::new(), BTreeMap::new(), 0);
         for step in 0..12_000 {
             let draw = |purpose| Seed(keys).decide(&[step, purpose]).bits();
             let (key, growing) = (draw(0) % keys, step % 6_000 < 3_000);
@@ -70,7 +69,7 @@ fn a_sorted_map_behaves_as_a_b_tree() {
 fn a_sorted_set_behaves_as_a_b_tree() {
     let elements = |length| (0..length).map(|at| Seed(1).decide(&[at]).bits() as u16 % 500);
     for (a, b) in [(0, 3), (3, 3), (40, 700), (700, 40)] {
-        let ours: [SortedSet<u16>; 2] = [elements(a).collect(), elements(b).collect()];
+        let ours: [BTreeSet<u16>; 2] = [elements(a).collect(), elements(b).collect()];
         let oracle: [BTreeSet<u16>; 2] = [elements(a).collect(), elements(b).collect()];
         assert_eq!(appearance(&ours), appearance(&oracle));
         assert_eq!(postcard::from_bytes(&appearance(&oracle).3).as_ref(), Ok(&ours));
@@ -81,14 +80,14 @@ fn a_sorted_set_behaves_as_a_b_tree() {
 }
 
 #[test]
-fn shared_sorts_are_stable() {
+fn sorts_are_stable() {
     for length in [0, 1, 2, 7, 300] {
         let items: Vec<(u64, u64)> = (0..length).map(|at| (Seed(length).decide(&[at]).bits() % 10, at)).collect();
         let [mut expected, mut by_number, mut by_key, mut whole] = [(); 4].map(|()| items.clone());
         expected.sort_unstable();
-        by_number.sort_by_number(|(key, _)| *key);
-        by_key.shared_sort_by_key(|(key, _)| *key);
-        whole.shared_sort();
+        by_number.sort_by_key(|(key, _)| *key);
+        by_key.sort_by_key(|(key, _)| *key);
+        whole.sort();
         assert_eq!([&by_number, &by_key, &whole], [&expected; 3]);
     }
 }

@@ -47,6 +47,7 @@ mod run;
 mod schedule;
 mod serve;
 mod suite;
+mod ticker;
 mod validate;
 
 pub use dispatch::main;

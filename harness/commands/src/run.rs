@@ -19,6 +19,7 @@ use duress_scenario::Scenario;
 
 use crate::args::RunArgs;
 use crate::frontend::engine;
+use crate::ticker::Ticker;
 use crate::{console, options, report_files, reports};
 
 pub(crate) fn run(args: &RunArgs) -> Result<ExitCode, Failure> {
@@ -54,7 +55,16 @@ pub(crate) fn run(args: &RunArgs) -> Result<ExitCode, Failure> {
         ..LaunchOptions::QUIET
     };
     let mut ci_report = None;
-    let report = &mut |checked: &RunResults| ci_report = Some(show(args, &scenario, &directory, checked));
+    // A simulated controller must not see the terminal, so it shows no progress itself.
+    let path = directory.path().to_owned();
+    let line = move |elapsed: std::time::Duration| {
+        format!("{} s | {}", elapsed.as_secs(), program_sim::progress(&path).unwrap_or("simulating".into()))
+    };
+    let mut spinner = (backend.name() == SIM && !run_options.quiet).then(|| Ticker::spinner(line));
+    let report = &mut |checked: &RunResults| {
+        spinner.take();
+        ci_report = Some(show(args, &scenario, &directory, checked));
+    };
     let checked = match real::execute(engine(), backend, &directory, &scenario, run_options, report) {
         Ok(checked) => checked,
         Err(failure) => {

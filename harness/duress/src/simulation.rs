@@ -29,7 +29,7 @@ pub fn hunt(scenario: &ScenarioBuilder, options: &HuntOptions) -> Result<HuntRep
 /// # Errors
 /// If the repro needs a plugin that is not in `plugins`, or repeated simulations differ from each other.
 pub fn replay(plugins: impl Into<Engine>, repro: &Repro, options: &ReplayOptions) -> Result<ReplayReport, Failure> {
-    duress_engine::replay::replay(&plugins.into(), repro, ReproSource::File { edited: None }, options)
+    duress_engine::replay::replay(&plugins.into(), repro, ReproSource::File { edited: None }, options, &drop)
 }
 
 /// Reads a `*.repro.yaml` file.

@@ -11,8 +11,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use duress_adapter::TargetAdapter;
-use duress_checker_api::{Checker, FilteredChecker, Run};
-use duress_core::history::{Function, Op, Operation};
+use duress_checker_api::{Checker, FilteredChecker, RunView};
+use duress_core::history::{Function, Op, OperationRef};
 use duress_core::seed::Seed;
 use duress_fault::Kind;
 use duress_health::crashes::UnexpectedExits;
@@ -261,12 +261,12 @@ fn default_checkers(
     engine: &Engine,
     scenario: &Scenario,
     part: &Workload,
-    manual_run: Option<&Run<'_>>,
+    manual_run: Option<&RunView<'_>>,
 ) -> Vec<Box<dyn Checker>> {
     match manual_run.filter(|_| !scenario.workload.is_combined()) {
         Some(run) => manual_checkers(engine, scenario, |functions| {
-            let matches = |one: &Operation| functions.contains(&one.op.name()) && !one.op.is_probe();
-            run.operations.iter().any(matches)
+            let matches = |one: OperationRef<'_>| functions.contains(&one.op.name()) && !one.op.is_probe();
+            run.operations().any(matches)
         }),
         None if scenario.has_scripted_operations() && part.kind() != "register" => {
             let own = part.plugin.functions(&part.options);
@@ -279,7 +279,7 @@ fn default_checkers(
 }
 
 /// The checkers of a scenario. Pass `manual_run` for the run of a long-running cluster.
-pub fn checkers(engine: &Engine, scenario: &Scenario, manual_run: Option<&Run<'_>>) -> Vec<Box<dyn Checker>> {
+pub fn checkers(engine: &Engine, scenario: &Scenario, manual_run: Option<&RunView<'_>>) -> Vec<Box<dyn Checker>> {
     // Listing `lost-writes` sets its options, and keeps a workload's default checkers.
     let listed = scenario.checkers.iter().flatten().filter(|one| !durability::configures(one));
     let (programs, plugins): (Vec<_>, Vec<_>) = listed.partition(|one| one.is_program());

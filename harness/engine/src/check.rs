@@ -3,11 +3,16 @@
 #[cfg(feature = "check")]
 mod recheck;
 
+use std::borrow::Cow;
+use std::fs::File;
 use std::io::BufReader;
+use std::sync::OnceLock;
 
 use duress_checker_api::evidence::{Evidence, Examination};
-use duress_checker_api::{Checker, Class, Decision, Obligation, Results, Run, Settings, decide};
-use duress_core::history::jsonl::{self, StoredHistory};
+use duress_checker_api::{Checker, Class, Decision, Limit, Obligation, Results, Run, RunView, Settings, decide};
+use duress_core::history::Event;
+use duress_core::history::jsonl::{self, ReadError, StoredHistory};
+use duress_core::history::packed::PackedRun;
 pub use duress_hunt::budget_of;
 use duress_scenario::Scenario;
 
@@ -24,9 +29,10 @@ pub struct RunResults {
     /// Labelled measurements of a real run, such as its deployment time.
     pub facts: Vec<(String, String)>,
     /// The history that was checked.
-    pub stored: StoredHistory,
+    pub history: PackedRun,
     /// Whether the run was interrupted.
     pub interrupted: bool,
+    events: OnceLock<Vec<Event>>,
 }
 
 impl std::ops::Deref for RunResults {
@@ -41,14 +47,28 @@ impl std::ops::Deref for RunResults {
 const ROUTINE_FACTS: usize = 4;
 
 impl RunResults {
+    fn new(decision: Decision, facts: Vec<(String, String)>, history: PackedRun) -> RunResults {
+        RunResults { decision, facts, history, interrupted: false, events: OnceLock::new() }
+    }
+
     /// The facts other than routine timings, such as unplanned exits and early stops.
     pub fn notable_facts(&self) -> &[(String, String)] {
         self.facts.get(ROUTINE_FACTS..).unwrap_or_default()
     }
 
     /// The history in the form that checkers take. `None` if it is malformed.
+    pub fn view(&self) -> Option<RunView<'_>> {
+        RunView::packed(&self.history).ok()
+    }
+
+    /// Like [`view`](Self::view), but expanded, which takes ten times the memory.
     pub fn run(&self) -> Option<Run<'_>> {
-        Run::new(&self.stored.events, self.stored.truncated).ok()
+        Some(Run { events: self.events(), ..self.view()?.expanded() })
+    }
+
+    /// All events, which the first call expands.
+    pub fn events(&self) -> &[Event] {
+        self.events.get_or_init(|| self.history.events().map(Cow::into_owned).collect())
     }
 }
 
@@ -88,15 +108,19 @@ fn check_in_scope(
     settings: &Settings,
     accept: impl FnOnce(&[Box<dyn Checker>]) -> Result<(), Failure>,
 ) -> Result<RunResults, Failure> {
-    let stored = history(directory)?;
-    let (run, early_end) = (Run::new(&stored.events, stored.truncated), program_sim::early_end(directory));
+    let Some(history) = packed_history(directory, settings.budget.history_bytes())? else {
+        return Ok(RunResults::new(over_budget(settings), facts(directory), PackedRun::default()));
+    };
+    let (run, early_end) = (RunView::packed(&history), program_sim::early_end(directory));
     // A storm after healing is the target's own doing, so the history until then counts.
-    let is_storm =
-        |run| program_sim::record(directory).is_some_and(|record| program_sim::storm(&record, run).is_some());
+    let is_storm = |run: &RunView<'_>| {
+        program_sim::record(directory)
+            .is_some_and(|record| program_sim::storm(&record, &run.without_operations()).is_some())
+    };
     if let Some(report) = early_end.clone().filter(|_| !run.as_ref().is_ok_and(is_storm)) {
         let evidence = Evidence::new(Obligation::Complete, Some(report.summary.clone()));
         let decision = decide(&[Obligation::Complete], vec![report.with(evidence)]);
-        return Ok(RunResults { decision, facts: Vec::new(), stored, interrupted: false });
+        return Ok(RunResults::new(decision, Vec::new(), history));
     }
     let run = run.map_err(|e| unreadable(directory, &e))?;
     let manual_run = directory.manual_log().exists().then_some(&run);
@@ -105,27 +129,45 @@ fn check_in_scope(
         Some(run) => assemble::manual_examiner(engine, scenario, run),
         None => assemble::examiner(engine, scenario, scope),
     };
-    let mut files = node_logs::examine(directory, scenario, &run, settings.budget.time);
+    let mut files = node_logs::examine(directory, scenario, &run.without_operations(), settings.budget.time);
     files.extend(early_end.map(|report| {
         let evidence = Evidence::new(Obligation::Recovery, Some(report.summary.clone())).with_class(Class::Unavailable);
         FileCheck::new(program_sim::CHECKER, Examination::silent(program_sim::CHECKER).with(evidence))
     }));
     let examiner = files.into_iter().fold(examiner, |examiner, check| examiner.with(Box::new(check)));
-    let decision = examiner.decide(&run, settings);
+    let decision = examiner.decide_view(&run, settings);
     drop(run);
-    Ok(RunResults { decision, facts: facts(directory), stored, interrupted: false })
+    Ok(RunResults::new(decision, facts(directory), history))
 }
 
-/// Reads a run's history.
+fn over_budget(settings: &Settings) -> Decision {
+    let mebibytes = settings.budget.history_bytes() >> 20;
+    let summary =
+        format!("The history is stored, but was not checked: it needs more than the memory budget of {mebibytes} MiB.");
+    let mut examination = Examination::unknown("history", Class::Inconclusive, summary);
+    examination.give_up(Limit::Memory);
+    decide(&[], vec![examination])
+}
+
+/// Reads all events of a run's history.
 pub fn history(directory: &RunDir) -> Result<StoredHistory, Failure> {
-    let file = std::fs::File::open(directory.history()).map_err(|e| unreadable(directory, &e));
-    match file
-        .and_then(|file| jsonl::read(BufReader::with_capacity(1 << 20, file)).map_err(|e| unreadable(directory, &e)))
-    {
+    read_history(directory, jsonl::read, StoredHistory { events: Vec::new(), truncated: true })
+}
+
+/// `None` if the history needs more than `max_bytes` of memory.
+fn packed_history(directory: &RunDir, max_bytes: usize) -> Result<Option<PackedRun>, Failure> {
+    read_history(directory, |mut file| PackedRun::read(&mut file, max_bytes), Some(PackedRun::default()))
+}
+
+fn read_history<T>(
+    directory: &RunDir,
+    read: impl FnOnce(BufReader<File>) -> Result<T, ReadError>,
+    empty: T,
+) -> Result<T, Failure> {
+    let file = File::open(directory.history()).map_err(|e| unreadable(directory, &e));
+    match file.and_then(|file| read(BufReader::with_capacity(128 << 10, file)).map_err(|e| unreadable(directory, &e))) {
         // A simulation can end before its first event.
-        Err(_) if program_sim::early_end(directory).is_some() => {
-            Ok(StoredHistory { events: Vec::new(), truncated: true })
-        }
+        Err(_) if program_sim::early_end(directory).is_some() => Ok(empty),
         read => read,
     }
 }
@@ -137,7 +179,7 @@ fn unreadable(directory: &RunDir, error: &dyn std::fmt::Display) -> Failure {
 /// A run with the results that it stored, without checking it again. `None` if it has no readable results.
 pub fn recorded(directory: &RunDir) -> Result<Option<RunResults>, Failure> {
     let Some(decision) = stored_decision(directory) else { return Ok(None) };
-    Ok(Some(RunResults { decision, facts: facts(directory), stored: history(directory)?, interrupted: false }))
+    Ok(Some(RunResults::new(decision, facts(directory), packed_history(directory, usize::MAX)?.unwrap_or_default())))
 }
 
 /// Writes `results.json`. A full disk or a read-only directory does not change the verdict, so failure is a warning.

@@ -1,6 +1,6 @@
 //! Selects the operations, faults and leader changes that explain a violation.
 
-use duress_checker_api::{Report, Run, Verdict};
+use duress_checker_api::{Report, RunView, Verdict};
 use duress_core::history::{Event, EventKind, Host, Phase, Stage, Time};
 use duress_fault::Kind;
 
@@ -8,8 +8,7 @@ use crate::RunResults;
 
 /// The steps of a run's counterexample. Empty unless the run is invalid.
 pub fn steps(checked: &RunResults) -> Vec<String> {
-    // Rebuilding the run pairs all its events again, so avoid it where possible.
-    let run = if checked.results.verdict == Verdict::Invalid { checked.run() } else { None };
+    let run = checked.view().filter(|_| checked.results.verdict == Verdict::Invalid);
     run.map(|run| steps_from_reports(&run, &checked.results.reports)).unwrap_or_default()
 }
 
@@ -20,9 +19,9 @@ fn primary_violation(reports: &[Report]) -> Option<&Report> {
 }
 
 /// The interval around the operations that show the violation, or the whole run if there are none.
-pub fn window(run: &Run<'_>, reports: &[Report]) -> (Time, Time) {
+pub fn window(run: &RunView<'_>, reports: &[Report]) -> (Time, Time) {
     let core = primary_violation(reports).map_or(&[][..], |report| &report.core);
-    let operations: Vec<_> = core.iter().filter_map(|at| run.operations.get(*at)).collect();
+    let operations: Vec<_> = core.iter().filter_map(|at| run.get(*at)).collect();
     let from = operations.iter().map(|operation| operation.invoked_at()).min();
     let to = operations.iter().map(|operation| operation.completed_at().unwrap_or(run.end)).max();
     // Start slightly earlier to include the cause.
@@ -34,9 +33,9 @@ pub fn window(run: &Run<'_>, reports: &[Report]) -> (Time, Time) {
 const MAX_EXPLANATION_LINES: usize = 12;
 
 /// The steps of a counterexample: the violating operations, with the faults and leaders of that time.
-pub fn steps_from_reports(run: &Run<'_>, reports: &[Report]) -> Vec<String> {
+pub fn steps_from_reports(run: &RunView<'_>, reports: &[Report]) -> Vec<String> {
     let Some(report) = primary_violation(reports) else { return Vec::new() };
-    let spans: Vec<_> = report.core.iter().filter_map(|at| run.spans.get(*at)).collect();
+    let spans: Vec<_> = report.core.iter().filter(|at| **at < run.operation_count()).map(|at| run.span(*at)).collect();
     let (Some(first), Some(last)) = (
         spans.iter().map(|span| span.invoked).min(),
         spans.iter().map(|span| span.completed.unwrap_or(span.invoked)).max(),
@@ -47,20 +46,22 @@ pub fn steps_from_reports(run: &Run<'_>, reports: &[Report]) -> Vec<String> {
         spans.iter().flat_map(|span| [Some(span.invoked), span.completed]).flatten().collect();
     // Include the start of the main phase, because operations before it are not rendered.
     indices.extend(run.phases.iter().filter(|(phase, ..)| *phase == Phase::Main).map(|(.., at)| *at));
-    indices.extend(faults(&run.events[..=last], first));
-    indices.extend(leaders(&run.events[..=last], first));
+    let until_last = || run.positioned_events().take_while(|(at, _)| *at <= last);
+    indices.extend(faults(until_last(), first));
+    indices.extend(leaders(until_last(), first));
     indices.sort_unstable();
     indices.dedup();
-    let events: Vec<Event> = indices.into_iter().map(|at| run.events[at].clone()).collect();
+    let chosen = run.all_events().enumerate().filter(|(at, _)| indices.binary_search(at).is_ok());
+    let events: Vec<Event> = chosen.take(indices.len()).map(|(_, event)| event.into_owned()).collect();
     duress_hunt::counterexample::render(&events, &[])
 }
 
 /// The indices of the start and end events of the faults that are active at or after index `first`, or that
 /// changed the cluster for good before it.
-fn faults(events: &[Event], first: usize) -> Vec<usize> {
+fn faults<'a>(events: impl Iterator<Item = (usize, &'a Event)>, first: usize) -> Vec<usize> {
     let mut open = std::collections::BTreeMap::new();
     let mut indices = Vec::new();
-    for (at, event) in events.iter().enumerate() {
+    for (at, event) in events {
         let EventKind::Fault(fault) = &event.kind else { continue };
         if fault.stage == Stage::Start {
             open.insert(fault.fault, at);
@@ -75,10 +76,10 @@ fn faults(events: &[Event], first: usize) -> Vec<usize> {
 }
 
 /// The indices of leadership changes: all from `first` on, and each leader's last one before that.
-fn leaders(events: &[Event], first: usize) -> Vec<usize> {
+fn leaders<'a>(events: impl Iterator<Item = (usize, &'a Event)>, first: usize) -> Vec<usize> {
     let mut known: std::collections::BTreeMap<&Host, (bool, Option<u64>, usize)> = Default::default();
     let mut indices = Vec::new();
-    for (at, event) in events.iter().enumerate() {
+    for (at, event) in events {
         let EventKind::Observation(report) = &event.kind else { continue };
         let before = known.get(&report.node);
         let changed =

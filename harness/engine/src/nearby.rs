@@ -38,6 +38,7 @@ impl NearbyRequest<'_> {
     pub fn run(
         self,
         engine: &Engine,
+        progress: Arc<duress_hunt::HuntProgress>,
         started: &dyn Fn(Arc<dyn Interrupt>) -> Result<(), Failure>,
     ) -> Result<NearbyHunt, Failure> {
         let mut scenario = self.scenario.clone();
@@ -48,6 +49,7 @@ impl NearbyRequest<'_> {
         }
         let mut request = HuntRequest::new(engine, &scenario, Some(self.backend))?;
         (request.nearby, request.confirm) = (Some(self.anomaly.clone()), 1);
+        request.progress = progress;
         let options = &mut request.options;
         (options.search, options.time, options.keep_going) = (Some(Search::Random), Some(self.time), true);
         (options.shrink, options.out) = (Duration::ZERO, Some(self.out.into()));

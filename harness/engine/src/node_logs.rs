@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use duress_checker_api::evidence::{Evidence, Examination};
-use duress_checker_api::{Checker, Class, Obligation, Report, Run, Settings};
+use duress_checker_api::{Checker, Class, Obligation, Reads, Report, Run, Settings};
 use duress_core::history::Phase;
 use duress_health::antithesis::{self, Assertions, Source};
 use duress_health::liveness;
@@ -104,6 +104,10 @@ impl Checker for FileCheck {
 
     fn judge(&self, _: &Run<'_>, _: &Settings) -> Report {
         self.examination.clone().into_report()
+    }
+
+    fn reads(&self) -> Reads {
+        Reads::OtherEvents
     }
 
     fn examine(&self, _: &Run<'_>, _: &Settings) -> Examination {

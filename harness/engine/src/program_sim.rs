@@ -5,6 +5,7 @@
 
 mod divergence;
 mod fingerprint;
+mod progress;
 mod stored;
 
 pub use duress_program_sim_api::*;
@@ -12,6 +13,9 @@ use duress_scenario::Scenario;
 
 pub use self::divergence::{StopDivergence, compare_stops};
 pub use self::fingerprint::RunFingerprint;
+#[cfg(feature = "run")]
+pub(crate) use self::progress::ISOLATED;
+pub use self::progress::progress;
 #[cfg(feature = "run")]
 pub(crate) use self::stored::options;
 pub use self::stored::{CHECKER, configure, describe, executed, record};

@@ -3,6 +3,8 @@
 pub mod trace;
 
 use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{self, Write};
 
 use duress_adapter::{SimulatedTarget, TargetAdapter};
 use duress_checker_api::{Examiner, text};
@@ -169,21 +171,41 @@ pub struct SimulatedRun {
     pub directory: RunDir,
     /// The results of reading that directory back.
     pub checked: RunResults,
-    /// The simulator's statistics and trace hash.
+    /// The simulator's statistics and trace hash, without the events.
     pub run: SimRun,
 }
 
 impl SimulatedRun {
-    /// Simulates a scenario as written, which has passed [`assemble::require_simulatable`]. `directory` is called after
-    /// the simulation, which cannot be interrupted, and provides a run directory with the scenario.
+    /// Simulates a scenario as written, which has passed [`assemble::require_simulatable`], into a run directory with
+    /// that scenario. `simulated` is called between the simulation, which cannot be interrupted, and the checks.
     pub fn new(
         engine: &Engine,
         scenario: &Scenario,
-        directory: &dyn Fn() -> Result<RunDir, Failure>,
+        directory: RunDir,
+        simulated: &dyn Fn(),
     ) -> Result<SimulatedRun, Failure> {
-        let run = simulator(engine).simulate(&Case::as_run(scenario));
-        let directory = directory()?;
-        store(&run, &directory)?;
+        let (case, path) = (Case::as_run(scenario), directory.history());
+        let failed = |error: io::Error| Failure::infrastructure(&format!("cannot write {}", path.display()), error);
+        let (mut file, mut text, mut written) = (File::create(&path).map_err(failed)?, Vec::new(), Ok(()));
+        let mut store = |events: &[Event]| {
+            if written.is_ok() {
+                text.clear();
+                written = events
+                    .iter()
+                    .try_for_each(|event| jsonl::write(event, &mut text))
+                    .and_then(|()| file.write_all(&text));
+            }
+        };
+        let run = {
+            let mut runner = SimRunner::new(engine);
+            let (simulator, nodes, plan) = runner.prepare(&case);
+            in_environment(&case, nodes, |nodes| {
+                simulator.run_streamed(nodes, &plan, &mut operations(engine, &case), &mut store)
+            })
+        };
+        simulated();
+        written.map_err(failed)?;
+        trace::store(&run, &directory)?;
         Ok(SimulatedRun { checked: check::check_and_store(engine, &directory, scenario)?, directory, run })
     }
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
 use duress_checker_api::evidence::{Evidence, Examination};
-use duress_checker_api::{Checker, Obligation, Report, Run, Settings};
+use duress_checker_api::{Checker, Obligation, Report, Run, RunView, Settings};
 use duress_core::history::{Completion, Function, Op, Phase, Value};
 use duress_scenario::{Load, Scenario, StepAction};
 use duress_workload_api::{FinalOp, Generator, Next, Slot};
@@ -73,10 +73,13 @@ impl Checker for ScriptedSteps {
         self.examine(run, settings).into_report()
     }
 
-    fn examine(&self, run: &Run<'_>, _: &Settings) -> Examination {
-        let mut recorded =
-            run.operations.iter().zip(&run.spans).filter(|(_, span)| run.phase_at(span.invoked) == Phase::Main);
-        let invoked = self.0.iter().take_while(|(_, op)| recorded.any(|(operation, _)| operation.op == *op)).count();
+    fn examine(&self, run: &Run<'_>, settings: &Settings) -> Examination {
+        self.examine_view(&run.into(), settings)
+    }
+
+    fn examine_view(&self, run: &RunView<'_>, _: &Settings) -> Examination {
+        let mut recorded = run.operations().filter(|one| run.phase_at(one.invoked.index as usize) == Phase::Main);
+        let invoked = self.0.iter().take_while(|(_, op)| recorded.any(|one| one.op == op.into())).count();
         let missed = self.0.get(invoked);
         let shortfall = missed.map(|(at, op)| format!("The run ended before the step `{op}` (due at {at:?}) started."));
         Examination::valid(self.name(), "Every scripted operation was invoked.")

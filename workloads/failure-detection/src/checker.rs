@@ -8,10 +8,10 @@
 //!
 //! Replies of recently started nodes are ignored. A node in a crash loop may be suspected or not.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use duress_checker_api::{Checker, Class, Examination, FaultSpan, Report, Run, Settings};
-use duress_collections::{SortedMap, SortedSet};
+use duress_checker_api::{Checker, Class, Examination, FaultSpan, Reads, Report, Run, Settings};
 use duress_core::history::{Outcome, Time, kills, takes_down};
 
 use crate::SUSPECTS;
@@ -53,20 +53,24 @@ impl Checker for Detection {
         self.examine(run, settings).into_report()
     }
 
+    fn reads(&self) -> Reads {
+        Reads::Operations
+    }
+
     fn examine(&self, run: &Run<'_>, _settings: &Settings) -> Examination {
         let deaths: Vec<&FaultSpan> = run.faults.iter().filter(|fault| kills(&fault.kind)).collect();
         let nodes = run.header.iter().flat_map(|header| &header.nodes);
         // A node that is never down and never suspected cannot be part of a violation.
         let replies = run.operations.iter().filter_map(|operation| operation.result.as_ref()?.as_sequence());
         let suspects = replies.flatten().filter_map(|name| name.as_text());
-        let relevant: SortedSet<_> = suspects.chain(deaths.iter().flat_map(|fault| &fault.hosts)).collect();
+        let relevant: BTreeSet<_> = suspects.chain(deaths.iter().flat_map(|fault| &fault.hosts)).collect();
         let nodes: Vec<&str> = nodes.filter(|node| relevant.contains(node)).map(|node| node.as_str()).collect();
         let hits = |host: &str, from: Time, to: Time| {
             deaths.iter().any(|fault| fault.hosts.iter().any(|hit| hit == host) && fault.overlaps(from, to))
         };
-        let mut opinions: SortedMap<(&str, &str), Opinion> = SortedMap::new();
+        let mut opinions: BTreeMap<(&str, &str), Opinion> = BTreeMap::new();
         // The detection time, by fault and observer.
-        let mut noticed: SortedMap<(u64, &str), Duration> = SortedMap::new();
+        let mut noticed: BTreeMap<(u64, &str), Duration> = BTreeMap::new();
         let (mut answers, mut mistakes, mut misses) = (0, Vec::new(), Vec::new());
         for operation in run.operations.iter().filter(|operation| !operation.op.is_probe()) {
             if operation.op.name() != SUSPECTS {

@@ -4,10 +4,10 @@
 //! offsets (`assign`) and starts there. The final phase polls every log on every node from the beginning, until it has
 //! caught up.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use duress_checker_api::Checker;
-use duress_collections::SortedMap;
 use duress_core::history::{Completion, Function, Op, Outcome, Process, Value};
 use duress_core::plugin::{KeySpace, Opt, Opts, Shrink};
 use duress_core::seed::Seed;
@@ -75,7 +75,7 @@ impl Workload for KafkaWorkload {
             logs: vec![Log::default(); keys],
             active: (0..keys).collect(),
             consumers: vec![Consumer::default(); size.concurrency],
-            stalls: SortedMap::new(),
+            stalls: BTreeMap::new(),
         })
     }
 
@@ -87,7 +87,7 @@ impl Workload for KafkaWorkload {
 }
 
 /// The next offset to poll, by key.
-type Offsets = SortedMap<i64, i64>;
+type Offsets = BTreeMap<i64, i64>;
 
 #[derive(Clone, Default)]
 struct Log {
@@ -124,7 +124,7 @@ struct Kafka {
     active: Vec<usize>,
     consumers: Vec<Consumer>,
     /// By node and by the lowest key of the poll.
-    stalls: SortedMap<(usize, i64), Stalls>,
+    stalls: BTreeMap<(usize, i64), Stalls>,
 }
 
 fn poll(offsets: &Offsets) -> Op {

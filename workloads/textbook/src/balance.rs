@@ -1,7 +1,8 @@
 //! Checks that a partitioned store spreads its collections evenly, by counting each node's replicas at the end.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use duress_checker_api::Run;
-use duress_collections::{SortedMap, SortedSet};
 use duress_core::history::admin::non_members;
 use duress_core::plugin::{Opt, Opts};
 
@@ -28,7 +29,7 @@ pub(crate) fn check(run: &Run<'_>, options: &Opts, mut findings: Findings) -> Re
     let Some(limit) = options.maybe_number(MAX_LOAD.name) else { return Ok(findings) };
     let outside = non_members(run.events);
     let is_member = |copy: &Entry<'_>| copy.operation.node.as_ref().is_some_and(|node| !outside.contains(node));
-    let (mut answered, mut replicas) = (SortedSet::new(), SortedMap::<&str, Vec<Entry<'_>>>::new());
+    let (mut answered, mut replicas) = (BTreeSet::new(), BTreeMap::<&str, Vec<Entry<'_>>>::new());
     let is_sampled = |copy: &Entry<'_>| copy.is_final && copy.key().is_ok_and(|key| (0..SAMPLE as i64).contains(&key));
     for copy in succeeded(run, "inspect").into_iter().filter(|copy| is_sampled(copy) && is_member(copy)) {
         // A node answers nil for a collection that it does not replicate.

@@ -1,8 +1,9 @@
 //! The `collections` workload inserts unique elements under a few keys, and lists them. Duplicates are allowed.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use duress_checker_api::Run;
 use duress_checker_api::text::count;
-use duress_collections::{SharedSort, SortedMap, SortedSet};
 use duress_core::history::{Outcome, Value};
 use duress_core::plugin::{self, Opt, Shrink};
 use duress_workload_api::{FinalOp, ModelWorkload};
@@ -68,20 +69,20 @@ fn finale(progress: &Progress) -> Vec<FinalOp> {
 
 fn check(run: &Run<'_>, has_fresh_reads: bool, inspects: bool) -> Result<Findings, Unreadable> {
     // The insertions that may have taken effect, by key and element.
-    let mut inserts: SortedMap<i64, SortedMap<i64, Entry<'_>>> = SortedMap::new();
+    let mut inserts: BTreeMap<i64, BTreeMap<i64, Entry<'_>>> = BTreeMap::new();
     for insert in invoked(run, "insert").into_iter().filter(|insert| insert.operation.outcome != Outcome::Fail) {
         inserts.entry(insert.key()?).or_default().insert(insert.argument()?, insert);
     }
-    let (mut findings, mut read_back, mut reported) = (Findings::default(), SortedSet::new(), SortedSet::new());
-    let mut replicas: SortedMap<i64, (SortedSet<i64>, Entry<'_>)> = SortedMap::new();
-    let none = SortedMap::new();
+    let (mut findings, mut read_back, mut reported) = (Findings::default(), BTreeSet::new(), BTreeSet::new());
+    let mut replicas: BTreeMap<i64, (BTreeSet<i64>, Entry<'_>)> = BTreeMap::new();
+    let none = BTreeMap::new();
     let copies = succeeded(run, "inspect").into_iter().filter(|copy| !copy.result().is_nil());
     // The final reads come first, so that a lost element is not reported as a stale read.
     let mut reads: Vec<Entry<'_>> = succeeded(run, "list").into_iter().chain(copies).collect();
-    reads.shared_sort_by_key(|read| !read.is_final);
+    reads.sort_by_key(|read| !read.is_final);
     for read in reads {
         let (key, node) = (read.key()?, read.node());
-        let elements: SortedSet<i64> = read.integers(Some(read.result()))?.into_iter().collect();
+        let elements: BTreeSet<i64> = read.integers(Some(read.result()))?.into_iter().collect();
         let inserts = inserts.get(&key).unwrap_or(&none);
         for element in
             elements.iter().filter(|element| !inserts.contains_key(element) && reported.insert((key, **element)))
@@ -125,7 +126,7 @@ fn check(run: &Run<'_>, has_fresh_reads: bool, inspects: bool) -> Result<Finding
         // fails over to another node inspects that node's copy twice.
         let finals = succeeded(run, "inspect").into_iter().filter(|copy| copy.is_final);
         let copies = finals.filter_map(|copy| Some((copy.key().ok()?, copy.node())));
-        let copies: SortedSet<_> = copies.filter(|(key, _)| inserts.contains_key(key)).collect();
+        let copies: BTreeSet<_> = copies.filter(|(key, _)| inserts.contains_key(key)).collect();
         findings.cover("copies inspected", copies.len(), inserts.len() * member_count(run));
     }
     let acknowledged = count(succeeded(run, "insert").len(), "acknowledged element");

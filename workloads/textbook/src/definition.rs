@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use duress_checker_api::evidence::Evidence;
-use duress_checker_api::{Checker, Examination, Obligation, Report, Run, Settings, Verdict, examine_workload};
+use duress_checker_api::{Checker, Examination, Obligation, Reads, Report, Run, Settings, Verdict, examine_workload};
 use duress_core::history::{Completion, Function, Op, Outcome, Value};
 use duress_core::plugin::{Opt, OptionDefault, Opts};
 use duress_core::seed::{Decision, Seed};
@@ -49,6 +49,10 @@ impl Checker for ModelCheck {
 
     fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
         self.examine(run, settings).into_report()
+    }
+
+    fn reads(&self) -> Reads {
+        Reads::Operations
     }
 
     fn examine(&self, run: &Run<'_>, _settings: &Settings) -> Examination {
@@ -208,6 +212,10 @@ impl Checker for PropertyChecker {
         self.examine(run, settings).into_report()
     }
 
+    fn reads(&self) -> Reads {
+        Reads::Operations
+    }
+
     fn examine(&self, run: &Run<'_>, _settings: &Settings) -> Examination {
         examine_workload(run, |run| {
             let unsupported = run.operations.iter().position(|one| !self.definition.functions.contains(&one.op.name()));
@@ -242,6 +250,10 @@ impl Checker for LimitChecker {
 
     fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
         self.examine(run, settings).into_report()
+    }
+
+    fn reads(&self) -> Reads {
+        Reads::Operations
     }
 
     fn examine(&self, run: &Run<'_>, settings: &Settings) -> Examination {

@@ -1,7 +1,8 @@
 //! The `download` workload asks peers for the pieces of a file that they have so far. Piece i has the content i.
 
+use std::collections::BTreeSet;
+
 use duress_checker_api::Run;
-use duress_collections::SortedSet;
 use duress_core::history::{Time, Value};
 use duress_core::plugin::{Opt, Opts};
 
@@ -42,7 +43,7 @@ fn check_reciprocity(run: &Run<'_>, _: &Opts) -> Result<Findings, Unreadable> {
     let mut findings = Findings::default();
     findings.cover_nodes(run, RECIPROCITY);
     let roles = succeeded(run, RECIPROCITY);
-    let free_riders: SortedSet<&str> =
+    let free_riders: BTreeSet<&str> =
         roles.iter().filter(|role| *role.result() == Value::Bool(false)).map(|role| role.node()).collect();
     let uploads = |read: &Entry<'_>| !free_riders.contains(&read.node());
     let progress = |read: &Entry<'_>| {
@@ -53,7 +54,7 @@ fn check_reciprocity(run: &Run<'_>, _: &Opts) -> Result<Findings, Unreadable> {
     polls.retain(|read| !read.is_final);
     let peers_at = |share: f64| {
         let reads = polls.iter().filter(|read| uploads(read) && progress(read) >= share);
-        reads.map(|read| read.node()).collect::<SortedSet<_>>().len()
+        reads.map(|read| read.node()).collect::<BTreeSet<_>>().len()
     };
     findings.cover("uploading peers finished within the duration", peers_at(1.0), peers_at(0.0));
     let last = polls.iter().rposition(|read| uploads(read) && progress(read) < 1.0);

@@ -1,9 +1,10 @@
 //! The `events` workload publishes events with a topic and a price, and finally asks every node for its subscription and
 //! its deliveries.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use duress_checker_api::Run;
 use duress_checker_api::text::count;
-use duress_collections::{SortedMap, SortedSet};
 use duress_core::history::{Outcome, Value};
 use duress_core::plugin::{Opt, Opts};
 
@@ -39,7 +40,7 @@ fn matches(subscription: &Value, event: Entry<'_>) -> bool {
 }
 
 fn check(run: &Run<'_>, _: &Opts) -> Result<Findings, Unreadable> {
-    let mut events = SortedMap::new();
+    let mut events = BTreeMap::new();
     for event in invoked(run, "publish").into_iter().filter(|event| event.operation.outcome != Outcome::Fail) {
         events.insert(event.require(event.operation.op.value.get("id").and_then(Value::as_int))?, event);
     }
@@ -47,7 +48,7 @@ fn check(run: &Run<'_>, _: &Opts) -> Result<Findings, Unreadable> {
     for read in succeeded(run, "deliveries") {
         let (node, subscription) = (read.node(), read.require(read.result().get("subscription"))?);
         // The latest acknowledged event of each publisher that has been delivered.
-        let (mut seen, mut latest) = (SortedSet::new(), SortedMap::new());
+        let (mut seen, mut latest) = (BTreeSet::new(), BTreeMap::new());
         for id in read.integers(read.result().get("events"))?.into_iter().filter(|id| seen.insert(*id)) {
             let Some(event) = events.get(&id).filter(|event| matches(subscription, **event)) else {
                 findings.violation(

@@ -1,7 +1,8 @@
 //! Reads the operations of a history, and turns a check's findings into a report.
 
+use std::collections::BTreeSet;
+
 use duress_checker_api::{Class, Examination, Run, text};
-use duress_collections::{SharedSort, SortedSet};
 use duress_core::history::admin::non_members;
 use duress_core::history::{Operation, Outcome, Phase, Value};
 
@@ -111,8 +112,8 @@ impl Findings {
     pub(crate) fn cover_nodes(&mut self, run: &Run<'_>, function: &str) {
         let finals: Vec<&Operation> =
             invoked(run, function).iter().filter(|one| one.is_final).map(|one| one.operation).collect();
-        let queried: SortedSet<_> = finals.iter().filter_map(|one| Some(&one.client.as_ref()?.node)).collect();
-        let replied: SortedSet<_> =
+        let queried: BTreeSet<_> = finals.iter().filter_map(|one| Some(&one.client.as_ref()?.node)).collect();
+        let replied: BTreeSet<_> =
             finals.iter().filter(|one| one.outcome == Outcome::Ok).filter_map(|one| one.node.as_ref()).collect();
         self.cover(
             "nodes read at the end",
@@ -145,7 +146,7 @@ impl Findings {
         self.metrics.iter().for_each(|(name, value)| report.set_metric(*name, *value));
         report.set_metric("violations", self.violations.len() as f64);
         report.core = self.violations.first().map(|(_, operations)| operations.clone()).unwrap_or_default();
-        report.core.shared_sort();
+        report.core.sort();
         report.core.dedup();
         let describe = |index: &usize| {
             let operation = &run.operations[*index];

@@ -2,9 +2,10 @@
 //!
 //! An output is a list of lines `[word number…]` in any order, with the word's count or its documents.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use duress_checker_api::Run;
 use duress_checker_api::text::count;
-use duress_collections::{SortedMap, SortedSet};
 use duress_core::history::{Op, Value};
 use duress_core::plugin::{Opt, Opts};
 
@@ -48,13 +49,13 @@ fn next(progress: &Progress, draw: Draw) -> Op {
 
 /// The sorted lines that a job must produce.
 fn expected_output(job: &Value) -> Option<Vec<Value>> {
-    let mut occurrences: SortedMap<&str, Vec<i64>> = SortedMap::new();
+    let mut occurrences: BTreeMap<&str, Vec<i64>> = BTreeMap::new();
     for (number, document) in (0..).zip(job.get("documents")?.as_sequence()?) {
         document.as_text()?.split_whitespace().for_each(|word| occurrences.entry(word).or_default().push(number));
     }
     let is_count = job.get("program")?.as_text()? == "word-count";
     let line = |(word, documents): (&str, Vec<i64>)| {
-        let numbers: SortedSet<i64> =
+        let numbers: BTreeSet<i64> =
             if is_count { [documents.len() as i64].into() } else { documents.into_iter().collect() };
         Value::Vector([word.into()].into_iter().chain(numbers.into_iter().map(Value::Int)).collect())
     };
@@ -62,11 +63,11 @@ fn expected_output(job: &Value) -> Option<Vec<Value>> {
 }
 
 fn check(run: &Run<'_>, _: &Opts) -> Result<Findings, Unreadable> {
-    let mut jobs = SortedMap::new();
+    let mut jobs = BTreeMap::new();
     for job in succeeded(run, "submit") {
         jobs.insert(job.key()?, (job, job.require(expected_output(&job.operation.op.value))?));
     }
-    let (mut findings, mut read_back, mut reported) = (Findings::default(), SortedSet::new(), SortedSet::new());
+    let (mut findings, mut read_back, mut reported) = (Findings::default(), BTreeSet::new(), BTreeSet::new());
     for read in succeeded(run, "output") {
         let id = read.key()?;
         let Some((job, expected)) = jobs.get(&id).filter(|(job, _)| run.precedes(job.index, read.index)) else {

@@ -3,9 +3,10 @@
 //! The order of each log and the cause of each receive define happens-before, independently of the timestamps. Every
 //! clock must increase along it. A vector clock must also leave concurrent events unordered.
 
+use std::collections::BTreeMap;
+
 use duress_checker_api::Run;
 use duress_checker_api::text::count;
-use duress_collections::SortedMap;
 use duress_core::history::Value;
 use duress_core::plugin::{Opt, Opts};
 
@@ -41,7 +42,7 @@ struct Logs<'a> {
 
 impl<'a> Logs<'a> {
     fn parse(reads: Vec<Entry<'a>>) -> Result<Logs<'a>, Unreadable> {
-        let indices: SortedMap<&str, usize> = reads.iter().map(|read| read.node()).zip(0..).collect();
+        let indices: BTreeMap<&str, usize> = reads.iter().map(|read| read.node()).zip(0..).collect();
         let mut events = Vec::new();
         for read in &reads {
             let parse = |event: &Value| {
@@ -80,8 +81,8 @@ impl<'a> Logs<'a> {
     /// the logs is left out, with all that follow from it.
     fn causal_pasts(&self) -> Vec<Vec<Vec<u32>>> {
         let mut pasts: Vec<Vec<Vec<u32>>> = vec![Vec::new(); self.events.len()];
-        let (mut ready, mut blocked): (Vec<usize>, SortedMap<EventId, Vec<usize>>) =
-            ((0..pasts.len()).collect(), SortedMap::new());
+        let (mut ready, mut blocked): (Vec<usize>, BTreeMap<EventId, Vec<usize>>) =
+            ((0..pasts.len()).collect(), BTreeMap::new());
         while let Some(log) = ready.pop() {
             let id = (log, pasts[log].len());
             let Some(event) = self.get(id) else { continue };

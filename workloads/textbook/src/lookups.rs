@@ -5,9 +5,10 @@
 //! crashes and removals, and nothing has changed for the time `within`. The identifiers of former members come from
 //! their `ring-id` facts.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use duress_checker_api::text::count;
 use duress_checker_api::{FaultSpan, Run};
-use duress_collections::{SortedMap, SortedSet};
 use duress_core::history::admin::MEMBER;
 use duress_core::history::{EventKind, Fact, Phase, Time, Value, takes_down};
 use duress_core::plugin::{Opt, Opts};
@@ -68,18 +69,18 @@ fn down_during<'a>(run: &'a Run<'_>, lookup: Entry<'_>, within: u64, changes: &[
 /// identifiers of the final members.
 fn check_lookups<'a>(
     run: &'a Run<'_>,
-    mut ids: SortedMap<&'a str, i64>,
+    mut ids: BTreeMap<&'a str, i64>,
     within: u64,
     findings: &mut Findings,
 ) -> Result<usize, Unreadable> {
     for (_, fact) in facts(run, "ring-id") {
         fact.value.as_int().into_iter().for_each(|id| _ = ids.entry(fact.node.as_str()).or_insert(id));
     }
-    let ring: SortedSet<(i64, &str)> = ids.iter().map(|(node, id)| (*id, *node)).collect();
+    let ring: BTreeSet<(i64, &str)> = ids.iter().map(|(node, id)| (*id, *node)).collect();
     let nodes = run.header.iter().flat_map(|header| &header.nodes).map(|node| node.as_str());
     let without_id: Vec<&str> = nodes.filter(|node| !ids.contains_key(node)).collect();
     let times: Vec<Time> = facts(run, MEMBER).map(|(time, _)| time).collect();
-    let (mut changes, mut absent, mut checked) = (facts(run, MEMBER).peekable(), SortedSet::new(), 0);
+    let (mut changes, mut absent, mut checked) = (facts(run, MEMBER).peekable(), BTreeSet::new(), 0);
     for lookup in succeeded(run, "lookup") {
         while let Some((_, change)) = changes.next_if(|(time, _)| *time <= lookup.operation.invoked_at()) {
             match change.value {
@@ -105,7 +106,7 @@ fn check_lookups<'a>(
 fn check(run: &Run<'_>, options: &Opts) -> Result<Findings, Unreadable> {
     let mut findings = Findings::default();
     findings.cover_nodes(run, "claim");
-    let mut ring = SortedMap::new();
+    let mut ring = BTreeMap::new();
     for claim in succeeded(run, "claim").into_iter().filter(|claim| claim.is_final && !claim.result().is_nil()) {
         ring.insert(claim.field("id")?, claim);
     }

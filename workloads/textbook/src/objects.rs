@@ -1,8 +1,9 @@
 //! The `objects` workload stores each key once, and fetches acknowledged keys.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use duress_checker_api::Run;
 use duress_checker_api::text::count;
-use duress_collections::{SortedMap, SortedSet};
 use duress_core::history::Value;
 use duress_core::plugin::{self, Opt};
 use duress_workload_api::ModelWorkload;
@@ -51,13 +52,13 @@ pub(crate) static WORKLOAD: Definition = Definition {
 };
 
 fn check(run: &Run<'_>, counts_copies: bool) -> Result<Findings, Unreadable> {
-    let mut stores = SortedMap::new();
+    let mut stores = BTreeMap::new();
     for store in succeeded(run, "store") {
         // A second value for a key would make the expected result ambiguous.
         let first: Entry<'_> = *stores.entry(store.key()?).or_insert(store);
         store.require((first.operation.op.value == store.operation.op.value).then_some(()))?;
     }
-    let (mut findings, mut read_back, mut reported) = (Findings::default(), SortedSet::new(), SortedSet::new());
+    let (mut findings, mut read_back, mut reported) = (Findings::default(), BTreeSet::new(), BTreeSet::new());
     for fetch in succeeded(run, "fetch") {
         let key = fetch.key()?;
         let Some(store) = stores.get(&key).filter(|store| run.precedes(store.index, fetch.index)) else { continue };

@@ -1,9 +1,10 @@
 //! The `payments` workload tries to spend each coin twice. A payment returns the coin's confirmed payee, whether that is
 //! its own or the rival's.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use duress_checker_api::Run;
 use duress_checker_api::text::count;
-use duress_collections::{SortedMap, SortedSet};
 use duress_core::history::{EventKind, Value};
 use duress_core::plugin::{self, Opt, Opts};
 
@@ -40,7 +41,7 @@ pub(crate) static WORKLOAD: Definition = Definition {
 
 /// Compares the blocks that nodes have reported as final.
 fn check_finality(run: &Run<'_>, findings: &mut Findings) {
-    let (mut blocks, mut reported) = (SortedMap::new(), SortedSet::new());
+    let (mut blocks, mut reported) = (BTreeMap::new(), BTreeSet::new());
     for event in run.events {
         if let EventKind::Observation(report) = &event.kind
             && let (None, Some(height), Some(block)) = (&report.role, report.index, report.digest)
@@ -65,8 +66,8 @@ fn check_stakes(run: &Run<'_>, findings: &mut Findings) -> Result<usize, Unreada
     findings.cover_nodes(run, STAKES);
     let (finals, polls): (Vec<_>, Vec<_>) = succeeded(run, STAKES).into_iter().partition(|read| read.is_final);
     let is_honest = |read: &&Entry<'_>| read.result().get("honest") == Some(&Value::Bool(true));
-    let honest: SortedSet<&str> = finals.iter().filter(is_honest).map(|read| read.node()).collect();
-    let (mut accused, mut reported) = (SortedMap::new(), SortedSet::new());
+    let honest: BTreeSet<&str> = finals.iter().filter(is_honest).map(|read| read.node()).collect();
+    let (mut accused, mut reported) = (BTreeMap::new(), BTreeSet::new());
     for poll in polls {
         names(poll, "accused")?.into_iter().for_each(|name| _ = accused.entry(name).or_insert(poll));
     }
@@ -84,7 +85,7 @@ fn check_stakes(run: &Run<'_>, findings: &mut Findings) -> Result<usize, Unreada
 }
 
 fn check(run: &Run<'_>, options: &Opts) -> Result<Findings, Unreadable> {
-    let (mut findings, mut confirmed, mut reported) = (Findings::default(), SortedMap::new(), SortedSet::new());
+    let (mut findings, mut confirmed, mut reported) = (Findings::default(), BTreeMap::new(), BTreeSet::new());
     check_finality(run, &mut findings);
     let slashing = match options.flag(STAKES).then(|| check_stakes(run, &mut findings)).transpose()? {
         Some(0) => " No client saw an accusation, so slashing was not tested.".to_owned(),
@@ -103,7 +104,7 @@ fn check(run: &Run<'_>, options: &Opts) -> Result<Findings, Unreadable> {
         }
     }
     for read in succeeded(run, "ledger").into_iter().filter(|read| read.is_final) {
-        let mut ledger = SortedMap::new();
+        let mut ledger = BTreeMap::new();
         for entry in read.require(read.result().as_sequence())? {
             let [coin, payee] = read.require(<[i64; 2]>::try_from(read.integers(Some(entry))?).ok())?;
             ledger.insert(coin, payee);

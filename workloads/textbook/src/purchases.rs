@@ -1,8 +1,9 @@
 //! The `purchases` workload opens escrow contracts, and finally asks every ledger which it has paid and refunded.
 
+use std::collections::BTreeMap;
+
 use duress_checker_api::Run;
 use duress_checker_api::text::count;
-use duress_collections::SortedMap;
 use duress_core::history::Value;
 use duress_core::plugin::{Opt, Opts};
 
@@ -23,7 +24,7 @@ pub(crate) static WORKLOAD: Definition = Definition {
 };
 
 fn check(run: &Run<'_>, _: &Opts) -> Result<Findings, Unreadable> {
-    let (mut findings, mut settled) = (Findings::default(), SortedMap::new());
+    let (mut findings, mut settled) = (Findings::default(), BTreeMap::new());
     let reads: Vec<_> = succeeded(run, "settlements").into_iter().filter(|read| read.is_final).collect();
     for read in &reads {
         for outcome in ["paid", "refunded"] {

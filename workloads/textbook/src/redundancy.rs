@@ -1,8 +1,9 @@
 //! Checks that a store has repaired its objects: at the end, each one is on as many nodes as the target intends.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use duress_checker_api::Run;
 use duress_checker_api::text::count;
-use duress_collections::{SortedMap, SortedSet};
 use duress_core::history::admin::non_members;
 
 use crate::findings::{Entry, Findings, Unreadable, invoked, succeeded};
@@ -13,7 +14,7 @@ pub(crate) const HOLDINGS: &str = "holdings";
 /// copies were counted, which they cannot be in a history from a release without holdings.
 pub(crate) fn check(
     run: &Run<'_>,
-    stores: &SortedMap<i64, Entry<'_>>,
+    stores: &BTreeMap<i64, Entry<'_>>,
     findings: &mut Findings,
 ) -> Result<bool, Unreadable> {
     // Unlike the header, the requests leave out helper nodes.
@@ -22,9 +23,9 @@ pub(crate) fn check(
         return Ok(false);
     }
     let asked = requests.iter().filter_map(|read| Some(&read.operation.client.as_ref()?.node));
-    let members: SortedSet<&str> = asked.filter(|node| !outside.contains(*node)).map(|node| node.as_str()).collect();
+    let members: BTreeSet<&str> = asked.filter(|node| !outside.contains(*node)).map(|node| node.as_str()).collect();
     let finals = succeeded(run, HOLDINGS).into_iter().filter(|read| read.is_final && members.contains(&read.node()));
-    let reads: SortedMap<&str, Entry<'_>> = finals.map(|read| (read.node(), read)).collect();
+    let reads: BTreeMap<&str, Entry<'_>> = finals.map(|read| (read.node(), read)).collect();
     let members = members.len();
     findings.cover("holdings read", reads.len(), members);
     // The final fetches follow the holdings. Without any, the run may have ended before it asked every node.
@@ -33,7 +34,7 @@ pub(crate) fn check(
         return Ok(false);
     };
     let wanted = usize::try_from(first.field("copies")?).unwrap_or_default().min(members);
-    let mut copies: SortedMap<i64, usize> = stores.keys().map(|key| (*key, 0)).collect();
+    let mut copies: BTreeMap<i64, usize> = stores.keys().map(|key| (*key, 0)).collect();
     for read in reads.values() {
         for key in read.integers(read.result().get("keys"))? {
             copies.entry(key).and_modify(|copies| *copies += 1);

@@ -3,11 +3,11 @@
 //! The history does not say what the reference time is, only how fast it advances. A reply confines the reference clock's
 //! offset from the history's clock to an interval, and any two such intervals must overlap, up to the drift between them.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use duress_checker_api::Run;
 use duress_checker_api::text::{count, span};
-use duress_collections::{SharedSort, SortedMap, SortedSet};
 use duress_core::history::Value;
 use duress_core::plugin::{Opt, Opts};
 
@@ -44,7 +44,7 @@ fn check(run: &Run<'_>, options: &Opts) -> Result<Findings, Unreadable> {
     let (mut findings, reads) = (Findings::default(), succeeded(run, "time"));
     // The tightest bounds so far. They are shifted by the drift since time zero, so that they age correctly.
     let (mut lowest, mut highest): (Option<Reading<'_>>, Option<Reading<'_>>) = (None, None);
-    let mut offsets: SortedMap<&str, Vec<i128>> = SortedMap::new();
+    let mut offsets: BTreeMap<&str, Vec<i128>> = BTreeMap::new();
     for entry in reads.iter().copied() {
         let [time, error] =
             [entry.field("time-us")?, entry.field("error-us")?].map(|micros| i128::from(micros) * 1_000);
@@ -66,10 +66,10 @@ fn check(run: &Run<'_>, options: &Opts) -> Result<Findings, Unreadable> {
         lowest = lowest.filter(|other| other.high < shifted().high).or_else(|| Some(shifted()));
     }
     let medians = offsets.into_values().map(|mut offsets| {
-        offsets.shared_sort();
+        offsets.sort();
         offsets[offsets.len() / 2]
     });
-    let medians: SortedSet<i128> = medians.collect();
+    let medians: BTreeSet<i128> = medians.collect();
     let spread =
         Duration::from_nanos(medians.last().zip(medians.first()).map_or(0, |(last, first)| last - first) as u64);
     findings.metrics.push(("clock_difference_ms", spread.as_secs_f64() * 1e3));

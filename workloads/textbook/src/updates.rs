@@ -1,8 +1,9 @@
 //! The `updates` workload hands updates to single nodes, and finally asks every node for all that it has.
 
+use std::collections::BTreeSet;
+
 use duress_checker_api::Run;
 use duress_checker_api::text::count;
-use duress_collections::SortedSet;
 use duress_core::plugin::{Opt, Opts};
 
 use crate::definition::{Definition, op, rate};
@@ -22,11 +23,10 @@ pub(crate) static WORKLOAD: Definition = Definition {
 };
 
 fn check(run: &Run<'_>, _: &Opts) -> Result<Findings, Unreadable> {
-    let submitted: SortedSet<i64> =
-        invoked(run, "spread").iter().map(|one| one.argument()).collect::<Result<_, _>>()?;
+    let submitted: BTreeSet<i64> = invoked(run, "spread").iter().map(|one| one.argument()).collect::<Result<_, _>>()?;
     let (mut findings, acknowledged) = (Findings::default(), succeeded(run, "spread"));
     for read in succeeded(run, "updates") {
-        let (node, known) = (read.node(), SortedSet::from_iter(read.integers(Some(read.result()))?));
+        let (node, known) = (read.node(), BTreeSet::from_iter(read.integers(Some(read.result()))?));
         if let Some(update) = known.difference(&submitted).next() {
             findings.violation(format!("{node} has update {update}, which was never submitted."), &[read]);
         }

@@ -1,7 +1,8 @@
 //! Availability as Maelstrom defines it: operations that succeeded, divided by operations invoked.
 
-use duress_checker_api::{Checker, Class, Examination, Report, Run, Settings, text};
-use duress_collections::SortedMap;
+use std::collections::BTreeMap;
+
+use duress_checker_api::{Checker, Class, Examination, Reads, Report, Run, Settings, text};
 use duress_core::history::{Operation, Outcome, Phase, Value};
 
 use super::requests;
@@ -38,6 +39,10 @@ impl Checker for Availability {
         "a given fraction of operations succeeds, and every kind of operation at least once: any operations"
     }
 
+    fn reads(&self) -> Reads {
+        Reads::Operations
+    }
+
     fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
         self.examine(run, settings).into_report()
     }
@@ -45,7 +50,7 @@ impl Checker for Availability {
     fn examine(&self, run: &Run<'_>, _: &Settings) -> Examination {
         let counts =
             |operation: &&Operation| self.final_reads || run.phase_at(operation.invoked.index as usize) < Phase::Final;
-        let mut by_function: SortedMap<&str, Vec<&Operation>> = SortedMap::new();
+        let mut by_function: BTreeMap<&str, Vec<&Operation>> = BTreeMap::new();
         for operation in requests(run).filter(counts) {
             by_function.entry(operation.op.name()).or_default().push(operation);
         }

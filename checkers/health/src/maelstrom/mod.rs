@@ -7,9 +7,10 @@
 mod availability;
 mod protocol;
 
-use duress_checker_api::{Checker, Run};
-use duress_collections::SortedMap;
-use duress_core::history::{EventKind, Fact, Host, Operation};
+use std::collections::BTreeMap;
+
+use duress_checker_api::{Checker, Run, RunView};
+use duress_core::history::{Event, EventKind, Fact, Host, Operation};
 use duress_core::plugin::Opts;
 
 pub use self::availability::Availability;
@@ -34,16 +35,16 @@ pub fn checkers(target: &Opts) -> Vec<Box<dyn Checker>> {
     checkers
 }
 
-fn facts<'r>(run: &'r Run<'_>, what: &'r str) -> impl Iterator<Item = &'r Fact> {
-    run.events.iter().filter_map(move |event| match &event.kind {
+fn facts<'r>(events: &'r [Event], what: &'r str) -> impl Iterator<Item = &'r Fact> {
+    events.iter().filter_map(move |event| match &event.kind {
         EventKind::Fact(fact) if fact.what == what => Some(fact),
         _ => None,
     })
 }
 
 /// Whether the run's nodes were written for Maelstrom.
-pub(crate) fn is_maelstrom(run: &Run<'_>) -> bool {
-    facts(run, "maelstrom-init").next().is_some()
+pub(crate) fn is_maelstrom(run: &RunView<'_>) -> bool {
+    facts(run.events, "maelstrom-init").next().is_some()
 }
 
 /// The operations that were sent to nodes. Readiness probes stop at the relay.
@@ -53,9 +54,9 @@ fn requests<'r>(run: &'r Run<'_>) -> impl Iterator<Item = &'r Operation> {
 
 /// Maelstrom's `msgs-per-op` for servers: all messages between nodes and services during the whole run, divided by
 /// the operations invoked. `None` if nothing was invoked.
-pub fn messages_per_operation(run: &Run<'_>) -> Option<f64> {
+pub fn messages_per_operation(run: &RunView<'_>) -> Option<f64> {
     // Each incarnation of a node counts from zero.
-    let (mut total, mut counted) = (0.0, SortedMap::<&Host, f64>::new());
+    let (mut total, mut counted) = (0.0, BTreeMap::<&Host, f64>::new());
     for event in run.events {
         match &event.kind {
             EventKind::Fact(fact) if fact.what == "maelstrom-init" => drop(counted.remove(&fact.node)),
@@ -65,6 +66,6 @@ pub fn messages_per_operation(run: &Run<'_>) -> Option<f64> {
             _ => {}
         }
     }
-    let invoked = requests(run).count();
+    let invoked = run.operations().filter(|one| !one.op.is_probe()).count();
     (invoked > 0).then(|| total / invoked as f64)
 }

@@ -1,7 +1,8 @@
 //! Checks that nodes printed only well-formed messages, and that their replies matched the workload's schema.
 
-use duress_checker_api::{Checker, Class, Examination, Report, Run, Settings, text};
-use duress_collections::SortedMap;
+use std::collections::BTreeMap;
+
+use duress_checker_api::{Checker, Class, Examination, Reads, Report, Run, Settings, text};
 use duress_core::history::{Fact, Outcome};
 
 use super::{facts, requests};
@@ -19,7 +20,7 @@ pub fn has_uninitialized_node(run: &Run<'_>) -> bool {
 
 /// The facts of one kind about the nodes that never answered.
 fn setup_failures<'r>(run: &'r Run<'_>, kind: &'static str) -> impl Iterator<Item = &'r Fact> {
-    facts(run, kind).filter(|fact| facts(run, "maelstrom-init").all(|init| init.node != fact.node))
+    facts(run.events, kind).filter(|fact| facts(run.events, "maelstrom-init").all(|init| init.node != fact.node))
 }
 
 /// Reports the protocol violations that relays and clients recorded.
@@ -35,6 +36,10 @@ impl Checker for Protocol {
         "nodes print only well-formed messages, and replies have the right type and fields"
     }
 
+    fn reads(&self) -> Reads {
+        Reads::Operations
+    }
+
     fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
         self.examine(run, settings).into_report()
     }
@@ -45,10 +50,10 @@ impl Checker for Protocol {
         let uninitialized = |kind| setup_failures(run, kind).map(describe).collect::<Vec<_>>();
         let (mut violations, overdue) = (uninitialized("setup-violation"), uninitialized("setup-overdue"));
         let uninitialized = violations.len() + overdue.len();
-        violations.extend(facts(run, "protocol-violation").map(describe));
+        violations.extend(facts(run.events, "protocol-violation").map(describe));
         let bad_lines = violations.len();
         // Each problem with a reply: how often it occurred, and the first operation.
-        let mut malformed: SortedMap<&str, (usize, usize)> = SortedMap::new();
+        let mut malformed: BTreeMap<&str, (usize, usize)> = BTreeMap::new();
         for (at, operation) in run.operations.iter().enumerate() {
             if let Some(problem) = operation.error_name().and_then(|error| error.strip_prefix("malformed-reply: ")) {
                 malformed.entry(problem).or_insert((0, at)).0 += 1;
@@ -60,7 +65,7 @@ impl Checker for Protocol {
         }
         let bad_replies: usize = malformed.values().map(|(count, _)| count).sum();
         let replies = requests(run).filter(|operation| operation.outcome == Outcome::Ok).count() + bad_replies;
-        let dropped: u64 = facts(run, "messages-dropped").filter_map(|fact| fact.value.as_u64()).sum();
+        let dropped: u64 = facts(run.events, "messages-dropped").filter_map(|fact| fact.value.as_u64()).sum();
         let overload = format!(
             "The harness dropped {} that no fault explains, because its queues were full. Lower the rate.",
             text::count(dropped as usize, "message")

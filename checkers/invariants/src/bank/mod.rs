@@ -13,9 +13,10 @@
 mod amounts;
 mod nil_balances;
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use duress_checker_api::initial::is_same;
 use duress_checker_api::{Run, Settings, text};
-use duress_collections::{SharedSort, SortedMap, SortedSet};
 use duress_core::history::{Function, Outcome, Value};
 
 use self::amounts::Unit;
@@ -67,7 +68,7 @@ fn bounds(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupporte
     let incomplete = nil_balances::check(history, &mut findings);
     let (mut reads, mut transfers) = (0, 0);
     for (key, operations) in by_key(history) {
-        let mut accounts: SortedMap<&Value, Account> = SortedMap::new();
+        let mut accounts: BTreeMap<&Value, Account> = BTreeMap::new();
         for at in operations {
             let operation = &history.operations[at];
             match (&operation.op.f, operation.outcome, &operation.result) {
@@ -119,7 +120,7 @@ fn bounds(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupporte
     }
     findings.metric("reads", reads);
     findings.metric("transfers", transfers);
-    findings.violations.shared_sort_by_key(|wrong| wrong.core.iter().max().copied());
+    findings.violations.sort_by_key(|wrong| wrong.core.iter().max().copied());
     findings.valid_summary = format!(
         "Balances in {} are consistent with {}.",
         text::count(reads, "read"),
@@ -162,7 +163,7 @@ fn check_account(
 }
 
 /// A read, as the operation and its balances.
-type Read = (usize, SortedMap<Value, i128>);
+type Read = (usize, BTreeMap<Value, i128>);
 
 /// The balance of an account. Nil that is [no violation](nil_balances) is an account that does not exist yet.
 fn balance_of(balance: &Value, unit: Unit) -> Result<i128, String> {
@@ -170,7 +171,7 @@ fn balance_of(balance: &Value, unit: Unit) -> Result<i128, String> {
 }
 
 /// Parses balances from a map or a vector.
-fn balances(value: &Value, unit: Unit) -> Result<Option<SortedMap<Value, i128>>, String> {
+fn balances(value: &Value, unit: Unit) -> Result<Option<BTreeMap<Value, i128>>, String> {
     let balance = |account: Value, balance: &Value| balance_of(balance, unit).map(|amount| (account, amount));
     Ok(Some(match value {
         Value::Map(entries) => {
@@ -180,7 +181,7 @@ fn balances(value: &Value, unit: Unit) -> Result<Option<SortedMap<Value, i128>>,
             (0i64..).zip(held).map(|(account, held)| balance(Value::Int(account), held)).collect::<Result<_, _>>()?
         }
         // No account is left.
-        Value::Nil => SortedMap::new(),
+        Value::Nil => BTreeMap::new(),
         _ => return Ok(None),
     }))
 }
@@ -231,12 +232,12 @@ fn check(history: &Run<'_>, settings: &Settings, overdraft: bool) -> Result<Find
         findings.unknown_reasons.push("The accounts were never read.".into());
     }
     findings.metric("reads", count);
-    findings.violations.shared_sort_by_key(|wrong| wrong.core.iter().max().copied());
+    findings.violations.sort_by_key(|wrong| wrong.core.iter().max().copied());
     findings.valid_summary = format!("The total is constant across {}.", text::count(count, "read"));
     Ok(findings)
 }
 
-fn total(balances: &SortedMap<Value, i128>) -> i128 {
+fn total(balances: &BTreeMap<Value, i128>) -> i128 {
     balances.values().sum()
 }
 
@@ -245,20 +246,20 @@ fn check_key(
     history: &Run<'_>,
     key: Option<&Value>,
     reads: &[Read],
-    given: Option<(i128, Option<SortedSet<Value>>)>,
+    given: Option<(i128, Option<BTreeSet<Value>>)>,
     unit: Unit,
     overdraft: bool,
     findings: &mut Findings,
 ) {
     let totals: Vec<i128> = reads.iter().map(|(_, balances)| total(balances)).collect();
-    let accounts: Vec<SortedSet<&Value>> = reads.iter().map(|(_, balances)| balances.keys().collect()).collect();
+    let accounts: Vec<BTreeSet<&Value>> = reads.iter().map(|(_, balances)| balances.keys().collect()).collect();
     let (Some(expected), Some(known)) = (most_common(&totals), most_common(&accounts)) else { return };
     let (common_total, key_suffix) = (totals[expected], of_key(key));
     let right = given.as_ref().map_or(common_total, |(total, _)| *total);
-    let right_accounts: SortedSet<&Value> = match &given {
+    let right_accounts: BTreeSet<&Value> = match &given {
         // Use the history's spelling of each account name.
         Some((_, Some(given))) => {
-            let all: SortedSet<&Value> = accounts.iter().flatten().copied().collect();
+            let all: BTreeSet<&Value> = accounts.iter().flatten().copied().collect();
             let shown = |name: &Value| all.iter().copied().find(|account| is_same(account, name));
             given.iter().map(|name| shown(name).unwrap_or(name)).collect()
         }
@@ -306,7 +307,7 @@ fn check_key(
 
 /// The index of the most frequent item, the earliest on a tie.
 fn most_common<T: Ord>(all: &[T]) -> Option<usize> {
-    let mut counts: SortedMap<&T, (usize, usize)> = SortedMap::new();
+    let mut counts: BTreeMap<&T, (usize, usize)> = BTreeMap::new();
     for (at, item) in all.iter().enumerate() {
         counts.entry(item).or_insert((0, at)).0 += 1;
     }

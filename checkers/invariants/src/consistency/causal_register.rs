@@ -6,7 +6,6 @@
 //! it. `:link` is ignored. Linear time.
 
 use duress_checker_api::{Run, Settings};
-use duress_collections::SharedSort;
 use duress_core::history::{Function, NilRead, Outcome, Value};
 
 use crate::describe::{describe_op, of_key};
@@ -24,7 +23,7 @@ fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupported
     let mut findings = Findings::default();
     let mut reads = 0;
     for (key, mut operations) in by_key(history) {
-        operations.sort_by_number(|at| end(&history.operations[*at]));
+        operations.sort_by_key(|at| end(&history.operations[*at]));
         let initial = settings.initial.value_for(key).map_or(Some(0), Value::as_int);
         let initial = initial.ok_or_else(|| UnsupportedInput {
             location: "the initial state".into(),

@@ -1,9 +1,8 @@
 //! A partial order of accesses, with vector clocks: session order, reads-from and edges that a checker infers.
 
-use std::collections::{HashSet, VecDeque};
+use std::collections::{BTreeSet, HashSet, VecDeque};
 
 use duress_checker_api::Deadline;
-use duress_collections::SortedSet;
 
 use super::versions::RegisterHistory;
 
@@ -197,7 +196,7 @@ impl<'v, 'h> Order<'v, 'h> {
     /// Explains a path, one line per edge, including the premises of inferred edges. `closed` marks a cycle. Also
     /// returns the operations mentioned.
     pub(super) fn explain(&self, path: Vec<usize>, closed: bool) -> (Vec<String>, Vec<usize>) {
-        let (mut lines, mut core) = (Vec::new(), SortedSet::new());
+        let (mut lines, mut core) = (Vec::new(), BTreeSet::new());
         let mut explained = HashSet::new();
         let mut open = VecDeque::from([(path, closed)]);
         while let Some((path, closed)) = open.pop_front() {

@@ -16,8 +16,9 @@
 //! The only violations are reads that no *k* allows: the value was never written, or its write began after the read
 //! completed.
 
+use std::collections::BTreeMap;
+
 use duress_checker_api::{Run, Settings, Table, text};
-use duress_collections::{SharedSort, SortedMap};
 
 use super::versions::RegisterHistory;
 use crate::describe::{self, of_key};
@@ -59,7 +60,7 @@ fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupported
         }));
         at_most = at_most.zip(k_at_most(&register)).map(|(max_k, k)| max_k.max(k));
     }
-    stale.shared_sort_by_key(|stale| (std::cmp::Reverse((stale.versions, stale.nanos)), stale.read));
+    stale.sort_by_key(|stale| (std::cmp::Reverse((stale.versions, stale.nanos)), stale.read));
     let at_least = stale.first().map_or(1, |stale| stale.versions + 1);
     let describe_at = |at: usize| describe::describe_op(&history.operations[at]);
     for stale in stale.iter().take(MAX_LISTED) {
@@ -71,7 +72,7 @@ fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupported
             describe_at(stale.read)
         ));
     }
-    let mut by_versions: SortedMap<usize, usize> = Default::default();
+    let mut by_versions: BTreeMap<usize, usize> = Default::default();
     for stale in &stale {
         *by_versions.entry(stale.versions).or_default() += 1;
     }

@@ -4,12 +4,11 @@
 //! included exactly if an included operation read it; a failed write never is. A successful cas `[from to]` atomically
 //! reads `from` and writes `to`.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 use duress_checker_api::operation::{observed_value, written_value};
 use duress_checker_api::values::{NIL, ValueInterner};
 use duress_checker_api::{Initial, Run, text};
-use duress_collections::SortedMap;
 use duress_core::history::{Function, KnownEffect, Operation, Outcome, Value};
 
 use crate::describe::{describe_op, of_key};
@@ -198,8 +197,8 @@ impl<'h> RegisterHistory<'h> {
     }
 
     /// For each register, the ascending positions of its writes in each session.
-    pub(super) fn writes(&self) -> Vec<SortedMap<usize, Vec<usize>>> {
-        let mut writes: Vec<SortedMap<usize, Vec<usize>>> = vec![SortedMap::new(); self.keys.len()];
+    pub(super) fn writes(&self) -> Vec<BTreeMap<usize, Vec<usize>>> {
+        let mut writes: Vec<BTreeMap<usize, Vec<usize>>> = vec![BTreeMap::new(); self.keys.len()];
         for access in self.accesses.iter().filter(|access| access.write.is_some()) {
             writes[access.key].entry(access.session).or_default().push(access.position);
         }

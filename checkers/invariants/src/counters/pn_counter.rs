@@ -6,9 +6,10 @@
 //! indeterminate addition that was invoked after a read completed cannot explain it. O(n log n), plus a
 //! [subset sum](super::subset_sum) for each distinct result.
 
+use std::collections::BTreeMap;
+
 use duress_checker_api::operation::validate_add_result;
 use duress_checker_api::{Deadline, Limit, Run, Settings, text};
-use duress_collections::{SharedSort, SortedMap};
 use duress_core::history::{Function, Outcome, Phase, Process, Value};
 
 use super::subset_sum::{Amounts, Effort};
@@ -108,7 +109,7 @@ fn check_reads(history: &Run<'_>, counters: &mut [Counter<'_>], mut effort: Effo
     let mut first_undecided = None;
     for counter in counters.iter() {
         let mut reads: Vec<&FinalRead> = counter.reads.iter().collect();
-        reads.sort_by_number(|read| read.operation as u64);
+        reads.sort_by_key(|read| read.operation);
         for read in reads {
             let description = || describe_op(&history.operations[read.operation]);
             match read.possible {
@@ -192,7 +193,7 @@ fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupported
         let last: Vec<(usize, i64)> = match marked {
             true => {
                 // A run repeats the read of a node that lags, so only each node's last read counts.
-                let mut last: SortedMap<Result<&str, usize>, (usize, i64)> = SortedMap::new();
+                let mut last: BTreeMap<Result<&str, usize>, (usize, i64)> = BTreeMap::new();
                 let node = |at: usize| history.operations[at].client.as_ref().filter(|_| !history.foreign);
                 let finals =
                     reads.into_iter().filter(|(at, _)| history.phase_at(invoked(*at) as usize) >= Phase::Final);
@@ -200,19 +201,19 @@ fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupported
                 last.into_values().collect()
             }
             false => {
-                let mut last: SortedMap<Process, (usize, i64)> = SortedMap::new();
+                let mut last: BTreeMap<Process, (usize, i64)> = BTreeMap::new();
                 let after = reads.into_iter().filter(|(at, _)| last_add.is_none_or(|last| invoked(*at) > last));
                 last.extend(after.map(|read| (history.operations[read.0].process, read)));
                 last.into_values().collect()
             }
         };
-        indeterminate.sort_by_number(|(invoked, _)| *invoked);
+        indeterminate.sort_by_key(|(invoked, _)| *invoked);
         let final_read = |(operation, count): (usize, i64)| {
             let visible = indeterminate.partition_point(|(invoked, _)| *invoked < end(&history.operations[operation]));
             FinalRead { operation, count, visible, possible: None }
         };
         let mut reads: Vec<FinalRead> = last.into_iter().map(final_read).collect();
-        reads.shared_sort_by_key(|read| (read.visible, read.count));
+        reads.sort_by_key(|read| (read.visible, read.count));
         let indeterminate = indeterminate.into_iter().map(|(_, amount)| amount).collect();
         counters.push(Counter { key, sum, indeterminate, reads });
     }
@@ -235,7 +236,7 @@ fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupported
 
 /// A node whose final reads all failed may hold any value.
 fn check_every_node_was_read(history: &Run<'_>, findings: &mut Findings) {
-    let mut read: SortedMap<&str, bool> = SortedMap::new();
+    let mut read: BTreeMap<&str, bool> = BTreeMap::new();
     for operation in history.operations.iter().filter(|o| history.phase_at(o.invoked.index as usize) >= Phase::Final) {
         if let Some(client) = &operation.client {
             *read.entry(&client.node).or_default() |= operation.outcome == Outcome::Ok;

@@ -12,7 +12,6 @@
 use std::collections::BTreeMap;
 
 use duress_checker_api::Deadline;
-use duress_collections::SharedSort;
 
 /// The number of search steps between deadline checks.
 const CLOCK_INTERVAL: usize = 1024;
@@ -229,7 +228,7 @@ fn moduli(items: &[u128]) -> impl Iterator<Item = u128> {
         *votes.entry(window.iter().map(|item| item - window[0]).fold(0, gcd)).or_default() += 1;
     }
     let mut votes: Vec<(u128, usize)> = votes.into_iter().filter(|(modulus, _)| *modulus > 1).collect();
-    votes.sort_by_number(|(_, count)| *count as u64);
+    votes.sort_by_key(|(_, count)| *count);
     votes.into_iter().rev().take(MAX_MODULI).map(|(modulus, _)| modulus)
 }
 

@@ -1,7 +1,8 @@
 //! Reconstructs each key's log, and finds messages that are duplicated, lost or visible too early.
 
+use std::collections::BTreeMap;
+
 use duress_checker_api::Run;
-use duress_collections::SortedMap;
 use duress_core::history::{Outcome, Value};
 
 use super::parse::{KafkaOperation, Message};
@@ -23,15 +24,15 @@ struct MessageRecord {
 #[derive(Default)]
 struct Log<'h> {
     /// The first message reported at each offset, and the operation that reported it.
-    by_offset: SortedMap<i64, (&'h Value, usize)>,
-    messages: SortedMap<&'h Value, MessageRecord>,
+    by_offset: BTreeMap<i64, (&'h Value, usize)>,
+    messages: BTreeMap<&'h Value, MessageRecord>,
 }
 
 /// The logs of all keys.
 pub(super) struct Logs<'h> {
     history: &'h Run<'h>,
     steps: &'h [KafkaOperation<'h>],
-    by_key: SortedMap<&'h Value, Log<'h>>,
+    by_key: BTreeMap<&'h Value, Log<'h>>,
     /// Whether each operation's sends are known to have committed.
     committed: Vec<bool>,
 }
@@ -39,7 +40,7 @@ pub(super) struct Logs<'h> {
 impl<'h> Logs<'h> {
     /// Merges all reported offsets. Finds `inconsistent-offsets` and `duplicate`.
     pub(super) fn build(history: &'h Run<'h>, steps: &'h [KafkaOperation<'h>], anomalies: &mut Anomalies) -> Logs<'h> {
-        let mut logs = Logs { history, steps, by_key: SortedMap::new(), committed: Vec::new() };
+        let mut logs = Logs { history, steps, by_key: BTreeMap::new(), committed: Vec::new() };
         for (at, step) in steps.iter().enumerate() {
             for message in &step.sent {
                 logs.record_mut(message).senders.push(at);
@@ -196,7 +197,7 @@ impl<'h> Logs<'h> {
 #[derive(Default)]
 pub(super) struct EmptyPolls<'h> {
     /// By consumers that had the key assigned.
-    pub(super) by_key: SortedMap<&'h Value, usize>,
+    pub(super) by_key: BTreeMap<&'h Value, usize>,
     /// By consumers whose assignment the history doesn't show.
     pub(super) of_any_key: Option<usize>,
 }

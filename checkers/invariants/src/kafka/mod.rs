@@ -13,8 +13,9 @@ mod order;
 mod parse;
 mod read_back;
 
+use std::collections::BTreeMap;
+
 use duress_checker_api::{Run, Settings, text};
-use duress_collections::SortedMap;
 
 use self::logs::Logs;
 use crate::findings::Findings;
@@ -48,7 +49,7 @@ struct Anomaly {
 
 /// The anomalies found, by name.
 #[derive(Default)]
-struct Anomalies(SortedMap<(Severity, &'static str), Anomaly>);
+struct Anomalies(BTreeMap<(Severity, &'static str), Anomaly>);
 
 impl Anomalies {
     fn add(&mut self, severity: Severity, name: &'static str, core: &[usize], example: impl FnOnce() -> String) {

@@ -1,7 +1,8 @@
 //! Checks that each process polls and sends in offset order.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use duress_checker_api::Run;
-use duress_collections::{SortedMap, SortedSet};
 use duress_core::history::{Outcome, Process, Value};
 
 use super::logs::{EmptyPolls, Logs};
@@ -17,11 +18,11 @@ struct Position {
     micro_op: usize,
 }
 
-type Positions<'h> = SortedMap<&'h Value, Position>;
+type Positions<'h> = BTreeMap<&'h Value, Position>;
 
 #[derive(Default)]
 struct Client<'h> {
-    assigned: Option<SortedSet<&'h Value>>,
+    assigned: Option<BTreeSet<&'h Value>>,
     subscribed: bool,
     polled: Positions<'h>,
     sent: Positions<'h>,
@@ -89,13 +90,13 @@ pub(super) fn check<'h>(
     let subscribes = history.operations.iter().any(|operation| operation.op.f.name() == "subscribe");
     // Consumers that choose their own offsets continue from the committed ones after an assign.
     let seeks = steps.iter().any(|step| step.seeks);
-    let mut clients: SortedMap<Process, Client<'h>> = SortedMap::new();
+    let mut clients: BTreeMap<Process, Client<'h>> = BTreeMap::new();
     let mut empty = EmptyPolls::default();
     for (at, (operation, step)) in history.operations.iter().zip(steps).enumerate() {
         let client = clients.entry(operation.process).or_default();
         if let Some(keys) = step.assigned.filter(|_| operation.outcome != Outcome::Fail) {
             // A consumer keeps its position in the keys that stay assigned.
-            let keys: SortedSet<&Value> = keys.iter().collect();
+            let keys: BTreeSet<&Value> = keys.iter().collect();
             client.polled.retain(|key, _| !seeks && keys.contains(key));
             client.sent.retain(|key, _| seeks || keys.contains(key));
             (client.assigned, client.subscribed) = (Some(keys), operation.op.f.name() == "subscribe");

@@ -3,8 +3,9 @@
 //! The `kafka` checker finds a lost message only if a later one of the same log was polled. This one also finds a lost
 //! tail, which Jepsen and Maelstrom report as `unseen`.
 
-use duress_checker_api::{AnomalyKind, Checker, Class, Examination, Report, Run, Settings, text};
-use duress_collections::{SortedMap, SortedSet};
+use std::collections::{BTreeMap, BTreeSet};
+
+use duress_checker_api::{AnomalyKind, Checker, Class, Examination, Reads, Report, Run, Settings, text};
 use duress_core::history::{Host, Operation, Outcome, Phase, Value};
 
 /// Compares acknowledged sends with the final polls.
@@ -56,14 +57,18 @@ impl Checker for KafkaReadBack {
         self.examine(run, settings).into_report()
     }
 
+    fn reads(&self) -> Reads {
+        Reads::Operations
+    }
+
     fn examine(&self, run: &Run<'_>, _: &Settings) -> Examination {
-        let mut polled: SortedSet<(&Value, &Value)> = SortedSet::new();
+        let mut polled: BTreeSet<(&Value, &Value)> = BTreeSet::new();
         // How far each node's final polls of each log got: the highest offset, or i64::MAX for the end of the log.
-        let mut reached: SortedMap<&Value, SortedMap<Option<&Host>, i64>> = SortedMap::new();
+        let mut reached: BTreeMap<&Value, BTreeMap<Option<&Host>, i64>> = BTreeMap::new();
         for poll in run.operations.iter().filter(|operation| operation.op.name() == "poll") {
             let is_final = run.phase_at(poll.invoked.index as usize) >= Phase::Final;
             let ok = poll.outcome == Outcome::Ok;
-            let mut highest = SortedMap::new();
+            let mut highest = BTreeMap::new();
             for (key, log) in poll.result.as_ref().filter(|_| ok).map(poll_entries).unwrap_or_default() {
                 let entries = || log.as_sequence().unwrap_or_default().iter().filter_map(entry);
                 polled.extend(entries().filter(|_| is_final || !self.retain).map(|(_, message)| (key, message)));

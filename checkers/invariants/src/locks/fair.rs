@@ -1,7 +1,6 @@
 //! The `mutex-fair` checker: a lock is granted in the order of the requests.
 
 use duress_checker_api::{Run, Settings, text};
-use duress_collections::SharedSort;
 use duress_core::history::Outcome;
 
 use super::holders::{acquires, holdings, report_conflicts, report_unmatched};
@@ -52,7 +51,7 @@ fn mutex_fair(history: &Run<'_>, _: &Settings) -> Result<Findings, UnsupportedIn
             given.add(rank);
             latest = latest.max(Some((*invoked, *at)));
         }
-        bypasses.shared_sort_by_key(|(n, at, _)| (std::cmp::Reverse(*n), *at));
+        bypasses.sort_by_key(|(n, at, _)| (std::cmp::Reverse(*n), *at));
         for (n, at, by) in bypasses {
             let lines = vec![format!("for example by {}", describe_op(op_at(by)))];
             let (times, description) = (text::count(n, "time"), describe_op(op_at(at)));

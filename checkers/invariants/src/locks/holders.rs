@@ -18,8 +18,9 @@
 //!
 //! O(n log n).
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use duress_checker_api::{Run, operation};
-use duress_collections::{SortedMap, SortedSet};
 use duress_core::history::{Function, Operation, Outcome, Value};
 
 use crate::describe::{describe_op, of_key};
@@ -80,8 +81,8 @@ pub(super) fn holdings(
 ) -> Result<(Vec<HoldInterval>, Vec<usize>), UnsupportedInput> {
     let mut holdings: Vec<HoldInterval> = Vec::new();
     // The definite holds of each process, and its number of indeterminate ones.
-    let mut held: SortedMap<u64, Vec<usize>> = SortedMap::new();
-    let mut indeterminate: SortedMap<u64, usize> = SortedMap::new();
+    let mut held: BTreeMap<u64, Vec<usize>> = BTreeMap::new();
+    let mut indeterminate: BTreeMap<u64, usize> = BTreeMap::new();
     let mut unmatched = Vec::new();
     for &at in operations {
         let operation = &history.operations[at];
@@ -163,8 +164,8 @@ pub(super) fn report_unmatched(history: &Run<'_>, key: Option<&Value>, unmatched
 }
 
 /// Interval endpoints in order, as (history index, is start, interval index).
-pub(super) fn endpoints(holdings: &[HoldInterval]) -> SortedSet<(u64, bool, usize)> {
-    let mut endpoints = SortedSet::new();
+pub(super) fn endpoints(holdings: &[HoldInterval]) -> BTreeSet<(u64, bool, usize)> {
+    let mut endpoints = BTreeSet::new();
     for (number, holding) in holdings.iter().enumerate() {
         endpoints.insert((holding.from, true, number));
         endpoints.insert((holding.to, false, number));
@@ -193,7 +194,7 @@ pub(super) fn holders(
 /// Conflicting pairs of overlapping holds, as (earlier, later).
 fn conflicts(holdings: &[HoldInterval]) -> Vec<(usize, usize)> {
     // process → its current holds
-    type Held = SortedMap<u64, SortedSet<usize>>;
+    type Held = BTreeMap<u64, BTreeSet<usize>>;
     let mut found = Vec::new();
     let (mut any, mut exclusive) = (Held::new(), Held::new());
     for (_, begins, number) in endpoints(holdings) {

@@ -1,7 +1,8 @@
 //! The `semaphore` checker: the permits held never exceed the limit.
 
-use duress_checker_api::{Checker, Examination, Report, Run, Settings, text};
-use duress_collections::SortedSet;
+use std::collections::BTreeSet;
+
+use duress_checker_api::{Checker, Examination, Reads, Report, Run, Settings, text};
 use duress_core::plugin::{Opt, Opts};
 
 use super::holders::{endpoints, holders, holdings, report_unmatched};
@@ -44,6 +45,10 @@ impl Checker for Semaphore {
         self.examine(run, settings).into_report()
     }
 
+    fn reads(&self) -> Reads {
+        Reads::Workload
+    }
+
     fn examine(&self, history: &Run<'_>, settings: &Settings) -> Examination {
         COUNTED.examine(history, &Settings { permits: settings.permits.or(self.0), ..settings.clone() })
     }
@@ -55,8 +60,8 @@ fn semaphore(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsuppo
     for (key, operations) in by_key(history) {
         let (holdings, unmatched) = holdings(history, &operations, true)?;
         report_unmatched(history, key, &unmatched, &mut findings);
-        granted += holdings.iter().map(|holding| holding.acquire).collect::<SortedSet<_>>().len();
-        let mut holding: SortedSet<usize> = SortedSet::new();
+        granted += holdings.iter().map(|holding| holding.acquire).collect::<BTreeSet<_>>().len();
+        let mut holding: BTreeSet<usize> = BTreeSet::new();
         let (mut sum, mut worst) = (0u128, 0);
         for (_, begins, number) in endpoints(&holdings) {
             if !begins {

@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use duress_checker_api::evidence::Evidence;
-use duress_checker_api::{Checker, Class, Examination, Obligation, Report, Run, Settings, text};
+use duress_checker_api::{Checker, Class, Examination, Obligation, Report, Run, RunView, Settings, text};
 use duress_core::history::Phase;
 use duress_core::plugin::{Opt, Opts, WorkloadScope};
 
@@ -121,17 +121,17 @@ impl LostWrites {
     }
 
     /// `None` if no final read can be compared with a write. Other obligations cover that.
-    fn check(&self, run: &Run<'_>) -> Option<Examination> {
+    fn check(&self, run: &RunView<'_>) -> Option<Examination> {
         if self.workloads.iter().all(|(_, tracking)| tracking.is_none()) {
             let summary = "Nothing to check: lost-writes needs a scenario whose workload stores and reads back data.";
             return Some(Examination::unknown(NAME, Class::Inconclusive, summary));
         }
         let final_phase = run.phase_start(Phase::Final).filter(|_| !run.excerpt)?;
         let mut ledger = Ledger::new(&self.workloads);
-        run.events.iter().for_each(|event| ledger.record(&event.kind));
+        run.all_events().for_each(|event| ledger.record(&event.kind));
         let compared = Some(ledger.compared()).filter(|compared| *compared > 0)?;
 
-        let waited = |one: &Finding<'_>| text::between(final_phase, run.operations[one.read.operation].invoked_at());
+        let waited = |one: &Finding<'_>| text::between(final_phase, run.operation(one.read.operation).invoked_at());
         let is_proven = |one: &Finding<'_>| one.miss.cause == Cause::Missing && waited(one) >= self.max_lag;
         let mut findings: Vec<Finding<'_>> = ledger.findings().collect();
         findings.sort_by_key(|one| (!is_proven(one), one.is_intact_elsewhere, one.miss.cause));
@@ -184,18 +184,20 @@ fn doubt(cause: Cause) -> &'static str {
     }
 }
 
-fn describe(run: &Run<'_>, Finding { name, node, read, miss, is_intact_elsewhere }: &Finding<'_>) -> String {
+fn describe(run: &RunView<'_>, Finding { name, node, read, miss, is_intact_elsewhere }: &Finding<'_>) -> String {
     let object = match (&name.key, &name.part) {
         (Some(key), Some(element)) => format!("Element {element} of key {key}"),
         (Some(key), None) => format!("Key {key}"),
         (None, Some(account)) => format!("Account {account}"),
         (None, None) => "The object".into(),
     };
-    let at = run.operations[read.operation].invoked_at();
+    let at = run.operation(read.operation).invoked_at();
     let missing = match miss.updates[..] {
         [] => "which the acknowledged updates do not add up to".into(),
-        [only] => format!("without {}", describe_op(&run.operations[only])),
-        [first, ..] => format!("without {} and {} more", describe_op(&run.operations[first]), miss.updates.len() - 1),
+        [only] => format!("without {}", describe_op(&run.operation(only).cloned())),
+        [first, ..] => {
+            format!("without {} and {} more", describe_op(&run.operation(first).cloned()), miss.updates.len() - 1)
+        }
     };
     let elsewhere = if *is_intact_elsewhere { " Another node is up to date." } else { "" };
     format!("{object} read {} on {node} at {at}, {missing}.{elsewhere}", abbreviate(&read.result))
@@ -216,10 +218,15 @@ impl Checker for LostWrites {
 
     fn judge(&self, run: &Run<'_>, _: &Settings) -> Report {
         let summary = "Nothing to check: no final read can be compared with a write.";
-        self.check(run).map_or_else(|| Report::unknown(NAME, Class::Inconclusive, summary), Examination::into_report)
+        self.check(&run.into())
+            .map_or_else(|| Report::unknown(NAME, Class::Inconclusive, summary), Examination::into_report)
     }
 
-    fn examine(&self, run: &Run<'_>, _: &Settings) -> Examination {
+    fn examine(&self, run: &Run<'_>, settings: &Settings) -> Examination {
+        self.examine_view(&run.into(), settings)
+    }
+
+    fn examine_view(&self, run: &RunView<'_>, _: &Settings) -> Examination {
         // `read-back` owes the evidence that the keys were read.
         let input = Evidence::new(Obligation::Input { checker: NAME.into() }, None);
         self.check(run).unwrap_or_else(|| Examination::silent(NAME)).with(input)

@@ -18,7 +18,7 @@ mod restarts;
 mod rule;
 
 use duress_checker_api::evidence::Evidence;
-use duress_checker_api::{Checker, Class, Examination, Obligation, Report, Run, Settings, text};
+use duress_checker_api::{Checker, Class, Examination, Obligation, Reads, Report, Run, Settings, text};
 use duress_core::plugin::Opts;
 use smol_str::SmolStr;
 
@@ -63,6 +63,10 @@ impl Checker for Invariant {
 
     fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
         self.examine(run, settings).into_report()
+    }
+
+    fn reads(&self) -> Reads {
+        Reads::OtherEvents
     }
 
     fn examine(&self, run: &Run<'_>, _: &Settings) -> Examination {
@@ -173,6 +177,10 @@ impl Checker for Terms {
 
     fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
         self.examine(run, settings).into_report()
+    }
+
+    fn reads(&self) -> Reads {
+        Reads::OtherEvents
     }
 
     fn examine(&self, run: &Run<'_>, _: &Settings) -> Examination {

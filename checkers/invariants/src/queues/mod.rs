@@ -19,9 +19,10 @@
 
 mod packed;
 
+use std::collections::BTreeMap;
+
 use duress_checker_api::AnomalyKind::{Duplicated, Lost, Unexpected};
 use duress_checker_api::{Initial, Run, Settings, text};
-use duress_collections::SortedMap;
 use duress_core::history::{Function, Outcome, Value};
 
 use crate::describe::{describe_op, list_values, of_key};
@@ -118,7 +119,7 @@ fn check_key<'h>(
 ) -> Result<[usize; 8], UnsupportedInput> {
     let key_suffix = of_key(key);
     let at = |at: usize| &history.operations[at];
-    let mut elements: SortedMap<&Value, QueueElement> = SortedMap::new();
+    let mut elements: BTreeMap<&Value, QueueElement> = BTreeMap::new();
     for value in initial_elements(initial, key) {
         elements.entry(value).or_default().initial += 1;
     }
@@ -275,7 +276,7 @@ fn indicates_empty(error: Option<&Value>) -> bool {
 }
 
 /// How many elements were overtaken.
-fn overtaken(history: &Run<'_>, elements: &SortedMap<&Value, QueueElement>) -> usize {
+fn overtaken(history: &Run<'_>, elements: &BTreeMap<&Value, QueueElement>) -> usize {
     // The enqueue and dequeue intervals of elements with exactly one of each.
     let mut once: Vec<(u64, u64, u64, u64)> = Vec::new();
     for element in elements.values() {

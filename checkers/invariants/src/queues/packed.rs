@@ -3,9 +3,10 @@
 //! An element that was enqueued once and then dequeued once cannot take part in a violation. Nearly all elements are
 //! like that, so they are only counted, and the ordinary checker gets the rest.
 
+use std::collections::BTreeSet;
+
 use duress_checker_api::values::{ItemIndex, NONE};
 use duress_checker_api::{Examination, Settings, Verdict, coverage, packed, text};
-use duress_collections::{SharedSort, SortedSet};
 use duress_core::history::Outcome;
 use duress_core::history::packed::{CompactHistory, Row};
 use duress_core::history::transactions::NIL;
@@ -67,7 +68,7 @@ pub fn examine_packed(name: &str, history: &CompactHistory, settings: &Settings)
     // One delivered element stays, so that the ordinary checker sees a queue that was used.
     is_skipped.iter_mut().find(|skipped| **skipped).into_iter().for_each(|skipped| *skipped = false);
     // Among dequeues without a value, only the last with each outcome and error matters.
-    let mut seen = SortedSet::new();
+    let mut seen = BTreeSet::new();
     let is_needed = |at: &usize| match &rows[*at] {
         row if row.value != NIL => !is_skipped[*index.slot(row.value.into()) as usize],
         row => row.outcome == Outcome::Info || seen.insert((row.outcome == Outcome::Ok, table.error(row))),
@@ -107,7 +108,7 @@ fn overtaken(rows: &[Row], elements: &[Element]) -> usize {
     let mut spans: Vec<[u32; 4]> =
         pairs.map(|(put, take)| [put.invoked, put.completed, take.invoked, take.completed]).collect();
     // Nearly sorted already, which the stable sort exploits.
-    spans.sort_by_number(|[enqueue_invoked, ..]| u64::from(*enqueue_invoked));
+    spans.sort_by_key(|[enqueue_invoked, ..]| u64::from(*enqueue_invoked));
     // From here on, the last field is the earliest end of a dequeue from this element on.
     for at in (1..spans.len()).rev() {
         spans[at - 1][3] = spans[at - 1][3].min(spans[at][3]);

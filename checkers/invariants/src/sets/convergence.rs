@@ -9,10 +9,9 @@
 //! | recovered | its add was indeterminate, and it is present |
 //! | never read | its add was indeterminate, and it is absent |
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use duress_checker_api::{AnomalyKind, Checker, Class, Examination, Report, Run, Settings, Table, text};
-use duress_collections::SortedMap;
+use duress_checker_api::{AnomalyKind, Checker, Class, Examination, Reads, Report, Run, Settings, Table, text};
 use duress_core::history::{Function, Host, Operation, Outcome, Phase, Value};
 use duress_core::plugin::{Opt, Opts};
 
@@ -74,6 +73,10 @@ impl Checker for Set {
         self.examine(run, settings).into_report()
     }
 
+    fn reads(&self) -> Reads {
+        Reads::Operations
+    }
+
     fn examine(&self, run: &Run<'_>, _: &Settings) -> Examination {
         let unsupported =
             run.operations.iter().filter(|o| !is_set_operation(o) && !o.op.is_probe()).collect::<Vec<_>>();
@@ -83,7 +86,7 @@ impl Checker for Set {
         let acknowledged = added.values().filter(|a| a.acknowledged.is_some()).count();
 
         let mut lost = Vec::new();
-        let mut stale: SortedMap<&Host, Vec<&Value>> = SortedMap::new();
+        let mut stale: BTreeMap<&Host, Vec<&Value>> = BTreeMap::new();
         let (mut recovered, mut never_read) = (0, 0);
         for (element, add) in &added {
             let present = finals.values().any(|read| read.elements.contains(element));
@@ -178,10 +181,10 @@ impl Checker for Set {
 
 struct ReplicaFindings<'f, 'r> {
     run: &'f Run<'r>,
-    added: &'f SortedMap<&'f Value, ElementAdds>,
-    finals: &'f SortedMap<&'f Host, ReplicaRead<'f>>,
+    added: &'f BTreeMap<&'f Value, ElementAdds>,
+    finals: &'f BTreeMap<&'f Host, ReplicaRead<'f>>,
     lost: &'f [&'f Value],
-    stale: &'f SortedMap<&'f Host, Vec<&'f Value>>,
+    stale: &'f BTreeMap<&'f Host, Vec<&'f Value>>,
     stale_count: usize,
     unexpected: &'f [(&'f Value, usize)],
 }
@@ -242,8 +245,8 @@ impl ReplicaFindings<'_, '_> {
     }
 }
 
-fn added<'r>(run: &'r Run<'_>) -> SortedMap<&'r Value, ElementAdds> {
-    let mut added: SortedMap<&Value, ElementAdds> = SortedMap::new();
+fn added<'r>(run: &'r Run<'_>) -> BTreeMap<&'r Value, ElementAdds> {
+    let mut added: BTreeMap<&Value, ElementAdds> = BTreeMap::new();
     for (at, (operation, span)) in run.operations.iter().zip(&run.spans).enumerate() {
         if operation.op.f != Function::Add {
             continue;
@@ -280,8 +283,8 @@ fn read(operation: &Operation) -> Option<&[Value]> {
 }
 
 /// Elements that were read but can't be there, each with the first operation that read it.
-fn unexpected<'r>(run: &'r Run<'_>, added: &SortedMap<&Value, ElementAdds>) -> Vec<(&'r Value, usize)> {
-    let mut first: SortedMap<&Value, usize> = SortedMap::new();
+fn unexpected<'r>(run: &'r Run<'_>, added: &BTreeMap<&Value, ElementAdds>) -> Vec<(&'r Value, usize)> {
+    let mut first: BTreeMap<&Value, usize> = BTreeMap::new();
     for (at, operation) in run.operations.iter().enumerate() {
         let completed = run.spans[at].completed;
         for element in read(operation).unwrap_or_default() {
@@ -296,8 +299,8 @@ fn unexpected<'r>(run: &'r Run<'_>, added: &SortedMap<&Value, ElementAdds>) -> V
 
 /// The last successful final read of each node, and the number of unsuccessful ones. A read belongs to the responding
 /// node if known, otherwise to the contacted node.
-fn finals<'a>(run: &'a Run<'_>) -> (SortedMap<&'a Host, ReplicaRead<'a>>, usize) {
-    let mut finals = SortedMap::new();
+fn finals<'a>(run: &'a Run<'_>) -> (BTreeMap<&'a Host, ReplicaRead<'a>>, usize) {
+    let mut finals = BTreeMap::new();
     let mut refused = 0;
     for (at, (operation, span)) in run.operations.iter().zip(&run.spans).enumerate() {
         if operation.op.f != Function::Read || run.phase_at(span.invoked) < Phase::Final {

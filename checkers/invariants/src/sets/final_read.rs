@@ -9,10 +9,9 @@
 //! read may be missing. Jepsen's metrics are also reported under its names: `attempt-count`, `acknowledged-count`,
 //! `ok-count`, `lost-count`, `recovered-count`, `unexpected-count`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use duress_checker_api::{AnomalyKind, Run, Settings, text};
-use duress_collections::{SharedSort, SortedMap};
 use duress_core::history::{Function, Outcome, Value};
 
 use super::unexpected_reason;
@@ -33,7 +32,7 @@ fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupported
     let [mut confirmed, mut recovered, mut lost_in_all, mut unexpected_in_all] = [0; 4];
     for (key, operations) in by_key(history) {
         // element → its adds
-        let mut adds: SortedMap<&Value, Vec<usize>> = SortedMap::new();
+        let mut adds: BTreeMap<&Value, Vec<usize>> = BTreeMap::new();
         let mut last = None;
         for at in operations {
             let operation = &history.operations[at];
@@ -60,7 +59,7 @@ fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupported
             .filter(|(element, _)| !present.contains(*element))
             .filter_map(|(element, adds)| Some((*adds.iter().find(precedes_read)?, *element)))
             .collect();
-        lost.shared_sort();
+        lost.sort();
         let possible = |element: &Value| {
             adds.get(element).is_some_and(|adds| {
                 adds.iter()
@@ -69,7 +68,7 @@ fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupported
         };
         let is_unexpected = |element: &&&Value| !possible(element) && !may_be_initial(&settings.initial, key, element);
         let mut unexpected: Vec<&Value> = present.iter().filter(is_unexpected).copied().collect();
-        unexpected.shared_sort();
+        unexpected.sort();
         confirmed += adds.values().filter(|adds| adds.iter().any(|at| has_outcome(&at, Outcome::Ok))).count();
         recovered += present
             .iter()

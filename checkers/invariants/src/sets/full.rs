@@ -13,11 +13,10 @@
 //! Jepsen's metrics are also reported under its names (`stable-count`, …). Linear in the total size of the reads, apart
 //! from hashing and sorting.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use duress_checker_api::AnomalyKind::{Duplicated, Lost, Stale, Unexpected};
 use duress_checker_api::{Initial, Run, Settings, text};
-use duress_collections::SortedMap;
 use duress_core::history::{Function, Moment, Outcome, Value};
 
 use super::unexpected_reason;
@@ -115,7 +114,7 @@ fn check_key<'h>(
     totals: &mut Totals,
     findings: &mut Findings,
 ) -> Result<(), UnsupportedInput> {
-    let mut elements: SortedMap<&'h Value, SetElement> = SortedMap::new();
+    let mut elements: BTreeMap<&'h Value, SetElement> = BTreeMap::new();
     let mut failed: BTreeSet<&Value> = BTreeSet::new();
     // In the order of their invocations.
     let mut reads: Vec<(usize, Vec<&'h Value>)> = Vec::new();
@@ -148,7 +147,7 @@ fn check_key<'h>(
     for element in initial_elements(initial, key) {
         elements.entry(element).or_default().known = Some((Moment { index: 0, time_ns: None, line: 0 }, None));
     }
-    let mut unexpected: SortedMap<&Value, usize> = SortedMap::new();
+    let mut unexpected: BTreeMap<&Value, usize> = BTreeMap::new();
     for (number, (at, read)) in reads.iter().enumerate() {
         let Some(end) = history.operations[*at].completed else { continue };
         for value in read {
@@ -229,7 +228,7 @@ fn check_key<'h>(
 
 /// Sets `absent` for each element, given `present`. Scans the reads backwards while keeping their intersection, which is
 /// linear in their total size.
-fn last_absences<'h>(reads: &[(usize, Vec<&'h Value>)], elements: &mut SortedMap<&'h Value, SetElement>) {
+fn last_absences<'h>(reads: &[(usize, Vec<&'h Value>)], elements: &mut BTreeMap<&'h Value, SetElement>) {
     let mut everywhere: Option<Vec<&Value>> = None;
     for (number, (_, read)) in reads.iter().enumerate().rev() {
         everywhere = Some(match everywhere {
@@ -260,7 +259,7 @@ fn last_absences<'h>(reads: &[(usize, Vec<&'h Value>)], elements: &mut SortedMap
 fn report_unexpected(
     history: &Run<'_>,
     key: Option<&Value>,
-    unexpected: &SortedMap<&Value, usize>,
+    unexpected: &BTreeMap<&Value, usize>,
     failed: &BTreeSet<&Value>,
     findings: &mut Findings,
 ) {

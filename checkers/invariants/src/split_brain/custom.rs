@@ -7,8 +7,8 @@
 use std::collections::BTreeMap;
 
 use duress_checker_api::evidence::Evidence;
-use duress_checker_api::{Checker, Examination, Obligation, Report, Run, Settings, Verdict};
-use duress_core::history::{Function, Op};
+use duress_checker_api::{Checker, Examination, Obligation, Report, Run, RunView, Settings, Verdict};
+use duress_core::history::{Function, OpRef};
 
 use super::{SplitBrain, is_mutation};
 
@@ -20,7 +20,7 @@ pub struct CustomSplitBrain {
 }
 
 impl CustomSplitBrain {
-    fn is_update(&self, op: &Op, if_unknown: bool) -> bool {
+    fn is_update(&self, op: OpRef<'_>, if_unknown: bool) -> bool {
         match self.updates.get(op.name()) {
             Some(Some(declared)) => *declared,
             Some(None) if matches!(op.f, Function::Other(_)) => is_mutation(op) || if_unknown,
@@ -46,7 +46,11 @@ impl Checker for CustomSplitBrain {
         self.examine(run, settings).into_report()
     }
 
-    fn examine(&self, run: &Run<'_>, _: &Settings) -> Examination {
+    fn examine(&self, run: &Run<'_>, settings: &Settings) -> Examination {
+        self.examine_view(&run.into(), settings)
+    }
+
+    fn examine_view(&self, run: &RunView<'_>, _: &Settings) -> Examination {
         let report = SplitBrain.check(run, &|op| self.is_update(op, false));
         let may_differ = report.verdict == Verdict::Valid && self.updates.values().any(Option::is_none);
         let worst = may_differ.then(|| SplitBrain.check(run, &|op| self.is_update(op, true)));

@@ -1,6 +1,7 @@
 //! Detects diverging logs by their digests.
 
-use duress_collections::{SharedSort, SortedMap};
+use std::collections::BTreeMap;
+
 use duress_core::history::{Host, Time};
 
 use super::SplitBrainFindings;
@@ -13,7 +14,7 @@ const MAX_LISTED: usize = 6;
 /// zero, the empty log.
 pub(super) fn diverged(shard: &Shard<'_>, findings: &mut SplitBrainFindings) {
     // index → digest → time and node of the first report
-    let mut digests: SortedMap<u64, SortedMap<u64, (Time, &Host)>> = SortedMap::new();
+    let mut digests: BTreeMap<u64, BTreeMap<u64, (Time, &Host)>> = BTreeMap::new();
     for (at, report) in shard.reports() {
         if let (Some(index), Some(digest)) = (report.index.filter(|index| *index > 0), report.digest) {
             digests.entry(index).or_default().entry(digest).or_insert((at, &report.node));
@@ -25,7 +26,7 @@ pub(super) fn diverged(shard: &Shard<'_>, findings: &mut SplitBrainFindings) {
     let Some((index, reported)) = diverged.first() else { return };
     let mut reported: Vec<(Time, &Host, u64)> =
         reported.iter().map(|(digest, (at, node))| (*at, *node, *digest)).collect();
-    reported.shared_sort();
+    reported.sort();
     let (first, second) = (reported[0], reported[1]);
     let summary = if first.1 == second.1 {
         format!("{} changed its committed log at or before index {index}.", first.1)

@@ -1,9 +1,9 @@
 //! Election statistics. They rely on self-reported roles, so they are metrics and remarks, never violations.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use duress_checker_api::{Run, text};
-use duress_collections::{SharedSort, SortedMap};
+use duress_checker_api::{RunView, text};
 use duress_core::history::{Host, Phase, Time};
 
 use super::{deaths, reports};
@@ -25,13 +25,13 @@ pub(super) struct Elections {
 
 impl Elections {
     /// Computes the statistics. O(n log n) in the reports.
-    pub(super) fn from_run(run: &Run<'_>) -> Elections {
+    pub(super) fn from_run(run: &RunView<'_>) -> Elections {
         let mut role_changes: Vec<(Time, &Host, Option<u64>)> = reports(run)
             .filter(|(_, report)| report.role.is_some() || report.term.is_some())
             .map(|(at, report)| (at, &report.node, report.leads.then_some(report.term.unwrap_or(0))))
             .collect();
         role_changes.extend(deaths(run).map(|(at, node)| (at, node, None)));
-        role_changes.shared_sort_by_key(|(at, ..)| *at);
+        role_changes.sort_by_key(|(at, ..)| *at);
         let mut elections = Elections {
             first: None,
             changes: 0,
@@ -39,7 +39,7 @@ impl Elections {
             last: None,
             lasted: Duration::ZERO,
         };
-        let mut leading: SortedMap<&Host, u64> = SortedMap::new();
+        let mut leading: BTreeMap<&Host, u64> = BTreeMap::new();
         // The last leader, and the start of the current leaderless period.
         let (mut last_leader, mut leaderless_since): (Option<&Host>, Option<Time>) = (None, None);
         for (at, node, term) in role_changes {
@@ -69,7 +69,7 @@ impl Elections {
     }
 
     /// A remark if the run ends without a leader despite healing.
-    pub(super) fn remark(&self, run: &Run<'_>) -> Option<String> {
+    pub(super) fn remark(&self, run: &RunView<'_>) -> Option<String> {
         let healed = run.phase_start(Phase::Recovery)?;
         if self.last.is_some() {
             return None;

@@ -1,8 +1,10 @@
 //! Split brain in systems that have terms: by the terms in observations and in replies.
 
-use duress_checker_api::{Run, Span, text};
-use duress_collections::{SharedSort, SortedMap, SortedSet};
-use duress_core::history::{Host, Operation, Outcome, Time};
+use std::collections::{BTreeMap, BTreeSet};
+
+use duress_checker_api::{RunView, text};
+use duress_core::history::{Host, OperationRef, Time};
+use foldhash::{HashMap, HashSet};
 
 use super::SplitBrainFindings;
 use super::shards::Shard;
@@ -22,36 +24,40 @@ struct TermAck<'r> {
     at: Time,
 }
 
-/// Write acknowledgements with a known node and term, in completion order.
-fn acks<'r>(shard: &Shard<'r>) -> Vec<TermAck<'r>> {
-    replies(shard, |operation| shard.acknowledged(operation))
+/// Checks the observations and replies of one shard that carry a term.
+pub(super) fn check(shard: &Shard<'_>, findings: &mut SplitBrainFindings) {
+    let mut writes: Vec<_> = replies(shard, |operation| shard.acknowledged(operation)).collect();
+    let firsts = first_acks(&writes);
+    check_same_term(shard, &firsts, findings);
+    check_deposed_writes(shard.run, &mut writes, &firsts, findings);
+    check_deposed_reads(shard, &firsts, findings);
 }
 
-/// Replies that match `kind` and have a known node and term, in completion order.
-fn replies<'r>(shard: &Shard<'r>, kind: impl Fn(&Operation) -> bool) -> Vec<TermAck<'r>> {
-    let run = shard.run;
-    let ack = |(operation, span): (usize, &Span)| {
-        let o = &run.operations[operation];
-        let (Some(node), Some(term), Some(at)) = (&o.node, o.term, o.completed_at()) else { return None };
-        let completed = span.completed?;
-        (kind(o) && shard.contains(node)).then_some(TermAck {
-            operation,
-            node,
-            term,
-            invoked: span.invoked,
-            completed,
-            at,
-        })
-    };
-    let mut acks: Vec<TermAck<'_>> = run.spans.iter().enumerate().filter_map(ack).collect();
-    acks.sort_by_number(|ack| ack.completed as u64);
-    acks
+/// The successful replies that match `kind` and have a known node and term, in invocation order.
+fn replies<'r>(shard: &Shard<'r>, kind: impl Fn(OperationRef<'_>) -> bool) -> impl Iterator<Item = TermAck<'r>> {
+    shard.run.confirmed().filter_map(move |(operation, o)| {
+        let (node, term, at, span) = (o.node?, o.term?, o.completed_at()?, shard.run.span(operation));
+        let ack = TermAck { operation, node, term, invoked: span.invoked, completed: span.completed?, at };
+        (kind(o) && shard.contains(node)).then_some(ack)
+    })
+}
+
+/// The first acknowledgement of each node in each term, in completion order.
+fn first_acks<'r>(acks: &[TermAck<'r>]) -> Vec<TermAck<'r>> {
+    let mut firsts = HashMap::default();
+    for ack in acks {
+        let first = firsts.entry((ack.term, ack.node)).or_insert(ack);
+        *first = std::cmp::min_by_key(*first, ack, |ack| ack.completed);
+    }
+    let mut firsts: Vec<_> = firsts.into_values().copied().collect();
+    firsts.sort_by_key(|ack| (ack.completed, ack.operation));
+    firsts
 }
 
 /// Two nodes led in the same term.
-pub(super) fn check_same_term(shard: &Shard<'_>, findings: &mut SplitBrainFindings) {
+fn check_same_term(shard: &Shard<'_>, firsts: &[TermAck<'_>], findings: &mut SplitBrainFindings) {
     // term → node → when and how it first showed that it led
-    let mut led: SortedMap<u64, SortedMap<&Host, (Time, &str)>> = SortedMap::new();
+    let mut led: BTreeMap<u64, BTreeMap<&Host, (Time, &str)>> = BTreeMap::new();
     let mut note = |term, node, at: Time, evidence| {
         let first = led.entry(term).or_default().entry(node).or_insert((at, evidence));
         *first = (*first).min((at, evidence));
@@ -61,7 +67,7 @@ pub(super) fn check_same_term(shard: &Shard<'_>, findings: &mut SplitBrainFindin
             note(term, &report.node, at, "reported itself leader");
         }
     }
-    for ack in acks(shard) {
+    for ack in firsts {
         note(ack.term, ack.node, ack.at, "acknowledged a write");
     }
     let shared: Vec<_> = led.iter().filter(|(_, nodes)| nodes.len() > 1).collect();
@@ -94,14 +100,19 @@ struct DeposedLeader<'r> {
 ///
 /// The new leader's write needed a quorum that had moved to the new term, so no later request can succeed in the old
 /// term.
-pub(super) fn check_deposed_writes(shard: &Shard<'_>, findings: &mut SplitBrainFindings) {
-    let (run, acks) = (shard.run, acks(shard));
-    findings.attributed += acks.iter().filter(|ack| !run.operations[ack.operation].op.is_probe()).count();
-    let mut stale_leaders = deposed(&acks, acks.clone());
+fn check_deposed_writes(
+    run: &RunView<'_>,
+    acks: &mut [TermAck<'_>],
+    firsts: &[TermAck<'_>],
+    findings: &mut SplitBrainFindings,
+) {
+    findings.attributed += acks.iter().filter(|ack| !run.operation(ack.operation).op.is_probe()).count();
+    let mut stale_leaders = deposed(firsts, acks.iter().copied());
     findings.count("writes_by_deposed_leaders", stale_leaders.iter().map(|late| late.acks.len()).sum::<usize>());
-    stale_leaders.shared_sort_by_key(|late| late.takeover.completed);
+    stale_leaders.sort_by_key(|late| late.takeover.completed);
     for late in stale_leaders.iter().take(MAX_LISTED) {
-        report_deposed(run, &acks, late, findings);
+        acks.sort_by_key(|ack| ack.completed);
+        report_deposed(run, acks, late, findings);
     }
     if stale_leaders.len() > MAX_LISTED {
         let more = text::count(stale_leaders.len() - MAX_LISTED, "other deposed leader");
@@ -111,20 +122,20 @@ pub(super) fn check_deposed_writes(shard: &Shard<'_>, findings: &mut SplitBrainF
 
 /// Reports deposed leaders that served reads after another node acknowledged a write in a higher term. Skipped if
 /// followers also serve reads.
-pub(super) fn check_deposed_reads(shard: &Shard<'_>, findings: &mut SplitBrainFindings) {
+fn check_deposed_reads(shard: &Shard<'_>, firsts: &[TermAck<'_>], findings: &mut SplitBrainFindings) {
     let run = shard.run;
-    let led: SortedSet<(&Host, u64)> = shard
+    let led: HashSet<(&Host, u64)> = shard
         .reports()
         .filter_map(|(_, report)| Some((&report.node, report.term.filter(|_| report.leads)?)))
-        .chain(acks(shard).iter().map(|ack| (ack.node, ack.term)))
+        .chain(firsts.iter().map(|ack| (ack.node, ack.term)))
         .collect();
-    let reads = replies(shard, |operation| operation.outcome == Outcome::Ok && operation.op.f.is_read());
-    if reads.iter().any(|read| !led.contains(&(read.node, read.term))) {
+    let reads = || replies(shard, |operation| operation.op.f.is_read());
+    if reads().any(|read| !led.contains(&(read.node, read.term))) {
         return;
     }
-    let mut stale_leaders = deposed(&acks(shard), reads);
+    let mut stale_leaders = deposed(firsts, reads());
     findings.count("reads_by_deposed_leaders", stale_leaders.iter().map(|late| late.acks.len()).sum::<usize>());
-    stale_leaders.shared_sort_by_key(|late| late.takeover.completed);
+    stale_leaders.sort_by_key(|late| late.takeover.completed);
     for DeposedLeader { acks, takeover } in stale_leaders.iter().take(MAX_LISTED) {
         let (Some(first), Some(last)) = (acks.first(), acks.iter().max_by_key(|ack| ack.completed)) else { continue };
         let summary = format!(
@@ -137,8 +148,14 @@ pub(super) fn check_deposed_reads(shard: &Shard<'_>, findings: &mut SplitBrainFi
             takeover.term,
         );
         let describe = |ack: &TermAck<'_>| {
-            let operation = &run.operations[ack.operation];
-            format!("{} by {}, served by {} in term {}", operation.op, text::invoker(operation), ack.node, ack.term)
+            let operation = run.operation(ack.operation);
+            format!(
+                "{} by {}, served by {} in term {}",
+                operation.op,
+                text::invoker(&operation.cloned()),
+                ack.node,
+                ack.term
+            )
         };
         let mut lines = vec![
             format!("new leader at {}: {}.", takeover.at, describe(takeover)),
@@ -146,10 +163,10 @@ pub(super) fn check_deposed_reads(shard: &Shard<'_>, findings: &mut SplitBrainFi
                 "old leader at {}: {} (invoked at {}).",
                 first.at,
                 describe(first),
-                run.operations[first.operation].invoked_at()
+                run.operation(first.operation).invoked_at()
             ),
         ];
-        lines.extend(text::faults(run, takeover.at, last.at));
+        lines.extend(text::faults(&run.without_operations(), takeover.at, last.at));
         findings.violation(Some(first.at), summary, lines);
     }
     if stale_leaders.len() > MAX_LISTED {
@@ -159,21 +176,19 @@ pub(super) fn check_deposed_reads(shard: &Shard<'_>, findings: &mut SplitBrainFi
 }
 
 /// Groups by node and term the `candidates` that were invoked after another node acknowledged a write in a higher term.
-fn deposed<'r>(acks: &[TermAck<'r>], candidates: Vec<TermAck<'r>>) -> Vec<DeposedLeader<'r>> {
+fn deposed<'r>(acks: &[TermAck<'r>], candidates: impl Iterator<Item = TermAck<'r>>) -> Vec<DeposedLeader<'r>> {
     // node → its acknowledgement in the highest term so far
-    let mut highest: SortedMap<&Host, TermAck<'_>> = SortedMap::new();
-    let mut late: SortedMap<(&Host, u64), DeposedLeader<'_>> = SortedMap::new();
-    let mut by_invocation = candidates;
-    by_invocation.sort_by_number(|ack| ack.invoked as u64);
+    let mut highest: BTreeMap<&Host, TermAck<'_>> = BTreeMap::new();
+    let mut late: BTreeMap<(&Host, u64), DeposedLeader<'_>> = BTreeMap::new();
     let mut arrived = acks.iter().peekable();
-    for ack in by_invocation {
+    for ack in candidates {
         while let Some(earlier) = arrived.next_if(|earlier| earlier.completed < ack.invoked) {
             let high = highest.entry(earlier.node).or_insert(*earlier);
             if earlier.term > high.term {
                 *high = *earlier;
             }
         }
-        if let Some(newer) = highest.values().find(|newer| newer.node != ack.node && newer.term > ack.term) {
+        if let Some(newer) = highest.values().find(|newer| newer.term > ack.term && newer.node != ack.node) {
             let late = late.entry((ack.node, ack.term)).or_insert(DeposedLeader { acks: Vec::new(), takeover: *newer });
             late.acks.push(ack);
         }
@@ -181,7 +196,12 @@ fn deposed<'r>(acks: &[TermAck<'r>], candidates: Vec<TermAck<'r>>) -> Vec<Depose
     late.into_values().collect()
 }
 
-fn report_deposed(run: &Run<'_>, acks: &[TermAck<'_>], late: &DeposedLeader<'_>, findings: &mut SplitBrainFindings) {
+fn report_deposed(
+    run: &RunView<'_>,
+    acks: &[TermAck<'_>],
+    late: &DeposedLeader<'_>,
+    findings: &mut SplitBrainFindings,
+) {
     let by = late.takeover.node;
     // The first acknowledgement of the new leader; the one that was found may be a later one.
     let first_of = |term| acks.iter().find(|ack| ack.node == by && ack.term > term).copied();
@@ -200,9 +220,9 @@ fn report_deposed(run: &Run<'_>, acks: &[TermAck<'_>], late: &DeposedLeader<'_>,
         .copied()
         .collect();
     let clients = |acks: &[TermAck<'_>]| {
-        let hosts: SortedSet<&str> = acks
+        let hosts: BTreeSet<&str> = acks
             .iter()
-            .filter_map(|ack| run.operations[ack.operation].client.as_ref())
+            .filter_map(|ack| run.operation(ack.operation).client)
             .map(|client| client.host.as_str())
             .collect();
         let hosts: Vec<&str> = hosts.into_iter().collect();
@@ -220,11 +240,11 @@ fn report_deposed(run: &Run<'_>, acks: &[TermAck<'_>], late: &DeposedLeader<'_>,
         clients(&meanwhile),
     );
     let ack = |ack: &TermAck<'_>| {
-        let operation = &run.operations[ack.operation];
+        let operation = run.operation(ack.operation);
         format!(
             "{} by {}, acknowledged by {} in term {} (invoked at {})",
             operation.op,
-            text::invoker(operation),
+            text::invoker(&operation.cloned()),
             ack.node,
             ack.term,
             operation.invoked_at()
@@ -236,6 +256,6 @@ fn report_deposed(run: &Run<'_>, acks: &[TermAck<'_>], late: &DeposedLeader<'_>,
     )];
     lines.push(format!("new leader at {}: {}.", takeover.at, ack(&takeover)));
     lines.push(format!("old leader at {}: {}.", first.at, ack(first)));
-    lines.extend(text::faults(run, takeover.at, last.at));
+    lines.extend(text::faults(&run.without_operations(), takeover.at, last.at));
     findings.violation_with_core(vec![takeover.operation, first.operation], summary, lines);
 }

@@ -22,9 +22,10 @@ mod overlap;
 mod roles;
 mod shards;
 
-use duress_checker_api::{Checker, Class, Examination, Report, Run, Settings, text};
-use duress_collections::SortedMap;
-use duress_core::history::{EventKind, Function, Host, NodeReport, Op, Operation, Outcome, Time, Value, kills};
+use std::collections::BTreeMap;
+
+use duress_checker_api::{Checker, Class, Examination, Report, Run, RunView, Settings, text};
+use duress_core::history::{EventKind, Function, Host, NodeReport, OpRef, OperationRef, Outcome, Time, Value, kills};
 
 pub use self::custom::CustomSplitBrain;
 use self::shards::Shard;
@@ -46,22 +47,24 @@ impl Checker for SplitBrain {
         self.examine(run, settings).into_report()
     }
 
-    fn examine(&self, run: &Run<'_>, _: &Settings) -> Examination {
+    fn examine(&self, run: &Run<'_>, settings: &Settings) -> Examination {
+        self.examine_view(&run.into(), settings)
+    }
+
+    fn examine_view(&self, run: &RunView<'_>, _: &Settings) -> Examination {
         self.check(run, &is_mutation).with_input(self.name())
     }
 }
 
 impl SplitBrain {
     /// Checks a run in which the operations that satisfy `is_update` are the writes.
-    fn check(self, run: &Run<'_>, is_update: &dyn Fn(&Op) -> bool) -> Examination {
+    fn check(self, run: &RunView<'_>, is_update: &dyn Fn(OpRef<'_>) -> bool) -> Examination {
         let mut findings = SplitBrainFindings::default();
         let leaderless = leaderless(run);
         let mut overlap = overlap::Overlap::default();
         let shards = if leaderless { Vec::new() } else { Shard::all(run, is_update) };
         for shard in &shards {
-            leaders::check_same_term(shard, &mut findings);
-            leaders::check_deposed_writes(shard, &mut findings);
-            leaders::check_deposed_reads(shard, &mut findings);
+            leaders::check(shard, &mut findings);
             roles::check(shard, &mut findings);
             digests::diverged(shard, &mut findings);
             overlap.add(shard);
@@ -69,7 +72,7 @@ impl SplitBrain {
         let two_leaders = !findings.violations.is_empty() || !findings.suspected.is_empty();
         let compared = lost::check(run, &mut findings);
 
-        let writes = run.confirmed().filter(|(_, operation)| is_update(&operation.op) && !operation.op.is_probe());
+        let writes = run.confirmed().filter(|(_, operation)| is_update(operation.op) && !operation.op.is_probe());
         let writes = writes.count();
         let mut report = match (findings.violations.first(), findings.suspected.first()) {
             (Some(first), _) => Examination::invalid(self.name(), first.summary.clone()).at(first.time),
@@ -115,7 +118,7 @@ impl SplitBrain {
 }
 
 /// The time and node of each process kill.
-fn deaths<'r>(run: &'r Run<'_>) -> impl Iterator<Item = (Time, &'r Host)> {
+fn deaths<'r>(run: &'r RunView<'_>) -> impl Iterator<Item = (Time, &'r Host)> {
     let deadly = run.faults.iter().filter(|fault| kills(&fault.kind));
     deadly.flat_map(|fault| fault.hosts.iter().filter_map(|host| Some((fault.start?, host))))
 }
@@ -128,7 +131,7 @@ struct SplitBrainFindings {
     suspected: Vec<(String, Vec<String>)>,
     /// How many acknowledged writes are known to come from a node in a known term or role.
     attributed: usize,
-    metrics: SortedMap<&'static str, f64>,
+    metrics: BTreeMap<&'static str, f64>,
 }
 
 struct SplitBrainViolation {
@@ -159,7 +162,7 @@ impl SplitBrainFindings {
 }
 
 /// Node observations in order.
-fn reports<'r>(run: &'r Run<'_>) -> impl Iterator<Item = (Time, &'r NodeReport)> {
+fn reports<'r>(run: &'r RunView<'_>) -> impl Iterator<Item = (Time, &'r NodeReport)> {
     run.events.iter().filter_map(|event| match &event.kind {
         EventKind::Observation(report) => Some((event.time, report)),
         _ => None,
@@ -168,14 +171,14 @@ fn reports<'r>(run: &'r Run<'_>) -> impl Iterator<Item = (Time, &'r NodeReport)>
 
 /// Whether no node ever reported leadership or a nonzero term. Term zero alone is inconclusive: a primary-backup target
 /// may start there.
-fn leaderless(run: &Run<'_>) -> bool {
+fn leaderless(run: &RunView<'_>) -> bool {
     reports(run).all(|(_, report)| !report.leads && report.term.unwrap_or(0) == 0)
-        && run.operations.iter().all(|operation| operation.term.unwrap_or(0) == 0)
+        && run.operations().all(|operation| operation.term.unwrap_or(0) == 0)
 }
 
 /// Whether an operation is known to change the target's state. A user's own operation may be read-only.
-pub fn is_mutation(op: &Op) -> bool {
-    match &op.f {
+pub fn is_mutation(op: OpRef<'_>) -> bool {
+    match op.f {
         f if f.is_read() => false,
         // The resource behind a lock accepts or rejects an access, not the target.
         Function::Other(name) if name == "access" => false,
@@ -194,6 +197,6 @@ pub fn is_mutation(op: &Op) -> bool {
 }
 
 /// Whether an operation was acknowledged and changed something.
-fn acknowledged(operation: &Operation) -> bool {
-    operation.outcome == Outcome::Ok && is_mutation(&operation.op)
+fn acknowledged(operation: OperationRef<'_>) -> bool {
+    operation.outcome == Outcome::Ok && is_mutation(operation.op)
 }

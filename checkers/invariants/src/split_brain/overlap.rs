@@ -1,9 +1,9 @@
 //! Periods in which two nodes of a shard both reported that they lead. These are metrics, not violations.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use duress_checker_api::text;
-use duress_collections::{SharedSort, SortedMap};
 use duress_core::history::{Host, Time};
 
 use super::deaths;
@@ -34,8 +34,8 @@ impl Overlap {
             .map(|(at, report)| (at, &report.node, report.leads.then_some(report.term)))
             .collect();
         changes.extend(deaths(shard.run).map(|(at, node)| (at, node, None)));
-        changes.shared_sort_by_key(|(at, ..)| *at);
-        let mut leading: SortedMap<&Host, Option<u64>> = SortedMap::new();
+        changes.sort_by_key(|(at, ..)| *at);
+        let mut leading: BTreeMap<&Host, Option<u64>> = BTreeMap::new();
         let mut since = Time(0);
         for (at, node, term) in changes {
             self.extend(&leading, since, at);
@@ -49,7 +49,7 @@ impl Overlap {
     }
 
     /// Records `from..to` if two nodes were leading, as part of the previous period if it continues that.
-    fn extend(&mut self, leading: &SortedMap<&Host, Option<u64>>, from: Time, to: Time) {
+    fn extend(&mut self, leading: &BTreeMap<&Host, Option<u64>>, from: Time, to: Time) {
         let mut leaders = leading.iter();
         let (Some(a), Some(b)) = (leaders.next(), leaders.next()) else { return };
         if to <= from || (a.1.is_some() && a.1 == b.1) {

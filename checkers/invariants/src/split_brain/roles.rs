@@ -5,13 +5,13 @@
 //! A failover has only the first two. Unless the scenario declares shards, the writes must also share a key, because
 //! a sharded system legitimately has several leaders.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use duress_checker_api::stored_keys::{self, Key};
-use duress_checker_api::{Run, text};
-use duress_collections::SortedMap;
+use duress_checker_api::{RunView, text};
 use duress_core::history::observed::ROLE_POLLS;
-use duress_core::history::{EventKind, Host, Operation, Time};
+use duress_core::history::{EventKind, Host, OperationRef, Time};
 
 use super::shards::Shard;
 use super::{SplitBrainFindings, deaths};
@@ -49,20 +49,20 @@ pub(super) fn check(shard: &Shard<'_>, findings: &mut SplitBrainFindings) {
     if tenures.is_empty() {
         return;
     }
-    let mut by_node: SortedMap<&Host, Vec<usize>> = SortedMap::new();
+    let mut by_node: BTreeMap<&Host, Vec<usize>> = BTreeMap::new();
     for (index, tenure) in tenures.iter().enumerate() {
         by_node.entry(tenure.node).or_default().push(index);
     }
-    let tenure_of = |operation: &Operation| {
-        let own = by_node.get(operation.node.as_ref()?)?;
+    let tenure_of = |operation: OperationRef<'_>| {
+        let own = by_node.get(operation.node?)?;
         let started = own.partition_point(|index| tenures[*index].from <= operation.invoked_at());
         let index = own[started.checked_sub(1)?];
         (operation.completed_at()? <= tenures[index].until).then_some(index)
     };
 
-    let mut by_key: SortedMap<Key<'_>, Vec<Write>> = SortedMap::new();
+    let mut by_key: BTreeMap<Key<'_>, Vec<Write>> = BTreeMap::new();
     let mut followers_acknowledge = false;
-    for (index, operation) in run.operations.iter().enumerate() {
+    for (index, operation) in run.operations().enumerate() {
         if !shard.acknowledged(operation) || operation.term.is_some() || operation.op.is_probe() {
             continue;
         }
@@ -74,10 +74,10 @@ pub(super) fn check(shard: &Shard<'_>, findings: &mut SplitBrainFindings) {
         } else if shard.name.is_some() {
             by_key.entry(None).or_default().push(write);
         } else {
-            let mut keys: Vec<_> = stored_keys::written(&operation.op).collect();
+            let mut keys: Vec<_> = stored_keys::written_ref(operation.op).collect();
             if keys.is_empty() {
                 // An operation on a lock or a queue, for example.
-                keys.push(operation.op.key.as_ref());
+                keys.push(operation.op.key);
             }
             keys.into_iter().for_each(|key| by_key.entry(key).or_default().push(write));
         }
@@ -88,7 +88,7 @@ pub(super) fn check(shard: &Shard<'_>, findings: &mut SplitBrainFindings) {
     let (summary, mut lines) = describe(run, &tenures, writes);
     // If a client follows redirects without naming the responding node, its writes are attributed to its assigned node.
     // They then appear to be acknowledged by followers.
-    let names_the_node = run.operations.iter().any(|operation| match (&operation.client, &operation.node) {
+    let names_the_node = run.operations().any(|operation| match (operation.client, operation.node) {
         (Some(client), Some(node)) => client.node != *node,
         _ => false,
     });
@@ -108,12 +108,12 @@ pub(super) fn check(shard: &Shard<'_>, findings: &mut SplitBrainFindings) {
 }
 
 /// The first conflict among `writes`, which are in the order of their invocations.
-fn conflict(run: &Run<'_>, tenures: &[Tenure<'_>], writes: &[Write]) -> Option<Conflict> {
+fn conflict(run: &RunView<'_>, tenures: &[Tenure<'_>], writes: &[Write]) -> Option<Conflict> {
     // For each tenure, the write that completed first and the one that was invoked last.
-    let mut extremes: SortedMap<usize, (Write, Write)> = SortedMap::new();
+    let mut extremes: BTreeMap<usize, (Write, Write)> = BTreeMap::new();
     for write in writes {
         let (first, last) = extremes.entry(write.tenure).or_insert((*write, *write));
-        if run.spans[write.operation].completed < run.spans[first.operation].completed {
+        if run.span(write.operation).completed < run.span(first.operation).completed {
             *first = *write;
         }
         *last = *write;
@@ -133,7 +133,7 @@ fn conflict(run: &Run<'_>, tenures: &[Tenure<'_>], writes: &[Write]) -> Option<C
     Some(Conflict([before, middle, after]))
 }
 
-fn describe(run: &Run<'_>, tenures: &[Tenure<'_>], writes: [Write; 3]) -> (String, Vec<String>) {
+fn describe(run: &RunView<'_>, tenures: &[Tenure<'_>], writes: [Write; 3]) -> (String, Vec<String>) {
     let (a, b) = (&tenures[writes[0].tenure], &tenures[writes[1].tenure]);
     let (from, until) = (a.from.max(b.from), a.until.min(b.until));
     let summary = format!(
@@ -144,11 +144,11 @@ fn describe(run: &Run<'_>, tenures: &[Tenure<'_>], writes: [Write; 3]) -> (Strin
         b.role.escape_debug()
     );
     let line = |write: Write| {
-        let operation = &run.operations[write.operation];
+        let operation = run.operation(write.operation);
         let (node, at) = (tenures[write.tenure].node, operation.completed_at().unwrap_or_default());
-        format!("{node} acknowledged {} by {} at {at}.", operation.op, text::invoker(operation))
+        format!("{node} acknowledged {} by {} at {at}.", operation.op, text::invoker(&operation.cloned()))
     };
-    (summary, writes.map(line).into_iter().chain(text::faults(run, from, until)).collect())
+    (summary, writes.map(line).into_iter().chain(text::faults(&run.without_operations(), from, until)).collect())
 }
 
 /// The periods in which the roles of the shard's nodes are known, in the order in which they start.
@@ -156,7 +156,7 @@ fn tenures<'r>(shard: &Shard<'r>) -> Vec<Tenure<'r>> {
     let run = shard.run;
     let mut tenures: Vec<Tenure<'r>> = Vec::new();
     // For each node, its current tenure and the time of its latest poll.
-    let mut current: SortedMap<&Host, (usize, Time)> = SortedMap::new();
+    let mut current: BTreeMap<&Host, (usize, Time)> = BTreeMap::new();
     let mut polled = false;
     for event in run.events {
         match &event.kind {
@@ -180,12 +180,12 @@ fn tenures<'r>(shard: &Shard<'r>) -> Vec<Tenure<'r>> {
         return tenures;
     }
     // Nodes that report their own roles also put terms in their replies, which the other rules use.
-    if run.operations.iter().any(|operation| operation.term.is_some())
+    if run.operations().any(|operation| operation.term.is_some())
         || shard.reports().any(|(_, report)| report.term.is_some())
     {
         return Vec::new();
     }
-    let mut next_start: SortedMap<&Host, Time> = SortedMap::new();
+    let mut next_start: BTreeMap<&Host, Time> = BTreeMap::new();
     for tenure in tenures.iter_mut().rev() {
         let next = next_start.insert(tenure.node, tenure.from).unwrap_or(run.end);
         let died = deaths(run).filter(|(at, node)| *node == tenure.node && *at >= tenure.from).map(|(at, _)| at);

@@ -7,7 +7,6 @@
 mod overwrites;
 
 use duress_checker_api::isolation::Phenomenon;
-use duress_collections::SharedSort;
 
 use crate::anomaly::AnomalyEvidence;
 use crate::facts::{AccessRows, HistoryFacts, KeyVersion, UNREAD, UnorderedTail};
@@ -371,7 +370,7 @@ impl AccessPass<'_, '_> {
         if history.commits.is_empty() {
             return false;
         }
-        versions.shared_sort_by_key(|version| history.commits.get(self.facts.writer(*version) as usize));
+        versions.sort_by_key(|version| history.commits.get(self.facts.writer(*version) as usize));
         versions.windows(2).all(|pair| history.committed_before(self.facts.writer(pair[0]), self.facts.writer(pair[1])))
     }
 

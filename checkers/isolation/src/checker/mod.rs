@@ -11,7 +11,9 @@ use std::time::Duration;
 
 use duress_checker_api::isolation::{ISOLATION, Level, Levels};
 use duress_checker_api::unclear::{Property, check_supported};
-use duress_checker_api::{Budget, Checker, Deadline, Examination, Initial, Report, Run, Settings, Verdict, text};
+use duress_checker_api::{
+    Budget, Checker, Deadline, Examination, Initial, Reads, Report, Run, Settings, Verdict, text,
+};
 use duress_core::history::packed::{NumericHistory, NumericOperations};
 use duress_core::history::{Operation, Outcome, Value};
 use duress_core::plugin::{Opt, Opts};
@@ -83,6 +85,10 @@ impl Checker for SetTransactionChecker {
         self.examine(run, settings).into_report()
     }
 
+    fn reads(&self) -> Reads {
+        Reads::Workload
+    }
+
     fn examine(&self, run: &Run<'_>, settings: &Settings) -> Examination {
         SetCheckerAtLevel(Level::StrictSerializable).examine(run, settings)
     }
@@ -102,6 +108,10 @@ impl Checker for SetCheckerAtLevel {
 
     fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
         self.examine(run, settings).into_report()
+    }
+
+    fn reads(&self) -> Reads {
+        Reads::Workload
     }
 
     fn examine(&self, run: &Run<'_>, settings: &Settings) -> Examination {
@@ -163,6 +173,10 @@ impl Checker for TransactionChecker {
 
     fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
         self.examine(run, settings).into_report()
+    }
+
+    fn reads(&self) -> Reads {
+        Reads::Workload
     }
 
     fn examine(&self, run: &Run<'_>, settings: &Settings) -> Examination {

@@ -4,8 +4,9 @@
 //! Blanking the reads that are still open only removes constraints, so a violation without them refutes every
 //! completion. Otherwise the likeliest completion is checked, and its counterexample selects the next read to branch on.
 
+use std::collections::BTreeMap;
+
 use duress_checker_api::isolation::{Level, Levels, Order, Phenomenon};
-use duress_collections::SortedMap;
 
 use super::{Decision, Effort, Undecided, Verdict, evaluate};
 use crate::history::{NONE, StepOp, TransactionHistory, TransactionKind, TransactionOutcome};
@@ -37,12 +38,12 @@ struct Choice {
 struct Ambiguous {
     /// Every write has its own version. Open reads still have their `value`.
     history: TransactionHistory,
-    writes: SortedMap<u32, Writes>,
+    writes: BTreeMap<u32, Writes>,
     choices: Vec<Choice>,
     /// The choice of each register read, by transaction and step.
-    of_step: SortedMap<(u32, usize), usize>,
+    of_step: BTreeMap<(u32, usize), usize>,
     /// The choice of each list element, by its index in [`TransactionHistory::elements`].
-    of_element: SortedMap<u32, usize>,
+    of_element: BTreeMap<u32, usize>,
 }
 
 /// For each choice, the rank of the selected candidate; `None` while it is open.
@@ -167,7 +168,7 @@ impl Ambiguous {
         let distinct = read.history.writer.len();
         let values = separate_writes(read);
         let history = read.history.clone();
-        let mut writes: SortedMap<u32, Writes> =
+        let mut writes: BTreeMap<u32, Writes> =
             values[distinct..].iter().map(|value| (*value, Writes::default())).collect();
         writes.extend(restoring.iter().map(|value| (*value, Writes { plausible: vec![(0, NONE)], dirty: Vec::new() })));
         let intermediate = history.intermediate_versions();
@@ -187,7 +188,7 @@ impl Ambiguous {
                 writes.dirty.truncate(usize::from(writes.plausible.is_empty()));
             }
         }
-        let (of_step, of_element) = (SortedMap::new(), SortedMap::new());
+        let (of_step, of_element) = (BTreeMap::new(), BTreeMap::new());
         let mut ambiguous = Ambiguous { history, writes, choices: Vec::new(), of_step, of_element };
         match ambiguous.history.kind {
             TransactionKind::Register => ambiguous.register_choices(&values, restoring),
@@ -198,10 +199,10 @@ impl Ambiguous {
 
     fn register_choices(&mut self, values: &[u32], restoring: &[u32]) {
         let history = &mut self.history;
-        let initial: SortedMap<u32, u32> =
+        let initial: BTreeMap<u32, u32> =
             restoring.iter().map(|value| (history.key_of[*value as usize], *value)).collect();
         for reader in 0..history.len() as u32 {
-            let (mut own, now) = (SortedMap::new(), time(history, reader));
+            let (mut own, now) = (BTreeMap::new(), time(history, reader));
             for (at, step) in history.steps_mut(reader).iter_mut().enumerate() {
                 let value = match step.what {
                     StepOp::Write(version) => {
@@ -227,16 +228,16 @@ impl Ambiguous {
     fn list_choices(&mut self) {
         let history = &self.history;
         // Lists that share elements begin at the same index.
-        let mut lengths: SortedMap<u32, u32> = SortedMap::new();
+        let mut lengths: BTreeMap<u32, u32> = BTreeMap::new();
         for step in (0..history.len() as u32).flat_map(|reader| history.steps(reader)) {
             if let StepOp::List { from, length } = step.what {
                 let longest = lengths.entry(from).or_default();
                 *longest = length.max(*longest);
             }
         }
-        let mut known: SortedMap<(u32, usize), usize> = SortedMap::new();
+        let mut known: BTreeMap<(u32, usize), usize> = BTreeMap::new();
         for (from, length) in lengths {
-            let mut occurrences: SortedMap<u32, usize> = SortedMap::new();
+            let mut occurrences: BTreeMap<u32, usize> = BTreeMap::new();
             for (value, index) in history.list(from, length).iter().copied().zip(from..) {
                 let Some(writes) = self.writes.get(&value) else { continue };
                 let occurrence = *occurrences.entry(value).and_modify(|count| *count += 1).or_insert(1);

@@ -1,9 +1,10 @@
 //! Waives the anomalies that lie in a single read, by checking the history as if that read had returned nothing.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use duress_checker_api::isolation::Order;
 use duress_checker_api::isolation::Phenomenon::{self, *};
 use duress_checker_api::isolation::rules::Anomalies;
-use duress_collections::{SortedMap, SortedSet};
 
 use crate::history::{NONE, StepOp, TransactionHistory, TransactionOutcome};
 
@@ -16,10 +17,10 @@ pub(super) fn blank_reads(history: &mut TransactionHistory, allowed: Anomalies) 
         return Vec::new();
     }
     let intermediate = history.intermediate_versions();
-    let mut counts: SortedMap<Phenomenon, usize> = SortedMap::new();
+    let mut counts: BTreeMap<Phenomenon, usize> = BTreeMap::new();
     for reader in 0..history.len() as u32 {
         // Per key: the transaction's last write, and the version that its first remaining read ended with.
-        let (mut written, mut seen) = (SortedMap::new(), SortedMap::new());
+        let (mut written, mut seen) = (BTreeMap::new(), BTreeMap::new());
         for at in 0..history.steps(reader).len() {
             let step = history.steps(reader)[at];
             let versions = match &step.what {
@@ -43,7 +44,7 @@ pub(super) fn blank_reads(history: &mut TransactionHistory, allowed: Anomalies) 
                 writers.clone().any(|writer| writer == NONE as usize),
                 writers.any(is_aborted),
                 own.is_none() && !is_own && intermediate.get(last as usize) == Some(&true),
-                versions.iter().collect::<SortedSet<_>>().len() < versions.len(),
+                versions.iter().collect::<BTreeSet<_>>().len() < versions.len(),
                 own.is_none() && !is_own && seen.get(&step.key).is_some_and(|seen| *seen != last),
             ];
             let shown: Vec<Phenomenon> =

@@ -1,13 +1,14 @@
 //! The order of writes that follows from an assumed [`KeyOrder`] or from commit timestamps, derived from the raw steps.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use duress_checker_api::isolation::KeyOrder;
-use duress_collections::{SharedSort, SortedMap, SortedSet};
 
 use super::{VerifyResult, require};
 use crate::history::{NONE, StepOp, TransactionHistory, TransactionOutcome};
 
 /// Pairs of an earlier and a later writer of one key. [`NONE`] stands for the initial state.
-pub(super) type WriterPairs = SortedSet<(u32, u32)>;
+pub(super) type WriterPairs = BTreeSet<(u32, u32)>;
 
 fn uses_real_time(history: &TransactionHistory) -> bool {
     history.key_order == KeyOrder::Linearizable && history.timed
@@ -57,7 +58,7 @@ pub(super) fn assumed_pairs(history: &TransactionHistory, included: impl Fn(u32)
     let info = |transaction: u32| history.transactions[transaction as usize];
     let counts = |at: u32| at != NONE && included(at) && info(at).end != TransactionOutcome::Aborted;
     // The accesses of each key, and of each session unless real time orders them all.
-    let mut groups: SortedMap<(u32, u32), Vec<Access>> = SortedMap::new();
+    let mut groups: BTreeMap<(u32, u32), Vec<Access>> = BTreeMap::new();
     for transaction in (0..history.len() as u32).filter(|at| counts(*at)) {
         let session = if uses_real_time(history) { 0 } else { info(transaction).session };
         for step in history.steps(transaction) {
@@ -79,7 +80,7 @@ pub(super) fn assumed_pairs(history: &TransactionHistory, included: impl Fn(u32)
         let mut by_end: Vec<&Access> =
             group.iter().filter(|access| info(access.transaction).end == TransactionOutcome::Committed).collect();
         if uses_real_time(history) {
-            by_end.shared_sort_by_key(|access| info(access.transaction).completed);
+            by_end.sort_by_key(|access| info(access.transaction).completed);
         }
         let preceding =
             |later: &Access| by_end.partition_point(|a| precedes(history, a.transaction, later.transaction));
@@ -100,7 +101,7 @@ pub(super) fn required_pairs(history: &TransactionHistory, transactions: &[u32])
         let writes = history.steps(transaction).iter().filter(|step| matches!(step.what, StepOp::Write(_)));
         writes.map(|step| step.key).collect()
     };
-    let keys: SortedMap<u32, SortedSet<u32>> = transactions.iter().map(|at| (*at, written(*at))).collect();
+    let keys: BTreeMap<u32, BTreeSet<u32>> = transactions.iter().map(|at| (*at, written(*at))).collect();
     let mut pairs = assumed_pairs(history, |transaction| keys.contains_key(&transaction));
     for (a, own) in &keys {
         let later = keys.iter().filter(|(b, other)| history.committed_before(*a, **b) && !own.is_disjoint(other));

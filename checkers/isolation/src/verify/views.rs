@@ -4,10 +4,10 @@
 //! to a read commits no later than the writer whose value the read returned, and one commit order satisfies all
 //! these constraints. A list must contain the appends of every visible writer.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
 use duress_checker_api::isolation::{Level, Order};
-use duress_collections::{SortedMap, SortedSet};
 
 use super::{Refuted, key_orders, returned, writers};
 use crate::history::{NONE, StepOp, TransactionHistory, TransactionKind, TransactionOutcome, TransactionStep};
@@ -29,8 +29,8 @@ impl TransactionHistory {
         if !Level::Causal.implied().contains(level) || !level.implied().contains(Level::MonotonicAtomicView) {
             return Ok(false);
         }
-        let final_writes = SortedMap::new();
-        match (Axioms { history: self, until, final_writes, before: vec![SortedSet::new(); self.len()] }).check(level) {
+        let final_writes = BTreeMap::new();
+        match (Axioms { history: self, until, final_writes, before: vec![BTreeSet::new(); self.len()] }).check(level) {
             Ok(()) => Ok(true),
             Err(Stop::OutOfTime) => Ok(false),
             Err(Stop::Refuted(reason)) => Err(Refuted(reason)),
@@ -42,9 +42,9 @@ struct Axioms<'h> {
     history: &'h TransactionHistory,
     until: Option<Instant>,
     /// The last version that a transaction wrote to a key.
-    final_writes: SortedMap<(u32, u32), u32>,
+    final_writes: BTreeMap<(u32, u32), u32>,
     /// Per transaction: the transactions that must commit before it.
-    before: Vec<SortedSet<u32>>,
+    before: Vec<BTreeSet<u32>>,
 }
 
 impl Axioms<'_> {
@@ -72,7 +72,7 @@ impl Axioms<'_> {
         let (causes, order) = (self.before.clone(), self.commit_order()?);
         for reader in 0..history.len() as u32 {
             let steps = history.steps(reader);
-            let mut visible = SortedSet::new();
+            let mut visible = BTreeSet::new();
             if level.implied().contains(Level::ReadAtomic) {
                 visible = self.observed(reader, steps);
             }
@@ -107,7 +107,7 @@ impl Axioms<'_> {
             }
         }
         self.in_time()?;
-        let listed: SortedSet<u32> = longest.iter().copied().flatten().copied().collect();
+        let listed: BTreeSet<u32> = longest.iter().copied().flatten().copied().collect();
         let adjacent = longest.iter().flat_map(|list| list.windows(2)).map(|pair| (pair[0], pair[1]));
         let unlisted = self.final_writes.iter().filter(|(_, version)| !listed.contains(version));
         let last = unlisted.filter_map(|((_, key), version)| Some((*longest[*key as usize].last()?, *version)));
@@ -122,9 +122,9 @@ impl Axioms<'_> {
 
     /// Checks the reads to which part of `session` is visible: its own, or, given the direct causes of each
     /// transaction and an order that respects them, those of its whole causal future.
-    fn session(&mut self, session: &[u32], causal: Option<(&[SortedSet<u32>], &[u32])>) -> Result<(), Stop> {
+    fn session(&mut self, session: &[u32], causal: Option<(&[BTreeSet<u32>], &[u32])>) -> Result<(), Stop> {
         let history = self.history;
-        let mut writers_of: SortedMap<u32, Vec<u32>> = SortedMap::new();
+        let mut writers_of: BTreeMap<u32, Vec<u32>> = BTreeMap::new();
         for writer in session {
             for step in history.steps(*writer).iter().filter(|step| matches!(step.what, StepOp::Write(_))) {
                 writers_of.entry(step.key).or_default().push(*writer);
@@ -155,7 +155,7 @@ impl Axioms<'_> {
     }
 
     /// The other transactions whose writes some steps of `reader` returned.
-    fn observed(&self, reader: u32, steps: &[TransactionStep]) -> SortedSet<u32> {
+    fn observed(&self, reader: u32, steps: &[TransactionStep]) -> BTreeSet<u32> {
         writers(self.history, steps).filter(|writer| ![reader, NONE].contains(writer)).collect()
     }
 

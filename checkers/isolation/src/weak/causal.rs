@@ -4,8 +4,6 @@
 //! Chains are processed in batches, so memory does not grow with the number of sessions. O(micro-operations × chains)
 //! at worst.
 
-use duress_collections::SharedSort;
-
 use super::WeakLevelResult;
 use super::deadline::Deadline;
 use crate::components::Components;
@@ -186,7 +184,7 @@ pub(crate) fn force(
     drop(components);
     let positions = chains(facts);
     let mut members: Vec<u32> = (0..positions.len() as u32).filter(|at| facts.committed[*at as usize]).collect();
-    members.sort_by_number(|member| positions[*member as usize].0.into());
+    members.sort_by_cached_key(|member| positions[*member as usize].0);
     let batch_of = |member: u32| positions[member as usize].0 / CHAINS_PER_BATCH as u32;
     let mut clocks: Vec<Clock> = vec![[0; CHAINS_PER_BATCH]; graph.nodes()];
     let mut writers = Vec::new();

@@ -15,7 +15,6 @@ pub(crate) mod deadline;
 use std::time::Instant;
 
 use duress_checker_api::isolation::Level;
-use duress_collections::SharedSort;
 
 use self::deadline::Deadline;
 use crate::components::Components;
@@ -303,7 +302,7 @@ impl ForcedEdgeSearch<'_, '_> {
         let facts = self.facts;
         let history = facts.history;
         let mut order: Vec<u32> = (0..history.len() as u32).filter(|at| facts.committed[*at as usize]).collect();
-        order.sort_by_number(|at| history.transactions[*at as usize].session.into());
+        order.sort_by_cached_key(|at| history.transactions[*at as usize].session);
         // key → session, its last writer, and the version written
         let mut last = vec![(NONE, NONE, NONE); history.keys as usize];
         for transaction in order {

@@ -1,9 +1,10 @@
 //! Decodes a history into independent partitions of calls.
 
+use std::collections::BTreeMap;
+
 use duress_checker_api::nil_reads::Reads;
 use duress_checker_api::values::ValueInterner;
 use duress_checker_api::{Initial, Run};
-use duress_collections::SortedMap;
 use duress_core::history::{KnownEffect, Operation, Process, Value};
 
 use crate::object::{DecodedCall, Object, ObjectPartition, SYNTHETIC, early_count, with_prefix};
@@ -85,7 +86,7 @@ struct ObjectNames<'h> {
     named: Option<&'h Operation>,
     nameless: Option<&'h Operation>,
     /// The first name used by each process. `several` is set if any process uses another.
-    users: SortedMap<Process, &'h Value>,
+    users: BTreeMap<Process, &'h Value>,
     several: bool,
 }
 

@@ -10,7 +10,7 @@ pub(crate) mod shrink;
 
 use duress_checker_api::initial::INITIAL;
 use duress_checker_api::unclear::{Property, check_supported};
-use duress_checker_api::{Checker, Deadline, Examination, Initial, Report, Run, Settings};
+use duress_checker_api::{Checker, Deadline, Examination, Initial, Reads, Report, Run, Settings};
 use duress_core::plugin::{Opt, Opts};
 
 use self::calls::Partition;
@@ -45,6 +45,10 @@ impl<O: Object + Copy + 'static> Checker for Linearizable<O> {
 
     fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
         self.examine(run, settings).into_report()
+    }
+
+    fn reads(&self) -> Reads {
+        Reads::Workload
     }
 
     fn examine(&self, history: &Run<'_>, settings: &Settings) -> Examination {

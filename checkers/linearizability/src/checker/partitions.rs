@@ -2,7 +2,6 @@
 
 use duress_checker_api::nil_reads::Reads;
 use duress_checker_api::{Deadline, Examination, Initial, Run, Settings, Verdict, operation, text};
-use duress_collections::SharedSort;
 use duress_core::history::{Operation, Value};
 
 use super::calls::{Calls, Partition};
@@ -150,7 +149,7 @@ fn core(calls: &dyn Calls, answer: &PartitionVerdict, unknown: bool, limits: Par
 }
 
 fn describe_alternatives(operation: &Operation, mut values: Vec<&Value>) -> Option<String> {
-    values.shared_sort();
+    values.sort();
     let values: Vec<String> = values.into_iter().map(Value::to_string).collect();
     let (description, legal) =
         (explain::describe_operation(operation), text::pluralize(values.len(), "Legal result", "Legal results"));

@@ -7,10 +7,10 @@
 //! A call in progress at that return may owe its result to a later, removed call. Only failures up to that return, the
 //! horizon, count.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use duress_checker_api::Deadline;
-use duress_collections::{SharedSort, SortedMap};
 use duress_core::ddmin;
 
 use super::calls::{Calls, Interval};
@@ -106,7 +106,7 @@ fn reduce(reduction: &Reduction<'_>, mut core: Core) -> Core {
         }
     }
     let classes = subject.select(entries).classes();
-    let mut groups: SortedMap<u64, Vec<usize>> = SortedMap::new();
+    let mut groups: BTreeMap<u64, Vec<usize>> = BTreeMap::new();
     for at in &core.calls {
         if let Some(class) = classes[*at] {
             groups.entry(class).or_default().push(*at);
@@ -114,7 +114,7 @@ fn reduce(reduction: &Reduction<'_>, mut core: Core) -> Core {
     }
     // Remove the oldest groups first: a failure usually depends on nearby calls.
     let mut groups: Vec<Vec<usize>> = groups.into_values().collect();
-    groups.shared_sort_by_key(|group| group.first().copied());
+    groups.sort_by_key(|group| group.first().copied());
     ddmin::minimize(groups, |cuts| {
         cuts.take_while(|_| !limit.passed()).position(|cut| {
             let smaller = reduction.refute(without(&core.calls, cut.removed().concat()));

@@ -1,6 +1,6 @@
 //! A user-defined model as a checker plugin.
 
-use duress_checker_api::{Checker, Examination, Report, Run, Settings};
+use duress_checker_api::{Checker, Examination, Reads, Report, Run, Settings};
 
 use super::adapter::{Adapter, DecodeInput, DecodeOutput};
 use super::model::Model;
@@ -63,6 +63,10 @@ impl<M: Model> Checker for ModelChecker<M> {
 
     fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
         self.examine(run, settings).into_report()
+    }
+
+    fn reads(&self) -> Reads {
+        Reads::Workload
     }
 
     fn examine(&self, run: &Run<'_>, settings: &Settings) -> Examination {

@@ -38,7 +38,6 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use duress_checker_api::{Budget, Deadline, Limit, RegisterOp};
-use duress_collections::SharedSort;
 
 use self::key_search::{KeyChecker, map_indices};
 use self::sort::PARALLEL_THRESHOLD;
@@ -125,7 +124,7 @@ pub fn check(history: &History, budget: &Budget, certify: bool) -> Vec<KeyAnswer
     };
     let mut answers: Vec<(u32, KeyAnswer)> =
         if count < PARALLEL_THRESHOLD { work() } else { rayon::broadcast(|_| work()).into_iter().flatten().collect() };
-    answers.shared_sort_by_key(|(key, _)| *key);
+    answers.sort_by_key(|(key, _)| *key);
     let mut parked = parked.into_inner().unwrap_or_default();
     // Parked searches keep their memory shares.
     let solo_memory = budget.memory_bytes - share * MAX_PARKED;

@@ -2,7 +2,9 @@
 
 use duress_checker_api::appends::reported_by_append;
 use duress_checker_api::initial::INITIAL;
-use duress_checker_api::{Budget, Checker, Class, Deadline, Examination, Initial, Report, Run, Settings, Verdict};
+use duress_checker_api::{
+    Budget, Checker, Class, Deadline, Examination, Initial, Reads, Report, Run, Settings, Verdict,
+};
 use duress_core::history::{Function, Operation, Value};
 use duress_core::plugin::{Opt, Opts};
 
@@ -36,6 +38,10 @@ impl Checker for KeyValueDispatch {
 
     fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
         self.examine(run, settings).into_report()
+    }
+
+    fn reads(&self) -> Reads {
+        Reads::Operations
     }
 
     fn examine(&self, run: &Run<'_>, settings: &Settings) -> Examination {

@@ -1,8 +1,9 @@
 //! Decodes and shrinks histories of locks.
 
+use std::collections::BTreeMap;
+
 use duress_checker_api::operation::{acquires, token, validate_lock_result};
 use duress_checker_api::values::ValueInterner;
-use duress_collections::SortedMap;
 use duress_core::history::{KnownEffect, Operation, Value};
 
 use super::unsupported;
@@ -72,7 +73,7 @@ impl Object for Locks {
         if self.0 == Discipline::Anyone {
             return Some(vec![Vec::new(), vec![LockOp::Acquire(u64::MAX)]]);
         }
-        let mut releases: SortedMap<u64, usize> = SortedMap::new();
+        let mut releases: BTreeMap<u64, usize> = BTreeMap::new();
         for entry in entries {
             if let LockOp::Release(process) = entry.op {
                 *releases.entry(process).or_default() += 1;
@@ -148,7 +149,7 @@ impl Object for Locks {
             return vec![None; entries.len()];
         }
         // For each process: its present hold's class, its depth, and whether that is known.
-        let mut holds: SortedMap<u64, (u64, i64, bool)> = SortedMap::new();
+        let mut holds: BTreeMap<u64, (u64, i64, bool)> = BTreeMap::new();
         let mut classes = Vec::with_capacity(entries.len());
         for (at, entry) in entries.iter().enumerate() {
             let (process, change) = match entry.op {

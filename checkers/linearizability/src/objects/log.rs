@@ -1,10 +1,10 @@
 //! Decodes and searches histories of append-only logs.
 
+use std::collections::BTreeMap;
 use std::marker::PhantomData;
 
 use duress_checker_api::Deadline;
 use duress_checker_api::values::{NIL, ValueInterner};
-use duress_collections::SortedMap;
 use duress_core::history::{Function, KnownEffect, Operation, Value};
 
 use super::unsupported;
@@ -102,14 +102,14 @@ impl Object for Logs {
 
 /// The element that the calls report at each offset.
 struct OffsetClaims {
-    elements: SortedMap<u64, u32>,
+    elements: BTreeMap<u64, u32>,
     /// The offsets of elements that were appended once.
-    offsets: SortedMap<u32, u64>,
+    offsets: BTreeMap<u32, u64>,
 }
 
 impl OffsetClaims {
     fn from_entries(entries: &Entries<Log>) -> Result<OffsetClaims, MonitorVerdict> {
-        let mut claimed: SortedMap<u64, (u32, usize)> = SortedMap::new();
+        let mut claimed: BTreeMap<u64, (u32, usize)> = BTreeMap::new();
         let mut longest: Option<(usize, &Vec<u32>)> = None;
         let conflict = |mut calls: Vec<usize>| {
             calls.sort_unstable();
@@ -155,7 +155,7 @@ impl OffsetClaims {
                 }
             }
         }
-        let mut appended: SortedMap<u32, bool> = SortedMap::new();
+        let mut appended: BTreeMap<u32, bool> = BTreeMap::new();
         for entry in entries {
             if let LogOp::Append(element) = entry.op {
                 appended.entry(element).and_modify(|once| *once = false).or_insert(true);

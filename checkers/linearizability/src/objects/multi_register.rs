@@ -1,10 +1,9 @@
 //! Several registers that are read and written together, atomically.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 
 use duress_checker_api::values::{NIL, ValueInterner};
 use duress_checker_api::{Deadline, RegisterOp};
-use duress_collections::SortedMap;
 use duress_core::history::{Function, KnownEffect, Operation, Value};
 
 use super::unsupported;
@@ -144,7 +143,7 @@ impl Object for MultiRegisters {
         proofs::per_register(entries, |entry| {
             let mut reported = entry.returned.iter().flat_map(|(_, seen)| seen);
             // Each register's observed value before the call, and its value afterwards.
-            let mut registers: SortedMap<u32, (Option<u32>, Option<u32>)> = SortedMap::new();
+            let mut registers: BTreeMap<u32, (Option<u32>, Option<u32>)> = BTreeMap::new();
             for step in &entry.op {
                 match step {
                     Step::Read(register) => {
@@ -220,7 +219,7 @@ impl Object for MultiRegisters {
             }
         }
         let mut parts: Vec<ObjectPartition<MultiRegister>> = Vec::new();
-        let mut by_group: SortedMap<u32, usize> = SortedMap::new();
+        let mut by_group: BTreeMap<u32, usize> = BTreeMap::new();
         for (entry, source) in part.entries.into_iter().zip(part.sources) {
             let Some(first) = entry.op.first() else { continue };
             let at = *by_group.entry(groups.find(register(first))).or_insert_with(|| {
@@ -284,7 +283,7 @@ fn postponed(
     entries: &Entries<MultiRegister>,
 ) -> Vec<Entry<Vec<Step>, ReadResults>> {
     // Per register: the return times of its writes, ascending, each with the latest invocation so far.
-    let mut changes: SortedMap<u32, Vec<(u64, u64)>> = SortedMap::new();
+    let mut changes: BTreeMap<u32, Vec<(u64, u64)>> = BTreeMap::new();
     for entry in entries {
         for (step, (end, _)) in entry.op.iter().zip(entry.returned.iter().cycle()) {
             if let Step::Write(register, _) = step {
@@ -314,7 +313,7 @@ fn postponed(
 
 /// Disjoint sets of registers.
 #[derive(Default)]
-struct RegisterGroups(SortedMap<u32, u32>);
+struct RegisterGroups(BTreeMap<u32, u32>);
 
 impl RegisterGroups {
     fn find(&mut self, register: u32) -> u32 {

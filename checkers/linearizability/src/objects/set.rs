@@ -3,12 +3,11 @@
 //! Without whole-set reads, each element is checked as a Boolean register. A grow-only set with unique adds and
 //! whole-set reads is checked by layers (see [`Sets::monitor`]).
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use duress_checker_api::values::{NIL, ValueInterner};
 use duress_checker_api::{Deadline, RegisterOp};
-use duress_collections::{SharedSort, SortedMap};
 use duress_core::history::{Function, KnownEffect, Operation, Value};
 
 use super::unsupported;
@@ -147,7 +146,7 @@ impl Object for Sets {
         if part.entries.iter().any(|entry| entry.op == SetOp::Read) {
             return vec![part];
         }
-        let mut parts: SortedMap<u32, ObjectPartition<Set>> = SortedMap::new();
+        let mut parts: BTreeMap<u32, ObjectPartition<Set>> = BTreeMap::new();
         for (entry, source) in part.entries.into_iter().zip(part.sources) {
             let Some(element) = element(&entry.op) else { continue };
             let empty = || ObjectPartition { key: part.key.clone(), entries: Vec::new(), sources: Vec::new() };
@@ -163,7 +162,7 @@ impl Object for Sets {
     /// result, and so on, with unobserved adds last. The history is linearizable exactly if no call returned before a
     /// call of an earlier layer was invoked. An indeterminate add took effect if its element was read.
     fn monitor(&self, entries: &Entries<Set>) -> Option<MonitorVerdict> {
-        let mut added: SortedMap<u32, usize> = SortedMap::new();
+        let mut added: BTreeMap<u32, usize> = BTreeMap::new();
         let mut reads: Vec<(usize, &BTreeSet<u32>)> = Vec::new();
         for (at, entry) in entries.iter().enumerate() {
             match (&entry.op, &entry.returned) {
@@ -176,7 +175,7 @@ impl Object for Sets {
                 _ => return None,
             }
         }
-        reads.shared_sort_by_key(|(at, elements)| (elements.len(), *at));
+        reads.sort_by_key(|(at, elements)| (elements.len(), *at));
         let conflict = |calls: Vec<usize>, rule| {
             let mut calls = calls;
             calls.sort_unstable();

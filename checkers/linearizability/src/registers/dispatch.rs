@@ -1,7 +1,7 @@
 //! Chooses the register checker that gives the best explanation for a history.
 
 use duress_checker_api::initial::INITIAL;
-use duress_checker_api::{Checker, Examination, Initial, RegisterOp, Report, Run, Settings};
+use duress_checker_api::{Checker, Examination, Initial, RegisterOp, Report, Run, RunView, Settings};
 use duress_core::plugin::{Opt, Opts};
 
 use crate::checker::Linearizable;
@@ -38,15 +38,19 @@ impl Checker for RegisterDispatch {
     }
 
     fn examine(&self, run: &Run<'_>, settings: &Settings) -> Examination {
-        let is_supported = |op| match RegisterOp::from_op(op) {
+        self.examine_view(&run.into(), settings)
+    }
+
+    fn examine_view(&self, run: &RunView<'_>, settings: &Settings) -> Examination {
+        let is_supported = |op| match RegisterOp::from_ref(op) {
             Some(RegisterOp::Cas { .. }) => self.0.cas,
             found => found.is_some(),
         };
         // The generic checker reports unsupported operations consistently across models.
         let unknown = settings.initial == Initial::Any;
-        if run.foreign || unknown || !run.operations.iter().all(|operation| is_supported(&operation.op)) {
-            return Linearizable(self.0).examine(run, settings);
+        if run.foreign || unknown || !run.operations().all(|operation| is_supported(operation.op)) {
+            return Linearizable(self.0).examine_view(run, settings);
         }
-        super::Linearizable::default().examine(run, settings).renamed(self.name()).with_input(self.name())
+        super::Linearizable::default().examine_view(run, settings).renamed(self.name()).with_input(self.name())
     }
 }

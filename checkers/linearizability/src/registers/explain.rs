@@ -1,7 +1,7 @@
 //! Explains why a window of operations is not linearizable, using only facts that the window shows.
 
-use duress_checker_api::{RegisterOp, Run, text};
-use duress_core::history::{Operation, Outcome, Time, Value};
+use duress_checker_api::{RegisterOp, RunView, text};
+use duress_core::history::{OperationRef, Outcome, Time, Value};
 
 use super::history::{KeyHistory, Symbol, observed_value, written_value};
 use super::shrink::{Member, Window};
@@ -19,7 +19,7 @@ pub(super) struct WindowExplanation {
 }
 
 /// Renders a window as a counterexample.
-pub(super) fn render(run: &Run<'_>, history: &KeyHistory<'_>, window: &Window) -> WindowExplanation {
+pub(super) fn render(run: &RunView<'_>, history: &KeyHistory<'_>, window: &Window) -> WindowExplanation {
     let explainer = WindowExplainer { run, history, window };
     let sentence = explainer.sentence();
     let mut lines = vec![explainer.heading()];
@@ -37,19 +37,19 @@ pub(super) fn render(run: &Run<'_>, history: &KeyHistory<'_>, window: &Window) -
     }
     let from = rows.iter().map(|row| row.invoked.1).min().unwrap_or_default();
     let to = explainer.operation(window.stuck).completed_at().unwrap_or(run.end);
-    lines.extend(text::faults(run, from, to));
+    lines.extend(text::faults(&run.without_operations(), from, to));
     WindowExplanation { sentence, lines }
 }
 
 struct WindowExplainer<'t> {
-    run: &'t Run<'t>,
+    run: &'t RunView<'t>,
     history: &'t KeyHistory<'t>,
     window: &'t Window,
 }
 
 impl WindowExplainer<'_> {
-    fn operation(&self, entry: usize) -> &Operation {
-        &self.run.operations[self.history.operations[entry]]
+    fn operation(&self, entry: usize) -> OperationRef<'_> {
+        self.run.operation(self.history.operations[entry])
     }
 
     fn value(&self, symbol: Symbol) -> &Value {
@@ -90,11 +90,11 @@ impl WindowExplainer<'_> {
     /// "process 4 on c1 read r3 = 5 from n2".
     fn observed(&self, entry: usize, seen: Symbol) -> String {
         let operation = self.operation(entry);
-        let at = operation.node.as_ref().map_or(String::new(), |node| format!(" from {node}"));
-        let (invoker, key, value) = (text::invoker(operation), self.history.key, self.value(seen));
-        match RegisterOp::from_op(&operation.op) {
+        let at = operation.node.map_or(String::new(), |node| format!(" from {node}"));
+        let (invoker, key, value) = (text::invoker(&operation.cloned()), self.history.key, self.value(seen));
+        match RegisterOp::from_ref(operation.op) {
             Some(RegisterOp::Cas { to, .. }) if operation.outcome == Outcome::Ok => {
-                let by = operation.node.as_ref().map_or(String::new(), |node| format!(" at {node}"));
+                let by = operation.node.map_or(String::new(), |node| format!(" at {node}"));
                 format!("{invoker} found {key} = {value}{by} and set it to {to}")
             }
             _ => format!("{invoker} read {key} = {value}{at}"),
@@ -104,13 +104,13 @@ impl WindowExplainer<'_> {
     /// "the write of 7 by process 2 on c1".
     fn describe_write(&self, entry: usize) -> String {
         let operation = self.operation(entry);
-        let update = match RegisterOp::from_op(&operation.op) {
+        let update = match RegisterOp::from_ref(operation.op) {
             Some(RegisterOp::Cas { from, to }) => format!("cas {from} -> {to}"),
             Some(RegisterOp::Write(value)) => format!("write of {value}"),
             _ => operation.op.to_string(),
         };
-        let by = operation.node.as_ref().map_or(String::new(), |node| format!(" by {node}"));
-        format!("the {update} from {} was acknowledged{by}", text::invoker(operation))
+        let by = operation.node.map_or(String::new(), |node| format!(" by {node}"));
+        format!("the {update} from {} was acknowledged{by}", text::invoker(&operation.cloned()))
     }
 
     /// The time from the end of one operation to the beginning of a later one.
@@ -123,12 +123,12 @@ impl WindowExplainer<'_> {
     fn unwritten(&self, observer: usize, seen: Symbol) -> Option<String> {
         let value = self.value(seen);
         let before = self.operation(observer).completed_at().unwrap_or(Time(u64::MAX));
-        let setters: Vec<&Operation> = self
+        let setters: Vec<OperationRef<'_>> = self
             .history
             .all
             .iter()
-            .map(|at| &self.run.operations[*at])
-            .filter(|o| RegisterOp::from_op(&o.op).is_some_and(|op| op.written_value() == Some(value)))
+            .map(|at| self.run.operation(*at))
+            .filter(|o| RegisterOp::from_ref(o.op).is_some_and(|op| op.written_value() == Some(value)))
             .collect();
         if seen == self.history.initial
             || setters.iter().any(|o| o.invoked_at() <= before && o.outcome != Outcome::Fail)
@@ -148,7 +148,7 @@ impl WindowExplainer<'_> {
     /// Explains a read of a value that an acknowledged update had overwritten.
     fn overwritten(&self, observer: usize, seen: Symbol) -> Option<String> {
         let setters = self.members().filter(|e| written_value(&self.history.entries[*e]) == Some(seen));
-        let last = setters.max_by_key(|e| self.run.spans[self.history.operations[*e]].completed.unwrap_or(usize::MAX));
+        let last = setters.max_by_key(|e| self.run.span(self.history.operations[*e]).completed.unwrap_or(usize::MAX));
         let newer = self
             .members()
             .filter(|w| written_value(&self.history.entries[*w]).is_some_and(|value| value != seen))
@@ -160,7 +160,7 @@ impl WindowExplainer<'_> {
 
     /// Explains two successful CAS operations from a value that was written once.
     fn double_cas(&self, observer: usize, seen: Symbol) -> Option<String> {
-        let is_cas = |e: usize| matches!(RegisterOp::from_op(&self.operation(e).op), Some(RegisterOp::Cas { .. }));
+        let is_cas = |e: usize| matches!(RegisterOp::from_ref(self.operation(e).op), Some(RegisterOp::Cas { .. }));
         let other = self.members().find(|e| {
             *e != observer && is_cas(*e) && self.seen(*e) == Some(seen) && self.operation(*e).outcome == Outcome::Ok
         })?;
@@ -170,12 +170,12 @@ impl WindowExplainer<'_> {
         if !once || !is_cas(observer) {
             return None;
         }
-        let (first, second) = (&self.operation(other).op, &self.operation(observer).op);
+        let (first, second) = (self.operation(other).op, self.operation(observer).op);
         let value = self.value(seen);
         Some(format!(
             "{first} (from {}) and {second} (from {}) both succeeded, but the register held {value} only once.",
-            text::invoker(self.operation(other)),
-            text::invoker(self.operation(observer)),
+            text::invoker(&self.operation(other).cloned()),
+            text::invoker(&self.operation(observer).cloned()),
         ))
     }
 
@@ -185,7 +185,7 @@ impl WindowExplainer<'_> {
             .members()
             .filter(|e| {
                 self.precedes(*e, observer)
-                    && matches!(RegisterOp::from_op(&self.operation(*e).op), Some(RegisterOp::Read))
+                    && matches!(RegisterOp::from_ref(self.operation(*e).op), Some(RegisterOp::Read))
             })
             .filter_map(|e| Some((e, self.seen(e)?)))
             .filter(|(_, other)| *other != seen)
@@ -213,19 +213,19 @@ impl WindowExplainer<'_> {
 
     fn row(&self, member: &Member) -> Row {
         let at = self.history.operations[member.entry];
-        let (operation, span) = (&self.run.operations[at], self.run.spans[at]);
-        let host = operation.client.as_ref().map_or("-".into(), |client| client.host.to_string());
-        let requested = operation.client.as_ref().map(|client| &client.node);
-        let node = operation.node.as_ref().or(requested).map_or("-".into(), ToString::to_string);
+        let (operation, span) = (self.run.operation(at), self.run.span(at));
+        let host = operation.client.map_or("-".into(), |client| client.host.to_string());
+        let requested = operation.client.map(|client| &client.node);
+        let node = operation.node.or(requested).map_or("-".into(), ToString::to_string);
         let mut op = operation.op.to_string();
         if member.blind {
             op.push_str(" *");
         }
         let indeterminate = operation.outcome == Outcome::Info;
-        let result = match &operation.error {
+        let result = match operation.error {
             Some(_) if indeterminate => format!("info: {}", operation.error_name().unwrap_or("unnamed")),
             _ if indeterminate => "info".into(),
-            _ => match (&operation.result, RegisterOp::from_op(&operation.op)) {
+            _ => match (operation.result, RegisterOp::from_ref(operation.op)) {
                 (Some(value), Some(RegisterOp::Read)) => value.to_string(),
                 _ => "ok".into(),
             },

@@ -1,13 +1,13 @@
 //! A run's operations, key by key, as entries of the search.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::fmt;
 
-use duress_checker_api::{Initial, RegisterOp, Run};
-use duress_collections::{SharedSort, SortedMap};
-use duress_core::history::{KnownEffect, Value};
+use duress_checker_api::{RegisterOp, RunView};
+use duress_core::history::{Conventions, KnownEffect, OperationRef, Value};
+use foldhash::{HashMap, HashMapExt};
 
-use crate::models::register::{Register, RegisterRet};
+use crate::models::register::RegisterRet;
 use crate::pipeline::KeyIndex;
 use crate::search::Entry;
 
@@ -25,18 +25,9 @@ pub(super) struct KeyHistory<'r> {
     /// Each entry's index among the run's operations.
     pub(super) operations: Vec<usize>,
     /// All operations on this key, among the run's operations.
-    pub(super) all: Vec<usize>,
+    pub(super) all: &'r [usize],
     pub(super) values: Vec<Value>,
     pub(super) initial: Symbol,
-    /// The number of indeterminate writes and CAS operations.
-    pub(super) indeterminate: usize,
-}
-
-impl KeyHistory<'_> {
-    /// How many entries returned.
-    pub(super) fn completed(&self) -> usize {
-        self.entries.iter().filter(|entry| entry.returned.is_some()).count()
-    }
 }
 
 /// A register's name, or `None` if the history has only one.
@@ -53,76 +44,102 @@ impl fmt::Display for Key<'_> {
     }
 }
 
+/// The operations on one register. Its [`KeyHistory`] exists only while it is searched.
+pub(super) struct KeyOperations<'r> {
+    pub(super) key: Key<'r>,
+    /// Indices among the run's operations.
+    pub(super) all: Vec<usize>,
+    /// How many entries return.
+    pub(super) completed: usize,
+}
+
 /// A run's register operations, grouped by key.
-pub(super) struct KeyedHistories<'r> {
+#[derive(Default)]
+pub(super) struct KeyedOperations<'r> {
     /// Sorted by key.
-    pub(super) keys: Vec<KeyHistory<'r>>,
+    pub(super) keys: Vec<KeyOperations<'r>>,
+    /// The number of indeterminate writes and CAS operations.
+    pub(super) indeterminate: usize,
     /// The number of operations omitted because their result has the wrong type.
     pub(super) mistyped: usize,
     /// The number of omitted non-register operations, and the index of the first.
     pub(super) unsupported: (usize, Option<usize>),
 }
 
-/// Groups operations by key. Initial values come from `given`, falling back to `model`.
-pub(super) fn by_key<'r>(run: &'r Run<'_>, model: &Register, given: &Initial) -> KeyedHistories<'r> {
-    let (mut index, mut keys) = (KeyIndex::default(), Vec::new());
-    let mut unsupported = (0, None);
-    for (at, operation) in run.operations.iter().enumerate() {
-        if RegisterOp::from_op(&operation.op).is_some() {
-            let key = operation.op.key.as_ref();
-            index.partition(key, &mut keys, || (Key(key), Vec::new())).1.push(at);
-        } else {
-            unsupported = (unsupported.0 + 1, unsupported.1.or(Some(at)));
-        }
-    }
-    keys.shared_sort_by_key(|(key, _)| *key);
-    let mut mistyped = 0;
-    let initial_value = |key: Key<'_>| given.value_for(key.0).unwrap_or(&model.0);
-    let keys = keys.into_iter().map(|(key, all)| history(run, initial_value(key), key, all, &mut mistyped)).collect();
-    KeyedHistories { keys, mistyped, unsupported }
+/// The information that the end of an operation gives.
+enum Ending<'r> {
+    Returned(RegisterRet<&'r Value>),
+    Indeterminate,
+    Mistyped,
+    Uninformative,
 }
 
-fn history<'r>(
-    run: &'r Run<'_>,
-    initial_value: &Value,
-    key: Key<'r>,
-    all: Vec<usize>,
-    mistyped: &mut usize,
-) -> KeyHistory<'r> {
-    let mut symbols = Symbols::default();
-    let initial = symbols.intern(initial_value);
-    let mut entries: Vec<KeyEntry> = Vec::new();
-    let mut operations = Vec::new();
-    let mut indeterminate = 0;
-    for &at in &all {
-        let operation = &run.operations[at];
-        let op = match RegisterOp::from_op(&operation.op) {
-            Some(RegisterOp::Read) => RegisterOp::Read,
-            Some(RegisterOp::Write(value)) => RegisterOp::Write(symbols.intern(value)),
-            Some(RegisterOp::Cas { from, to }) => {
-                RegisterOp::Cas { from: symbols.intern(from), to: symbols.intern(to) }
-            }
-            None => continue,
+#[inline]
+fn ending<'r>(operation: OperationRef<'r>, op: &RegisterOp<&Value>, conventions: Conventions) -> Ending<'r> {
+    match (operation.effect(conventions), op) {
+        // A failed cas may have failed for any reason (a timeout on the way, say), so it doesn't
+        // prove that the register held something else, unless the history's convention says so.
+        (KnownEffect::NotHeld(_), RegisterOp::Cas { .. }) => Ending::Returned(RegisterRet::Mismatch),
+        (KnownEffect::Nothing | KnownEffect::NotHeld(_), _) | (KnownEffect::Maybe, RegisterOp::Read) => {
+            Ending::Uninformative
+        }
+        (KnownEffect::Maybe, _) => Ending::Indeterminate,
+        (KnownEffect::Happened(value), RegisterOp::Read) => Ending::Returned(RegisterRet::Value(value)),
+        (KnownEffect::Happened(value), _) if value == operation.op.value || *value == Value::Bool(true) => {
+            Ending::Returned(RegisterRet::Done)
+        }
+        (KnownEffect::Happened(_), _) => Ending::Mistyped,
+    }
+}
+
+pub(super) fn by_key<'r>(run: &RunView<'r>) -> KeyedOperations<'r> {
+    let (mut index, mut all) = (KeyIndex::default(), KeyedOperations::default());
+    for (at, operation) in run.operations().enumerate() {
+        let Some(op) = RegisterOp::from_ref(operation.op) else {
+            all.unsupported = (all.unsupported.0 + 1, all.unsupported.1.or(Some(at)));
+            continue;
         };
-        let ret = match (operation.effect(run.conventions), &op) {
-            // A failed cas may have failed for any reason (a timeout on the way, say), so it doesn't
-            // prove that the register held something else, unless the history's convention says so.
-            (KnownEffect::NotHeld(_), RegisterOp::Cas { .. }) => Some(RegisterRet::Mismatch),
-            (KnownEffect::Nothing | KnownEffect::NotHeld(_), _) | (KnownEffect::Maybe, RegisterOp::Read) => continue,
-            (KnownEffect::Maybe, _) => {
-                indeterminate += 1;
-                None
-            }
-            (KnownEffect::Happened(value), RegisterOp::Read) => Some(RegisterRet::Value(symbols.intern(value))),
-            (KnownEffect::Happened(value), _) if *value == operation.op.value || *value == Value::Bool(true) => {
-                Some(RegisterRet::Done)
-            }
-            (KnownEffect::Happened(_), _) => {
-                *mistyped += 1;
-                continue;
-            }
+        let new = || KeyOperations { key: Key(operation.op.key), all: Vec::new(), completed: 0 };
+        let register = index.partition(operation.op.key, &mut all.keys, new);
+        register.all.push(at);
+        match ending(operation, &op, run.conventions) {
+            Ending::Returned(_) => register.completed += usize::from(operation.completed.is_some()),
+            Ending::Indeterminate => all.indeterminate += 1,
+            Ending::Mistyped => all.mistyped += 1,
+            Ending::Uninformative => {}
+        }
+    }
+    all.keys.sort_by_key(|register| register.key);
+    all
+}
+
+pub(super) fn history<'r>(run: &RunView<'r>, initial: &'r Value, key: Key<'r>, all: &'r [usize]) -> KeyHistory<'r> {
+    // Most registers have few values, and growing these costs as much as the search.
+    let capacity = all.len().min(128);
+    let (mut known, mut values) = (HashMap::with_capacity(capacity), Vec::with_capacity(capacity));
+    let mut intern = |value: &'r Value| {
+        *known.entry(value).or_insert_with(|| {
+            values.push(value.clone());
+            values.len() as Symbol - 1
+        })
+    };
+    let initial = intern(initial);
+    let (mut entries, mut operations) = (Vec::with_capacity(all.len()), Vec::with_capacity(all.len()));
+    for &at in all {
+        let (operation, span) = (run.operation(at), run.span(at));
+        let Some(request) = RegisterOp::from_ref(operation.op) else { continue };
+        let op = match request {
+            RegisterOp::Read => RegisterOp::Read,
+            RegisterOp::Write(value) => RegisterOp::Write(intern(value)),
+            RegisterOp::Cas { from, to } => RegisterOp::Cas { from: intern(from), to: intern(to) },
         };
-        let span = run.spans[at];
+        let ret = match ending(operation, &request, run.conventions) {
+            Ending::Returned(RegisterRet::Value(value)) => Some(RegisterRet::Value(intern(value))),
+            Ending::Returned(RegisterRet::Done) => Some(RegisterRet::Done),
+            Ending::Returned(RegisterRet::Mismatch) => Some(RegisterRet::Mismatch),
+            Ending::Indeterminate => None,
+            Ending::Mistyped | Ending::Uninformative => continue,
+        };
         let returned = ret.and_then(|ret| Some((span.completed? as u64, ret)));
         let passive = op == RegisterOp::Read || matches!(returned, Some((_, RegisterRet::Mismatch)));
         entries.push(Entry { op, invoked: span.invoked as u64, returned, passive });
@@ -133,25 +150,7 @@ fn history<'r>(
     operations.retain(|_| *kept.next().unwrap_or(&true));
     let mut kept = keep.iter();
     entries.retain(|_| *kept.next().unwrap_or(&true));
-    KeyHistory { key, entries, operations, all, values: symbols.values, initial, indeterminate }
-}
-
-#[derive(Default)]
-struct Symbols {
-    known: SortedMap<Value, Symbol>,
-    values: Vec<Value>,
-}
-
-impl Symbols {
-    fn intern(&mut self, value: &Value) -> Symbol {
-        if let Some(symbol) = self.known.get(value) {
-            return *symbol;
-        }
-        let symbol = self.values.len() as Symbol;
-        self.known.insert(value.clone(), symbol);
-        self.values.push(value.clone());
-        symbol
-    }
+    KeyHistory { key, entries, operations, all, values, initial }
 }
 
 /// The value that an operation observes when it takes effect.
@@ -178,19 +177,15 @@ pub(super) fn written_value(entry: &KeyEntry) -> Option<Symbol> {
 /// (And a history without it is linearizable only if the one with it is: it may never happen.)
 fn observable(entries: &[KeyEntry]) -> Vec<bool> {
     let mut keep: Vec<bool> = entries.iter().map(|entry| entry.returned.is_some()).collect();
-    let mut by_value: SortedMap<Symbol, Vec<usize>> = SortedMap::new();
+    let mut by_value: BTreeMap<Symbol, Vec<usize>> = BTreeMap::new();
     for (i, entry) in entries.iter().enumerate() {
         if let (None, Some(value)) = (&entry.returned, written_value(entry)) {
             by_value.entry(value).or_default().push(i);
         }
     }
-    let mut observed: BTreeSet<Symbol> = BTreeSet::new();
     let mut worklist: Vec<Symbol> =
         entries.iter().filter(|entry| entry.returned.is_some()).filter_map(observed_value).collect();
-    while let Some(value) = worklist.pop() {
-        if !observed.insert(value) {
-            continue;
-        }
+    while let Some(value) = worklist.pop().filter(|_| !by_value.is_empty()) {
         for i in by_value.remove(&value).unwrap_or_default() {
             keep[i] = true;
             // An indeterminate cas that is kept may need the value that it starts from.

@@ -14,11 +14,12 @@ mod timeline;
 
 use duress_checker_api::initial::INITIAL;
 use duress_checker_api::{
-    Checker, Class, DeadEnd, Deadline, Examination, Initial, Report, Run, Settings, Verdict, coverage, nil_reads, text,
+    Checker, Class, DeadEnd, Deadline, Examination, Initial, Report, Run, RunView, Settings, Verdict, coverage,
+    nil_reads, text,
 };
 use duress_core::plugin::{Opt, Opts};
 
-use self::history::KeyHistory;
+use self::history::{KeyHistory, KeyOperations};
 use crate::engine;
 use crate::initial::with_initial;
 use crate::models::register::Register;
@@ -64,14 +65,17 @@ impl Checker for Linearizable {
     }
 
     fn examine(&self, run: &Run<'_>, settings: &Settings) -> Examination {
+        self.examine_view(&run.into(), settings)
+    }
+
+    fn examine_view(&self, run: &RunView<'_>, settings: &Settings) -> Examination {
         if settings.initial == Initial::Any {
-            let any = dispatch::RegisterDispatch(Registers { cas: true }).examine(run, settings);
+            let any = dispatch::RegisterDispatch(Registers { cas: true }).examine_view(run, settings);
             return any.renamed(self.name()).with_input(self.name());
         }
         let deadline = Deadline::after(settings.budget.time);
-        let history::KeyedHistories { keys, mistyped, unsupported } =
-            history::by_key(run, &self.model, &settings.initial);
-        let partitions = RunRegisters { run, keys: &keys };
+        let history::KeyedOperations { keys, indeterminate, mistyped, unsupported } = history::by_key(run);
+        let partitions = RunRegisters { run, keys: &keys, model: &self.model, given: &settings.initial };
         let PipelineResult { mut report, totals, invalid, .. } =
             pipeline::check(self.name(), &partitions, Wording::Registers, run.observes_state(), deadline, settings);
         if report.verdict != Verdict::Invalid && report.class != Some(Class::Infrastructure) && !report.gave_up() {
@@ -79,15 +83,15 @@ impl Checker for Linearizable {
                 let summary = format!("{} returned a result of the wrong type.", text::count(mistyped, "operation"));
                 report = Examination::unknown(self.name(), Class::Inconclusive, summary);
             } else if let (n, Some(first)) = unsupported {
-                let summary = text::unsupported("registers", n, &run.operations[first]);
+                let summary = text::unsupported("registers", n, &run.operation(first).cloned());
                 report = Examination::unknown(self.name(), Class::Inconclusive, summary);
             }
         }
-        nil_reads::account(run, &mut report);
+        nil_reads::account_view(run, &mut report);
         report.cover(coverage::OPERATIONS, totals.checked(), totals.completed + mistyped + unsupported.0);
         report.set_metric("registers", keys.len() as f64);
         report.set_metric("operations", totals.completed as f64);
-        report.set_metric("indeterminate", keys.iter().map(|key| key.indeterminate).sum::<usize>() as f64);
+        report.set_metric("indeterminate", indeterminate as f64);
         report.set_metric("invalid_registers", invalid.len() as f64);
         report.set_metric("undecided_registers", totals.undecided.len() as f64);
         report.with_input(self.name())
@@ -96,8 +100,18 @@ impl Checker for Linearizable {
 
 /// The registers of a run, one per partition.
 struct RunRegisters<'r> {
-    run: &'r Run<'r>,
-    keys: &'r [KeyHistory<'r>],
+    run: &'r RunView<'r>,
+    keys: &'r [KeyOperations<'r>],
+    /// The initial value of the registers for which none is `given`.
+    model: &'r Register,
+    given: &'r Initial,
+}
+
+impl<'r> RunRegisters<'r> {
+    fn history(&self, partition: usize) -> KeyHistory<'r> {
+        let KeyOperations { key, all, .. } = &self.keys[partition];
+        history::history(self.run, self.given.value_for(key.0).unwrap_or(&self.model.0), *key, all)
+    }
 }
 
 impl Partitions for RunRegisters<'_> {
@@ -110,7 +124,7 @@ impl Partitions for RunRegisters<'_> {
     }
 
     fn size(&self, partition: usize) -> (usize, usize) {
-        (self.keys[partition].entries.len(), self.keys[partition].completed())
+        (self.keys[partition].all.len(), self.keys[partition].completed)
     }
 
     fn search(
@@ -118,7 +132,7 @@ impl Partitions for RunRegisters<'_> {
         partition: usize,
         PartitionLimits { deadline, memory, certify }: PartitionLimits,
     ) -> (PartitionVerdict, bool) {
-        let KeyHistory { initial, entries, .. } = &self.keys[partition];
+        let KeyHistory { initial, entries, .. } = &self.history(partition);
         let outcome = engine::search_until(*initial, entries, deadline, memory, certify);
         (
             PartitionVerdict::from_outcome(outcome, certify, |order| {
@@ -129,7 +143,7 @@ impl Partitions for RunRegisters<'_> {
     }
 
     fn returned_at(&self, partition: usize, call: usize) -> Option<u64> {
-        self.keys[partition].entries[call].returned.as_ref().map(|(at, _)| *at)
+        self.history(partition).entries[call].returned.as_ref().map(|(at, _)| *at)
     }
 
     fn explain(
@@ -138,7 +152,7 @@ impl Partitions for RunRegisters<'_> {
         answer: &PartitionVerdict,
         PartitionLimits { deadline, memory, certify }: PartitionLimits,
     ) -> RenderedViolation {
-        let history = &self.keys[partition];
+        let history = &self.history(partition);
         let PartitionVerdict::Invalid { stuck: Some(stuck), .. } = answer else {
             unreachable!("registers have no monitor, so a search found the violation")
         };

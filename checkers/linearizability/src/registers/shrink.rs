@@ -8,10 +8,9 @@
 //!   any linearization;
 //! - weakening a CAS to a blind write of its new value.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use duress_checker_api::{Deadline, RegisterOp};
-use duress_collections::SortedMap;
 use duress_core::ddmin;
 
 use super::history::{KeyEntry, KeyHistory, Symbol, observed_value, written_value};
@@ -139,7 +138,7 @@ impl Shrinker<'_, '_> {
     fn without(&self, positions: impl Iterator<Item = usize>) -> Vec<Member> {
         let entries: Vec<KeyEntry> = self.window.members.iter().map(|member| self.history.entry(member)).collect();
         let mut removed = vec![false; entries.len()];
-        let mut observers: SortedMap<Symbol, Vec<usize>> = SortedMap::new();
+        let mut observers: BTreeMap<Symbol, Vec<usize>> = BTreeMap::new();
         for (i, entry) in entries.iter().enumerate() {
             if let Some(value) = observed_value(entry) {
                 observers.entry(value).or_default().push(i);
@@ -208,7 +207,7 @@ mod tests {
         }
         let values = Vec::new();
         let key = Key(Some(key));
-        KeyHistory { key, operations: Vec::new(), all: Vec::new(), entries, values, initial: 0, indeterminate: 0 }
+        KeyHistory { key, operations: Vec::new(), all: &[], entries, values, initial: 0 }
     }
 
     /// Otherwise a counterexample could blame a correct target.

@@ -1,6 +1,5 @@
 //! Draws operations as overlapping intervals.
 
-use duress_collections::SharedSort;
 use duress_core::history::Time;
 
 /// One line of a timeline.
@@ -69,7 +68,7 @@ fn cells(headings: &[&str], rows: &[Row]) -> Vec<Vec<Vec<char>>> {
 fn chart(rows: &[Row], room: usize) -> Vec<String> {
     let mut moments: Vec<u64> =
         rows.iter().flat_map(|row| [Some(row.invoked.0), row.completed.map(|c| c.0)]).flatten().collect();
-    moments.shared_sort();
+    moments.sort();
     moments.dedup();
     let gaps = moments.len().saturating_sub(1);
     // The last event and the `?` of an open interval take one column each.

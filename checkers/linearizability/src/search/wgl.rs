@@ -21,7 +21,6 @@ use std::collections::hash_map::DefaultHasher;
 use std::hash::{BuildHasherDefault, Hash};
 
 use duress_checker_api::{Budget, Deadline, Limit};
-use duress_collections::SharedSort;
 
 use super::entry::{Entry, Outcome};
 use super::spec::SequentialSpec;
@@ -347,7 +346,7 @@ impl Timeline {
     /// `times` has each entry's invocation and return.
     fn new(times: Vec<(u64, Option<u64>)>) -> Timeline {
         let mut by_invocation: Vec<usize> = (0..times.len()).collect();
-        by_invocation.sort_by_number(|i| times[*i].0);
+        by_invocation.sort_by_key(|i| times[*i].0);
         let (returned, indeterminate): (Vec<usize>, Vec<usize>) =
             by_invocation.into_iter().partition(|i| times[*i].1.is_some());
         // (moment, is a return, rank of the operation)

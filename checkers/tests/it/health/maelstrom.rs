@@ -51,5 +51,5 @@ fn messages_are_summed_over_incarnations_and_divided_by_invocations() {
     let history = History::new().fact("maelstrom-init", "n0").with(sent(2.0)).with(sent(4.0));
     let history = history.op("n1", "read", "nil", Ok("1")).op("n1", "read", "nil", Err("error-11"));
     let history = history.fact("maelstrom-init", "n0").final_phase().with(sent(6.0));
-    assert_eq!(messages_per_operation(&Run::new(&history.0, false).unwrap()), Some(5.0));
+    assert_eq!(messages_per_operation(&(&Run::new(&history.0, false).unwrap()).into()), Some(5.0));
 }

@@ -175,3 +175,27 @@ fn commands_do_not_write_through_symbolic_links() {
         assert_eq!((&*here.read("mine"), here.path("absent").exists()), ("mine", false), "{line}");
     }
 }
+
+#[test]
+fn a_run_beyond_the_memory_budget_is_unknown_and_can_be_checked_later() {
+    let here = Workspace::new();
+    here.write(
+        "s.yaml",
+        "{target: {kind: paxos, nodes: 1}, workload: {kind: register, rate: 10000, concurrency: 20}, duration: 60s,
+          faults: none, seed: 1, limits: {check_memory_mb: 64}}",
+    );
+    let run = here.json("run s.yaml --backend sim", 2);
+    assert!(report(&run["results"], "history")["summary"].as_str().unwrap().contains("64 MiB"), "{run:#}");
+    here.json(&format!("check {RUN} --memory-limit 256MiB --no-report"), 0);
+}
+
+#[duress_testkit::requires("script")]
+#[test]
+fn the_search_of_a_replay_shows_its_progress_only_on_a_terminal() {
+    let here = Workspace::new();
+    let repro = include_str!("../releases/4c1c63d/repros/stale-holder-no-longer-shows.repro.yaml");
+    here.write("fixed.yaml", &repro.replace("lock-released-by-stale-holder", "none"));
+    let shown = here.on_terminal("replay fixed.yaml --search 2s", 2);
+    assert!(shown.contains("| searching: "), "{shown}");
+    assert!(!here.text("replay fixed.yaml --search 300ms", 2).contains("| searching: "));
+}

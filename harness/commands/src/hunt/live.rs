@@ -2,15 +2,14 @@
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
-use std::thread::JoinHandle;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use duress_checker_api::text;
 use duress_engine::{Failure, Interrupt, Interruption, signals};
 use duress_hunt::{HuntProgress, statistics};
-use indicatif::{ProgressBar, ProgressStyle};
 
 use crate::frontend::exit_interrupted;
+use crate::ticker::Ticker;
 
 /// The first Ctrl-C stops the hunt, which still reports its findings. The second exits without a verdict. No signal is
 /// missed once this returns.
@@ -63,42 +62,9 @@ pub(crate) fn show_one_panic() {
     }));
 }
 
-/// The progress line. Dropping it clears the line.
-pub(super) struct Spinner {
-    stop: Arc<AtomicBool>,
-    thread: Option<JoinHandle<()>>,
-}
-
-impl Spinner {
-    pub(super) fn start(progress: Arc<HuntProgress>) -> Spinner {
-        let stop = Arc::new(AtomicBool::new(false));
-        let stopped = stop.clone();
-        Spinner { stop, thread: Some(std::thread::spawn(move || show(&progress, &stopped))) }
-    }
-}
-
-impl Drop for Spinner {
-    fn drop(&mut self) {
-        self.stop.store(true, Ordering::Relaxed);
-        if let Some(thread) = self.thread.take() {
-            let _ = thread.join();
-        }
-    }
-}
-
-/// Redraws the progress line until `stopped` is set.
-fn show(progress: &HuntProgress, stopped: &AtomicBool) {
-    let bar = ProgressBar::new_spinner();
-    bar.set_style(
-        ProgressStyle::with_template("{spinner} {wide_msg}").unwrap_or_else(|_| ProgressStyle::default_spinner()),
-    );
-    let began = Instant::now();
-    while !stopped.load(Ordering::Relaxed) {
-        bar.set_message(line(progress, began.elapsed()));
-        bar.tick();
-        std::thread::sleep(Duration::from_millis(100));
-    }
-    bar.finish_and_clear();
+/// The progress line of a search, on a terminal.
+pub(crate) fn spinner(progress: Arc<HuntProgress>) -> Option<Ticker> {
+    Ticker::spinner(move |elapsed| line(&progress, elapsed))
 }
 
 fn line(progress: &HuntProgress, elapsed: Duration) -> String {

@@ -1,35 +1,36 @@
 //! The output of a hunt in progress.
 
-use std::io::IsTerminal;
+use std::path::PathBuf;
 use std::sync::{Mutex, PoisonError};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use duress_checker_api::text;
 use duress_core::seed::Seed;
-use duress_engine::SIM;
 use duress_engine::hunt::{Hunt, HuntEvent, HuntRequest, Resume};
 use duress_engine::scenario::describe;
+use duress_engine::{RunDir, SIM, program_sim};
 use duress_hunt::{Origin, Purpose};
 use duress_scenario::{Faults, Scenario, format_duration};
 
-use super::live::Spinner;
+use super::live;
 use crate::console;
+use crate::ticker::Ticker;
 
 /// Prints a line per run of processes, which suits terminals and CI logs, and a spinner for state machines.
 pub(super) struct Progress<'a> {
     request: &'a HuntRequest,
     is_quiet: bool,
     began: Instant,
-    spinner: Mutex<Option<Spinner>>,
+    ticker: Mutex<Option<Ticker>>,
 }
 
 impl<'a> Progress<'a> {
     pub(super) fn new(request: &'a HuntRequest, is_quiet: bool) -> Progress<'a> {
-        Progress { request, is_quiet, began: Instant::now(), spinner: Mutex::default() }
+        Progress { request, is_quiet, began: Instant::now(), ticker: Mutex::default() }
     }
 
-    fn set_spinner(&self, spinner: Option<Spinner>) {
-        *self.spinner.lock().unwrap_or_else(PoisonError::into_inner) = spinner;
+    fn set_ticker(&self, ticker: Option<Ticker>) {
+        *self.ticker.lock().unwrap_or_else(PoisonError::into_inner) = ticker;
     }
 
     pub(super) fn announce(&self, hunt: &Hunt<'_>) {
@@ -63,14 +64,16 @@ impl<'a> Progress<'a> {
         }
         if backend.is_some() {
             println!();
-        } else if std::io::stderr().is_terminal() {
-            self.set_spinner(Some(Spinner::start(progress.clone())));
+            self.set_ticker(
+                hunt.directory().map(|hunt| report_slow_runs(hunt.path().join(RunDir::HUNT_RUNS), self.began)),
+            );
+        } else {
+            self.set_ticker(live::spinner(progress.clone()));
         }
     }
 
     pub(super) fn show(&self, event: HuntEvent<'_>) {
-        let seconds = self.began.elapsed().as_secs();
-        let clock = format!("{:>3}:{:02}", seconds / 60, seconds % 60);
+        let clock = clock(self.began);
         let seed = |scenario: &Scenario| scenario.seed.unwrap_or_default();
         match event {
             _ if self.is_quiet => {}
@@ -94,7 +97,7 @@ impl<'a> Progress<'a> {
             }
             HuntEvent::RegressionsPassed(runs) => println!("{} passed", text::count(runs as usize, "regression run")),
             HuntEvent::RegressionAdded(file) => println!("Saved the regression to {}", file.display()),
-            HuntEvent::Searched(_) => self.set_spinner(None),
+            HuntEvent::Searched(_) => self.set_ticker(None),
             HuntEvent::Shrinking(anomaly) => {
                 println!("\nShrinking {anomaly}, for at most {}", format_duration(self.request.options.shrink))
             }
@@ -104,6 +107,23 @@ impl<'a> Progress<'a> {
             _ => {}
         }
     }
+}
+
+fn clock(began: Instant) -> String {
+    let seconds = began.elapsed().as_secs();
+    format!("{:>3}:{:02}", seconds / 60, seconds % 60)
+}
+
+/// Prints the progress of each simulation in `folder` that has been running for a whole interval.
+fn report_slow_runs(folder: PathBuf, began: Instant) -> Ticker {
+    let mut earlier = Vec::new();
+    Ticker::every(Duration::from_secs(5), move || {
+        let runs: Vec<_> = folder.read_dir().into_iter().flatten().flatten().map(|entry| entry.path()).collect();
+        for progress in runs.iter().filter(|run| earlier.contains(*run)).filter_map(|run| program_sim::progress(run)) {
+            println!("{}  still running: {progress}", clock(began));
+        }
+        earlier = runs;
+    })
 }
 
 /// Summarizes a cluster and its load, as in "3 nodes, 4 clients at 40/s".

@@ -1,5 +1,6 @@
 //! `replay --search` for real processes and simulated programs.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use duress_artifacts::hunt::store_pages;
@@ -37,7 +38,9 @@ pub(super) fn search(
         println!("\nTrying the faults with other seeds, times and loads, for at most {}", format_duration(time));
     }
     let request = NearbyRequest { scenario, anomaly, backend, time, out: &args.out };
-    let nearby = request.run(engine(), &hunt::live::interrupt_on_signal)?;
+    let progress = Arc::default();
+    let _spinner = (!args.json).then(|| hunt::live::spinner(Arc::clone(&progress)));
+    let nearby = request.run(engine(), progress, &hunt::live::interrupt_on_signal)?;
     store_pages(engine(), &nearby.hunt);
     Ok(nearby)
 }

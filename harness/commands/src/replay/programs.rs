@@ -86,7 +86,7 @@ pub(super) fn replay(repro: &ProgramRepro, args: &ReplayArgs) -> Result<ExitCode
             return Err(Failure::Usage(abort.to_string()));
         }
     } else if let Some(until) = args.debug.until.as_ref().filter(|_| !record.stopped && record.aborted.is_none()) {
-        let end = checked.stored.events.last().map(|event| event.time).unwrap_or_default();
+        let end = checked.history.end();
         return Err(Failure::Usage(format!("--until {until}: the run ends at {end}")));
     }
     let rerun_command = format!("{} replay {} --allow-programs", program::name(), shell_path(&args.file));

@@ -1,6 +1,8 @@
 //! Prints the replay of a repro in the simulator.
 
 use std::process::ExitCode;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use duress_checker_api::text;
 use duress_engine::replay::{NearbyReport, ReplayOptions, ReproSource};
@@ -12,6 +14,7 @@ use super::{ReplayArgs, branches};
 use crate::console;
 use crate::frontend::engine;
 use crate::json;
+use crate::ticker::Ticker;
 
 /// Maximum number of steps in the sequence chart of `--trace`.
 const MAX_CHARTED: usize = 2_000;
@@ -20,7 +23,10 @@ pub(super) fn replay(repro: &Repro, source: ReproSource, args: &ReplayArgs) -> R
     args.debug.refuse()?;
     let search = args.search.as_ref().map_or(Ok(ReplayOptions::default().search), |text| duration("--search", text))?;
     let options = ReplayOptions { times: args.times, trace: args.trace, search, out: Some(args.out.clone()) };
-    let report = replay::replay(engine(), repro, source, &options)?;
+    let runs = Arc::new(AtomicU64::new(0));
+    let spinner = (!args.json).then(|| show_progress(runs.clone()));
+    let report = replay::replay(engine(), repro, source, &options, &|count| runs.store(count, Ordering::Relaxed))?;
+    drop(spinner);
     if args.trace {
         show_trace(repro, &report.trace);
     }
@@ -48,6 +54,13 @@ pub(super) fn replay(repro: &Repro, source: ReproSource, args: &ReplayArgs) -> R
         println!("{report}");
     }
     Ok(exit::code_for(report.verdict))
+}
+
+fn show_progress(searched: Arc<AtomicU64>) -> Option<Ticker> {
+    Ticker::spinner(move |elapsed| match searched.load(Ordering::Relaxed) {
+        0 => format!("{} s | replaying", elapsed.as_secs()),
+        runs => format!("{} s | searching: {}", elapsed.as_secs(), text::count(runs as usize, "run")),
+    })
 }
 
 fn search_json(search: &NearbyReport) -> json::SearchRow {

@@ -46,13 +46,12 @@ pub(super) fn run(args: &RunArgs, scenario: &Scenario) -> Result<ExitCode, Failu
             exit_interrupted("the simulated run was interrupted before it had a verdict, and was not stored".into());
         }
     })?;
-    let outcome = SimulatedRun::new(engine(), scenario, &|| {
+    let outcome = SimulatedRun::new(engine(), scenario, directory.clone(), &|| {
         simulated.store(true, Ordering::SeqCst);
         if !scenario_args.json {
             console::print_path("Run directory", directory.path());
             println!();
         }
-        Ok(directory.clone())
     })?;
     let SimulatedRun { checked, run, .. } = &outcome;
     let ci_report = super::show(args, scenario, &directory, checked);

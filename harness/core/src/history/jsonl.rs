@@ -4,6 +4,7 @@
 //! optimised.
 
 use std::io::{self, BufRead, Write};
+use std::ops::ControlFlow;
 
 use thiserror::Error;
 
@@ -68,35 +69,58 @@ pub fn read(mut from: impl BufRead) -> Result<StoredHistory, ReadError> {
     read_lines(&mut from)
 }
 
-fn read_lines(mut from: &mut dyn BufRead) -> Result<StoredHistory, ReadError> {
+fn read_lines(from: &mut dyn BufRead) -> Result<StoredHistory, ReadError> {
     let mut events = Vec::new();
-    let mut buffer = Vec::new();
-    let mut line = 0;
+    let truncated = for_each_line(from, |number, line| {
+        events.extend(parse_line(number, line)?);
+        Ok(ControlFlow::Continue(()))
+    })?;
+    Ok(StoredHistory { events, truncated: truncated == Some(true) })
+}
+
+/// Visits each complete line, with its number and its line break. Returns whether an incomplete line follows, or `None`
+/// if `visit` stopped early.
+pub(super) fn for_each_line(
+    from: &mut dyn BufRead,
+    mut visit: impl FnMut(usize, &[u8]) -> Result<ControlFlow<()>, ReadError>,
+) -> Result<Option<bool>, ReadError> {
+    // Only a line that spans two buffers is copied.
+    let (mut start, mut line) = (Vec::new(), 1);
     loop {
-        buffer.clear();
-        line += 1;
-        let limit = MAX_LINE as u64 + 1;
-        let length = io::Read::take(&mut from, limit).read_until(b'\n', &mut buffer)?;
-        if length == 0 {
-            return Ok(StoredHistory { events, truncated: false });
-        }
-        if length > MAX_LINE {
+        let buffer = match from.fill_buf() {
+            Ok([]) => return Ok(Some(!start.is_empty())),
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
+            other => other?,
+        };
+        let end = memchr::memchr(b'\n', buffer);
+        let length = end.map_or(buffer.len(), |end| end + 1);
+        if start.len() + length > MAX_LINE {
             return Err(ReadError::Line { line, column: MAX_LINE, reason: "the line is too long".into() });
         }
-        if buffer.last() != Some(&b'\n') {
-            return Ok(StoredHistory { events, truncated: true });
+        if end.is_none() || !start.is_empty() {
+            start.extend_from_slice(&buffer[..length]);
         }
-        if buffer.iter().all(u8::is_ascii_whitespace) {
-            continue;
+        if end.is_some() {
+            if visit(line, if start.is_empty() { &buffer[..length] } else { &start })?.is_break() {
+                return Ok(None);
+            }
+            start.clear();
+            line += 1;
         }
-        let event =
-            event(&buffer).map_err(|e| ReadError::Line { line, column: e.column().max(1), reason: message(&e) })?;
-        if let EventKind::Header(header) = &event.kind
-            && header.version > Header::VERSION
-        {
-            return Err(ReadError::Version { found: header.version });
+        from.consume(length);
+    }
+}
+
+/// `None` for a blank line.
+pub(super) fn parse_line(line: usize, text: &[u8]) -> Result<Option<Event>, ReadError> {
+    if text.iter().all(u8::is_ascii_whitespace) {
+        return Ok(None);
+    }
+    match event(text).map_err(|e| ReadError::Line { line, column: e.column().max(1), reason: message(&e) })? {
+        Event { kind: EventKind::Header(Header { version, .. }), .. } if version > Header::VERSION => {
+            Err(ReadError::Version { found: version })
         }
-        events.push(event);
+        event => Ok(Some(event)),
     }
 }
 

@@ -30,8 +30,8 @@ pub use event::{
 };
 pub use format::Format;
 pub use imported::{ConvertedEvents, ImportMetadata, ImportNote, Imported, NemesisEntry, ProcessName};
-pub use op::{Function, Op, PROBE_KEY_PREFIX, Process};
-pub use operation::{Conventions, FailureSemantics, KnownEffect, Moment, NilRead, Operation};
+pub use op::{Function, Op, OpRef, PROBE_KEY_PREFIX, Process};
+pub use operation::{Conventions, FailureSemantics, KnownEffect, Moment, NilRead, Operation, OperationRef};
 pub use pairing::{Malformed, operations};
 pub use value::Value;
 

@@ -1,10 +1,13 @@
 //! Operation requests: a function, an optional key and a value.
 
+mod borrowed;
+
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 
+pub use self::borrowed::OpRef;
 use crate::history::Value;
 
 /// A logical single-threaded client identity (Jepsen's sense). It has at most one operation in
@@ -195,7 +198,7 @@ pub const PROBE_KEY_PREFIX: &str = "probe-";
 impl Op {
     /// Whether this is an availability probe rather than a workload operation.
     pub fn is_probe(&self) -> bool {
-        self.key_text().is_some_and(|key| key.starts_with(PROBE_KEY_PREFIX))
+        OpRef::from(self).is_probe()
     }
 
     /// An operation without a key.
@@ -215,14 +218,7 @@ impl Op {
 
     /// Whether the operation mutates state and returns no result. A transaction qualifies if all its steps do.
     pub fn is_write_only(&self) -> bool {
-        let writes = |step: &Value| match step.as_sequence() {
-            Some([Value::Keyword(name) | Value::Text(name), ..]) => matches!(name.as_str(), "w" | "write" | "append"),
-            _ => false,
-        };
-        match self.f {
-            Function::Txn => self.value.as_sequence().is_some_and(|steps| steps.iter().all(writes)),
-            _ => self.f.is_write_only(),
-        }
+        OpRef::from(self).is_write_only()
     }
 
     /// The implied result of a success without one: the argument for a [write-only](Op::is_write_only) operation, as
@@ -248,10 +244,7 @@ impl Op {
 
     /// The key, if it is a string.
     pub fn key_text(&self) -> Option<&SmolStr> {
-        match &self.key {
-            Some(Value::Text(key)) => Some(key),
-            _ => None,
-        }
+        OpRef::from(self).key_text()
     }
 
     /// The released name of [`Self::is_write_only`].

@@ -1,8 +1,11 @@
 //! Paired operations, independent of the history's format.
 
+mod borrowed;
+
 use smol_str::SmolStr;
 
-use crate::history::{Client, Function, Host, Op, Outcome, Process, Time, Value};
+pub use self::borrowed::OperationRef;
+use crate::history::{Client, Host, Op, Outcome, Process, Time, Value};
 
 /// The position of an entry: its index, time and line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,6 +28,7 @@ impl Moment {
     }
 
     /// The time since the start of the run. Zero if missing or negative.
+    #[inline]
     pub fn time(&self) -> Time {
         Time(self.time_ns.and_then(|nanos| u64::try_from(nanos).ok()).unwrap_or_default())
     }
@@ -125,27 +129,7 @@ impl Operation {
 
     /// The operation's effect, for checkers. Searches can omit `Nothing`.
     pub fn effect(&self, conventions: Conventions) -> KnownEffect<'_> {
-        match (self.outcome, &self.op.f, &self.result) {
-            (Outcome::Ok, function, Some(Value::Nil))
-                if function.is_read() && conventions.nil_read == NilRead::Unknown =>
-            {
-                KnownEffect::Nothing
-            }
-            (Outcome::Ok, _, Some(result)) => KnownEffect::Happened(result),
-            (Outcome::Ok, _, None) => KnownEffect::Happened(&Value::Nil),
-            (Outcome::Info, function, _) if function.is_read() => KnownEffect::Nothing,
-            (Outcome::Info, ..) => KnownEffect::Maybe,
-            // A cas that failed with an error such as `:timed-out` observed nothing.
-            (Outcome::Fail, Function::Cas, _)
-                if conventions.failed == FailureSemantics::Assert && self.error.is_none() =>
-            {
-                match self.op.value.as_sequence() {
-                    Some([from, _]) => KnownEffect::NotHeld(from),
-                    _ => KnownEffect::Nothing,
-                }
-            }
-            (Outcome::Fail, ..) => KnownEffect::Nothing,
-        }
+        OperationRef::from(self).effect(conventions)
     }
 
     /// The time of invocation.
@@ -165,10 +149,7 @@ impl Operation {
 
     /// The short name of the error, if any.
     pub fn error_name(&self) -> Option<&str> {
-        match self.error.as_ref()? {
-            Value::Keyword(name) | Value::Text(name) | Value::Symbol(name) => Some(name),
-            _ => None,
-        }
+        OperationRef::from(self).error_name()
     }
 
     /// The released name of [`Self::location`].

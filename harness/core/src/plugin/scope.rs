@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 
-use crate::history::Op;
+use crate::history::{Op, OpRef};
 
 /// The keys that a workload uses.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -41,6 +41,11 @@ impl WorkloadScope {
 
     /// Whether the workload may have generated `op`.
     pub fn contains(&self, op: &Op) -> bool {
+        self.contains_ref(op.into())
+    }
+
+    #[doc(hidden)]
+    pub fn contains_ref(&self, op: OpRef<'_>) -> bool {
         self.invokes(op.name())
             && match &self.keys {
                 KeySpace::Unkeyed => op.key.is_none(),
@@ -63,7 +68,12 @@ impl WorkloadScope {
     /// The workload by whose rules a client executes `op`. Probes and manual operations follow the register workload,
     /// or else the first one. `None` only if there are no scopes.
     pub fn find<'a>(scopes: &'a [WorkloadScope], op: &Op) -> Option<&'a WorkloadScope> {
+        Self::find_ref(scopes, op.into())
+    }
+
+    #[doc(hidden)]
+    pub fn find_ref<'a>(scopes: &'a [WorkloadScope], op: OpRef<'_>) -> Option<&'a WorkloadScope> {
         let register = || scopes.iter().find(|scope| scope.workload == "register");
-        scopes.iter().find(|scope| scope.contains(op)).or_else(register).or(scopes.first())
+        scopes.iter().find(|scope| scope.contains_ref(op)).or_else(register).or(scopes.first())
     }
 }

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use duress_deploy_api::{
     Backend, DeployOptions, Deployment, Error, FaultFamily, HostSpec, Placement, SandboxHandle, UnsupportedFamily,
 };
-use duress_program_sim_api::{OPTIONS_FILE, RelocatedScenario, SimulationOptions, TraceMask};
+use duress_program_sim_api::{OPTIONS_FILE, PROGRESS_FILE, RelocatedScenario, SimulationOptions, TraceMask};
 use nix::sys::resource::{Resource, setrlimit};
 use serde::Deserialize;
 
@@ -104,6 +104,7 @@ impl Simulator {
         let mut sandbox = Sandbox::create(scenario)?;
         sandbox.coverage = options.coverage.as_ref().and_then(|shared| File::open(shared).ok());
         sandbox.real_directory = options.gdb.as_ref().map(|_| File::open(&directory)).transpose()?;
+        sandbox.progress = File::create(directory.join(PROGRESS_FILE)).ok();
         sandbox.add_input(SCENARIO_FILE, yaml.as_bytes())?;
         if let Some(script) = read_if_present(&directory.join(SCRIPT_FILE))? {
             sandbox.add_input(SCRIPT_FILE, &script)?;

@@ -27,6 +27,8 @@ mod output_limit;
 mod process;
 #[cfg(target_arch = "x86_64")]
 mod process_control;
+#[cfg(target_arch = "x86_64")]
+mod progress;
 pub mod sandbox;
 #[cfg_attr(not(target_arch = "x86_64"), path = "unsupported.rs")]
 mod simulation;

@@ -25,9 +25,12 @@ impl Origin {
         (1..).zip(&self.0.get()?.1).find(|(_, host)| *host == name).map(|(host, _)| host)
     }
 
+    pub(crate) fn name(&self, host: Host) -> Option<&str> {
+        Some(self.0.get()?.1.get((host as usize).checked_sub(1)?)?)
+    }
+
     /// Whether a host belongs to a node that has been started, and not to clients or the controller.
     pub(crate) fn is_node(&self, host: Host) -> bool {
-        let name = self.0.get().and_then(|(_, hosts)| hosts.get((host as usize).checked_sub(1)?));
-        name.is_some_and(|name| Path::new(RUN_DIRECTORY).join("nodes").join(name).is_dir())
+        self.name(host).is_some_and(|name| Path::new(RUN_DIRECTORY).join("nodes").join(name).is_dir())
     }
 }

@@ -19,6 +19,7 @@ pub(crate) use crate::deployment::deploy;
 use crate::loaded_files::LoadedFiles;
 use crate::output_limit::OutputLimit;
 use crate::process_control::ProcessControl;
+use crate::progress::Progress;
 use crate::sandbox::{RUN_DIRECTORY, Sandbox};
 use crate::storm_watch::StormWatch;
 
@@ -53,6 +54,8 @@ pub fn simulate(
     let gdb = options.gdb.clone().zip(directory_for_gdb).map(|(target, directory)| {
         GdbServer::new(target, options.until_ns.unwrap_or(0), debugger.shared_origin.clone(), directory)
     });
+    let progress = sandbox.progress.as_ref().map(File::try_clone).transpose()?;
+    let progress = progress.map(|file| Progress::new(file, debugger.shared_origin.clone()));
     let loaded = LoadedFiles::default();
     // The first subsystem that claims a call handles it, so generic I/O comes last.
     let mut subsystems: Vec<Box<dyn Subsystem>> =
@@ -63,6 +66,7 @@ pub fn simulate(
     subsystems.push(Box::new(DiskSubsystem::default()));
     subsystems.push(Box::new(duress_subsystems::syscalls::Io::default()));
     subsystems.extend(coverage.clone().map(|coverage| Box::new(coverage) as Box<dyn Subsystem>));
+    subsystems.extend(progress.map(|progress| Box::new(progress) as Box<dyn Subsystem>));
     // gdb sees a new program after all others have prepared it.
     subsystems.extend(gdb.map(|gdb| Box::new(gdb) as Box<dyn Subsystem>));
 

@@ -1,7 +1,7 @@
 //! Derives the obligations of a scenario, with the checkers that measure them.
 
-use duress_checker_api::{Checker, Examiner, Obligation, Run};
-use duress_core::history::Op;
+use duress_checker_api::{Checker, Examiner, Obligation, RunView};
+use duress_core::history::OpRef;
 use duress_core::plugin::{KeySpace, WorkloadScope, intern};
 use duress_fault::{Kind, Leeway};
 use duress_health::faults::{FaultsVerified, PlannedFaults};
@@ -45,8 +45,8 @@ pub fn examiner(engine: &Engine, scenario: &Scenario, scope: Scope) -> Examiner 
 
 /// The examiner for the run of a long-running cluster. Its user chooses the operations and the faults, so it owes only
 /// the updates that were attempted.
-pub(crate) fn manual_examiner(engine: &Engine, scenario: &Scenario, run: &Run<'_>) -> Examiner {
-    let invoked = run.operations.iter().map(|operation| &operation.op);
+pub(crate) fn manual_examiner(engine: &Engine, scenario: &Scenario, run: &RunView<'_>) -> Examiner {
+    let invoked = run.operations().map(|operation| operation.op);
     complete(scenario, checkers(engine, scenario, Some(run)), vec![updates_among(scenario, invoked)])
 }
 
@@ -72,7 +72,7 @@ fn depends_on_schedule(obligation: &Obligation) -> bool {
 fn updates(engine: &Engine, scenario: &Scenario) -> Vec<Updates> {
     if !steps::has_load(scenario) {
         let scripted = scenario.steps.iter().filter_map(|step| match &step.action {
-            StepAction::Invoke { op, .. } => Some(op),
+            StepAction::Invoke { op, .. } => Some(op.into()),
             StepAction::Load(_) => None,
         });
         return vec![updates_among(scenario, scripted)];
@@ -90,9 +90,9 @@ fn updates(engine: &Engine, scenario: &Scenario) -> Vec<Updates> {
 }
 
 /// Requires one of the updates among `ops` to succeed, if there are any.
-fn updates_among<'a>(scenario: &Scenario, ops: impl Iterator<Item = &'a Op>) -> Updates {
+fn updates_among<'a>(scenario: &Scenario, ops: impl Iterator<Item = OpRef<'a>>) -> Updates {
     let mut updates: Vec<&'static str> = Vec::new();
-    for op in ops.filter(|op| !op.is_probe() && duress_checker_api::stored_keys::written(op).next().is_some()) {
+    for op in ops.filter(|op| !op.is_probe() && duress_checker_api::stored_keys::written_ref(*op).next().is_some()) {
         if !updates.contains(&op.name()) {
             updates.push(intern(op.name()));
         }

@@ -2,7 +2,7 @@
 
 use duress_catalog::CustomSplitBrain;
 use duress_checker_api::evidence::Evidence;
-use duress_checker_api::{Checker, Class, Examination, Initial, Obligation, Report, Run, Settings};
+use duress_checker_api::{Checker, Class, Examination, Initial, Obligation, Report, Run, RunView, Settings};
 use duress_core::plugin::{Opt, WorkloadScope};
 use duress_scenario::Scenario;
 use duress_standard_workloads::custom;
@@ -57,8 +57,12 @@ impl Checker for ScopedChecker {
     }
 
     fn examine(&self, run: &Run<'_>, settings: &Settings) -> Examination {
+        self.examine_view(&run.into(), settings)
+    }
+
+    fn examine_view(&self, run: &RunView<'_>, settings: &Settings) -> Examination {
         let (own, indices) = run.filter(|operation| {
-            let scope = WorkloadScope::find(&self.scopes, &operation.op);
+            let scope = WorkloadScope::find_ref(&self.scopes, operation.op);
             !operation.op.is_probe() && scope.is_some_and(|scope| scope.workload == self.workload)
         });
         // The run's minimum of successful operations may be met by the other workloads alone.
@@ -67,7 +71,7 @@ impl Checker for ScopedChecker {
             let evidence = self.obligations().into_iter().map(|owed| Evidence::new(owed, Some(summary.clone())));
             return evidence.fold(Examination::silent(self.name()), Examination::with);
         }
-        let mut examination = self.checker.examine(&own, settings);
+        let mut examination = self.checker.examine_view(&own, settings);
         examination.renumber(&indices);
         examination
     }
@@ -89,10 +93,14 @@ impl Checker for Unchecked {
         self.examine(run, settings).into_report()
     }
 
-    fn examine(&self, run: &Run<'_>, _settings: &Settings) -> Examination {
+    fn examine(&self, run: &Run<'_>, settings: &Settings) -> Examination {
+        self.examine_view(&run.into(), settings)
+    }
+
+    fn examine_view(&self, run: &RunView<'_>, _settings: &Settings) -> Examination {
         let summary = "The custom workload has no checker; list a program or a model under `checkers`.";
         let mut report = Examination::unknown(self.name(), Class::Inconclusive, summary);
-        report.cover_operations(run.operations.iter().filter(|operation| !operation.op.is_probe()).count());
+        report.cover_operations(run.operations().filter(|operation| !operation.op.is_probe()).count());
         report.with_input(self.name())
     }
 }

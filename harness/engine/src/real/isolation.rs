@@ -13,9 +13,6 @@ use duress_checker_api::Verdict;
 use crate::program_sim::{self, SimulationOptions};
 use crate::{Engine, Failure, RunDir, RunResults};
 
-/// The subdirectory of a run that holds its repetition.
-const DIRECTORY: &str = "isolated";
-
 /// The protection of a run's result from a corrupted simulator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Confirmation {
@@ -69,7 +66,7 @@ pub(super) fn repeat<T>(
 ) -> Result<Repetition<T>, Failure> {
     let failed = |e| Failure::infrastructure("cannot repeat the run in isolation", e);
     let options = SimulationOptions { isolated: true, coverage: None, ..program_sim::options(directory) };
-    let path = directory.path().join(DIRECTORY);
+    let path = directory.path().join(program_sim::ISOLATED);
     let isolate = || {
         let repetition = prepare(directory, &path).map_err(failed)?;
         program_sim::configure(&repetition, &options)?;

@@ -33,12 +33,13 @@ impl Default for ReplayOptions {
     }
 }
 
-/// Simulates a repro and checks whether its violation still occurs.
+/// Simulates a repro and checks whether its violation still occurs. During a search, `searched` gets the number of runs.
 pub fn replay(
     engine: &Engine,
     repro: &Repro,
     source: ReproSource,
     options: &ReplayOptions,
+    searched: &dyn Fn(u64),
 ) -> Result<ReplayReport, Failure> {
     assemble::require_simulatable(engine, &repro.case.scenario)?;
     let kinds: Vec<_> = repro.case.schedule.iter().map(|timed| timed.fault.kind()).collect();
@@ -52,7 +53,7 @@ pub fn replay(
     );
     let same = run.trace_hash == repro.trace_hash;
     let search = (!same && checked.violation_of(&repro.property).is_none() && !options.search.is_zero())
-        .then(|| search(engine, simulator.as_mut(), repro, options));
+        .then(|| search(engine, simulator.as_mut(), repro, options, searched));
 
     let recurrence = search.as_ref().and_then(|search| search.nearby.found.as_ref());
     let (shown, violation) = match recurrence {
@@ -145,10 +146,18 @@ fn explain_difference(repro: &Repro, source: ReproSource) -> String {
     }
 }
 
-fn search(engine: &Engine, simulator: &mut dyn CaseRunner, repro: &Repro, options: &ReplayOptions) -> NearbyReport {
+fn search(
+    engine: &Engine,
+    simulator: &mut dyn CaseRunner,
+    repro: &Repro,
+    options: &ReplayOptions,
+    searched: &dyn Fn(u64),
+) -> NearbyReport {
     let started = Instant::now();
-    let nearby =
-        search_nearby(&repro.case, &repro.property, simulator, |runs| runs == 0 || started.elapsed() < options.search);
+    let nearby = search_nearby(&repro.case, &repro.property, simulator, |runs| {
+        searched(runs);
+        runs == 0 || started.elapsed() < options.search
+    });
     let elapsed = started.elapsed();
     let warn = |failure: &Failure| engine.warn(&format!("warning: cannot save the new repro: {failure}"));
     let to_save = nearby.found.as_ref().zip(options.out.as_deref());

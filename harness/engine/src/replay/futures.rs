@@ -42,7 +42,7 @@ impl ProgramRepro {
     /// show the recorded violation.
     pub fn branch(&self, batch: &Batch<'_>, replay: &ProgramReplay, futures: u32) -> Result<Option<Branches>, Failure> {
         let Some(anomaly) = &self.anomaly().filter(|anomaly| shows(&replay.checked, anomaly)) else { return Ok(None) };
-        let (scenario, events) = (&self.scenario, &replay.checked.stored.events[..]);
+        let (scenario, events) = (&self.scenario, replay.checked.events());
         let main = events.iter().find(|event| matches!(event.kind, EventKind::Phase { phase: Phase::Main }));
         let last = main.map_or(0, |main| main.time.0 + scenario.time.saturating_sub(LAST_MOMENT).as_nanos() as u64);
         let past = &Past::new(until(events, Time(last)), Vec::new());
@@ -90,7 +90,7 @@ impl Brancher<'_> {
             return Err(Failure::Interrupted("the replay was interrupted while it tried other futures".into()));
         }
         let checked = run.outcome?;
-        let mut pairs = until(self.events, moment).iter().zip(&checked.stored.events);
+        let mut pairs = until(self.events, moment).iter().zip(checked.events());
         match pairs.find(|(parent, own)| parent != own) {
             None => Ok(shows(&checked, self.anomaly)),
             Some((parent, _)) => Err(Failure::Usage(format!(

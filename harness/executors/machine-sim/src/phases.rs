@@ -239,12 +239,15 @@ impl ActiveRun<'_> {
         self.after(nanos(pause), Event::RepeatReads);
     }
 
-    /// The next round of repeated reads. A new tracker reads the history each time, so a rewind need not restore one.
+    /// The next round of repeated reads. Unless the history is streamed, a new tracker reads it each time, so that a
+    /// rewind need not restore one.
     fn next_round(&mut self) -> Option<(Duration, Vec<FinalOp>)> {
-        let mut tracker = self.s.write_tracker.as_ref()?.0();
-        self.s.history.iter().for_each(|event| tracker.record(&event.kind));
-        let now = self.now();
-        self.s.repeats.next_round(&*tracker, &self.plan.config, now)
+        let (now, mut new) = (self.now(), self.s.write_tracker.as_ref()?.0());
+        let tracker = self.tracker.as_deref().unwrap_or_else(|| {
+            self.s.history.iter().for_each(|event| new.record(&event.kind));
+            &*new
+        });
+        self.s.repeats.next_round(tracker, &self.plan.config, now)
     }
 
     pub(crate) fn final_ended(&mut self, outcome: Outcome) {

@@ -3,7 +3,7 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
-use duress_core::history::EventKind;
+use duress_core::history::{self, EventKind};
 use duress_lifecycle::{Lifecycle, Milestone, Profile, ReadBack, Sessions, TrackerFactory, header};
 use duress_workload_api::Generator;
 
@@ -16,6 +16,11 @@ use crate::{Execution, Numbering, Numbers, SimOutcome, SimPlan, SimRun};
 
 /// The maximum number of simulated nodes.
 const MAX_NODES: usize = 1024;
+
+/// The number of events that a streamed run collects before it passes them on.
+const BATCH: usize = 256;
+
+type HistorySink<'a> = &'a mut dyn FnMut(&[history::Event]);
 
 /// Executes simulated runs one after another, reusing its allocations.
 #[derive(Debug, Default)]
@@ -41,7 +46,7 @@ impl Simulator {
     /// If the plan has no nodes or client hosts, or more than [`SimPlan`] allows. A panic in a machine is caught and
     /// ends the run.
     pub fn run(&mut self, machines: &mut dyn ErasedNodes, plan: &SimPlan, generator: &mut dyn Generator) -> SimRun {
-        self.simulate(machines, plan, generator, None)
+        self.simulate(machines, plan, generator, None, None)
     }
 
     /// Like [`run`](Self::run), and reports every event to `watch`.
@@ -55,7 +60,21 @@ impl Simulator {
         generator: &mut dyn Generator,
         watch: &mut dyn SimObserver,
     ) -> SimRun {
-        self.simulate(machines, plan, generator, Some(watch))
+        self.simulate(machines, plan, generator, Some(watch), None)
+    }
+
+    /// Like [`run`](Self::run), but passes the history to `sink` in batches, and returns none.
+    #[doc(hidden)]
+    pub fn run_streamed(
+        &mut self,
+        machines: &mut dyn ErasedNodes,
+        plan: &SimPlan,
+        generator: &mut dyn Generator,
+        sink: HistorySink<'_>,
+    ) -> SimRun {
+        let mut run = self.simulate(machines, plan, generator, None, Some(sink));
+        sink(&std::mem::take(&mut run.events));
+        run
     }
 
     /// Prepares a run that the caller steers. `generator` creates equal generators, one for each rewind.
@@ -82,16 +101,21 @@ impl Simulator {
         plan: &SimPlan,
         generator: &mut dyn Generator,
         watch: Option<&mut dyn SimObserver>,
+        mut sink: Option<HistorySink<'_>>,
     ) -> SimRun {
         // Shorten the trait object's lifetime to match the other borrows.
         let watch = watch.map(|watch| watch as &mut dyn SimObserver);
         let mut run = ActiveRun::new(&mut self.state, machines, plan, generator, watch);
         run.reset();
+        run.tracker = run.s.write_tracker.as_ref().filter(|_| sink.is_some()).map(|new| new.0());
         let ended = run.catch_panics(|run| {
             run.start_run();
             loop {
                 if let Some(ended) = run.handle_next_event() {
                     return Some(ended);
+                }
+                if let Some(sink) = sink.as_mut().filter(|_| run.s.history.len() >= BATCH) {
+                    sink(run.s.history.drain(..).as_slice());
                 }
             }
         });
@@ -108,7 +132,17 @@ impl<'a> ActiveRun<'a> {
         watch: Option<&'a mut dyn SimObserver>,
     ) -> ActiveRun<'a> {
         let (lifecycle, sessions) = (Lifecycle::new(&plan.config, Profile::SIMULATED), Sessions::new(&plan.config));
-        ActiveRun { s: state, machines, plan, generator, lifecycle, sessions, read_back: ReadBack::default(), watch }
+        ActiveRun {
+            s: state,
+            machines,
+            plan,
+            generator,
+            lifecycle,
+            sessions,
+            read_back: ReadBack::default(),
+            watch,
+            tracker: None,
+        }
     }
 
     /// Clears the state and the machines of the previous run.

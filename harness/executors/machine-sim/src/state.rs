@@ -226,6 +226,8 @@ pub(crate) struct ActiveRun<'a> {
     pub(crate) sessions: Sessions,
     pub(crate) read_back: ReadBack,
     pub(crate) watch: Option<&'a mut dyn SimObserver>,
+    /// The tracker that sees each event as it is recorded, if the history is streamed.
+    pub(crate) tracker: Option<Box<dyn duress_lifecycle::WriteTracker>>,
 }
 
 /// Helpers shared by all parts of the simulator.
@@ -239,6 +241,9 @@ impl ActiveRun<'_> {
     }
 
     pub(crate) fn record(&mut self, kind: EventKind) {
+        if let Some(tracker) = &mut self.tracker {
+            tracker.record(&kind);
+        }
         self.s.history.push(HistoryEvent { time: Time(self.s.now), kind });
     }
 

@@ -82,8 +82,8 @@ fn outage_caveat(checked: &RunResults, facts: &TargetFacts) -> Option<String> {
     if facts.quorum.is_some() || facts.assumes.is_empty() {
         return None;
     }
-    let run = checked.run()?;
-    let (from, length) = stats::outage(&run);
+    let run = checked.view()?;
+    let (from, length) = stats::longest_outage(&run);
     let until = Time(from.0 + length.as_nanos() as u64);
     let overlaps =
         |fault: &&FaultSpan| fault.start.is_some_and(|start| start < until) && fault.end.is_none_or(|end| end > from);

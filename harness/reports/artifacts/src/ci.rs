@@ -31,7 +31,7 @@ pub fn summarize(
         counterexample: steps(checked),
         replay: rerun_command.to_owned(),
         attachments: page.is_file().then(|| page.display().to_string()).into_iter().collect(),
-        seconds: checked.stored.events.last().map_or(0.0, |event| event.time.seconds()),
+        seconds: checked.history.end().seconds(),
     }
 }
 

@@ -118,7 +118,7 @@ fn from_history(
     let scenario = scenario::stored(engine, directory)?;
     let checked = check::check(engine, directory, &scenario, &check::budget_of(&scenario).into(), |_| Ok(()))?;
     let run = checked.run().ok_or_else(|| Failure::Usage("the run's history is malformed".into()))?;
-    let (from, to) = select_window(counterexample::window(&run, &checked.results.reports));
+    let (from, to) = select_window(counterexample::window(&(&run).into(), &checked.results.reports));
     let mut diagram = messages::operations(scenario.host_names(), run.events);
     let trace = directory.path().join(program_sim::TRACE_FILE);
     if trace.is_file() {
@@ -149,7 +149,7 @@ fn captured(
     let scenario = scenario::stored(engine, directory)?;
     let checked = check::check(engine, directory, &scenario, &check::budget_of(&scenario).into(), |_| Ok(()))?;
     let run = checked.run().ok_or_else(|| Failure::Usage("the run's history is malformed".into()))?;
-    let (from, to) = select_window(counterexample::window(&run, &checked.results.reports));
+    let (from, to) = select_window(counterexample::window(&(&run).into(), &checked.results.reports));
     let mut diagram = Diagram::new(scenario.node_names().into_iter().chain(scenario.client_names()).collect());
     let started = run.header.as_ref().map_or(0, |header| header.started_unix_ms) * 1_000_000;
     crate::capture::draw(&directory.capture(), started, from, to, &mut diagram)

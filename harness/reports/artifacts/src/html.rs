@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use duress_checker_api::{Run, Verdict, text};
+use duress_checker_api::{Run, RunView, Verdict, text};
 use duress_core::plugin::TargetFacts;
 use duress_engine::simulation::simulator;
 use duress_engine::{Engine, Failure, RunDir, RunResults, SIM, assemble, check, hunt, node_logs, program, scenario};
@@ -44,7 +44,7 @@ pub fn render_report(
     scenario: &Scenario,
     rerun_command: &str,
 ) -> String {
-    let Some(run) = checked.run() else { return String::new() };
+    let Some(run) = checked.view() else { return String::new() };
     let reports = &checked.results.reports;
     let facts = scenario.target.facts();
     let stored = shell_path(&directory.scenario());
@@ -74,7 +74,7 @@ pub fn render_report(
         commands,
         facts: unmet.chain(checked.facts.clone()).collect(),
         results: Some(&checked.results),
-        run: Some(&run),
+        run: Some(run.clone()),
         diagram: if directory.is_simulated() {
             messages::violation_diagram(engine, checked, scenario)
         } else {
@@ -135,7 +135,7 @@ fn store_html(engine: &Engine, html: &str, directory: &RunDir) {
 }
 
 /// Describes a long-running cluster from its history. Its scenario has no faults, and only a maximum duration.
-fn describe_drill(scenario: &Scenario, run: &Run<'_>) -> String {
+fn describe_drill(scenario: &Scenario, run: &RunView<'_>) -> String {
     let injected: Vec<_> = run.faults.iter().filter(|fault| fault.start.is_some()).collect();
     let kinds: BTreeSet<&str> = injected.iter().map(|fault| Kind::standardize(&fault.kind)).collect();
     let faults = match injected.len() {

@@ -64,7 +64,7 @@ pub fn store_pages(engine: &Engine, hunt: &FinishedHunt) {
         findings: totals.findings.iter().enumerate().map(finding).collect(),
         curves: curves(hunt),
         results: Some(&results).filter(|results| !results.reports.is_empty()),
-        run: run.as_ref(),
+        run: run.as_ref().map(Into::into),
         facts: [totals.overview(), totals.caveats()].concat(),
         scenario: scenario.to_yaml(),
         ..HtmlReport::default()

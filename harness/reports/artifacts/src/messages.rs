@@ -90,11 +90,16 @@ pub(crate) fn annotated_svg(mut diagram: Diagram, events: &[Event], from: Time, 
 /// are shown only if that reproduces the stored history.
 pub(crate) fn violation_diagram(engine: &Engine, checked: &RunResults, scenario: &Scenario) -> String {
     let invalid = checked.results.verdict == Verdict::Invalid;
-    let Some(run) = invalid.then(|| checked.run()).flatten() else { return String::new() };
+    let Some(run) = invalid.then(|| checked.view()).flatten() else { return String::new() };
+    // A second simulation of a longer run would take more time and memory than all of its checks.
+    const MAX_OPERATIONS: usize = 200_000;
+    if run.operation_count() > MAX_OPERATIONS {
+        return "<p>This run is long. Draw its messages with the <code>diagram</code> command.</p>".into();
+    }
     let (from, to) = window(&run, &checked.results.reports);
     match trace::case(engine, scenario).map(|case| simulate(engine, &case, from, to)) {
-        Some((diagram, rerun)) if trace::same_history(&rerun, run.events) => {
-            annotated_svg(diagram, run.events, from, to, false)
+        Some((diagram, rerun)) if trace::same_history(&rerun, checked.events()) => {
+            annotated_svg(diagram, checked.events(), from, to, false)
         }
         _ => {
             "<p>The messages are not available: this version simulates a different run than the stored one.</p>".into()

@@ -46,9 +46,17 @@ pub struct Timeline {
 impl Timeline {
     /// The timeline of the operations with these indices; the last ones, if there are too many.
     pub fn new(history: &[Operation], conventions: Conventions, operations: &[usize]) -> Timeline {
+        Timeline::of(|at| history.get(at).cloned(), conventions, operations)
+    }
+
+    pub(crate) fn of(
+        lookup: impl Fn(usize) -> Option<Operation>,
+        conventions: Conventions,
+        operations: &[usize],
+    ) -> Timeline {
         let omitted = operations.len().saturating_sub(MAX_ROWS);
-        let mut chosen: Vec<(usize, &Operation)> =
-            operations[omitted..].iter().filter_map(|at| Some((*at, history.get(*at)?))).collect();
+        let mut chosen: Vec<(usize, Operation)> =
+            operations[omitted..].iter().filter_map(|at| Some((*at, lookup(*at)?))).collect();
         chosen.sort_by_key(|(_, operation)| operation.invoked.index);
         let end = |operation: &Operation| match operation.outcome {
             Outcome::Info => None,
@@ -62,7 +70,7 @@ impl Timeline {
         moments.sort_unstable();
         moments.dedup();
         let column = |index: u64| moments.partition_point(|moment| *moment < index);
-        let row = |&(index, operation): &(usize, &Operation)| Row {
+        let row = |&(index, ref operation): &(usize, Operation)| Row {
             index,
             process: operation.process.0,
             key: operation.op.key.as_ref().map_or(String::new(), |key| short(&key.to_string())),

@@ -120,7 +120,7 @@ pub(crate) fn attempt(
 fn run_machines(engine: &Engine, scenario: &Scenario, out: &Path, rerun: String) -> Result<Outcome, Failure> {
     assemble::require_simulatable(engine, scenario)?;
     let simulated =
-        SimulatedRun::new(engine, scenario, &|| RunDir::with_scenario(engine, out, &scenario.name, scenario))?;
+        SimulatedRun::new(engine, scenario, RunDir::with_scenario(engine, out, &scenario.name, scenario)?, &|| {})?;
     simulated.require_completed()?;
     let SimulatedRun { checked, directory, .. } = simulated;
     html::page(engine, &checked, &directory, scenario, &rerun);

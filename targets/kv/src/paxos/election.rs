@@ -1,8 +1,8 @@
 //! Leader election: pre-vote, phase 1 and stepping down.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use duress_collections::{SortedMap, SortedSet};
 use duress_target_api::{ClockReading, Effect, Effects, NodeId};
 
 use super::{Ballot, Config, LeaseGrant, Message, Paxos, Reads, RoleState, Timer};
@@ -21,12 +21,12 @@ pub(super) struct Candidate {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 enum CampaignStage {
     PreVote {
-        granted: SortedSet<NodeId>,
+        granted: BTreeSet<NodeId>,
     },
     Prepare {
         /// The journal position of this node's own promise.
         position: u64,
-        promises: SortedMap<NodeId, PromisePayload>,
+        promises: BTreeMap<NodeId, PromisePayload>,
     },
 }
 
@@ -108,7 +108,7 @@ impl Paxos {
             return self.prepare(ballot, now, effects);
         }
         self.state =
-            RoleState::Candidate(Candidate { ballot, stage: CampaignStage::PreVote { granted: SortedSet::new() } });
+            RoleState::Candidate(Candidate { ballot, stage: CampaignStage::PreVote { granted: BTreeSet::new() } });
         self.request_votes(effects);
         self.check_pre_votes(now, effects);
     }
@@ -198,7 +198,7 @@ impl Paxos {
         }
         self.promise(ballot, effects);
         self.leader = None;
-        let stage = CampaignStage::Prepare { position: self.promise_position, promises: SortedMap::new() };
+        let stage = CampaignStage::Prepare { position: self.promise_position, promises: BTreeMap::new() };
         self.state = RoleState::Candidate(Candidate { ballot, stage });
         let commit = self.commit();
         for peer in self.peers() {
@@ -296,7 +296,7 @@ impl Paxos {
     /// value accepted in the highest ballot ("Paxos Made Simple", section 2.2).
     fn commands_to_repropose(&self, promises: impl Iterator<Item = PromisePayload>) -> Vec<Command> {
         let first = self.commit() + 1;
-        let mut best: SortedMap<u64, (bool, Ballot, Command)> = self
+        let mut best: BTreeMap<u64, (bool, Ballot, Command)> = self
             .log
             .entries_from(first)
             .zip(first..)

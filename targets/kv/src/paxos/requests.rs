@@ -1,9 +1,8 @@
 //! Client request handling.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use duress_collections::SortedMap;
 use duress_target_api::{ClockReading, Effects, MembershipChange, RequestId};
 
 use super::reconfiguration::is_final_when_chosen;
@@ -20,7 +19,7 @@ pub(super) struct RequestQueue {
     /// Writes not yet proposed, which can still fail definitely.
     pub pending: VecDeque<PendingWrite>,
     /// The client attempt waiting for each write, whether proposed or not.
-    waiting: SortedMap<RequestKey, RequestId>,
+    waiting: BTreeMap<RequestKey, RequestId>,
     /// Reads, in the order of their rounds.
     pub reads: VecDeque<WaitingRead>,
 }

@@ -1,8 +1,8 @@
 //! Failover and view changes.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use duress_collections::{SortedMap, SortedSet};
 use duress_target_api::{ClockReading, Effect, Effects, NodeId, Role};
 
 use super::message::{Message, Position};
@@ -15,9 +15,9 @@ use crate::bugs::Bug;
 pub(super) struct Candidacy {
     view: u64,
     firm: bool,
-    promises: SortedMap<NodeId, ViewChangeVote>,
+    promises: BTreeMap<NodeId, ViewChangeVote>,
     /// The nodes fenced since the attempt began.
-    fenced: SortedSet<NodeId>,
+    fenced: BTreeSet<NodeId>,
     /// Whether the second fencing round has started, after every peer promised or was fenced. See
     /// [`PrimaryBackup::advance_candidacy`].
     sealed: bool,
@@ -91,7 +91,7 @@ impl PrimaryBackup {
     pub(super) fn start_pre_vote(&mut self, now: ClockReading, effects: &mut Effects<Self>) {
         let Some(view) = self.config.next_view(self.view, self.me) else { return };
         let candidacy =
-            Candidacy { view, firm: false, promises: SortedMap::new(), fenced: SortedSet::new(), sealed: false };
+            Candidacy { view, firm: false, promises: BTreeMap::new(), fenced: BTreeSet::new(), sealed: false };
         self.request_promises(candidacy, now, effects);
     }
 

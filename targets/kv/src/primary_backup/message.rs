@@ -1,6 +1,7 @@
 //! Primary-backup messages and log records.
 
-use duress_collections::SortedSet;
+use std::collections::BTreeSet;
+
 use duress_target_api::NodeId;
 use serde::{Deserialize, Serialize};
 
@@ -161,7 +162,7 @@ pub struct Ruling {
     /// The view, which names the primary.
     pub view: u64,
     /// The nodes that have every acknowledged write, and so may take over.
-    pub members: SortedSet<NodeId>,
+    pub members: BTreeSet<NodeId>,
 }
 
 impl Ruling {

@@ -26,9 +26,9 @@ mod message;
 mod oracle;
 mod primary;
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use duress_collections::SortedSet;
 use duress_target_api::wal::{LogCorruption, Recovered};
 use duress_target_api::{
     ClockReading, Effects, Input, Journal, Machine, NodeId, Observation, RequestId, Role, RoleName, Status,
@@ -91,7 +91,7 @@ pub struct PrimaryBackup {
     /// The latest known ruling ([`Failover::Oracle`]). Authoritative on the oracle.
     ruling: Ruling,
     /// The members of the latest ruling and of any ruling that this primary has proposed since.
-    possible_members: SortedSet<NodeId>,
+    possible_members: BTreeSet<NodeId>,
     /// The time of the last tick, used to detect process pauses.
     last_tick: Duration,
     /// The role, view and leader last reported.

@@ -13,7 +13,8 @@
 //! Follows L. Lamport, D. Malkhi and L. Zhou, "Vertical Paxos and Primary-Backup Replication" (2009), where the master
 //! is itself replicated. Here it is a single node, and reconfiguration is unavailable while it is down.
 
-use duress_collections::SortedSet;
+use std::collections::BTreeSet;
+
 use duress_target_api::{ClockReading, Effect, Effects, NodeId};
 
 use super::message::{Message, Record, Ruling};
@@ -43,7 +44,7 @@ impl PrimaryBackup {
         self.journal.when_durable(Effect::Send { to: from, message }, effects);
     }
 
-    fn propose_ruling(&self, view: u64, members: SortedSet<NodeId>, effects: &mut Effects<Self>) {
+    fn propose_ruling(&self, view: u64, members: BTreeSet<NodeId>, effects: &mut Effects<Self>) {
         let ruling = Ruling { number: self.ruling.number.saturating_add(1), view, members };
         effects.send(NodeId(self.config.nodes), Message::Rule(ruling));
     }
@@ -51,12 +52,12 @@ impl PrimaryBackup {
     /// Proposes this node as primary. A non-member or a node with a stale ruling just receives the current ruling.
     pub(super) fn propose_takeover(&self, effects: &mut Effects<Self>) {
         if let Some(view) = self.config.next_view(self.view.max(self.ruling.view), self.me) {
-            self.propose_ruling(view, SortedSet::from([self.me]), effects);
+            self.propose_ruling(view, BTreeSet::from([self.me]), effects);
         }
     }
 
     /// On the primary, proposes `members` unless they are already the membership.
-    pub(super) fn propose_members(&mut self, members: SortedSet<NodeId>, effects: &mut Effects<Self>) {
+    pub(super) fn propose_members(&mut self, members: BTreeSet<NodeId>, effects: &mut Effects<Self>) {
         if members != self.ruling.members || members != self.possible_members {
             self.possible_members.extend(&members);
             self.propose_ruling(self.view, members, effects);

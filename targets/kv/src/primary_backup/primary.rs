@@ -1,9 +1,8 @@
 //! The primary role: request handling, replication and commitment.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-use duress_collections::{SortedMap, SortedSet};
 use duress_target_api::{ClockReading, Effect, Effects, NodeId, RequestId, Role};
 use smol_str::format_smolstr;
 
@@ -23,9 +22,9 @@ pub(super) struct PrimaryState {
     /// The index of the view's first entry. Commits and reads wait for that entry, because until then the primary does
     /// not know which inherited entries were acknowledged.
     start: u64,
-    pub(super) peers: SortedMap<NodeId, BackupProgress>,
+    pub(super) peers: BTreeMap<NodeId, BackupProgress>,
     /// The waiting request for each log index.
-    pub(super) pending: SortedMap<u64, RequestId>,
+    pub(super) pending: BTreeMap<u64, RequestId>,
     /// Reads awaiting confirmation, each with the probe number that confirms it.
     reads: VecDeque<(u64, RequestId, Op)>,
     /// The latest probe sent out.
@@ -74,7 +73,7 @@ impl PrimaryBackup {
         self.leading = Some(PrimaryState {
             start: last + 1,
             peers: self.others().iter().map(|node| (*node, peer(node))).collect(),
-            pending: SortedMap::new(),
+            pending: BTreeMap::new(),
             reads: VecDeque::new(),
             probe: 0,
             confirmed: 0,
@@ -349,7 +348,7 @@ impl PrimaryBackup {
                 }
             }
             Failover::Oracle => {
-                let mut members = SortedSet::from([self.me]);
+                let mut members = BTreeSet::from([self.me]);
                 for (node, peer) in leading.peers.iter_mut() {
                     if !silent(peer.last_heard) {
                         members.extend(peer.active.then_some(*node));

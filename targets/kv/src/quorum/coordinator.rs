@@ -1,9 +1,9 @@
 //! The coordinator: drives each client request through its rounds of replica requests.
 
+use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::time::Duration;
 
-use duress_collections::SortedMap;
 use duress_target_api::{ClockReading, Effect, Effects, NodeId, RequestId};
 
 use super::config::Timestamps;
@@ -88,7 +88,7 @@ impl Quorum {
             sent: now.monotonic,
             ask,
             targets,
-            answers: SortedMap::new(),
+            answers: BTreeMap::new(),
             phase,
         };
         self.begin(operation, now, effects);
@@ -173,7 +173,7 @@ impl Quorum {
             }
             RoundTransition::Round(phase, ask, targets) => {
                 let next =
-                    Operation { ask, targets, phase, answers: SortedMap::new(), sent: now.monotonic, ..operation };
+                    Operation { ask, targets, phase, answers: BTreeMap::new(), sent: now.monotonic, ..operation };
                 self.begin(next, now, effects);
             }
             RoundTransition::Abandon(refusal) => self.abandon(number, operation, refusal, now, effects),
@@ -278,7 +278,7 @@ impl Quorum {
         }
         // A truncated page gives no information about the keys after its last entry.
         let mut end: Option<&Key> = None;
-        let mut merged: SortedMap<&Key, (Tag, &Value)> = SortedMap::new();
+        let mut merged: BTreeMap<&Key, (Tag, &Value)> = BTreeMap::new();
         for answer in operation.answers.values() {
             let Answer::Page { entries, more } = answer else { continue };
             if let (true, Some((last, ..))) = (*more, entries.last()) {

@@ -19,9 +19,8 @@ mod message;
 mod operation;
 mod replica;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
-use duress_collections::SortedMap;
 use duress_target_api::wal::{LogCorruption, Recovered};
 use duress_target_api::{ClockReading, Effect, Effects, Input, Journal, Machine, NodeId, Observation, Role, Status};
 
@@ -52,7 +51,7 @@ pub struct Quorum {
     /// The number of the latest round.
     rounds: u64,
     /// Operations in progress, keyed by their current round number.
-    operations: SortedMap<u64, Operation>,
+    operations: BTreeMap<u64, Operation>,
     /// Undelivered responses from the local replica. Empty between steps.
     local_responses: VecDeque<(u64, Answer)>,
     /// Local responses waiting for the journal to be durable up to a position.
@@ -79,7 +78,7 @@ impl Machine for Quorum {
             incarnation: 0,
             ready: false,
             rounds: 0,
-            operations: SortedMap::new(),
+            operations: BTreeMap::new(),
             local_responses: VecDeque::new(),
             unsynced_responses: VecDeque::new(),
             ticking: false,

@@ -1,8 +1,8 @@
 //! The coordinator's state for a client request.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use duress_collections::SortedMap;
 use duress_target_api::{NodeId, RequestId};
 
 use super::message::{Answer, Ask, Tag};
@@ -24,7 +24,7 @@ pub(super) struct Operation {
     /// The replicas that receive the request.
     pub(super) targets: Vec<NodeId>,
     /// The responses received in this round.
-    pub(super) answers: SortedMap<NodeId, Answer>,
+    pub(super) answers: BTreeMap<NodeId, Answer>,
     /// The purpose of this round.
     pub(super) phase: RoundPhase,
 }

@@ -1,9 +1,8 @@
 //! A node's local registers and leases, independent of quorum logic.
 
+use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::time::Duration;
-
-use duress_collections::SortedMap;
 
 use super::Config;
 use super::message::{Answer, Ask, Lease, Record, RoundId, Tag};
@@ -17,8 +16,8 @@ const MAX_PAGE_BYTES: usize = 512 << 10;
 /// Registers and leases of one node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Replica {
-    registers: SortedMap<Key, Register>,
-    locks: SortedMap<LockName, Lock>,
+    registers: BTreeMap<Key, Register>,
+    locks: BTreeMap<LockName, Lock>,
     /// Exclusive or of the hashes of all registers: independent of the order of writes.
     digest: u64,
     page_entries: usize,

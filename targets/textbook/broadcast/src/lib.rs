@@ -12,10 +12,10 @@
 
 mod target;
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use duress_collections::{SortedMap, SortedSet};
 use duress_core::history::{Function, Value};
 use duress_core::plugin::{Opts, Target};
 use duress_core::seed::Seed;
@@ -62,12 +62,12 @@ pub struct Broadcast {
     me: NodeId,
     /// This node's own stream. `sequenced` indexes its requests.
     stream: Vec<Entry>,
-    sequenced: SortedSet<RequestOrigin>,
+    sequenced: BTreeSet<RequestOrigin>,
     /// The number of entries applied from each node's stream.
     positions: Vec<usize>,
     /// The clients' entries, with the time of their next retransmission.
     waiting: Vec<(RequestId, Entry, Duration)>,
-    lists: SortedMap<SmolStr, Vec<i64>>,
+    lists: BTreeMap<SmolStr, Vec<i64>>,
     applied: u64,
     digest: u64,
     next_poll: Duration,

@@ -1,6 +1,7 @@
 //! One node's account balances and locks.
 
-use duress_collections::SortedMap;
+use std::collections::BTreeMap;
+
 use duress_target_api::NodeId;
 use serde::{Deserialize, Serialize};
 
@@ -33,8 +34,8 @@ pub(crate) enum LockDecision {
 /// The accounts.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Accounts {
-    balances: SortedMap<u64, i64>,
-    locked: SortedMap<u64, Transaction>,
+    balances: BTreeMap<u64, i64>,
+    locked: BTreeMap<u64, Transaction>,
 }
 
 impl Accounts {

@@ -1,6 +1,7 @@
 //! The clients' operations.
 
-use duress_collections::SortedMap;
+use std::collections::BTreeMap;
+
 use duress_core::history::{Function, Op, Value};
 use duress_target_api::{NodeId, Reply, RequestId};
 use duress_textbook_common::Context;
@@ -21,7 +22,7 @@ pub(crate) struct Operation {
     request: RequestId,
     is_read: bool,
     /// The steps of each participant. An account resides on node `account % nodes`.
-    pub(crate) parts: SortedMap<NodeId, Vec<Step>>,
+    pub(crate) parts: BTreeMap<NodeId, Vec<Step>>,
 }
 
 impl Operation {
@@ -37,7 +38,7 @@ impl Operation {
             }
             _ => return None,
         };
-        let mut parts: SortedMap<NodeId, Vec<Step>> = SortedMap::new();
+        let mut parts: BTreeMap<NodeId, Vec<Step>> = BTreeMap::new();
         for (account, add) in steps {
             parts.entry(NodeId((account % u64::from(nodes)) as u16)).or_default().push(Step { account, add });
         }

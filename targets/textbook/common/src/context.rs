@@ -1,11 +1,10 @@
 //! The services that a protocol's handlers use, and the bookkeeping of their calls.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 use std::hash::Hash;
 use std::time::Duration;
 
-use duress_collections::SortedMap;
 use duress_core::history::Value;
 use duress_core::plugin::{NO_BUG, Opts};
 use duress_core::seed::{Decision, Seed};
@@ -127,11 +126,11 @@ pub struct Context<M, R, C> {
     next_id: u32,
     rpc_timeout: Duration,
     request_timeout: Duration,
-    calls: SortedMap<u32, Pending<M, C>>,
-    groups: SortedMap<u32, Group<M, C>>,
-    pub(crate) alarms: SortedMap<u32, C>,
+    calls: BTreeMap<u32, Pending<M, C>>,
+    groups: BTreeMap<u32, Group<M, C>>,
+    pub(crate) alarms: BTreeMap<u32, C>,
     /// The unanswered client requests, with their remaining sweeps.
-    requests: SortedMap<RequestId, u32>,
+    requests: BTreeMap<RequestId, u32>,
     pub(crate) outputs: VecDeque<Output<M, R, C>>,
 }
 
@@ -152,10 +151,10 @@ impl<M: Clone, R, C> Context<M, R, C> {
             next_id: 0,
             rpc_timeout,
             request_timeout,
-            calls: SortedMap::new(),
-            groups: SortedMap::new(),
-            alarms: SortedMap::new(),
-            requests: SortedMap::new(),
+            calls: BTreeMap::new(),
+            groups: BTreeMap::new(),
+            alarms: BTreeMap::new(),
+            requests: BTreeMap::new(),
             outputs: VecDeque::new(),
         }
     }

@@ -1,6 +1,5 @@
 //! Samples of a quantity, in the form that the `stats` checker reads.
 
-use duress_collections::SharedSort;
 use duress_core::history::Value;
 use duress_target_api::Observation;
 use smol_str::{SmolStr, format_smolstr};
@@ -49,7 +48,7 @@ impl Measurement {
     }
 
     pub(crate) fn into_observation(mut self) -> Observation {
-        self.0.shared_sort();
+        self.0.sort();
         Observation::Fact { what: SmolStr::new_static("measures"), value: Value::Map(self.0) }
     }
 }

@@ -1,6 +1,7 @@
 //! The clients' proposals, and the parts that the consensus targets share.
 
-use duress_collections::SortedMap;
+use std::collections::BTreeMap;
+
 use duress_core::history::Value;
 use duress_core::plugin::{OptionError, Opts, TargetFacts};
 use duress_target_api::client::Disposition;
@@ -19,7 +20,7 @@ pub(crate) fn proposal(Request { op, .. }: &Request) -> Option<(InstanceId, i64)
 /// The decisions that a node knows, which may be the null value, and the requests that wait for others.
 #[derive(Clone, Debug, Default, Hash)]
 pub(crate) struct Decisions {
-    pub(crate) decided: SortedMap<InstanceId, Option<i64>>,
+    pub(crate) decided: BTreeMap<InstanceId, Option<i64>>,
     waiting: Vec<(RequestId, InstanceId)>,
 }
 

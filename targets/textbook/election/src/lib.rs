@@ -16,11 +16,10 @@
 
 mod target;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use duress_collections::{SortedMap, SortedSet};
 use duress_core::history::{Function, Value};
 use duress_core::plugin::{Opts, Target};
 use duress_core::seed::Seed;
@@ -87,12 +86,12 @@ enum State {
         is_outranked: bool,
     },
     /// Chosen by the algorithm, and collecting votes.
-    CollectingVotes(SortedSet<NodeId>),
+    CollectingVotes(BTreeSet<NodeId>),
     /// `acknowledged` has the latest heartbeat round of each follower.
     Leading {
         next: u64,
         round: u64,
-        acknowledged: SortedMap<NodeId, u64>,
+        acknowledged: BTreeMap<NodeId, u64>,
     },
 }
 
@@ -182,7 +181,7 @@ impl Election {
     }
 
     fn lead(&mut self, cx: &mut Cx<Self>) {
-        self.enter(State::Leading { next: 0, round: 1, acknowledged: SortedMap::new() }, cx);
+        self.enter(State::Leading { next: 0, round: 1, acknowledged: BTreeMap::new() }, cx);
         // The bully algorithm presumes that all nodes with higher ids are dead.
         let live = if self.config.is_bully { self.me.0 } else { self.config.nodes };
         cx.send_all(peers(live, self.me), &Message::Heartbeat { term: self.term, round: 1 });

@@ -10,10 +10,10 @@
 
 mod target;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use duress_collections::SortedMap;
 use duress_core::history::Value;
 use duress_core::plugin::{Opts, Target};
 use duress_core::seed::Seed;
@@ -43,7 +43,7 @@ struct Peer {
 #[derive(Clone, Debug, Hash)]
 pub struct Detector {
     config: Shared<Config>,
-    peers: SortedMap<NodeId, Peer>,
+    peers: BTreeMap<NodeId, Peer>,
     last_tick: Option<Duration>,
 }
 

@@ -1,6 +1,5 @@
 //! Consistent hashing with virtual nodes (D. Karger et al., "Consistent Hashing and Random Trees", 1997).
 
-use duress_collections::SharedSort;
 use duress_core::seed::Seed;
 use duress_target_api::NodeId;
 
@@ -17,7 +16,7 @@ impl Ring {
         let mut ring = Ring { seed, tokens_per_node, tokens: Vec::new() };
         ring.tokens =
             (0..nodes).map(NodeId).flat_map(|node| ring.tokens_of(node).map(move |token| (token, node))).collect();
-        ring.tokens.shared_sort();
+        ring.tokens.sort();
         ring
     }
 

@@ -2,9 +2,9 @@
 //!
 //! Old blocks are folded into a checkpoint, which replaces them in the log and for nodes that have fallen behind.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use duress_collections::{SharedSort, SortedMap, SortedSet};
 use duress_core::history::Value;
 use duress_core::seed::Seed;
 use duress_target_api::{NodeId, RequestId};
@@ -49,8 +49,8 @@ pub struct Evidence {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Checkpoint {
     block: Arc<Block>,
-    spent: SortedMap<u64, (i64, u64)>,
-    slashed: SortedSet<NodeId>,
+    spent: BTreeMap<u64, (i64, u64)>,
+    slashed: BTreeSet<NodeId>,
 }
 
 #[derive(Clone, Debug, Hash, Serialize, Deserialize)]
@@ -81,18 +81,18 @@ pub enum Record {
 pub(crate) struct Ledger {
     nodes: u16,
     /// Invariant: each block descends from the first block of the chain, and is one higher than its parent.
-    blocks: SortedMap<u64, Arc<Block>>,
+    blocks: BTreeMap<u64, Arc<Block>>,
     /// The blocks whose parents are missing, by parent and ID.
-    orphans: SortedMap<(u64, u64), Arc<Block>>,
+    orphans: BTreeMap<(u64, u64), Arc<Block>>,
     /// The current chain, by height. It starts with the genesis block or the checkpoint.
     chain: Vec<Arc<Block>>,
     /// The payee of each coin that the chain spends, and the height of the payment.
-    spent: SortedMap<u64, (i64, u64)>,
+    spent: BTreeMap<u64, (i64, u64)>,
     digest: u64,
     /// The validators against which the chain has evidence.
-    pub(crate) slashed: SortedSet<NodeId>,
+    pub(crate) slashed: BTreeSet<NodeId>,
     /// The first payment that was seen of each coin that the chain does not spend.
-    pub(crate) pending: SortedMap<u64, i64>,
+    pub(crate) pending: BTreeMap<u64, i64>,
     /// The clients that wait for a coin's payment to be confirmed.
     waiting: Vec<(RequestId, u64)>,
 }
@@ -115,12 +115,12 @@ impl Ledger {
         Ledger {
             nodes,
             blocks: [(0, genesis.clone())].into(),
-            orphans: SortedMap::new(),
+            orphans: BTreeMap::new(),
             chain: vec![genesis],
-            spent: SortedMap::new(),
+            spent: BTreeMap::new(),
             digest: 0,
-            slashed: SortedSet::new(),
-            pending: SortedMap::new(),
+            slashed: BTreeSet::new(),
+            pending: BTreeMap::new(),
             waiting: Vec::new(),
         }
     }
@@ -276,8 +276,7 @@ impl Ledger {
     /// All blocks. Those of the chain come first at their heights, so that a replay prefers them.
     fn blocks_by_height(&self) -> Vec<Arc<Block>> {
         let mut blocks: Vec<Arc<Block>> = self.blocks.values().cloned().collect();
-        blocks
-            .sort_by_number(|block| 2 * block.height + u64::from(self.chain_from(block.height).first() != Some(block)));
+        blocks.sort_by_key(|block| 2 * block.height + u64::from(self.chain_from(block.height).first() != Some(block)));
         blocks
     }
 

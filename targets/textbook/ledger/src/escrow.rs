@@ -4,10 +4,10 @@
 //! The buyer's node locks the money. The seller's node pays out if the goods arrive before the deadline, and notifies
 //! the buyer's node. That one may refund only if it knows that there was no payment, and silence does not prove it.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use duress_collections::SortedMap;
 use duress_core::history::Value;
 use duress_core::plugin::{Opt, OptionError, Opts, Rule, Target, TargetFacts};
 use duress_core::seed::Seed;
@@ -71,8 +71,8 @@ pub struct Config {
 pub struct Escrow {
     config: Shared<Config>,
     /// The contracts in which this node is the buyer's ledger or the seller's. It is never both.
-    contracts: SortedMap<u64, State>,
-    waiting: SortedMap<u64, RequestId>,
+    contracts: BTreeMap<u64, State>,
+    waiting: BTreeMap<u64, RequestId>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -142,7 +142,7 @@ impl System for Escrow {
     }
 
     fn new(config: Arc<Config>, _me: NodeId) -> Self {
-        Escrow { config: config.into(), contracts: SortedMap::new(), waiting: SortedMap::new() }
+        Escrow { config: config.into(), contracts: BTreeMap::new(), waiting: BTreeMap::new() }
     }
 
     fn apply(&mut self, (contract, state): (u64, State)) {

@@ -1,6 +1,7 @@
 //! The map and reduce functions of the two programs.
 
-use duress_collections::SortedMap;
+use std::collections::BTreeMap;
+
 use duress_core::history::Value;
 use duress_core::seed::Seed;
 use serde::{Deserialize, Serialize};
@@ -46,7 +47,7 @@ impl Program {
     }
 
     pub(crate) fn reduce(self, pairs: Lines) -> Lines {
-        let mut grouped: SortedMap<SmolStr, Vec<u32>> = SortedMap::new();
+        let mut grouped: BTreeMap<SmolStr, Vec<u32>> = BTreeMap::new();
         pairs.into_iter().for_each(|(word, values)| grouped.entry(word).or_default().extend(values));
         for values in grouped.values_mut() {
             match self {

@@ -2,9 +2,9 @@
 //!
 //! Only the files are durable. After a restart, a job continues when its client retransmits it.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use duress_collections::SortedMap;
 use duress_target_api::NodeId;
 use duress_textbook_common::{Caller, Measurement, Shared};
 
@@ -22,7 +22,7 @@ pub(crate) struct Master {
     jobs: Vec<Progress>,
     workers: Vec<WorkerState>,
     /// The output files, by job and partition.
-    files: SortedMap<(u64, u16), Lines>,
+    files: BTreeMap<(u64, u16), Lines>,
 }
 
 #[derive(Clone, Debug, Hash)]
@@ -46,7 +46,7 @@ struct WorkerState {
 impl Master {
     pub(crate) fn new(config: Shared<Config>) -> Master {
         let workers = vec![WorkerState::default(); config.workers.into()];
-        Master { config, jobs: Vec::new(), workers, files: SortedMap::new() }
+        Master { config, jobs: Vec::new(), workers, files: BTreeMap::new() }
     }
 
     pub(crate) fn append(&mut self, Output { job, partition, lines }: Output) {

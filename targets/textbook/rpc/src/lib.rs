@@ -9,10 +9,9 @@
 
 mod target;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use duress_collections::SortedMap;
 use duress_core::history::{Function, Op, Value};
 use duress_core::plugin::{Opts, Target};
 use duress_core::seed::Seed;
@@ -38,10 +37,10 @@ pub enum Record {
 #[derive(Clone, Debug, Hash)]
 pub struct RpcServer {
     config: Shared<Config>,
-    counters: SortedMap<Value, i64>,
-    queues: SortedMap<Value, VecDeque<Value>>,
+    counters: BTreeMap<Value, i64>,
+    queues: BTreeMap<Value, VecDeque<Value>>,
     /// The last call of each client, and its result.
-    cache: SortedMap<u64, (RequestOrigin, Value)>,
+    cache: BTreeMap<u64, (RequestOrigin, Value)>,
 }
 
 impl RpcServer {
@@ -72,12 +71,7 @@ impl System for RpcServer {
     }
 
     fn new(config: Arc<Config>, _me: NodeId) -> Self {
-        RpcServer {
-            config: config.into(),
-            counters: SortedMap::new(),
-            queues: SortedMap::new(),
-            cache: SortedMap::new(),
-        }
+        RpcServer { config: config.into(), counters: BTreeMap::new(), queues: BTreeMap::new(), cache: BTreeMap::new() }
     }
 
     fn recover(&mut self, record: Record, cx: &Cx<Self>) {

@@ -1,8 +1,8 @@
 //! The sender, the routers and the destination.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use duress_collections::{SortedMap, SortedSet};
 use duress_core::history::Value;
 use duress_core::plugin::{Opts, Target};
 use duress_core::seed::Seed;
@@ -25,13 +25,13 @@ type PacketId = (u64, u8);
 pub struct FileTransfer {
     config: Shared<Config>,
     /// The packets that this node retransmits until they are acknowledged.
-    unacknowledged: SortedMap<PacketId, Blob>,
+    unacknowledged: BTreeMap<PacketId, Blob>,
     /// On the sender, the files in transfer.
-    requests: SortedMap<u64, RequestId>,
+    requests: BTreeMap<u64, RequestId>,
     /// On a router that acknowledges, the packets that it has accepted.
-    accepted: SortedSet<PacketId>,
+    accepted: BTreeSet<PacketId>,
     /// On the destination, the packets on disk.
-    stored: SortedMap<PacketId, Blob>,
+    stored: BTreeMap<PacketId, Blob>,
 }
 
 #[derive(Clone, Debug, Hash, Serialize, Deserialize)]
@@ -115,10 +115,10 @@ impl System for FileTransfer {
     fn new(config: Arc<Config>, _me: NodeId) -> Self {
         FileTransfer {
             config: config.into(),
-            unacknowledged: SortedMap::new(),
-            requests: SortedMap::new(),
-            accepted: SortedSet::new(),
-            stored: SortedMap::new(),
+            unacknowledged: BTreeMap::new(),
+            requests: BTreeMap::new(),
+            accepted: BTreeSet::new(),
+            stored: BTreeMap::new(),
         }
     }
 

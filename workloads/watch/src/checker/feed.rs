@@ -2,7 +2,8 @@
 //!
 //! A *moment* is a position among the history's events. Writes and polls are named by their operation index.
 
-use duress_collections::SortedMap;
+use std::collections::BTreeMap;
+
 use duress_core::history::{Function, Operation, Outcome, Value};
 
 use crate::poll::{Batch, Event, Poll, START};
@@ -40,9 +41,9 @@ pub(super) struct Segment<'a> {
 #[derive(Default)]
 pub(super) struct Feed<'a> {
     /// By the written value.
-    pub(super) changes: SortedMap<&'a Value, Change>,
+    pub(super) changes: BTreeMap<&'a Value, Change>,
     /// By subscriber.
-    pub(super) subscriptions: SortedMap<usize, Vec<Segment<'a>>>,
+    pub(super) subscriptions: BTreeMap<usize, Vec<Segment<'a>>>,
     pub(super) has_revisions: bool,
     /// The number of gaps that the server reported.
     pub(super) compactions: usize,
@@ -59,7 +60,7 @@ pub(super) fn completed(operation: &Operation) -> u64 {
 }
 
 pub(super) fn feeds(operations: &[Operation]) -> Result<Vec<Feed<'_>>, Unsupported> {
-    let mut keys: SortedMap<_, Vec<usize>> = SortedMap::new();
+    let mut keys: BTreeMap<_, Vec<usize>> = BTreeMap::new();
     for (index, operation) in operations.iter().enumerate() {
         keys.entry(&operation.op.key).or_default().push(index);
     }
@@ -70,7 +71,7 @@ impl<'a> Feed<'a> {
     /// `indices` selects the operations on one key, and is not empty.
     fn new(operations: &'a [Operation], indices: &[usize]) -> Result<Feed<'a>, Unsupported> {
         let mut feed = Feed::default();
-        let mut polls: SortedMap<usize, Vec<ParsedPoll<'a>>> = SortedMap::new();
+        let mut polls: BTreeMap<usize, Vec<ParsedPoll<'a>>> = BTreeMap::new();
         let mut has_revisions = None;
         for &index in indices {
             let operation = &operations[index];

@@ -1,6 +1,6 @@
 //! The anomalies and counts that a check accumulates.
 
-use duress_collections::SortedMap;
+use std::collections::BTreeMap;
 
 /// A kind of violation. Earlier kinds can cause later ones, so the report leads with the earliest.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -38,7 +38,7 @@ pub(super) struct Occurrences {
 /// The result of a check. The counts are of pairs of a change and a subscriber.
 #[derive(Default)]
 pub(super) struct Findings {
-    pub(super) anomalies: SortedMap<Anomaly, Occurrences>,
+    pub(super) anomalies: BTreeMap<Anomaly, Occurrences>,
     pub(super) delivered: usize,
     /// The part of `delivered` that was written in the final phase.
     pub(super) markers: usize,

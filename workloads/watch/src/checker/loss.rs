@@ -3,7 +3,7 @@
 //! A change is lost only if it provably lies inside a segment: after its start, and before one of its events. The proof
 //! uses the change's revision if any subscriber received it, and the real-time order of the writes otherwise.
 
-use duress_collections::SortedSet;
+use std::collections::BTreeSet;
 
 use super::feed::{Change, Delivery, Feed, NEVER, Segment};
 use super::findings::{Anomaly, Findings};
@@ -47,7 +47,7 @@ impl<'a> Extent<'a> {
 /// Accounts for every committed change. Those committed from the moment `markers_from` on may still be in transit.
 pub(super) fn check(feed: &Feed<'_>, subscriber: usize, markers_from: u64, findings: &mut Findings) {
     let segments = &feed.subscriptions[&subscriber];
-    let received: SortedSet<_> =
+    let received: BTreeSet<_> =
         segments.iter().flat_map(|segment| &segment.deliveries).map(|delivery| delivery.event.value).collect();
     let extents = segments.iter().map(|segment| Extent::new(feed, segment));
     let extents: Vec<_> = extents.filter(|extent| !extent.progress.is_empty()).collect();

@@ -10,9 +10,8 @@ mod order;
 
 use duress_checker_api::unclear::{Property, check_supported};
 use duress_checker_api::{
-    AnomalyKind, Checker, Class, Deadline, Examination, Limit, Report, Run, Settings, operation, text,
+    AnomalyKind, Checker, Class, Deadline, Examination, Limit, Reads, Report, Run, Settings, operation, text,
 };
-use duress_collections::SharedSort;
 use duress_core::history::Phase;
 
 use self::feed::{Feed, NEVER};
@@ -35,6 +34,10 @@ impl Checker for WatchChecker {
 
     fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
         self.examine(run, settings).into_report()
+    }
+
+    fn reads(&self) -> Reads {
+        Reads::Operations
     }
 
     fn examine(&self, run: &Run<'_>, settings: &Settings) -> Examination {
@@ -91,7 +94,7 @@ fn report(feeds: &[Feed<'_>], findings: &Findings) -> Examination {
             let counts = counts.collect::<Vec<_>>().join(", ");
             let mut report = Examination::invalid(NAME, format!("{counts}; {delivered} delivered to {subscribers}."));
             report.core.clone_from(&first.operations);
-            report.core.shared_sort();
+            report.core.sort();
             report.core.dedup();
             report
         }

@@ -1,6 +1,7 @@
 //! Checks the events that were delivered: each was written, arrives once, and arrives in order.
 
-use duress_collections::{SortedMap, SortedSet};
+use std::collections::{BTreeMap, BTreeSet};
+
 use duress_core::history::{Operation, Outcome, Value};
 
 use super::feed::{Change, Delivery, Feed, completed};
@@ -12,7 +13,7 @@ fn deliveries<'a>(feed: &'a Feed<'a>, subscriber: usize) -> impl Iterator<Item =
 
 /// Compares one subscriber's events with the writes, with real time and with their revisions.
 pub(super) fn check_subscriber(operations: &[Operation], feed: &Feed<'_>, subscriber: usize, findings: &mut Findings) {
-    let mut seen = SortedMap::new();
+    let mut seen = BTreeMap::new();
     let mut previous: Option<&Delivery<'_>> = None;
     // The delivered change whose write was invoked last.
     let mut newest: Option<(&Change, &Delivery<'_>)> = None;
@@ -54,7 +55,7 @@ pub(super) fn check_subscriber(operations: &[Operation], feed: &Feed<'_>, subscr
 
 /// Checks that revisions and values correspond one to one. Subscribers with ascending revisions then agree on the order.
 pub(super) fn check_revisions(feed: &Feed<'_>, findings: &mut Findings) {
-    let mut values = SortedMap::new();
+    let mut values = BTreeMap::new();
     for &Delivery { event, poll } in feed.subscriptions.keys().flat_map(|subscriber| deliveries(feed, *subscriber)) {
         let (Some(revision), value) = (event.revision, event.value) else { continue };
         let (first_value, first_poll) = *values.entry(revision).or_insert((value, poll));
@@ -77,11 +78,11 @@ pub(super) fn check_revisions(feed: &Feed<'_>, findings: &mut Findings) {
 
 /// Checks that two subscribers received their common events in the same order.
 pub(super) fn check_agreement(feed: &Feed<'_>, one: usize, other: usize, findings: &mut Findings) {
-    let mut ranks: SortedMap<&Value, (usize, usize)> = SortedMap::new();
+    let mut ranks: BTreeMap<&Value, (usize, usize)> = BTreeMap::new();
     for (rank, delivery) in deliveries(feed, other).enumerate() {
         ranks.entry(delivery.event.value).or_insert((rank, delivery.poll));
     }
-    let (mut seen, mut previous) = (SortedSet::new(), None);
+    let (mut seen, mut previous) = (BTreeSet::new(), None);
     for second in deliveries(feed, one).filter(|delivery| seen.insert(delivery.event.value)) {
         let Some(&(rank, poll)) = ranks.get(second.event.value) else { continue };
         if let Some((first, first_rank, first_poll)) = previous.replace((second, rank, poll))

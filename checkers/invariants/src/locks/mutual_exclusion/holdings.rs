@@ -1,9 +1,9 @@
 //! Derives hold intervals from a lock's operations, as the parent module defines them.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use duress_checker_api::{Bar, LockOp, Run, text};
-use duress_collections::SortedMap;
 use duress_core::history::{Outcome, Process, Time};
 use smol_str::SmolStr;
 
@@ -78,9 +78,9 @@ struct Grant {
 pub(super) fn holdings(run: &Run<'_>, operations: &[usize]) -> Vec<LeaseHold> {
     let mut grants: Vec<Grant> = Vec::new();
     // Prefer the same process's grant when matching a token: a faulty target may issue one token twice.
-    let mut by_token: SortedMap<u64, Vec<(Process, usize)>> = SortedMap::new();
+    let mut by_token: BTreeMap<u64, Vec<(Process, usize)>> = BTreeMap::new();
     // process → its grant of this lock
-    let mut current: SortedMap<Process, usize> = SortedMap::new();
+    let mut current: BTreeMap<Process, usize> = BTreeMap::new();
     for &at in operations {
         let operation = &run.operations[at];
         let find = |token: u64| {

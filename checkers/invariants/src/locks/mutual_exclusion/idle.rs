@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use duress_checker_api::{Run, text};
-use duress_collections::SharedSort;
 use duress_core::history::{Function, Operation, Phase, Time};
 
 use super::holdings::LeaseHold;
@@ -26,7 +25,7 @@ pub(super) fn idle(run: &Run<'_>, operations: &[usize], holdings: &[LeaseHold]) 
         .map(Operation::invoked_at)
         .collect();
     let mut held: Vec<(Time, Time)> = holdings.iter().map(|holding| (holding.from, holding.to)).collect();
-    held.shared_sort();
+    held.sort();
     let mut longest = Duration::ZERO;
     let mut free = Time(0);
     for (from, to) in held.into_iter().chain([(run.end, run.end)]) {

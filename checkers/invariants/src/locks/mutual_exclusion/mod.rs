@@ -27,10 +27,10 @@ mod holdings;
 mod idle;
 
 use std::cell::LazyCell;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use duress_checker_api::{Checker, Class, Examination, LockOp, Report, Run, Settings, text};
-use duress_collections::{SharedSort, SortedMap, SortedSet};
+use duress_checker_api::{Checker, Class, Examination, LockOp, Reads, Report, Run, Settings, text};
 use duress_core::history::{Function, Outcome};
 use duress_core::plugin::{Opt, Opts};
 use smol_str::SmolStr;
@@ -79,6 +79,10 @@ impl Checker for MutualExclusion {
         self.examine(run, settings).into_report()
     }
 
+    fn reads(&self) -> Reads {
+        Reads::Operations
+    }
+
     fn examine(&self, run: &Run<'_>, _: &Settings) -> Examination {
         let locks = locks(run);
         let mut overlaps = Vec::new();
@@ -102,7 +106,7 @@ impl Checker for MutualExclusion {
             tokens.extend(token_order(run, lock, operations));
             late.extend(late_accesses(run, lock, operations));
         }
-        overlaps.shared_sort_by_key(|overlap| overlap.later.from);
+        overlaps.sort_by_key(|overlap| overlap.later.from);
         let unsupported: Vec<_> = run
             .operations
             .iter()
@@ -181,8 +185,8 @@ impl Checker for MutualExclusion {
 }
 
 /// The operations on each lock, in the order of their invocations.
-fn locks<'r>(run: &'r Run<'_>) -> SortedMap<&'r SmolStr, Vec<usize>> {
-    let mut locks: SortedMap<&SmolStr, Vec<usize>> = SortedMap::new();
+fn locks<'r>(run: &'r Run<'_>) -> BTreeMap<&'r SmolStr, Vec<usize>> {
+    let mut locks: BTreeMap<&SmolStr, Vec<usize>> = BTreeMap::new();
     for (at, operation) in run.operations.iter().enumerate() {
         if let (Some(lock), Some(_)) = (operation.key(), LockOp::from_op(&operation.op)) {
             locks.entry(lock).or_default().push(at);
@@ -249,7 +253,7 @@ impl HoldOverlap {
 
 /// Pairs each hold that began during earlier ones with the one that ended last.
 fn overlapping(mut holdings: Vec<LeaseHold>) -> Vec<HoldOverlap> {
-    holdings.shared_sort_by_key(|holding| (holding.from, holding.to, holding.by));
+    holdings.sort_by_key(|holding| (holding.from, holding.to, holding.by));
     let mut found = Vec::new();
     let mut longest: Option<LeaseHold> = None;
     for holding in holdings {
@@ -269,7 +273,7 @@ fn overlapping(mut holdings: Vec<LeaseHold>) -> Vec<HoldOverlap> {
 /// Grants whose tokens are equal, or in the wrong order.
 fn token_order(run: &Run<'_>, lock: &str, operations: &[usize]) -> Vec<String> {
     let mut violations = Vec::new();
-    let mut owners: SortedMap<u64, usize> = SortedMap::new();
+    let mut owners: BTreeMap<u64, usize> = BTreeMap::new();
     let grant = |token: u64, at: usize| {
         let operation = &run.operations[at];
         let completed = operation.completed_at().unwrap_or_default();
@@ -336,7 +340,7 @@ fn older_after_newer(
     operations: impl Iterator<Item = (usize, u64)>,
 ) -> Vec<((usize, u64), (usize, u64))> {
     // (position, is invocation, operation, token). Positions are unique.
-    let mut events = SortedSet::new();
+    let mut events = BTreeSet::new();
     for (at, token) in operations {
         events.insert((run.spans[at].invoked, true, at, token));
         if let Some(completed) = run.spans[at].completed {

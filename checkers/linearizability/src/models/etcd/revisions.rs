@@ -4,9 +4,9 @@
 //! fill the remaining revisions with requests that timed out. [`Revisions`] rules out most candidates for those, and
 //! finds the contradictions that two requests show by themselves.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use duress_collections::{SharedSort, SortedMap};
 use smol_str::SmolStr;
 
 use super::messages::{Condition, Content, Request, Response, Step};
@@ -37,9 +37,9 @@ struct RevisionedCall {
 pub(crate) struct Revisions {
     stamped: Vec<RevisionedCall>,
     /// The completed call that created each revision, its request, and whether its conditions failed.
-    writers: SortedMap<i64, (usize, Arc<Request>, bool)>,
+    writers: BTreeMap<i64, (usize, Arc<Request>, bool)>,
     /// Versions by their mod revision and key.
-    versions: SortedMap<i64, SortedMap<SmolStr, ObservedVersion>>,
+    versions: BTreeMap<i64, BTreeMap<SmolStr, ObservedVersion>>,
     /// The highest revision in any response.
     last: i64,
     /// The largest key count of any range.
@@ -154,8 +154,8 @@ impl Revisions {
     fn regression(&self, entries: &[Entry<Arc<Request>, Arc<Response>>]) -> Option<[usize; 2]> {
         let end = |stamped: &RevisionedCall| entries[stamped.call].returned.as_ref().map_or(u64::MAX, |(end, _)| *end);
         let (mut by_start, mut by_end) = (self.stamped.clone(), self.stamped.clone());
-        by_start.sort_by_number(|stamped| entries[stamped.call].invoked);
-        by_end.sort_by_number(end);
+        by_start.sort_by_key(|stamped| entries[stamped.call].invoked);
+        by_end.sort_by_key(end);
         let mut ended = by_end.into_iter().peekable();
         let mut highest: Option<RevisionedCall> = None;
         by_start.into_iter().find_map(|next| {
@@ -168,7 +168,7 @@ impl Revisions {
     }
 
     fn stale_version(&self) -> Option<[usize; 2]> {
-        let mut puts: SortedMap<(&SmolStr, i64), usize> = SortedMap::new();
+        let mut puts: BTreeMap<(&SmolStr, i64), usize> = BTreeMap::new();
         for (revision, (call, request, failed)) in &self.writers {
             let keys = request.steps(*failed).iter().filter_map(Step::changed_key);
             puts.extend(keys.map(|key| ((key, *revision), *call)));

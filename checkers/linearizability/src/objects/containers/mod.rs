@@ -2,10 +2,9 @@
 
 pub(crate) mod packed;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use duress_checker_api::values::ValueInterner;
-use duress_collections::SortedMap;
 use duress_core::history::{Function, KnownEffect, Operation, Value};
 
 use super::unsupported;
@@ -108,7 +107,7 @@ impl Object for Containers {
     /// seen. Other initial elements could only add constraints. Returns `None` for deques and for repeated insertions
     /// or removals.
     fn candidate_prefixes(&self, entries: &Entries<Container>) -> Option<Vec<Vec<ContainerOp>>> {
-        let mut inserted: SortedMap<i64, u64> = SortedMap::new();
+        let mut inserted: BTreeMap<i64, u64> = BTreeMap::new();
         for entry in entries {
             match entry.op {
                 ContainerOp::Insert(item) if inserted.insert(item, entry.invoked).is_some() => return None,
@@ -119,7 +118,7 @@ impl Object for Containers {
         if self.0 == Discipline::Deque {
             return None;
         }
-        let mut taken: SortedMap<i64, u64> = SortedMap::new();
+        let mut taken: BTreeMap<i64, u64> = BTreeMap::new();
         for entry in entries {
             let Some((end, ContainerRet::Taken(Some(item)))) = &entry.returned else { continue };
             // An element seen after its removal must be a duplicate.

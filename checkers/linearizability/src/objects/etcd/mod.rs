@@ -10,7 +10,7 @@ mod wire;
 use std::sync::Arc;
 
 use duress_checker_api::values::ValueInterner;
-use duress_checker_api::{Checker, Class, Deadline, Examination, Report, Run, Settings, Verdict, text};
+use duress_checker_api::{Checker, Class, Deadline, Examination, Reads, Report, Run, Settings, Verdict, text};
 use duress_core::history::{KnownEffect, Operation, Outcome};
 
 use crate::checker::Linearizable;
@@ -43,6 +43,10 @@ impl Checker for Etcd {
 
     fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
         self.examine(run, settings).into_report()
+    }
+
+    fn reads(&self) -> Reads {
+        Reads::Operations
     }
 
     fn examine(&self, history: &Run<'_>, settings: &Settings) -> Examination {

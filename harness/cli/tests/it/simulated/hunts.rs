@@ -1,10 +1,11 @@
 //! Hunts, replays and bundles of simulated programs, and the runs that cannot be repeated or finished.
 
 use duress_testkit::requires;
+use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 
 use super::runtimes::tool;
-use crate::support::{Workspace, assert_verdict, report, root};
+use crate::support::{TIMEOUT, Workspace, assert_verdict, eventually, kill, reap, report, root, start};
 
 const SCENARIO: &str = "\
 target:
@@ -137,4 +138,33 @@ fn a_program_that_logs_without_end_stops_the_run() {
     let workspace = broadcast("import os\nwhile True: os.write(2, b'retrying ' * 20_000 + b'\\n')", "none");
     let results = &workspace.json("run lossy.yaml --backend sim --no-report", 2)["results"];
     assert!(report(results, "simulation")["summary"].as_str().unwrap().contains("exceeds 256 MiB"), "{results:#}");
+}
+
+/// Python code that keeps a node computing, and passes little virtual time.
+const BUSY: &str = "
+import threading, time
+def compute():
+    while True:
+        sum(range(WORK))
+        time.sleep(0.001)
+threading.Thread(target=compute, daemon=True).start()";
+
+#[requires("userns", "python3", "script")]
+#[test]
+fn a_run_shows_its_progress_on_a_terminal() {
+    let workspace = broadcast(&BUSY.replace("WORK", "20_000"), "none");
+    let shown = workspace.on_terminal("run lossy.yaml --backend sim", 0);
+    assert!(shown.contains(" s simulated, ") && shown.contains("is the busiest host"), "{shown}");
+    assert!(!workspace.latest("lossy").join("progress.json").exists());
+}
+
+#[requires("userns", "python3")]
+#[test]
+fn a_hunt_reports_on_a_slow_run() {
+    let workspace = broadcast(&BUSY.replace("WORK", "1_000_000"), FAULTS);
+    let mut hunt = workspace.command("hunt lossy.yaml --backend sim --duration 60s --runs 1 --jobs 1");
+    let mut hunt = start(hunt.stdout(std::fs::File::create(workspace.path("output")).unwrap()));
+    eventually(TIMEOUT, || workspace.read("output"), |output| output.contains("still running: "));
+    kill(hunt.0.id(), Signal::SIGINT);
+    reap(&mut hunt, TIMEOUT);
 }

@@ -7,7 +7,7 @@ use std::time::Instant;
 
 use serde_json::Value;
 
-use super::command::{duress, finish, root, transcript, words};
+use super::command::{binary_path, duress, finish, root, transcript, words};
 use super::results::{assert_verdict, stored_results};
 use super::schema::assert_matches_schema;
 
@@ -82,6 +82,17 @@ impl Workspace {
     #[track_caller]
     pub(crate) fn text(&self, line: &str, code: i32) -> String {
         let (actual, output) = transcript(self.command(line));
+        assert_eq!(actual, Some(code), "{line}: {output}");
+        output
+    }
+
+    /// Like [`text`](Self::text), on a terminal that script(1) provides.
+    #[track_caller]
+    pub(crate) fn on_terminal(&self, line: &str, code: i32) -> String {
+        let (mut script, line) = (Command::new("script"), format!("stty cols 200 rows 50; {} {line}", binary_path()));
+        script.args(["--quiet", "--return", "--command", &line, "/dev/null"]);
+        script.current_dir(self.0.path()).env("TERM", "xterm").stdin(Stdio::null());
+        let (actual, output) = transcript(script);
         assert_eq!(actual, Some(code), "{line}: {output}");
         output
     }

@@ -8,7 +8,7 @@ use super::entries::Entries;
 use super::numeric::{HistorySubset, NumericHistory, NumericOperations};
 use super::table::Table;
 use crate::history::transactions::{self, OPEN};
-use crate::history::{Format, Function, Imported, Moment, Operation, Outcome, Process};
+use crate::history::{Format, Function, Imported, Moment, Operation, OperationRef, Outcome, Process};
 
 /// An operation without its values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,6 +26,13 @@ pub struct OperationOutline {
 
 impl From<&Operation> for OperationOutline {
     fn from(&Operation { process, outcome, invoked, completed, .. }: &Operation) -> OperationOutline {
+        OperationOutline { process, outcome, invoked, completed }
+    }
+}
+
+impl From<OperationRef<'_>> for OperationOutline {
+    #[inline(always)]
+    fn from(OperationRef { process, outcome, invoked, completed, .. }: OperationRef<'_>) -> OperationOutline {
         OperationOutline { process, outcome, invoked, completed }
     }
 }

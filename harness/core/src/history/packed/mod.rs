@@ -8,10 +8,13 @@ mod compact;
 mod counts;
 mod entries;
 mod numeric;
+mod run;
 mod table;
 
 pub use compact::{CompactHistory, OperationOutline, PackedForm};
 pub use counts::Counts;
 pub use entries::{Entries, MAX_ENTRIES};
 pub use numeric::{HistorySubset, NumericHistory, NumericOperations};
+#[doc(hidden)]
+pub use run::PackedRun;
 pub use table::{Row, Table, Verb};

@@ -20,7 +20,7 @@ use std::time::Duration;
 
 use duress_deploy_api::{Error, SandboxHandle};
 use duress_local::PidFd;
-use duress_program_sim_api::{GDB_SOCKET, RECORD_FILE, RelocatedScenario, SimulationRecord};
+use duress_program_sim_api::{GDB_SOCKET, PROGRESS_FILE, RECORD_FILE, RelocatedScenario, SimulationRecord};
 use nix::sched::{CloneFlags, unshare};
 use nix::sys::resource::{RLIM_INFINITY, Resource, UsageWho, getrlimit, getrusage, setrlimit};
 use nix::sys::signal::{Signal, kill};
@@ -90,6 +90,8 @@ pub struct Sandbox {
     pub(crate) coverage: Option<File>,
     /// The real run directory, if it is to get a socket for gdb.
     pub(crate) real_directory: Option<File>,
+    /// The file in the real run directory that shows the progress.
+    pub(crate) progress: Option<File>,
 }
 
 impl Sandbox {
@@ -107,7 +109,7 @@ impl Sandbox {
         files::stage(&scenario)?;
         root::finish()?;
         let environment = environment.into_iter().map(|(name, value)| (name.into(), value.into())).collect();
-        Ok(Sandbox { scenario, environment, umask, coverage: None, real_directory: None })
+        Ok(Sandbox { scenario, environment, umask, coverage: None, real_directory: None, progress: None })
     }
 
     /// The environment variables of the first program.
@@ -146,6 +148,7 @@ impl Sandbox {
         let _ = io::stderr().write_all(output.as_bytes());
         // An interrupted supervisor leaves its socket behind.
         let _ = fs::remove_file(directory.join(GDB_SOCKET));
+        let _ = fs::remove_file(directory.join(PROGRESS_FILE));
         umask(self.umask);
         files::copy_tree(&root::staged(RUN_DIRECTORY), directory)?;
         fs::write(directory.join(RECORD_FILE), serde_json::to_string_pretty(&self.record(code)?)? + "\n")?;

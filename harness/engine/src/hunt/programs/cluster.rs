@@ -117,7 +117,7 @@ impl<'a> ClusterRunner<'a> {
         let blocks = run.simulation.as_ref().and_then(|record| record.blocks.as_ref());
         let bursts = blocks.map_or(&[][..], |blocks| &blocks.bursts);
         let features =
-            checked.map(|checked| RunFeatures::new(scenario, &checked.stored.events, bursts, run.directory.as_ref()));
+            checked.map(|checked| RunFeatures::new(scenario, checked.events(), bursts, run.directory.as_ref()));
         let assertions =
             checked.and(run.directory.as_ref()).and_then(|run| node_logs::assertions(run, scenario.limits.check_time));
         // A run whose only violation is a loop has a valid verdict, but its files are needed.
@@ -125,11 +125,11 @@ impl<'a> ClusterRunner<'a> {
         let mut outcome = match run.outcome {
             Ok(checked) if !checked.interrupted || checked.results.verdict == Verdict::Invalid => {
                 self.has_worked.store(true, Ordering::SeqCst);
-                let mut outcome = RunOutcome::new(&checked.decision, &checked.stored.events);
+                let mut outcome = RunOutcome::new(&checked.decision, checked.events());
                 outcome.undecided.take_if(|_| !failed.is_empty());
                 outcome.failed = failed;
                 outcome.is_unconfirmed = run.confirmation == Confirmation::Missing;
-                outcome.is_undisturbed = self.batch.is_varied(scenario) && !has_verified_fault(&checked.stored.events);
+                outcome.is_undisturbed = self.batch.is_varied(scenario) && !has_verified_fault(checked.events());
                 outcome
             }
             Ok(_) | Err(Failure::Interrupted(_)) => {

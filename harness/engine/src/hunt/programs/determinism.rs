@@ -1,5 +1,7 @@
 //! Runs the first seed of a simulated hunt twice, to learn whether its findings will replay exactly.
 
+use std::time::Instant;
+
 use duress_hunt::Purpose;
 use duress_scenario::Scenario;
 
@@ -11,18 +13,21 @@ use crate::program_sim::{self, SimulationOptions, StopDivergence};
 use crate::real::{BatchRun, Confirmation};
 
 /// Compares a run of `scenario` with an isolated one, as `replay` would make. Returns their difference if the programs
-/// are not deterministic. One of the runs becomes the first of the search if they are, or if it is invalid.
+/// are not deterministic. One of the runs becomes the first of the search if they are, or if it is invalid. The
+/// first one is abandoned if it `is_runaway`, given its start.
 pub(super) fn check(
     runner: &ClusterRunner<'_>,
     trials: &Trials<'_>,
     scenario: &Scenario,
     is_overdue: IsOverdue<'_>,
+    is_runaway: &(dyn Fn(Instant) -> bool + Sync),
 ) -> Option<StopDivergence> {
     let (batch, options) = (&runner.batch, runner.options(Purpose::Search));
     let launch = |options: &SimulationOptions| batch.launch(scenario, RunDir::HUNT_RUNS, Some(options), is_overdue);
     let discard = |run: &BatchRun| run.directory.iter().for_each(RunDir::discard);
     let is_cancelled = || batch.is_stopped() || is_overdue();
-    let mut run = launch(&options);
+    let began = Instant::now();
+    let mut run = batch.launch(scenario, RunDir::HUNT_RUNS, Some(&options), &|| is_overdue() || is_runaway(began));
     let (first_hash, had_coverage) = (hash(&run), has_breakpoints(&run));
     // Some simulations are aborted by the real clock, so they are not compared.
     if first_hash.is_some() {
@@ -51,7 +56,7 @@ pub(super) fn check(
                 .options(Purpose::Search)
                 .coverage
                 .is_none()
-                .then(|| check(runner, trials, scenario, is_overdue))?;
+                .then(|| check(runner, trials, scenario, is_overdue, is_runaway))?;
         }
         (Confirmation::Replaced | Confirmation::Unrepeatable, _) => {
             runner.isolate();

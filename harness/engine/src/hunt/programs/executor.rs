@@ -2,8 +2,8 @@
 
 use std::cell::Cell;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, Once};
-use std::time::Instant;
+use std::sync::{Arc, Mutex, Once, OnceLock};
+use std::time::{Duration, Instant};
 
 use duress_checker_api::Class;
 use duress_core::seed::Seed;
@@ -17,7 +17,7 @@ use duress_hunt::{
 use duress_scenario::{Faults, Scenario};
 
 use super::cluster::ClusterRunner;
-use super::experience::Experience;
+use super::experience::{Experience, default_run_limit};
 use super::journal::{Journal, TrialKey};
 use super::outcome::RunOutcome;
 use super::pin::schedule;
@@ -47,6 +47,8 @@ pub(in crate::hunt) struct ProgramExecutor<'a> {
     has_diverged: AtomicBool,
     experience: Mutex<Experience>,
     rejection_warning: Once,
+    /// The run that was abandoned while determinism was checked. It would only be abandoned again.
+    abandoned: OnceLock<TrialKey>,
 }
 
 impl<'a> ProgramExecutor<'a> {
@@ -75,6 +77,7 @@ impl<'a> ProgramExecutor<'a> {
             has_diverged,
             experience,
             rejection_warning: Once::new(),
+            abandoned: OnceLock::new(),
         })
     }
 
@@ -132,6 +135,11 @@ impl<'a> ProgramExecutor<'a> {
         splice::branch(&self.swarm, checkpoint, seed.0, hindsight, &self.engine.definitions())
     }
 
+    /// The limit on a run for which there is no other.
+    fn default_limit(&self, scenario: &Scenario) -> Option<Duration> {
+        (self.swarm.is_simulated && self.request.options.time.is_none()).then(|| default_run_limit(scenario.time))
+    }
+
     fn run(&self, origin: Origin, control: &Control<'_>) -> Option<RunResult> {
         let (scenario, started, result) = (self.scenario(&origin), Cell::new(false), Cell::new(None));
         if let Some(error) = self.swarm.rejected.get() {
@@ -140,7 +148,10 @@ impl<'a> ProgramExecutor<'a> {
         }
         let is_varied = self.swarm.is_simulated && !matches!(origin, Origin::Written(_));
         let (began, limit) = (Instant::now(), lock(&self.experience).run_limit().filter(|_| is_varied));
-        let is_runaway = || limit.is_some_and(|limit| began.elapsed() > limit);
+        if self.abandoned.get().is_some_and(|key| *key == TrialKey::new(control.purpose, &scenario, control.attempt)) {
+            return Some(runaway(origin, false));
+        }
+        let is_runaway = || limit.or(self.default_limit(&scenario)).is_some_and(|limit| began.elapsed() > limit);
         let wanted = || {
             started.set(control.is_wanted() && !control.is_cancelled());
             started.get()
@@ -168,16 +179,19 @@ impl<'a> ProgramExecutor<'a> {
         );
         result.take().or_else(|| match () {
             () if !started.get() || control.is_cancelled() => None,
-            () if is_runaway() => Some(runaway(origin)),
+            () if is_runaway() => Some(runaway(origin, limit.is_some())),
             () => control.is_overdue().then(|| RunResult::overdue(origin)),
         })
     }
 }
 
 /// A run that was abandoned for its cost. Like any simulation that cannot continue, it rules out `valid`.
-fn runaway(origin: Origin) -> RunResult {
-    let reason = "The run was abandoned, because it took far longer than the others. Look for a storm of messages, or \
-                  for a loop that computes until a deadline.";
+fn runaway(origin: Origin, was_compared: bool) -> RunResult {
+    let cause = if was_compared { "far longer than the others" } else { "minutes, and no --time-limit allows that" };
+    let reason = &format!(
+        "The run was abandoned, because it took {cause}. Look for a storm of messages, or for a loop that computes until \
+         a deadline."
+    );
     RunResult {
         undecided: Some(Undecided::new(Class::Inconclusive, reason)),
         is_aborted: true,
@@ -277,7 +291,11 @@ impl HuntExecutor for ProgramExecutor<'_> {
 
     fn check_determinism(&self, seed: u64, is_overdue: &(dyn Fn() -> bool + Sync)) -> Option<Divergence> {
         let scenario = Some(self.scenario(&Origin::Seed(seed))).filter(|_| self.backend.name() == SIM)?;
-        let divergence = determinism::check(&self.opened().1, &self.trials(), &scenario, is_overdue)?;
+        let is_runaway = |began: Instant| {
+            let exceeded = self.default_limit(&scenario).filter(|limit| began.elapsed() > *limit);
+            exceeded.inspect(|_| _ = self.abandoned.set(TrialKey::new(Purpose::Search, &scenario, 0))).is_some()
+        };
+        let divergence = determinism::check(&self.opened().1, &self.trials(), &scenario, is_overdue, &is_runaway)?;
         self.engine.warn(&format!("warning: {divergence}"));
         self.has_diverged.store(true, Ordering::Relaxed);
         let (event, lines) = divergence.first.unzip();

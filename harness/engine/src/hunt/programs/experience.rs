@@ -14,6 +14,12 @@ const MIN_RUN_LIMIT: Duration = Duration::from_secs(20);
 /// The number of recent runs behind that median. The machine's load changes over time.
 const RECENT_RUNS: usize = 15;
 
+/// The time after which a simulated run of this duration is abandoned, if neither `--time-limit` nor earlier runs limit
+/// it. The slowest supported runtime simulates a second in about a ninth of one.
+pub(super) fn default_run_limit(duration: Duration) -> Duration {
+    duration.saturating_mul(4).max(Duration::from_secs(120))
+}
+
 #[derive(Default)]
 pub(super) struct Experience {
     /// The first failovers, in milliseconds.

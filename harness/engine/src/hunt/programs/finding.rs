@@ -175,7 +175,7 @@ impl ProgramExecutor<'_> {
             )
         };
         let explain = |run: &Run<'_>, report: &Report, _| {
-            (report.explanation.clone(), counterexample::steps_from_reports(run, std::slice::from_ref(report)))
+            (report.explanation.clone(), counterexample::steps_from_reports(&run.into(), std::slice::from_ref(report)))
         };
         (record.explanation, record.counterexample) =
             self.examine(&shrunk.outcome, &example.anomaly, explain).unwrap_or_default();

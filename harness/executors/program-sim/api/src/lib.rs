@@ -23,6 +23,8 @@ pub use trace::{RAW_TRACE_FILE, TraceMask, trace_text};
 pub const OPTIONS_FILE: &str = "simulation-options.json";
 /// A [`SimulationRecord`] as JSON. The supervisor writes it however the run ends.
 pub const RECORD_FILE: &str = "simulation.json";
+/// A [`SimulationProgress`] as JSON, while the simulation runs.
+pub const PROGRESS_FILE: &str = "progress.json";
 /// One line per stop of a thread, with everything that the trace hash covers.
 pub const STOPS_FILE: &str = "stops.log";
 /// One line per message and log entry, in virtual time.
@@ -68,6 +70,17 @@ impl GdbTarget {
         let pid = self.pid.map(|pid| format!(":{pid}")).unwrap_or_default();
         Abort::new(AbortCause::Debugger, format!("--gdb {}{pid}: {reason}", self.node))
     }
+}
+
+/// The state of a simulation that is running.
+#[derive(Debug, Deserialize, Serialize)]
+pub struct SimulationProgress {
+    /// The time on the clock of the history, in nanoseconds.
+    pub virtual_ns: u64,
+    /// The number of stops so far.
+    pub stops: u64,
+    /// The host whose processes have run for the most virtual time.
+    pub busiest: Option<String>,
 }
 
 /// The supervisor's account of a run.

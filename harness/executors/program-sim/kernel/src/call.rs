@@ -1,6 +1,8 @@
 //! System calls, and the decisions that handlers make about them.
 
+use crate::Maybe;
 use crate::ThreadId;
+use crate::shared::shared;
 
 /// A thread ID in the simulation's PID namespace.
 pub type Tid = i32;
@@ -47,40 +49,44 @@ impl std::fmt::Display for Errno {
     }
 }
 
-/// A system call that a thread has made.
-#[derive(Clone, Copy, Debug)]
-pub struct Call {
-    /// The kernel's record of the calling thread.
-    pub thread: ThreadId,
-    /// The calling thread.
-    pub tid: Tid,
-    /// The calling process.
-    pub pid: Pid,
-    /// The host of the calling process.
-    pub host: Host,
-    /// One of `libc::SYS_*`.
-    pub number: i64,
-    /// The arguments.
-    pub args: [u64; 6],
-    /// The time of the first dispatch. Relative timeouts count from here.
-    pub started: Nanos,
-    /// The reason for dispatching a parked call again. `None` on the first dispatch.
-    pub woken: Option<Wake>,
-    /// The [`Wait::progress`] with which the call was last parked, initially 0.
-    pub progress: u64,
+shared! {
+    /// A system call that a thread has made.
+    #[derive(Clone, Copy, Debug)]
+    pub struct Call {
+        /// The kernel's record of the calling thread.
+        pub thread: ThreadId,
+        /// The calling thread.
+        pub tid: Tid,
+        /// The calling process.
+        pub pid: Pid,
+        /// The host of the calling process.
+        pub host: Host,
+        /// One of `libc::SYS_*`.
+        pub number: i64,
+        /// The arguments.
+        pub args: [u64; 6],
+        /// The time of the first dispatch. Relative timeouts count from here.
+        pub started: Nanos,
+        /// The reason for dispatching a parked call again. `None` on the first dispatch.
+        pub woken: Maybe<Wake>,
+        /// The [`Wait::progress`] with which the call was last parked, initially 0.
+        pub progress: u64,
+    }
 }
 
-/// The event that ended a [`Wait`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Wake {
-    /// A watched file may be ready.
-    Ready,
-    /// The deadline passed.
-    Deadline,
-    /// A futex or a subsystem woke the thread.
-    Explicit,
-    /// A signal may be pending or a clock was changed. The handler decides as on the first dispatch.
-    Recheck,
+shared! {
+    /// The event that ended a [`Wait`].
+    #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+    pub enum Wake {
+        /// A watched file may be ready.
+        Ready,
+        /// The deadline passed.
+        Deadline,
+        /// A futex or a subsystem woke the thread.
+        Explicit,
+        /// A signal may be pending or a clock was changed. The handler decides as on the first dispatch.
+        Recheck,
+    }
 }
 
 /// A handler's decision about a call.
@@ -98,38 +104,44 @@ pub enum Outcome {
     Park(Wait),
 }
 
-/// The conditions that end the wait of a parked thread, besides the files that it [watches](crate::Kernel::watch).
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Wait {
-    /// The instant at which the wait times out.
-    pub deadline: Option<Nanos>,
-    /// The effect of a signal handler.
-    pub interrupt: Interrupt,
-    /// The address in the process of the signal mask that applies while waiting, as in `ppoll`, or 0.
-    pub mask: u64,
-    /// State for the next dispatch, such as the number of bytes written so far.
-    pub progress: u64,
+shared! {
+    /// The conditions that end the wait of a parked thread, besides the files that it [watches](crate::Kernel::watch).
+    #[derive(Clone, Copy, Debug, Default)]
+    pub struct Wait {
+        /// The instant at which the wait times out.
+        pub deadline: Maybe<Nanos>,
+        /// The effect of a signal handler.
+        pub interrupt: Interrupt,
+        /// The address in the process of the signal mask that applies while waiting, as in `ppoll`, or 0.
+        pub mask: u64,
+        /// State for the next dispatch, such as the number of bytes written so far.
+        pub progress: u64,
+    }
 }
 
-/// The effect of a signal handler on a parked call; see signal(7).
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Interrupt {
-    /// The call restarts under `SA_RESTART`, and fails with `EINTR` otherwise.
-    #[default]
-    Restart,
-    /// The call fails with `EINTR`.
-    Fail,
-    /// The call returns this value, such as the length of a partial write.
-    Return(i64),
-    /// The signal stays pending until the call completes, as in disk I/O.
-    Never,
+shared! {
+    /// The effect of a signal handler on a parked call; see signal(7).
+    #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+    pub enum Interrupt {
+        /// The call restarts under `SA_RESTART`, and fails with `EINTR` otherwise.
+        #[default]
+        Restart,
+        /// The call fails with `EINTR`.
+        Fail,
+        /// The call returns this value, such as the length of a partial write.
+        Return(i64),
+        /// The signal stays pending until the call completes, as in disk I/O.
+        Never,
+    }
 }
 
-/// The identity of a futex word. The order of keys must not affect the simulation, since inode numbers are real.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum FutexKey {
-    /// A word in the memory of one process.
-    Private { pid: Pid, address: u64 },
-    /// A word in a shared mapping.
-    Shared { device: u64, inode: u64, offset: u64 },
+shared! {
+    /// The identity of a futex word. The order of keys must not affect the simulation, since inode numbers are real.
+    #[derive(Clone, Copy, PartialEq, Eq)]
+    pub enum FutexKey {
+        /// A word in the memory of one process.
+        Private { pid: Pid, address: u64 },
+        /// A word in a shared mapping.
+        Shared { device: u64, inode: u64, offset: u64 },
+    }
 }

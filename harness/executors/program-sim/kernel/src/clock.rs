@@ -1,6 +1,7 @@
 //! The clocks of all hosts, and the page from which the vDSO reads them.
 
 use crate::abi::{CLOCK_BOOTTIME, CLOCK_MONOTONIC, CLOCK_REALTIME, SECOND};
+use crate::shared::shared;
 use crate::{Call, Errno, Kernel, Machine, Nanos, ThreadId};
 
 /// The wall-clock time at which every simulation starts: 2030-01-01 00:00:00 UTC, in nanoseconds.
@@ -18,46 +19,51 @@ const FREE_REPEATS: u64 = 12;
 /// The delay of the first read beyond those. Each further read takes four times as long.
 const FIRST_DELAY: Nanos = 4_000;
 
-/// The data of the vDSO. Only one thread runs at a time, so one page serves all hosts. The slots are the realtime,
-/// monotonic, boottime and raw clocks.
-#[repr(C, align(4096))]
-pub struct ClockPage {
-    /// The reads of all clocks since the thread resumed.
-    pub total: u64,
-    /// The reads of each clock since the thread resumed.
-    pub reads: [u64; 4],
-    /// The nanoseconds on each clock when the thread resumed.
-    pub times: [u64; 4],
-    /// The nanoseconds that each clock advances in [`READ_COST`].
-    pub steps: [u64; 4],
-    /// The stack pointer at the latest read.
-    pub stack: u64,
-    /// The number of consecutive reads with that stack pointer.
-    pub repeats: u64,
-    /// The number of repeats from which the vDSO makes a system call.
-    pub max_repeats: u64,
+shared! {
+    /// The data of the vDSO. Only one thread runs at a time, so one page serves all hosts. The slots are the realtime,
+    /// monotonic, boottime and raw clocks.
+    #[repr(align(4096))]
+    pub struct ClockPage {
+        /// The reads of all clocks since the thread resumed.
+        pub total: u64,
+        /// The reads of each clock since the thread resumed.
+        pub reads: [u64; 4],
+        /// The nanoseconds on each clock when the thread resumed.
+        pub times: [u64; 4],
+        /// The nanoseconds that each clock advances in [`READ_COST`].
+        pub steps: [u64; 4],
+        /// The stack pointer at the latest read.
+        pub stack: u64,
+        /// The number of consecutive reads with that stack pointer.
+        pub repeats: u64,
+        /// The number of repeats from which the vDSO makes a system call.
+        pub max_repeats: u64,
+    }
 }
 
-/// A thread's copy of [`ClockPage::stack`] and [`ClockPage::repeats`].
-#[derive(Clone, Copy, Default)]
-pub(crate) struct Reads {
-    stack: u64,
-    repeats: u64,
+shared! {
+    /// A thread's copy of [`ClockPage::stack`] and [`ClockPage::repeats`].
+    #[derive(Clone, Copy, Default)]
+    pub(crate) struct Reads {
+        stack: u64,
+        repeats: u64,
+    }
 }
 
-/// The realtime, monotonic and boottime clocks of a host.
-#[repr(C)]
-pub struct HostClock {
-    /// The nanoseconds by which each clock is ahead.
-    pub offsets: [i64; 3],
-    /// The number of times that programs have read each clock through the vDSO.
-    pub reads: [u64; 3],
-    /// The number of values that the scheduler has drawn for this host.
-    pub(crate) draws: u64,
-    /// Whether an offset changes over time. The supervisor then fills in the page, and the shim is not used.
-    pub is_drifting: bool,
-    /// Whether a clock was ever changed. The supervisor then converts absolute deadlines, which a heal may move.
-    pub was_changed: bool,
+shared! {
+    /// The realtime, monotonic and boottime clocks of a host.
+    pub struct HostClock {
+        /// The nanoseconds by which each clock is ahead.
+        pub offsets: [i64; 3],
+        /// The number of times that programs have read each clock through the vDSO.
+        pub reads: [u64; 3],
+        /// The number of values that the scheduler has drawn for this host.
+        pub(crate) draws: u64,
+        /// Whether an offset changes over time. The supervisor then fills in the page, and the shim is not used.
+        pub is_drifting: bool,
+        /// Whether a clock was ever changed. The supervisor then converts absolute deadlines, which a heal may move.
+        pub was_changed: bool,
+    }
 }
 
 impl Kernel {
@@ -114,7 +120,7 @@ impl Kernel {
             CLOCK_BOOTTIME if !host.is_drifting => instant(UPTIME, 2),
             _ => machine.instant(call.host, clock, reading, self.now)?,
         };
-        self.threads[call.thread].wall_deadline = (clock == CLOCK_REALTIME).then_some(reading);
+        self.threads[call.thread].wall_deadline = (clock == CLOCK_REALTIME).then_some(reading).into();
         Ok(deadline)
     }
 }

@@ -18,6 +18,7 @@ mod files;
 mod machine;
 mod plain;
 mod scheduler;
+mod shared;
 pub mod shim;
 mod slab;
 mod thread;
@@ -32,9 +33,11 @@ pub use files::{Channel, Epoll, File, Kind, MAX_DESCRIPTORS, Socket};
 pub use machine::Machine;
 pub use plain::{Plain, bytes_of, bytes_of_mut, zeroed};
 pub use scheduler::Next;
+pub use shared::{Maybe, Shared};
 pub use thread::{Process, State, Thread};
 pub use trace::{CLOCK_TRAP, Cause, STOP_COST, SUSTAINABLE_RATE, Trace, mix};
 
+use crate::shared::shared;
 use crate::slab::{Id, Ranking, Slab};
 
 /// The key of a [`Thread`].
@@ -49,49 +52,53 @@ pub const MAX_HOSTS: usize = 256;
 const MAX_THREADS: usize = 16_384;
 const MAX_PROCESSES: usize = 4_096;
 
-/// The state that all simulated processes share. All zeros are a valid kernel without threads. The submodules add
-/// methods by topic.
-#[repr(C, align(4096))]
-pub struct Kernel {
-    /// The only part that programs may write to if the shim is off.
-    pub clock_page: ClockPage,
-    /// The current virtual time.
-    pub now: Nanos,
-    /// The source of the scheduler's decisions.
-    pub seed: u64,
-    /// The hash and the number of all stops.
-    pub trace: Trace,
-    /// The next instant at which the supervisor has work to do. Virtual time never jumps past it.
-    pub alarm: Nanos,
-    /// Whether calls may run in the shim.
-    pub is_shim_enabled: bool,
-    /// Whether a table of the kernel is full, which must end the simulation.
-    pub is_exhausted: bool,
-    /// The process and thread ID of the supervisor.
-    pub supervisor: [i32; 2],
-    /// The thread that is running, or 0 while the supervisor is.
-    pub running: AtomicI32,
-    scheduler: scheduler::Scheduler,
-    /// Whether a foreign file may have an event that its watchers have not heard of.
-    has_stale_events: bool,
-    /// The start of the list of files that [`Kernel::take_changed`] returns.
-    changed: Option<FileId>,
-    /// The waiters of all futexes with the same hash, in the order of arrival.
-    futexes: [Option<ThreadId>; 256],
-    /// The clocks of each host.
-    pub hosts: [HostClock; MAX_HOSTS],
-    /// The futex words on which threads sleep in the shim, by the index of the thread.
-    turns: [AtomicU32; MAX_THREADS],
-    ready: Ranking<Thread, MAX_THREADS>,
-    deadlines: Ranking<Thread, MAX_THREADS>,
-    threads: Slab<Thread, MAX_THREADS>,
-    processes: Slab<Process, MAX_PROCESSES>,
-    tables: Slab<files::Table, MAX_PROCESSES>,
-    leaves: Slab<files::Leaf, 16_384>,
-    files: Slab<File, 131_072>,
-    watches: Slab<files::Watch, 262_144>,
-    chunks: Slab<files::Chunk, 65_536>,
+shared! {
+    /// The state that all simulated processes share. All zeros are a valid kernel without threads. The submodules add
+    /// methods by topic.
+    #[repr(align(4096))]
+    pub struct Kernel {
+        /// The only part that programs may write to if the shim is off.
+        pub clock_page: ClockPage,
+        /// The current virtual time.
+        pub now: Nanos,
+        /// The source of the scheduler's decisions.
+        pub seed: u64,
+        /// The hash and the number of all stops.
+        pub trace: Trace,
+        /// The next instant at which the supervisor has work to do. Virtual time never jumps past it.
+        pub alarm: Nanos,
+        /// Whether calls may run in the shim.
+        pub is_shim_enabled: bool,
+        /// Whether a table of the kernel is full, which must end the simulation.
+        pub is_exhausted: bool,
+        /// The process and thread ID of the supervisor.
+        pub supervisor: [i32; 2],
+        /// The thread that is running, or 0 while the supervisor is.
+        pub running: AtomicI32,
+        scheduler: scheduler::Scheduler,
+        /// Whether a foreign file may have an event that its watchers have not heard of.
+        has_stale_events: bool,
+        /// The start of the list of files that [`Kernel::take_changed`] returns.
+        changed: Option<FileId>,
+        /// The waiters of all futexes with the same hash, in the order of arrival.
+        futexes: [Option<ThreadId>; 256],
+        /// The clocks of each host.
+        pub hosts: [HostClock; MAX_HOSTS],
+        /// The futex words on which threads sleep in the shim, by the index of the thread.
+        turns: [AtomicU32; MAX_THREADS],
+        ready: Ranking<Thread, MAX_THREADS>,
+        deadlines: Ranking<Thread, MAX_THREADS>,
+        threads: Slab<Thread, MAX_THREADS>,
+        processes: Slab<Process, MAX_PROCESSES>,
+        tables: Slab<files::Table, MAX_PROCESSES>,
+        leaves: Slab<files::Leaf, 16_384>,
+        files: Slab<File, 131_072>,
+        watches: Slab<files::Watch, 262_144>,
+        chunks: Slab<files::Chunk, 65_536>,
+    }
 }
+
+const _: () = assert!(Kernel::IS_ZEROABLE, "a new segment is all zeros");
 
 impl Kernel {
     /// Unwraps the result of an insertion into one of the tables.

@@ -3,6 +3,8 @@
 
 use core::sync::atomic::AtomicU32;
 
+use crate::Maybe::Just;
+use crate::shared::shared;
 use crate::{Call, Kernel, Nanos, State, ThreadId, Wait, Wake, mix};
 
 /// Threads that become runnable within this time of each other run in random order. No thread starves, since its rank
@@ -17,19 +19,20 @@ const SETTLE_INTERVAL: Nanos = 100_000;
 /// The number of stops after which the supervisor gets a turn even without work, so that it can check its limits.
 const MAX_UNSUPERVISED_STOPS: u64 = 1_024;
 
-#[repr(C)]
-pub(crate) struct Scheduler {
-    /// The thread that has the turn.
-    current: Option<ThreadId>,
-    /// The number of stops that remain in its turn.
-    remaining: u64,
-    /// The last instant at which the supervisor had no unnoticed work.
-    settled_at: Nanos,
-    /// Whether a call may have made work for the supervisor since then.
-    is_unsettled: bool,
-    /// Whether that work must be done before any thread continues.
-    is_urgent: bool,
-    unsupervised_stops: u64,
+shared! {
+    pub(crate) struct Scheduler {
+        /// The thread that has the turn.
+        current: Option<ThreadId>,
+        /// The number of stops that remain in its turn.
+        remaining: u64,
+        /// The last instant at which the supervisor had no unnoticed work.
+        settled_at: Nanos,
+        /// Whether a call may have made work for the supervisor since then.
+        is_unsettled: bool,
+        /// Whether that work must be done before any thread continues.
+        is_urgent: bool,
+        unsupervised_stops: u64,
+    }
 }
 
 /// The next step of a simulation.
@@ -45,7 +48,7 @@ pub enum Next {
 
 fn deadline(state: &State) -> Option<Nanos> {
     match state {
-        State::Parked(Wait { deadline, .. }) | State::Held(deadline) => deadline.filter(|&at| at < FOREVER),
+        State::Parked(Wait { deadline, .. }) | State::Held(deadline) => deadline.get().filter(|&at| at < FOREVER),
         _ => None,
     }
 }
@@ -92,15 +95,15 @@ impl Kernel {
     /// Blocks a thread in its call.
     pub fn park(&mut self, call: &Call, wait: Wait) {
         let thread = &mut self.threads[call.thread];
-        (thread.call, thread.yields, thread.polls) = (Some(Call { progress: wait.progress, ..*call }), 0, 0);
+        (thread.call, thread.yields, thread.polls) = (Just(Call { progress: wait.progress, ..*call }), 0, 0);
         self.set_state(call.thread, State::Parked(wait));
     }
 
     /// Ends the wait of a thread, if it is parked.
     pub fn unpark(&mut self, id: ThreadId, reason: Wake) {
         let thread = &mut self.threads[id];
-        if let (State::Parked(_), Some(call)) = (thread.state, &mut thread.call) {
-            call.woken = Some(reason);
+        if let (State::Parked(_), Just(call)) = (thread.state, &mut thread.call) {
+            call.woken = Just(reason);
             self.enqueue(id);
         }
     }

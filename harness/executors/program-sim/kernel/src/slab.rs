@@ -7,6 +7,9 @@ use core::mem::MaybeUninit;
 use core::num::NonZeroU32;
 use core::ops::{Index, IndexMut};
 
+use crate::Shared;
+use crate::shared::shared;
+
 /// The key of a value in a slab. It is reused once the value has been removed.
 #[repr(transparent)]
 pub struct Id<T>(NonZeroU32, PhantomData<fn() -> T>);
@@ -61,10 +64,32 @@ impl<T> core::fmt::Debug for Id<T> {
     }
 }
 
-enum Slot<T> {
-    Used(T),
-    /// Links to the next free slot.
-    Free(Option<Id<T>>),
+// SAFETY: `NonZeroU32` is laid out as an integer.
+unsafe impl<T> Shared for Id<T> {
+    const IS_ZEROABLE: bool = false;
+}
+
+// SAFETY: `Option` guarantees that `None` is 0 for a transparent wrapper of `NonZeroU32`.
+unsafe impl<T> Shared for Option<Id<T>> {
+    const IS_ZEROABLE: bool = true;
+}
+
+// SAFETY: the representation is fixed, the fields are shared, and no slot of an empty slab is read.
+unsafe impl<T: Shared, const N: usize> Shared for Slab<T, N> {
+    const IS_ZEROABLE: bool = true;
+}
+
+// SAFETY: the representation is fixed, and the fields are integers.
+unsafe impl<T, const N: usize> Shared for Ranking<T, N> {
+    const IS_ZEROABLE: bool = true;
+}
+
+shared! {
+    enum Slot<T> {
+        Used(T),
+        /// Links to the next free slot.
+        Free(Option<Id<T>>),
+    }
 }
 
 /// Up to `N` values.
@@ -138,32 +163,36 @@ impl<T, const N: usize> IndexMut<Id<T>> for Slab<T, N> {
 #[repr(C)]
 pub(crate) struct Ranking<T, const N: usize> {
     length: usize,
-    /// In descending order.
-    entries: [(u64, Option<Id<T>>); N],
+    /// Ranks and the numbers of keys, in descending order.
+    entries: [[u64; 2]; N],
+    keys: PhantomData<Id<T>>,
 }
 
 impl<T, const N: usize> Ranking<T, N> {
-    fn position(&self, entry: (u64, Option<Id<T>>)) -> usize {
+    fn position(&self, entry: [u64; 2]) -> usize {
         self.entries[..self.length].partition_point(|other| *other > entry)
     }
 
     pub(crate) fn insert(&mut self, rank: u64, id: Id<T>) {
-        let position = self.position((rank, Some(id)));
+        let position = self.position([rank, id.number().into()]);
         self.length += 1;
-        let mut moved = (rank, Some(id));
+        let mut moved = [rank, id.number().into()];
         self.entries[position..self.length].iter_mut().for_each(|entry| core::mem::swap(entry, &mut moved));
     }
 
     pub(crate) fn remove(&mut self, rank: u64, id: Id<T>) {
-        let position = self.position((rank, Some(id)));
-        assert!(self.entries[..self.length][position] == (rank, Some(id)), "a thread is missing from its queue");
+        let position = self.position([rank, id.number().into()]);
+        assert!(
+            self.entries[..self.length][position] == [rank, id.number().into()],
+            "a thread is missing from its queue"
+        );
         self.entries.copy_within(position + 1..self.length, position);
         self.length -= 1;
     }
 
     /// The entry with the lowest rank.
     pub(crate) fn first(&self) -> Option<(u64, Id<T>)> {
-        let (rank, id) = *self.entries[..self.length].last()?;
-        Some((rank, id?))
+        let [rank, number] = *self.entries[..self.length].last()?;
+        Some((rank, Id::new(number as u32)?))
     }
 }

@@ -2,69 +2,77 @@
 
 use core::sync::atomic::Ordering;
 
+use crate::Maybe::{self, Just, Nothing};
 use crate::clock::Reads;
 use crate::files::{Table, Watch};
+use crate::shared::shared;
 use crate::slab::Id;
 use crate::{Call, Errno, FileId, FutexKey, Host, Kernel, Nanos, Pid, ProcessId, ThreadId, Tid, Wait};
 
-/// The scheduling state of a thread. Only [`Kernel::set_state`] changes it.
-#[derive(Clone, Copy, Debug)]
-pub enum State {
-    /// The thread has the turn.
-    Running,
-    /// Queued with this rank. The lowest rank runs first.
-    Ready(u64),
-    /// Blocked in a call.
-    Parked(Wait),
-    /// Runnable, but paused, throttled or backing off from a busy wait, possibly until an instant.
-    Held(Option<Nanos>),
-    /// Waiting until a `vfork` child executes a program or exits.
-    Vforking,
-    /// A first thread that exited before the others. It stays stopped so that its ID still gives access to the
-    /// process's memory and descriptors.
-    Exited,
+shared! {
+    /// The scheduling state of a thread. Only [`Kernel::set_state`] changes it.
+    #[derive(Clone, Copy, Debug)]
+    pub enum State {
+        /// The thread has the turn.
+        Running,
+        /// Queued with this rank. The lowest rank runs first.
+        Ready(u64),
+        /// Blocked in a call.
+        Parked(Wait),
+        /// Runnable, but paused, throttled or backing off from a busy wait, possibly until an instant.
+        Held(Maybe<Nanos>),
+        /// Waiting until a `vfork` child executes a program or exits.
+        Vforking,
+        /// A first thread that exited before the others. It stays stopped so that its ID still gives access to the
+        /// process's memory and descriptors.
+        Exited,
+    }
 }
 
-/// A thread's place in the queue of a futex.
-#[derive(Clone, Copy)]
-pub(crate) struct FutexWaiter {
-    pub(crate) key: FutexKey,
-    pub(crate) bits: u32,
-    pub(crate) next: Option<ThreadId>,
+shared! {
+    /// A thread's place in the queue of a futex.
+    #[derive(Clone, Copy)]
+    pub(crate) struct FutexWaiter {
+        pub(crate) key: FutexKey,
+        pub(crate) bits: u32,
+        pub(crate) next: Option<ThreadId>,
+    }
 }
 
-/// A thread of a simulated program.
-pub struct Thread {
-    /// The real thread ID.
-    pub tid: Tid,
-    /// The thread's process.
-    pub process: ProcessId,
-    pub(crate) state: State,
-    /// The call that the thread has made, until it completes.
-    pub call: Option<Call>,
-    /// The result of the latest call that has completed.
-    pub result: i64,
-    /// The registers of a thread that sleeps in the shim, in the order in which the shim saves them. `None` for a
-    /// thread that ptrace has stopped.
-    pub frame: Option<[u64; 10]>,
-    /// Whether a signal may be pending. Such a thread stays out of the shim.
-    pub signalled: bool,
-    /// The virtual time for which the thread has run.
-    pub cpu_time: Nanos,
-    /// The reading of the wall clock for which the call waits, if any.
-    pub wall_deadline: Option<u64>,
-    /// The file to which a blocked call refers, even if its descriptor is closed meanwhile.
-    pub(crate) pinned: Option<FileId>,
-    /// The start of the list of the thread's watches.
-    pub(crate) watches: Option<Id<Watch>>,
-    pub(crate) futex: Option<FutexWaiter>,
-    /// The number of yields since the thread was last parked.
-    pub(crate) yields: u32,
-    /// The number of consecutive calls without any effect, since the thread was last parked.
-    pub(crate) polls: u64,
-    /// The latest distinct stack pointers at which the thread has executed `rdtsc`.
-    pub(crate) counter_stacks: [u64; 8],
-    pub(crate) reads: Reads,
+shared! {
+    /// A thread of a simulated program.
+    pub struct Thread {
+        /// The real thread ID.
+        pub tid: Tid,
+        /// The thread's process.
+        pub process: ProcessId,
+        pub(crate) state: State,
+        /// The call that the thread has made, until it completes.
+        pub call: Maybe<Call>,
+        /// The result of the latest call that has completed.
+        pub result: i64,
+        /// The registers of a thread that sleeps in the shim, in the order in which the shim saves them. `None` for a
+        /// thread that ptrace has stopped.
+        pub frame: Maybe<[u64; 10]>,
+        /// Whether a signal may be pending. Such a thread stays out of the shim.
+        pub signalled: bool,
+        /// The virtual time for which the thread has run.
+        pub cpu_time: Nanos,
+        /// The reading of the wall clock for which the call waits, if any.
+        pub wall_deadline: Maybe<u64>,
+        /// The file to which a blocked call refers, even if its descriptor is closed meanwhile.
+        pub(crate) pinned: Option<FileId>,
+        /// The start of the list of the thread's watches.
+        pub(crate) watches: Option<Id<Watch>>,
+        pub(crate) futex: Maybe<FutexWaiter>,
+        /// The number of yields since the thread was last parked.
+        pub(crate) yields: u32,
+        /// The number of consecutive calls without any effect, since the thread was last parked.
+        pub(crate) polls: u64,
+        /// The latest distinct stack pointers at which the thread has executed `rdtsc`.
+        pub(crate) counter_stacks: [u64; 8],
+        pub(crate) reads: Reads,
+    }
 }
 
 impl Thread {
@@ -79,31 +87,33 @@ impl Thread {
     }
 }
 
-/// A process of a simulated program.
-pub struct Process {
-    /// The real process ID.
-    pub pid: Pid,
-    /// The machine on which the process runs.
-    pub host: Host,
-    /// Whether a fault has paused the process.
-    pub paused: bool,
-    /// Whether a signal has stopped the process.
-    pub group_stopped: bool,
-    /// The time for which the process runs at the start of each period, and the period, which is positive.
-    pub duty_cycle: Option<(Nanos, Nanos)>,
-    /// The virtual time that calibration loops may still take.
-    pub calibration_budget: Nanos,
-    pub(crate) table: Id<Table>,
+shared! {
+    /// A process of a simulated program.
+    pub struct Process {
+        /// The real process ID.
+        pub pid: Pid,
+        /// The machine on which the process runs.
+        pub host: Host,
+        /// Whether a fault has paused the process.
+        pub paused: bool,
+        /// Whether a signal has stopped the process.
+        pub group_stopped: bool,
+        /// The time for which the process runs at the start of each period, and the period, which is positive.
+        pub duty_cycle: Maybe<[Nanos; 2]>,
+        /// The virtual time that calibration loops may still take.
+        pub calibration_budget: Nanos,
+        pub(crate) table: Id<Table>,
+    }
 }
 
 impl Process {
     /// The state in which runnable threads wait, if the process may not run now.
     pub fn hold(&self, now: Nanos) -> Option<State> {
         if self.paused || self.group_stopped {
-            return Some(State::Held(None));
+            return Some(State::Held(Nothing));
         }
-        let (run, period) = self.duty_cycle?;
-        (now % period >= run).then(|| State::Held(Some(now - now % period + period)))
+        let [run, period] = self.duty_cycle.get()?;
+        (now % period >= run).then(|| State::Held(Just(now - now % period + period)))
     }
 }
 
@@ -119,7 +129,7 @@ impl Kernel {
         let calibration_budget = parent.map_or(0, |parent| self.processes[parent].calibration_budget);
         let table = self.inherit_table(parent.map(|parent| self.processes[parent].table), shares_table)?;
         let process =
-            Process { pid, host, paused: false, group_stopped: false, duty_cycle: None, calibration_budget, table };
+            Process { pid, host, paused: false, group_stopped: false, duty_cycle: Nothing, calibration_budget, table };
         let id = self.processes.insert(process);
         self.allocated(id)
     }
@@ -135,16 +145,16 @@ impl Kernel {
         let id = self.threads.insert(Thread {
             tid,
             process,
-            state: State::Held(None),
-            call: None,
+            state: State::Held(Nothing),
+            call: Nothing,
             result: 0,
-            frame: None,
+            frame: Nothing,
             signalled: false,
             cpu_time: 0,
-            wall_deadline: None,
+            wall_deadline: Nothing,
             pinned: None,
             watches: None,
-            futex: None,
+            futex: Nothing,
             yields: 0,
             polls: 0,
             counter_stacks: [0; 8],

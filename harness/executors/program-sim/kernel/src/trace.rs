@@ -1,7 +1,9 @@
 //! The start and the end of calls: the virtual time that they take, the hash that identifies a run, and the limits on
 //! programs that never wait.
 
+use crate::Maybe::{Just, Nothing};
 use crate::abi::{self, EAGAIN};
+use crate::shared::shared;
 use crate::{Call, Kernel, Nanos, State, ThreadId};
 
 /// The virtual time that a stop takes. Computation between stops takes none.
@@ -38,19 +40,20 @@ pub enum Cause {
     Spin,
 }
 
-/// The summary of all stops so far.
-#[repr(C)]
-pub struct Trace {
-    /// A hash of every stop's thread, time, cause, instruction and stack pointers, and simulated result.
-    pub hash: u64,
-    /// The number of stops.
-    pub stops: u64,
-    /// The number of those that were calls in the shim.
-    pub shim_calls: u64,
-    /// The largest number of stops by which the programs have exceeded the [`SUSTAINABLE_RATE`]. Idle time saves none.
-    pub excess: u64,
-    /// The instant at which the sustainable rate will have caught up with the stops so far.
-    repaid_at: Nanos,
+shared! {
+    /// The summary of all stops so far.
+    pub struct Trace {
+        /// A hash of every stop's thread, time, cause, instruction and stack pointers, and simulated result.
+        pub hash: u64,
+        /// The number of stops.
+        pub stops: u64,
+        /// The number of those that were calls in the shim.
+        pub shim_calls: u64,
+        /// The largest number of stops by which the programs have exceeded the [`SUSTAINABLE_RATE`]. Idle time saves none.
+        pub excess: u64,
+        /// The instant at which the sustainable rate will have caught up with the stops so far.
+        repaid_at: Nanos,
+    }
 }
 
 impl Trace {
@@ -106,7 +109,7 @@ impl Kernel {
         let backoff = (excess * POLL_BACKOFF_STEP).min(MAX_POLL_BACKOFF);
         let delay = backoff + self.calibration_delay(id, reads_clock(number).then_some(sp));
         if delay > 0 {
-            self.set_state(id, State::Held(Some(self.now + delay)));
+            self.set_state(id, State::Held(Just(self.now + delay)));
         }
     }
 
@@ -116,14 +119,14 @@ impl Kernel {
         let (tid, process, started) = (self.threads[id].tid, self.process_of(id), self.now);
         let (pid, host) = (process.pid, process.host);
         self.threads[id].call =
-            Some(Call { thread: id, tid, pid, host, number, args, started, woken: None, progress: 0 });
+            Just(Call { thread: id, tid, pid, host, number, args, started, woken: Nothing, progress: 0 });
     }
 
     /// Ends a thread's call with a simulated result.
     pub fn complete_call(&mut self, id: ThreadId, result: i64) {
         let thread = &mut self.threads[id];
         self.trace.hash = mix(self.trace.hash, [self.now, thread.tid as u64, result as u64]);
-        let (polls, number) = (thread.polls, thread.call.map(|call| call.number));
+        let (polls, number) = (thread.polls, thread.call.get().map(|call| call.number));
         self.finish_call(id);
         let thread = &mut self.threads[id];
         thread.result = result;
@@ -140,7 +143,7 @@ impl Kernel {
         if thread.call.take().is_some_and(|call| is_transfer(call.number)) {
             thread.polls = 0;
         }
-        thread.wall_deadline = None;
+        thread.wall_deadline = Nothing;
         let pinned = thread.pinned.take();
         self.clear_watches(id);
         if let Some(file) = pinned {

@@ -157,7 +157,7 @@ impl Supervisor {
     }
 
     fn abort_deadlock(&mut self) {
-        let call = self.cx.threads.values().find_map(|thread| self.cx.kernel.thread(thread.id).call);
+        let call = self.cx.threads.values().find_map(|thread| self.cx.kernel.thread(thread.id).call.get());
         let example = call.map(|call| format!("; thread {} waits in {}", call.tid, syscall_name(call.number)));
         self.cx.abort(format!("all threads are blocked without a timeout{}", example.unwrap_or_default()));
     }
@@ -184,7 +184,7 @@ impl Supervisor {
         if !has_signal && self.cx.kernel.preempt(id) {
             return Ok(());
         }
-        if let Some(call) = self.cx.kernel.thread(id).call {
+        if let Some(call) = self.cx.kernel.thread(id).call.get() {
             return self.dispatch(&call);
         }
         if self.cx.keeps_spinning(tid) {

@@ -1,7 +1,9 @@
 //! The section of a page with each checker's report.
 
-use duress_checker_api::{Report, Results, Run, Table, Verdict};
-use duress_core::history::{Operation, Outcome};
+use std::collections::BTreeMap;
+
+use duress_checker_api::{Report, Results, RunView, Table, Verdict};
+use duress_core::history::{Operation, OperationRef, Outcome};
 use maud::{Markup, html};
 
 use super::{graph, intervals, operations};
@@ -12,7 +14,7 @@ use crate::timeline::orders as orders_of;
 const MAX_VISIBLE_LINES: usize = 60;
 
 /// Renders each checker's report. Valid ones start collapsed. The diagrams of `featured` are at the top of the page.
-pub(super) fn checks(results: &Results, run: Option<&Run<'_>>, featured: Option<&Report>) -> Markup {
+pub(super) fn checks(results: &Results, run: Option<&RunView<'_>>, featured: Option<&Report>) -> Markup {
     let mut reports: Vec<&Report> = results.reports.iter().collect();
     reports.sort_by_key(|report| std::cmp::Reverse(report.verdict));
     html! {
@@ -44,7 +46,7 @@ pub(super) fn featured_tables(results: &Results) -> Markup {
 }
 
 /// Renders the diagrams of a report's counterexample. Empty if the report has none.
-pub(super) fn diagrams(report: &Report, run: Option<&Run<'_>>) -> Markup {
+pub(super) fn diagrams(report: &Report, run: Option<&RunView<'_>>) -> Markup {
     html! {
         (intervals::bars(&report.bars))
         @if let Some(run) = run { (operations::diagram(report, run)) }
@@ -53,7 +55,7 @@ pub(super) fn diagrams(report: &Report, run: Option<&Run<'_>>) -> Markup {
 }
 
 /// Renders the tables and text that explain a verdict.
-fn explanation(report: &Report, run: Option<&Run<'_>>) -> Markup {
+fn explanation(report: &Report, run: Option<&RunView<'_>>) -> Markup {
     let (shown, folded) = report.explanation.split_at(report.explanation.len().min(MAX_VISIBLE_LINES));
     html! {
         @if let Some(run) = run {
@@ -66,8 +68,10 @@ fn explanation(report: &Report, run: Option<&Run<'_>>) -> Markup {
 }
 
 /// Renders the attempted orders, each with the operation that cannot follow it.
-fn orders(report: &Report, run: &Run<'_>) -> Markup {
-    let rows: Vec<Vec<String>> = orders_of(|at| run.operations.get(at), run.conventions, report)
+fn orders(report: &Report, run: &RunView<'_>) -> Markup {
+    let cited = report.orders.iter().flat_map(|end| end.order.iter().chain([&end.impossible]));
+    let cited: BTreeMap<usize, Operation> = cited.filter_map(|at| Some((*at, run.get(*at)?.cloned()))).collect();
+    let rows: Vec<Vec<String>> = orders_of(|at| cited.get(&at), run.conventions, report)
         .into_iter()
         .map(|(after, no)| vec![after, no])
         .collect();
@@ -82,15 +86,16 @@ fn orders(report: &Report, run: &Run<'_>) -> Markup {
 const MAX_ROWS: usize = 24;
 
 /// Renders the writes that two leaders acknowledged, side by side, from the start of their overlap.
-fn both_acknowledged(run: &Run<'_>) -> Markup {
+fn both_acknowledged(run: &RunView<'_>) -> Markup {
     let changes =
-        |o: &&Operation| o.outcome == Outcome::Ok && !o.op.f.is_read() && o.node.is_some() && !o.op.is_probe();
-    let mut acks: Vec<&Operation> = run.operations.iter().filter(changes).collect();
-    acks.sort_by_key(|o| o.completed.map(|moment| moment.index));
+        |o: OperationRef<'_>| o.outcome == Outcome::Ok && !o.op.f.is_read() && o.node.is_some() && !o.op.is_probe();
+    let mut acks = run.filter(changes).1;
+    acks.sort_by_key(|at| run.span(*at).completed);
+    let acks = || acks.iter().map(|at| run.operation(*at));
     // Find the first acknowledgement after another node acknowledged in a higher term.
-    let mut newest: Option<(usize, &Operation)> = None;
-    let late = acks.iter().enumerate().find_map(|(at, ack)| match newest {
-        Some((first, new)) if ack.term < new.term && ack.node != new.node => Some((first, new, *ack, at)),
+    let mut newest: Option<(usize, OperationRef<'_>)> = None;
+    let late = acks().enumerate().find_map(|(at, ack)| match newest {
+        Some((first, new)) if ack.term < new.term && ack.node != new.node => Some((first, new, ack, at)),
         Some((_, new)) if ack.term <= new.term => None,
         _ => {
             newest = Some((at, ack));
@@ -98,13 +103,13 @@ fn both_acknowledged(run: &Run<'_>) -> Markup {
         }
     });
     let Some((first, new, old, at)) = late else { return Markup::default() };
-    let (old, new) = (&old.node, &new.node);
-    let name = |node: &Option<duress_core::history::Host>| node.as_ref().map_or(String::new(), ToString::to_string);
+    let (old, new) = (old.node, new.node);
+    let name = |node: Option<&duress_core::history::Host>| node.map_or(String::new(), ToString::to_string);
     let begin = first.saturating_sub(3).max(at.saturating_sub(MAX_ROWS / 2));
-    let both: Vec<_> = acks[begin..].iter().filter(|ack| ack.node == *old || ack.node == *new).take(MAX_ROWS).collect();
-    let row = |ack: &&&Operation| {
+    let both: Vec<_> = acks().skip(begin).filter(|ack| ack.node == old || ack.node == new).take(MAX_ROWS).collect();
+    let row = |ack: &OperationRef<'_>| {
         let label = format!("{} (process {}, term {})", ack.op, ack.process.0, ack.term.unwrap_or_default());
-        let (left, right) = if ack.node == *old { (label, String::new()) } else { (String::new(), label) };
+        let (left, right) = if ack.node == old { (label, String::new()) } else { (String::new(), label) };
         vec![ack.completed_at().unwrap_or_default().to_string(), left, right]
     };
     let columns = vec!["time".into(), format!("{} acknowledged", name(old)), format!("{} acknowledged", name(new))];

@@ -10,7 +10,7 @@ mod intervals;
 mod operations;
 mod sections;
 
-use duress_checker_api::{Report, Results, Run, Verdict};
+use duress_checker_api::{Report, Results, Run, RunView, Verdict};
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 
 use self::chart::Chart;
@@ -40,7 +40,7 @@ pub struct HtmlReport<'a> {
     /// The checker results.
     pub results: Option<&'a Results>,
     /// The checked run.
-    pub run: Option<&'a Run<'a>>,
+    pub run: Option<RunView<'a>>,
     /// The verdict, where there are no results.
     pub outcome: Option<Verdict>,
     /// Runs that have their own reports.
@@ -128,7 +128,7 @@ impl HtmlReport<'_> {
     /// The whole page.
     pub fn html(&self) -> String {
         let reports = self.results.map_or(&[][..], |results| &results.reports);
-        self.with_chart(self.run.and_then(|run| Chart::new(run, Source::Full(&run.operations), reports)))
+        self.with_chart(self.run.as_ref().and_then(|run| Chart::new(run, Source::Run(run), reports)))
     }
 
     fn with_chart(&self, chart: Option<Chart>) -> String {
@@ -172,7 +172,7 @@ impl HtmlReport<'_> {
                     @for (label, command) in &self.commands { (sections::command(label, command)) }
                 }
             }
-            @if let Some(results) = self.results { (checks::checks(results, self.run, self.featured())) }
+            @if let Some(results) = self.results { (checks::checks(results, self.run.as_ref(), self.featured())) }
             @if !self.diagram.is_empty() {
                 section #messages { h2 { "Messages" } div.picture { (PreEscaped(&self.diagram)) } }
             }
@@ -197,7 +197,7 @@ impl HtmlReport<'_> {
     /// Renders the counterexamples, diagrams first.
     fn summary(&self) -> Markup {
         let featured = self.featured().filter(|_| self.findings.is_empty());
-        let diagrams = featured.map(|report| checks::diagrams(report, self.run)).unwrap_or_default();
+        let diagrams = featured.map(|report| checks::diagrams(report, self.run.as_ref())).unwrap_or_default();
         html! {
             @if !self.counterexample.is_empty() || !diagrams.0.is_empty() {
                 section #counterexample {
@@ -211,19 +211,20 @@ impl HtmlReport<'_> {
 
 /// The diagrams of a report's counterexample, for [`Finding::operations`].
 pub fn counterexample_diagrams(report: &Report, run: &Run<'_>) -> String {
-    finish(checks::diagrams(report, Some(run)))
+    finish(checks::diagrams(report, Some(&run.into())))
 }
 
 /// Renders the HTML report of a checked history file.
 pub fn page(checked: &HistoryReport<'_>) -> String {
     let (run, results) = (Run::imported(checked.history), checked.renumbered_results());
-    let source = checked.whole.filter(|whole| whole.is_packed()).map_or(Source::Full(&run.operations), Source::Packed);
+    let run = RunView::from(&run);
+    let source = checked.whole.filter(|whole| whole.is_packed()).map_or(Source::Run(&run), Source::Packed);
     HtmlReport {
         name: checked.name,
         verdict: checked.verdict(),
         facts: checked.facts(true).into_iter().map(|(label, description)| (label.to_string(), description)).collect(),
         results: Some(&results),
-        run: Some(&run),
+        run: Some(run.clone()),
         ..HtmlReport::default()
     }
     .with_chart(Chart::new(&run, source, &checked.results.reports))

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use duress_checker_api::{DeadEnd, FaultSpan, Report, Run, text};
+use duress_checker_api::{DeadEnd, FaultSpan, Report, RunView, text};
 use duress_core::history::fault_names::standard_description;
 use duress_core::history::{Operation, Time};
 use maud::{Markup, html};
@@ -24,8 +24,8 @@ const WIDTH: usize = 960;
 const MAX_FAULTS: usize = 4;
 
 /// The diagram of a report's counterexample. Empty if the report cites no operations.
-pub(super) fn diagram(report: &Report, run: &Run<'_>) -> Markup {
-    let timeline = Timeline::new(&run.operations, run.conventions, &report.core);
+pub(super) fn diagram(report: &Report, run: &RunView<'_>) -> Markup {
+    let timeline = Timeline::of(|at| Some(run.get(at)?.cloned()), run.conventions, &report.core);
     if timeline.rows.is_empty() {
         return Markup::default();
     }
@@ -90,7 +90,7 @@ fn location(operation: &Operation, foreign: bool) -> String {
 }
 
 struct Layout<'a> {
-    run: &'a Run<'a>,
+    run: &'a RunView<'a>,
     rows: &'a [Row],
     /// The label of each process, spelled as in the checkers' explanations.
     lanes: BTreeMap<u64, String>,
@@ -102,11 +102,11 @@ struct Layout<'a> {
 }
 
 impl<'a> Layout<'a> {
-    fn new(timeline: &'a Timeline, run: &'a Run<'a>) -> Layout<'a> {
+    fn new(timeline: &'a Timeline, run: &'a RunView<'a>) -> Layout<'a> {
         let (rows, columns) = (&timeline.rows[..], timeline.columns);
         let (mut times, mut lanes) = (vec![Time(0); columns], BTreeMap::new());
         for row in rows {
-            let operation = &run.operations[row.index];
+            let operation = &run.operation(row.index).cloned();
             lanes.insert(row.process, text::invoker(operation));
             times[row.columns.0] = operation.invoked_at();
             if let Some((column, time)) = row.columns.1.zip(operation.completed_at()) {
@@ -117,14 +117,14 @@ impl<'a> Layout<'a> {
         for column in 1..=columns {
             let ending = rows.iter().filter(|row| end_column(row, columns) == column);
             let label_end = |row: &Row| {
-                let second_line = location(&run.operations[row.index], run.foreign).chars().count();
+                let second_line = location(&run.operation(row.index).cloned(), run.foreign).chars().count();
                 x[row.columns.0] + caption(row).chars().count().max(second_line) * CHARACTER + GAP
             };
             x[column] = ending.map(label_end).fold(x[column - 1] + GAP, usize::max);
         }
         let slack = (WIDTH.saturating_sub(x[columns]) / columns).min(3 * GAP);
         x.iter_mut().enumerate().for_each(|(column, x)| *x += GUTTER + column * slack);
-        let active = run.faults_during(times[0], times[columns - 1]).filter(|_| !run.foreign);
+        let active = run.faults.iter().filter(|fault| !run.foreign && fault.overlaps(times[0], times[columns - 1]));
         Layout { run, rows, lanes, x, faults: active.take(MAX_FAULTS).collect(), times }
     }
 
@@ -168,7 +168,7 @@ impl<'a> Layout<'a> {
                 title { "process " (row.process) ", history line " (row.lines.0) }
                 rect x=(from) y=(y) width=(to - from) height=(BAR) {}
                 text.caption x=(from + 12) y=(y + 19) { (caption(row)) }
-                text.detail x=(from + 12) y=(y + 33) { (location(&self.run.operations[row.index], self.run.foreign)) }
+                text.detail x=(from + 12) y=(y + 33) { (location(&self.run.operation(row.index).cloned(), self.run.foreign)) }
             }
         }
     }

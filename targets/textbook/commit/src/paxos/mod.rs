@@ -12,11 +12,11 @@
 
 mod target;
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use duress_collections::{SortedMap, SortedSet};
 use duress_core::plugin::{Opts, Target};
 use duress_core::seed::Seed;
 use duress_target_api::{NodeId, RequestId, Status};
@@ -40,7 +40,7 @@ pub struct Config {
 type Vote = Option<Vec<(u64, i64)>>;
 
 /// The accepted vote of each participant, with its ballot.
-type Accepted = SortedMap<NodeId, (u64, Vote)>;
+type Accepted = BTreeMap<NodeId, (u64, Vote)>;
 
 #[derive(Clone, Debug, Hash, Serialize, Deserialize)]
 pub struct Message {
@@ -65,7 +65,7 @@ enum Kind {
     },
     Phase2a {
         ballot: u64,
-        votes: SortedMap<NodeId, Vote>,
+        votes: BTreeMap<NodeId, Vote>,
         participants: usize,
     },
     /// The acceptor has accepted a vote from every participant.
@@ -99,8 +99,8 @@ pub enum Record {
 struct Ballot {
     number: u64,
     participants: Vec<NodeId>,
-    promises: SortedMap<NodeId, Accepted>,
-    acceptances: SortedSet<NodeId>,
+    promises: BTreeMap<NodeId, Accepted>,
+    acceptances: BTreeSet<NodeId>,
     /// The time for starting a higher ballot.
     deadline: Duration,
 }
@@ -113,14 +113,14 @@ pub struct PaxosCommit {
     latest: Transaction,
     accounts: Accounts,
     /// The steps, the participants and the time of each yes vote that awaits its decision.
-    prepared: SortedMap<Transaction, (Vec<Step>, Vec<NodeId>, Duration)>,
-    outcomes: SortedMap<Transaction, bool>,
+    prepared: BTreeMap<Transaction, (Vec<Step>, Vec<NodeId>, Duration)>,
+    outcomes: BTreeMap<Transaction, bool>,
     /// `Prepare` messages that wait for locks, with their senders.
-    parked: SortedMap<Transaction, (NodeId, Kind)>,
+    parked: BTreeMap<Transaction, (NodeId, Kind)>,
     /// The clients' operations, with the time of their latest `Prepare`.
-    operations: SortedMap<Transaction, (Operation, Duration)>,
-    ballots: SortedMap<Transaction, Ballot>,
-    promised: SortedMap<Transaction, (u64, Accepted)>,
+    operations: BTreeMap<Transaction, (Operation, Duration)>,
+    ballots: BTreeMap<Transaction, Ballot>,
+    promised: BTreeMap<Transaction, (u64, Accepted)>,
 }
 
 impl PaxosCommit {

@@ -17,10 +17,10 @@
 mod message;
 mod target;
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use duress_collections::{SortedMap, SortedSet};
 use duress_core::plugin::{Opts, Target};
 use duress_core::seed::Seed;
 use duress_target_api::{NodeId, RequestId, Status};
@@ -49,7 +49,7 @@ struct Prepared {
     /// Whether the vote predates a restart, in which case the others may have terminated without this node.
     is_recovered: bool,
     /// The states reported by other participants.
-    peer_states: SortedMap<NodeId, State>,
+    peer_states: BTreeMap<NodeId, State>,
 }
 
 /// A transaction that this node coordinates, until it is decided.
@@ -57,9 +57,9 @@ struct Prepared {
 struct Coordinated {
     operation: Operation,
     /// The participants that voted yes, with their balances.
-    yes: SortedMap<NodeId, Vec<(u64, i64)>>,
+    yes: BTreeMap<NodeId, Vec<(u64, i64)>>,
     /// The participants that acknowledged the pre-commit, once that phase has started.
-    pre_committed: Option<SortedSet<NodeId>>,
+    pre_committed: Option<BTreeSet<NodeId>>,
     last_sent: Duration,
     deadline: Duration,
 }
@@ -80,15 +80,15 @@ pub struct TwoPhaseCommit {
     /// The latest transaction that this node has begun.
     latest: Transaction,
     accounts: Accounts,
-    prepared: SortedMap<Transaction, Prepared>,
+    prepared: BTreeMap<Transaction, Prepared>,
     /// The outcomes of finished transactions, retained while duplicates may arrive.
-    outcomes: SortedMap<Transaction, bool>,
+    outcomes: BTreeMap<Transaction, bool>,
     /// For each coordinator, the watermark below which all transactions are settled.
-    settled: SortedMap<NodeId, Transaction>,
+    settled: BTreeMap<NodeId, Transaction>,
     /// `Prepare` messages that wait for locks, with their senders.
-    parked: SortedMap<Transaction, (NodeId, Kind)>,
-    coordinated: SortedMap<Transaction, Coordinated>,
-    unsettled: SortedMap<Transaction, Unsettled>,
+    parked: BTreeMap<Transaction, (NodeId, Kind)>,
+    coordinated: BTreeMap<Transaction, Coordinated>,
+    unsettled: BTreeMap<Transaction, Unsettled>,
 }
 
 impl TwoPhaseCommit {
@@ -192,7 +192,7 @@ impl TwoPhaseCommit {
                 }
                 // A participant that does not acknowledge is presumed crashed, and will poll after it restarts.
                 (own.pre_committed, own.deadline) =
-                    (Some(SortedSet::new()), cx.now.monotonic + self.config.retry_after * 3);
+                    (Some(BTreeSet::new()), cx.now.monotonic + self.config.retry_after * 3);
                 cx.log(Record::Deciding(transaction, own.operation.participants()));
                 return self.ask_participants(transaction, cx);
             }
@@ -378,7 +378,7 @@ impl System for TwoPhaseCommit {
     fn request(&mut self, id: RequestId, request: &Request, cx: &mut Cx<Self>) -> Option<()> {
         let (operation, last_sent) = (Operation::parse(id, &request.op, self.config.nodes)?, cx.now.monotonic);
         self.latest.number += 1;
-        let (yes, deadline) = (SortedMap::new(), last_sent + self.config.vote_timeout);
+        let (yes, deadline) = (BTreeMap::new(), last_sent + self.config.vote_timeout);
         self.coordinated.insert(self.latest, Coordinated { operation, yes, pre_committed: None, last_sent, deadline });
         self.ask_participants(self.latest, cx);
         Some(())

@@ -15,10 +15,10 @@
 
 mod target;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use duress_collections::SortedMap;
 use duress_core::plugin::{Opts, Target};
 use duress_core::seed::Seed;
 use duress_target_api::{NodeId, RequestId, Status};
@@ -61,8 +61,8 @@ pub struct Message {
 /// The votes received in one round.
 #[derive(Clone, Debug, Default, Hash)]
 struct Round {
-    reports: SortedMap<NodeId, bool>,
-    proposals: SortedMap<NodeId, Option<bool>>,
+    reports: BTreeMap<NodeId, bool>,
+    proposals: BTreeMap<NodeId, Option<bool>>,
 }
 
 impl Round {
@@ -85,7 +85,7 @@ struct Instance {
 pub struct BenOr {
     config: Shared<Config>,
     me: NodeId,
-    open: SortedMap<InstanceId, Instance>,
+    open: BTreeMap<InstanceId, Instance>,
     decisions: Decisions,
 }
 
@@ -179,7 +179,7 @@ impl System for BenOr {
     }
 
     fn new(config: Arc<Config>, me: NodeId) -> Self {
-        BenOr { config: config.into(), me, open: SortedMap::new(), decisions: Decisions::default() }
+        BenOr { config: config.into(), me, open: BTreeMap::new(), decisions: Decisions::default() }
     }
 
     fn apply(&mut self, own_vote: Message) {

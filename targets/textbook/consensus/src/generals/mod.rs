@@ -18,10 +18,10 @@
 
 mod target;
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use duress_collections::{SortedMap, SortedSet};
 use duress_core::history::Value;
 use duress_core::plugin::{Opts, Target};
 use duress_core::seed::Seed;
@@ -65,9 +65,9 @@ pub struct Order {
 #[derive(Clone, Debug, Default, Hash)]
 struct Received {
     issued: Duration,
-    by_path: SortedMap<Vec<NodeId>, Option<i64>>,
+    by_path: BTreeMap<Vec<NodeId>, Option<i64>>,
     /// The signed orders already relayed.
-    relayed: SortedSet<i64>,
+    relayed: BTreeSet<i64>,
 }
 
 /// A general.
@@ -78,10 +78,10 @@ pub struct Generals {
     /// The node's start time on its wall clock.
     started: Duration,
     /// The instances in which this node has been the commander.
-    commanded: SortedSet<InstanceId>,
+    commanded: BTreeSet<InstanceId>,
     /// Clients' proposals that the commander may not have heard of.
-    proposals: SortedMap<InstanceId, i64>,
-    received: SortedMap<InstanceId, Received>,
+    proposals: BTreeMap<InstanceId, i64>,
+    received: BTreeMap<InstanceId, Received>,
     decisions: Decisions,
 }
 
@@ -106,7 +106,7 @@ impl Generals {
 
     fn receive_order(&mut self, order: Order, cx: &mut Cx<Self>) {
         let (Config { rounds, round, is_signed, .. }, Order { instance, path, issued, .. }) = (&*self.config, &order);
-        let distinct: SortedSet<NodeId> = path.iter().copied().chain([self.me]).collect();
+        let distinct: BTreeSet<NodeId> = path.iter().copied().chain([self.me]).collect();
         let is_valid = path.first() == Some(&self.commander(instance)) && distinct.len() > path.len();
         let is_timely = cx.now.wall <= *issued + *round * path.len() as u32 && *issued + *round / 4 >= self.started;
         if !is_valid || !is_timely || path.len() > *rounds || self.decisions.contains(instance) {
@@ -127,7 +127,7 @@ impl Generals {
     }
 
     /// The recursive majority of the orders received through `path` and its extensions.
-    fn majority(&self, orders: &SortedMap<Vec<NodeId>, Option<i64>>, path: &[NodeId]) -> Option<i64> {
+    fn majority(&self, orders: &BTreeMap<Vec<NodeId>, Option<i64>>, path: &[NodeId]) -> Option<i64> {
         let mut values = vec![orders.get(path).copied().flatten()];
         if path.len() < self.config.rounds {
             values.extend(
@@ -178,7 +178,7 @@ impl System for Generals {
         let ended = self.received.iter().filter(|(_, received)| cx.now.wall > received.issued + length);
         for instance in ended.map(|(instance, _)| instance.clone()).collect::<Vec<_>>() {
             let (orders, commander) = (self.received.remove(&instance)?.by_path, self.commander(&instance));
-            let values: SortedSet<i64> = orders.values().flatten().copied().collect();
+            let values: BTreeSet<i64> = orders.values().flatten().copied().collect();
             let decision = match self.config.is_signed || commander == self.me {
                 true => values.first().copied().filter(|_| values.len() == 1),
                 false => self.majority(&orders, &[commander]),
@@ -225,7 +225,7 @@ impl System for Generals {
 
     fn alarm(&mut self, (instance, value): (InstanceId, i64), cx: &mut Cx<Self>) {
         let (issued, by_path) = (cx.now.wall, [(vec![self.me], Some(value))].into());
-        self.received.insert(instance.clone(), Received { issued, by_path, relayed: SortedSet::new() });
+        self.received.insert(instance.clone(), Received { issued, by_path, relayed: BTreeSet::new() });
         self.relay(Order { instance, value: Some(value), path: Vec::new(), issued }, cx);
     }
 

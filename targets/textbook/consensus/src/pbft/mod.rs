@@ -21,10 +21,10 @@
 
 mod target;
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use duress_collections::{SharedSort, SortedMap, SortedSet};
 use duress_core::plugin::{Opts, Target};
 use duress_core::seed::Seed;
 use duress_target_api::{NodeId, RequestId, Status};
@@ -91,9 +91,9 @@ struct Instance {
     /// The first client proposal received.
     proposal: Order,
     /// The senders of each distinct vote in a view.
-    votes: SortedMap<(u32, Kind), SortedSet<NodeId>>,
+    votes: BTreeMap<(u32, Kind), BTreeSet<NodeId>>,
     /// Each node's latest view change: its view and prepared value.
-    changes: SortedMap<NodeId, (u32, Prepared)>,
+    changes: BTreeMap<NodeId, (u32, Prepared)>,
     /// The justification of this node's own pre-prepare.
     proof: Proof,
     /// The start of the view's timeout. Reset until a quorum has entered the view.
@@ -124,7 +124,7 @@ impl Instance {
     /// The highest view that more than `faulty` nodes have reached.
     fn highest_supported_view(&self, faulty: usize) -> Option<u32> {
         let mut views: Vec<u32> = self.changes.values().map(|(view, _)| *view).collect();
-        views.shared_sort();
+        views.sort();
         views.into_iter().nth_back(faulty)
     }
 }
@@ -139,7 +139,7 @@ fn required_value(proof: &Proof) -> Option<Order> {
 pub struct Pbft {
     config: Shared<Config>,
     me: NodeId,
-    instances: SortedMap<InstanceId, Instance>,
+    instances: BTreeMap<InstanceId, Instance>,
     decisions: Decisions,
 }
 
@@ -240,7 +240,7 @@ impl Pbft {
         let instance = self.instance(&id, cx);
         // View changes without a prepared value leave the traitor free to choose.
         let mut proof = instance.view_changes(view);
-        proof.shared_sort_by_key(|(_, prepared)| *prepared);
+        proof.sort_by_key(|(_, prepared)| *prepared);
         proof.truncate(quorum(*nodes));
         let is_ready = !is_primary || view == 0 || proof.len() == quorum(*nodes);
         if view < instance.durable.view
@@ -283,7 +283,7 @@ impl System for Pbft {
     }
 
     fn new(config: Arc<Config>, me: NodeId) -> Self {
-        Pbft { config: config.into(), me, instances: SortedMap::new(), decisions: Decisions::default() }
+        Pbft { config: config.into(), me, instances: BTreeMap::new(), decisions: Decisions::default() }
     }
 
     fn recover(&mut self, (id, durable): (InstanceId, Durable), cx: &Cx<Self>) {
@@ -350,7 +350,7 @@ impl System for Pbft {
         if let Kind::PrePrepare(order, proof) = &kind {
             let durable = instance.durable;
             let is_first = view > durable.view || view == durable.view && durable.accepted.is_none();
-            let senders: SortedSet<NodeId> = proof.iter().map(|(node, _)| *node).collect();
+            let senders: BTreeSet<NodeId> = proof.iter().map(|(node, _)| *node).collect();
             let is_justified =
                 senders.len() >= quorum && required_value(proof).is_none_or(|required| required == *order);
             if from.node != primary || !is_first || view > 0 && !is_justified {

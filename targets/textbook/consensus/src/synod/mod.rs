@@ -15,11 +15,11 @@
 
 mod target;
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use duress_collections::{SortedMap, SortedSet};
 use duress_core::plugin::{Opts, Target};
 use duress_core::seed::Seed;
 use duress_target_api::{NodeId, RequestId, Status};
@@ -73,7 +73,7 @@ struct Ballot {
     /// The client's proposal.
     value: i64,
     number: u64,
-    promises: SortedMap<NodeId, Accepted>,
+    promises: BTreeMap<NodeId, Accepted>,
     /// Whether phase 2 has started.
     has_proposed: bool,
     /// The deadline for starting a new ballot.
@@ -88,11 +88,11 @@ pub struct Synod {
     /// The proposer's decisions, its incarnation and its current ballot for each instance.
     decisions: Decisions,
     incarnation: u64,
-    ballots: SortedMap<InstanceId, Ballot>,
+    ballots: BTreeMap<InstanceId, Ballot>,
     /// The acceptor's promised ballot and accepted value for each instance.
-    promised: SortedMap<InstanceId, (u64, Accepted)>,
+    promised: BTreeMap<InstanceId, (u64, Accepted)>,
     /// The learner's highest known ballot for each instance, and the acceptors that accepted in it.
-    acceptances: SortedMap<InstanceId, (u64, SortedSet<NodeId>)>,
+    acceptances: BTreeMap<InstanceId, (u64, BTreeSet<NodeId>)>,
 }
 
 impl Synod {
@@ -102,7 +102,7 @@ impl Synod {
         let number = (above / proposers + 1).max(self.incarnation << 32) * proposers + u64::from(cx.me.0);
         let prepare = Message { kind: Kind::Prepare, instance: instance.clone(), ballot: number };
         cx.send_all(self.config.acceptors.clone().map(NodeId), &prepare);
-        let (promises, retry_at) = (SortedMap::new(), cx.now.monotonic + self.config.retry_after);
+        let (promises, retry_at) = (BTreeMap::new(), cx.now.monotonic + self.config.retry_after);
         self.ballots.insert(instance, Ballot { value, number, promises, has_proposed: false, retry_at });
     }
 
@@ -221,7 +221,7 @@ impl System for Synod {
             (Kind::Accepted(value), _) => {
                 let (highest, acceptors) = self.acceptances.entry(message.instance.clone()).or_default();
                 if ballot > *highest {
-                    (*highest, *acceptors) = (ballot, SortedSet::new());
+                    (*highest, *acceptors) = (ballot, BTreeSet::new());
                 }
                 acceptors.extend((ballot == *highest).then_some(from.node));
                 if ballot == *highest && acceptors.len() >= majority {

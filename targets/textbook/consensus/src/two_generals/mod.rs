@@ -10,10 +10,10 @@
 
 mod target;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use duress_collections::SortedMap;
 use duress_core::plugin::{Opts, Target};
 use duress_core::seed::Seed;
 use duress_target_api::{NodeId, RequestId, Status};
@@ -41,7 +41,7 @@ pub struct Message {
 pub struct TwoGenerals {
     config: Shared<Config>,
     /// The time at which this general gives up each undecided instance.
-    deadlines: SortedMap<InstanceId, Duration>,
+    deadlines: BTreeMap<InstanceId, Duration>,
     decisions: Decisions,
 }
 
@@ -73,7 +73,7 @@ impl System for TwoGenerals {
     }
 
     fn new(config: Arc<Config>, _me: NodeId) -> Self {
-        TwoGenerals { config: config.into(), deadlines: SortedMap::new(), decisions: Decisions::default() }
+        TwoGenerals { config: config.into(), deadlines: BTreeMap::new(), decisions: Decisions::default() }
     }
 
     fn tick(&mut self, cx: &mut Cx<Self>) -> Option<Duration> {

@@ -5,9 +5,9 @@
 
 mod target;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use duress_collections::SortedSet;
 use duress_core::history::Value;
 use duress_core::plugin::{Opts, Target};
 use duress_core::seed::Seed;
@@ -26,7 +26,7 @@ pub struct PubSub {
     config: Shared<Config>,
     /// The events with their offsets: all of them on the broker, and the delivered ones on a subscriber.
     log: Vec<(usize, Event)>,
-    ids: SortedSet<i64>,
+    ids: BTreeSet<i64>,
     /// On the broker, the state of each subscriber.
     cursors: Vec<Cursor>,
 }
@@ -94,7 +94,7 @@ impl System for PubSub {
     }
 
     fn new(config: Arc<Config>, _me: NodeId) -> Self {
-        PubSub { config: config.into(), log: Vec::new(), ids: SortedSet::new(), cursors: Vec::new() }
+        PubSub { config: config.into(), log: Vec::new(), ids: BTreeSet::new(), cursors: Vec::new() }
     }
 
     fn apply(&mut self, (offset, event): (usize, Event)) {

@@ -5,10 +5,10 @@
 
 mod target;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use duress_collections::{SharedSort, SortedMap};
 use duress_core::history::Value;
 use duress_core::plugin::{Opts, Target};
 use duress_core::seed::Seed;
@@ -30,7 +30,7 @@ pub struct Swim {
     config: Shared<Config>,
     me: NodeId,
     /// The members that are not alive in their first incarnation.
-    members: SortedMap<NodeId, Belief>,
+    members: BTreeMap<NodeId, Belief>,
     /// The members whose state has changed, with the remaining number of transmissions.
     news: Vec<(u32, NodeId)>,
     has_full_list: bool,
@@ -119,7 +119,7 @@ impl Swim {
         }
         let mut relays: Vec<NodeId> =
             (0..self.config.indirect_probes).map(|_| cx.random_peer(self.config.nodes)).collect();
-        relays.shared_sort();
+        relays.sort();
         relays.dedup();
         let calls = relays.into_iter().map(|relay| (relay, Message::PingRequest(member))).collect();
         cx.call_all(calls, Continuation::Indirect(member, belief));
@@ -152,7 +152,7 @@ impl System for Swim {
         Swim {
             config: config.into(),
             me,
-            members: SortedMap::new(),
+            members: BTreeMap::new(),
             news: Vec::new(),
             has_full_list: false,
             last_probed: None,

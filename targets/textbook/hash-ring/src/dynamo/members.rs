@@ -1,6 +1,7 @@
 //! One node's view of the membership, which spreads by gossip, and the placement of keys that follows from it.
 
-use duress_collections::{SortedMap, SortedSet};
+use std::collections::{BTreeMap, BTreeSet};
+
 use duress_target_api::NodeId;
 use duress_textbook_common::Shared;
 
@@ -13,7 +14,7 @@ pub(super) type State = (u32, bool);
 pub(super) struct Members {
     pub(super) config: Shared<Config>,
     /// The nodes that have joined or left.
-    pub(super) changes: SortedMap<NodeId, State>,
+    pub(super) changes: BTreeMap<NodeId, State>,
 }
 
 impl Members {
@@ -48,7 +49,7 @@ impl Members {
     }
 
     /// The members that share keys with `me`.
-    pub(super) fn neighbours(&self, me: NodeId) -> SortedSet<NodeId> {
+    pub(super) fn neighbours(&self, me: NodeId) -> BTreeSet<NodeId> {
         let (ring, count) = (&self.config.ring, self.config.replicas - 1);
         let others = |token: u64| ring.walk(token).filter(move |node| *node != me);
         ring.tokens_of(me)

@@ -1,6 +1,5 @@
 //! A Merkle tree over the keys that two nodes share, by the bits of their positions. It is rebuilt for each comparison.
 
-use duress_collections::SharedSort;
 use duress_core::seed::Seed;
 use serde::{Deserialize, Serialize};
 
@@ -30,7 +29,7 @@ pub(super) struct Tree(Vec<Leaf>);
 
 impl Tree {
     pub(super) fn new(mut leaves: Vec<Leaf>) -> Tree {
-        leaves.shared_sort();
+        leaves.sort();
         Tree(leaves)
     }
 

@@ -9,11 +9,10 @@ mod sync;
 mod target;
 mod version;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use duress_collections::{SortedMap, SortedSet};
 use duress_core::history::Value;
 use duress_core::plugin::{Opts, Target};
 use duress_core::seed::Seed;
@@ -35,21 +34,21 @@ pub struct Dynamo {
     config: Shared<Config>,
     members: Members,
     /// The members that share keys with this node.
-    neighbours: SortedSet<NodeId>,
+    neighbours: BTreeSet<NodeId>,
     /// The nodes to which this node may have a connection, and hence delayed messages.
-    contacts: SortedSet<NodeId>,
-    siblings: SortedMap<u64, Vec<Version>>,
+    contacts: BTreeSet<NodeId>,
+    siblings: BTreeMap<u64, Vec<Version>>,
     /// The keys that this node stores in place of another, and has yet to hand over. A restart rebuilds them.
-    hints: SortedSet<(NodeId, u64)>,
+    hints: BTreeSet<(NodeId, u64)>,
     /// The number of hints that are being handed over.
     handoffs: usize,
     /// This node's entry in vector clocks.
     writer: Option<Writer>,
     /// This node's latest write of each key. Its next write must include it, because the new clock will.
-    written: SortedMap<u64, Version>,
+    written: BTreeMap<u64, Version>,
     /// The nodes that did not answer their latest call. Requests go to substitutes at once.
-    suspects: SortedSet<NodeId>,
-    rounds: SortedMap<u64, Round>,
+    suspects: BTreeSet<NodeId>,
+    rounds: BTreeMap<u64, Round>,
     next_round: u64,
     /// The number of rounds of anti-entropy.
     exchanges: u64,
@@ -68,8 +67,8 @@ pub enum Message {
         keys: Vec<(u64, Vec<Version>)>,
         subtrees: Vec<(Subtree, u64)>,
     },
-    Members(SortedMap<NodeId, State>),
-    MembersReply(SortedMap<NodeId, State>),
+    Members(BTreeMap<NodeId, State>),
+    MembersReply(BTreeMap<NodeId, State>),
     /// Asks a node to leave, unless it has been added again since this generation.
     Leave(u32),
 }
@@ -206,7 +205,7 @@ impl System for Dynamo {
         let (neighbours, siblings, hints, handoffs, writer, written, suspects, rounds, next_round, exchanges) =
             Default::default();
         let contacts = (0..config.nodes).map(NodeId).filter(|_| config.nodes <= MAX_FULL_MESH).collect();
-        let (members, config) = (Members { config: config.clone().into(), changes: SortedMap::new() }, config.into());
+        let (members, config) = (Members { config: config.clone().into(), changes: BTreeMap::new() }, config.into());
         Dynamo {
             config,
             members,
@@ -279,7 +278,7 @@ impl System for Dynamo {
             }
             (PROBE, ..) => {
                 let contacts = self.contacts.iter().filter(|node| self.members.contains(**node));
-                let peers: SortedSet<NodeId> = self.neighbours.iter().chain(contacts).copied().collect();
+                let peers: BTreeSet<NodeId> = self.neighbours.iter().chain(contacts).copied().collect();
                 let calls = peers.into_iter().map(|peer| (peer, Message::Members(self.members.changes.clone())));
                 cx.call_all(calls.collect(), Continuation::Request(id));
             }

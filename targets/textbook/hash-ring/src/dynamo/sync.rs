@@ -1,6 +1,7 @@
 //! The background work of a Dynamo node: hinted handoff, anti-entropy and the gossip of membership changes.
 
-use duress_collections::{SortedMap, SortedSet};
+use std::collections::{BTreeMap, BTreeSet};
+
 use duress_target_api::NodeId;
 use duress_textbook_common::{Caller, Cx, Measurement, System};
 
@@ -34,7 +35,7 @@ impl Dynamo {
         keys.into_iter().for_each(|key| self.hint_if_foreign(key, me));
     }
 
-    pub(super) fn learn_members(&mut self, changes: SortedMap<NodeId, State>, cx: &mut Cx<Self>) {
+    pub(super) fn learn_members(&mut self, changes: BTreeMap<NodeId, State>, cx: &mut Cx<Self>) {
         let is_news =
             |(node, state): &(NodeId, State)| node.0 < self.config.nodes && *state > self.members.state(*node);
         let news: Vec<_> = changes.into_iter().filter(is_news).collect();
@@ -55,7 +56,7 @@ impl Dynamo {
         self.hand_off(cx);
         self.exchanges += 1;
         // A suspect's reply also shows that it is back.
-        let mut peers: SortedSet<NodeId> = self.neighbours.iter().chain(&self.suspects).copied().collect();
+        let mut peers: BTreeSet<NodeId> = self.neighbours.iter().chain(&self.suspects).copied().collect();
         for peer in peers.iter().filter(|_| self.config.has_anti_entropy || !self.suspects.is_empty()) {
             let root = (Subtree::default(), self.tree(cx.me, *peer).digest(Subtree::default()));
             cx.send(*peer, Message::Compare(Vec::from_iter(self.config.has_anti_entropy.then_some(root))));

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use duress_collections::SharedSort;
 use duress_core::seed::Seed;
 use duress_target_api::NodeId;
 use serde::{Deserialize, Serialize};
@@ -80,7 +79,7 @@ pub(super) fn reconcile(known: &[Version], received: &[Version], keeps_siblings:
             kept.push(version);
         }
     }
-    kept.shared_sort();
+    kept.sort();
     kept.into_iter().cloned().collect()
 }
 

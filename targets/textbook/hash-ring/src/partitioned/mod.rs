@@ -9,10 +9,10 @@ mod message;
 mod repair;
 mod target;
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use duress_collections::{SortedMap, SortedSet};
 use duress_core::history::Value;
 use duress_core::plugin::{Opts, Target};
 use duress_core::seed::Seed;
@@ -34,14 +34,14 @@ pub struct HashRing {
     me: NodeId,
     /// `None` on an empty disk, until the coordinator has replied.
     view: Option<View>,
-    entries: SortedMap<u64, i64>,
+    entries: BTreeMap<u64, i64>,
     /// The epoch for which this node copies its keys, and whether it has finished.
     rebalancing: Option<(u32, bool)>,
     /// On the coordinator, how often each node has been added.
-    generations: SortedMap<NodeId, u32>,
+    generations: BTreeMap<NodeId, u32>,
     /// The start of this incarnation, if its disk was empty, and the peers whose keys it has since.
     empty_since: Option<Duration>,
-    repaired_by: SortedSet<NodeId>,
+    repaired_by: BTreeSet<NodeId>,
 }
 
 #[derive(Clone, Hash)]
@@ -119,7 +119,7 @@ impl HashRing {
             Some((epoch, false)) if epoch == view.epoch => return,
             _ => self.rebalancing = Some((view.epoch, false)),
         }
-        let mut outgoing: SortedMap<NodeId, Vec<(u64, i64)>> = SortedMap::new();
+        let mut outgoing: BTreeMap<NodeId, Vec<(u64, i64)>> = BTreeMap::new();
         for (key, value) in &self.entries {
             self.new_owners(*key, view).into_iter().for_each(|to| outgoing.entry(to).or_default().push((*key, *value)));
         }
@@ -156,11 +156,11 @@ impl System for HashRing {
             config: config.into(),
             me,
             view,
-            entries: SortedMap::new(),
+            entries: BTreeMap::new(),
             rebalancing: None,
-            generations: SortedMap::new(),
+            generations: BTreeMap::new(),
             empty_since: None,
-            repaired_by: SortedSet::new(),
+            repaired_by: BTreeSet::new(),
         }
     }
 
@@ -219,7 +219,7 @@ impl System for HashRing {
             "fetch" => self.access(id, request.key()?, None, cx),
             "holdings" => cx.ok(id, holdings(self.entries.keys().copied(), self.config.replicas)),
             PROBE => {
-                let peers = self.shared_keys(cx).into_iter().map(|(peer, _)| peer).chain([self.config.coordinator()]);
+                let peers = self.shared_keys(cx).into_keys().chain([self.config.coordinator()]);
                 cx.call_all(peers.map(|peer| (peer, Message::GetView)).collect(), Continuation::Probe(id));
             }
             _ => {

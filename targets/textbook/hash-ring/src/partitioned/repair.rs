@@ -1,6 +1,7 @@
 //! The repair of lost replicas. A node regularly compares its keys with each other owner's, and sends the missing ones.
 
-use duress_collections::{SortedMap, SortedSet};
+use std::collections::{BTreeMap, BTreeSet};
+
 use duress_core::seed::Seed;
 use duress_target_api::NodeId;
 use duress_textbook_common::{Caller, Cx, Measurement};
@@ -14,8 +15,8 @@ fn digest(keys: &[u64]) -> u64 {
 
 impl HashRing {
     /// For each other node, the stored keys that both it and this node own.
-    pub(super) fn shared_keys(&self, cx: &Cx<Self>) -> SortedMap<NodeId, Vec<u64>> {
-        let mut shared: SortedMap<NodeId, Vec<u64>> = SortedMap::new();
+    pub(super) fn shared_keys(&self, cx: &Cx<Self>) -> BTreeMap<NodeId, Vec<u64>> {
+        let mut shared: BTreeMap<NodeId, Vec<u64>> = BTreeMap::new();
         let Some(view) = &self.view else { return shared };
         for key in self.entries.keys() {
             let owners = self.config.owners(*key, &view.absent);
@@ -49,7 +50,7 @@ impl HashRing {
         cx.reply(from, Message::Done);
     }
 
-    pub(super) fn send_missing(&self, peer: NodeId, present: SortedSet<u64>, cx: &mut Cx<Self>) {
+    pub(super) fn send_missing(&self, peer: NodeId, present: BTreeSet<u64>, cx: &mut Cx<Self>) {
         let (Some(view), Some(keys)) = (&self.view, self.shared_keys(cx).remove(&peer)) else { return };
         let missing: Vec<_> =
             keys.into_iter().filter(|key| !present.contains(key)).map(|key| (key, self.entries[&key])).collect();

@@ -10,10 +10,10 @@
 
 mod target;
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use duress_collections::{SortedMap, SortedSet};
 use duress_core::history::Value;
 use duress_core::plugin::{Opts, Target};
 use duress_core::seed::Seed;
@@ -36,13 +36,13 @@ pub struct ProofOfStake {
     me: NodeId,
     /// Its chain ends with the latest final block.
     ledger: Ledger,
-    notarized: SortedSet<u64>,
+    notarized: BTreeSet<u64>,
     /// The highest notarized blocks without a notarized child, highest first. Never empty.
     tips: Vec<Arc<Block>>,
     /// The voters of each block and slot, since this node's last proposal.
-    votes: SortedMap<(u64, u64), SortedSet<NodeId>>,
+    votes: BTreeMap<(u64, u64), BTreeSet<NodeId>>,
     /// The first evidence against each validator.
-    accused: SortedMap<NodeId, Evidence>,
+    accused: BTreeMap<NodeId, Evidence>,
     last_vote: u64,
     last_proposal: u64,
     /// The height of the first block of the chain that is not in the history.
@@ -65,7 +65,7 @@ impl ProofOfStake {
         (0..MAX_DRAWS).map(draw).find(|node| !self.ledger.slashed.contains(node)).unwrap_or(NodeId(0))
     }
 
-    fn is_quorum(&self, voters: &SortedSet<NodeId>) -> bool {
+    fn is_quorum(&self, voters: &BTreeSet<NodeId>) -> bool {
         let slashed = &self.ledger.slashed;
         let total = stake_of_first(self.config.nodes.into()).saturating_sub(slashed.iter().copied().map(stake).sum());
         3 * voters.difference(slashed).copied().map(stake).sum::<u64>() > 2 * total

@@ -8,11 +8,10 @@
 
 mod target;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use duress_collections::SortedSet;
 use duress_core::history::Value;
 use duress_core::plugin::{Opts, Target};
 use duress_core::seed::Seed;
@@ -55,7 +54,7 @@ pub struct Coordinator {
     me: NodeId,
     pending: Vec<Pending>,
     /// Requests for the lock that timed out. A late grant for one is released immediately.
-    abandoned: SortedSet<RequestOrigin>,
+    abandoned: BTreeSet<RequestOrigin>,
     /// The highest token released through this node. Grants up to it are stale.
     released_token: u64,
     /// The waiting requests with their leases. Only the coordinator uses this and the following fields.
@@ -94,7 +93,7 @@ impl System for Coordinator {
     }
 
     fn new(config: Arc<Config>, me: NodeId) -> Self {
-        let (config, pending, abandoned, queue) = (config.into(), Vec::new(), SortedSet::new(), VecDeque::new());
+        let (config, pending, abandoned, queue) = (config.into(), Vec::new(), BTreeSet::new(), VecDeque::new());
         let held_until = Duration::ZERO;
         Coordinator { config, me, pending, abandoned, released_token: 0, queue, holder: None, token: 0, held_until }
     }

@@ -15,10 +15,10 @@
 
 mod target;
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use duress_collections::{SortedMap, SortedSet};
 use duress_core::plugin::{Opts, Target};
 use duress_core::seed::Seed;
 use duress_target_api::{NodeId, RequestId, Status};
@@ -84,16 +84,16 @@ pub struct Maekawa {
     clock: u64,
     state: State,
     /// The voters whose votes the request lacks.
-    awaited: SortedSet<NodeId>,
+    awaited: BTreeSet<NodeId>,
     last_sent: Duration,
     clients: Clients,
     /// The last vote relinquished to each voter. Delayed copies of it are ignored.
-    relinquished: SortedMap<NodeId, u64>,
+    relinquished: BTreeMap<NodeId, u64>,
     voted: Option<Vote>,
     /// Whether this node has asked for its vote back.
     has_inquired: bool,
     /// The requests that wait for this node's vote.
-    queue: SortedSet<Stamp>,
+    queue: BTreeSet<Stamp>,
 }
 
 /// A node's voting set: its row and column, including itself. The grid's last row may be incomplete.

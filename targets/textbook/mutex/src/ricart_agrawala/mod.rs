@@ -16,10 +16,10 @@
 
 mod target;
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use duress_collections::{SortedMap, SortedSet};
 use duress_core::history::Value;
 use duress_core::plugin::{Opts, Target};
 use duress_core::seed::Seed;
@@ -69,10 +69,10 @@ pub struct RicartAgrawala {
     clock: u64,
     state: State,
     /// The peers that have yet to reply in this state.
-    awaited: SortedSet<NodeId>,
+    awaited: BTreeSet<NodeId>,
     last_sent: Duration,
     /// The timestamps of the deferred requests, by node.
-    deferred: SortedMap<NodeId, u64>,
+    deferred: BTreeMap<NodeId, u64>,
     clients: Clients,
 }
 

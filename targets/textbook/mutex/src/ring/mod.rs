@@ -12,11 +12,10 @@
 
 mod target;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use duress_collections::SortedSet;
 use duress_core::history::Value;
 use duress_core::plugin::{Opts, Target};
 use duress_core::seed::Seed;
@@ -88,7 +87,7 @@ enum Token {
     },
     /// This node is regenerating the token.
     Claiming {
-        promised: SortedSet<NodeId>,
+        promised: BTreeSet<NodeId>,
         since: Duration,
     },
 }
@@ -109,7 +108,7 @@ struct Epoch {
     /// The owner of the lock, its fencing token and the end of its lease.
     grant: Option<(Owner, u64, Duration)>,
     /// The nodes that have confirmed the latest round, and the time of its start.
-    confirmation: Option<(SortedSet<NodeId>, Duration)>,
+    confirmation: Option<(BTreeSet<NodeId>, Duration)>,
 }
 
 /// A node of the ring, or a witness.
@@ -127,7 +126,7 @@ pub struct Ring {
     /// The requests for the lock, with their leases.
     waiting: VecDeque<(RequestId, Owner, Duration)>,
     /// Unresponsive successors, skipped until they send a message.
-    skipped: SortedSet<NodeId>,
+    skipped: BTreeSet<NodeId>,
 }
 
 impl Ring {

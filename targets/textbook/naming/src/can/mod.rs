@@ -11,9 +11,9 @@
 mod target;
 mod zone;
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use duress_collections::{SortedMap, SortedSet};
 use duress_core::plugin::{Opts, Target};
 use duress_core::seed::Seed;
 use duress_target_api::NodeId;
@@ -34,11 +34,11 @@ pub struct Can {
     config: Shared<Config<Torus>>,
     me: NodeId,
     /// All zones of this node and of its neighbours, and the zones next to those, which a takeover needs.
-    zones: SortedMap<Zone, Claim>,
+    zones: BTreeMap<Zone, Claim>,
     /// This node's zones and their neighbours.
     table: Table,
     /// The silent neighbours. Heartbeats keep going to them, which reunites the sides of a partition.
-    missing: SortedSet<NodeId>,
+    missing: BTreeSet<NodeId>,
     /// Whether the table lacks a neighbour, as after a restart until all neighbours have sent a heartbeat.
     has_gap: bool,
     join_attempts: u32,
@@ -179,7 +179,7 @@ impl Overlay for Can {
     }
 
     fn neighbours(&self) -> Vec<NodeId> {
-        let owners: SortedSet<NodeId> = self.table.iter().map(|(_, claim)| claim.owner).collect();
+        let owners: BTreeSet<NodeId> = self.table.iter().map(|(_, claim)| claim.owner).collect();
         owners.into_iter().filter(|node| *node != self.me).collect()
     }
 

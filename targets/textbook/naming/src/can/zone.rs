@@ -1,6 +1,7 @@
 //! The zones of a torus, and a map of their owners that nodes can merge in any order.
 
-use duress_collections::SortedMap;
+use std::collections::BTreeMap;
+
 use duress_target_api::NodeId;
 use serde::{Deserialize, Serialize};
 
@@ -112,7 +113,7 @@ impl Torus {
 }
 
 /// Adds a claim to a map of disjoint zones, at every point where it is the greater one. Returns whether the map changed.
-pub(super) fn merge(zones: &mut SortedMap<Zone, Claim>, zone: Zone, claim: Claim) -> bool {
+pub(super) fn merge(zones: &mut BTreeMap<Zone, Claim>, zone: Zone, claim: Claim) -> bool {
     if let Some((&outer, &known)) = zones.iter().find(|(known, _)| known.contains(zone)) {
         if claim <= known {
             return false;

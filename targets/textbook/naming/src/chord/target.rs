@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use duress_collections::SharedSort;
 use duress_core::plugin::{Opt, OptionError, Opts, Rule, TargetFacts, Tolerance, Value};
 use duress_core::seed::Seed;
 use duress_target_api::NodeId;
@@ -87,7 +86,7 @@ impl Ring {
         let draw =
             |node: u64| if is_even { (node << 32) / nodes } else { seed.decide(&[node]).below((1 << 32) - nodes) };
         let mut ids: Vec<u32> = (0..nodes).map(|node| draw(node) as u32).collect();
-        ids.shared_sort();
+        ids.sort();
         for index in 1..ids.len() {
             ids[index] = ids[index].max(ids[index - 1] + 1);
         }

@@ -8,10 +8,10 @@ mod options;
 mod overlay;
 mod search;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use duress_collections::SortedMap;
 use duress_core::history::Value;
 use duress_core::plugin::{Opts, Target};
 use duress_core::seed::Seed;
@@ -56,7 +56,7 @@ pub struct Dht<O: Overlay> {
     overlay: O,
     phase: Phase,
     has_run_before: bool,
-    entries: SortedMap<u64, Entry>,
+    entries: BTreeMap<u64, Entry>,
     is_republishing: bool,
     /// The latest node that has pulled keys, and the time until which stores may still overlook it.
     newcomer: Option<(NodeId, Duration)>,
@@ -161,7 +161,7 @@ impl<O: Overlay> System for Dht<O> {
     }
 
     fn new(config: Arc<Self::Config>, me: NodeId) -> Self {
-        let (overlay, config, entries) = (O::new(config.clone().into(), me), config.into(), SortedMap::new());
+        let (overlay, config, entries) = (O::new(config.clone().into(), me), config.into(), BTreeMap::new());
         Dht {
             config,
             overlay,

@@ -1,7 +1,6 @@
 //! An iterative lookup: a node queries the closest nodes that it knows of, until those have all replied or one of them
 //! names the owners.
 
-use duress_collections::SharedSort;
 use duress_target_api::NodeId;
 use serde::{Deserialize, Serialize};
 
@@ -19,7 +18,7 @@ pub struct Referral {
 impl Referral {
     /// Refers to the `count` closest of `nodes`, and to the sender if that is among them at all.
     pub(crate) fn closest(mut nodes: Vec<(u64, NodeId)>, count: usize, sender: NodeId) -> Referral {
-        nodes.shared_sort();
+        nodes.sort();
         let mut closest: Vec<(u64, NodeId)> = Vec::new();
         for entry @ (_, node) in nodes {
             if (closest.len() < count || node == sender) && closest.iter().all(|(_, other)| *other != node) {

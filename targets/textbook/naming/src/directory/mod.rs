@@ -7,10 +7,10 @@
 mod message;
 mod target;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use duress_collections::SortedMap;
 use duress_core::history::{Function, Value};
 use duress_core::plugin::{Opts, Target};
 use duress_core::seed::Seed;
@@ -30,9 +30,9 @@ const MAX_HEADER_BYTES: usize = 96;
 #[derive(Clone, Debug, Hash)]
 pub struct Directory {
     config: Shared<Config>,
-    objects: SortedMap<SmolStr, Object>,
+    objects: BTreeMap<SmolStr, Object>,
     /// On the directory, the locations of the objects that have moved. On a server, a cache.
-    locations: SortedMap<SmolStr, Location>,
+    locations: BTreeMap<SmolStr, Location>,
     /// The key that the directory was last asked for, which moves next.
     latest_key: Option<SmolStr>,
     migration: Option<(SmolStr, NodeId)>,
@@ -163,8 +163,8 @@ impl System for Directory {
     fn new(config: Arc<Config>, _me: NodeId) -> Self {
         Directory {
             config: config.into(),
-            objects: SortedMap::new(),
-            locations: SortedMap::new(),
+            objects: BTreeMap::new(),
+            locations: BTreeMap::new(),
             latest_key: None,
             migration: None,
         }

@@ -6,7 +6,8 @@
 
 mod target;
 
-use duress_collections::SortedSet;
+use std::collections::BTreeSet;
+
 use duress_core::plugin::{Opts, Target};
 use duress_core::seed::{Seed, shuffled};
 use duress_target_api::NodeId;
@@ -28,7 +29,7 @@ pub struct Kademlia {
     /// The contacts of all buckets.
     contacts: Vec<NodeId>,
     /// The contacts that did not answer their latest call. They stay until there is a replacement.
-    stale: SortedSet<NodeId>,
+    stale: BTreeSet<NodeId>,
     /// The number of lookups that remain until the node has joined.
     remaining: u32,
     has_left: bool,
@@ -79,7 +80,7 @@ impl Overlay for Kademlia {
     }
 
     fn new(config: Shared<Config<Identifiers>>, me: NodeId) -> Self {
-        Kademlia { config, me, contacts: Vec::new(), stale: SortedSet::new(), remaining: 1, has_left: false }
+        Kademlia { config, me, contacts: Vec::new(), stale: BTreeSet::new(), remaining: 1, has_left: false }
     }
 
     fn found(&mut self, _cx: &mut Cx<Self>) {

@@ -8,10 +8,9 @@
 mod overlay;
 mod target;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use duress_collections::{SortedMap, SortedSet};
 use duress_core::history::Value;
 use duress_core::plugin::{Opts, Target};
 use duress_core::seed::Seed;
@@ -29,13 +28,13 @@ const MAX_REMEMBERED: usize = 4_096;
 pub struct FileSharing {
     config: Shared<Config>,
     me: NodeId,
-    files: SortedMap<u64, i64>,
-    owners: SortedMap<u64, NodeId>,
+    files: BTreeMap<u64, i64>,
+    owners: BTreeMap<u64, NodeId>,
     /// The highest TTL with which each recent query arrived. `arrivals` orders the queries by age.
-    seen: SortedMap<u64, u16>,
+    seen: BTreeMap<u64, u16>,
     arrivals: VecDeque<u64>,
     /// This node's queries that have no hit yet.
-    searches: SortedMap<u64, Search>,
+    searches: BTreeMap<u64, Search>,
 }
 
 #[derive(Clone, Debug, Hash)]
@@ -43,7 +42,7 @@ struct Search {
     request: RequestId,
     key: u64,
     /// The nodes that have confirmed a miss.
-    missed_by: SortedSet<NodeId>,
+    missed_by: BTreeSet<NodeId>,
 }
 
 #[derive(Clone, Copy, Debug, Hash, Serialize, Deserialize)]
@@ -81,7 +80,7 @@ pub enum Continuation {
 impl FileSharing {
     fn search(&mut self, request: RequestId, key: u64, cx: &mut Cx<Self>) {
         let query = Query { key, ttl: self.config.ttl, origin: self.me, id: cx.random().below(1 << 48) };
-        self.searches.insert(query.id, Search { request, key, missed_by: SortedSet::new() });
+        self.searches.insert(query.id, Search { request, key, missed_by: BTreeSet::new() });
         cx.set_alarm(self.config.search_timeout, Continuation::SearchTimeout(query.id));
         self.flood(query, self.me, cx);
     }
@@ -136,11 +135,11 @@ impl System for FileSharing {
         FileSharing {
             config: config.into(),
             me,
-            files: SortedMap::new(),
-            owners: SortedMap::new(),
-            seen: SortedMap::new(),
+            files: BTreeMap::new(),
+            owners: BTreeMap::new(),
+            seen: BTreeMap::new(),
             arrivals: VecDeque::new(),
-            searches: SortedMap::new(),
+            searches: BTreeMap::new(),
         }
     }
 

@@ -6,10 +6,10 @@
 
 mod target;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use duress_collections::SortedMap;
 use duress_core::history::Value;
 use duress_core::plugin::{Opts, Target};
 use duress_core::seed::Seed;
@@ -32,13 +32,13 @@ type Bitfield = u64;
 pub struct Swarm {
     config: Shared<Config>,
     me: NodeId,
-    pieces: SortedMap<u8, Blob>,
+    pieces: BTreeMap<u8, Blob>,
     /// The pieces that each neighbour has announced.
-    neighbours: SortedMap<NodeId, Bitfield>,
+    neighbours: BTreeMap<NodeId, Bitfield>,
     /// The time until which a piece is not requested again.
-    requested: SortedMap<u8, Duration>,
+    requested: BTreeMap<u8, Duration>,
     /// The time of the latest piece from each node.
-    last_upload: SortedMap<NodeId, Duration>,
+    last_upload: BTreeMap<NodeId, Duration>,
     /// Whether a client has asked for the file.
     is_wanted: bool,
     /// On the seed, the number of uploads and the pieces among them.
@@ -150,10 +150,10 @@ impl System for Swarm {
         Swarm {
             config: config.into(),
             me,
-            pieces: SortedMap::new(),
+            pieces: BTreeMap::new(),
             neighbours,
-            requested: SortedMap::new(),
-            last_upload: SortedMap::new(),
+            requested: BTreeMap::new(),
+            last_upload: BTreeMap::new(),
             is_wanted: false,
             uploads: 0,
             uploaded: 0,

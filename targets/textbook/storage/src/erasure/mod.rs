@@ -8,10 +8,10 @@ mod lt;
 mod repair;
 mod target;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use duress_collections::SortedMap;
 use duress_core::history::Value;
 use duress_core::plugin::{Opts, Target};
 use duress_core::seed::Seed;
@@ -25,9 +25,9 @@ use self::target::{Config, PROBE};
 #[derive(Clone, Debug, Hash)]
 pub struct ErasureStore {
     config: Shared<Config>,
-    shards: SortedMap<u64, Shard>,
+    shards: BTreeMap<u64, Shard>,
     /// The keys whose shards wait to be rebuilt, with the nodes that have others.
-    missing: SortedMap<u64, Vec<NodeId>>,
+    missing: BTreeMap<u64, Vec<NodeId>>,
     /// The number of shards that are being rebuilt.
     repairs: usize,
 }
@@ -111,7 +111,7 @@ impl System for ErasureStore {
     }
 
     fn new(config: Arc<Config>, _me: NodeId) -> Self {
-        ErasureStore { config: config.into(), shards: SortedMap::new(), missing: SortedMap::new(), repairs: 0 }
+        ErasureStore { config: config.into(), shards: BTreeMap::new(), missing: BTreeMap::new(), repairs: 0 }
     }
 
     fn apply(&mut self, (key, shard): (u64, Shard)) {

@@ -1,7 +1,8 @@
 //! The repair of lost shards. A node regularly asks its neighbours for their keys. For each key whose shard it lacks, it
 //! reads enough other shards, decodes the object and encodes its own shard again.
 
-use duress_collections::SortedMap;
+use std::collections::BTreeMap;
+
 use duress_core::seed::Seed;
 use duress_target_api::NodeId;
 use duress_textbook_common::{Cx, Measurement, System};
@@ -27,7 +28,7 @@ impl ErasureStore {
 
     /// Queues the missing shards that can be rebuilt. A write that has failed may have left too few.
     pub(super) fn scanned(&mut self, replies: Vec<Option<Message>>, cx: &mut Cx<Self>) {
-        let mut sources: SortedMap<u64, Vec<NodeId>> = SortedMap::new();
+        let mut sources: BTreeMap<u64, Vec<NodeId>> = BTreeMap::new();
         for (peer, reply) in self.config.neighbours(cx.me).zip(replies) {
             let Some(Message::Keys(keys)) = reply else { continue };
             keys.into_iter()

@@ -1,8 +1,8 @@
 //! A chunkserver: stores chunks, and orders the appends of those whose primary it is.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use duress_collections::SortedMap;
 use duress_textbook_common::{Caller, Shared};
 
 use super::message::{ChunkId, Continuation, Cx, Handle, Message, Record};
@@ -11,7 +11,7 @@ use super::target::Config;
 #[derive(Clone, Debug, Hash)]
 pub(super) struct Chunkserver {
     config: Shared<Config>,
-    chunks: SortedMap<ChunkId, Replica>,
+    chunks: BTreeMap<ChunkId, Replica>,
     /// The node may act as a primary until this time.
     lease_until: Duration,
 }
@@ -21,7 +21,7 @@ struct Replica {
     version: u32,
     /// Writes and installations of lower versions are refused.
     sealed: u32,
-    records: SortedMap<u64, i64>,
+    records: BTreeMap<u64, i64>,
 }
 
 impl Replica {
@@ -32,7 +32,7 @@ impl Replica {
 
 impl Chunkserver {
     pub(super) fn new(config: Shared<Config>) -> Chunkserver {
-        Chunkserver { config, chunks: SortedMap::new(), lease_until: Duration::ZERO }
+        Chunkserver { config, chunks: BTreeMap::new(), lease_until: Duration::ZERO }
     }
 
     pub(super) fn apply(&mut self, record: &Record) {

@@ -3,9 +3,9 @@
 //! To change a chunk's replicas, the master seals one current replica, installs its contents on the new ones under a
 //! higher version, and commits. An append needs all replicas, so none succeeds between the sealing and the commit.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use duress_collections::{SortedMap, SortedSet};
 use duress_target_api::NodeId;
 use duress_textbook_common::{Caller, Measurement, Shared};
 
@@ -15,7 +15,7 @@ use super::target::Config;
 #[derive(Clone, Debug, Hash)]
 pub(super) struct Master {
     config: Shared<Config>,
-    chunks: SortedMap<ChunkId, Chunk>,
+    chunks: BTreeMap<ChunkId, Chunk>,
     /// For each chunkserver, the time of its latest heartbeat and the number of its chunks repaired since.
     servers: Vec<(Duration, u32)>,
 }
@@ -29,14 +29,14 @@ struct Chunk {
     committed_at: Duration,
     is_in_repair: bool,
     /// The replicas that have lost their copy.
-    emptied: SortedSet<NodeId>,
+    emptied: BTreeSet<NodeId>,
     /// Without version checks, the former replicas that still have a copy.
-    former: SortedSet<NodeId>,
+    former: BTreeSet<NodeId>,
 }
 
 impl Master {
     pub(super) fn new(config: Shared<Config>) -> Master {
-        Master { servers: vec![(Duration::ZERO, 0); config.servers.into()], config, chunks: SortedMap::new() }
+        Master { servers: vec![(Duration::ZERO, 0); config.servers.into()], config, chunks: BTreeMap::new() }
     }
 
     pub(super) fn apply(&mut self, record: &Record) {
@@ -150,7 +150,7 @@ impl Master {
         let (server, now) = (from.node, cx.now.monotonic);
         let Some(state) = self.servers.get_mut(usize::from(server.0)) else { return };
         *state = (now, 0);
-        let held: SortedMap<ChunkId, u32> = held.into_iter().map(|chunk| (chunk.id, chunk.version)).collect();
+        let held: BTreeMap<ChunkId, u32> = held.into_iter().map(|chunk| (chunk.id, chunk.version)).collect();
         let mut stale = Vec::new();
         for (id, chunk) in self.chunks.iter_mut() {
             match (chunk.replicas.contains(&server), held.get(id).copied()) {

@@ -10,10 +10,10 @@ mod master;
 mod message;
 mod target;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use duress_collections::SortedMap;
 use duress_core::history::Value;
 use duress_core::plugin::{Opts, Target};
 use duress_core::seed::Seed;
@@ -35,7 +35,7 @@ pub struct Gfs {
     config: Shared<Config>,
     role: Role,
     /// The chunks of each file, and the time until which the entry is used.
-    cache: SortedMap<u64, (Vec<Location>, Duration)>,
+    cache: BTreeMap<u64, (Vec<Location>, Duration)>,
 }
 
 #[derive(Clone, Debug, Hash)]
@@ -138,7 +138,7 @@ impl System for Gfs {
             true => Role::Master(Master::new(config.clone())),
             false => Role::Chunkserver(Chunkserver::new(config.clone())),
         };
-        Gfs { config, role, cache: SortedMap::new() }
+        Gfs { config, role, cache: BTreeMap::new() }
     }
 
     fn apply(&mut self, record: Record) {

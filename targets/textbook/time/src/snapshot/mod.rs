@@ -7,9 +7,9 @@
 mod channel;
 mod target;
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use duress_collections::{SortedMap, SortedSet};
 use duress_core::history::Value;
 use duress_core::plugin::{Opts, Target};
 use duress_core::seed::Seed;
@@ -27,18 +27,18 @@ const INITIAL_BALANCE: i64 = 100;
 pub struct Snapshots {
     config: Shared<Config>,
     balance: i64,
-    outboxes: SortedMap<NodeId, Outbox<Item>>,
+    outboxes: BTreeMap<NodeId, Outbox<Item>>,
     /// The number of items received from each node.
-    received: SortedMap<NodeId, u64>,
+    received: BTreeMap<NodeId, u64>,
     recordings: Recordings,
     /// The recordings that have yet to be sent to their initiators.
     finished: Vec<(SnapshotId, Report)>,
     /// The snapshots that this node has begun, with the reports so far.
-    collecting: SortedMap<SnapshotId, (RequestId, SortedMap<NodeId, Report>)>,
+    collecting: BTreeMap<SnapshotId, (RequestId, BTreeMap<NodeId, Report>)>,
 }
 
 /// The snapshots in progress, each with the channels on which its marker has arrived.
-type Recordings = SortedMap<SnapshotId, (Report, SortedSet<NodeId>)>;
+type Recordings = BTreeMap<SnapshotId, (Report, BTreeSet<NodeId>)>;
 
 /// The initiator, and a random number.
 type SnapshotId = (NodeId, u64);
@@ -72,7 +72,7 @@ pub enum Record {
     Began(SnapshotId),
     Received(NodeId, Item),
     /// The balance, the outboxes, the numbers of received items and the recordings at the last compaction.
-    State(i64, SortedMap<NodeId, Outbox<Item>>, SortedMap<NodeId, u64>, Recordings),
+    State(i64, BTreeMap<NodeId, Outbox<Item>>, BTreeMap<NodeId, u64>, Recordings),
 }
 
 #[derive(Clone, Hash)]
@@ -83,10 +83,10 @@ pub enum Continuation {
 
 impl Snapshots {
     /// Records the balance, and sends a marker on every channel, unless this has happened already.
-    fn record(&mut self, id: SnapshotId) -> &mut (Report, SortedSet<NodeId>) {
+    fn record(&mut self, id: SnapshotId) -> &mut (Report, BTreeSet<NodeId>) {
         self.recordings.entry(id).or_insert_with(|| {
             self.outboxes.values_mut().for_each(|outbox| outbox.push(Item::Marker(id)));
-            (Report { balance: self.balance, in_transit: 0, markers: 0 }, SortedSet::new())
+            (Report { balance: self.balance, in_transit: 0, markers: 0 }, BTreeSet::new())
         })
     }
 
@@ -154,10 +154,10 @@ impl System for Snapshots {
             outboxes: config.receivers(me).into_iter().map(|node| (node, Outbox::new())).collect(),
             config: config.into(),
             balance: INITIAL_BALANCE,
-            received: SortedMap::new(),
-            recordings: SortedMap::new(),
+            received: BTreeMap::new(),
+            recordings: BTreeMap::new(),
             finished: Vec::new(),
-            collecting: SortedMap::new(),
+            collecting: BTreeMap::new(),
         }
     }
 
@@ -181,7 +181,7 @@ impl System for Snapshots {
 
     fn snapshot(&self, cx: &Cx<Self>) -> Option<Vec<Record>> {
         let recordings =
-            if cx.has_bug("compaction-drops-recordings") { SortedMap::new() } else { self.recordings.clone() };
+            if cx.has_bug("compaction-drops-recordings") { BTreeMap::new() } else { self.recordings.clone() };
         Some(vec![Record::State(self.balance, self.outboxes.clone(), self.received.clone(), recordings)])
     }
 
@@ -202,7 +202,7 @@ impl System for Snapshots {
             "snapshot" => {
                 let snapshot = (cx.me, cx.random().bits());
                 self.collecting.retain(|_, (request, _)| cx.is_open(*request));
-                self.collecting.insert(snapshot, (id, SortedMap::new()));
+                self.collecting.insert(snapshot, (id, BTreeMap::new()));
                 self.persist(Record::Began(snapshot), cx);
             }
             _ => return None,

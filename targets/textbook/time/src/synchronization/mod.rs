@@ -7,11 +7,10 @@
 
 mod target;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use duress_collections::SortedMap;
 use duress_core::history::Value;
 use duress_core::plugin::{Opts, Target};
 use duress_core::seed::Seed;
@@ -32,7 +31,7 @@ pub struct ClockSync {
     /// The latest estimates of the reference time.
     estimates: VecDeque<Estimate>,
     /// On the Berkeley coordinator, the latest reading of each other clock.
-    readings: SortedMap<NodeId, Estimate>,
+    readings: BTreeMap<NodeId, Estimate>,
 }
 
 /// The difference between another clock and this node's.
@@ -117,7 +116,7 @@ impl System for ClockSync {
     }
 
     fn new(config: Arc<Config>, _me: NodeId) -> Self {
-        ClockSync { config: config.into(), estimates: VecDeque::new(), readings: SortedMap::new() }
+        ClockSync { config: config.into(), estimates: VecDeque::new(), readings: BTreeMap::new() }
     }
 
     fn tick(&mut self, cx: &mut Cx<Self>) -> Option<Duration> {

@@ -1,5 +1,6 @@
 //! Futexes; see futex(2). No other thread runs during a call, so every access to a futex word is atomic.
 
+use crate::Maybe::{Just, Nothing};
 use crate::abi::*;
 use crate::thread::FutexWaiter;
 use crate::{Call, Errno, FutexKey, Interrupt, Kernel, Machine, Nanos, Outcome, ThreadId, Tid, Wait, Wake, mix};
@@ -50,7 +51,7 @@ impl Kernel {
     }
 
     fn futex_waiters(&self, key: FutexKey) -> impl Iterator<Item = (ThreadId, FutexWaiter)> {
-        let entry = |id: Option<ThreadId>| Some((id?, self.threads[id?].futex?));
+        let entry = |id: Option<ThreadId>| Some((id?, self.threads[id?].futex.get()?));
         core::iter::successors(entry(self.futexes[self.bucket(key)]), move |(_, waiter)| entry(waiter.next))
     }
 
@@ -65,15 +66,15 @@ impl Kernel {
     fn join_futex(&mut self, id: ThreadId, key: FutexKey, bits: u32) {
         self.leave_futex(id);
         let last = self.futex_waiters(key).last().map(|(last, _)| last);
-        self.threads[id].futex = Some(FutexWaiter { key, bits, next: None });
+        self.threads[id].futex = Just(FutexWaiter { key, bits, next: None });
         self.link_waiter(key, last, Some(id));
     }
 
     pub(crate) fn leave_futex(&mut self, id: ThreadId) {
-        let Some(FutexWaiter { key, next, .. }) = self.threads[id].futex else { return };
+        let Just(FutexWaiter { key, next, .. }) = self.threads[id].futex else { return };
         let previous = self.futex_waiters(key).map(|(other, _)| other).take_while(|other| *other != id).last();
         self.link_waiter(key, previous, next);
-        self.threads[id].futex = None;
+        self.threads[id].futex = Nothing;
     }
 
     fn first_waiter(&self, key: FutexKey, bits: u32) -> Option<(ThreadId, FutexWaiter)> {
@@ -123,7 +124,7 @@ impl Kernel {
     }
 
     fn futex_wait(&mut self, machine: &impl Machine, call: &Call, bits: u32) -> Result<Outcome, Errno> {
-        match call.woken {
+        match call.woken.get() {
             Some(Wake::Explicit) => return Ok(Outcome::Return(0)),
             Some(Wake::Deadline) => return Err(ETIMEDOUT),
             _ => {}
@@ -137,7 +138,7 @@ impl Kernel {
         }
         self.join_futex(call.thread, key, bits);
         let interrupt = if deadline.is_some() { Interrupt::Fail } else { Interrupt::Restart };
-        Ok(Outcome::Park(Wait { deadline, interrupt, ..Wait::default() }))
+        Ok(Outcome::Park(Wait { deadline: deadline.into(), interrupt, ..Wait::default() }))
     }
 
     fn requeue(&mut self, machine: &impl Machine, call: &Call) -> Result<i64, Errno> {
@@ -184,12 +185,16 @@ impl Kernel {
             0 => machine.put(address, &(word | call.tid as u32)).map(|()| Outcome::Return(0)),
             owner if owner == call.tid => Err(EDEADLK),
             _ if operation(call) == TRYLOCK_PI => Err(EAGAIN),
-            _ if call.woken == Some(Wake::Deadline) => Err(ETIMEDOUT),
+            _ if call.woken == Just(Wake::Deadline) => Err(ETIMEDOUT),
             _ => {
                 let (deadline, key) = (self.futex_deadline(machine, call)?, key(machine, call, address)?);
                 machine.put(address, &(word | WAITERS))?;
                 self.join_futex(call.thread, key, ANY);
-                Ok(Outcome::Park(Wait { deadline, interrupt: Interrupt::Return(-ERESTARTNOINTR), ..Wait::default() }))
+                Ok(Outcome::Park(Wait {
+                    deadline: deadline.into(),
+                    interrupt: Interrupt::Return(-ERESTARTNOINTR),
+                    ..Wait::default()
+                }))
             }
         }
     }

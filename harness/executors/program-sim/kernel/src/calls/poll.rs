@@ -50,7 +50,7 @@ impl Kernel {
             && self.threads[call.thread].signalled
             && matches!(call.number, PPOLL | PSELECT6);
         let waits = deadline.is_none_or(|deadline| deadline > self.now) || may_be_interrupted;
-        Ok(waits.then_some(Wait { deadline, interrupt: Interrupt::Fail, mask, progress: 0 }))
+        Ok(waits.then_some(Wait { deadline: deadline.into(), interrupt: Interrupt::Fail, mask, progress: 0 }))
     }
 
     /// Updates the timeout argument of the calls that report their remaining time.

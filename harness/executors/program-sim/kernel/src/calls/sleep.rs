@@ -1,5 +1,6 @@
 //! Sleeping and yielding.
 
+use crate::Maybe::Just;
 use crate::abi::*;
 use crate::{Call, Errno, Interrupt, Kernel, Machine, Nanos, Outcome, State, Wait};
 
@@ -46,7 +47,7 @@ impl Kernel {
         if deadline <= self.now {
             return Ok(Outcome::Return(0));
         }
-        Ok(Outcome::Park(Wait { deadline: Some(deadline), interrupt: Interrupt::Fail, ..Wait::default() }))
+        Ok(Outcome::Park(Wait { deadline: Just(deadline), interrupt: Interrupt::Fail, ..Wait::default() }))
     }
 
     pub(super) fn store_remaining_sleep(&self, machine: &impl Machine, call: &Call) {
@@ -63,7 +64,7 @@ impl Kernel {
         let thread = &mut self.threads[call.thread];
         let backoff = YIELD_BACKOFF << (thread.yields / 4).min(MAX_YIELD_DOUBLINGS);
         thread.yields = thread.yields.saturating_add(1);
-        self.set_state(call.thread, State::Held(Some(self.now + backoff)));
+        self.set_state(call.thread, State::Held(Just(self.now + backoff)));
         Outcome::Return(0)
     }
 }

@@ -121,7 +121,7 @@ impl Kernel {
 
     fn wait_for_input(&mut self, call: &Call, id: FileId) -> Result<Outcome, Errno> {
         let file = &self.files[id];
-        let deadline = file.receive_timeout.map(|timeout| call.started.saturating_add(timeout));
+        let deadline = file.receive_timeout.get().map(|timeout| call.started.saturating_add(timeout));
         // A call that has begun to wait is not affected by a change of `O_NONBLOCK`.
         let is_nonblocking = file.is_nonblocking && call.woken.is_none()
             || message_flags(call).is_some_and(|flags| flags as u32 & MSG_DONTWAIT != 0);
@@ -131,7 +131,7 @@ impl Kernel {
         self.pin(call, id);
         self.watch(call.thread, id, POLLIN | POLLERR | POLLHUP)?;
         let interrupt = if deadline.is_some() { Interrupt::Fail } else { Interrupt::Restart };
-        Ok(Outcome::Park(Wait { deadline, interrupt, ..Wait::default() }))
+        Ok(Outcome::Park(Wait { deadline: deadline.into(), interrupt, ..Wait::default() }))
     }
 
     fn receive_bytes(

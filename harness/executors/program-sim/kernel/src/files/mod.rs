@@ -14,59 +14,67 @@ pub use table::MAX_DESCRIPTORS;
 pub(crate) use table::{Leaf, Table};
 pub(crate) use watch::{EDGE_TRIGGERED, EXCLUSIVE, ONE_SHOT, Owner, WAKEUP, Watch};
 
+use crate::Maybe::{self, Just, Nothing};
 use crate::abi::{POLLIN, POLLOUT, POLLWRBAND, READABLE, WRITABLE};
+use crate::shared::shared;
 use crate::slab::Id;
 use crate::{Errno, FileId, Kernel, Machine, Nanos};
 
-/// An open file description.
-pub struct File {
-    /// The behaviour of the file.
-    pub kind: Kind,
-    /// `O_NONBLOCK`, for a simulated file.
-    pub is_nonblocking: bool,
-    /// Whether the file may have `O_ASYNC`. Changes of its flags then need the supervisor.
-    pub is_asynchronous: bool,
-    /// `SO_RCVTIMEO`, for a simulated socket.
-    pub receive_timeout: Option<Nanos>,
-    /// The number of descriptors, blocked calls and other holders.
-    references: u32,
-    /// The bytes that the program has yet to read.
-    pub(crate) input: Queue,
-    /// The bytes of a socket that the network has yet to take.
-    pub(crate) output: Queue,
-    /// The start of the list of the file's watches.
-    pub(crate) watches: Option<Id<Watch>>,
-    /// Whether the file is in the list of changed files, and its successor there.
-    changed: Option<Option<FileId>>,
+shared! {
+    /// An open file description.
+    pub struct File {
+        /// The behaviour of the file.
+        pub kind: Kind,
+        /// `O_NONBLOCK`, for a simulated file.
+        pub is_nonblocking: bool,
+        /// Whether the file may have `O_ASYNC`. Changes of its flags then need the supervisor.
+        pub is_asynchronous: bool,
+        /// `SO_RCVTIMEO`, for a simulated socket.
+        pub receive_timeout: Maybe<Nanos>,
+        /// The number of descriptors, blocked calls and other holders.
+        references: u32,
+        /// The bytes that the program has yet to read.
+        pub(crate) input: Queue,
+        /// The bytes of a socket that the network has yet to take.
+        pub(crate) output: Queue,
+        /// The start of the list of the file's watches.
+        pub(crate) watches: Option<Id<Watch>>,
+        /// Whether the file is in the list of changed files, and its successor there.
+        changed: Maybe<Option<FileId>>,
+    }
 }
 
-/// The kinds of open files.
-#[derive(Clone, Copy, Debug)]
-pub enum Kind {
-    /// A real file that is always ready, such as a regular file or `/dev/null`.
-    Plain,
-    /// A real file whose events the supervisor collects, such as a pidfd or a named pipe.
-    Foreign,
-    /// One end of a pipe or of a pair of stream sockets.
-    Channel(Channel),
-    /// An eventfd.
-    Counter { value: u64, is_semaphore: bool },
-    /// An epoll instance.
-    Epoll(Epoll),
-    /// A socket of the simulated network.
-    Socket(Socket),
+shared! {
+    /// The kinds of open files.
+    #[derive(Clone, Copy, Debug)]
+    pub enum Kind {
+        /// A real file that is always ready, such as a regular file or `/dev/null`.
+        Plain,
+        /// A real file whose events the supervisor collects, such as a pidfd or a named pipe.
+        Foreign,
+        /// One end of a pipe or of a pair of stream sockets.
+        Channel(Channel),
+        /// An eventfd.
+        Counter { value: u64, is_semaphore: bool },
+        /// An epoll instance.
+        Epoll(Epoll),
+        /// A socket of the simulated network.
+        Socket(Socket),
+    }
 }
 
-/// One end of a pipe or socket pair, while both ends are open and it has never been full. At any other event, the
-/// supervisor moves the unread bytes to the placeholder, and both ends become [foreign](Kind::Foreign).
-#[derive(Clone, Copy, Debug)]
-pub struct Channel {
-    /// The other end.
-    pub peer: FileId,
-    /// Whether this end is open for reading.
-    pub is_readable: bool,
-    /// The number of unread bytes up to which the real file would still be writable, or 0 for the read end of a pipe.
-    pub capacity: u32,
+shared! {
+    /// One end of a pipe or socket pair, while both ends are open and it has never been full. At any other event, the
+    /// supervisor moves the unread bytes to the placeholder, and both ends become [foreign](Kind::Foreign).
+    #[derive(Clone, Copy, Debug)]
+    pub struct Channel {
+        /// The other end.
+        pub peer: FileId,
+        /// Whether this end is open for reading.
+        pub is_readable: bool,
+        /// The number of unread bytes up to which the real file would still be writable, or 0 for the read end of a pipe.
+        pub capacity: u32,
+    }
 }
 
 impl Channel {
@@ -76,36 +84,40 @@ impl Channel {
     }
 }
 
-/// An epoll instance.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Epoll {
-    /// The ends of the list of watches that may have events.
-    pub(crate) ready: Option<(Id<Watch>, Id<Watch>)>,
-    /// Whether the instance has ever watched a foreign file or another instance.
-    pub(crate) has_foreign: bool,
+shared! {
+    /// An epoll instance.
+    #[derive(Clone, Copy, Debug, Default)]
+    pub struct Epoll {
+        /// The ends of the list of watches that may have events.
+        pub(crate) ready: Maybe<[Id<Watch>; 2]>,
+        /// Whether the instance has ever watched a foreign file or another instance.
+        pub(crate) has_foreign: bool,
+    }
 }
 
-/// The part of a network socket's state that reads and writes need. The supervisor keeps it up to date.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Socket {
-    /// The `poll` events. Those of an open stream come from its buffers instead.
-    pub events: u32,
-    /// Whether this is an established stream that is open in both directions. Other sockets need the supervisor.
-    pub is_open: bool,
-    /// Whether the peer has ended the stream, so that reads take the remaining bytes and then return 0.
-    pub has_ended: bool,
-    /// Whether the socket accepts connections.
-    pub is_listening: bool,
-    /// Whether the socket transfers datagrams.
-    pub is_datagram: bool,
-    /// Whether the peer is on the same host, and must see each write at once.
-    pub is_local: bool,
-    /// Whether the receive window is small, so that the network must hear of each read soon.
-    pub is_congested: bool,
-    /// The size of the send buffer, in bytes.
-    pub send_buffer: u32,
-    /// The bytes that the network has taken and the peer has not acknowledged.
-    pub unacknowledged: u32,
+shared! {
+    /// The part of a network socket's state that reads and writes need. The supervisor keeps it up to date.
+    #[derive(Clone, Copy, Debug, Default)]
+    pub struct Socket {
+        /// The `poll` events. Those of an open stream come from its buffers instead.
+        pub events: u32,
+        /// Whether this is an established stream that is open in both directions. Other sockets need the supervisor.
+        pub is_open: bool,
+        /// Whether the peer has ended the stream, so that reads take the remaining bytes and then return 0.
+        pub has_ended: bool,
+        /// Whether the socket accepts connections.
+        pub is_listening: bool,
+        /// Whether the socket transfers datagrams.
+        pub is_datagram: bool,
+        /// Whether the peer is on the same host, and must see each write at once.
+        pub is_local: bool,
+        /// Whether the receive window is small, so that the network must hear of each read soon.
+        pub is_congested: bool,
+        /// The size of the send buffer, in bytes.
+        pub send_buffer: u32,
+        /// The bytes that the network has taken and the peer has not acknowledged.
+        pub unacknowledged: u32,
+    }
 }
 
 impl File {
@@ -163,12 +175,12 @@ impl Kernel {
             kind,
             is_nonblocking,
             is_asynchronous: false,
-            receive_timeout: None,
+            receive_timeout: Nothing,
             references: 0,
             input: Queue::default(),
             output: Queue::default(),
             watches: None,
-            changed: None,
+            changed: Nothing,
         });
         self.allocated(id)
     }
@@ -214,7 +226,7 @@ impl Kernel {
     pub(crate) fn mark_changed(&mut self, id: FileId) {
         let file = &mut self.files[id];
         if file.changed.is_none() {
-            file.changed = Some(self.changed.replace(id));
+            file.changed = Just(self.changed.replace(id));
         }
     }
 

@@ -1,23 +1,29 @@
 //! Queues of bytes, as lists of chunks.
 
+use crate::Maybe::{self, Just};
+use crate::shared::shared;
 use crate::slab::Id;
 use crate::{Errno, FileId, Kernel};
 
 const CHUNK_BYTES: usize = 2036;
 
-pub(crate) struct Chunk {
-    next: Option<Id<Chunk>>,
-    /// The used range. Invariant: start < end, except while the chunk is being filled.
-    start: u16,
-    end: u16,
-    bytes: [u8; CHUNK_BYTES],
+shared! {
+    pub(crate) struct Chunk {
+        next: Option<Id<Chunk>>,
+        /// The used range. Invariant: start < end, except while the chunk is being filled.
+        start: u16,
+        end: u16,
+        bytes: [u8; CHUNK_BYTES],
+    }
 }
 
-#[derive(Clone, Copy, Default)]
-pub(crate) struct Queue {
-    /// The first and the last chunk.
-    ends: Option<(Id<Chunk>, Id<Chunk>)>,
-    length: u32,
+shared! {
+    #[derive(Clone, Copy, Default)]
+    pub(crate) struct Queue {
+        /// The first and the last chunk.
+        ends: Maybe<[Id<Chunk>; 2]>,
+        length: u32,
+    }
 }
 
 impl Queue {
@@ -36,7 +42,7 @@ impl Kernel {
     ) -> Result<(), Errno> {
         let mut done = 0;
         while done < length {
-            let last = queue.ends.map(|(_, last)| last);
+            let last = queue.ends.get().map(|[_, last]| last);
             let open = last.filter(|last| usize::from(self.chunks[*last].end) < CHUNK_BYTES);
             let id =
                 open.or_else(|| self.chunks.insert(Chunk { next: None, start: 0, end: 0, bytes: [0; CHUNK_BYTES] }));
@@ -52,7 +58,7 @@ impl Kernel {
             if let (None, Some(last)) = (open, last) {
                 self.chunks[last].next = Some(id);
             }
-            queue.ends = Some((queue.ends.map_or(id, |(first, _)| first), id));
+            queue.ends = Just([queue.ends.get().map_or(id, |[first, _]| first), id]);
             queue.length += count as u32;
             done += count;
         }
@@ -61,21 +67,21 @@ impl Kernel {
 
     /// Removes up to `count` bytes from the front.
     fn discard(&mut self, queue: &mut Queue, mut count: usize) {
-        while let Some((first, last)) = queue.ends.filter(|_| count > 0) {
+        while let Some([first, last]) = queue.ends.get().filter(|_| count > 0) {
             let chunk = &mut self.chunks[first];
             let part = count.min((chunk.end - chunk.start).into());
             chunk.start += part as u16;
             queue.length -= part as u32;
             count -= part;
             if chunk.start == chunk.end {
-                queue.ends = chunk.next.map(|next| (next, last));
+                queue.ends = chunk.next.map(|next| [next, last]).into();
                 self.chunks.remove(first);
             }
         }
     }
 
     fn pieces(&self, queue: Queue) -> impl Iterator<Item = &[u8]> {
-        let first = queue.ends.map(|(first, _)| &self.chunks[first]);
+        let first = queue.ends.get().map(|[first, _]| &self.chunks[first]);
         let chunks = core::iter::successors(first, |chunk| Some(&self.chunks[chunk.next?]));
         chunks.map(|chunk| &chunk.bytes[chunk.start.into()..chunk.end.into()])
     }

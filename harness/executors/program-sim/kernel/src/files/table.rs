@@ -1,6 +1,7 @@
 //! Descriptor tables, in two levels.
 
 use crate::abi::EBADF;
+use crate::shared::shared;
 use crate::slab::Id;
 use crate::{Call, Errno, FileId, Kernel, Machine, ProcessId};
 
@@ -8,14 +9,20 @@ const WIDTH: usize = 256;
 /// Descriptors from this number on cannot be simulated.
 pub const MAX_DESCRIPTORS: usize = WIDTH * WIDTH;
 
-/// The descriptors of one or more processes.
-pub(crate) struct Table {
-    processes: u32,
-    leaves: [Option<Id<Leaf>>; WIDTH],
+shared! {
+    /// The descriptors of one or more processes.
+    pub(crate) struct Table {
+        processes: u32,
+        leaves: [Option<Id<Leaf>>; WIDTH],
+    }
 }
 
-/// The files of consecutive descriptors.
-pub(crate) struct Leaf([Option<FileId>; WIDTH]);
+shared! {
+    /// The files of consecutive descriptors.
+    pub(crate) struct Leaf {
+        files: [Option<FileId>; WIDTH],
+    }
+}
 
 impl Kernel {
     /// Creates an empty table, or shares or copies that of a parent.
@@ -26,8 +33,8 @@ impl Kernel {
         }
         let mut leaves = parent.map_or([None; WIDTH], |table| self.tables[table].leaves);
         for leaf in leaves.iter_mut().flatten() {
-            let files = self.leaves[*leaf].0;
-            let copy = self.leaves.insert(Leaf(files));
+            let files = self.leaves[*leaf].files;
+            let copy = self.leaves.insert(Leaf { files });
             *leaf = self.allocated(copy)?;
             files.into_iter().flatten().for_each(|file| self.retain(file));
         }
@@ -40,7 +47,7 @@ impl Kernel {
         table.processes -= 1;
         if table.processes == 0 {
             for leaf in table.leaves.into_iter().flatten() {
-                self.leaves[leaf].0.into_iter().flatten().for_each(|file| self.release(file));
+                self.leaves[leaf].files.into_iter().flatten().for_each(|file| self.release(file));
                 self.leaves.remove(leaf);
             }
             self.tables.remove(id);
@@ -60,13 +67,13 @@ impl Kernel {
     /// The file behind a descriptor, if the table has it.
     pub fn lookup(&self, process: ProcessId, fd: i32) -> Option<FileId> {
         let (fd, table) = (usize::try_from(fd).ok()?, &self.tables[self.processes[process].table]);
-        self.leaves[(*table.leaves.get(fd / WIDTH)?)?].0[fd % WIDTH]
+        self.leaves[(*table.leaves.get(fd / WIDTH)?)?].files[fd % WIDTH]
     }
 
     /// The descriptors that a process's table has, in ascending order.
     pub fn descriptors(&self, process: ProcessId) -> impl Iterator<Item = i32> {
         let leaves = self.tables[self.processes[process].table].leaves.iter().enumerate();
-        leaves.filter_map(|(high, leaf)| Some((high, &self.leaves[(*leaf)?].0))).flat_map(|(high, files)| {
+        leaves.filter_map(|(high, leaf)| Some((high, &self.leaves[(*leaf)?].files))).flat_map(|(high, files)| {
             (0..WIDTH).filter(|low| files[*low].is_some()).map(move |low| (high * WIDTH + low) as i32)
         })
     }
@@ -78,10 +85,10 @@ impl Kernel {
         }
         let fd = self.allocated(Some(fd as usize).filter(|fd| *fd < MAX_DESCRIPTORS))?;
         let table = self.processes[process].table;
-        let leaf = self.tables[table].leaves[fd / WIDTH].or_else(|| self.leaves.insert(Leaf([None; WIDTH])));
+        let leaf = self.tables[table].leaves[fd / WIDTH].or_else(|| self.leaves.insert(Leaf { files: [None; WIDTH] }));
         self.tables[table].leaves[fd / WIDTH] = leaf;
         let leaf = self.allocated(leaf)?;
-        let old = core::mem::replace(&mut self.leaves[leaf].0[fd % WIDTH], file);
+        let old = core::mem::replace(&mut self.leaves[leaf].files[fd % WIDTH], file);
         file.into_iter().for_each(|file| self.retain(file));
         old.into_iter().for_each(|old| self.release(old));
         Ok(())

@@ -1,7 +1,9 @@
 //! The interest of threads and epoll instances in the events of files.
 
 use super::{Epoll, Kind};
+use crate::Maybe::Just;
 use crate::abi::READABLE;
+use crate::shared::shared;
 use crate::slab::Id;
 use crate::{Errno, FileId, Kernel, ThreadId, Wake};
 
@@ -11,25 +13,29 @@ pub(crate) const WAKEUP: u32 = 1 << 29;
 pub(crate) const ONE_SHOT: u32 = 1 << 30;
 pub(crate) const EDGE_TRIGGERED: u32 = 1 << 31;
 
-#[derive(Clone, Copy)]
-pub(crate) enum Owner {
-    /// A parked thread, which keeps the file open.
-    Thread(ThreadId),
-    /// An entry of an epoll instance, which ends when the file is closed.
-    Epoll { epoll: FileId, fd: i32, data: u64 },
+shared! {
+    #[derive(Clone, Copy)]
+    pub(crate) enum Owner {
+        /// A parked thread, which keeps the file open.
+        Thread(ThreadId),
+        /// An entry of an epoll instance, which ends when the file is closed.
+        Epoll { epoll: FileId, fd: i32, data: u64 },
+    }
 }
 
-pub(crate) struct Watch {
-    pub(crate) file: FileId,
-    pub(crate) owner: Owner,
-    /// The `poll` events of interest, and the flags of an epoll entry.
-    pub(crate) events: u32,
-    /// The file's next watch.
-    pub(crate) sibling: Option<Id<Watch>>,
-    /// The thread's next watch, or the next in the ready list of the epoll instance.
-    pub(crate) next: Option<Id<Watch>>,
-    /// Whether the watch is in that ready list.
-    pub(crate) is_queued: bool,
+shared! {
+    pub(crate) struct Watch {
+        pub(crate) file: FileId,
+        pub(crate) owner: Owner,
+        /// The `poll` events of interest, and the flags of an epoll entry.
+        pub(crate) events: u32,
+        /// The file's next watch.
+        pub(crate) sibling: Option<Id<Watch>>,
+        /// The thread's next watch, or the next in the ready list of the epoll instance.
+        pub(crate) next: Option<Id<Watch>>,
+        /// Whether the watch is in that ready list.
+        pub(crate) is_queued: bool,
+    }
 }
 
 impl Kernel {
@@ -127,8 +133,9 @@ impl Kernel {
     pub(crate) fn queue_entry(&mut self, epoll: FileId, id: Id<Watch>) {
         if !core::mem::replace(&mut self.watches[id].is_queued, true) {
             let ready = &mut self.epoll_mut(epoll).ready;
-            let old = ready.replace((ready.map_or(id, |(first, _)| first), id));
-            old.into_iter().for_each(|(_, last)| self.watches[last].next = Some(id));
+            let old = ready.get();
+            *ready = Just([old.map_or(id, |[first, _]| first), id]);
+            old.into_iter().for_each(|[_, last]| self.watches[last].next = Some(id));
         }
         if self.files[epoll].watches.is_some() {
             self.notify(epoll, READABLE);
@@ -138,7 +145,7 @@ impl Kernel {
     /// The entries of an instance that may have events.
     pub(crate) fn ready_entries(&self, epoll: FileId) -> impl Iterator<Item = Id<Watch>> {
         let first = match self.files[epoll].kind {
-            Kind::Epoll(Epoll { ready: Some((first, _)), .. }) => Some(first),
+            Kind::Epoll(Epoll { ready: Just([first, _]), .. }) => Some(first),
             _ => None,
         };
         core::iter::successors(first, |watch| self.watches[*watch].next)
@@ -152,8 +159,11 @@ impl Kernel {
         watch.is_queued = false;
         previous.into_iter().for_each(|previous| self.watches[previous].next = next);
         let ready = &mut self.epoll_mut(epoll).ready;
-        *ready = ready.and_then(|(first, last)| {
-            Some((if first == id { next? } else { first }, if last == id { previous? } else { last }))
-        });
+        *ready = ready
+            .get()
+            .and_then(|[first, last]| {
+                Some([if first == id { next? } else { first }, if last == id { previous? } else { last }])
+            })
+            .into();
     }
 }

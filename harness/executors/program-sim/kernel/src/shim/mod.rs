@@ -32,6 +32,6 @@ pub const STUB_BYTES: u64 = 512;
 /// The signal with which the shim hands the turn to the supervisor: `SIGUSR1`.
 pub const DOORBELL: i32 = 10;
 
-/// The code. It starts with the size of the kernel, which proves that both compilations agree on the layout.
+/// The code. It starts with the size of the kernel, as a check of the build. [`Shared`](crate::Shared) fixes the layout.
 #[cfg(not(shim))]
 pub static IMAGE: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/shim.bin"));

@@ -6,6 +6,7 @@ use core::ptr::null;
 use core::sync::atomic::{AtomicU32, Ordering};
 
 use super::{BASE, COPY, COPY_FAULT, DOORBELL, ENTRY, KERNEL_OFFSET};
+use crate::Maybe::Just;
 use crate::{Call, Errno, Kernel, Machine, Next, Outcome, ThreadId};
 
 global_asm!(
@@ -96,7 +97,7 @@ extern "C" fn run(frame: &mut Frame, word: *const AtomicU32) -> HandOver {
         if kernel.preempt(id) {
             continue;
         }
-        let Some(call) = kernel.thread(id).call else {
+        let Some(call) = kernel.thread(id).call.get() else {
             kernel.publish_clocks(id);
             frame[RAX] = kernel.thread(id).result as u64;
             frame[RCX] += 2;
@@ -116,7 +117,7 @@ extern "C" fn run(frame: &mut Frame, word: *const AtomicU32) -> HandOver {
 }
 
 fn hand_over(kernel: &mut Kernel, id: ThreadId, frame: &Frame, next: Next) -> HandOver {
-    kernel.thread_mut(id).frame = Some(*frame);
+    kernel.thread_mut(id).frame = Just(*frame);
     let own = kernel.turn_word(id);
     match next {
         Next::Thread(other) if kernel.thread(other).frame.is_some() => {

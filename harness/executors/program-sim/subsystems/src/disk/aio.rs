@@ -237,7 +237,12 @@ impl Aio {
         }
         let ring = &self.open_queue(id)?.ring;
         if u64::from(ring.unread(cx, call.tid)?) < min && deadline.is_none_or(|deadline| cx.now() < deadline) {
-            return Ok(Outcome::Park(Wait { deadline, mask, interrupt: Interrupt::Fail, ..Wait::default() }));
+            return Ok(Outcome::Park(Wait {
+                deadline: deadline.into(),
+                mask,
+                interrupt: Interrupt::Fail,
+                ..Wait::default()
+            }));
         }
         ring.take(cx, call.tid, max, output).map(|count| Outcome::Return(count.into()))
     }

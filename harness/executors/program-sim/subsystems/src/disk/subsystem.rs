@@ -8,6 +8,7 @@ use std::time::Duration;
 use duress_deploy_api::Error;
 use duress_deploy_api::disks::{DiskEffect, MAX_PROBE_DELAY};
 use duress_disk::{FuseDisk, InterruptedWrite, Latency, OutsideFiles, VirtualClock, take_syncfs_error};
+use duress_kernel::Maybe::Just;
 use duress_supervisor::{Call, Context, Errno, Interrupt, Nanos, Outcome, Pid, Rule, Subsystem, Tid, Wait, control};
 use nix::sys::stat::stat;
 
@@ -83,7 +84,7 @@ impl DiskSubsystem {
 
     /// Parks a call until its latency has passed. Until then it has no effect, unless a power loss tears it.
     fn delay(&mut self, cx: &mut Context, call: &Call, is_sync: bool) -> Result<Outcome, Error> {
-        let base = match call.woken {
+        let base = match call.woken.get() {
             _ if !is_sync || call.pid == cx.controller() => 0,
             None => draw_latency(cx, call.host, SYNC_LATENCY),
             Some(_) => call.progress,
@@ -98,7 +99,7 @@ impl DiskSubsystem {
                 self.in_flight.extend(capture(cx, call, inode).map(|write| ((call.pid, call.tid), (device, write))));
             }
             return Ok(Outcome::Park(Wait {
-                deadline: Some(done),
+                deadline: Just(done),
                 interrupt: Interrupt::Never,
                 progress: base,
                 ..Wait::default()

@@ -146,7 +146,7 @@ impl Bridge {
         })?;
         let state = kernel.file_mut(file);
         (state.kind, state.receive_timeout) =
-            (Kind::Socket(socket.summary()), socket.options.timeout(libc::SO_RCVTIMEO));
+            (Kind::Socket(socket.summary()), socket.options.timeout(libc::SO_RCVTIMEO).into());
         let (events, current) = (state.events().unwrap_or(0), (socket.phase, socket.arrivals));
         let Some(entry) = self.entries.get_mut(&file) else { return Ok(()) };
         let (phase, arrivals) = std::mem::replace(&mut entry.announced, current);

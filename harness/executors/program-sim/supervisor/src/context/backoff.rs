@@ -1,6 +1,7 @@
 //! Decides when a spinning thread runs again. Confirming a spin costs real milliseconds, so the thread waits until
 //! another thread of its process has run, or until a timeout in case it waits for another process.
 
+use duress_kernel::Maybe::Just;
 use duress_kernel::{Cause, State};
 
 use super::breakpoint::Owner;
@@ -55,7 +56,7 @@ impl Context {
         let (interval, timeout) = ((FIRST_INTERVAL * factor) << doublings, self.now() + (FIRST_TIMEOUT << doublings));
         self.thread_mut(tid)?.backoff =
             Some(Backoff { position, cpu_time, repeats, idle_time, activity, interval, timeout });
-        self.set_state(tid, State::Held(Some(self.now() + interval)));
+        self.set_state(tid, State::Held(Just(self.now() + interval)));
         Ok(())
     }
 
@@ -66,7 +67,7 @@ impl Context {
             && SignalSets::of(tid).pending & !sys::signal_mask(tid) != 0;
         let is_idle = self.now() < timeout && self.activity(tid) == activity && !has_signal;
         if is_idle {
-            self.set_state(tid, State::Held(Some(timeout.min(self.now() + interval))));
+            self.set_state(tid, State::Held(Just(timeout.min(self.now() + interval))));
         }
         is_idle
     }

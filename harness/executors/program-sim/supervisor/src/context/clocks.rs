@@ -2,6 +2,7 @@
 
 use std::rc::Rc;
 
+use duress_kernel::Maybe::Just;
 use duress_kernel::{ClockPage, State, ThreadId};
 
 use crate::{Call, Context, Host, Nanos, Wait};
@@ -37,7 +38,7 @@ impl Context {
     /// The readings of a host's wall clock for which its threads wait.
     pub fn wall_deadlines(&self, host: Host) -> impl Iterator<Item = u64> {
         let threads = self.threads.values().filter(move |thread| self.host(thread.tid) == host);
-        threads.filter_map(|thread| self.kernel.thread(thread.id).wall_deadline)
+        threads.filter_map(|thread| self.kernel.thread(thread.id).wall_deadline.get())
     }
 
     /// Follows a change of a host's clocks. `offsets` are those of the realtime, monotonic and boottime clocks, if they
@@ -50,7 +51,7 @@ impl Context {
             self.select_processes(|pid, _| self.host(pid) == host).into_iter().for_each(|pid| self.stop_threads(pid));
         }
         self.recheck(|thread, call| {
-            call.host == host && matches!(thread.state(), State::Parked(Wait { deadline: Some(_), .. }))
+            call.host == host && matches!(thread.state(), State::Parked(Wait { deadline: Just(_), .. }))
         });
     }
 

@@ -77,7 +77,7 @@ impl Context {
         let thread = self.add_thread(pid, pid, false)?;
         self.thread_mut(pid)?.at_entry = true;
         let (number, args) = (libc::SYS_execve, arguments(&self.registers(pid)));
-        Ok(Call { thread, tid: pid, pid, host: 0, number, args, started: 0, woken: None, progress: 0 })
+        Ok(Call { thread, tid: pid, pid, host: 0, number, args, started: 0, woken: None.into(), progress: 0 })
     }
 
     /// Records a stopped thread of a known process, and queues it.
@@ -178,7 +178,9 @@ impl Context {
 
     /// Lets a process run only at the start of each period. The pair is the running time and the period.
     pub fn set_duty_cycle(&mut self, pid: Pid, duty_cycle: Option<(Nanos, Nanos)>) {
-        self.reschedule(pid, |process| process.duty_cycle = duty_cycle.filter(|&(run, period)| run < period));
+        self.reschedule(pid, |process| {
+            process.duty_cycle = duty_cycle.filter(|&(run, period)| run < period).map(Into::into).into()
+        });
     }
 
     /// Whether a process is paused or stopped by a signal.

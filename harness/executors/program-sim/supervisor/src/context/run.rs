@@ -3,6 +3,7 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use duress_kernel::Maybe::Nothing;
 use duress_kernel::shim;
 
 use super::breakpoint::Owner;
@@ -46,7 +47,7 @@ impl Context {
         let id = self.thread(tid)?.id;
         let may_hand_over = self.kernel.is_shim_enabled && self.process(tid)?.patches.borrow().has_stubs();
         self.kernel.running.store(tid, Ordering::Relaxed);
-        match self.kernel.thread(id).frame {
+        match self.kernel.thread(id).frame.get() {
             Some(_) => shared::wake(self.kernel.turn_word(id)),
             None => self.thread_mut(tid)?.resume(Resume::Continue),
         }
@@ -185,7 +186,7 @@ impl Context {
             }
         }
         self.load_registers(tid, true)?;
-        if let duress_kernel::Thread { call: None, result, .. } = *self.kernel.thread(id) {
+        if let duress_kernel::Thread { call: Nothing, result, .. } = *self.kernel.thread(id) {
             self.skip_call(tid, result);
         }
         Ok(())

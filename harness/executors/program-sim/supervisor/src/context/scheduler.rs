@@ -40,7 +40,7 @@ impl Context {
     pub(crate) fn recheck(&mut self, select: impl Fn(&Thread, &crate::Call) -> bool) {
         for id in self.threads.values().map(|thread| thread.id) {
             let thread = self.kernel.thread(id);
-            if thread.call.is_some_and(|call| select(thread, &call)) {
+            if thread.call.get().is_some_and(|call| select(thread, &call)) {
                 self.kernel.unpark(id, Wake::Recheck);
             }
         }

@@ -96,7 +96,8 @@ impl Context {
 
     /// Fails the calls that Linux does not resume after a stop; see signal(7).
     fn interrupt_by_stop(&mut self, tid: Tid) {
-        let Some((State::Parked(wait), Some(call))) = self.scheduled(tid).map(|thread| (thread.state(), thread.call))
+        let Some((State::Parked(wait), Some(call))) =
+            self.scheduled(tid).map(|thread| (thread.state(), thread.call.get()))
         else {
             return;
         };
@@ -138,7 +139,7 @@ impl Context {
 
     /// The signals on which a thread would act if it ran now.
     fn accepted_signals(&self, tid: Tid, sets: &SignalSets) -> u64 {
-        match self.scheduled(tid).map(|thread| (thread.state(), thread.call)) {
+        match self.scheduled(tid).map(|thread| (thread.state(), thread.call.get())) {
             None | Some((State::Vforking | State::Exited, _)) => 0,
             Some((State::Parked(wait), call)) => {
                 let sigwait = call.filter(|call| call.number == libc::SYS_rt_sigtimedwait);

@@ -1,6 +1,6 @@
 //! The time axis of a chart.
 
-use duress_checker_api::Run;
+use duress_checker_api::RunView;
 use duress_core::history::packed::OperationOutline;
 use duress_core::history::{Moment, Time};
 
@@ -16,7 +16,7 @@ pub(super) enum TimeAxis {
 }
 
 impl TimeAxis {
-    pub(super) fn new(run: &Run<'_>, source: Source<'_>) -> TimeAxis {
+    pub(super) fn new(run: &RunView<'_>, source: Source<'_>) -> TimeAxis {
         let timed = |o: OperationOutline| {
             let ends = o.completed.is_none_or(|end| end.time_ns.is_some() && end.time_ns >= o.invoked.time_ns);
             o.invoked.time_ns.is_some_and(|at| at >= 0) && ends

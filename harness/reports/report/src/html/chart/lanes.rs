@@ -1,8 +1,9 @@
 //! Assigns processes to timeline lanes.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 
 use duress_core::history::{Host, Process};
+use foldhash::HashMap;
 
 use super::source::Source;
 
@@ -21,7 +22,7 @@ impl Lanes {
     /// an indeterminate operation. O(n log n).
     pub(super) fn by_process(source: Source<'_>) -> Lanes {
         // The last position and the operation count of each process.
-        let mut last: HashMap<Process, (u64, usize)> = HashMap::new();
+        let mut last: HashMap<Process, (u64, usize)> = HashMap::default();
         for operation in source.outlines() {
             let end = operation.completed.map_or(u64::MAX, |moment| moment.index);
             let known = last.entry(operation.process).or_default();
@@ -30,13 +31,13 @@ impl Lanes {
         // The lanes of each host, ordered by when their process ends.
         let mut taken: BTreeMap<Option<&Host>, BTreeSet<(u64, u32)>> = BTreeMap::new();
         let mut lanes: Vec<(Option<&Host>, Vec<u64>)> = Vec::new();
-        let mut by_process = HashMap::new();
+        let mut by_process = HashMap::default();
         for (at, operation) in source.outlines().enumerate() {
             let process = operation.process;
             if by_process.contains_key(&process) {
                 continue;
             }
-            let host = source.with_hosts(at).and_then(|full| full.client.as_ref()).map(|client| &client.host);
+            let host = source.with_hosts(at).and_then(|full| full.client).map(|client| &client.host);
             let host_lanes = taken.entry(host).or_default();
             let free = host_lanes.first().copied().filter(|(over, _)| *over < operation.invoked.index);
             let lane = match free {

@@ -11,7 +11,7 @@ pub(super) mod source;
 
 use std::collections::BTreeMap;
 
-use duress_checker_api::{Bar, FaultSpan, Report, Run, Verdict};
+use duress_checker_api::{Bar, FaultSpan, Report, RunView, Verdict};
 use duress_core::history::fault_names::standard_description;
 use duress_core::history::{EventKind, Host, Operation, Outcome, Stage, Time, Value};
 use serde::Serialize;
@@ -127,7 +127,7 @@ struct Anomaly {
 
 impl Chart {
     /// `None` without operations. They are taken from `source`, and everything else from `run`. O(n log n).
-    pub(super) fn new(run: &Run<'_>, source: Source<'_>, reports: &[Report]) -> Option<Chart> {
+    pub(super) fn new(run: &RunView<'_>, source: Source<'_>, reports: &[Report]) -> Option<Chart> {
         let clock = TimeAxis::new(run, source);
         let moments = source.outlines().flat_map(|o| [Some(o.invoked), o.completed]).flatten();
         let end = moments.map(|moment| clock.at(moment)).max()?;
@@ -180,7 +180,7 @@ struct ListedSelection {
 }
 
 impl ListedSelection {
-    fn new(run: &Run<'_>, source: Source<'_>, reports: &[Report]) -> ListedSelection {
+    fn new(run: &RunView<'_>, source: Source<'_>, reports: &[Report]) -> ListedSelection {
         let count = source.len();
         let invalid = || reports.iter().filter(|report| report.verdict == Verdict::Invalid);
         let position = |time: Time| source.outlines().take_while(|o| o.invoked.time() < time).count();
@@ -298,7 +298,7 @@ fn band(fault: &FaultSpan) -> Option<Band> {
 }
 
 /// The role of each node between observations. A node that is down has none.
-fn roles(run: &Run<'_>, end: i64, omitted: &mut Vec<String>) -> BTreeMap<Host, Vec<Span>> {
+fn roles(run: &RunView<'_>, end: i64, omitted: &mut Vec<String>) -> BTreeMap<Host, Vec<Span>> {
     let mut roles: BTreeMap<Host, Vec<Span>> = BTreeMap::new();
     let mut open: BTreeMap<Host, Span> = BTreeMap::new();
     let mut removals: BTreeMap<u64, &Vec<Host>> = BTreeMap::new();
@@ -346,7 +346,7 @@ fn roles(run: &Run<'_>, end: i64, omitted: &mut Vec<String>) -> BTreeMap<Host, V
 type Clocks = BTreeMap<String, Vec<(i64, f64)>>;
 
 /// Collects the reported facts and the measured clock offsets.
-fn facts_and_clocks(run: &Run<'_>) -> (Vec<(i64, String)>, Clocks) {
+fn facts_and_clocks(run: &RunView<'_>) -> (Vec<(i64, String)>, Clocks) {
     let (mut facts, mut clocks) = (Vec::new(), Clocks::new());
     for event in run.events {
         let at = micros(event.time);
@@ -369,7 +369,7 @@ fn facts_and_clocks(run: &Run<'_>) -> (Vec<(i64, String)>, Clocks) {
 /// The minimum bucket width in µs. It spans at least two disk samples, so that no bucket looks idle by chance.
 const MIN_SYNC_BUCKET_US: i64 = 500_000;
 
-fn syncs(run: &Run<'_>, end: i64) -> Option<Syncs> {
+fn syncs(run: &RunView<'_>, end: i64) -> Option<Syncs> {
     let width = round_width(end, 400).max(MIN_SYNC_BUCKET_US);
     let spans = (end / width) as usize + 1;
     let mut nodes: BTreeMap<Host, Vec<u32>> = BTreeMap::new();
@@ -389,7 +389,7 @@ fn syncs(run: &Run<'_>, end: i64) -> Option<Syncs> {
 
 /// The navigation targets: checker findings and unverified faults.
 fn anomalies(
-    run: &Run<'_>,
+    run: &RunView<'_>,
     source: Source<'_>,
     clock: TimeAxis,
     reports: &[Report],

@@ -35,7 +35,7 @@ impl Rates {
             if operation.outcome != Outcome::Ok {
                 continue;
             }
-            if let Some(node) = source.with_hosts(at).and_then(|full| full.node.as_ref()) {
+            if let Some(node) = source.with_hosts(at).and_then(|full| full.node) {
                 match nodes.get_mut(node) {
                     Some(counts) => counts[span] += 1,
                     None => {

@@ -2,20 +2,21 @@
 
 use std::borrow::Cow;
 
+use duress_checker_api::RunView;
 use duress_core::history::packed::{CompactHistory, OperationOutline};
-use duress_core::history::{Function, Operation};
+use duress_core::history::{Function, Operation, OperationRef};
 
 /// The operations of a history, in the order of their invocations.
 #[derive(Clone, Copy)]
 pub(crate) enum Source<'a> {
-    Full(&'a [Operation]),
+    Run(&'a RunView<'a>),
     Packed(&'a CompactHistory),
 }
 
 impl<'a> Source<'a> {
     pub(super) fn len(self) -> usize {
         match self {
-            Source::Full(operations) => operations.len(),
+            Source::Run(run) => run.operation_count(),
             Source::Packed(history) => history.counts().operations,
         }
     }
@@ -23,7 +24,7 @@ impl<'a> Source<'a> {
     #[inline]
     pub(super) fn outline(self, at: usize) -> OperationOutline {
         match self {
-            Source::Full(operations) => OperationOutline::from(&operations[at]),
+            Source::Run(run) => OperationOutline::from(run.operation(at)),
             Source::Packed(history) => history.outline(at),
         }
     }
@@ -34,22 +35,22 @@ impl<'a> Source<'a> {
 
     pub(super) fn operation(self, at: usize) -> Cow<'a, Operation> {
         match self {
-            Source::Full(operations) => Cow::Borrowed(&operations[at]),
+            Source::Run(run) => Cow::Owned(run.operation(at).cloned()),
             Source::Packed(history) => history.operation(at),
         }
     }
 
     pub(super) fn function(self, at: usize) -> Function {
         match self {
-            Source::Full(operations) => operations[at].op.f.clone(),
+            Source::Run(run) => run.operation(at).op.f.clone(),
             Source::Packed(history) => history.function(at),
         }
     }
 
     /// The operation, if it may name a client or a node. Those of a packed history never do.
-    pub(super) fn with_hosts(self, at: usize) -> Option<&'a Operation> {
+    pub(super) fn with_hosts(self, at: usize) -> Option<OperationRef<'a>> {
         match self {
-            Source::Full(operations) => Some(&operations[at]),
+            Source::Run(run) => Some(run.operation(at)),
             Source::Packed(_) => None,
         }
     }

@@ -130,7 +130,7 @@ pub(crate) fn wait_for_file(
     let first = cx.file(call, 0)?;
     cx.kernel_mut().pin(call, first);
     cx.kernel_mut().watch(call.thread, file, (events | libc::POLLERR | libc::POLLHUP) as u32)?;
-    Ok(Outcome::Park(Wait { deadline, interrupt, progress: done, mask: 0 }))
+    Ok(Outcome::Park(Wait { deadline: deadline.into(), interrupt, progress: done, mask: 0 }))
 }
 
 /// Whether a descriptor has one of the events, an error or a hang-up.

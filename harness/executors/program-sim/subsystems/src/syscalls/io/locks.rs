@@ -70,7 +70,7 @@ pub(super) fn semaphore(cx: &mut Context, call: &Call) -> Result<Outcome, Errno>
     Ok(match cx.execute(call.tid, libc::SYS_semop, [set, copy, count as u64, 0, 0, 0]) {
         WOULD_BLOCK if can_fail => cx.unsupported(call, "only some of its operations have IPC_NOWAIT"),
         WOULD_BLOCK if deadline.is_none_or(|deadline| cx.now() < deadline) => {
-            retry::later(cx, call, Wait { deadline, interrupt: Interrupt::Fail, ..Wait::default() })
+            retry::later(cx, call, Wait { deadline: deadline.into(), interrupt: Interrupt::Fail, ..Wait::default() })
         }
         result => Outcome::Return(removed_while_waiting(call, result)),
     })

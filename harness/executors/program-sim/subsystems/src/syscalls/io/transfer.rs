@@ -41,7 +41,7 @@ pub(super) fn receive(cx: &mut Context, call: &Call) -> Result<Outcome, Errno> {
 pub(super) fn send(cx: &mut Context, call: &Call) -> Result<Outcome, Errno> {
     let Some(fd) = blocking_descriptor(cx, call)? else { return Ok(Outcome::Return(cx.execute_call(call))) };
     // A writer that waits gets the error of a peer that closes with unread data.
-    if let Some(errno) = call.woken.and_then(|_| fd.take_error()) {
+    if let Some(errno) = call.woken.get().and_then(|_| fd.take_error()) {
         return if call.progress > 0 { Ok(Outcome::Return(call.progress as i64)) } else { Err(errno) };
     }
     let buffers = buffers(cx, call)?;

@@ -128,7 +128,7 @@ fn set_receive_timeout(cx: &mut Context, call: &Call) -> Result<Outcome, Errno> 
     // Linux takes a negative time as no wait at all.
     let timeout = u64::try_from(seconds)
         .map_or(0, |seconds| seconds.saturating_mul(1_000_000_000).saturating_add(micros as u64 * 1000));
-    cx.kernel.file_mut(file).receive_timeout = Some(timeout).filter(|_| (seconds, micros) != (0, 0));
+    cx.kernel.file_mut(file).receive_timeout = Some(timeout).filter(|_| (seconds, micros) != (0, 0)).into();
     Ok(Outcome::Return(0))
 }
 

@@ -64,5 +64,5 @@ pub(super) fn timed_wait(cx: &mut Context, call: &Call) -> Result<Outcome, Errno
     if deadline.is_some_and(|deadline| deadline <= cx.now()) {
         return Err(Errno(libc::EAGAIN));
     }
-    Ok(Outcome::Park(Wait { deadline, interrupt: Interrupt::Fail, ..Wait::default() }))
+    Ok(Outcome::Park(Wait { deadline: deadline.into(), interrupt: Interrupt::Fail, ..Wait::default() }))
 }
