@@ -4,11 +4,8 @@
 //! it here misses no line before readiness or before a kill. A thread of its own waits for writes with inotify, so an
 //! idle log costs no system calls and a verbose one does not delay the clients.
 
-use std::ffi::CString;
 use std::fs::{File, OpenOptions};
-use std::io::{self, Read};
-use std::os::fd::{AsRawFd, FromRawFd};
-use std::os::unix::ffi::OsStrExt;
+use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 use std::sync::atomic::Ordering;
@@ -18,6 +15,8 @@ use std::time::{Duration, Instant};
 use duress_core::history::EventKind;
 use duress_logs::Splitter;
 use duress_logs::buffering::{BlockDetector, BufferedOutput, MAX_LINE_DELAY};
+use nix::errno::Errno;
+use nix::sys::inotify::{AddWatchFlags, InitFlags, Inotify, WatchDescriptor};
 
 use super::messages::down;
 use super::{Cluster, Node};
@@ -128,10 +127,11 @@ impl Cluster {
             path.parent().map_or(Ok(()), std::fs::create_dir_all)?;
             OpenOptions::new().append(true).create(true).open(path)?;
         }
-        let writes = watch(&paths).inspect_err(|error| tracing::info!("polling the logs: inotify: {error}")).ok();
+        let writes =
+            Writes::watch(&paths).inspect_err(|error| tracing::info!("polling the logs: inotify: {error}")).ok();
         let cluster = Arc::downgrade(self);
         tasks::spawn(confirm_roles(cluster.clone(), self.scaled(CONFIRM_INTERVAL)));
-        std::thread::spawn(move || follow(&cluster, writes));
+        std::thread::spawn(move || follow(&cluster, paths.len(), writes));
         Ok(())
     }
 
@@ -178,20 +178,54 @@ impl Cluster {
     }
 }
 
-/// Reads the logs whenever `writes` has an event, or else at intervals.
-fn follow(cluster: &Weak<Cluster>, mut writes: Option<File>) {
-    let mut last_read: Option<Instant> = None;
+/// Reads each log when `writes` reports it, or else at intervals.
+fn follow(cluster: &Weak<Cluster>, count: usize, mut writes: Option<Writes>) {
+    let (mut unread, mut last_read) = (vec![true; count], None::<Instant>);
     while let Some(cluster) = cluster.upgrade() {
-        let read = |(node, state): (usize, &parking_lot::Mutex<Node>)| cluster.read_chunk(node, &mut state.lock());
-        if cluster.nodes.iter().enumerate().map(read).max() == Some(CHUNK_BYTES) {
-            continue;
+        for (node, (state, is_unread)) in cluster.nodes.iter().zip(&mut unread).enumerate() {
+            let mut state = state.lock();
+            *is_unread = (*is_unread || state.log.is_cut()) && cluster.read_chunk(node, &mut state) == CHUNK_BYTES;
         }
         drop(cluster);
+        if unread.contains(&true) {
+            // A verbose log must not hide the writes to the others.
+            unread.fill(true);
+            continue;
+        }
         let is_busy = last_read.replace(Instant::now()).is_some_and(|last| last.elapsed() < READ_INTERVAL);
         if is_busy || writes.is_none() {
             std::thread::sleep(READ_INTERVAL);
         }
-        writes.take_if(|events| events.read(&mut [0; 4096]).is_err_and(|e| e.kind() != io::ErrorKind::Interrupted));
+        writes.take_if(|writes| writes.wait(&mut unread).is_err_and(|errno| errno != Errno::EINTR));
+        if writes.is_none() {
+            unread.fill(true);
+        }
+    }
+}
+
+/// Reports the writes to some files.
+struct Writes {
+    events: Inotify,
+    watches: Vec<WatchDescriptor>,
+}
+
+impl Writes {
+    fn watch(paths: &[PathBuf]) -> nix::Result<Writes> {
+        let events = Inotify::init(InitFlags::IN_CLOEXEC)?;
+        let watches = paths.iter().map(|path| events.add_watch(path, AddWatchFlags::IN_MODIFY));
+        Ok(Writes { watches: watches.collect::<Result<_, _>>()?, events })
+    }
+
+    /// Waits for a write, and marks the files that were written since the last call.
+    fn wait(&self, written: &mut [bool]) -> nix::Result<()> {
+        for event in self.events.read_events()? {
+            match self.watches.iter().position(|watch| *watch == event.wd) {
+                Some(file) => written[file] = true,
+                // The queue has overflowed.
+                None => written.fill(true),
+            }
+        }
+        Ok(())
     }
 }
 
@@ -214,20 +248,4 @@ async fn confirm_roles(cluster: Weak<Cluster>, interval: Duration) {
             }
         }
     }
-}
-
-/// Returns a descriptor that is readable after each write to one of the files.
-#[expect(unsafe_code, reason = "the standard library has no inotify")]
-fn watch(paths: &[PathBuf]) -> io::Result<File> {
-    let checked = |result| if result < 0 { Err(io::Error::last_os_error()) } else { Ok(result) };
-    // SAFETY: the call takes no pointer.
-    let descriptor = checked(unsafe { libc::inotify_init1(libc::IN_CLOEXEC) })?;
-    // SAFETY: the descriptor is open, and nothing else owns it.
-    let events = unsafe { File::from_raw_fd(descriptor) };
-    for path in paths {
-        let path = CString::new(path.as_os_str().as_bytes())?;
-        // SAFETY: `path` is a C string that outlives the call.
-        checked(unsafe { libc::inotify_add_watch(events.as_raw_fd(), path.as_ptr(), libc::IN_MODIFY) })?;
-    }
-    Ok(events)
 }

@@ -182,19 +182,28 @@ impl Kernel {
         }
     }
 
+    /// Adds to a simulated eventfd. Returns false for any other file, and if the counter would be full. A full counter is
+    /// not writable, which the supervisor leaves to Linux.
+    pub fn add_to_counter(&mut self, id: FileId, amount: u64) -> bool {
+        let Kind::Counter { value, .. } = &mut self.files[id].kind else { return false };
+        let Some(sum) = value.checked_add(amount).filter(|sum| *sum < u64::MAX - 1) else { return false };
+        *value = sum;
+        self.notify(id, POLLIN);
+        true
+    }
+
     pub(super) fn send(&mut self, machine: &impl Machine, call: &Call) -> Result<Outcome, Errno> {
         let transfer = self.simple_transfer(machine, call)?.filter(|(_, buffers)| !buffers.has_extras);
         let Some((id, buffers)) = transfer else { return Ok(Outcome::Next) };
         let fill =
             |address: u64| move |at: usize, piece: &mut [u8]| machine.read(address.wrapping_add(at as u64), piece);
         match self.files[id].kind {
-            Kind::Counter { value, is_semaphore } if buffers.count.is_none() && buffers.length == 8 => {
-                // A full counter is not writable, which the supervisor leaves to Linux.
-                let sum = value.checked_add(machine.get(buffers.address)?).filter(|sum| *sum < u64::MAX - 1);
-                let Some(value) = sum else { return Ok(Outcome::Next) };
-                self.files[id].kind = Kind::Counter { value, is_semaphore };
-                self.notify(id, POLLIN);
-                Ok(Outcome::Return(8))
+            Kind::Counter { .. } if buffers.count.is_none() && buffers.length == 8 => {
+                Ok(if self.add_to_counter(id, machine.get(buffers.address)?) {
+                    Outcome::Return(8)
+                } else {
+                    Outcome::Next
+                })
             }
             Kind::Channel(end) if end.capacity == 0 => Err(EBADF),
             Kind::Channel(end) if self.files[end.peer].unread() + buffers.length <= end.capacity as usize => {

@@ -4,6 +4,7 @@
 //! As on Linux, only syncs and transfers with `O_DIRECT` are asynchronous: `io_submit` waits for any other request.
 //! `IOCB_CMD_POLL` fails as it did before Linux 4.18.
 
+mod notifier;
 mod request;
 mod ring;
 
@@ -93,11 +94,11 @@ impl Aio {
 
     /// Drops the contexts of a process, and the requests that it can no longer wait for. Returns the writes that were
     /// on their way to a disk, each with the disk's `st_dev`.
-    pub(super) fn forget(&mut self, pid: Pid) -> Vec<(u64, InterruptedWrite)> {
+    pub(super) fn forget(&mut self, cx: &mut Context, pid: Pid) -> Vec<(u64, InterruptedWrite)> {
         self.queues.retain(|(owner, _), _| *owner != pid);
         self.waiters.retain(|((owner, _), _)| *owner != pid);
         let dropped = self.pending.extract_if(.., |_, pending| pending.queue.0 == pid);
-        dropped.filter_map(|(_, Pending { request, .. })| Some((request.file.0, request.interrupt()?))).collect()
+        dropped.filter_map(|(_, Pending { request, .. })| Some((request.file.0, request.interrupt(cx)?))).collect()
     }
 
     pub(super) fn next_deadline(&self) -> Option<Nanos> {

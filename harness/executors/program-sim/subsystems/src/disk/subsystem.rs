@@ -130,9 +130,9 @@ impl DiskSubsystem {
     }
 
     /// Drops the requests of a process. Returns its writes in flight, each with the `st_dev` of its disk.
-    fn forget(&mut self, pid: Pid) -> Vec<(u64, InterruptedWrite)> {
+    fn forget(&mut self, cx: &mut Context, pid: Pid) -> Vec<(u64, InterruptedWrite)> {
         let parked = self.in_flight.extract_if((pid, 0)..=(pid, Tid::MAX), |_, _| true).map(|(_, write)| write);
-        self.aio.forget(pid).into_iter().chain(parked).collect()
+        self.aio.forget(cx, pid).into_iter().chain(parked).collect()
     }
 
     fn serve(&mut self, cx: &mut Context, (host, operation): Request) -> Reply {
@@ -219,13 +219,13 @@ impl Subsystem for DiskSubsystem {
         self.aio.stop_waiting(call.tid);
     }
 
-    fn exec(&mut self, _: &mut Context, pid: Pid) {
-        self.forget(pid);
+    fn exec(&mut self, cx: &mut Context, pid: Pid) {
+        self.forget(cx, pid);
     }
 
     fn exit(&mut self, cx: &mut Context, pid: Pid, _: i32) {
         self.clock.set(cx.now());
-        for (device, write) in self.forget(pid) {
+        for (device, write) in self.forget(cx, pid) {
             let passed =
                 mount_of(&self.mounts, device).map(|mount| mount.worker.run(|disk| disk.interrupt_write(write)));
             if let Some(Err(error)) = passed {

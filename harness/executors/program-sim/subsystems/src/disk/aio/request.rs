@@ -1,15 +1,15 @@
 //! Validates and performs one AIO request.
 
-use std::fs::{self, File};
-use std::io::{self, Write};
-use std::os::fd::{AsFd, AsRawFd};
+use std::fs::File;
+use std::io;
+use std::os::fd::AsRawFd;
 use std::os::unix::fs::FileExt;
 
 use duress_disk::InterruptedWrite;
 use duress_supervisor::{Call, Context, Errno, Pid, Tid};
 use nix::fcntl::{FcntlArg, fcntl};
-use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 
+use super::notifier;
 use super::ring::Ring;
 use crate::syscalls::identity::{self, FileId};
 use crate::syscalls::iocb::{self, Iocb};
@@ -20,27 +20,6 @@ const ALIGNMENT: usize = 4096;
 const MAX_TRANSFER: u64 = 0x7fff_f000;
 /// The flags that the supervisor's own write passes on.
 const WRITE_FLAGS: i32 = libc::RWF_DSYNC | libc::RWF_SYNC | libc::RWF_APPEND;
-
-/// The eventfd of a request with `IOCB_FLAG_RESFD`.
-#[derive(Debug)]
-struct Notifier(File);
-
-impl Notifier {
-    fn borrow(cx: &mut Context, call: &Call, fd: i32) -> Result<Notifier, Errno> {
-        let simulated = cx.resolve(call, fd)?;
-        cx.hand_over(simulated);
-        let file = File::from(cx.borrow(call.tid, fd)?);
-        let link = fs::read_link(format!("/proc/self/fd/{}", file.as_raw_fd()))?;
-        if link.as_os_str() == "anon_inode:[eventfd]" { Ok(Notifier(file)) } else { Err(Errno(libc::EINVAL)) }
-    }
-
-    /// Like the kernel, loses the signal if the counter is full. A write might block then.
-    fn signal(mut self) {
-        if poll(&mut [PollFd::new(self.0.as_fd(), PollFlags::POLLOUT)], PollTimeout::ZERO) != Ok(0) {
-            let _ = self.0.write(&1_u64.to_ne_bytes());
-        }
-    }
-}
 
 /// A request that has been accepted. It keeps its file open.
 #[derive(Debug)]
@@ -58,7 +37,8 @@ pub(super) struct Request {
     /// The bytes to write or the room to read into, from `start` on.
     data: Vec<u8>,
     start: usize,
-    notifier: Option<Notifier>,
+    /// The request holds a reference to this eventfd.
+    notifier: Option<duress_supervisor::FileId>,
 }
 
 impl Request {
@@ -67,7 +47,7 @@ impl Request {
         let (address, iocb) = Iocb::read(cx, call, index)?;
         let descriptor = File::from(cx.borrow(call.tid, iocb.descriptor)?);
         let has_notifier = iocb.flags & iocb::FLAG_RESFD != 0;
-        let notifier = has_notifier.then(|| Notifier::borrow(cx, call, iocb.eventfd)).transpose()?;
+        let notifier = has_notifier.then(|| notifier::resolve(cx, call, iocb.eventfd)).transpose()?;
         let file = identity::of_file(&descriptor)?;
         let flags = fcntl(&descriptor, FcntlArg::F_GETFL).map_err(io::Error::from)?;
         let (is_sync, is_direct) = (matches!(iocb.opcode, iocb::FSYNC | iocb::FDSYNC), flags & libc::O_DIRECT != 0);
@@ -103,21 +83,24 @@ impl Request {
         }
         let is_durable = flags & libc::O_DSYNC != 0 || iocb.rw_flags & (libc::RWF_DSYNC | libc::RWF_SYNC) != 0;
         let (syncs, is_asynchronous) = (is_sync || iocb.is_write() && is_durable, is_sync || is_direct);
+        notifier.into_iter().for_each(|file| cx.kernel_mut().retain(file));
         Ok(Request { file: file.id, syncs, is_asynchronous, iocb, address, descriptor, buffers, data, start, notifier })
     }
 
     /// Performs the request, and reports its result to the process.
-    pub(super) fn complete(mut self, cx: &Context, pid: Pid, ring: &mut Ring) {
+    pub(super) fn complete(mut self, cx: &mut Context, pid: Pid, ring: &mut Ring) {
         let result = self.perform(cx, pid).map_or_else(|Errno(errno)| -i64::from(errno), |length| length as i64);
         // A program that has unmapped its ring gets no event.
         let _ = ring.push(cx, pid, &[self.iocb.data, self.address, result as u64, 0]);
-        if let Some(notifier) = self.notifier {
-            notifier.signal();
+        if let Some(file) = self.notifier {
+            notifier::signal(cx, file);
+            cx.kernel_mut().release(file);
         }
     }
 
     /// Abandons the request. Returns it if it is a synchronous or direct write.
-    pub(super) fn interrupt(mut self) -> Option<InterruptedWrite> {
+    pub(super) fn interrupt(mut self, cx: &mut Context) -> Option<InterruptedWrite> {
+        self.notifier.into_iter().for_each(|file| cx.kernel_mut().release(file));
         let flags = fcntl(&self.descriptor, FcntlArg::F_GETFL).ok()?;
         let appends = flags & libc::O_APPEND != 0 || self.iocb.rw_flags & libc::RWF_APPEND != 0;
         let (offset, data) = ((!appends).then_some(self.iocb.offset as u64), self.data.split_off(self.start));
