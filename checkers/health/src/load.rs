@@ -115,7 +115,7 @@ fn mark_slow_streaks(requests: &mut [Request<'_>]) {
     for request in requests.iter_mut().filter(|request| request.served) {
         by_function.entry(request.function).or_default().push(request);
     }
-    for mut served in by_function.into_values() {
+    for mut served in by_function.into_values().filter(|served| served.iter().any(|request| !request.ordinary)) {
         // A round starts with the first request that is invoked after the previous round's first one has ended.
         let mut rounds = vec![0];
         for (index, request) in served.iter().enumerate().skip(1) {
@@ -150,13 +150,14 @@ fn gaps(requests: &[Request<'_>]) -> Vec<Gap> {
     for at in (1..periods.len()).rev() {
         periods[at - 1].2 = periods[at - 1].2.min(periods[at].2);
     }
-    let invoked_before = |time: u64| requests.partition_point(|request| request.invoked < time);
+    let skip_until =
+        |next: usize, time: u64| next + requests[next..].iter().take_while(|one| one.invoked < time).count();
     let (mut gaps, mut next) = (Vec::new(), 0);
     for (from, to, reply) in periods {
         if requests.get(next).is_some_and(|request| request.invoked < from) {
-            gaps.push(Gap { requests: (next, invoked_before(from)), resumed: Some((from, reply)) });
+            gaps.push(Gap { requests: (next, skip_until(next, from)), resumed: Some((from, reply)) });
         }
-        next = next.max(invoked_before(to));
+        next = skip_until(next, to);
     }
     if next < requests.len() {
         gaps.push(Gap { requests: (next, requests.len()), resumed: None });

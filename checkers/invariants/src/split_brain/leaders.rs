@@ -45,7 +45,8 @@ fn replies<'r>(shard: &Shard<'r>, kind: impl Fn(OperationRef<'_>) -> bool) -> im
 /// The first acknowledgement of each node in each term, in completion order.
 fn first_acks<'r>(acks: &[TermAck<'r>]) -> Vec<TermAck<'r>> {
     let mut firsts = HashMap::default();
-    for ack in acks {
+    let streaks = acks.chunk_by(|a, b| (a.term, a.node) == (b.term, b.node));
+    for ack in streaks.filter_map(|streak| streak.iter().min_by_key(|ack| ack.completed)) {
         let first = firsts.entry((ack.term, ack.node)).or_insert(ack);
         *first = std::cmp::min_by_key(*first, ack, |ack| ack.completed);
     }
@@ -129,11 +130,16 @@ fn check_deposed_reads(shard: &Shard<'_>, firsts: &[TermAck<'_>], findings: &mut
         .filter_map(|(_, report)| Some((&report.node, report.term.filter(|_| report.leads)?)))
         .chain(firsts.iter().map(|ack| (ack.node, ack.term)))
         .collect();
-    let reads = || replies(shard, |operation| operation.op.f.is_read());
-    if reads().any(|read| !led.contains(&(read.node, read.term))) {
+    let (mut previous, mut only_leaders) = (None, true);
+    let reads = replies(shard, |operation| operation.op.f.is_read()).take_while(|read| {
+        let server = (read.node, read.term);
+        only_leaders = previous.replace(server) == Some(server) || led.contains(&server);
+        only_leaders
+    });
+    let mut stale_leaders = deposed(firsts, reads);
+    if !only_leaders {
         return;
     }
-    let mut stale_leaders = deposed(firsts, reads());
     findings.count("reads_by_deposed_leaders", stale_leaders.iter().map(|late| late.acks.len()).sum::<usize>());
     stale_leaders.sort_by_key(|late| late.takeover.completed);
     for DeposedLeader { acks, takeover } in stale_leaders.iter().take(MAX_LISTED) {
@@ -180,15 +186,18 @@ fn deposed<'r>(acks: &[TermAck<'r>], candidates: impl Iterator<Item = TermAck<'r
     // node → its acknowledgement in the highest term so far
     let mut highest: BTreeMap<&Host, TermAck<'_>> = BTreeMap::new();
     let mut late: BTreeMap<(&Host, u64), DeposedLeader<'_>> = BTreeMap::new();
-    let mut arrived = acks.iter().peekable();
+    let (mut arrived, mut latest_term) = (acks.iter().peekable(), 0);
     for ack in candidates {
         while let Some(earlier) = arrived.next_if(|earlier| earlier.completed < ack.invoked) {
+            latest_term = latest_term.max(earlier.term);
             let high = highest.entry(earlier.node).or_insert(*earlier);
             if earlier.term > high.term {
                 *high = *earlier;
             }
         }
-        if let Some(newer) = highest.values().find(|newer| newer.term > ack.term && newer.node != ack.node) {
+        if ack.term < latest_term
+            && let Some(newer) = highest.values().find(|newer| newer.term > ack.term && newer.node != ack.node)
+        {
             let late = late.entry((ack.node, ack.term)).or_insert(DeposedLeader { acks: Vec::new(), takeover: *newer });
             late.acks.push(ack);
         }
