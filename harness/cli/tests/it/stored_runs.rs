@@ -181,7 +181,7 @@ fn a_run_beyond_the_memory_budget_is_unknown_and_can_be_checked_later() {
     let here = Workspace::new();
     here.write(
         "s.yaml",
-        "{target: {kind: paxos, nodes: 1}, workload: {kind: register, rate: 10000, concurrency: 20}, duration: 60s,
+        "{target: {kind: paxos, nodes: 1}, workload: {kind: register, rate: 10000, concurrency: 20}, duration: 130s,
           faults: none, seed: 1, limits: {check_memory_mb: 64}}",
     );
     let run = here.json("run s.yaml --backend sim", 2);
@@ -198,4 +198,16 @@ fn the_search_of_a_replay_shows_its_progress_only_on_a_terminal() {
     let shown = here.on_terminal("replay fixed.yaml --search 2s", 2);
     assert!(shown.contains("| searching: "), "{shown}");
     assert!(!here.text("replay fixed.yaml --search 300ms", 2).contains("| searching: "));
+}
+
+#[test]
+fn a_simulation_answers_more_than_65536_final_reads() {
+    let here = Workspace::new();
+    here.write(
+        "s.yaml",
+        "{target: {kind: quorum, nodes: 3}, duration: 60s, faults: none, seed: 1,
+          workload: {kind: register, ops: 34000, ops_per_key: 1, mix: {write: 1}, concurrency: 50}}",
+    );
+    let run = here.json("run s.yaml --backend sim --no-report", 0);
+    assert!(report(&run["results"], "stats")["figures"]["read_ok"].as_f64() > Some(65_536.0), "{run:#}");
 }

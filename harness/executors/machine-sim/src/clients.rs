@@ -21,6 +21,9 @@ use crate::plan::nanos;
 use crate::slot::{ClientSlot, PendingOperation, SlotPurpose};
 use crate::state::{ActiveRun, kind};
 
+/// A request's ID has 16 bits for its slot.
+const MAX_SLOTS: usize = 1 << 16;
+
 /// A response reduced to its disposition, which is all that a call needs.
 struct ResponseDisposition(Disposition);
 
@@ -31,9 +34,16 @@ impl Answer for ResponseDisposition {
 }
 
 impl ActiveRun<'_> {
-    /// Creates a slot with a new process.
+    /// Provides a slot with a new process. Once the slots run out, it is one whose operation has ended.
     pub(crate) fn extra_slot(&mut self, purpose: SlotPurpose, client: usize, node: usize) -> u32 {
         let session = self.sessions.open(client, node);
+        let is_free = |slot: &ClientSlot| slot.purpose == purpose && slot.pending.is_none();
+        if self.s.slots.len() >= MAX_SLOTS
+            && let Some(free) = self.s.slots.iter().rposition(is_free)
+        {
+            self.s.slots[free].session = session;
+            return free as u32;
+        }
         self.new_slot(purpose, session)
     }
 
