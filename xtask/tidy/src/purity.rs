@@ -44,6 +44,10 @@ const EXCEPTIONS: &[(&str, &str)] = &[
     ("checkers/isolation/src/read.rs", "RandomState"),
     // The entries are sorted before use.
     ("checkers/invariants/src/comments.rs", "hash order"),
+    ("checkers/invariants/src/split_brain/leaders.rs", "hash order"),
+    ("checkers/invariants/src/split_brain/lost.rs", "hash order"),
+    // Only counts and a minimum are taken.
+    ("checkers/api/src/read_back.rs", "hash order"),
     // Options that name a file are resolved before a run starts.
     ("harness/core/src/plugin/options/values.rs", "std::fs"),
     // Names the files of the programs that a real run starts.
