@@ -150,7 +150,7 @@ impl OutsideFiles {
     }
 
     /// Whether the calls that only read matter.
-    pub(crate) fn has_inherited_files(&self) -> bool {
+    pub fn has_inherited_files(&self) -> bool {
         self.directories.values().flat_map(|directory| directory.files.values()).any(|file| file.is_inherited)
     }
 

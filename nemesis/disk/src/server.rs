@@ -8,14 +8,13 @@ use std::ffi::{OsStr, OsString};
 use std::fs::File;
 use std::os::unix::ffi::OsStringExt;
 use std::sync::Arc;
-use std::time::SystemTime;
 
 use nix::errno::Errno;
 use parking_lot::{Mutex, MutexGuard};
 
 use crate::content::FileContent;
 use crate::delay::{Delays, Latency, Release};
-use crate::tree::{Directory, InodeKind, Owner, is_probe_name};
+use crate::tree::{Directory, InodeKind, Owner, file_time, is_probe_name};
 use crate::volume::Volume;
 use crate::wire::{self, Attributes, Body, MAX_WRITE, Request, op};
 
@@ -276,10 +275,10 @@ fn set_attributes(volume: &mut Volume, request: &mut Request<'_>) -> nix::Result
     }
     let set = volume.tree.inode_mut(inode)?;
     if has(ACCESSED) {
-        set.accessed = if has(ACCESSED_NOW) { SystemTime::now() } else { wire::time(accessed, accessed_nanos)? };
+        set.accessed = if has(ACCESSED_NOW) { file_time() } else { wire::time(accessed, accessed_nanos)? };
     }
     if has(MODIFIED) {
-        set.modified = if has(MODIFIED_NOW) { SystemTime::now() } else { wire::time(modified, modified_nanos)? };
+        set.modified = if has(MODIFIED_NOW) { file_time() } else { wire::time(modified, modified_nanos)? };
     }
     Ok(Body::status(&attributes(volume, inode)?))
 }

@@ -8,9 +8,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::{OsStr, OsString};
 use std::fs::File;
 use std::path::PathBuf;
-use std::time::SystemTime;
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use nix::errno::Errno;
+use nix::time::ClockId;
 
 use crate::backing::{Backing, set_mode};
 use crate::content::FileContent;
@@ -18,6 +19,12 @@ use crate::writeback_errors::WritebackErrors;
 
 /// The inode of the root, which has no name.
 pub(crate) const ROOT: u64 = 1;
+
+/// The current time, from the coarse clock that Linux uses for files. Reading it needs no `rdtsc`, which traps in a
+/// simulation.
+pub(crate) fn file_time() -> SystemTime {
+    ClockId::CLOCK_REALTIME_COARSE.now().map_or_else(|_| SystemTime::now(), |now| UNIX_EPOCH + now.into())
+}
 
 /// The name prefix of the harness's probe files. They are hidden from listings and counters, and exempt from torn
 /// writes and bit flips.
@@ -104,7 +111,7 @@ pub(crate) struct Inode {
 
 impl Inode {
     pub(crate) fn new(kind: InodeKind, owner: Owner) -> Inode {
-        let now = SystemTime::now();
+        let now = file_time();
         let (accessed, modified, changed) = (now, now, now);
         Inode {
             kind,
@@ -125,7 +132,7 @@ impl Inode {
 
     /// Updates the modification and change times.
     pub(crate) fn touch(&mut self) {
-        let now = SystemTime::now();
+        let now = file_time();
         (self.modified, self.changed) = (now, now);
     }
 }
@@ -259,7 +266,7 @@ impl InodeTree {
             self.inode_mut(inode)?.links.push((parent, name.to_owned()));
         }
         for inode in inode.into_iter().chain(previous) {
-            self.inode_mut(inode)?.changed = SystemTime::now();
+            self.inode_mut(inode)?.changed = file_time();
         }
         self.inode_mut(parent)?.touch();
         self.note_change((parent, name.to_owned()));

@@ -27,7 +27,7 @@ use nix::errno::Errno;
 use crate::DiskError;
 use crate::backing::{Backing, set_mode};
 use crate::content::FileContent;
-use crate::tree::{Directory, InodeKind, InodeTree, Owner, ROOT, errno, is_probe_name};
+use crate::tree::{Directory, InodeKind, InodeTree, Owner, ROOT, errno, file_time, is_probe_name};
 pub use durability::InterruptedWrite;
 use durability::{Metadata, Pending};
 use handles::Handles;
@@ -256,7 +256,7 @@ impl Volume {
         self.journal(inode, Metadata::Attributes);
         let changed = self.tree.inode_mut(inode)?;
         update(&mut changed.owner);
-        changed.changed = std::time::SystemTime::now();
+        changed.changed = file_time();
         let mode = changed.owner.mode;
         if matches!(changed.kind, InodeKind::File(_)) {
             let (_, object) = self.tree.content(inode)?;

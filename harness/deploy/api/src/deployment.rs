@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::net::Ipv4Addr;
+use std::os::fd::{BorrowedFd, OwnedFd};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -79,6 +80,11 @@ pub trait Deployment: Send + Sync + fmt::Debug {
         None
     }
 
+    /// The interface for reaching hosts without a process on them, if supported.
+    fn direct_access(&self) -> Option<&dyn DirectAccess> {
+        None
+    }
+
     /// The factor by which the harness extends its own timeouts. Above 1 for slow hosts, such as emulated VMs.
     fn timeout_scale(&self) -> u32 {
         1
@@ -115,6 +121,22 @@ pub trait Deployment: Send + Sync + fmt::Debug {
     fn down(&self) -> Result<(), Error> {
         Ok(())
     }
+}
+
+/// Hosts that share the controller's files, and whose networks it can join. The harness then needs fewer processes and
+/// system calls.
+pub trait DirectAccess: Send + Sync {
+    /// Starts a thread of the controller whose sockets belong to a host. No process or clock fault affects it.
+    ///
+    /// # Errors
+    /// If there is no such host, or the thread cannot be started.
+    fn spawn_thread(&self, host: &str, work: Box<dyn FnOnce() + Send>) -> Result<(), Error>;
+
+    /// Returns a non-blocking eventfd that counts the later writes to a log.
+    ///
+    /// # Errors
+    /// If the eventfd cannot be created.
+    fn count_writes(&self, log: BorrowedFd<'_>) -> Result<OwnedFd, Error>;
 }
 
 /// Hosts that can be suspended as a whole, like virtual machines during migration.

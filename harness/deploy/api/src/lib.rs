@@ -34,7 +34,7 @@ use smol_str::SmolStr;
 
 pub use backend::{Backend, DeployOptions, SandboxHandle};
 pub use capability::{FaultFamily, UnsupportedFamily};
-pub use deployment::{CaptureStats, Deployment, SuspendableHosts};
+pub use deployment::{CaptureStats, Deployment, DirectAccess, SuspendableHosts};
 pub use error::{Error, ErrorKind};
 pub use hosts::{HostImage, HostSize, HostSpec, Network, Placement};
 pub use links::flows;

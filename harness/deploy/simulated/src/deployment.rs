@@ -2,20 +2,21 @@
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
+use std::os::fd::{BorrowedFd, OwnedFd};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
-use std::{fmt, fs};
+use std::{fmt, fs, thread};
 
 use duress_deploy_api::clocks::Clocks;
 use duress_deploy_api::data::{DataOperation, DataReport};
 use duress_deploy_api::disks::Disks;
 use duress_deploy_api::links::Links;
-use duress_deploy_api::{Deployment, Error, HostSpec, Process, ProcessSpec, UnsupportedFamily};
+use duress_deploy_api::{Deployment, DirectAccess, Error, HostSpec, Process, ProcessSpec, UnsupportedFamily};
 use duress_local::{EtcHosts, HostLauncher};
 use duress_subsystems::disk::VirtualDisks;
 use duress_subsystems::network::VirtualLinks;
-use duress_subsystems::syscalls::VirtualClocks;
+use duress_subsystems::syscalls::{VirtualClocks, follow_writes};
 use duress_supervisor::Host;
 use parking_lot::Mutex;
 
@@ -53,6 +54,14 @@ pub(crate) fn deploy(hosts: &[HostSpec]) -> Result<Box<dyn Deployment>, Error> {
 }
 
 impl SimulatedDeployment {
+    /// Calls `start`, and places the processes and threads that it starts on a host.
+    fn on_host<T>(&self, host: &str, start: impl FnOnce(&HostLauncher) -> T) -> Result<T, Error> {
+        let (number, launcher) = self.hosts.get(host).ok_or_else(|| Error::failed(format!("unknown host {host:?}")))?;
+        Request::SpawnOn(*number).send()?;
+        let started = start(launcher);
+        Request::SpawnOn(CONTROLLER).send().map(|_| started)
+    }
+
     fn publish_addresses(&self) -> Result<(), Error> {
         let Some(file) = &self.etc_hosts else { return Ok(()) };
         let entries = self.hosts.keys().filter_map(|name| Some((self.address(name)?, name.as_str())));
@@ -83,15 +92,11 @@ impl Deployment for SimulatedDeployment {
     }
 
     fn spawn(&self, host: &str, spec: ProcessSpec) -> Result<Arc<dyn Process>, Error> {
-        let (number, launcher) = self.hosts.get(host).ok_or_else(|| Error::failed(format!("unknown host {host:?}")))?;
         for directory in [spec.log.parent(), spec.data_dir.as_deref()].into_iter().flatten() {
             fs::create_dir_all(directory)
                 .map_err(|e| Error::failed(format!("cannot create {}: {e}", directory.display())))?;
         }
-        Request::SpawnOn(*number).send()?;
-        let launched = launcher.launch(host, &spec);
-        Request::SpawnOn(CONTROLLER).send()?;
-        let (child, control) = launched?;
+        let (child, control) = self.on_host(host, |launcher| launcher.launch(host, &spec))??;
         Ok(Arc::new(SimulatedProcess::adopt(child, control)?))
     }
 
@@ -115,7 +120,22 @@ impl Deployment for SimulatedDeployment {
         self.links.forget_connections(host)
     }
 
+    fn direct_access(&self) -> Option<&dyn DirectAccess> {
+        Some(self)
+    }
+
     fn cpu_time(&self) -> Duration {
         duress_local::cpu_time_self()
+    }
+}
+
+impl DirectAccess for SimulatedDeployment {
+    fn spawn_thread(&self, host: &str, work: Box<dyn FnOnce() + Send>) -> Result<(), Error> {
+        self.on_host(host, |_| thread::Builder::new().spawn(work).map(drop))?
+            .map_err(|e| Error::failed(format!("cannot start a thread for {host}: {e}")))
+    }
+
+    fn count_writes(&self, log: BorrowedFd<'_>) -> Result<OwnedFd, Error> {
+        follow_writes(log).map_err(|e| Error::failed(format!("cannot follow a log: {e}")))
     }
 }

@@ -1,7 +1,7 @@
 //! The `sim` backend for unmodified programs: a whole real run, executed deterministically in virtual time.
 //!
 //! [`Simulator`] enters a [`sandbox`] and starts the supervisor there, whose first traced process is the ordinary
-//! controller. Nodes, monitors and clients are its descendants. The controller's deployment injects and measures faults
+//! controller. Nodes and clients are its descendants. The controller's deployment injects and measures faults
 //! through control calls to the supervisor's subsystems.
 //!
 //! On other architectures than x86-64, the backend refuses every run.

@@ -4,16 +4,21 @@ use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::fs::{self, File};
 use std::io::{self, Read};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
+use duress_kernel::Inode;
 use duress_logs::assertions::Writer;
 use duress_logs::{Line, Splitter};
 
 /// Logs that the harness writes. `messages.log` repeats the messages of a Maelstrom node.
 const IGNORED: [&str; 2] = ["attendant", "messages"];
 
+const MAX_RESERVED: u64 = 8 << 10;
+
 struct Log {
     file: File,
+    inode: Inode,
     splitter: Splitter,
     /// The bytes after the last line that was reported, and their position in the file.
     unreported: (Vec<u8>, u64),
@@ -40,13 +45,11 @@ impl Logs {
                     && !self.open.contains_key(&source)
                     && entry.file_type()?.is_file()
                 {
+                    let (file, status) = (File::open(entry.path())?, entry.metadata()?);
+                    let inode = Inode { device: status.dev(), number: status.ino() };
                     self.open.insert(
                         source,
-                        Log {
-                            file: File::open(entry.path())?,
-                            splitter: Splitter::default(),
-                            unreported: (Vec::new(), 0),
-                        },
+                        Log { file, inode, splitter: Splitter::default(), unreported: (Vec::new(), 0) },
                     );
                 }
             }
@@ -60,23 +63,43 @@ impl Logs {
         sizes.max_by_key(|(_, size)| *size)
     }
 
-    /// Reports the source, the text and the bytes of each new line. With `flush`, that includes lines without a line break.
-    pub(crate) fn read(&mut self, flush: bool, mut report: impl FnMut(&str, &Line, &[u8])) -> io::Result<()> {
-        for (source, Log { file, splitter, unreported: (bytes, position) }) in &mut self.open {
-            let known = bytes.len();
-            // Without `take`, each call would also ask for the file's size and position.
-            file.take(u64::MAX).read_to_end(bytes)?;
-            let mut lines = splitter.push(&bytes[known..]);
-            lines.extend(flush.then(|| splitter.finish()).flatten());
-            let mut start = 0;
-            for line in &lines {
-                let end = (line.end - *position) as usize;
-                report(source, line, bytes[start..end].trim_ascii_end());
-                start = end;
-            }
-            bytes.drain(..start);
-            *position += start as u64;
+    /// Whether a file is one of the logs.
+    pub(crate) fn contains(&self, inode: Inode) -> bool {
+        self.open.values().any(|log| log.inode == inode)
+    }
+
+    /// Reads up to `length` new bytes of a file if it is a log, and reports the lines that they complete.
+    pub(crate) fn read(&mut self, inode: Inode, length: u64, report: Report<'_>) -> io::Result<()> {
+        let mut logs = self.open.iter_mut().filter(|(_, log)| log.inode == inode);
+        logs.try_for_each(|(source, log)| log.read(source, length, false, report))
+    }
+
+    /// Reports all remaining lines, including those without a line break.
+    pub(crate) fn finish(&mut self, report: Report<'_>) -> io::Result<()> {
+        self.open.iter_mut().try_for_each(|(source, log)| log.read(source, u64::MAX, true, report))
+    }
+}
+
+/// Receives the source, the text and the bytes of a line.
+type Report<'a> = &'a mut dyn FnMut(&str, &Line, &[u8]);
+
+impl Log {
+    fn read(&mut self, source: &str, length: u64, is_last: bool, report: Report<'_>) -> io::Result<()> {
+        let Log { file, splitter, unreported: (bytes, position), .. } = self;
+        let known = bytes.len();
+        // With enough room, one call reads a whole write.
+        bytes.reserve(length.min(MAX_RESERVED) as usize);
+        file.take(length).read_to_end(bytes)?;
+        let mut lines = splitter.push(&bytes[known..]);
+        lines.extend(is_last.then(|| splitter.finish()).flatten());
+        let mut start = 0;
+        for line in &lines {
+            let end = (line.end - *position) as usize;
+            report(source, line, bytes[start..end].trim_ascii_end());
+            start = end;
         }
+        bytes.drain(..start);
+        *position += start as u64;
         Ok(())
     }
 }

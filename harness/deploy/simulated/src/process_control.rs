@@ -15,7 +15,7 @@ const WHOLE_SLICE: u32 = 1_000_000;
 /// A control call. Queries reply with a number, and commands with 0.
 #[derive(Clone, Copy, Debug, Deserialize, Serialize)]
 pub(crate) enum Request {
-    /// Places the calling thread's future children on a host.
+    /// Places the calling thread's future processes, and the sockets of its future threads, on a host.
     SpawnOn(Host),
     /// Succeeds even if the root of the tree has exited.
     Kill(Pid),
@@ -101,7 +101,7 @@ impl Subsystem for ProcessControl {
     fn control(&mut self, cx: &mut Context, tid: Tid, request: &[u8]) -> Result<Vec<u8>, Errno> {
         control::serve(request, |request: Request| match request {
             Request::SpawnOn(host) => {
-                cx.set_child_host(tid, host);
+                cx.act_for(tid, host);
                 Ok(0)
             }
             Request::Kill(root) => {

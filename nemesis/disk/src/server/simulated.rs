@@ -17,7 +17,8 @@ pub(super) fn intercept(volume: &mut Volume, request: &Request<'_>) -> nix::Resu
     let inode = request.inode;
     match request.opcode {
         op::INIT | op::RELEASEDIR => {}
-        op::INTERRUPT => return Err(Errno::ENOSYS),
+        // A flush may come from the supervisor's duplicate of a descriptor, so it must not advance the volume.
+        op::INTERRUPT | op::FLUSH => return Err(Errno::ENOSYS),
         op::RELEASE => volume.apply_pages(inode, WHOLE_FILE),
         op::SETATTR | op::FALLOCATE => {
             volume.read_clock();

@@ -7,22 +7,26 @@
 //! - Readahead is synchronous, and forgetting an inode has no effect.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::ops::{Range, RangeBounds};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use super::Volume;
 use crate::content::PAGE;
 
-/// The time of a simulation. Clones share it.
-#[derive(Clone, Debug, Default)]
-pub struct VirtualClock(Arc<AtomicU64>);
+/// The time of a simulation.
+pub struct VirtualClock(Box<dyn Fn() -> u64 + Send + Sync>);
 
 impl VirtualClock {
-    /// Sets the nanoseconds since the start of the simulation.
-    pub fn set(&self, nanos: u64) {
-        self.0.store(nanos, Ordering::Release);
+    /// Takes a function that returns the nanoseconds since the start of the simulation.
+    pub fn new(read: impl Fn() -> u64 + Send + Sync + 'static) -> VirtualClock {
+        VirtualClock(Box::new(read))
+    }
+}
+
+impl fmt::Debug for VirtualClock {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("VirtualClock").field(&self.0()).finish()
     }
 }
 
@@ -55,7 +59,7 @@ impl Volume {
 
     pub(crate) fn read_clock(&mut self) {
         if let Some(simulation) = &mut self.simulation {
-            simulation.now = simulation.origin + Duration::from_nanos(simulation.clock.0.load(Ordering::Acquire));
+            simulation.now = simulation.origin + Duration::from_nanos(simulation.clock.0());
         }
     }
 

@@ -84,7 +84,7 @@ fn sockets() {
 #[requires("userns", "redis-server", "python3", "cc")]
 #[test]
 fn processes_and_files() {
-    Suite::new("threads signals timing static files").assert_conforms();
+    Suite::new("threads signals timing static files shortcuts").assert_conforms();
 }
 
 /// A disk fault puts the node's directory on FUSE, whose server runs inside the simulation.

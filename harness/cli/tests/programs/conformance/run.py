@@ -18,6 +18,7 @@ import files
 import interfaces
 import ipv6
 import polling
+import shortcuts
 import signals
 import static
 import tcp
@@ -28,7 +29,7 @@ import unix
 from support import error_name
 
 FAMILIES = [descriptors, pipes, unix, events, epoll, polling, tcp, udp, interfaces, ipv6]
-FAMILIES += [threads, signals, timing, static, files]
+FAMILIES += [threads, signals, timing, static, files, shortcuts]
 # The simulator handles a call differently once it has seen it at the same address.
 ROUNDS = 3
 TIMEOUT_S = 20

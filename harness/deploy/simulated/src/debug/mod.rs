@@ -8,13 +8,16 @@ mod timeline;
 mod trace;
 
 use std::cell::RefCell;
+use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::{fs, io};
 
+use duress_kernel::{AccessKind, FileName, Inode};
+use duress_logs::Line;
 use duress_program_sim_api::{CoreDump, RAW_TRACE_FILE, SimulationOptions, TIMELINE_FILE, TraceMask};
 use duress_subsystems::network::Network;
-use duress_supervisor::{Call, Context, Errno, Host, Nanos, Outcome, Pid, Rule, Subsystem, Tid, control};
+use duress_supervisor::{Access, Call, Context, Errno, Host, Nanos, Outcome, Pid, Rule, Subsystem, Tid, control};
 
 pub(crate) use self::gdb::GdbServer;
 use self::timeline::Timeline;
@@ -42,8 +45,8 @@ pub(crate) struct Debugger {
     logs: Logs,
     trace: Rc<RefCell<Trace>>,
     timeline: Rc<RefCell<Timeline>>,
-    /// The time of a write that may have reached a log since the logs were last read.
-    logged_at: Option<Nanos>,
+    /// The time and the log of a write that has passed the subsystems, and whose lines have not been read.
+    pending_write: Option<(Nanos, Inode)>,
     halted: bool,
     cores: CoreDumps,
     pub(crate) shared_origin: Origin,
@@ -74,7 +77,7 @@ impl Debugger {
             logs: Logs::new(directory),
             trace,
             timeline,
-            logged_at: None,
+            pending_write: None,
             halted: false,
             cores: cores.clone(),
             shared_origin: Origin::default(),
@@ -89,17 +92,33 @@ impl Debugger {
         }
     }
 
-    fn read_logs(&mut self, cx: &mut Context, flush: bool) {
-        let Some(time) = self.logged_at.take().or(flush.then(|| cx.now())) else { return };
-        let result = self.logs.read(flush, |source, line, bytes| {
+    /// Reads what a write at `time` has added to a log. Without a file and a length, reads the rest of all logs.
+    fn read_logs(&mut self, cx: &mut Context, time: Nanos, write: Option<(Inode, u64)>) {
+        let mut report = |source: &str, line: &Line, bytes: &[u8]| {
             if self.options.trace {
                 self.trace.borrow_mut().log_line(time, source, bytes);
             }
             if self.options.timeline {
                 self.timeline.borrow_mut().log_line(time, source, line);
             }
-        });
+        };
+        let result = match write {
+            Some((inode, length)) => self.logs.read(inode, length, &mut report),
+            None => self.logs.finish(&mut report),
+        };
         abort_on_error(cx, "read a log", result);
+    }
+
+    fn read_pending_write(&mut self, cx: &mut Context) {
+        if let Some((time, inode)) = self.pending_write.take() {
+            self.read_logs(cx, time, Some((inode, u64::MAX)));
+        }
+    }
+
+    fn record_sync(&self, time: Nanos, host: Host, file: &FileName) {
+        if let Some(host) = (host as usize).checked_sub(1).and_then(|index| self.hosts.get(index)) {
+            self.timeline.borrow_mut().sync(time, host, file);
+        }
     }
 
     fn dump_cores(&self, cx: &mut Context) -> io::Result<()> {
@@ -147,16 +166,30 @@ impl Subsystem for Debugger {
         calls.into_iter().filter(|_| self.options.timeline || self.options.trace).map(Rule::Stop).collect()
     }
 
-    fn syscall(&mut self, _: &mut Context, call: &Call) -> Result<Outcome, Errno> {
-        let host = (call.host as usize).checked_sub(1).and_then(|index| self.hosts.get(index));
-        if let Some(host) = host.filter(|_| call.woken.is_none()) {
-            match call.number {
-                libc::SYS_fsync | libc::SYS_fdatasync => self.timeline.borrow_mut().sync(host, call),
-                _ if self.options.trace || matches!(call.args[0] as i32, libc::STDOUT_FILENO | libc::STDERR_FILENO) => {
-                    self.logged_at = Some(call.started);
-                }
-                _ => {}
+    fn start(&mut self, cx: &mut Context) {
+        cx.kernel_mut().storage.records_syncs = self.options.timeline;
+    }
+
+    fn accessed(&mut self, cx: &mut Context, accesses: &[Access]) {
+        self.read_pending_write(cx);
+        for &Access { time, host, inode, kind, .. } in accesses {
+            match kind {
+                AccessKind::Write(length) => self.read_logs(cx, time, Some((inode, length))),
+                AccessKind::Sync(file) => self.record_sync(time, host, &file),
+                AccessKind::Read(_) => {}
             }
+        }
+    }
+
+    /// Observes the calls that the kernel has passed on.
+    fn syscall(&mut self, cx: &mut Context, call: &Call) -> Result<Outcome, Errno> {
+        let fd = call.args[0] as i32;
+        if matches!(call.number, libc::SYS_write | libc::SYS_writev) {
+            let inode = cx.lookup(call.tid, fd).and_then(|file| cx.identity(file)).map(|file| file.inode());
+            self.pending_write = inode.filter(|inode| self.logs.contains(*inode)).map(|inode| (call.started, inode));
+        } else if call.woken.is_none() {
+            let path = fs::read_link(format!("/proc/{}/fd/{fd}", call.tid)).unwrap_or_default();
+            self.record_sync(call.started, call.host, &FileName::of(path.as_os_str().as_bytes()));
         }
         Ok(Outcome::Next)
     }
@@ -181,17 +214,18 @@ impl Subsystem for Debugger {
     }
 
     fn before_call(&mut self, cx: &mut Context, _: &Call) {
-        self.read_logs(cx, false);
+        self.read_pending_write(cx);
     }
 
     fn settle(&mut self, cx: &mut Context) {
-        self.read_logs(cx, false);
+        self.read_pending_write(cx);
         self.halt_if_due(cx);
     }
 
     fn finish(&mut self, cx: &mut Context) {
         if self.options.trace {
-            self.read_logs(cx, true);
+            self.read_pending_write(cx);
+            self.read_logs(cx, cx.now(), None);
             let result = self.trace.take().write(self.origin.unwrap_or(0), &self.directory.join(RAW_TRACE_FILE));
             abort_on_error(cx, "write the trace", result);
         }

@@ -1,14 +1,15 @@
 //! Collects the log lines, syncs and messages of a run with their times.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{self, BufWriter, Write};
 use std::path::Path;
 
+use duress_kernel::FileName;
 use duress_logs::{Line, TraceTracker};
 use duress_program_sim_api::{TimelineEntry, TimelineEvent};
 use duress_subsystems::network::{Packet, PacketKind};
-use duress_supervisor::{Call, Nanos};
+use duress_supervisor::Nanos;
 
 /// Later events are left out.
 const MAX_ENTRIES: usize = 50_000;
@@ -40,13 +41,8 @@ impl Timeline {
         self.push(time, source.split('/').next().unwrap_or(source), TimelineEvent::Log(text.into()));
     }
 
-    pub(super) fn sync(&mut self, host: &str, call: &Call) {
-        let path = fs::read_link(format!("/proc/{}/fd/{}", call.tid, call.args[0] as i32)).unwrap_or_default();
-        self.push(
-            call.started,
-            host,
-            TimelineEvent::Sync(path.file_name().unwrap_or_default().to_string_lossy().into()),
-        );
+    pub(super) fn sync(&mut self, time: Nanos, host: &str, file: &FileName) {
+        self.push(time, host, TimelineEvent::Sync(String::from_utf8_lossy(file.as_bytes()).into()));
     }
 
     pub(super) fn packet(&mut self, Packet { time, from, to, kind, dropped, payload, .. }: &Packet) {

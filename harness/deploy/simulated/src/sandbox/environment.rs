@@ -4,6 +4,8 @@
 //! apart from the variables and `PATH` directories that the scenario needs.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::{OsStr, OsString};
+use std::fs;
 use std::path::Path;
 
 use duress_program_sim_api::RelocatedScenario;
@@ -63,9 +65,16 @@ fn expanded_variables(text: &str) -> impl Iterator<Item = &str> {
 fn search_path(commands: &[&str], inherited: &str) -> String {
     let words = commands.iter().flat_map(|text| text.split(|c: char| !c.is_alphanumeric() && !"_-+./".contains(c)));
     let mut unresolved: BTreeSet<&str> = words.filter(|word| !word.contains('/')).chain(LAUNCHERS).collect();
-    let needed = inherited.split(':').filter(|directory| directory.starts_with('/')).filter(|directory| {
+    let exists = |directory: &&str| directory.starts_with('/') && Path::new(directory).is_dir();
+    let mut directories: Vec<&str> = inherited.split(':').filter(exists).collect();
+    while directories.pop_if(|last| SYSTEM_PATH.contains(last)).is_some() {}
+    let needed = directories.into_iter().filter(|directory| {
         let before = unresolved.len();
-        unresolved.retain(|word| !Path::new(directory).join(word).is_file());
+        // A scenario has hundreds of words, so a listing takes fewer system calls than a lookup of each.
+        let listed: Option<BTreeSet<OsString>> =
+            fs::read_dir(directory).and_then(|entries| entries.map(|entry| Ok(entry?.file_name())).collect()).ok();
+        let may_exist = |word: &str| listed.as_ref().is_none_or(|names| names.contains(OsStr::new(word)));
+        unresolved.retain(|word| !(may_exist(word) && Path::new(directory).join(word).is_file()));
         unresolved.len() < before && !SYSTEM_PATH.contains(directory)
     });
     needed.chain(SYSTEM_PATH).collect::<Vec<_>>().join(":")

@@ -1,5 +1,5 @@
 //! The hot part of the simulated kernel: the scheduler, virtual time, futexes, descriptor tables, pipes, eventfds,
-//! epoll and the buffers of sockets.
+//! epoll, the buffers of sockets, and the common calls on regular files.
 //!
 //! A [`Kernel`] holds no pointers and lives in memory that the supervisor shares with all simulated processes. The same
 //! code therefore runs in two places. The *shim* runs it inside the calling process, and hands the turn directly to the
@@ -21,19 +21,23 @@ mod scheduler;
 mod shared;
 pub mod shim;
 mod slab;
+mod storage;
 mod thread;
 mod trace;
 
 use core::sync::atomic::{AtomicI32, AtomicU32};
 
 pub use call::{Call, Errno, FutexKey, Host, Interrupt, Nanos, Outcome, Pid, Tid, Wait, Wake};
-pub use calls::{CALLS, COMMANDS, message_flags};
+pub use calls::{
+    AioEvent, AioRing, CALLS, COMMANDS, SHIM_CALLS, is_status_call, may_enter_kernel_files, message_flags,
+};
 pub use clock::{ClockPage, EPOCH_NS, HostClock, MAX_READS, READ_COST, UPTIME};
 pub use files::{Channel, Epoll, File, Kind, MAX_DESCRIPTORS, Socket};
 pub use machine::Machine;
 pub use plain::{Plain, bytes_of, bytes_of_mut, zeroed};
 pub use scheduler::Next;
 pub use shared::{Maybe, Shared};
+pub use storage::{Access, AccessKind, FileName, Inode, SYNC_LATENCY, Storage, Stored};
 pub use thread::{Process, State, Thread};
 pub use trace::{CLOCK_TRAP, Cause, STOP_COST, SUSTAINABLE_RATE, Trace, mix};
 
@@ -73,6 +77,8 @@ shared! {
         pub is_exhausted: bool,
         /// The process and thread ID of the supervisor.
         pub supervisor: [i32; 2],
+        /// The first process, which is the harness.
+        pub controller: Pid,
         /// The thread that is running, or 0 while the supervisor is.
         pub running: AtomicI32,
         scheduler: scheduler::Scheduler,
@@ -84,6 +90,8 @@ shared! {
         futexes: [Option<ThreadId>; 256],
         /// The clocks of each host.
         pub hosts: [HostClock; MAX_HOSTS],
+        /// The regular files and directories.
+        pub storage: Storage,
         /// The futex words on which threads sleep in the shim, by the index of the thread.
         turns: [AtomicU32; MAX_THREADS],
         ready: Ranking<Thread, MAX_THREADS>,

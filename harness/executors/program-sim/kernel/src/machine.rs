@@ -4,7 +4,7 @@ use crate::abi::{EINVAL, SECOND};
 use crate::plain::{Plain, bytes_of, bytes_of_mut, zeroed};
 use crate::{Call, Errno, FileId, FutexKey, Host, Kernel, Nanos};
 
-/// The memory of the calling process, and the real machine. In the shim, the methods with a default are deferred.
+/// The memory of the calling process, and the real machine. The default methods do nothing.
 #[expect(unused_variables, reason = "the default methods name their parameters")]
 pub trait Machine {
     /// Fills `buffer` from the process's memory. A bad address gives `EFAULT`.
@@ -18,9 +18,19 @@ pub trait Machine {
         Err(Errno::DEFERRED)
     }
 
-    /// Enters a real descriptor that the process's table lacks into that table.
+    /// Enters a real descriptor that the process's table lacks into that table. The shim defers all but stored files.
     fn adopt(&mut self, kernel: &mut Kernel, call: &Call, fd: i32) -> Result<FileId, Errno> {
         Err(Errno::DEFERRED)
+    }
+
+    /// Lets Linux run a call, if that takes no stop, and returns its raw result.
+    fn execute(&self, call: &Call) -> Option<i64> {
+        None
+    }
+
+    /// Writes the path of a descriptor, and returns its length, which is 0 after an error.
+    fn path_of(&self, fd: i32, path: &mut [u8]) -> usize {
+        0
     }
 
     /// The `poll` events of a foreign file.

@@ -11,13 +11,13 @@ use crate::{Call, Kernel, Nanos, State, ThreadId, Wait, Wake, mix};
 /// is the time at which it was queued plus a jitter below this bound.
 const MAX_JITTER: Nanos = 50_000;
 /// The largest number of stops in one turn.
-const MAX_TURN: u64 = 64;
+pub(crate) const MAX_TURN: u64 = 64;
 /// Later deadlines, about 146 years away, are a program's way to wait forever.
 const FOREVER: Nanos = 1 << 62;
 /// The interval at which the supervisor catches up with the programs while threads are runnable.
 const SETTLE_INTERVAL: Nanos = 100_000;
 /// The number of stops after which the supervisor gets a turn even without work, so that it can check its limits.
-const MAX_UNSUPERVISED_STOPS: u64 = 1_024;
+pub(crate) const MAX_UNSUPERVISED_STOPS: u64 = 1_024;
 
 shared! {
     pub(crate) struct Scheduler {

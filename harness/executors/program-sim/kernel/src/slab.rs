@@ -5,7 +5,7 @@
 use core::marker::PhantomData;
 use core::mem::MaybeUninit;
 use core::num::NonZeroU32;
-use core::ops::{Index, IndexMut};
+use core::ops::{Deref, Index, IndexMut};
 
 use crate::Shared;
 use crate::shared::shared;
@@ -79,9 +79,43 @@ unsafe impl<T: Shared, const N: usize> Shared for Slab<T, N> {
     const IS_ZEROABLE: bool = true;
 }
 
+// SAFETY: the representation is fixed, the fields are shared, and no item of an empty list is read.
+unsafe impl<T: Shared, const N: usize> Shared for List<T, N> {
+    const IS_ZEROABLE: bool = true;
+}
+
 // SAFETY: the representation is fixed, and the fields are integers.
 unsafe impl<T, const N: usize> Shared for Ranking<T, N> {
     const IS_ZEROABLE: bool = true;
+}
+
+/// Up to `N` values, in the order of their insertion.
+#[repr(C)]
+pub(crate) struct List<T, const N: usize> {
+    length: u32,
+    items: [MaybeUninit<T>; N],
+}
+
+impl<T: Copy, const N: usize> List<T, N> {
+    /// Returns `None` if the list is full.
+    pub(crate) fn push(&mut self, item: T) -> Option<()> {
+        self.items.get_mut(self.length as usize)?.write(item);
+        self.length += 1;
+        Some(())
+    }
+
+    pub(crate) fn clear(&mut self) {
+        self.length = 0;
+    }
+}
+
+impl<T, const N: usize> Deref for List<T, N> {
+    type Target = [T];
+
+    fn deref(&self) -> &[T] {
+        // SAFETY: `push` has written these items.
+        unsafe { self.items[..self.length as usize].assume_init_ref() }
+    }
 }
 
 shared! {

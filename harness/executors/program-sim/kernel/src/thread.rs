@@ -51,6 +51,8 @@ shared! {
         pub call: Maybe<Call>,
         /// The result of the latest call that has completed.
         pub result: i64,
+        /// The result of [`call`](Self::call), if the shim has let Linux run it and then left it to the supervisor.
+        pub executed: Maybe<i64>,
         /// The registers of a thread that sleeps in the shim, in the order in which the shim saves them. `None` for a
         /// thread that ptrace has stopped.
         pub frame: Maybe<[u64; 10]>,
@@ -102,6 +104,8 @@ shared! {
         pub duty_cycle: Maybe<[Nanos; 2]>,
         /// The virtual time that calibration loops may still take.
         pub calibration_budget: Nanos,
+        /// Whether the process has opened or entered a directory of `/proc` or `/sys`, where relative paths may then lead.
+        pub browses_kernel_files: bool,
         pub(crate) table: Id<Table>,
     }
 }
@@ -128,9 +132,16 @@ impl Kernel {
     ) -> Result<ProcessId, Errno> {
         let calibration_budget = parent.map_or(0, |parent| self.processes[parent].calibration_budget);
         let table = self.inherit_table(parent.map(|parent| self.processes[parent].table), shares_table)?;
-        let process =
-            Process { pid, host, paused: false, group_stopped: false, duty_cycle: Nothing, calibration_budget, table };
-        let id = self.processes.insert(process);
+        let id = self.processes.insert(Process {
+            pid,
+            host,
+            paused: false,
+            group_stopped: false,
+            duty_cycle: Nothing,
+            calibration_budget,
+            browses_kernel_files: parent.is_some_and(|parent| self.processes[parent].browses_kernel_files),
+            table,
+        });
         self.allocated(id)
     }
 
@@ -148,6 +159,7 @@ impl Kernel {
             state: State::Held(Nothing),
             call: Nothing,
             result: 0,
+            executed: Nothing,
             frame: Nothing,
             signalled: false,
             cpu_time: 0,

@@ -143,7 +143,7 @@ impl Kernel {
         if thread.call.take().is_some_and(|call| is_transfer(call.number)) {
             thread.polls = 0;
         }
-        thread.wall_deadline = Nothing;
+        (thread.wall_deadline, thread.executed) = (Nothing, Nothing);
         let pinned = thread.pinned.take();
         self.clear_watches(id);
         if let Some(file) = pinned {

@@ -1,8 +1,8 @@
 //! Disks of simulated programs.
 //!
 //! A run with disk faults uses the same FUSE file system as a real run ([`duress_disk`]), served by untraced threads
-//! of the supervisor. Its requests take no virtual time. [`DiskSubsystem`] adds latency by parking calls before the
-//! kernel runs them: syncs and synchronous writes always, and other reads and writes while a disk is slow. It also
+//! of the supervisor. Its requests take no virtual time. [`DiskSubsystem`] adds latency by parking calls before Linux
+//! runs them: synchronous writes and the syncs of whole disks always, and other calls while a disk is slow. It also
 //! serves Linux AIO. [`VirtualDisks`] controls the disks from inside the simulation.
 
 mod aio;

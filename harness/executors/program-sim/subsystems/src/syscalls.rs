@@ -18,6 +18,7 @@ use std::rc::Rc;
 
 use duress_supervisor::{Context, Host, Subsystem};
 
+pub use files::follow_writes;
 pub use io::Io;
 pub(crate) use io::descriptor::{Descriptor, WOULD_BLOCK, socket_timeout, wait_for_file};
 pub use time::clocks::EPOCH_NS;

@@ -3,13 +3,10 @@
 use std::collections::BTreeMap;
 use std::mem::offset_of;
 
-use duress_kernel::shim;
+use duress_kernel::{SHIM_CALLS, shim};
 use duress_linux::seccomp::{self, ALLOW, Instruction, TRACE, action, and, load_low, skip_if_equal};
 
 use crate::Rule;
-
-/// The calls that the shim makes. They come first in the filter, which is a linear search.
-const SHIM_CALLS: [i64; 5] = [libc::SYS_futex, libc::SYS_tgkill, libc::SYS_close, libc::SYS_fcntl, libc::SYS_ioctl];
 
 /// The rules for each call number, each with the index of its subsystem, in the order of the subsystems.
 #[derive(Default)]
@@ -39,7 +36,8 @@ impl Rules {
 
     pub(crate) fn compile(&self) -> Vec<Instruction> {
         let mut calls: Vec<_> = self.0.iter().map(|(&number, rules)| (number, compile_call(number, rules))).collect();
-        calls.sort_by_key(|(number, _)| !SHIM_CALLS.contains(number));
+        // The filter is a linear search.
+        calls.sort_by_key(|(number, _)| SHIM_CALLS.iter().position(|call| call == number).unwrap_or(usize::MAX));
         seccomp::filter(action(libc::SECCOMP_RET_KILL_PROCESS), calls, TRACE)
     }
 }

@@ -23,7 +23,9 @@ mod sys;
 
 pub use config::{Config, End, Report};
 pub use context::{Context, HostClocks, Pause, is_simulator_memory};
-pub use duress_kernel::{Call, Errno, FileId, Host, Interrupt, Kernel, Nanos, Outcome, Pid, Plain, Tid, Wait, Wake};
+pub use duress_kernel::{
+    Access, Call, Errno, FileId, Host, Interrupt, Kernel, Nanos, Outcome, Pid, Plain, Tid, Wait, Wake,
+};
 use duress_linux::procfs;
 pub use names::syscall_name;
 pub use rule::Rule;

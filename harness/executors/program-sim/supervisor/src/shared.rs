@@ -4,16 +4,31 @@
 
 use std::io;
 use std::ops::{Deref, DerefMut};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use duress_kernel::{Kernel, shim};
 
-use crate::{Tid, sys};
+use crate::{Nanos, Tid, sys};
 
 /// The supervisor's mapping of the segment. It may be dereferenced only while no simulated thread runs.
 pub(crate) struct SharedKernel {
     pub segment: i32,
-    start: *mut u8,
+    attachment: Arc<Attachment>,
+}
+
+/// The start of an attached segment.
+struct Attachment(*mut u8);
+
+// SAFETY: other threads only read the time, and any thread may detach a segment.
+unsafe impl Send for Attachment {}
+// SAFETY: as for `Send`.
+unsafe impl Sync for Attachment {}
+
+impl Attachment {
+    fn kernel(&self) -> *mut Kernel {
+        self.0.wrapping_add(shim::KERNEL_OFFSET as usize).cast()
+    }
 }
 
 impl SharedKernel {
@@ -35,7 +50,7 @@ impl SharedKernel {
             libc::shmctl(segment, libc::IPC_RMID, std::ptr::null_mut());
             let start = start?.cast::<u8>();
             start.copy_from(shim::IMAGE.as_ptr(), shim::IMAGE.len());
-            (SharedKernel { segment, start }, executable.is_some())
+            (SharedKernel { segment, attachment: Arc::new(Attachment(start)) }, executable.is_some())
         };
         shared.is_shim_enabled = enables_shim && is_executable;
         shared.supervisor = [std::process::id() as i32, sys::own_tid()];
@@ -43,7 +58,14 @@ impl SharedKernel {
     }
 
     fn pointer(&self) -> *mut Kernel {
-        self.start.wrapping_add(shim::KERNEL_OFFSET as usize).cast()
+        self.attachment.kernel()
+    }
+
+    /// Reads the virtual time. It stands still while a program or the supervisor waits for the reader.
+    pub(crate) fn clock(&self) -> impl Fn() -> Nanos + Send + Sync + use<> {
+        let attachment = self.attachment.clone();
+        // SAFETY: the field is an aligned word, and no reference to the whole kernel is made.
+        move || unsafe { (&raw const (*attachment.kernel()).now).read_volatile() }
     }
 
     /// The thread that is running, or 0, and the number of stops so far. A thread may be running.
@@ -77,9 +99,9 @@ impl DerefMut for SharedKernel {
     }
 }
 
-impl Drop for SharedKernel {
+impl Drop for Attachment {
     fn drop(&mut self) {
         // SAFETY: nothing refers to the mapping any more.
-        unsafe { libc::shmdt(self.start.cast()) };
+        unsafe { libc::shmdt(self.0.cast()) };
     }
 }

@@ -1,7 +1,7 @@
 //! The interface between the supervisor and the code that simulates system calls.
 
 use crate::context::calls;
-use crate::{Call, Context, Errno, Nanos, Outcome, Pause, Pid, Rule, Tid};
+use crate::{Access, Call, Context, Errno, Nanos, Outcome, Pause, Pid, Rule, Tid};
 
 /// A simulated part of the kernel. All traced threads are stopped while a method runs.
 #[expect(unused_variables, reason = "the default methods name their parameters")]
@@ -16,6 +16,10 @@ pub trait Subsystem {
 
     /// Runs once, before the first process starts.
     fn start(&mut self, cx: &mut Context) {}
+
+    /// Reports the calls on stored files that the kernel has handled itself. Linux has finished them, and no other
+    /// method has run since the first.
+    fn accessed(&mut self, cx: &mut Context, accesses: &[Access]) {}
 
     /// Precedes each call that reaches the subsystems. Linux has finished the previous one.
     fn before_call(&mut self, cx: &mut Context, call: &Call) {}
@@ -58,8 +62,9 @@ pub trait Subsystem {
     /// Lets a debugger inspect the programs, after [`Context::report_pauses`].
     fn pause(&mut self, cx: &mut Context, pause: Pause) {}
 
-    /// An instruction raised a general protection fault, as a trapped `rdtsc` does. Returns whether it was emulated.
-    fn trap(&mut self, cx: &mut Context, tid: Tid) -> bool {
+    /// An instruction raised a general protection fault, as a trapped `rdtsc` does. `code` starts with the instruction.
+    /// Returns whether it was emulated.
+    fn trap(&mut self, cx: &mut Context, tid: Tid, code: &[u8]) -> bool {
         false
     }
 
@@ -69,7 +74,7 @@ pub trait Subsystem {
     }
 
     /// Fires due timers and catches up with the programs. Runs at the subsystems' deadlines, within 100 µs of a call
-    /// that Linux has run or that has changed a socket, and about every thousand stops.
+    /// that may have changed a socket or a foreign file, and about every thousand stops.
     fn settle(&mut self, cx: &mut Context) {}
 
     /// The simulation is over. The remaining processes are killed afterwards.

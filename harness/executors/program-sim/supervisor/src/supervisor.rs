@@ -2,7 +2,7 @@
 
 use std::io;
 
-use duress_kernel::{CLOCK_TRAP, Cause, MAX_HOSTS, Next, STOP_COST, SUSTAINABLE_RATE};
+use duress_kernel::{CLOCK_TRAP, Cause, MAX_HOSTS, Next, STOP_COST, SUSTAINABLE_RATE, is_status_call};
 use duress_program_sim_api::{Abort, AbortCause};
 
 use crate::context::run::Stop;
@@ -41,9 +41,10 @@ pub fn run(mut config: Config, mut subsystems: Vec<Box<dyn Subsystem>>) -> io::R
         supervisor.cx.kill(pid);
         return Err(io::Error::other(format!("cannot execute {}: {errno}", config.program.display())));
     }
-    switching::trap_rdtsc(true);
+    switching::share_traps(true);
     let end = supervisor.simulate();
-    switching::trap_rdtsc(false);
+    switching::share_traps(false);
+    supervisor.publish_accesses();
     supervisor.each(|subsystem, cx| subsystem.finish(cx));
     let cx = &mut supervisor.cx;
     // A subsystem may abort while it finishes.
@@ -57,6 +58,11 @@ pub fn run(mut config: Config, mut subsystems: Vec<Box<dyn Subsystem>>) -> io::R
 
 fn is_protection_fault(info: &sys::SignalInfo) -> bool {
     (info[0], info[2]) == (libc::SIGSEGV, libc::SI_KERNEL)
+}
+
+/// The first three bytes of the instruction at which a thread has stopped, or the two that end its mapping.
+fn instruction(cx: &Context, tid: Tid) -> Vec<u8> {
+    [3, 2].into_iter().find_map(|length| cx.read_vec(tid, cx.registers(tid).rip, length).ok()).unwrap_or_default()
 }
 
 struct Supervisor {
@@ -117,6 +123,8 @@ impl Supervisor {
 
     fn settle(&mut self) {
         self.cx.kernel.begin_settling();
+        switching::share_traps(true);
+        self.publish_accesses();
         self.check_limits();
         self.cx.close_files();
         self.each(|subsystem, cx| subsystem.settle(cx));
@@ -162,8 +170,17 @@ impl Supervisor {
         self.cx.abort(format!("all threads are blocked without a timeout{}", example.unwrap_or_default()));
     }
 
+    fn publish_accesses(&mut self) {
+        if !self.cx.kernel.storage.journal().is_empty() {
+            let accesses = self.cx.kernel.storage.journal().to_vec();
+            self.cx.kernel.storage.clear_journal();
+            self.each(|subsystem, cx| subsystem.accessed(cx, &accesses));
+        }
+    }
+
     fn publish_events(&mut self) {
         while let Some(&event) = self.cx.events.front() {
+            self.publish_accesses();
             self.each(|subsystem, cx| match event {
                 Event::Fork { parent, child } => subsystem.fork(cx, parent, child),
                 Event::Exec(pid) => subsystem.exec(cx, pid),
@@ -209,8 +226,9 @@ impl Supervisor {
             }
             Stop::Signal(signal) => {
                 let info = sys::signal_info(tid);
-                if is_protection_fault(&info) && self.subsystems.iter_mut().any(|subsystem| subsystem.trap(cx, tid)) {
-                    let reads_clock = cx.get(tid, registers.rip) != Ok(CPUID);
+                let code = if is_protection_fault(&info) { instruction(cx, tid) } else { Vec::new() };
+                if self.subsystems.iter_mut().any(|subsystem| subsystem.trap(cx, tid, &code)) {
+                    let reads_clock = !code.starts_with(&CPUID);
                     cx.record_stop(
                         tid,
                         if reads_clock { Cause::Call(CLOCK_TRAP) } else { Cause::Signal(signal) },
@@ -258,7 +276,12 @@ impl Supervisor {
 
     fn dispatch(&mut self, call: &Call) -> Result<(), Errno> {
         let (outcome, handler) = match self.cx.dispatch_to_kernel(call) {
-            Ok(Outcome::Next) => self.dispatch_to_subsystems(call),
+            Ok(Outcome::Next) => {
+                if is_status_call(call.number) {
+                    self.cx.count_call_site(call);
+                }
+                self.dispatch_to_subsystems(call)
+            }
             outcome => {
                 self.cx.count_call_site(call);
                 (outcome, None)
@@ -279,12 +302,10 @@ impl Supervisor {
 
     /// Also returns the index of the subsystem that has decided.
     fn dispatch_to_subsystems(&mut self, call: &Call) -> (Result<Outcome, Errno>, Option<usize>) {
+        self.publish_accesses();
         self.each(|subsystem, cx| subsystem.before_call(cx, call));
         if call.number == CONTROL_CALL {
-            // A subsystem may start threads, which would inherit the trap.
-            switching::trap_rdtsc(false);
             let outcome = control::answer(&mut self.cx, &mut self.subsystems, call);
-            switching::trap_rdtsc(true);
             self.cx.kernel.disturb();
             return (outcome, None);
         }
@@ -294,7 +315,9 @@ impl Supervisor {
         let mut decisions = handlers.map(|index| (self.subsystems[index].syscall(&mut self.cx, call), Some(index)));
         let decision = decisions.find(|(outcome, _)| !matches!(outcome, Ok(Outcome::Next)));
         self.cx.first_argument.take();
-        if self.cx.has_executed || matches!(decision, None | Some((Ok(Outcome::Native), _))) {
+        if calls::STORAGE_CALLS.contains(&call.number) {
+            self.cx.kernel.disturb_storage();
+        } else if self.cx.has_executed || matches!(decision, None | Some((Ok(Outcome::Native), _))) {
             self.cx.kernel.disturb();
         }
         decision.unwrap_or_else(|| match self.rules.refusal(call.number) {

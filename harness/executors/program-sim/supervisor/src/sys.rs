@@ -7,7 +7,7 @@
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
 use std::time::Duration;
 
-use duress_kernel::{Plain, zeroed};
+use duress_kernel::{Inode, Plain, zeroed};
 use duress_linux::ptrace;
 pub(crate) use duress_linux::ptrace::{Resume, Status, event_thread, interrupt, poke, resume, seize};
 
@@ -186,6 +186,13 @@ pub struct Identity {
     pub kind: u32,
     /// The major and minor number of a device file.
     pub special: (u32, u32),
+}
+
+impl Identity {
+    /// The device and inode numbers, as the kernel stores them.
+    pub fn inode(&self) -> Inode {
+        Inode { device: self.id.0, number: self.id.1 }
+    }
 }
 
 /// Identifies a file without asking its file system, which may be a volume with injected faults.

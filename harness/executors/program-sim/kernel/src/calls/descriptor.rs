@@ -5,13 +5,18 @@ use crate::{Call, Errno, Kernel, Kind, Machine, Outcome};
 
 impl Kernel {
     pub(super) fn close(&mut self, machine: &impl Machine, call: &Call) -> Result<Outcome, Errno> {
-        if let Some(id) = self.file_of(call) {
+        let file = self.file_of(call);
+        let is_stored = file.is_some_and(|id| self.files[id].stored.is_some());
+        if let Some(id) = file {
             if self.files[id].is_supervised() && self.files[id].has_one_holder() {
                 machine.require_supervisor()?;
             }
             self.install(self.threads[call.thread].process, call.args[0] as i32, None)?;
         }
-        self.disturb();
+        match is_stored {
+            true => self.disturb_storage(),
+            false => self.disturb(),
+        }
         Ok(Outcome::Native)
     }
 

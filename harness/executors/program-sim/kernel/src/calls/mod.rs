@@ -3,13 +3,18 @@
 //! A handler may be [deferred](Errno::DEFERRED) or return [`Outcome::Next`] in the shim, and then runs again in the
 //! supervisor. Until that point it must make no change that a second run would notice.
 
+mod aio;
 mod descriptor;
 mod epoll;
 mod futex;
+mod lookup;
 mod poll;
 mod sleep;
+mod stored;
 mod transfer;
 
+pub use aio::{AioEvent, AioRing};
+pub use lookup::{is_status_call, may_enter_kernel_files};
 pub use transfer::message_flags;
 
 use crate::abi::*;
@@ -17,9 +22,16 @@ use crate::{Call, Errno, Kernel, Machine, Outcome};
 
 /// The calls that [`Kernel::dispatch`] handles.
 #[rustfmt::skip]
-pub const CALLS: [i64; 23] = [
+pub const CALLS: [i64; 35] = [
     READ, WRITE, FUTEX, EPOLL_PWAIT, EPOLL_WAIT, NANOSLEEP, RECVFROM, SENDTO, EPOLL_CTL, CLOSE, WRITEV, READV, POLL,
     SCHED_YIELD, CLOCK_NANOSLEEP, RECVMSG, SENDMSG, PPOLL, SELECT, PSELECT6, EPOLL_PWAIT2, ACCEPT, ACCEPT4,
+    PREAD64, PWRITE64, PREADV, PWRITEV, FSYNC, FDATASYNC, OPENAT, NEWFSTATAT, STATX, STAT, LSTAT, IO_GETEVENTS,
+];
+/// The calls that the shim makes, the most frequent first. The seccomp filter must let those pass.
+#[rustfmt::skip]
+pub const SHIM_CALLS: [i64; 21] = [
+    FUTEX, TGKILL, WRITE, READ, PREAD64, PWRITE64, CLOSE, FSYNC, FDATASYNC, STATX, FCNTL, OPENAT, NEWFSTATAT, READLINK,
+    WRITEV, READV, PWRITEV, PREADV, IOCTL, STAT, LSTAT,
 ];
 /// The calls that it handles if their second argument has the given value.
 pub const COMMANDS: [(i64, u32); 3] = [(FCNTL, F_SETFL), (IOCTL, FIONBIO), (IOCTL, FIONREAD)];
@@ -34,8 +46,14 @@ impl Kernel {
     pub fn dispatch(&mut self, machine: &mut impl Machine, call: &Call) -> Result<Outcome, Errno> {
         match call.number {
             RECVFROM | RECVMSG | ACCEPT | ACCEPT4 if self.is_drained(call) => Err(EAGAIN),
-            READ | READV | RECVFROM | RECVMSG => self.receive(machine, call),
-            WRITE | WRITEV | SENDTO | SENDMSG => self.send(machine, call),
+            RECVFROM | RECVMSG => self.receive(machine, call),
+            SENDTO | SENDMSG => self.send(machine, call),
+            READ | READV | PREAD64 | PREADV | WRITE | WRITEV | PWRITE64 | PWRITEV | FSYNC | FDATASYNC => {
+                self.access(machine, call)
+            }
+            OPENAT => Ok(self.open(machine, call)),
+            STAT | LSTAT | NEWFSTATAT | STATX => self.status(machine, call),
+            IO_GETEVENTS => self.aio_events(machine, call),
             FUTEX => self.futex(machine, call),
             EPOLL_WAIT | EPOLL_PWAIT | EPOLL_PWAIT2 => self.epoll_wait(machine, call),
             EPOLL_CTL => self.epoll_control(machine, call),

@@ -23,25 +23,25 @@ pub fn message_flags(call: &Call) -> Option<i32> {
 
 /// The data of a call.
 #[derive(Clone, Copy)]
-struct Buffers {
+pub(super) struct Buffers {
     /// The address of the only buffer, or of an array of `iovec`.
     address: u64,
     /// The length of that array.
     count: Option<u64>,
     /// The total number of bytes.
-    length: usize,
+    pub(super) length: usize,
     /// Whether the call has a socket address or control messages.
     has_extras: bool,
 }
 
 impl Buffers {
     /// Returns `None` if Linux would refuse the lengths.
-    fn of(machine: &impl Machine, call: &Call) -> Result<Option<Buffers>, Errno> {
+    pub(super) fn of(machine: &impl Machine, call: &Call) -> Result<Option<Buffers>, Errno> {
         let [_, address, length, _, name, _] = call.args;
         let (address, count, has_extras) = match call.number {
-            READ | WRITE => (address, None, false),
+            READ | WRITE | PREAD64 | PWRITE64 => (address, None, false),
             RECVFROM | SENDTO => (address, None, name != 0),
-            READV | WRITEV => (address, Some(length), false),
+            READV | WRITEV | PREADV | PWRITEV => (address, Some(length), false),
             _ => {
                 let [name, _, vector, count, _, control_length] = machine.get::<[u64; 6]>(address)?;
                 (vector, Some(count), name != 0 || control_length != 0)

@@ -2,7 +2,7 @@
 //!
 //! Every descriptor is also a real one, so Linux numbers, inherits and closes descriptors as usual. For a simulated
 //! file, the real one is a placeholder that carries no data. A table has entries only for simulated files and for those
-//! real ones that a program has used in a blocking call.
+//! real ones that a program has read, written or polled.
 
 mod queue;
 mod table;
@@ -18,13 +18,15 @@ use crate::Maybe::{self, Just, Nothing};
 use crate::abi::{POLLIN, POLLOUT, POLLWRBAND, READABLE, WRITABLE};
 use crate::shared::shared;
 use crate::slab::Id;
-use crate::{Errno, FileId, Kernel, Machine, Nanos};
+use crate::{Errno, FileId, Kernel, Machine, Nanos, Stored};
 
 shared! {
     /// An open file description.
     pub struct File {
         /// The behaviour of the file.
         pub kind: Kind,
+        /// Present if the file is a regular one or a directory.
+        pub stored: Maybe<Stored>,
         /// `O_NONBLOCK`, for a simulated file.
         pub is_nonblocking: bool,
         /// Whether the file may have `O_ASYNC`. Changes of its flags then need the supervisor.
@@ -173,6 +175,7 @@ impl Kernel {
     pub fn create_file(&mut self, kind: Kind, is_nonblocking: bool) -> Result<FileId, Errno> {
         let id = self.files.insert(File {
             kind,
+            stored: Nothing,
             is_nonblocking,
             is_asynchronous: false,
             receive_timeout: Nothing,

@@ -7,6 +7,8 @@
 //! threads.
 
 #[cfg(shim)]
+mod local;
+#[cfg(shim)]
 mod runtime;
 
 use crate::Kernel;

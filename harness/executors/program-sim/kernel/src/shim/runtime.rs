@@ -5,9 +5,10 @@ use core::mem::offset_of;
 use core::ptr::null;
 use core::sync::atomic::{AtomicU32, Ordering};
 
+use super::local::{Local, execute};
 use super::{BASE, COPY, COPY_FAULT, DOORBELL, ENTRY, KERNEL_OFFSET};
 use crate::Maybe::Just;
-use crate::{Call, Errno, Kernel, Machine, Next, Outcome, ThreadId};
+use crate::{Errno, Kernel, Next, Outcome, ThreadId};
 
 global_asm!(
     include_str!("entry.s"),
@@ -22,40 +23,12 @@ global_asm!(
     run = sym run,
 );
 
-unsafe extern "C" {
-    /// Returns 0 or an error number.
-    fn shim_copy(destination: u64, source: u64, length: usize) -> i32;
-}
-
 /// The registers that the entry code saves. The first six are the arguments of the call.
 type Frame = [u64; 10];
 const RAX: usize = 6;
 /// The address of the stub's `syscall` instruction.
 const RCX: usize = 7;
 const RSP: usize = 9;
-
-/// The memory of the process in which the shim runs.
-struct Local;
-
-impl Local {
-    fn copy(destination: u64, source: u64, length: usize) -> Result<(), Errno> {
-        // SAFETY: one range is a slice. If the other is not mapped, the supervisor skips the faulting instruction.
-        match unsafe { shim_copy(destination, source, length) } {
-            0 => Ok(()),
-            errno => Err(Errno(errno)),
-        }
-    }
-}
-
-impl Machine for Local {
-    fn read(&self, address: u64, buffer: &mut [u8]) -> Result<(), Errno> {
-        Local::copy(buffer.as_mut_ptr() as u64, address, buffer.len())
-    }
-
-    fn write(&self, address: u64, bytes: &[u8]) -> Result<(), Errno> {
-        Local::copy(address, bytes.as_ptr() as u64, bytes.len())
-    }
-}
 
 /// The futex words of the thread that goes to sleep and of the one to wake. Without the first, the thread returns to
 /// its stub. Without the second, it wakes the supervisor.
@@ -126,16 +99,6 @@ fn hand_over(kernel: &mut Kernel, id: ThreadId, frame: &Frame, next: Next) -> Ha
         }
         _ => HandOver(own, null()),
     }
-}
-
-/// Lets Linux run a call with up to three arguments.
-fn execute(call: &Call) -> i64 {
-    let ([rdi, rsi, rdx, ..], mut rax) = (call.args, call.number);
-    // SAFETY: the program has made this call itself.
-    unsafe {
-        asm!("syscall", inout("rax") rax, in("rdi") rdi, in("rsi") rsi, in("rdx") rdx, out("rcx") _, out("r11") _)
-    };
-    rax
 }
 
 /// The supervisor takes a fault in the shim as a corrupted kernel.

@@ -10,14 +10,16 @@ mod ring;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::take;
+use std::ops::Range;
 
 use duress_deploy_api::Error;
 use duress_disk::{FuseDisk, InterruptedWrite, Latency};
+use duress_kernel::{AioRing, SYNC_LATENCY};
 use duress_supervisor::{Call, Context, Errno, Host, Interrupt, Nanos, Outcome, Pid, Tid, Wait};
 
 use self::request::Request;
-use self::ring::Ring;
-use crate::disk::mount::{DIRECT_LATENCY, Mount, Mounts, SYNC_LATENCY, draw_latency, mount_of};
+use self::ring::Memory;
+use crate::disk::mount::{Mount, Mounts, mount_of};
 
 const SYS_IO_PGETEVENTS: i64 = 333;
 pub(super) const CALLS: [i64; 6] = [
@@ -31,6 +33,13 @@ pub(super) const CALLS: [i64; 6] = [
 /// The number of events that the contexts of one host may ask for: `fs.aio-max-nr`.
 const MAX_EVENTS: u64 = 1 << 20;
 
+/// The duration of an asynchronous read or write on a healthy disk.
+const DIRECT_LATENCY: Range<Nanos> = 100_000..300_000;
+
+fn draw_latency(cx: &mut Context, host: Host, range: Range<Nanos>) -> Nanos {
+    range.start + cx.random("sync", host.into()) % (range.end - range.start)
+}
+
 /// A process and the address of a ring, which is the program's `aio_context_t`.
 type QueueId = (Pid, u64);
 
@@ -38,7 +47,6 @@ type QueueId = (Pid, u64);
 #[derive(Debug)]
 struct Queue {
     host: Host,
-    ring: Ring,
     /// The argument of `io_setup`.
     reserved: u64,
     in_flight: u32,
@@ -120,7 +128,7 @@ impl Aio {
             let Pending { queue: id, request, .. } = entry.remove();
             let Some(queue) = self.queues.get_mut(&id) else { continue };
             queue.in_flight -= 1;
-            request.complete(cx, id.0, &mut queue.ring);
+            request.complete(cx, id.0, id.1);
             self.wake(cx, id);
         }
     }
@@ -142,22 +150,24 @@ impl Aio {
         if used + reserved > MAX_EVENTS {
             return Err(Errno(libc::EAGAIN));
         }
-        let ring = Ring::map(cx, call.tid, reserved)?;
-        cx.put(call.tid, output, &ring.address)?;
-        let id = (call.pid, ring.address);
-        self.queues.insert(id, Queue { host: call.host, ring, reserved, in_flight: 0, is_closing: false });
+        let address = ring::map(cx, call, reserved)?;
+        cx.put(call.tid, output, &address)?;
+        self.queues.insert((call.pid, address), Queue { host: call.host, reserved, in_flight: 0, is_closing: false });
         Ok(Outcome::Return(0))
     }
 
     fn destroy(&mut self, cx: &mut Context, call: &Call, id: QueueId) -> Result<Outcome, Errno> {
         if call.woken.is_none() {
             self.open_queue(id)?.is_closing = true;
+            // A ring that the program has unmapped is of no use to the kernel either.
+            let _ = AioRing::disown(&Memory(cx, call.tid), id.1);
             self.wake(cx, id);
         }
         if self.queues.get(&id).is_some_and(|queue| queue.in_flight > 0) {
             return Ok(Outcome::Park(Wait { interrupt: Interrupt::Never, ..Wait::default() }));
         }
-        self.queues.remove(&id).ok_or(Errno(libc::EINVAL))?.ring.unmap(cx, call.tid).map(|()| Outcome::Return(0))
+        let queue = self.queues.remove(&id).ok_or(Errno(libc::EINVAL))?;
+        ring::unmap(cx, call.tid, id.1, queue.reserved).map(|()| Outcome::Return(0))
     }
 
     /// The progress of a parked call is the number of submitted requests.
@@ -190,7 +200,7 @@ impl Aio {
     /// Reads a request of `io_submit`, and reserves room for its event.
     fn admit(&mut self, cx: &mut Context, call: &Call, id: QueueId, index: u64) -> Result<Request, Errno> {
         let queue = self.open_queue(id)?;
-        if queue.in_flight + queue.ring.unread(cx, call.tid)? >= queue.ring.capacity() {
+        if u64::from(queue.in_flight) >= AioRing::load(&Memory(cx, call.tid), id.1)?.room() {
             return Err(Errno(libc::EAGAIN));
         }
         let request = Request::read(cx, call, index)?;
@@ -216,7 +226,7 @@ impl Aio {
             latency = mount.rule_latency(Some(request.file.1))?;
             added = mount.added_latency(&mut latency);
             if added > 0 {
-                mount.worker.run(FuseDisk::count_slowed)?;
+                mount.worker.query(FuseDisk::count_slowed)?;
             }
         }
         let submitter = (!request.is_asynchronous).then_some(call.tid);
@@ -226,7 +236,7 @@ impl Aio {
         Ok(())
     }
 
-    /// `io_getevents` and `io_pgetevents`.
+    /// `io_pgetevents`, and the calls of `io_getevents` that the kernel has passed on.
     fn get_events(&mut self, cx: &mut Context, call: &Call, id: QueueId) -> Result<Outcome, Errno> {
         let [_, min, max, output, timeout, signals] = call.args;
         let deadline = (timeout != 0).then(|| cx.read_timespec(call.tid, timeout)).transpose()?;
@@ -236,8 +246,9 @@ impl Aio {
         if (min as i64) < 0 || min as i64 > max as i64 || mask != 0 && mask_size != 8 {
             return Err(Errno(libc::EINVAL));
         }
-        let ring = &self.open_queue(id)?.ring;
-        if u64::from(ring.unread(cx, call.tid)?) < min && deadline.is_none_or(|deadline| cx.now() < deadline) {
+        self.open_queue(id)?;
+        let ring = AioRing::load(&Memory(cx, call.tid), id.1)?;
+        if ring.unread() < min && deadline.is_none_or(|deadline| cx.now() < deadline) {
             return Ok(Outcome::Park(Wait {
                 deadline: deadline.into(),
                 mask,
@@ -245,6 +256,6 @@ impl Aio {
                 ..Wait::default()
             }));
         }
-        ring.take(cx, call.tid, max, output).map(|count| Outcome::Return(count.into()))
+        ring.take(&Memory(cx, call.tid), max, output)
     }
 }

@@ -1,20 +1,14 @@
 //! A mounted disk, and the time that its requests take.
 
 use std::collections::BTreeMap;
-use std::ops::Range;
 use std::time::Duration;
 
 use duress_deploy_api::Error;
 use duress_deploy_api::disks::DiskRule;
 use duress_disk::{Latency, OutsideFiles};
-use duress_supervisor::{Context, Host, Nanos};
+use duress_supervisor::{Host, Nanos};
 
 use crate::disk::worker::Worker;
-
-/// The duration of a sync on a healthy disk.
-pub(super) const SYNC_LATENCY: Range<Nanos> = 500_000..2_000_000;
-/// The duration of an asynchronous read or write on a healthy disk.
-pub(super) const DIRECT_LATENCY: Range<Nanos> = 100_000..300_000;
 
 pub(super) type Mounts = BTreeMap<Host, Mount>;
 
@@ -53,8 +47,4 @@ impl Mount {
 
 pub(super) fn mount_of(mounts: &Mounts, device: u64) -> Option<&Mount> {
     mounts.values().find(|mount| mount.device == device)
-}
-
-pub(super) fn draw_latency(cx: &mut Context, host: Host, range: Range<Nanos>) -> Nanos {
-    range.start + cx.random("sync", host.into()) % (range.end - range.start)
 }

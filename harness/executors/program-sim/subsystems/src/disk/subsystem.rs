@@ -14,7 +14,7 @@ use nix::sys::stat::stat;
 
 use crate::disk::aio::{self, Aio};
 use crate::disk::in_flight::{capture, write_flags};
-use crate::disk::mount::{Mount, Mounts, SYNC_LATENCY, draw_latency, mount_of};
+use crate::disk::mount::{Mount, Mounts, mount_of};
 use crate::disk::protocol::{Operation, Reply, Request, SUBSYSTEM};
 use crate::disk::worker::Worker;
 use crate::syscalls::identity;
@@ -29,7 +29,6 @@ const WRITES: [i64; 5] = [libc::SYS_write, libc::SYS_writev, libc::SYS_pwrite64,
 /// Disk latency and disk faults in virtual time. It must precede the subsystems that complete reads and writes.
 #[derive(Debug, Default)]
 pub struct DiskSubsystem {
-    clock: VirtualClock,
     mounts: Mounts,
     aio: Aio,
     /// The threads that wait for a slow disk, with the delays that rules gave their calls.
@@ -76,7 +75,7 @@ impl DiskSubsystem {
             return Ok(0);
         }
         if !is_counted {
-            mount.worker.run(FuseDisk::count_slowed)?;
+            mount.worker.query(FuseDisk::count_slowed)?;
         }
         self.slowed.insert(call.tid, latency);
         Ok(added)
@@ -84,11 +83,7 @@ impl DiskSubsystem {
 
     /// Parks a call until its latency has passed. Until then it has no effect, unless a power loss tears it.
     fn delay(&mut self, cx: &mut Context, call: &Call, is_sync: bool) -> Result<Outcome, Error> {
-        let base = match call.woken.get() {
-            _ if !is_sync || call.pid == cx.controller() => 0,
-            None => draw_latency(cx, call.host, SYNC_LATENCY),
-            Some(_) => call.progress,
-        };
+        let base = if is_sync { cx.kernel().sync_latency(call) } else { 0 };
         let added = self.fault_latency(cx, call)?;
         let done = (call.started + base).saturating_add(added);
         if cx.now() < done {
@@ -101,7 +96,8 @@ impl DiskSubsystem {
             return Ok(Outcome::Park(Wait {
                 deadline: Just(done),
                 interrupt: Interrupt::Never,
-                progress: base,
+                // The kernel then passes the call on again, even if the disk is healthy by then.
+                progress: 1,
                 ..Wait::default()
             }));
         }
@@ -138,7 +134,7 @@ impl DiskSubsystem {
     fn serve(&mut self, cx: &mut Context, (host, operation): Request) -> Reply {
         match (self.mounts.get_mut(&host), &operation) {
             (None, Operation::Mount(directory)) => {
-                let worker = Worker::mount(directory, self.clock.clone())?;
+                let worker = Worker::mount(directory, VirtualClock::new(cx.clock()))?;
                 let device = stat(directory).map_err(Error::failed)?.st_dev;
                 self.mounts.insert(
                     host,
@@ -156,6 +152,7 @@ impl DiskSubsystem {
             (None, _) => Err(Error::failed("the host has no disk")),
             (Some(mount), Operation::WatchOutsideFiles) => {
                 mount.outside.restart();
+                cx.kernel_mut().storage.inspects_opens |= mount.outside.has_inherited_files();
                 Ok(serde_json::Value::Null)
             }
             (Some(mount), Operation::OutsideState) => Ok(mount.outside.read_back().into()),
@@ -170,7 +167,10 @@ impl DiskSubsystem {
                 self.slowed.retain(|tid, _| cx.pid(*tid).is_some());
                 self.slowed.keys().for_each(|tid| cx.wake(*tid));
                 self.aio.faults_changed(mount);
-                mount.worker.apply(operation)
+                let reply = mount.worker.apply(operation);
+                let slow = self.mounts.values().filter(|mount| mount.is_slow());
+                cx.kernel_mut().storage.set_slow_devices(slow.map(|mount| mount.device));
+                reply
             }
             (Some(mount), _) => mount.worker.apply(operation),
         }
@@ -200,18 +200,13 @@ impl Subsystem for DiskSubsystem {
             number if SYNCS.contains(&number) => true,
             number if READS.contains(&number) && is_regular() => false,
             number if WRITES.contains(&number) && is_regular() => write_flags(cx, call) & libc::O_DSYNC != 0,
-            number if aio::CALLS.contains(&number) => {
-                self.clock.set(cx.now());
-                return self.aio.syscall(cx, call, &self.mounts);
-            }
+            number if aio::CALLS.contains(&number) => return self.aio.syscall(cx, call, &self.mounts),
             _ => return Ok(Outcome::Next),
         };
-        self.clock.set(cx.now());
         Ok(self.delay(cx, call, is_sync).unwrap_or_else(|error| cx.unsupported(call, &error.to_string())))
     }
 
     fn control(&mut self, cx: &mut Context, _: Tid, request: &[u8]) -> Result<Vec<u8>, Errno> {
-        self.clock.set(cx.now());
         control::serve(request, |request| self.serve(cx, request))
     }
 
@@ -224,7 +219,6 @@ impl Subsystem for DiskSubsystem {
     }
 
     fn exit(&mut self, cx: &mut Context, pid: Pid, _: i32) {
-        self.clock.set(cx.now());
         for (device, write) in self.forget(cx, pid) {
             let passed =
                 mount_of(&self.mounts, device).map(|mount| mount.worker.run(|disk| disk.interrupt_write(write)));
@@ -239,7 +233,6 @@ impl Subsystem for DiskSubsystem {
     }
 
     fn settle(&mut self, cx: &mut Context) {
-        self.clock.set(cx.now());
         self.aio.complete_due(cx);
         self.mounts.values_mut().for_each(|mount| mount.outside.sample(Duration::from_nanos(cx.now())));
         if cx.now() < self.next_writeback {
@@ -253,8 +246,7 @@ impl Subsystem for DiskSubsystem {
         }
     }
 
-    fn before_call(&mut self, cx: &mut Context, call: &Call) {
-        self.clock.set(cx.now());
+    fn before_call(&mut self, _: &mut Context, call: &Call) {
         if let Some(Mount { outside, .. }) = self.mounts.get_mut(&call.host) {
             outside.observe(call.tid, call.number, call.args);
         }

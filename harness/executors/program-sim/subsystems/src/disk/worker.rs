@@ -5,12 +5,13 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{self, Sender};
+use std::sync::{Arc, Weak};
 use std::thread;
 
 use duress_core::seed::Seed;
 use duress_deploy_api::Error;
 use duress_disk::{FuseDisk, VirtualClock, on_isolated_thread};
-use nix::sys::signal::SigSet;
+use nix::sys::signal::{SigSet, Signal};
 use nix::sys::statfs::statfs;
 use serde::Serialize;
 
@@ -23,6 +24,8 @@ type Job = Box<dyn FnOnce(&FuseDisk) + Send>;
 pub(crate) struct Worker {
     directory: PathBuf,
     jobs: Sender<Job>,
+    /// The thread keeps the disk alive until `jobs` is dropped.
+    disk: Weak<FuseDisk>,
 }
 
 impl Worker {
@@ -30,16 +33,23 @@ impl Worker {
         let ((jobs, queue), (report, mounted)) = (mpsc::channel::<Job>(), mpsc::channel());
         let path = directory.to_owned();
         let serve = move || {
-            let disk = FuseDisk::mount_simulated(&path, clock);
-            if let (Ok(()), Ok(disk)) = (report.send(disk.as_ref().map(drop).map_err(Error::failed)), disk) {
+            let disk = FuseDisk::mount_simulated(&path, clock).map(Arc::new);
+            if let (Ok(()), Ok(disk)) = (report.send(disk.as_ref().map(Arc::downgrade).map_err(Error::failed)), disk) {
                 queue.into_iter().for_each(|job| job(&disk));
             }
         };
-        // Signals to the supervisor are meant for its main thread.
-        let start = || SigSet::all().thread_block().map(|()| on_isolated_thread(serve));
+        // Signals to the supervisor are meant for its main thread, except for the faults of trapped instructions.
+        let mut blocked = SigSet::all();
+        blocked.remove(Signal::SIGSEGV);
+        let start = move || blocked.thread_block().map(|()| on_isolated_thread(serve));
         thread::Builder::new().name("disk control".into()).spawn(start).map_err(Error::failed)?;
-        mounted.recv().map_err(|_| ended())??;
-        Ok(Self { directory: directory.into(), jobs })
+        Ok(Self { directory: directory.into(), jobs, disk: mounted.recv().map_err(|_| ended())?? })
+    }
+
+    /// Like [`run`](Self::run), on the calling thread, for a method that uses no descriptor.
+    pub(crate) fn query<T>(&self, method: impl FnOnce(&FuseDisk) -> T) -> Result<T, Error> {
+        statfs(&self.directory).map_err(Error::failed)?;
+        self.disk.upgrade().map(|disk| method(&disk)).ok_or_else(ended)
     }
 
     /// Runs `job` once the disk has handled all queued requests of the kernel, and waits for the result.
@@ -51,7 +61,8 @@ impl Worker {
     }
 
     pub(crate) fn apply(&self, operation: Operation) -> Reply {
-        self.run(move |disk| match operation {
+        let is_query = matches!(operation, Operation::Counters | Operation::Modifications | Operation::RuleReports);
+        let apply = move |disk: &FuseDisk| match operation {
             Operation::Mount(_) => Err(Error::failed("the host already has a disk")),
             Operation::TakeProbeDelay | Operation::WatchOutsideFiles | Operation::OutsideState => {
                 Err(Error::failed("only the subsystem sees the programs' calls"))
@@ -70,7 +81,8 @@ impl Worker {
             Operation::Durable(path) => encode(&disk.durable(&path).map_err(Error::failed)?),
             Operation::ChangeData(path, change) => encode(&disk.change_data(&path, &change).map_err(Error::failed)?),
             Operation::Unmount => encode(&disk.unmount().map_err(Error::failed)?),
-        })?
+        };
+        if is_query { self.query(apply)? } else { self.run(apply)? }
     }
 }
 

@@ -64,8 +64,16 @@ pub(crate) type FileId = (u64, u64);
 
 /// The file behind a descriptor argument. The supervisor knows it for every read and write.
 pub(crate) fn of_argument(cx: &Context, call: &Call, index: usize) -> Result<Identity, Errno> {
-    let known = cx.kernel().lookup(cx.kernel().thread(call.thread).process, call.args[index] as i32);
-    known.and_then(|file| cx.identity(file)).map_or_else(|| of_file(&*cx.borrow_argument(call, index)?), Ok)
+    known(cx, call, call.args[index] as i32).map_or_else(|| of_file(&*cx.borrow_argument(call, index)?), Ok)
+}
+
+/// The file behind any descriptor of the caller.
+pub(crate) fn of_descriptor(cx: &Context, call: &Call, fd: i32) -> Result<Identity, Errno> {
+    known(cx, call, fd).map_or_else(|| of_file(&cx.borrow(call.tid, fd)?), Ok)
+}
+
+fn known(cx: &Context, call: &Call, fd: i32) -> Option<Identity> {
+    cx.identity(cx.lookup(call.tid, fd)?)
 }
 
 /// The file behind a borrowed descriptor.

@@ -41,7 +41,7 @@ pub(crate) struct Priority {
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Transfers {
     pub(crate) calls: u64,
-    /// The bytes that calls with a single buffer have asked for.
+    /// The bytes that the calls have asked for. A vector counts only if the kernel has handled its call.
     pub(crate) bytes: u64,
 }
 
@@ -54,8 +54,6 @@ pub(crate) struct Process {
     /// The soft and hard values of [`LIMITS`].
     pub(crate) limits: [[u64; 2]; 3],
     pub(crate) has_set_groups: bool,
-    /// Whether the process has opened or entered a directory of `/proc` or `/sys`, where relative paths may then lead.
-    pub(crate) browses_kernel_files: bool,
     pub(crate) reads: Transfers,
     pub(crate) writes: Transfers,
     priorities: BTreeMap<Tid, Priority>,
@@ -84,7 +82,6 @@ impl Processes {
             owner: [0; 2],
             limits: LIMITS.map(|limit| [limit.initial; 2]),
             has_set_groups: false,
-            browses_kernel_files: false,
             reads: Transfers::default(),
             writes: Transfers::default(),
             priorities: BTreeMap::new(),

@@ -27,7 +27,12 @@ impl Context {
 
     /// The nanoseconds on a host's wall clock.
     pub fn wall_clock(&self, host: Host) -> u64 {
-        self.clocks.as_ref().map_or(duress_kernel::EPOCH_NS + self.now(), |clocks| clocks.wall_clock(host, self.now()))
+        self.wall_clock_at(host, self.now())
+    }
+
+    /// The nanoseconds on a host's wall clock at an instant since its clocks were last changed.
+    pub fn wall_clock_at(&self, host: Host, instant: Nanos) -> u64 {
+        self.clocks.as_ref().map_or(duress_kernel::EPOCH_NS + instant, |clocks| clocks.wall_clock(host, instant))
     }
 
     /// The deadline of a call's relative timeout, which no skew affects.

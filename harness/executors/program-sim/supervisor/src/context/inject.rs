@@ -34,9 +34,10 @@ impl Context {
         result.unwrap_or_else(|errno| (-errno.0).into())
     }
 
-    /// [Executes](Self::execute) a call unchanged.
+    /// [Executes](Self::execute) a call unchanged, unless the shim has done so.
     pub fn execute_call(&mut self, call: &Call) -> i64 {
-        self.execute(call.tid, call.number, call.args)
+        let executed = self.kernel.thread_mut(call.thread).executed.take();
+        executed.unwrap_or_else(|| self.execute(call.tid, call.number, call.args))
     }
 
     /// Lets a thread run a call up to its exit or its first ptrace event.

@@ -1,6 +1,8 @@
 //! Runs the kernel's handlers in the supervisor, where nothing has to be deferred.
 
+use std::io::Read;
 use std::os::fd::OwnedFd;
+use std::os::unix::ffi::OsStrExt;
 
 use duress_kernel::{FutexKey, Kernel, Machine};
 use duress_linux::ptrace;
@@ -35,6 +37,11 @@ impl Machine for Remote<'_> {
         // Any other failure is the supervisor's, such as its own limit on descriptors.
         kernel.is_exhausted |= adopted.is_err_and(|errno| errno.0 != libc::EBADF);
         adopted
+    }
+
+    fn path_of(&self, fd: i32, path: &mut [u8]) -> usize {
+        let target = std::fs::read_link(format!("/proc/{}/fd/{fd}", self.tid)).unwrap_or_default();
+        target.as_os_str().as_bytes().read(path).unwrap_or(0)
     }
 
     fn poll(&self, file: FileId) -> Result<u32, Errno> {
@@ -74,10 +81,6 @@ impl Context {
     pub(crate) fn dispatch_to_kernel(&mut self, call: &Call) -> Result<Outcome, Errno> {
         if !Kernel::handles(call.number, &call.args) {
             return Ok(Outcome::Next);
-        }
-        if matches!(call.number, libc::SYS_read | libc::SYS_readv | libc::SYS_write | libc::SYS_writev) {
-            // This may turn a pipe into a channel.
-            self.file(call, 0)?;
         }
         self.with_machine(call, |kernel, machine| kernel.dispatch(machine, call))
     }

@@ -31,6 +31,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use duress_kernel::{Kernel, mix, zeroed};
+use nix::sys::resource::{RLIM_INFINITY, Resource, getrlimit};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 pub use self::clocks::HostClocks;
@@ -85,7 +86,9 @@ pub struct Context {
 
 impl Context {
     pub(crate) fn new(config: &mut Config) -> io::Result<Self> {
-        let mut kernel = SharedKernel::create(config.shim && config.trace.is_none())?;
+        // A write beyond a limit would raise a signal in the shim.
+        let limits_files = getrlimit(Resource::RLIMIT_FSIZE)?.0 != RLIM_INFINITY;
+        let mut kernel = SharedKernel::create(config.shim && config.trace.is_none() && !limits_files)?;
         kernel.seed = config.seed;
         Ok(Self {
             kernel,
@@ -153,6 +156,11 @@ impl Context {
     /// The current virtual time.
     pub fn now(&self) -> Nanos {
         self.kernel.now
+    }
+
+    /// A function with which other threads of the supervisor can read the virtual time, also while a program runs.
+    pub fn clock(&self) -> impl Fn() -> Nanos + Send + Sync + use<> {
+        self.kernel.clock()
     }
 
     /// The number of stops so far, including the calls in the shim.

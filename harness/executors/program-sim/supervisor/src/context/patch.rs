@@ -22,7 +22,7 @@ use crate::sys::SYSCALL;
 use crate::{Call, Context, Errno, Pid, Tid, procfs};
 
 /// A place is patched at this many calls. Short-lived processes would not recoup the cost of a patch.
-const HOT_CALLS: u8 = 4;
+const HOT_CALLS: u8 = 8;
 /// The areas for stubs: near an executable at a fixed address, below a position-independent one, and above the
 /// libraries. Linux never chooses them, so they affect no other address.
 const STUB_AREAS: [u64; 3] = [0x7d00_0000, 0x5555_5400_0000, 0x7fff_f800_0000];

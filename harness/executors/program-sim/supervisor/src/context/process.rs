@@ -72,7 +72,7 @@ impl Context {
     /// Records the first process, which is stopped at its `execve`, and returns that call.
     pub(crate) fn add_controller(&mut self, pid: Pid) -> Result<Call, Errno> {
         let id = self.kernel.create_process(pid, 0, None, false)?;
-        self.controller = pid;
+        (self.controller, self.kernel.controller) = (pid, pid);
         self.processes.insert(pid, Process::new(id, pid, 0, 0, pid)?);
         let thread = self.add_thread(pid, pid, false)?;
         self.thread_mut(pid)?.at_entry = true;
@@ -137,11 +137,16 @@ impl Context {
         }
     }
 
-    /// Sets the host of the processes that a thread forks from now on.
-    pub fn set_child_host(&mut self, tid: Tid, host: Host) {
+    /// Sets the host of the processes and sockets that a thread creates from now on. Its new threads inherit that.
+    pub fn act_for(&mut self, tid: Tid, host: Host) {
         if let Ok(thread) = self.thread_mut(tid) {
-            thread.child_host = Some(host);
+            thread.acts_for = Some(host);
         }
+    }
+
+    /// The host of the processes and sockets that a thread creates.
+    pub fn acting_host(&self, tid: Tid) -> Host {
+        self.thread(tid).ok().and_then(|thread| thread.acts_for).unwrap_or_else(|| self.host(tid))
     }
 
     /// Duplicates a thread's descriptor into the supervisor. A peer sees no end of file while the duplicate is open.

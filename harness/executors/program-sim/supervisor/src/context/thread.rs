@@ -23,8 +23,8 @@ pub(crate) struct Thread {
     pub signal: i32,
     /// The address to clear and wake at exit, or 0; see set_tid_address(2).
     pub clear_tid: u64,
-    /// The host of processes that the thread forks, if not its own.
-    pub child_host: Option<Host>,
+    /// The host of the processes and sockets that the thread creates, if not its own.
+    pub acts_for: Option<Host>,
     pub backoff: Option<Backoff>,
     pub hits: Hits,
     /// A reply that exceeded the buffer of the last control call.
@@ -43,7 +43,7 @@ impl Thread {
             at_entry: false,
             signal: 0,
             clear_tid: 0,
-            child_host: None,
+            acts_for: None,
             backoff: None,
             hits: Hits::default(),
             control_reply: Vec::new(),

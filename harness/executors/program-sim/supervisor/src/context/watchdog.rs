@@ -36,7 +36,7 @@ pub(crate) struct Watchdog {
     ticks: Arc<Mutex<Option<u32>>>,
 }
 
-// A contended `parking_lot` mutex reads the real clock, which would undo `switching::trap_rdtsc`.
+// A contended `parking_lot` mutex reads the real clock, which would undo `switching::share_traps`.
 fn lock(ticks: &Mutex<Option<u32>>) -> MutexGuard<'_, Option<u32>> {
     ticks.lock().expect("no holder panics")
 }

@@ -6,11 +6,12 @@ use std::os::fd::AsRawFd;
 use std::os::unix::fs::FileExt;
 
 use duress_disk::InterruptedWrite;
+use duress_kernel::AioRing;
 use duress_supervisor::{Call, Context, Errno, Pid, Tid};
 use nix::fcntl::{FcntlArg, fcntl};
 
 use super::notifier;
-use super::ring::Ring;
+use super::ring::Memory;
 use crate::syscalls::identity::{self, FileId};
 use crate::syscalls::iocb::{self, Iocb};
 
@@ -48,7 +49,7 @@ impl Request {
         let descriptor = File::from(cx.borrow(call.tid, iocb.descriptor)?);
         let has_notifier = iocb.flags & iocb::FLAG_RESFD != 0;
         let notifier = has_notifier.then(|| notifier::resolve(cx, call, iocb.eventfd)).transpose()?;
-        let file = identity::of_file(&descriptor)?;
+        let file = identity::of_descriptor(cx, call, iocb.descriptor)?;
         let flags = fcntl(&descriptor, FcntlArg::F_GETFL).map_err(io::Error::from)?;
         let (is_sync, is_direct) = (matches!(iocb.opcode, iocb::FSYNC | iocb::FDSYNC), flags & libc::O_DIRECT != 0);
         let buffers = match is_sync {
@@ -87,11 +88,12 @@ impl Request {
         Ok(Request { file: file.id, syncs, is_asynchronous, iocb, address, descriptor, buffers, data, start, notifier })
     }
 
-    /// Performs the request, and reports its result to the process.
-    pub(super) fn complete(mut self, cx: &mut Context, pid: Pid, ring: &mut Ring) {
+    /// Performs the request, and reports its result in the process's ring at this address.
+    pub(super) fn complete(mut self, cx: &mut Context, pid: Pid, ring: u64) {
         let result = self.perform(cx, pid).map_or_else(|Errno(errno)| -i64::from(errno), |length| length as i64);
         // A program that has unmapped its ring gets no event.
-        let _ = ring.push(cx, pid, &[self.iocb.data, self.address, result as u64, 0]);
+        let (memory, event) = (Memory(cx, pid), [self.iocb.data, self.address, result as u64, 0]);
+        let _ = AioRing::load(&memory, ring).and_then(|ring| ring.push(&memory, &event));
         if let Some(file) = self.notifier {
             notifier::signal(cx, file);
             cx.kernel_mut().release(file);

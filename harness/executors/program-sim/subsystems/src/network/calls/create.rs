@@ -32,7 +32,7 @@ pub(super) fn socket(bridge: &mut Bridge, cx: &mut Context, call: &Call) -> Call
         _ => return Err(cx.refuse(call, &format!("family {family}"), libc::EAFNOSUPPORT)),
     };
     let fd = checked(cx.execute_call(call))?;
-    let id = bridge.model.create(call.host as usize, protocol, family == libc::AF_INET6);
+    let id = bridge.model.create(cx.acting_host(call.tid) as usize, protocol, family == libc::AF_INET6);
     install(bridge, cx, call, (fd, kind), id, (family == libc::AF_NETLINK).then_some((number, call.pid as u32)))
 }
 

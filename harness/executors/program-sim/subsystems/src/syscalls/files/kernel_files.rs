@@ -65,7 +65,10 @@ impl KernelFiles {
             ["mounts"] => inodes.mount_table(tid, false),
             ["mountinfo"] => inodes.mount_table(tid, true),
             ["net", "dev"] => NETWORK_DEVICES.into(),
-            ["net", name] => inodes.sockets.text(cx, cx.host(tid), name)?,
+            ["net", name] => {
+                let viewer = if cx.pid(tid) == Some(call.pid) { call.tid } else { tid };
+                inodes.sockets.text(cx, cx.acting_host(viewer), name)?
+            }
             [name] if tid == 1 => process_files::init(name),
             ["fdinfo", fd] => {
                 let file = identity::of_file(&cx.borrow(tid, fd.parse().ok()?).ok()?).ok()?;

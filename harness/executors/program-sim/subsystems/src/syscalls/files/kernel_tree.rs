@@ -46,11 +46,6 @@ pub(super) fn generated_names() -> impl Iterator<Item = &'static str> {
     [MACHINE_FILES, PROCESS_FILES, NETWORK_FILES].into_iter().flatten().copied()
 }
 
-/// Whether a path may resolve to a file in `/proc` or `/sys`. The only symbolic link that it recognizes is `/etc/mtab`.
-pub(super) fn may_enter(path: &Path) -> bool {
-    path.iter().any(|part| matches!(part.as_bytes(), b"proc" | b"sys" | b"mtab"))
-}
-
 /// The inode number of a file in `/proc`. The real one changes whenever the kernel evicts the file from its cache.
 pub(super) fn inode(path: &Path) -> u64 {
     // FNV-1a.

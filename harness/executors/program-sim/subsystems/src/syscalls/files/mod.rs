@@ -1,6 +1,7 @@
 //! File metadata, directory order, and the files of `/proc` and `/sys`.
 
 mod directory;
+mod followers;
 mod generated;
 mod inodes;
 mod kernel_files;
@@ -11,12 +12,15 @@ mod path;
 mod process_files;
 mod stat;
 
+use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 use std::rc::Rc;
 
-use duress_supervisor::{Call, Context, Errno, Outcome, Pid, Rule, Subsystem};
+use duress_kernel::{AccessKind, may_enter_kernel_files};
+use duress_supervisor::{Access, Call, Context, Errno, Outcome, Pid, Rule, Subsystem, Tid, control};
 
 use self::directory::Listings;
+pub use self::followers::follow_writes;
 use self::inodes::{Inodes, Timestamp};
 use self::kernel_files::KernelFiles;
 use self::kernel_tree::Node;
@@ -68,8 +72,8 @@ impl Files {
     /// Decides whether a path leads into `/proc` or `/sys`. For most paths, that takes no system call.
     fn resolve(&self, cx: &Context, call: &Call, path: &PathArgument, follow: bool) -> Result<Node, Errno> {
         let is_relative = path.name.is_relative() && !path.name.as_os_str().is_empty();
-        let may_enter =
-            kernel_tree::may_enter(&path.name) || is_relative && self.processes.get(call.pid).browses_kernel_files;
+        let may_enter = may_enter_kernel_files(path.name.as_os_str().as_bytes())
+            || is_relative && cx.kernel().process_of(call.thread).browses_kernel_files;
         match may_enter.then(|| path.absolute(cx)).flatten() {
             Some(path) => kernel_tree::resolve(cx, call, &path, follow),
             None => Ok(Node::Ordinary),
@@ -120,7 +124,8 @@ impl Files {
                 modification::open(cx, call, &mut self.inodes, (path, flags), now)
             }
             Node::Real(path) => {
-                self.processes.get(call.pid).browses_kernel_files |= Path::new(&path).is_dir();
+                let process = cx.kernel().thread(call.thread).process;
+                cx.kernel_mut().process_mut(process).browses_kernel_files |= Path::new(&path).is_dir();
                 Ok(Outcome::Next)
             }
             Node::Generated(path) if flags & libc::O_ACCMODE != libc::O_RDONLY && generated::is_writable(&path) => {
@@ -158,7 +163,7 @@ impl Files {
         (number.parse() == Ok(file.id.1)).then(|| format!("{kind}:[{}]", self.inodes.translate(file.id).1))
     }
 
-    /// Observes one of [`TRANSFERS`].
+    /// Observes one of [`TRANSFERS`] that the kernel has passed on.
     fn transfer(&mut self, cx: &mut Context, call: &Call) -> Result<(), Errno> {
         let (source, destination) = match call.number {
             libc::SYS_read | libc::SYS_readv | libc::SYS_pread64 | libc::SYS_preadv | libc::SYS_preadv2 => {
@@ -190,23 +195,33 @@ impl Files {
                     None => {}
                 }
             }
-            let now = self.now(cx, call);
-            let (inode, mut process) = (self.inodes.get(file.id), self.processes.get(call.pid));
-            let transfers = if is_write {
-                inode.modify(now);
-                &mut process.writes
-            } else {
-                inode.access(now);
-                &mut process.reads
-            };
+            if is_write {
+                cx.kernel_mut().announce_write(file.inode());
+            }
+            let is_single =
+                matches!(call.number, libc::SYS_read | libc::SYS_pread64 | libc::SYS_write | libc::SYS_pwrite64);
+            let length = is_single.then_some(call.args[2]);
+            self.touch(file.id, self.now(cx, call), is_write, length);
             if call.woken.is_none() {
-                let is_single =
-                    matches!(call.number, libc::SYS_read | libc::SYS_pread64 | libc::SYS_write | libc::SYS_pwrite64);
-                transfers.calls += 1;
-                transfers.bytes = transfers.bytes.saturating_add(if is_single { call.args[2] } else { 0 });
+                self.count_transfer(call.pid, is_write, length.unwrap_or(0));
             }
         }
         Ok(())
+    }
+
+    /// Updates the times of a file, unless the transfer is known to be empty.
+    fn touch(&mut self, file: identity::FileId, now: Timestamp, is_write: bool, length: Option<u64>) {
+        match length {
+            Some(0) => {}
+            _ if is_write => self.inodes.get(file).modify(now),
+            _ => self.inodes.get(file).access(now),
+        }
+    }
+
+    fn count_transfer(&self, pid: Pid, is_write: bool, bytes: u64) {
+        let mut process = self.processes.get(pid);
+        let transfers = if is_write { &mut process.writes } else { &mut process.reads };
+        (transfers.calls, transfers.bytes) = (transfers.calls + 1, transfers.bytes.saturating_add(bytes));
     }
 
     fn mount(&mut self, cx: &mut Context, call: &Call) -> Result<(), Errno> {
@@ -226,7 +241,26 @@ impl Files {
 
 impl Subsystem for Files {
     fn name(&self) -> &'static str {
-        "files"
+        followers::SUBSYSTEM
+    }
+
+    fn start(&mut self, cx: &mut Context) {
+        cx.kernel_mut().storage.memfd_device = self.inodes.memfd_device;
+    }
+
+    fn accessed(&mut self, cx: &mut Context, accesses: &[Access]) {
+        for &Access { time, pid, host, inode, kind } in accesses {
+            if let AccessKind::Read(bytes) | AccessKind::Write(bytes) = kind {
+                let (now, is_write) =
+                    (Format::Timespec.encode(cx.wall_clock_at(host, time)), matches!(kind, AccessKind::Write(_)));
+                self.touch((inode.device, inode.number), now, is_write, Some(bytes));
+                self.count_transfer(pid, is_write, bytes);
+            }
+        }
+    }
+
+    fn control(&mut self, cx: &mut Context, tid: Tid, request: &[u8]) -> Result<Vec<u8>, Errno> {
+        control::serve(request, |descriptors| followers::serve(cx, tid, descriptors).map_err(|Errno(errno)| errno))
     }
 
     fn rules(&self) -> Vec<Rule> {

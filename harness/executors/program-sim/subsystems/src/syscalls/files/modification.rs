@@ -176,7 +176,7 @@ pub(super) fn allocate(cx: &mut Context, call: &Call, inodes: &mut Inodes, now: 
 /// The files that a call of `io_submit` writes to.
 pub(super) fn written_by_requests(cx: &Context, call: &Call) -> Vec<FileId> {
     let requests = (0..call.args[1].min(MAX_REQUESTS)).map_while(|index| Iocb::read(cx, call, index).ok());
-    let file = |iocb: Iocb| identity::of_file(&cx.borrow(call.tid, iocb.descriptor).ok()?).ok();
+    let file = |iocb: Iocb| identity::of_descriptor(cx, call, iocb.descriptor).ok();
     requests.filter(|(_, iocb)| iocb.is_write()).filter_map(|(_, iocb)| Some(file(iocb)?.id)).collect()
 }
 

@@ -100,6 +100,7 @@ impl Subsystem for Io {
             // The subsystem for file metadata has run the call.
             libc::SYS_mknod | libc::SYS_mknodat => {
                 self.fifos.enable();
+                cx.kernel_mut().storage.inspects_opens = true;
                 Ok(Outcome::Return(0))
             }
             number => transfer_handler(number).map_or(Ok(Outcome::Next), |handler| self.transfer(cx, call, handler)),

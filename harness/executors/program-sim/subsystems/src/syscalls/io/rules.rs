@@ -44,7 +44,6 @@ const PASSED: &[i64] = &[
     libc::SYS_memfd_create,
     libc::SYS_inotify_init,
     libc::SYS_inotify_init1,
-    libc::SYS_inotify_add_watch,
     libc::SYS_inotify_rm_watch,
     // File contents
     libc::SYS_creat,

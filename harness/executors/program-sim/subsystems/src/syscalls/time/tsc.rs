@@ -28,11 +28,11 @@ impl Subsystem for TimeStampCounter {
         }
     }
 
-    fn trap(&mut self, cx: &mut Context, tid: Tid) -> bool {
+    fn trap(&mut self, cx: &mut Context, tid: Tid, code: &[u8]) -> bool {
         let mut registers = cx.registers(tid);
-        if cx.get(tid, registers.rip) == Ok(RDTSC) {
+        if code.starts_with(&RDTSC) {
             registers.rip += RDTSC.len() as u64;
-        } else if cx.get(tid, registers.rip) == Ok(RDTSCP) {
+        } else if code.starts_with(&RDTSCP) {
             registers.rip += RDTSCP.len() as u64;
             registers.rcx = 0;
         } else {

@@ -42,6 +42,9 @@ pub(super) fn clone(cx: &mut Context, call: &Call, flags: i32) -> Result<Outcome
     }
     let signalled = cx.kernel.thread(call.thread).signalled;
     cx.add_thread(child, if has(libc::CLONE_THREAD) { call.pid } else { child }, signalled)?;
+    if has(libc::CLONE_THREAD) {
+        cx.thread_mut(child)?.acts_for = cx.thread(call.tid)?.acts_for;
+    }
     if has(libc::CLONE_CHILD_CLEARTID) {
         cx.thread_mut(child)?.clear_tid = call.args[3];
     }
@@ -56,7 +59,7 @@ pub(super) fn clone(cx: &mut Context, call: &Call, flags: i32) -> Result<Outcome
 
 fn add_child(cx: &mut Context, call: &Call, child: Pid, flags: i32) -> Result<(), Errno> {
     let has = |flag| flags & flag != 0;
-    let (host, parent_id) = (cx.thread(call.tid)?.child_host.unwrap_or(call.host), cx.process(call.pid)?.id);
+    let (host, parent_id) = (cx.acting_host(call.tid), cx.process(call.pid)?.id);
     let id = cx.kernel.create_process(child, host, Some(parent_id), has(libc::CLONE_FILES))?;
     let caller = cx.process(call.pid)?;
     let family = if call.pid == cx.controller { child } else { caller.family };

@@ -15,7 +15,7 @@ const STOPPED: &[i64] = &[
     SYS_clone, SYS_fork, SYS_vfork, SYS_execve, SYS_execveat, SYS_exit, SYS_exit_group, SYS_wait4, SYS_waitid,
     SYS_set_tid_address, SYS_unshare, SYS_kill, SYS_tkill, SYS_tgkill,
     SYS_rt_sigqueueinfo, SYS_rt_tgsigqueueinfo, SYS_pidfd_send_signal, SYS_pause, SYS_rt_sigsuspend,
-    SYS_rt_sigtimedwait, SYS_signalfd, SYS_signalfd4, SYS_mincore,
+    SYS_rt_sigtimedwait, SYS_signalfd, SYS_signalfd4, SYS_mincore, SYS_inotify_add_watch,
 ];
 
 #[rustfmt::skip]
@@ -35,10 +35,23 @@ const ABSENT: &[i64] = &[
     SYS_mseal,
 ];
 
+/// `RLIMIT_FSIZE`, whose type depends on the C library.
+const FILE_SIZE_LIMIT: u32 = 1;
+
+/// The calls that change no foreign file, except an inotify instance.
+#[rustfmt::skip]
+pub(crate) const STORAGE_CALLS: &[i64] = &[
+    SYS_statx, SYS_newfstatat, SYS_stat, SYS_lstat, SYS_fstat, SYS_access, SYS_faccessat, SYS_faccessat2, SYS_readlink,
+    SYS_readlinkat, SYS_mkdir, SYS_mkdirat, SYS_rename, SYS_renameat, SYS_renameat2, SYS_unlink, SYS_unlinkat,
+    SYS_ftruncate, SYS_fallocate, SYS_io_setup, SYS_io_destroy, SYS_mmap, SYS_socket, SYS_eventfd2,
+];
+
 pub(crate) fn rules() -> Vec<Rule> {
     let options = [PR_SET_PDEATHSIG, PR_GET_PDEATHSIG, PR_SET_DUMPABLE, PR_SET_SECCOMP, PR_SET_CHILD_SUBREAPER];
     let mut rules = options.map(|option| Rule::StopIf(SYS_prctl, 0, option as u32)).to_vec();
     rules.push(Rule::StopIf(SYS_rt_sigaction, 0, SIGSEGV as u32));
+    let file_size = |(number, argument)| Rule::StopIf(number, argument, FILE_SIZE_LIMIT);
+    rules.extend([(SYS_setrlimit, 0), (SYS_prlimit64, 1)].map(file_size));
     rules.extend(duress_kernel::CALLS.map(Rule::Stop));
     rules.extend(duress_kernel::COMMANDS.map(|(number, command)| Rule::StopIf(number, 1, command)));
     rules.extend(descriptors::rules());
@@ -73,6 +86,18 @@ pub(crate) fn handle(cx: &mut Context, call: &Call) -> Result<Outcome, Errno> {
         SYS_rt_sigtimedwait => signal::timed_wait(cx, call),
         SYS_rt_sigaction => cx.record_fault_action(call).map(|()| Outcome::Native),
         SYS_mincore => residency(cx, call),
+        SYS_inotify_add_watch => {
+            cx.kernel.storage.is_watched = true;
+            Ok(Outcome::Native)
+        }
+        SYS_setrlimit | SYS_prlimit64 => {
+            let (resource, new) = if call.number == SYS_setrlimit { (0, 1) } else { (1, 2) };
+            if call.args[resource] as u32 == FILE_SIZE_LIMIT && call.args[new] != 0 {
+                // A write beyond the limit raises a signal.
+                cx.disable_shim();
+            }
+            Ok(Outcome::Native)
+        }
         _ => descriptors::handle(cx, call),
     }
 }

@@ -6,12 +6,12 @@ use std::collections::BTreeSet;
 use std::os::fd::OwnedFd;
 use std::rc::Rc;
 
-use duress_kernel::Kind;
+use duress_kernel::{Kind, Stored};
 use nix::sys::epoll::{EpollEvent, EpollFlags};
 
 pub(super) use self::real::{RealFiles, pipe_capacity};
 use crate::sys::{self, Identity};
-use crate::{Call, Context, Errno, FileId};
+use crate::{Call, Context, Errno, FileId, Tid};
 
 impl Context {
     fn check_files(&mut self, result: Result<(), Errno>) {
@@ -35,7 +35,18 @@ impl Context {
 
     /// The identity of a real file. Sockets, pipes and eventfds that are simulated may have none.
     pub fn identity(&self, file: FileId) -> Option<Identity> {
-        self.files.identities.get(&file).copied()
+        match self.kernel.file(file).stored.get() {
+            Some(Stored { inode, is_directory, .. }) => {
+                let kind = if is_directory { libc::S_IFDIR } else { libc::S_IFREG };
+                Some(Identity { id: (inode.device, inode.number), kind, special: (0, 0) })
+            }
+            None => self.files.identities.get(&file).copied(),
+        }
+    }
+
+    /// The file behind a thread's descriptor, if its table has it.
+    pub fn lookup(&self, tid: Tid, fd: i32) -> Option<FileId> {
+        self.kernel.lookup(self.scheduled(tid)?.process, fd)
     }
 
     /// The supervisor's duplicate of a foreign file. It must not outlive the current call.

@@ -8,7 +8,7 @@ use std::io::IsTerminal;
 use std::os::fd::{AsRawFd, OwnedFd};
 use std::rc::Rc;
 
-use duress_kernel::{Channel, Kernel, Kind};
+use duress_kernel::{Channel, Kernel, Kind, Stored};
 use nix::fcntl::{FcntlArg, fcntl};
 use nix::sys::epoll::{Epoll, EpollCreateFlags, EpollEvent, EpollFlags, EpollTimeout};
 
@@ -27,7 +27,7 @@ pub(crate) fn pipe_capacity(pipe: &OwnedFd) -> Result<u32, Errno> {
 pub(crate) struct RealFiles {
     events: Epoll,
     pub(super) duplicates: BTreeMap<FileId, Rc<OwnedFd>>,
-    /// The identity of each plain and foreign file, and of the placeholders that can be found again by it.
+    /// The identity of each device and foreign file, and of the placeholders that can be found again by it.
     pub(super) identities: BTreeMap<FileId, Identity>,
     /// The simulated pipes, which a program can reopen through /proc, and the sockets that it has sent to another.
     /// For lookups only: inode numbers differ between runs.
@@ -70,6 +70,11 @@ impl RealFiles {
     /// Enters a descriptor that the caller's table lacks, given its duplicate.
     pub(crate) fn adopt(&mut self, kernel: &mut Kernel, call: &Call, fd: i32, real: OwnedFd) -> Result<FileId, Errno> {
         let (identity, process) = (sys::identity(&real)?, kernel.thread(call.thread).process);
+        if matches!(identity.kind, libc::S_IFREG | libc::S_IFDIR) {
+            let (inode, is_directory) = (identity.inode(), identity.kind == libc::S_IFDIR);
+            let syncs_writes = !is_directory && fcntl(&real, FcntlArg::F_GETFL)? & libc::O_DSYNC != 0;
+            return kernel.adopt_stored(call, fd, Stored { inode, is_directory, syncs_writes });
+        }
         let instance = self.sent_instances.iter().find(|(_, other)| sys::is_same_file(&real, other) == Ok(true));
         let file = match self.placeholders.get(&identity.id).copied() {
             _ if let Some((instance, _)) = instance => *instance,
@@ -83,7 +88,7 @@ impl RealFiles {
                 // The shim removes plain files without notice.
                 self.forget(file);
                 self.identities.insert(file, identity);
-                if !matches!(identity.kind, libc::S_IFREG | libc::S_IFDIR | libc::S_IFBLK) {
+                if identity.kind != libc::S_IFBLK {
                     self.observe(kernel, file, Rc::new(real))?;
                 }
                 file

@@ -1,0 +1,189 @@
+//! Regular files and directories, and the journal of their accesses.
+//!
+//! Linux holds their contents, so the kernel lets it run a read, write or sync without a stop. The supervisor keeps the
+//! times of files and follows logs. It learns of those calls from the journal, which it empties before it handles any
+//! call, and when it settles. The moments at which it does so have no effect on the run.
+
+use core::ops::Range;
+
+use crate::Maybe::Just;
+use crate::scheduler::{MAX_TURN, MAX_UNSUPERVISED_STOPS};
+use crate::shared::shared;
+use crate::slab::List;
+use crate::{Call, Errno, FileId, Host, Kernel, Kind, MAX_HOSTS, MAX_THREADS, Nanos, Pid, mix};
+
+/// The duration of a sync on a healthy disk.
+pub const SYNC_LATENCY: Range<Nanos> = 500_000..2_000_000;
+/// The supervisor settles after so many stops, and each thread may have stopped at one more call before.
+const MAX_ACCESSES: usize = (MAX_UNSUPERVISED_STOPS + MAX_TURN) as usize + MAX_THREADS;
+const MAX_NAME_BYTES: usize = 79;
+
+shared! {
+    /// The real numbers of a file. They differ between runs, so only their equality may affect one.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+    pub struct Inode {
+        /// The `st_dev`.
+        pub device: u64,
+        /// The `st_ino`.
+        pub number: u64,
+    }
+}
+
+shared! {
+    /// An open regular file or directory.
+    #[derive(Clone, Copy, Debug)]
+    pub struct Stored {
+        /// The file.
+        pub inode: Inode,
+        /// Whether the file is a directory.
+        pub is_directory: bool,
+        /// `O_DSYNC`, which cannot change while the file is open.
+        pub syncs_writes: bool,
+    }
+}
+
+shared! {
+    /// The start of the last component of a path.
+    #[derive(Clone, Copy, Debug)]
+    pub struct FileName {
+        length: u8,
+        bytes: [u8; MAX_NAME_BYTES],
+    }
+}
+
+impl FileName {
+    /// The name in a path.
+    pub fn of(path: &[u8]) -> FileName {
+        let name = path.rsplit(|byte| *byte == b'/').next().unwrap_or_default();
+        let (length, mut bytes) = (name.len().min(MAX_NAME_BYTES), [0; MAX_NAME_BYTES]);
+        bytes[..length].copy_from_slice(&name[..length]);
+        FileName { length: length as u8, bytes }
+    }
+
+    /// The bytes of the name.
+    pub fn as_bytes(&self) -> &[u8] {
+        &self.bytes[..self.length.into()]
+    }
+}
+
+shared! {
+    /// The operation of an [`Access`].
+    #[derive(Clone, Copy, Debug)]
+    pub enum AccessKind {
+        /// A read that asks for this many bytes.
+        Read(u64),
+        /// A write that offers this many bytes.
+        Write(u64),
+        /// The start of a sync. Only recorded with [`Storage::records_syncs`].
+        Sync(FileName),
+    }
+}
+
+shared! {
+    /// A call on a stored file that no subsystem has seen.
+    #[derive(Clone, Copy, Debug)]
+    pub struct Access {
+        /// The time at which the call began.
+        pub time: Nanos,
+        /// The calling process, which may have ended since.
+        pub pid: Pid,
+        /// The host of that process.
+        pub host: Host,
+        /// The file.
+        pub inode: Inode,
+        /// The operation.
+        pub kind: AccessKind,
+    }
+}
+
+shared! {
+    /// An eventfd that counts the writes to a file.
+    #[derive(Clone, Copy)]
+    struct Follower {
+        inode: Inode,
+        counter: FileId,
+    }
+}
+
+shared! {
+    /// The conditions under which calls on stored files need the supervisor, and the journal of the other calls.
+    pub struct Storage {
+        /// The device of all memfds, some of which hold text that the supervisor generates.
+        pub memfd_device: u64,
+        /// Whether the supervisor must see every `open`, including those that only read.
+        pub inspects_opens: bool,
+        /// Whether a program uses inotify, so that any call on a file may be an event of a foreign file.
+        pub is_watched: bool,
+        /// Whether syncs enter the journal.
+        pub records_syncs: bool,
+        /// The disks whose faults delay calls.
+        slow_devices: List<u64, MAX_HOSTS>,
+        followers: List<Follower, MAX_HOSTS>,
+        journal: List<Access, MAX_ACCESSES>,
+    }
+}
+
+impl Storage {
+    /// Leaves all calls on these devices to the supervisor, and takes over those on other devices.
+    pub fn set_slow_devices(&mut self, devices: impl IntoIterator<Item = u64>) {
+        self.slow_devices.clear();
+        devices.into_iter().for_each(|device| self.slow_devices.push(device).expect("a host has one disk"));
+    }
+
+    pub(crate) fn is_slow(&self, device: u64) -> bool {
+        self.slow_devices.contains(&device)
+    }
+
+    /// The accesses since the journal was last cleared, in order.
+    pub fn journal(&self) -> &[Access] {
+        &self.journal
+    }
+
+    /// Empties the journal.
+    pub fn clear_journal(&mut self) {
+        self.journal.clear();
+    }
+
+    pub(crate) fn record(&mut self, call: &Call, inode: Inode, kind: AccessKind) {
+        let access = Access { time: call.started, pid: call.pid, host: call.host, inode, kind };
+        self.journal.push(access).expect("the supervisor settles before the journal is full");
+    }
+}
+
+impl Kernel {
+    /// Enters a descriptor that the caller's table lacks, and that is a regular file or a directory.
+    pub fn adopt_stored(&mut self, call: &Call, fd: i32, stored: Stored) -> Result<FileId, Errno> {
+        let id = self.create_file(Kind::Plain, false)?;
+        self.files[id].stored = Just(stored);
+        self.install(self.threads[call.thread].process, fd, Some(id)).map(|()| id)
+    }
+
+    /// Notes that Linux has run a call that can affect only stored files.
+    pub fn disturb_storage(&mut self) {
+        if self.storage.is_watched {
+            self.disturb();
+        }
+    }
+
+    /// The time that a call takes to sync a healthy disk. The harness's own probes take none.
+    pub fn sync_latency(&self, call: &Call) -> Nanos {
+        let (Range { start, end }, draw) = (SYNC_LATENCY, mix(self.seed, [call.host.into(), call.started]));
+        if call.pid == self.controller { 0 } else { start + draw % (end - start) }
+    }
+
+    /// Makes each later write to a file add 1 to a simulated eventfd, which then stays open.
+    pub fn follow_writes(&mut self, inode: Inode, counter: FileId) -> Result<(), Errno> {
+        let added = self.storage.followers.push(Follower { inode, counter });
+        self.allocated(added).map(|()| self.retain(counter))
+    }
+
+    /// Notifies the followers of a file that the thread with the turn is about to write to.
+    pub fn announce_write(&mut self, inode: Inode) {
+        for index in 0..self.storage.followers.len() {
+            let follower = self.storage.followers[index];
+            if follower.inode == inode {
+                self.add_to_counter(follower.counter, 1);
+            }
+        }
+    }
+}
