@@ -252,6 +252,12 @@ pub trait ProgramAdapter: Send + Sync {
         Ok(None)
     }
 
+    /// Whether the monitor with this configuration needs more of its host than the network, as it does to run commands.
+    /// If not, a backend may call [`attend`](Self::attend) on a thread of the controller.
+    fn monitor_needs_host(&self, _monitor: &serde_json::Value) -> bool {
+        true
+    }
+
     /// Monitors a node. Blocks until the control channel closes.
     ///
     /// # Errors

@@ -1,4 +1,4 @@
-//! Adapts external programs to a real run. Each node has a monitor process that reports for it.
+//! Adapts external programs to a real run. Each node has a monitor that reports for it.
 
 use std::net::Ipv4Addr;
 use std::path::Path;
@@ -14,7 +14,8 @@ use duress_fault::{TimedFault, Trigger};
 use duress_logs::buffering::LINE_BUFFERED;
 use duress_node_runtime::control;
 use duress_real_run::{
-    ClientReport, GracefulStop, LineReader, LogObserver, NodeMessage, ProcessPlan, Target, TargetError,
+    ClientReport, GracefulStop, LineReader, LogObserver, MonitorFunction, MonitorPlan, NodeMessage, ProcessPlan,
+    Target, TargetError,
 };
 use duress_scenario::{Faults, Scenario};
 
@@ -116,7 +117,10 @@ impl Target for ExternalTarget {
             // First, so that the target's own setting wins.
             env.insert(0, (LINE_BUFFERED.into(), "1".into()));
         }
-        let monitor = Some(self.internal_args("attend", &monitor));
+        let (adapter, monitor_args) = (self.adapter, self.internal_args("attend", &monitor));
+        let function = (!adapter.monitor_needs_host(&monitor))
+            .then(|| Box::new(move |control| adapter.attend(monitor, control)) as MonitorFunction);
+        let monitor = Some(MonitorPlan { args: monitor_args, function });
         let (program, args) = match contained {
             Some(config) => (None, self.internal_args("contained", &config)),
             None => (Some(program), args),

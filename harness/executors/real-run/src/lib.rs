@@ -44,6 +44,6 @@ pub use recorder::{OnlineCheck, Recorder};
 pub use setup::run;
 pub use spool::recover_history;
 pub use target::{
-    AddressChange, ClientReport, GracefulStop, LineReader, LogObserver, NodeMessage, ProcessPlan, Tampered, Target,
-    TargetError,
+    AddressChange, ClientReport, GracefulStop, LineReader, LogObserver, MonitorFunction, MonitorPlan, NodeMessage,
+    ProcessPlan, Tampered, Target, TargetError,
 };

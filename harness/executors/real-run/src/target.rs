@@ -2,6 +2,7 @@
 
 use std::ffi::OsString;
 use std::net::Ipv4Addr;
+use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -24,10 +25,8 @@ pub struct ProcessPlan {
     pub env: Vec<(OsString, OsString)>,
     /// The working directory; `None` means the current one.
     pub working_dir: Option<PathBuf>,
-    /// For a node without a control channel: the arguments that run the current executable as the node's monitor. The
-    /// monitor runs on the same host, reports for the node and is exempt from process faults. `None` if the node
-    /// reports for itself.
-    pub monitor: Option<Vec<OsString>>,
+    /// The monitor of a node without a control channel. `None` if the node reports for itself.
+    pub monitor: Option<MonitorPlan>,
     /// For a node with a monitor: how the controller observes it.
     pub observer: Option<LogObserver>,
     /// Whether the verdict depends on lines that the node may write to its standard output.
@@ -35,6 +34,17 @@ pub struct ProcessPlan {
     /// How to stop the process gracefully.
     pub stop: GracefulStop,
 }
+
+/// How to start a node's monitor. It runs on the node's host, reports for the node and is exempt from process faults.
+pub struct MonitorPlan {
+    /// The arguments that run the current executable as the monitor.
+    pub args: Vec<OsString>,
+    /// The same monitor as a function, if it needs nothing of the host but its network.
+    pub function: Option<MonitorFunction>,
+}
+
+/// Monitors a node until the given control channel closes.
+pub type MonitorFunction = Box<dyn FnOnce(UnixStream) -> Result<(), String> + Send>;
 
 /// Turns a line of a node's log into [reports](NodeMessage::Report) and [facts](NodeMessage::Fact).
 pub type LineReader = Box<dyn FnMut(&str) -> Vec<NodeMessage> + Send>;

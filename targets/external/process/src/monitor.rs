@@ -1,8 +1,8 @@
 //! The node monitor: waits until a node is ready, runs its setup commands, polls its role and its values, and watches its
 //! sidecars. The controller reads roles and values from the node's log, with the [observer](NodeMonitor::observer).
 //!
-//! The monitor is a separate process on the node's host, so network faults do not affect its probes. It exits when its
-//! control channel closes.
+//! The monitor runs on the node's host, so network faults do not affect its probes. It ends when its control channel
+//! closes.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
@@ -32,7 +32,7 @@ use crate::plan::{ProbeMethod, RoleProbe, SetupStep};
 use crate::polling::{Pacer, poll_values};
 use crate::probe::{LogFollower, NodeProber};
 use crate::sidecars::ExitFile;
-use crate::step::{Environment, output_pattern};
+use crate::step::{Call, Environment, output_pattern};
 
 /// The interval between readiness probes.
 const READY_POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -150,6 +150,18 @@ impl NodeMonitor {
     /// Whether an invariant needs a poll.
     fn has_polls(&self) -> bool {
         self.observations.entries(self.is_role_polled()).iter().any(|entry| entry.is_polled)
+    }
+
+    /// Whether a probe, a poll or a setup step needs the host's processes or files.
+    pub(crate) fn needs_host(&self) -> bool {
+        let mut probes = self.ready.iter().chain(self.role.iter().map(|role| &role.probe));
+        let polls = self.observations.polls.iter().map(|poll| &poll.call);
+        let probe_needs_host = |probe: &ProbeMethod| match probe {
+            ProbeMethod::Tcp(_) | ProbeMethod::Log(_) => false,
+            ProbeMethod::Http { server, .. } => server.uses_tls(),
+            ProbeMethod::Command(_) => true,
+        };
+        probes.any(probe_needs_host) || self.setup.iter().map(|step| &step.run).chain(polls).any(Call::needs_host)
     }
 
     /// The controller's part in observing this incarnation.

@@ -43,6 +43,14 @@ pub(crate) enum Call {
 }
 
 impl Call {
+    /// Whether the call starts a process, or reads certificates.
+    pub(crate) fn needs_host(&self) -> bool {
+        match self {
+            Call::Command(_) => true,
+            Call::Http { server, .. } | Call::Mongodb { server, .. } | Call::Redis { server, .. } => server.uses_tls(),
+        }
+    }
+
     /// Executes the call once. The value is the standard output or the body of the reply.
     pub(crate) async fn execute(&self, environment: &Environment, limit: Duration) -> StepResult {
         self.execute_prepared(environment, limit, &|_| Ok(())).await

@@ -229,6 +229,10 @@ impl ProgramAdapter for Exec {
         monitor.observer().map(Some).map_err(|e| e.to_string())
     }
 
+    fn monitor_needs_host(&self, monitor: &serde_json::Value) -> bool {
+        serde_json::from_value::<NodeMonitor>(monitor.clone()).ok().is_none_or(|monitor| monitor.needs_host())
+    }
+
     fn attend(&self, config: serde_json::Value, control: UnixStream) -> Result<(), String> {
         monitor::run(serde_json::from_value(config).map_err(|e| e.to_string())?, control).map_err(|e| e.to_string())
     }

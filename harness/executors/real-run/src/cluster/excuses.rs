@@ -4,6 +4,7 @@
 //! stops explaining anything once the node has run on for [`RECOVERY_TIME`].
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use duress_core::history::EventKind;
@@ -143,7 +144,8 @@ impl Cluster {
 
     /// The number of calls that a node's disk has failed during the run.
     pub(super) fn failed_calls(&self, node: usize) -> u64 {
-        self.disk(node).map_or(0, |disk| disk.counters().failed())
+        let disk = self.disk(node).filter(|_| self.has_had_disk_fault.load(Ordering::SeqCst));
+        disk.map_or(0, |disk| disk.counters().failed())
     }
 
     /// Sets or clears the change to a node's data. Returns the previous one.

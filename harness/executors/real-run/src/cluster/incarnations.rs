@@ -11,10 +11,10 @@ use duress_logs::assertions::Writer;
 use tokio::sync::oneshot;
 
 use super::excuses::ExitKind;
-use super::{Cluster, Hazard, MemberStatus, SetupState, control, data_directory, spawn};
+use super::{Cluster, Hazard, MemberStatus, SetupState, control, data_directory, monitors, spawn};
 use crate::error::LogTail;
 use crate::tasks;
-use crate::{GracefulStop, ProcessPlan, RunError, clock_skew, frames};
+use crate::{GracefulStop, RunError, clock_skew, frames};
 
 /// How often to check that a starting node is still running.
 const READY_POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -68,9 +68,8 @@ impl Cluster {
             disk.watch_outside_files()?;
         }
         let failed_before = self.failed_calls(node);
-        let (monitor, stop) = (plan.monitor.clone(), plan.stop);
         let prepared = self.skews.prepare(&*self.site, name);
-        let process = spawn(&*self.site, name, plan, &directory.join("log"), Some(data))?;
+        let process = spawn(&*self.site, name, &plan, &directory.join("log"), Some(data))?;
         if !prepared {
             self.skew(name, &*process);
         }
@@ -83,28 +82,22 @@ impl Cluster {
         if state.paused {
             process.pause()?;
         }
-        let monitor = monitor.map(|args| {
-            let log = directory.join("attendant.log");
-            spawn(
-                &*self.site,
-                name,
-                ProcessPlan::this_program(args).reporting_as(&Writer::Command, &directory),
-                &log,
-                None,
-            )
-        });
-        let monitor = monitor.transpose()?;
-        let (sender, receiver) = frames::open(control(name, &**monitor.as_ref().unwrap_or(&process))?)?;
+        let has_monitor = plan.monitor.is_some();
+        let (channel, monitor) = match plan.monitor {
+            Some(monitor) => monitors::start(&*self.site, name, monitor, &directory)?,
+            None => (control(name, &*process)?, None),
+        };
+        let (sender, receiver) = frames::open(channel)?;
         if let Some(tamper) = &state.tamper {
             sender.send(tamper.clone());
         }
         state.incarnation += 1;
         let incarnation = state.incarnation;
-        let exit_signal = monitor.is_some().then(|| watch_exit(&process));
+        let exit_signal = has_monitor.then(|| watch_exit(&process));
         state.monitor = monitor;
         state.process = Some(process);
         state.control = Some(sender);
-        state.stop = stop;
+        state.stop = plan.stop;
         state.failed_before = failed_before;
         drop(state);
         tasks::spawn(super::messages::listen(self.clone(), node, incarnation, receiver, exit_signal));

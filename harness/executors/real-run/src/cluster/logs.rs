@@ -1,7 +1,7 @@
 //! Follows the nodes' logs, for their observers and for faults that wait for a log line.
 //!
 //! Every backend appends a node's output to a file on the controller; a remote one does so within about 50 ms. Reading
-//! it here misses no line before readiness or before a kill. A thread of its own waits for writes with inotify, so an
+//! it here misses no line before readiness or before a kill. A thread of its own waits for writes, so an
 //! idle log costs no system calls and a verbose one does not delay the clients.
 
 use std::fs::{File, OpenOptions};
@@ -16,13 +16,13 @@ use duress_core::history::EventKind;
 use duress_logs::Splitter;
 use duress_logs::buffering::{BlockDetector, BufferedOutput, MAX_LINE_DELAY};
 use nix::errno::Errno;
-use nix::sys::inotify::{AddWatchFlags, InitFlags, Inotify, WatchDescriptor};
 
+use super::log_writes::Writes;
 use super::messages::down;
 use super::{Cluster, Node};
 use crate::{LogObserver, NodeMessage, tasks};
 
-/// The minimum time between reads while lines keep coming, and the poll interval if inotify is unavailable.
+/// The minimum time between reads while lines keep coming, and the poll interval if writes cannot be watched.
 const READ_INTERVAL: Duration = Duration::from_millis(1);
 /// How often the history confirms that a role from a log is still current.
 const CONFIRM_INTERVAL: Duration = Duration::from_millis(300);
@@ -128,7 +128,7 @@ impl Cluster {
             OpenOptions::new().append(true).create(true).open(path)?;
         }
         let writes =
-            Writes::watch(&paths).inspect_err(|error| tracing::info!("polling the logs: inotify: {error}")).ok();
+            Writes::watch(&*self.site, &paths).inspect_err(|error| tracing::info!("polling the logs: {error}")).ok();
         let cluster = Arc::downgrade(self);
         tasks::spawn(confirm_roles(cluster.clone(), self.scaled(CONFIRM_INTERVAL)));
         std::thread::spawn(move || follow(&cluster, paths.len(), writes));
@@ -200,32 +200,6 @@ fn follow(cluster: &Weak<Cluster>, count: usize, mut writes: Option<Writes>) {
         if writes.is_none() {
             unread.fill(true);
         }
-    }
-}
-
-/// Reports the writes to some files.
-struct Writes {
-    events: Inotify,
-    watches: Vec<WatchDescriptor>,
-}
-
-impl Writes {
-    fn watch(paths: &[PathBuf]) -> nix::Result<Writes> {
-        let events = Inotify::init(InitFlags::IN_CLOEXEC)?;
-        let watches = paths.iter().map(|path| events.add_watch(path, AddWatchFlags::IN_MODIFY));
-        Ok(Writes { watches: watches.collect::<Result<_, _>>()?, events })
-    }
-
-    /// Waits for a write, and marks the files that were written since the last call.
-    fn wait(&self, written: &mut [bool]) -> nix::Result<()> {
-        for event in self.events.read_events()? {
-            match self.watches.iter().position(|watch| *watch == event.wd) {
-                Some(file) => written[file] = true,
-                // The queue has overflowed.
-                None => written.fill(true),
-            }
-        }
-        Ok(())
     }
 }
 

@@ -4,9 +4,11 @@
 //! - [`unscheduled`]: fencing, unexpected exits and repair.
 //! - [`excuses`]: which faults explain an exit.
 //! - [`messages`]: messages from nodes.
+//! - [`monitors`]: the monitors of nodes that do not report for themselves.
 //! - [`members`]: membership and variants.
 //! - [`steps`]: the commands of actions, membership changes and final checks.
 //! - [`logs`]: log lines that show roles and values, or trigger faults.
+//! - [`log_writes`]: waiting for writes to the logs.
 //! - [`log_errors`]: errors in the logs of nodes that exit or loop.
 //!
 //! Lock order: `power`, then one node, then one of `addresses`, `members`, the skews and the fault scheduler.
@@ -15,9 +17,11 @@ mod excuses;
 mod incarnations;
 mod last_polls;
 mod log_errors;
+mod log_writes;
 mod logs;
 mod members;
 mod messages;
+mod monitors;
 mod private_tmp;
 mod steps;
 mod unscheduled;
@@ -90,6 +94,8 @@ pub(crate) struct Cluster {
     /// Held while a node is fenced or started. If two nodes fence each other, one must win, and the winner must be
     /// notified before the loser restarts.
     power: Mutex<()>,
+    /// Whether a fault may have made a disk fail calls.
+    pub(crate) has_had_disk_fault: AtomicBool,
     /// Whether the nodes' logs are being followed.
     follows_logs: AtomicBool,
     /// The length of each node's log before the first fault.
@@ -105,7 +111,7 @@ struct Node {
     holds: usize,
     /// The number of incarnations that ended on their own.
     exits: u64,
-    /// The monitor that reports for the node, if the node has no control channel itself.
+    /// The monitor that reports for the node, if that is a process.
     monitor: Option<Arc<dyn Process>>,
     control: Option<Sender>,
     /// How to stop the node gracefully.
@@ -225,7 +231,7 @@ impl Cluster {
             skews.prepare(&*site, name);
             let folder = plan.directory.join("clients").join(name.as_str());
             let started = target.client_host(&addresses)?.reporting_as(&Writer::Client, &folder);
-            let process = spawn(&*site, name, started, &folder.join("log"), None)?;
+            let process = spawn(&*site, name, &started, &folder.join("log"), None)?;
             let control = control(name, &*process)?;
             let (sender, receiver) = frames::open(control)?;
             tasks::spawn(messages::forward(name.clone(), receiver, client_frames.clone()));
@@ -258,6 +264,7 @@ impl Cluster {
             ready_timeout: plan.ready_timeout * timeout_scale,
             healthy_log_lengths: OnceLock::new(),
             power: Mutex::default(),
+            has_had_disk_fault: false.into(),
             follows_logs: false.into(),
         });
         for node in plan.config.absent.iter().filter_map(|name| cluster.node_index(name)) {
@@ -427,13 +434,20 @@ fn data_directory(directory: &Path, name: &Host) -> PathBuf {
 fn spawn(
     site: &dyn Deployment,
     host: &str,
-    plan: ProcessPlan,
+    plan: &ProcessPlan,
     log: &Path,
     data_dir: Option<PathBuf>,
 ) -> Result<Arc<dyn Process>, RunError> {
-    let ProcessPlan { program, args, env, working_dir, monitor, .. } = plan;
-    let control = monitor.is_none();
-    Ok(site.spawn(host, ProcessSpec { program, args, env, log: log.into(), control, working_dir, data_dir })?)
+    let spec = ProcessSpec {
+        program: plan.program.clone(),
+        args: plan.args.clone(),
+        env: plan.env.clone(),
+        log: log.into(),
+        control: plan.monitor.is_none(),
+        working_dir: plan.working_dir.clone(),
+        data_dir,
+    };
+    Ok(site.spawn(host, spec)?)
 }
 
 fn control(host: &str, process: &dyn Process) -> Result<UnixStream, RunError> {

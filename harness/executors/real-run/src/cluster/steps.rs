@@ -46,7 +46,7 @@ impl Cluster {
         let no_result = RunError::Harness(format!("the step reported no result; see {}", log.display()));
         let plan = plan.reporting_as(&Writer::Command, &directory);
         let (cluster, host, plan) = (self.clone(), name.clone(), ProcessPlan { working_dir: Some(directory), ..plan });
-        let started = tasks::blocking(move || spawn(&*cluster.site, &host, plan, &log, None));
+        let started = tasks::blocking(move || spawn(&*cluster.site, &host, &plan, &log, None));
         let process = started.await??;
         let (_sender, mut receiver) = frames::open(control(name, &*process)?)?;
         let frame = tokio::time::timeout(request.timeout + self.scaled(RESULT_GRACE), receiver.next()).await;

@@ -7,6 +7,7 @@ mod usage;
 use std::collections::{HashMap, HashSet};
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use duress_core::history::{Host, Stage};
@@ -135,6 +136,7 @@ impl Nemesis {
             }
             HostFault::Disk(disk_fault) | HostFault::ScopedDisk(disk_fault, _) => {
                 let scope = fault.as_disk().map_or(DiskScope::ALL, |(_, scope)| scope);
+                self.cluster.has_had_disk_fault.store(true, Ordering::SeqCst);
                 for host in &resolved.hosts {
                     match rules::rule(number, disk_fault, scope, self.seed_of("share", number, host)) {
                         Some(rule) => state.disks.rules.entry(host.clone()).or_default().push(rule),
