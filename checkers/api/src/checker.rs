@@ -92,10 +92,23 @@ pub trait Checker: Send + Sync {
     fn examine_view(&self, run: &RunView<'_>, settings: &Settings) -> Examination {
         examine_expanded(&self, run, settings)
     }
+
+    /// Whether [`examine_view`](Self::examine_view) expands nothing and needs none of the budget. On a long history,
+    /// such a checker runs at the same time as the others.
+    fn is_linear(&self) -> bool {
+        false
+    }
+
+    /// Examines a run whose operations are unavailable because they exceed the memory budget. `None` if the other
+    /// events decide nothing.
+    fn examine_events(&self, run: &Run<'_>, settings: &Settings) -> Option<Examination> {
+        (self.reads() == Reads::OtherEvents).then(|| self.examine(run, settings))
+    }
 }
 
 /// Gives a checker the part of a run that it reads, if that fits in the memory budget.
-fn examine_expanded(checker: &dyn Checker, run: &RunView<'_>, settings: &Settings) -> Examination {
+#[doc(hidden)]
+pub fn examine_expanded(checker: &dyn Checker, run: &RunView<'_>, settings: &Settings) -> Examination {
     let part = match checker.reads() {
         Reads::OtherEvents => return checker.examine(&run.without_operations(), settings),
         Reads::Workload if !run.foreign => Some(run.filter(|one| !one.op.is_probe())),
@@ -201,5 +214,13 @@ impl<J: Checker + ?Sized> Checker for &J {
 
     fn examine_view(&self, run: &RunView<'_>, settings: &Settings) -> Examination {
         (**self).examine_view(run, settings)
+    }
+
+    fn is_linear(&self) -> bool {
+        (**self).is_linear()
+    }
+
+    fn examine_events(&self, run: &Run<'_>, settings: &Settings) -> Option<Examination> {
+        (**self).examine_events(run, settings)
     }
 }

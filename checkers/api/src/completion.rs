@@ -62,5 +62,11 @@ fn recovery_failure(run: &RunView<'_>) -> Option<String> {
 /// Returns an `unknown` report if the run ended early or the target did not recover after healing. Returns `None`
 /// otherwise, and for other tools' histories, which do not record this.
 pub fn unfinished(run: &Run<'_>) -> Option<Report> {
-    Some(Completion.judge(run, &Settings::default())).filter(|report| report.verdict != Verdict::Valid)
+    unfinished_view(&run.into())
+}
+
+#[doc(hidden)]
+pub fn unfinished_view(run: &RunView<'_>) -> Option<Report> {
+    let report = Completion.examine_view(run, &Settings::default()).into_report();
+    (report.verdict != Verdict::Valid).then_some(report)
 }

@@ -1,14 +1,18 @@
 //! Applies a scenario's checkers and obligations to its runs.
 
-use crate::budget::{Budget, Deadline};
+use crate::budget::{Budget, Deadline, Limit};
 use crate::checker::{Checker, Settings};
 use crate::completion::Completion;
 use crate::decision::{Decision, decide};
+use crate::evidence::Examination;
 use crate::obligation::Obligation;
 use crate::read_back::ReadBack;
-use crate::report::Results;
+use crate::report::{Class, Results};
 use crate::run::{Run, RunView};
-use crate::runner::examine_view;
+use crate::runner::{examine_events, examine_view};
+
+/// Up to this many operations, the checkers run on the caller's thread. The jobs of a hunt keep all cores busy anyway.
+const MAX_SERIAL_OPERATIONS: usize = 50_000;
 
 /// The checkers that every run gets, whatever its scenario.
 const ALWAYS: [&dyn Checker; 2] = [&ReadBack, &Completion];
@@ -48,7 +52,7 @@ impl Examiner {
         &self.obligations
     }
 
-    /// Runs the checkers in order under one shared time budget, and [decides](decide) the run.
+    /// Runs the checkers under one shared time budget, and [decides](decide) the run. Reports are in their order.
     pub fn decide(&self, run: &Run<'_>, settings: &Settings) -> Decision {
         self.decide_view(&run.into(), settings)
     }
@@ -72,11 +76,40 @@ fn decide_with<'c>(
     run: &RunView<'_>,
     settings: &Settings,
 ) -> Decision {
+    if run.lacks_operations() {
+        let run = run.without_operations();
+        let examinations = checkers.filter_map(|checker| examine_events(checker, &run, settings));
+        return decide(&[], [over_budget(&settings.budget)].into_iter().chain(examinations).collect());
+    }
     let deadline = Deadline::after(settings.budget.time);
-    let mut settings = settings.clone();
-    let examinations = checkers.map(|checker| {
-        settings.budget = Budget { time: deadline.remaining(), ..settings.budget };
-        examine_view(checker, run, &settings)
+    let examine = |checker: &'c (dyn Checker + 'static)| {
+        let budget = Budget { time: deadline.remaining(), ..settings.budget };
+        examine_view(checker, run, &Settings { budget, ..settings.clone() })
+    };
+    if run.operation_count() <= MAX_SERIAL_OPERATIONS {
+        return decide(obligations, checkers.map(examine).collect());
+    }
+    // The other checkers keep their order, because each may use all of the memory and the rest of the time.
+    let mut slots: Vec<_> = checkers.map(|checker| (checker, None)).collect();
+    let (linear, others): (Vec<_>, Vec<_>) = slots.iter_mut().partition(|(checker, _)| checker.is_linear());
+    let fill =
+        |(checker, slot): &mut (&'c (dyn Checker + 'static), Option<Examination>)| *slot = Some(examine(*checker));
+    rayon::in_place_scope(|scope| {
+        linear.into_iter().for_each(|slot| scope.spawn(|_| fill(slot)));
+        others.into_iter().for_each(fill);
     });
-    decide(obligations, examinations.collect())
+    decide(obligations, slots.into_iter().filter_map(|(_, examination)| examination).collect())
+}
+
+/// The report on a stored history whose operations exceed the memory budget.
+#[doc(hidden)]
+pub fn over_budget(budget: &Budget) -> Examination {
+    let mebibytes = budget.history_bytes() >> 20;
+    let summary = format!(
+        "The history is stored, but its operations were not checked: they need more than the memory budget of \
+         {mebibytes} MiB."
+    );
+    let mut examination = Examination::unknown("history", Class::Inconclusive, summary);
+    examination.give_up(Limit::Memory);
+    examination
 }

@@ -1,15 +1,21 @@
 //! Interpretations of single operations that several checkers share.
 
-use duress_core::history::{Function, Operation, Value};
+use duress_core::history::{Function, OpRef, Operation, Value};
 
 use crate::text;
 
 /// The value that an operation writes: its argument, or the new value of a CAS.
 #[inline]
 pub fn written_value(operation: &Operation) -> &Value {
-    match (&operation.op.f, operation.op.value.as_sequence()) {
+    written_value_ref((&operation.op).into())
+}
+
+#[doc(hidden)]
+#[inline]
+pub fn written_value_ref(op: OpRef<'_>) -> &Value {
+    match (op.f, op.value.as_sequence()) {
         (Function::Cas, Some([_, to])) => to,
-        _ => &operation.op.value,
+        _ => op.value,
     }
 }
 

@@ -3,15 +3,15 @@
 //! The workload's checker can only detect the loss of a key that is read afterwards. This checker reports how many keys
 //! were read, and makes the run unknown if a key could not be read.
 
-use duress_core::history::{Outcome, Phase};
-use foldhash::HashMap;
+use duress_core::history::{Outcome, Phase, Value};
 
 use crate::checker::{Checker, Settings};
 use crate::evidence::{Evidence, Examination};
+use crate::groups::Groups;
 use crate::obligation::Obligation;
 use crate::report::Report;
 use crate::run::{Run, RunView};
-use crate::stored_keys::{self, Key};
+use crate::stored_keys;
 use crate::text;
 
 const NAME: &str = "read-back";
@@ -49,6 +49,10 @@ impl Checker for ReadBack {
         self.examine_view(&run.into(), settings)
     }
 
+    fn is_linear(&self) -> bool {
+        true
+    }
+
     fn examine_view(&self, run: &RunView<'_>, _: &Settings) -> Examination {
         check(run).unwrap_or_else(|| Examination::silent(NAME).with(Evidence::new(Obligation::ReadBack, None)))
     }
@@ -61,24 +65,28 @@ fn check(run: &RunView<'_>) -> Option<Examination> {
     }
     let (.., final_from) = run.phases.iter().find(|(phase, ..)| *phase == Phase::Final)?;
     let first_final = run.invoked_before(*final_from);
-    let mut keys: HashMap<Key<'_>, Status> = HashMap::default();
-    for operation in run.operations().take(first_final) {
-        if operation.outcome == Outcome::Ok && !operation.op.is_probe() {
-            keys.extend(stored_keys::written_ref(operation.op).map(|key| (key, Status::NotRequested)));
+    // `None` for a key that was not written.
+    let mut keys: Groups<'_, Value, Option<Status>> = Groups::default();
+    for index in 0..first_final {
+        let operation = run.operation(index);
+        if operation.outcome == Outcome::Ok && !operation.op.f.is_read() && !operation.op.is_probe() {
+            stored_keys::written_ref(operation.op).for_each(|key| *keys.entry(key) = Some(Status::NotRequested));
         }
     }
+    for index in first_final..run.operation_count() {
+        let operation = run.operation(index);
+        let outcome = if operation.outcome == Outcome::Ok { Status::Read } else { Status::Unreadable(index) };
+        for key in stored_keys::touched(operation.op) {
+            keys.entry(key).iter_mut().for_each(|status| *status = outcome.max(*status));
+        }
+    }
+    let keys: Vec<Status> = keys.into_entries().into_iter().filter_map(|(_, status)| status).collect();
     if keys.is_empty() {
         return None;
     }
-    for (index, operation) in run.operations().enumerate().skip(first_final) {
-        let outcome = if operation.outcome == Outcome::Ok { Status::Read } else { Status::Unreadable(index) };
-        for key in stored_keys::touched(operation.op) {
-            keys.entry(key).and_modify(|status| *status = outcome.max(*status));
-        }
-    }
 
-    let read = keys.values().filter(|status| **status == Status::Read).count();
-    let failures = keys.values().filter_map(|status| match status {
+    let read = keys.iter().filter(|status| **status == Status::Read).count();
+    let failures = keys.iter().filter_map(|status| match status {
         Status::Unreadable(index) => Some(*index),
         _ => None,
     });

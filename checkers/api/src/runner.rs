@@ -18,13 +18,24 @@ pub fn examine(checker: &dyn Checker, run: &Run<'_>, settings: &Settings) -> Exa
     examine_view(checker, &run.into(), settings)
 }
 
-pub(crate) fn examine_view(checker: &dyn Checker, run: &RunView<'_>, settings: &Settings) -> Examination {
-    // Checkers keep no state between runs, so a panic leaves none inconsistent.
-    let examination = catch_unwind(AssertUnwindSafe(|| checker.examine_view(run, settings).with_edits()))
-        .unwrap_or_else(|panic| panic_report(checker.name(), panic.as_ref()).with_input(checker.name()));
+#[doc(hidden)]
+pub fn examine_view(checker: &dyn Checker, run: &RunView<'_>, settings: &Settings) -> Examination {
+    let examination = guarded(checker, || checker.examine_view(run, settings)).unwrap_or_else(|crash| *crash);
+    let examination = examination.with_edits();
     let core = examination.core.iter().filter_map(|at| run.get(*at));
     let end = core.map(|operation| operation.completed_at().unwrap_or(operation.invoked_at())).max();
     examination.at(end)
+}
+
+/// Calls [`Checker::examine_events`].
+pub(crate) fn examine_events(checker: &dyn Checker, run: &Run<'_>, settings: &Settings) -> Option<Examination> {
+    guarded(checker, || checker.examine_events(run, settings)).unwrap_or_else(|crash| Some(*crash))
+}
+
+/// The error reports a panic. Checkers keep no state between runs, so a panic leaves none inconsistent.
+fn guarded<T>(checker: &dyn Checker, call: impl FnOnce() -> T) -> Result<T, Box<Examination>> {
+    catch_unwind(AssertUnwindSafe(call))
+        .map_err(|panic| Box::new(panic_report(checker.name(), panic.as_ref()).with_input(checker.name())))
 }
 
 fn panic_report(checker: &str, panic: &(dyn std::any::Any + Send)) -> Examination {

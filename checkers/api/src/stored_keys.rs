@@ -33,7 +33,7 @@ pub fn written(op: &Op) -> impl Iterator<Item = Key<'_>> {
 }
 
 #[doc(hidden)]
-#[inline]
+#[inline(always)]
 pub fn written_ref(op: OpRef<'_>) -> impl Iterator<Item = Key<'_>> {
     let whole = STORING.contains(&op.f.name()).then_some(op.key);
     whole.into_iter().chain(steps(op).filter(|(writes, _)| *writes).map(|(_, key)| Some(key)))

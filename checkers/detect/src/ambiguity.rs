@@ -6,12 +6,20 @@ use std::collections::BTreeMap;
 use duress_checker_api::{Class, Examination, Verdict};
 use duress_core::history::{Function, Imported, Moment, Operation, Outcome, Value};
 
+fn is_refused_add(operation: &Operation) -> bool {
+    operation.op.f == Function::Add && operation.result == Some(Value::Bool(false))
+}
+
+/// Whether an add returned `false`.
+pub fn has_refused_adds(history: &Imported) -> bool {
+    history.operations.iter().any(is_refused_add)
+}
+
 /// Reinterprets adds that returned `false` as failures instead of duplicates. `None` if there are no such adds.
 pub fn refused_adds(history: &Imported) -> Option<Imported> {
-    let refused = |o: &Operation| o.op.f == Function::Add && o.result == Some(Value::Bool(false));
-    history.operations.iter().any(refused).then(|| {
+    has_refused_adds(history).then(|| {
         let mut history = history.clone();
-        for operation in history.operations.iter_mut().filter(|operation| refused(operation)) {
+        for operation in history.operations.iter_mut().filter(|operation| is_refused_add(operation)) {
             (operation.outcome, operation.result) = (Outcome::Fail, None);
         }
         history

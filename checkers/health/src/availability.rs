@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
+use duress_checker_api::groups::Groups;
 use duress_checker_api::{RunView, text};
 use duress_core::history::{Host, Time};
 
@@ -34,18 +35,17 @@ impl Availability {
             let is_prompt = request.ordinary || request.latency() < WINDOW;
             windows(if is_prompt { request.invoked } else { request.ended }, request.ended)
         };
-        let served = || load.requests.iter().filter(|request| request.served || request.ordinary);
-        let nodes = run.header.iter().flat_map(|header| &header.nodes);
-        let mut by_node: BTreeMap<&Host, Windows> = nodes.map(|node| (node, Windows::default())).collect();
-        for request in served() {
-            if let Some(node) = request.node {
-                by_node.entry(node).or_default().push(serving(request));
-            }
+        let (mut overall, mut by_node) = (Windows::default(), Groups::<Host, Windows>::default());
+        run.header.iter().flat_map(|header| &header.nodes).for_each(|node| _ = by_node.entry(Some(node)));
+        for request in load.requests.iter().filter(|request| request.served || request.ordinary) {
+            overall.push(serving(request));
+            by_node.entry(request.node).push(serving(request));
         }
         let share = |windows: Windows| windows.count() as f64 / demanded as f64;
+        let by_node = by_node.into_entries().into_iter();
         Availability {
-            overall: Some(share(Windows::of(served().map(serving)))),
-            by_node: by_node.into_iter().map(|(node, windows)| (node.clone(), share(windows))).collect(),
+            overall: Some(share(overall)),
+            by_node: by_node.filter_map(|(node, windows)| Some((node?.clone(), share(windows)))).collect(),
         }
     }
 }

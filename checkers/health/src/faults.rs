@@ -54,6 +54,10 @@ impl Checker for FaultsVerified {
         self.examine_view(&run.into(), settings)
     }
 
+    fn is_linear(&self) -> bool {
+        true
+    }
+
     fn examine_view(&self, run: &RunView<'_>, _: &Settings) -> Examination {
         // Without a plan, no single fault is known to be required.
         examine(run, &BTreeMap::new(), &[], true)
@@ -90,6 +94,10 @@ impl Checker for PlannedFaults {
 
     fn examine(&self, run: &Run<'_>, settings: &Settings) -> Examination {
         self.examine_view(&run.into(), settings)
+    }
+
+    fn is_linear(&self) -> bool {
+        true
     }
 
     fn examine_view(&self, run: &RunView<'_>, _: &Settings) -> Examination {
@@ -297,10 +305,14 @@ fn exercised(run: &RunView<'_>) -> usize {
             _ => union.push((start, end)),
         }
     }
+    // Successive operations mostly have the same next span.
+    let mut next = 0;
     let under = |operation: &OperationRef<'_>| {
-        let ended = operation.completed_at().unwrap_or(run.end);
-        let before = union.partition_point(|(start, _)| *start <= ended);
-        before > 0 && union[before - 1].1 >= operation.invoked_at()
+        let is_over = |(_, end): &(_, _)| *end < operation.invoked_at();
+        if union.get(next).is_some_and(is_over) || union[..next].last().is_some_and(|span| !is_over(span)) {
+            next = union.partition_point(is_over);
+        }
+        union.get(next).is_some_and(|(start, _)| *start <= operation.completed_at().unwrap_or(run.end))
     };
-    run.operations().filter(under).count()
+    if union.is_empty() { 0 } else { run.operations().filter(under).count() }
 }

@@ -14,16 +14,29 @@ const MIN_ERRORS: usize = 5;
 /// The maximum length of a quote, in characters.
 const MAX_QUOTE: usize = 300;
 
-pub(crate) fn table(run: &RunView<'_>) -> Option<Table> {
-    // For each function: the number of invocations, whether one succeeded, and those that ended in an error.
-    let mut kinds: BTreeMap<&Function, (usize, bool, Vec<usize>)> = BTreeMap::new();
-    for (at, operation) in run.operations().enumerate().filter(|(_, operation)| !operation.op.is_probe()) {
-        let (invoked, some_succeeded, failed) = kinds.entry(operation.op.f).or_default();
-        *invoked += 1;
-        *some_succeeded |= operation.outcome == Outcome::Ok;
-        failed.extend((operation.outcome != Outcome::Ok && !is_declined(operation)).then_some(at));
+/// The invocations of one function.
+#[derive(Default)]
+pub(crate) struct Attempts {
+    invoked: usize,
+    some_succeeded: bool,
+    /// The operations that ended in an error.
+    failed: Vec<usize>,
+}
+
+impl Attempts {
+    #[inline(always)]
+    pub(crate) fn add(&mut self, at: usize, operation: OperationRef<'_>) {
+        self.invoked += 1;
+        if operation.outcome == Outcome::Ok {
+            self.some_succeeded = true;
+        } else if !is_declined(operation) {
+            self.failed.push(at);
+        }
     }
-    let mut rows: Vec<_> = kinds.into_iter().filter_map(|(f, kind)| row(run, f.name(), kind)).collect();
+}
+
+pub(crate) fn table(run: &RunView<'_>, attempts: &[(&Function, Attempts)]) -> Option<Table> {
+    let mut rows: Vec<_> = attempts.iter().filter_map(|(f, attempts)| row(run, f.name(), attempts)).collect();
     rows.sort();
     let columns = ["operation", "errors", "invoked", "most frequent reply"].map(Into::into).into();
     (!rows.is_empty()).then(|| Table { title: FREQUENT_ERRORS.into(), columns, rows })
@@ -32,7 +45,7 @@ pub(crate) fn table(run: &RunView<'_>) -> Option<Table> {
 fn row(
     run: &RunView<'_>,
     name: &str,
-    (invoked, some_succeeded, failed): (usize, bool, Vec<usize>),
+    &Attempts { invoked, some_succeeded, ref failed }: &Attempts,
 ) -> Option<Vec<String>> {
     // A working service declines most of these, and a client program may use any label for that.
     let is_contended = some_succeeded && matches!(name, "cas" | "acquire" | "renew" | "release" | "transfer");

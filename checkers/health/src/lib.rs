@@ -17,4 +17,5 @@ mod measurements;
 mod outages;
 pub mod service_level;
 pub mod stats;
+mod totals;
 pub mod updates;

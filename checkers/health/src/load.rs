@@ -4,10 +4,9 @@
 //! whole duration of a request whose latency is *ordinary*: typical of the run without faults, or of its operation at
 //! that time. Any other served request was blocked, and shows service only at the moment of its reply.
 
-use std::collections::BTreeMap;
-
 use duress_checker_api::RunView;
-use duress_core::history::{Host, OperationRef, Outcome, Time};
+use duress_checker_api::groups::Groups;
+use duress_core::history::{Function, Host, OperationRef, Outcome, Time};
 
 /// Errors with which a working service declines a request.
 const DECLINED: [&str; 6] = ["cas-mismatch", "lock-held", "not-holder", "not-done", "conflict", "empty"];
@@ -61,30 +60,29 @@ pub(crate) struct Load<'r> {
 
 impl<'r> Load<'r> {
     pub(crate) fn new(run: &'r RunView<'_>, (start, end): (Time, Time)) -> Load<'r> {
-        // An `access` uses the resource that a lock protects, and never reaches the target.
-        let is_load = |o: &OperationRef<'_>| {
-            (start..end).contains(&o.invoked_at()) && !o.op.is_probe() && o.op.name() != "access"
-        };
-        let mut functions = BTreeMap::new();
-        let request = |o: OperationRef<'r>| {
-            let next = functions.len() as u32;
+        let (mut requests, mut functions) = (Vec::with_capacity(run.operation_count()), Groups::default());
+        for at in 0..run.operation_count() {
+            let o = run.operation(at);
+            // An `access` uses the resource that a lock protects, and never reaches the target.
+            let is_access = matches!(o.op.f, Function::Other(name) if name == "access");
+            if !(start..end).contains(&o.invoked_at()) || o.op.is_probe() || is_access {
+                continue;
+            }
             let answered = o.outcome == Outcome::Ok || is_declined(o);
             let completed = o.completed_at().filter(|at| *at <= end);
-            Request {
+            requests.push(Request {
                 invoked: o.invoked_at().0,
                 ended: completed.unwrap_or(end).max(o.invoked_at()).0,
                 served: answered && completed.is_some(),
                 ordinary: answered,
                 node: o.node,
-                function: *functions.entry(o.op.f).or_insert(next),
-            }
-        };
-        let mut requests: Vec<_> = run.operations().filter(is_load).map(request).collect();
+                function: functions.index(Some(o.op.f), || ()) as u32,
+            });
+        }
         // The timestamps of imported histories need not be monotonic.
         requests.sort_by_key(|request| request.invoked);
         let limit = fault_free_latency(run, &requests).saturating_mul(SPREAD);
-        requests.iter_mut().for_each(|request| request.ordinary &= request.latency() <= limit);
-        mark_slow_streaks(&mut requests);
+        mark_ordinary(&mut requests, limit);
         Load { gaps: gaps(&requests), requests }
     }
 }
@@ -98,9 +96,15 @@ fn fault_free_latency(run: &RunView<'_>, requests: &[Request<'_>]) -> u64 {
     for at in 1..faults.len() {
         faults[at].1 = faults[at].1.max(faults[at - 1].1);
     }
+    // Successive requests mostly have the same number of faults before their end.
+    let mut started = 0;
     let is_fault_free = |request: &&Request<'_>| {
-        let started = &faults[..faults.partition_point(|(start, _)| *start <= request.ended)];
-        request.served && started.last().is_none_or(|(_, end)| *end < request.invoked)
+        let has_started = |(start, _): &(u64, u64)| *start <= request.ended;
+        if faults.get(started).is_some_and(has_started) || faults[..started].last().is_some_and(|one| !has_started(one))
+        {
+            started = faults.partition_point(has_started);
+        }
+        request.served && faults[..started].last().is_none_or(|(_, end)| *end < request.invoked)
     };
     let mut latencies: Vec<u64> = requests.iter().filter(is_fault_free).map(Request::latency).collect();
     // Rounding down keeps one blocked request among a few from setting its own limit.
@@ -108,27 +112,42 @@ fn fault_free_latency(run: &RunView<'_>, requests: &[Request<'_>]) -> u64 {
     rank.map_or(0, |rank| *latencies.select_nth_unstable(rank).1)
 }
 
-/// Marks the requests of periods in which an operation was served again and again at a similar latency, as on a slow
-/// disk. Blocked requests all wait for the same moment, so they do not follow one another.
-fn mark_slow_streaks(requests: &mut [Request<'_>]) {
-    let mut by_function: BTreeMap<u32, Vec<&mut Request<'_>>> = BTreeMap::new();
-    for request in requests.iter_mut().filter(|request| request.served) {
-        by_function.entry(request.function).or_default().push(request);
-    }
-    for mut served in by_function.into_values().filter(|served| served.iter().any(|request| !request.ordinary)) {
-        // A round starts with the first request that is invoked after the previous round's first one has ended.
-        let mut rounds = vec![0];
-        for (index, request) in served.iter().enumerate().skip(1) {
-            if request.invoked >= served[rounds[rounds.len() - 1]].ended {
-                rounds.push(index);
+/// The served requests of one function. A round starts with the first request that is invoked after the previous round's
+/// first one has ended.
+#[derive(Default)]
+struct Rounds {
+    /// The latency of each round's first request.
+    latencies: Vec<u64>,
+    /// The end of the last round's first request.
+    ended: u64,
+    /// The index and the round of each request above the limit.
+    slow: Vec<(usize, usize)>,
+}
+
+/// Leaves a request ordinary if its latency is within `limit`, or if its operation was served again and again at a
+/// similar latency, as on a slow disk. Blocked requests all wait for the same moment, so they do not follow one another.
+fn mark_ordinary(requests: &mut [Request<'_>], limit: u64) {
+    let mut by_function: Vec<Rounds> = Vec::new();
+    for (at, request) in requests.iter_mut().enumerate() {
+        request.ordinary &= request.latency() <= limit;
+        if request.served {
+            by_function.resize_with(by_function.len().max(request.function as usize + 1), Rounds::default);
+            let rounds = &mut by_function[request.function as usize];
+            if request.invoked >= rounds.ended {
+                rounds.latencies.push(request.latency());
+                rounds.ended = request.ended;
+            }
+            if !request.ordinary {
+                rounds.slow.push((at, rounds.latencies.len() - 1));
             }
         }
-        rounds.push(served.len());
-        for bounds in rounds.windows(STREAK + 1) {
-            let fastest = bounds[..STREAK].iter().map(|first| served[*first].latency()).min().unwrap_or(0);
-            for request in &mut served[bounds[0]..bounds[STREAK]] {
-                request.ordinary |= request.latency() <= fastest.saturating_mul(SPREAD);
-            }
+    }
+    for Rounds { latencies, slow, .. } in by_function {
+        for (at, round) in slow {
+            let nearby = &latencies[round.saturating_sub(STREAK - 1)..latencies.len().min(round + STREAK)];
+            let typical = nearby.windows(STREAK).filter_map(|streak| streak.iter().min()).max();
+            requests[at].ordinary =
+                typical.is_some_and(|typical| requests[at].latency() <= typical.saturating_mul(SPREAD));
         }
     }
 }
@@ -163,4 +182,44 @@ fn gaps(requests: &[Request<'_>]) -> Vec<Gap> {
         gaps.push(Gap { requests: (next, requests.len()), resumed: None });
     }
     gaps
+}
+
+#[cfg(test)]
+mod tests {
+    use duress_core::seed::Seed;
+
+    use super::*;
+
+    /// Tries every streak of rounds.
+    fn is_ordinary(requests: &[Request<'_>], at: usize, limit: u64) -> bool {
+        let request = &requests[at];
+        let mut firsts: Vec<usize> = Vec::new();
+        for (index, one) in
+            requests.iter().enumerate().filter(|(_, one)| one.served && one.function == request.function)
+        {
+            if firsts.last().is_none_or(|first| one.invoked >= requests[*first].ended) {
+                firsts.push(index);
+            }
+        }
+        firsts.push(requests.len());
+        let is_similar = |first: &usize| request.latency() <= requests[*first].latency() * SPREAD;
+        let explains =
+            |bounds: &[usize]| (bounds[0]..bounds[STREAK]).contains(&at) && bounds[..STREAK].iter().all(is_similar);
+        request.served && (request.latency() <= limit || firsts.windows(STREAK + 1).any(explains))
+    }
+
+    #[test]
+    fn streaks_follow_their_definition() {
+        for seed in 0..300 {
+            let request = |step: u64| {
+                let draw = |what: u64, below: u64| Seed(seed).decide(&[what, step]).below(below);
+                let (invoked, served, function) = (step * 10, draw(0, 8) > 0, draw(1, 2) as u32);
+                Request { invoked, ended: invoked + draw(2, 60), served, ordinary: served, node: None, function }
+            };
+            let mut requests: Vec<_> = (0..seed % 40).map(request).collect();
+            let expected: Vec<bool> = (0..requests.len()).map(|at| is_ordinary(&requests, at, 5)).collect();
+            mark_ordinary(&mut requests, 5);
+            assert!(requests.iter().map(|request| request.ordinary).eq(expected), "seed {seed}");
+        }
+    }
 }

@@ -21,6 +21,7 @@ use crate::measurements;
 pub use crate::measurements::MEASUREMENTS;
 use crate::outages::Outages;
 pub use crate::outages::{OUTAGES, RELIABILITY};
+use crate::totals::{FunctionStats, PERCENTILES, Totals};
 
 /// The fact that a node reports when it decides. Its value is the number of rounds.
 const ROUNDS: &str = "decides-in-rounds";
@@ -53,14 +54,17 @@ impl Checker for Stats {
         self.examine_view(&run.into(), settings)
     }
 
+    fn is_linear(&self) -> bool {
+        true
+    }
+
     fn examine_view(&self, run: &RunView<'_>, _: &Settings) -> Examination {
-        let kinds = kinds(run);
-        let [ok, fail, info] = kinds
-            .values()
-            .fold([0, 0, 0], |[ok, fail, info], kind| [ok + kind.ok.len(), fail + kind.fail, info + kind.info]);
-        let total = ok + fail + info;
         let main = main_phase(run);
-        let throughput = throughput(run, main);
+        let totals = Totals::new(run, main);
+        let (kinds, throughput) = (&totals.functions, totals.throughput);
+        let [ok, fail, info] =
+            kinds.values().fold([0, 0, 0], |[ok, fail, info], kind| [ok + kind.ok, fail + kind.fail, info + kind.info]);
+        let total = ok + fail + info;
         let messages = messages_each(run, main, throughput);
         let bytes = sent_each(run, "bytes", main, throughput);
         let rounds = rounds(run);
@@ -69,9 +73,7 @@ impl Checker for Stats {
         let recoveries = recoveries(run);
 
         // Probes and final reads do not count towards the minimum.
-        let clients = run.operations().filter(|o| run.phase_at(o.invoked.index as usize) == Phase::Main);
-        let (invoked, succeeded) =
-            clients.fold((0, 0), |(all, ok), o| (all + 1, ok + usize::from(o.outcome == Outcome::Ok)));
+        let (invoked, succeeded) = (totals.invoked_in_main, totals.succeeded_in_main);
         let served = succeeded * 2 > invoked;
         let class = if served { Class::Inconclusive } else { Class::Unavailable };
         let shortfall = ((succeeded as u64) < self.min_ok).then(|| {
@@ -131,11 +133,11 @@ impl Checker for Stats {
             report.set_metric(format_smolstr!("availability_{node}"), *share);
         }
         let Report { tables, figures, .. } = &mut *report;
-        tables.push(operations_table(&kinds, figures));
+        tables.push(operations_table(kinds, figures));
         alias_set_reads(run, figures);
-        tables.extend(errors_table(run));
-        tables.extend(frequent_errors::table(run));
-        tables.extend(availability_table(run, &availability));
+        tables.extend(errors_table(&totals));
+        tables.extend(frequent_errors::table(run, &totals.attempts));
+        tables.extend(availability_table(run, &totals, &availability));
         let outages = Outages::new(&load);
         tables.extend(outages.outage_table(run, main, figures));
         tables.extend(outages.reliability_table(figures));
@@ -170,16 +172,8 @@ pub(crate) fn service(run: &RunView<'_>) -> ServiceMetrics {
     ServiceMetrics {
         availability: Availability::new(run, &Load::new(run, main), main).overall,
         longest: latencies.max(),
-        messages: messages_each(run, main, throughput(run, main)),
+        messages: messages_each(run, main, Totals::new(run, main).throughput),
     }
-}
-
-/// Successful operations per second in the main phase, which begins as the first probe completes.
-fn throughput(run: &RunView<'_>, main: (Time, Time)) -> f64 {
-    let seconds = text::between(main.0, main.1).as_secs_f64();
-    let ended = run.confirmed().filter(|(_, o)| !o.op.is_probe()).filter_map(|(_, o)| o.completed_at());
-    let ended = ended.filter(|at| *at >= main.0 && *at < main.1).count();
-    if seconds > 0.0 { ended as f64 / seconds } else { 0.0 }
 }
 
 /// Messages per operation. Runs of Maelstrom nodes use Maelstrom's definition, so that its published figures apply.
@@ -203,36 +197,6 @@ fn rounds(run: &RunView<'_>) -> Option<(f64, u64)> {
     (count > 0).then(|| (sum as f64 / f64::from(count), max))
 }
 
-/// The operations of one kind.
-#[derive(Default)]
-struct FunctionStats {
-    /// Latencies of those that succeeded, in nanoseconds, sorted.
-    ok: Vec<u64>,
-    fail: usize,
-    info: usize,
-}
-
-fn kinds<'r>(run: &'r RunView<'_>) -> BTreeMap<&'r str, FunctionStats> {
-    let mut kinds: BTreeMap<&str, FunctionStats> = BTreeMap::new();
-    // Probes never reach a Maelstrom node.
-    let with_probes = !is_maelstrom(run);
-    for operation in run.operations().filter(|operation| with_probes || !operation.op.is_probe()) {
-        let kind = kinds.entry(operation.op.name()).or_default();
-        match operation.outcome {
-            Outcome::Ok => {
-                let end = operation.completed_at().unwrap_or(operation.invoked_at());
-                kind.ok.push(end.0.saturating_sub(operation.invoked_at().0));
-            }
-            Outcome::Fail => kind.fail += 1,
-            Outcome::Info => kind.info += 1,
-        }
-    }
-    for kind in kinds.values_mut() {
-        kind.ok.sort_unstable();
-    }
-    kinds
-}
-
 /// A sentence suffix that names the most frequent error.
 fn common_error(run: &RunView<'_>) -> String {
     let mut errors: BTreeMap<String, usize> = BTreeMap::new();
@@ -244,28 +208,20 @@ fn common_error(run: &RunView<'_>) -> String {
     max.map_or_else(String::new, |(error, _)| format!(", mostly because of `{}`", frequent_errors::quote(&error)))
 }
 
-/// The nearest-rank percentile of sorted latencies, in thousandths.
-fn percentile(sorted: &[u64], per_mille: usize) -> Option<Duration> {
-    let rank = (sorted.len() * per_mille).div_ceil(1000).max(1);
-    sorted.get(rank - 1).map(|nanos| Duration::from_nanos(*nanos))
-}
-
-const PERCENTILES: [(&str, usize); 5] = [("p50", 500), ("p90", 900), ("p99", 990), ("p99.9", 999), ("max", 1000)];
-
 fn operations_table(kinds: &BTreeMap<&str, FunctionStats>, metrics: &mut BTreeMap<SmolStr, f64>) -> Table {
     let mut columns: Vec<String> = ["operation", "ok", "fail", "info"].map(Into::into).into();
     columns.extend(PERCENTILES.map(|(name, _)| name.to_string()));
     let mut rows = Vec::new();
     for (name, kind) in kinds {
-        let mut row = vec![name.to_string(), kind.ok.len().to_string(), kind.fail.to_string(), kind.info.to_string()];
-        for (label, per_mille) in PERCENTILES {
-            let latency = percentile(&kind.ok, per_mille);
+        let mut row = vec![name.to_string(), kind.ok.to_string(), kind.fail.to_string(), kind.info.to_string()];
+        for (at, (label, _)) in PERCENTILES.iter().enumerate() {
+            let latency = kind.latencies.map(|latencies| latencies[at]);
             row.push(latency.map_or("-".into(), text::span));
             if let Some(latency) = latency {
                 metrics.insert(format_smolstr!("{name}_{label}_ms"), latency.as_secs_f64() * 1e3);
             }
         }
-        for (label, count) in [("ok", kind.ok.len()), ("fail", kind.fail), ("info", kind.info)] {
+        for (label, count) in [("ok", kind.ok), ("fail", kind.fail), ("info", kind.info)] {
             metrics.insert(format_smolstr!("{name}_{label}"), count as f64);
         }
         rows.push(row);
@@ -285,12 +241,7 @@ fn alias_set_reads(run: &RunView<'_>, metrics: &mut BTreeMap<SmolStr, f64>) {
     }
 }
 
-fn errors_table(run: &RunView<'_>) -> Option<Table> {
-    let mut errors: BTreeMap<(&str, Outcome), usize> = BTreeMap::new();
-    for operation in run.operations().filter(|o| o.outcome != Outcome::Ok) {
-        let unanswered = if operation.completed_at().is_none() { "never-completed" } else { "unnamed" };
-        *errors.entry((operation.error_name().unwrap_or(unanswered), operation.outcome)).or_default() += 1;
-    }
+fn errors_table(Totals { errors, .. }: &Totals<'_>) -> Option<Table> {
     let rows: Vec<_> = errors.iter().map(|((e, o), n)| vec![e.to_string(), o.to_string(), n.to_string()]).collect();
     let columns = ["error", "outcome", "operations"].map(Into::into).into();
     (!rows.is_empty()).then(|| Table { title: "Errors".into(), columns, rows })
@@ -342,15 +293,10 @@ pub fn longest_outage(run: &RunView<'_>) -> (Time, Duration) {
     longest_gap(&Load::new(run, main), main)
 }
 
-fn availability_table(run: &RunView<'_>, availability: &Availability) -> Option<Table> {
-    let mut answered: BTreeMap<&Host, usize> = BTreeMap::new();
-    for (_, operation) in run.confirmed() {
-        if let Some(node) = operation.node {
-            *answered.entry(node).or_default() += 1;
-        }
-    }
+fn availability_table(run: &RunView<'_>, totals: &Totals<'_>, availability: &Availability) -> Option<Table> {
+    let answered = &totals.answered;
     let percent = |share: f64| format!("{:.1} %", share * 100.0);
-    let mut rows = vec![vec!["all".into(), run.confirmed().count().to_string(), percent(availability.overall?)]];
+    let mut rows = vec![vec!["all".into(), totals.confirmed.to_string(), percent(availability.overall?)]];
     let idle = never_leading(run, answered.keys().copied());
     let outside = duress_core::history::admin::non_members(run.events);
     for (node, share) in &availability.by_node {

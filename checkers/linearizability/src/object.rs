@@ -4,7 +4,7 @@ use std::hash::Hash;
 
 use duress_checker_api::Deadline;
 use duress_checker_api::values::ValueInterner;
-use duress_core::history::{KnownEffect, Operation, Value};
+use duress_core::history::{KnownEffect, OpRef, Operation, Value};
 
 use crate::proofs::ViolationProof;
 use crate::search::entry::{Entries, MonitorVerdict};
@@ -73,8 +73,8 @@ pub(crate) trait Object: Send + Sync {
     fn initial(&self) -> Self::Spec;
 
     /// The key of the object that an operation accesses.
-    fn key<'o>(&self, operation: &'o Operation) -> Option<&'o Value> {
-        operation.op.key.as_ref()
+    fn key<'o>(&self, op: OpRef<'o>) -> Option<&'o Value> {
+        op.key
     }
 
     /// The operations that lead from the default state to `state`. Fails if `state` is invalid for this object.

@@ -7,8 +7,6 @@
 use std::time::Duration;
 
 use duress_checker_api::{Class, DeadEnd, Deadline, Examination, Limit, Settings, Verdict, coverage, text};
-use duress_core::history::Value;
-use foldhash::HashMap;
 use rayon::prelude::*;
 
 use crate::search::Outcome;
@@ -28,33 +26,6 @@ const MAX_SERIAL_CALLS: usize = 1000;
 
 /// How long explaining may continue after the searches have used up the time budget.
 const MAX_GRACE: Duration = Duration::from_millis(300);
-
-/// Numbers the keys of a history in order of first appearance.
-#[derive(Default)]
-pub(crate) struct KeyIndex<'h> {
-    numbers: HashMap<Option<&'h Value>, usize>,
-    last: Option<(Option<&'h Value>, usize)>,
-}
-
-impl<'h> KeyIndex<'h> {
-    /// The partition of a key. `new` makes it if the key appears for the first time.
-    pub(crate) fn partition<'p, P>(
-        &mut self,
-        key: Option<&'h Value>,
-        partitions: &'p mut Vec<P>,
-        new: impl FnOnce() -> P,
-    ) -> &'p mut P {
-        let number = match self.last {
-            Some((last, number)) if last == key => number,
-            _ => *self.numbers.entry(key).or_insert(partitions.len()),
-        };
-        self.last = Some((key, number));
-        if number == partitions.len() {
-            partitions.push(new());
-        }
-        &mut partitions[number]
-    }
-}
 
 /// The resources of one search.
 #[derive(Clone, Copy)]

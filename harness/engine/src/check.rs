@@ -9,7 +9,7 @@ use std::io::BufReader;
 use std::sync::OnceLock;
 
 use duress_checker_api::evidence::{Evidence, Examination};
-use duress_checker_api::{Checker, Class, Decision, Limit, Obligation, Results, Run, RunView, Settings, decide};
+use duress_checker_api::{Checker, Class, Decision, Obligation, Results, Run, RunView, Settings, decide, over_budget};
 use duress_core::history::Event;
 use duress_core::history::jsonl::{self, ReadError, StoredHistory};
 use duress_core::history::packed::PackedRun;
@@ -109,7 +109,8 @@ fn check_in_scope(
     accept: impl FnOnce(&[Box<dyn Checker>]) -> Result<(), Failure>,
 ) -> Result<RunResults, Failure> {
     let Some(history) = packed_history(directory, settings.budget.history_bytes())? else {
-        return Ok(RunResults::new(over_budget(settings), facts(directory), PackedRun::default()));
+        let decision = decide(&[], vec![over_budget(&settings.budget)]);
+        return Ok(RunResults::new(decision, facts(directory), PackedRun::default()));
     };
     let (run, early_end) = (RunView::packed(&history), program_sim::early_end(directory));
     // A storm after healing is the target's own doing, so the history until then counts.
@@ -140,32 +141,27 @@ fn check_in_scope(
     Ok(RunResults::new(decision, facts(directory), history))
 }
 
-fn over_budget(settings: &Settings) -> Decision {
-    let mebibytes = settings.budget.history_bytes() >> 20;
-    let summary =
-        format!("The history is stored, but was not checked: it needs more than the memory budget of {mebibytes} MiB.");
-    let mut examination = Examination::unknown("history", Class::Inconclusive, summary);
-    examination.give_up(Limit::Memory);
-    decide(&[], vec![examination])
-}
-
 /// Reads all events of a run's history.
 pub fn history(directory: &RunDir) -> Result<StoredHistory, Failure> {
-    read_history(directory, jsonl::read, StoredHistory { events: Vec::new(), truncated: true })
+    read_history(
+        directory,
+        |file| jsonl::read(BufReader::with_capacity(128 << 10, file)),
+        StoredHistory { events: Vec::new(), truncated: true },
+    )
 }
 
-/// `None` if the history needs more than `max_bytes` of memory.
+/// `None` if the history needs more than `max_bytes` of memory even without its operations.
 fn packed_history(directory: &RunDir, max_bytes: usize) -> Result<Option<PackedRun>, Failure> {
     read_history(directory, |mut file| PackedRun::read(&mut file, max_bytes), Some(PackedRun::default()))
 }
 
 fn read_history<T>(
     directory: &RunDir,
-    read: impl FnOnce(BufReader<File>) -> Result<T, ReadError>,
+    read: impl FnOnce(File) -> Result<T, ReadError>,
     empty: T,
 ) -> Result<T, Failure> {
     let file = File::open(directory.history()).map_err(|e| unreadable(directory, &e));
-    match file.and_then(|file| read(BufReader::with_capacity(128 << 10, file)).map_err(|e| unreadable(directory, &e))) {
+    match file.and_then(|file| read(file).map_err(|e| unreadable(directory, &e))) {
         // A simulation can end before its first event.
         Err(_) if program_sim::early_end(directory).is_some() => Ok(empty),
         read => read,

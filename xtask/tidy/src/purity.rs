@@ -44,10 +44,8 @@ const EXCEPTIONS: &[(&str, &str)] = &[
     ("checkers/isolation/src/read.rs", "RandomState"),
     // The entries are sorted before use.
     ("checkers/invariants/src/comments.rs", "hash order"),
-    ("checkers/invariants/src/split_brain/leaders.rs", "hash order"),
-    ("checkers/invariants/src/split_brain/lost.rs", "hash order"),
-    // Only counts and a minimum are taken.
-    ("checkers/api/src/read_back.rs", "hash order"),
+    // Scans blocks, whose results are taken in the order of the text.
+    ("harness/core/src/history/packed/run/read.rs", "std::thread"),
     // Options that name a file are resolved before a run starts.
     ("harness/core/src/plugin/options/values.rs", "std::fs"),
     // Names the files of the programs that a real run starts.

@@ -3,9 +3,10 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use duress_core::history::packed::PackedRun;
+use duress_core::history::packed::{CompactHistory, PackedRun};
 use duress_core::history::{
-    Conventions, Event, Function, Header, KnownEffect, Malformed, Operation, OperationRef, Outcome, Phase, Time, Value,
+    Conventions, Event, Function, Header, KnownEffect, Malformed, Operation, OperationRef, Outcome, Phase, Process,
+    Time, Value,
 };
 
 use super::{FaultSpan, Run, Span};
@@ -28,6 +29,8 @@ pub struct RunView<'a> {
     source: Source<'a>,
     /// The indices in `source` of the operations, if the view has only some.
     selection: Option<Arc<[usize]>>,
+    /// Whether expanding the operations counts against the memory budget, as it does for a stored run.
+    is_budgeted: bool,
 }
 
 #[derive(Clone, Copy)]
@@ -53,6 +56,7 @@ impl<'a> From<&'a Run<'a>> for RunView<'a> {
             excerpt,
             source,
             selection: None,
+            is_budgeted: false,
         }
     }
 }
@@ -68,7 +72,32 @@ impl<'a> RunView<'a> {
         let phases = run.phases.iter().map(|&(phase, time, at)| (phase, time, positions[at] as usize)).collect();
         let (header, faults) = (run.header.map(Cow::Owned), run.faults.into());
         let (end, source, selection) = (history.end(), Source::Packed(history), None);
-        Ok(RunView { events, conventions, foreign, header, faults, phases, complete, end, excerpt, source, selection })
+        Ok(RunView {
+            events,
+            conventions,
+            foreign,
+            header,
+            faults,
+            phases,
+            complete,
+            end,
+            excerpt,
+            source,
+            selection,
+            is_budgeted: true,
+        })
+    }
+
+    /// The view of a history file, if it is held as a packed run.
+    #[doc(hidden)]
+    pub fn imported(history: &'a CompactHistory) -> Option<RunView<'a>> {
+        let view = RunView::packed(history.run()?).ok()?;
+        Some(RunView { conventions: history.sample().conventions, is_budgeted: false, ..view })
+    }
+
+    /// Whether the run has operations that exceed the memory budget, and are therefore missing here.
+    pub(crate) fn lacks_operations(&self) -> bool {
+        matches!(self.source, Source::Packed(history) if history.lacks_operations())
     }
 
     #[inline]
@@ -94,6 +123,15 @@ impl<'a> RunView<'a> {
         }
     }
 
+    /// Like [`operation`](Self::operation), but a packed one is expanded.
+    #[inline]
+    pub fn expanded_operation(&self, at: usize) -> Cow<'a, Operation> {
+        match self.source {
+            Source::Expanded(run) => Cow::Borrowed(&run.operations[self.source_index(at)]),
+            Source::Packed(_) => Cow::Owned(self.operation(at).cloned()),
+        }
+    }
+
     pub fn get(&self, at: usize) -> Option<OperationRef<'a>> {
         (at < self.operation_count()).then(|| self.operation(at))
     }
@@ -109,7 +147,10 @@ impl<'a> RunView<'a> {
 
     #[inline]
     pub fn confirmed(&self) -> impl Iterator<Item = (usize, OperationRef<'a>)> {
-        self.operations().enumerate().filter(|(_, operation)| operation.outcome == Outcome::Ok)
+        (0..self.operation_count()).filter(|at| self.operation(*at).outcome == Outcome::Ok).map(
+            #[inline(always)]
+            |at| (at, self.operation(at)),
+        )
     }
 
     #[inline]
@@ -176,13 +217,18 @@ impl<'a> RunView<'a> {
         (self.select(&indices), indices)
     }
 
+    pub fn besides(&self) -> usize {
+        if let Source::Expanded(run) = self.source { run.besides } else { 0 }
+    }
+
+    pub fn before(&self) -> &'a [Process] {
+        if let Source::Expanded(run) = self.source { &run.before } else { &[] }
+    }
+
     /// A run with the [`events`](Self::events), faults and phases, but no operations.
     pub fn without_operations(&self) -> Run<'a> {
         let RunView { events, conventions, foreign, complete, end, excerpt, .. } = *self;
-        let (besides, before) = match self.source {
-            Source::Expanded(run) => (run.besides, run.before.clone()),
-            Source::Packed(_) => (0, Vec::new()),
-        };
+        let (besides, before) = (self.besides(), self.before().to_vec());
         let (header, faults, phases) = (self.header.as_deref().cloned(), self.faults.to_vec(), self.phases.to_vec());
         let (operations, spans) = Default::default();
         Run {
@@ -224,7 +270,7 @@ impl<'a> RunView<'a> {
         let event_count = if with_events { 2 * history.operation_count() + self.events.len() } else { 0 };
         let operations = history.expanded_bytes::<(Operation, Span)>(self.operation_count());
         match history.bytes() + operations + history.expanded_bytes::<Event>(event_count) {
-            bytes if bytes > max_bytes => Err(bytes),
+            bytes if bytes > max_bytes && self.is_budgeted => Err(bytes),
             _ if with_events => {
                 Ok(read(&Run { events: &Vec::from_iter(history.events().map(Cow::into_owned)), ..self.expanded() }))
             }

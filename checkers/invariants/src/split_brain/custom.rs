@@ -50,6 +50,14 @@ impl Checker for CustomSplitBrain {
         self.examine_view(&run.into(), settings)
     }
 
+    fn examine_events(&self, run: &Run<'_>, settings: &Settings) -> Option<Examination> {
+        SplitBrain.examine_events(run, settings)
+    }
+
+    fn is_linear(&self) -> bool {
+        true
+    }
+
     fn examine_view(&self, run: &RunView<'_>, _: &Settings) -> Examination {
         let report = SplitBrain.check(run, &|op| self.is_update(op, false));
         let may_differ = report.verdict == Verdict::Valid && self.updates.values().any(Option::is_none);

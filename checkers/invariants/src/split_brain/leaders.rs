@@ -4,55 +4,28 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use duress_checker_api::{RunView, text};
 use duress_core::history::{Host, OperationRef, Time};
-use foldhash::{HashMap, HashSet};
 
 use super::SplitBrainFindings;
 use super::shards::Shard;
+use super::terms::{TermAck, Terms};
 use crate::describe::period;
 
 /// Maximum number of terms or leader pairs listed.
 const MAX_LISTED: usize = 5;
 
-/// A reply attributed to a node and a term.
-#[derive(Clone, Copy)]
-struct TermAck<'r> {
-    operation: usize,
-    node: &'r Host,
-    term: u64,
-    invoked: usize,
-    completed: usize,
-    at: Time,
-}
-
 /// Checks the observations and replies of one shard that carry a term.
 pub(super) fn check(shard: &Shard<'_>, findings: &mut SplitBrainFindings) {
-    let mut writes: Vec<_> = replies(shard, |operation| shard.acknowledged(operation)).collect();
-    let firsts = first_acks(&writes);
-    check_same_term(shard, &firsts, findings);
-    check_deposed_writes(shard.run, &mut writes, &firsts, findings);
-    check_deposed_reads(shard, &firsts, findings);
+    let terms = Terms::new(shard);
+    findings.attributed += terms.writes;
+    check_same_term(shard, &terms.firsts, findings);
+    check_deposed_writes(shard, &terms, findings);
+    check_deposed_reads(shard, &terms, findings);
 }
 
 /// The successful replies that match `kind` and have a known node and term, in invocation order.
 fn replies<'r>(shard: &Shard<'r>, kind: impl Fn(OperationRef<'_>) -> bool) -> impl Iterator<Item = TermAck<'r>> {
-    shard.run.confirmed().filter_map(move |(operation, o)| {
-        let (node, term, at, span) = (o.node?, o.term?, o.completed_at()?, shard.run.span(operation));
-        let ack = TermAck { operation, node, term, invoked: span.invoked, completed: span.completed?, at };
-        (kind(o) && shard.contains(node)).then_some(ack)
-    })
-}
-
-/// The first acknowledgement of each node in each term, in completion order.
-fn first_acks<'r>(acks: &[TermAck<'r>]) -> Vec<TermAck<'r>> {
-    let mut firsts = HashMap::default();
-    let streaks = acks.chunk_by(|a, b| (a.term, a.node) == (b.term, b.node));
-    for ack in streaks.filter_map(|streak| streak.iter().min_by_key(|ack| ack.completed)) {
-        let first = firsts.entry((ack.term, ack.node)).or_insert(ack);
-        *first = std::cmp::min_by_key(*first, ack, |ack| ack.completed);
-    }
-    let mut firsts: Vec<_> = firsts.into_values().copied().collect();
-    firsts.sort_by_key(|ack| (ack.completed, ack.operation));
-    firsts
+    let replies = shard.run.confirmed().filter(move |(_, operation)| kind(*operation));
+    replies.filter_map(|(at, _)| TermAck::new(shard.run, at)).filter(|ack| shard.contains(ack.node))
 }
 
 /// Two nodes led in the same term.
@@ -101,19 +74,17 @@ struct DeposedLeader<'r> {
 ///
 /// The new leader's write needed a quorum that had moved to the new term, so no later request can succeed in the old
 /// term.
-fn check_deposed_writes(
-    run: &RunView<'_>,
-    acks: &mut [TermAck<'_>],
-    firsts: &[TermAck<'_>],
-    findings: &mut SplitBrainFindings,
-) {
-    findings.attributed += acks.iter().filter(|ack| !run.operation(ack.operation).op.is_probe()).count();
-    let mut stale_leaders = deposed(firsts, acks.iter().copied());
+fn check_deposed_writes(shard: &Shard<'_>, terms: &Terms<'_>, findings: &mut SplitBrainFindings) {
+    let mut acks = Vec::new();
+    if terms.has_late_write {
+        acks.extend(replies(shard, |operation| shard.acknowledged(operation)));
+    }
+    let mut stale_leaders = deposed(&terms.firsts, acks.iter().copied());
     findings.count("writes_by_deposed_leaders", stale_leaders.iter().map(|late| late.acks.len()).sum::<usize>());
     stale_leaders.sort_by_key(|late| late.takeover.completed);
     for late in stale_leaders.iter().take(MAX_LISTED) {
         acks.sort_by_key(|ack| ack.completed);
-        report_deposed(run, acks, late, findings);
+        report_deposed(shard.run, &acks, late, findings);
     }
     if stale_leaders.len() > MAX_LISTED {
         let more = text::count(stale_leaders.len() - MAX_LISTED, "other deposed leader");
@@ -123,23 +94,18 @@ fn check_deposed_writes(
 
 /// Reports deposed leaders that served reads after another node acknowledged a write in a higher term. Skipped if
 /// followers also serve reads.
-fn check_deposed_reads(shard: &Shard<'_>, firsts: &[TermAck<'_>], findings: &mut SplitBrainFindings) {
+fn check_deposed_reads(shard: &Shard<'_>, terms: &Terms<'_>, findings: &mut SplitBrainFindings) {
     let run = shard.run;
-    let led: HashSet<(&Host, u64)> = shard
+    let led: BTreeSet<(&Host, u64)> = shard
         .reports()
         .filter_map(|(_, report)| Some((&report.node, report.term.filter(|_| report.leads)?)))
-        .chain(firsts.iter().map(|ack| (ack.node, ack.term)))
+        .chain(terms.firsts.iter().map(|ack| (ack.node, ack.term)))
         .collect();
-    let (mut previous, mut only_leaders) = (None, true);
-    let reads = replies(shard, |operation| operation.op.f.is_read()).take_while(|read| {
-        let server = (read.node, read.term);
-        only_leaders = previous.replace(server) == Some(server) || led.contains(&server);
-        only_leaders
-    });
-    let mut stale_leaders = deposed(firsts, reads);
-    if !only_leaders {
+    if !terms.readers.iter().all(|reader| led.contains(reader)) {
         return;
     }
+    let reads = terms.has_late_read.then(|| replies(shard, |operation| operation.op.f.is_read()));
+    let mut stale_leaders = deposed(&terms.firsts, reads.into_iter().flatten());
     findings.count("reads_by_deposed_leaders", stale_leaders.iter().map(|late| late.acks.len()).sum::<usize>());
     stale_leaders.sort_by_key(|late| late.takeover.completed);
     for DeposedLeader { acks, takeover } in stale_leaders.iter().take(MAX_LISTED) {

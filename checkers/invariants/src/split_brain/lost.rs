@@ -8,9 +8,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use duress_checker_api::groups::Groups;
 use duress_checker_api::{RegisterOp, RunView, text};
 use duress_core::history::{Function, OperationRef, Outcome, Phase, Value};
-use foldhash::HashMap;
 
 use super::{SplitBrainFindings, acknowledged};
 use crate::describe::period;
@@ -28,8 +28,9 @@ struct LostWrite {
 /// transactions are not compared here; their own checkers find losses.
 pub(super) fn check(run: &RunView<'_>, findings: &mut SplitBrainFindings) -> usize {
     let mut compared = 0;
-    let mut lost = lost_registers(run, &mut compared);
-    lost.extend(lost_elements(run, &mut compared));
+    let finals = final_operations(run);
+    let mut lost = lost_registers(run, &finals, &mut compared);
+    lost.extend(lost_elements(run, &finals, &mut compared));
     lost.sort_by_key(|lost| (run.operation(lost.write).completed_at(), lost.write));
     findings.count("lost_acknowledged_writes", lost.len());
     let (Some(first), Some(last)) = (lost.first(), lost.last()) else { return compared };
@@ -79,86 +80,102 @@ fn describe_loss(run: &RunView<'_>, lost: &LostWrite) -> String {
     format!("lost: {} by {}, acknowledged{by} at {at}; {subject} {instead}.", write.op, text::invoker(&write.cloned()))
 }
 
-fn is_final(run: &RunView<'_>, at: usize) -> bool {
-    run.operation(at).outcome == Outcome::Ok && run.phase_at(run.span(at).invoked) >= Phase::Final
+/// The successful operations that were invoked once the final phase had begun.
+fn final_operations(run: &RunView<'_>) -> Vec<usize> {
+    let Some((.., start)) = run.phases.iter().find(|(phase, ..)| *phase >= Phase::Final) else { return Vec::new() };
+    let is_final =
+        |at: &usize| run.operation(*at).outcome == Outcome::Ok && run.phase_at(run.span(*at).invoked) >= Phase::Final;
+    (run.invoked_before(*start)..run.operation_count()).filter(is_final).collect()
 }
 
-/// The value that an operation writes if it takes effect.
-fn sets(operation: OperationRef<'_>) -> Option<&Value> {
-    RegisterOp::from_ref(operation.op)?.written_value()
+/// The operations that write a value to a register, or may have.
+#[derive(Clone, Copy)]
+enum Sources {
+    None,
+    /// The position by which all completed.
+    Completed(usize),
+    Indeterminate,
 }
 
-fn lost_registers(run: &RunView<'_>, compared: &mut usize) -> Vec<LostWrite> {
-    #[derive(Default)]
-    struct Register {
-        /// Operations that set it or may have, in the order of their invocations.
-        setters: Vec<usize>,
-        /// Successful final reads.
-        finals: Vec<usize>,
-    }
-    let mut registers: HashMap<&Value, Register> = HashMap::default();
-    for (at, operation) in run.operations().enumerate() {
-        let (Some(key), Some(op)) = (operation.op.key, RegisterOp::from_ref(operation.op)) else { continue };
-        match op {
-            RegisterOp::Write(_) | RegisterOp::Cas { .. } if operation.outcome != Outcome::Fail => {
-                registers.entry(key).or_default().setters.push(at);
-            }
-            RegisterOp::Read if is_final(run, at) && operation.result.is_some() => {
-                registers.entry(key).or_default().finals.push(at);
-            }
-            _ => {}
-        }
-    }
-    let mut lost = Vec::new();
-    for register in registers.values() {
-        let Some(proof) = proof(run, &register.setters, &register.finals) else { continue };
-        for &write in &register.setters {
-            let span = run.span(write);
-            if !acknowledged(run.operation(write)) || span.completed.is_none_or(|end| end >= proof.reads_began) {
-                continue;
-            }
-            *compared += 1;
-            if proof.sources_completed.is_none_or(|completed| completed < span.invoked) {
-                lost.push(LostWrite { write, read: proof.read });
-            }
-        }
-    }
-    lost
-}
-
-/// Two positions of the history. Every acknowledged write between them is lost.
-struct LossWindow {
-    /// The position by which all possible sources of the final values completed. `None` for the initial value.
-    sources_completed: Option<usize>,
+/// A register with successful final reads.
+struct Register<'r> {
+    /// The values of the final reads.
+    shown: BTreeMap<&'r Value, Sources>,
     /// The first final read began at this position.
     reads_began: usize,
     /// The last final read.
     read: usize,
+    /// The number of writes that were acknowledged before the final reads, and the position of the last invocation.
+    compared: usize,
+    last_compared: Option<usize>,
 }
 
-/// The loss window that all final reads of a register agree on, if any.
-fn proof(run: &RunView<'_>, setters: &[usize], finals: &[usize]) -> Option<LossWindow> {
-    let read = *finals.last()?;
-    // value → completion of its last possible writer, or `None` if indeterminate
-    let mut completed: HashMap<&Value, Option<usize>> = HashMap::default();
-    for at in setters {
-        let Some(value) = sets(run.operation(*at)) else { continue };
-        let end = run.span(*at).completed.filter(|_| run.operation(*at).outcome == Outcome::Ok);
-        let known = completed.entry(value).or_insert(end);
-        *known = known.zip(end).map(|(known, end)| known.max(end));
-    }
-    let mut sources_completed = None;
-    for read in finals {
-        let shown = run.operation(*read).result?;
-        match completed.get(shown) {
-            Some(end) => sources_completed = sources_completed.max(Some((*end)?)),
-            None if *shown == Value::Nil => {}
+impl Register<'_> {
+    /// The position by which all possible sources of the final values completed, or `Some(None)` for the initial value.
+    /// Every compared write that was invoked later is lost. `None` if the final reads prove nothing.
+    fn sources_completed(&self) -> Option<Option<usize>> {
+        self.shown.iter().try_fold(None, |latest, (value, sources)| match sources {
+            Sources::Completed(end) => Some(latest.max(Some(*end))),
             // Other checkers report values that were never written.
-            None => return None,
+            Sources::None => value.is_nil().then_some(latest),
+            Sources::Indeterminate => None,
+        })
+    }
+}
+
+/// The key and the value that an operation writes to a register, unless it failed.
+#[inline(always)]
+fn sets(operation: OperationRef<'_>) -> Option<(&Value, &Value)> {
+    let value = RegisterOp::from_ref(operation.op)?.written_value()?;
+    Some((operation.op.key?, value)).filter(|_| operation.outcome != Outcome::Fail)
+}
+
+fn lost_registers<'r>(run: &RunView<'r>, finals: &[usize], compared: &mut usize) -> Vec<LostWrite> {
+    let mut registers: Groups<'r, Value, Option<Register<'r>>> = Groups::default();
+    let reads = finals.iter().map(|at| (*at, run.operation(*at))).filter(|(_, operation)| operation.op.f.is_read());
+    let reads: Vec<_> = reads.filter_map(|(at, operation)| Some((at, operation.op.key?, operation.result?))).collect();
+    if reads.is_empty() {
+        return Vec::new();
+    }
+    for (read, key, value) in reads {
+        let (shown, reads_began) = (BTreeMap::new(), run.span(read).invoked);
+        let new = Register { shown, reads_began, read, compared: 0, last_compared: None };
+        let register = registers.entry(Some(key)).get_or_insert(new);
+        register.shown.insert(value, Sources::None);
+        register.read = read;
+    }
+    let acknowledged_at = |at: usize| run.span(at).completed.filter(|_| run.operation(at).outcome == Outcome::Ok);
+    for at in 0..run.operation_count() {
+        let operation = run.operation(at);
+        let Some((key, value)) = sets(operation) else { continue };
+        let (Some(register), end) = (registers.entry(Some(key)), acknowledged_at(at)) else { continue };
+        if let Some(sources) = register.shown.get_mut(value) {
+            *sources = match (*sources, end) {
+                (Sources::None, Some(end)) => Sources::Completed(end),
+                (Sources::Completed(known), Some(end)) => Sources::Completed(known.max(end)),
+                (Sources::Indeterminate, _) | (_, None) => Sources::Indeterminate,
+            };
+        }
+        if end.is_some_and(|end| end < register.reads_began) {
+            register.compared += 1;
+            register.last_compared = Some(run.span(at).invoked);
         }
     }
-    let reads_began = finals.iter().map(|read| run.span(*read).invoked).min()?;
-    Some(LossWindow { sources_completed, reads_began, read })
+    let mut lossy = BTreeMap::new();
+    for (key, register) in registers.into_entries().into_iter().filter_map(|(key, register)| key.zip(register)) {
+        let Some(sources_completed) = register.sources_completed() else { continue };
+        *compared += register.compared;
+        if register.last_compared > sources_completed {
+            lossy.insert(key, (sources_completed, register));
+        }
+    }
+    let lost = |write: usize| {
+        let (sources_completed, register) = lossy.get(sets(run.operation(write))?.0)?;
+        let is_lost =
+            acknowledged_at(write)? < register.reads_began && Some(run.span(write).invoked) > *sources_completed;
+        is_lost.then_some(LostWrite { write, read: register.read })
+    };
+    if lossy.is_empty() { Vec::new() } else { (0..run.operation_count()).filter_map(lost).collect() }
 }
 
 /// The elements returned by a read of a whole set.
@@ -169,9 +186,8 @@ fn elements(operation: OperationRef<'_>) -> Option<&[Value]> {
     }
 }
 
-fn lost_elements(run: &RunView<'_>, compared: &mut usize) -> Vec<LostWrite> {
-    let finals: Vec<usize> =
-        (0..run.operation_count()).filter(|at| is_final(run, *at) && elements(run.operation(*at)).is_some()).collect();
+fn lost_elements(run: &RunView<'_>, finals: &[usize], compared: &mut usize) -> Vec<LostWrite> {
+    let finals: Vec<usize> = finals.iter().copied().filter(|at| elements(run.operation(*at)).is_some()).collect();
     let (Some(&last), Some(earliest)) = (finals.last(), finals.iter().map(|at| run.span(*at).invoked).min()) else {
         return Vec::new();
     };

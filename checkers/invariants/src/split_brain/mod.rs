@@ -21,10 +21,11 @@ mod lost;
 mod overlap;
 mod roles;
 mod shards;
+mod terms;
 
 use std::collections::BTreeMap;
 
-use duress_checker_api::{Checker, Class, Examination, Report, Run, RunView, Settings, text};
+use duress_checker_api::{Checker, Class, Examination, Report, Run, RunView, Settings, Verdict, text};
 use duress_core::history::{EventKind, Function, Host, NodeReport, OpRef, OperationRef, Outcome, Time, Value, kills};
 
 pub use self::custom::CustomSplitBrain;
@@ -51,8 +52,20 @@ impl Checker for SplitBrain {
         self.examine_view(&run.into(), settings)
     }
 
+    fn is_linear(&self) -> bool {
+        true
+    }
+
     fn examine_view(&self, run: &RunView<'_>, _: &Settings) -> Examination {
         self.check(run, &is_mutation).with_input(self.name())
+    }
+
+    /// Observations alone can show two leaders in one term, and diverging logs.
+    fn examine_events(&self, run: &Run<'_>, settings: &Settings) -> Option<Examination> {
+        let mut violation = Some(self.examine(run, settings)).filter(|report| report.verdict == Verdict::Invalid)?;
+        // The figures would count no writes.
+        violation.figures.clear();
+        Some(violation)
     }
 }
 
@@ -72,8 +85,8 @@ impl SplitBrain {
         let two_leaders = !findings.violations.is_empty() || !findings.suspected.is_empty();
         let compared = lost::check(run, &mut findings);
 
-        let writes = run.confirmed().filter(|(_, operation)| is_update(operation.op) && !operation.op.is_probe());
-        let writes = writes.count();
+        let is_write = |one: OperationRef<'_>| one.outcome == Outcome::Ok && is_update(one.op) && !one.op.is_probe();
+        let writes = (0..run.operation_count()).filter(|at| is_write(run.operation(*at))).count();
         let mut report = match (findings.violations.first(), findings.suspected.first()) {
             (Some(first), _) => Examination::invalid(self.name(), first.summary.clone()).at(first.time),
             (None, Some((summary, _))) => Examination::unknown(self.name(), Class::Inconclusive, summary.clone()),

@@ -31,6 +31,7 @@ impl<'r> Shard<'r> {
     }
 
     /// Whether an operation is an acknowledged write.
+    #[inline(always)]
     pub(super) fn acknowledged(&self, operation: OperationRef<'_>) -> bool {
         operation.outcome == Outcome::Ok && (self.is_update)(operation.op)
     }

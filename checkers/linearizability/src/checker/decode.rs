@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use duress_checker_api::groups::Groups;
 use duress_checker_api::nil_reads::Reads;
 use duress_checker_api::values::ValueInterner;
-use duress_checker_api::{Initial, Run};
-use duress_core::history::{KnownEffect, Operation, Process, Value};
+use duress_checker_api::{Initial, RunView};
+use duress_core::history::{KnownEffect, OperationRef, Process, Value};
 
 use crate::object::{DecodedCall, Object, ObjectPartition, SYNTHETIC, early_count, with_prefix};
-use crate::pipeline::KeyIndex;
 use crate::search::{Entry, SequentialSpec};
 
 /// A history decoded into partitions.
@@ -23,34 +23,34 @@ pub(crate) struct DecodedHistory<S: SequentialSpec> {
 /// Decodes a history. The error holds the location of the first unsupported operation and the reason.
 pub(crate) fn read<O: Object>(
     object: &O,
-    history: &Run<'_>,
+    history: &RunView<'_>,
     initial: &Initial,
 ) -> Result<DecodedHistory<O::Spec>, (String, String)> {
     // Operations that began before an excerpt get time zero; all others are later.
-    let before = history.before.len() as u64;
+    let before = history.before().len() as u64;
     let moment = |index: u64| index.saturating_add(1).saturating_sub(before);
     let mut values = ValueInterner::new(history.conventions);
-    let mut whole: Vec<ObjectPartition<O::Spec>> = Vec::new();
-    let mut keys = KeyIndex::default();
+    let mut keys = Groups::default();
     let mut calls = Vec::new();
     let mut uninformative = 0;
     let mut names = ObjectNames::default();
-    for (source, operation) in history.operations.iter().enumerate() {
+    for source in 0..history.operation_count() {
+        let operation = history.operation(source);
         let known = operation.effect(history.conventions);
         if known == KnownEffect::Nothing {
             uninformative += 1;
             continue;
         }
         object
-            .calls(operation, known, &mut values, &mut calls)
+            .calls(&history.expanded_operation(source), known, &mut values, &mut calls)
             .map_err(|reason| (operation.invoked.location(), reason))?;
         uninformative += usize::from(calls.is_empty());
         if calls.is_empty() {
             continue;
         }
-        let key = object.key(operation);
+        let key = object.key(operation.op);
         names.record(operation, key);
-        let part = keys.partition(key, &mut whole, || ObjectPartition {
+        let part = keys.get_or_insert_with(key, || ObjectPartition {
             key: key.cloned(),
             entries: Vec::new(),
             sources: Vec::new(),
@@ -67,6 +67,7 @@ pub(crate) fn read<O: Object>(
         }
     }
     names.validate()?;
+    let mut whole: Vec<ObjectPartition<O::Spec>> = keys.into_entries().into_iter().map(|(_, part)| part).collect();
     if matches!(initial, Initial::Given(_)) {
         for part in &mut whole {
             prepend_initial(object, part, initial, &mut values)
@@ -83,15 +84,15 @@ pub(crate) fn read<O: Object>(
 /// Tracks object names given as operation values, which could also be client names.
 #[derive(Default)]
 struct ObjectNames<'h> {
-    named: Option<&'h Operation>,
-    nameless: Option<&'h Operation>,
+    named: Option<OperationRef<'h>>,
+    nameless: Option<OperationRef<'h>>,
     /// The first name used by each process. `several` is set if any process uses another.
     users: BTreeMap<Process, &'h Value>,
     several: bool,
 }
 
 impl<'h> ObjectNames<'h> {
-    fn record(&mut self, operation: &'h Operation, key: Option<&'h Value>) {
+    fn record(&mut self, operation: OperationRef<'h>, key: Option<&'h Value>) {
         match key {
             Some(name) if operation.op.key.is_none() => {
                 self.named.get_or_insert(operation);

@@ -3,7 +3,7 @@
 
 use duress_checker_api::excerpt::withhold;
 use duress_checker_api::operation::observed_value;
-use duress_checker_api::{Examination, Run, text};
+use duress_checker_api::{Examination, RunView, text};
 use duress_core::history::Value;
 
 use super::calls::{Calls, Partition};
@@ -16,13 +16,13 @@ const MAX_UNSEEN: usize = 12;
 
 /// Downgrades the report on partitions that are not linearizable without unseen operations.
 pub(super) fn downgrade<'p>(
-    history: &Run<'_>,
+    history: &RunView<'_>,
     report: Examination,
     parts: impl Iterator<Item = &'p Partition<'p>>,
     unknown: bool,
     limits: PartitionLimits,
 ) -> Examination {
-    let mut found: Vec<&Value> = Vec::new();
+    let mut found: Vec<Value> = Vec::new();
     let mut kind = "operation";
     for part in parts {
         let Some((name, calls)) = unseen(part.calls, unknown, limits, MAX_UNSEEN - found.len()) else {
@@ -30,7 +30,7 @@ pub(super) fn downgrade<'p>(
         };
         kind = name;
         let sources = calls.into_iter().map(|at| part.sources[at]).filter(|source| *source != SYNTHETIC);
-        found.extend(sources.map(|source| observed_value(&history.operations[source as usize])));
+        found.extend(sources.map(|source| observed_value(&history.expanded_operation(source as usize)).clone()));
         if found.len() > MAX_UNSEEN {
             return withhold(report, &format!("more than {}", text::count(MAX_UNSEEN, kind)));
         }

@@ -2,15 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use duress_checker_api::operation::written_value;
-use duress_checker_api::{Deadline, Run, text};
-use duress_core::history::{Function, Operation, Outcome as Ended, Value};
+use duress_checker_api::operation::written_value_ref;
+use duress_checker_api::{Deadline, RunView, text};
+use duress_core::history::{Function, Operation, OperationRef, Outcome as Ended, Value};
 
 use super::shrink::{Core, MAX_LISTED, SHRINK_TIMEOUT, operations};
 
 /// Renders a counterexample as a summary and a list of operations with their input lines.
 pub(super) fn render(
-    history: &Run<'_>,
+    history: &RunView<'_>,
     key: &Option<Value>,
     sources: &[u32],
     core: &Core,
@@ -19,9 +19,9 @@ pub(super) fn render(
     let core_operations = operations(sources, core);
     let on = key.as_ref().map_or(String::new(), |key| format!(" on key {key}"));
     let n = text::count(core_operations.len(), "operation");
-    let blocking = core.blocking.map(|at| &history.operations[sources[at] as usize]);
+    let blocking = core.blocking.map(|at| history.expanded_operation(sources[at] as usize));
     let failed_writers = failed_writers(history, key, &core_operations);
-    let mut sentence = match (&core.rule, blocking) {
+    let mut sentence = match (&core.rule, &blocking) {
         (Some(rule), _) => {
             let rule = if failed_writers.is_empty() { rule.clone() } else { failed(rule) };
             format!("{}{on}.", text::capitalize(&rule))
@@ -53,12 +53,12 @@ pub(super) fn render(
         lines.push(format!("  ({skipped} earlier operations omitted)"));
     }
     for at in &core_operations[skipped..] {
-        lines.push(format!("  {}", line(&history.operations[*at])));
+        lines.push(format!("  {}", line(&history.expanded_operation(*at))));
     }
-    lines.extend(failed_writers.iter().map(|at| format!("  failed write: {}", line(&history.operations[*at]))));
+    lines.extend(failed_writers.iter().map(|at| format!("  failed write: {}", line(&history.expanded_operation(*at)))));
     if let (Some(_), [_, .., last]) = (&core.rule, &core_operations[..]) {
-        let first = &history.operations[core_operations[0]];
-        let last = &history.operations[*last];
+        let first = &history.expanded_operation(core_operations[0]);
+        let last = &history.expanded_operation(*last);
         let location = match (&first.client, last.completed_at()) {
             (Some(_), Some(end)) => format!("{} to {end}", first.invoked_at()),
             _ => text::lines(first.invoked, last.completed.unwrap_or(last.invoked)),
@@ -67,20 +67,24 @@ pub(super) fn render(
         sentence.push('.');
     }
     if let (Some(first), Some(last)) = (core_operations.first(), core_operations.last()) {
-        let (first, last) = (&history.operations[*first], &history.operations[*last]);
-        lines.extend(text::faults(history, first.invoked_at(), last.completed_at().unwrap_or(history.end)));
+        let (first, last) = (&history.expanded_operation(*first), &history.expanded_operation(*last));
+        lines.extend(text::faults(
+            &history.without_operations(),
+            first.invoked_at(),
+            last.completed_at().unwrap_or(history.end),
+        ));
     }
     (sentence, lines)
 }
 
 /// Failed operations that are the only possible source of an observed value.
-fn failed_writers(history: &Run<'_>, key: &Option<Value>, core_operations: &[usize]) -> Vec<usize> {
+fn failed_writers(history: &RunView<'_>, key: &Option<Value>, core_operations: &[usize]) -> Vec<usize> {
     let mut seen: BTreeSet<&Value> = BTreeSet::new();
-    for operation in core_operations.iter().map(|at| &history.operations[*at]) {
-        match &operation.result {
+    for operation in core_operations.iter().map(|at| history.operation(*at)) {
+        match operation.result {
             // An append returns an offset, not an element.
-            Some(_) if operation.op.f == Function::Append => {}
-            Some(result) if *result != operation.op.value && !result.is_nil() => {
+            Some(_) if *operation.op.f == Function::Append => {}
+            Some(result) if result != operation.op.value && !result.is_nil() => {
                 seen.insert(result);
                 seen.extend(result.as_elements().unwrap_or_default());
             }
@@ -90,12 +94,13 @@ fn failed_writers(history: &Run<'_>, key: &Option<Value>, core_operations: &[usi
     if seen.is_empty() {
         return Vec::new();
     }
-    let writes_key = |operation: &&Operation| operation.op.key == *key && !operation.op.f.is_read();
-    for operation in history.operations.iter().filter(writes_key).filter(|o| o.outcome != Ended::Fail) {
-        seen.remove(written_value(operation));
+    let writes_key = |operation: &OperationRef<'_>| operation.op.key == key.as_ref() && !operation.op.f.is_read();
+    for operation in history.operations().filter(writes_key).filter(|o| o.outcome != Ended::Fail) {
+        seen.remove(written_value_ref(operation.op));
     }
-    let all = history.operations.iter().enumerate();
-    let failed = all.filter(|(_, o)| o.outcome == Ended::Fail && writes_key(o) && seen.contains(written_value(o)));
+    let all = history.operations().enumerate();
+    let failed =
+        all.filter(|(_, o)| o.outcome == Ended::Fail && writes_key(o) && seen.contains(written_value_ref(o.op)));
     failed.map(|(at, _)| at).take(3).collect()
 }
 

@@ -10,7 +10,9 @@ pub(crate) mod shrink;
 
 use duress_checker_api::initial::INITIAL;
 use duress_checker_api::unclear::{Property, check_supported};
-use duress_checker_api::{Checker, Deadline, Examination, Initial, Reads, Report, Run, Settings};
+use duress_checker_api::{
+    Checker, Deadline, Examination, Initial, Reads, Report, Run, RunView, Settings, examine_expanded, nil_reads,
+};
 use duress_core::plugin::{Opt, Opts};
 
 use self::calls::Partition;
@@ -54,24 +56,43 @@ impl<O: Object + Copy + 'static> Checker for Linearizable<O> {
     fn examine(&self, history: &Run<'_>, settings: &Settings) -> Examination {
         self.check_run(history, settings).with_input(self.name())
     }
+
+    fn examine_view(&self, run: &RunView<'_>, settings: &Settings) -> Examination {
+        let workload = (!run.foreign).then(|| run.filter(|operation| !operation.op.is_probe()));
+        let own = workload.as_ref().map_or(run, |(own, _)| own);
+        let mut report = self.check_decoded(own, settings);
+        if report.is_unsupported() {
+            // The search for a violation before the unsupported operation edits copies of the history.
+            return examine_expanded(self, run, settings);
+        }
+        nil_reads::account_view(own, &mut report);
+        report.cover_operations(own.operation_count());
+        workload.inspect(|(_, indices)| report.renumber(indices));
+        report.with_input(self.name())
+    }
 }
 
 impl<O: Object> Linearizable<O> {
     /// Decodes and checks a history.
     pub(crate) fn check_run(&self, history: &Run<'_>, settings: &Settings) -> Examination {
         check_supported(history, settings, Property::Safety, &|history, settings| {
-            let deadline = Deadline::after(settings.budget.time);
-            let read = match read(&self.0, history, &settings.initial) {
-                Ok(read) => read,
-                Err((location, reason)) => return Examination::unsupported(self.0.name(), &location, &reason),
-            };
-            let calls: Vec<_> = read.parts.iter().map(|part| TypedCalls::new(&self.0, &part.entries)).collect();
-            let parts = read.parts.iter().zip(&calls);
-            let parts: Vec<_> =
-                parts.map(|(part, calls)| Partition { key: &part.key, sources: &part.sources, calls }).collect();
-            let mut report = partitions::check(self.0.name(), history, &parts, read.inner_reads, deadline, settings);
-            report.set_metric("without_information", read.uninformative as f64);
-            report
+            self.check_decoded(&history.into(), settings)
         })
+    }
+
+    /// Checks a history without probes, unless an operation is unsupported.
+    fn check_decoded(&self, history: &RunView<'_>, settings: &Settings) -> Examination {
+        let deadline = Deadline::after(settings.budget.time);
+        let read = match read(&self.0, history, &settings.initial) {
+            Ok(read) => read,
+            Err((location, reason)) => return Examination::unsupported(self.0.name(), &location, &reason),
+        };
+        let calls: Vec<_> = read.parts.iter().map(|part| TypedCalls::new(&self.0, &part.entries)).collect();
+        let parts = read.parts.iter().zip(&calls);
+        let parts: Vec<_> =
+            parts.map(|(part, calls)| Partition { key: &part.key, sources: &part.sources, calls }).collect();
+        let mut report = partitions::check(self.0.name(), history, &parts, read.inner_reads, deadline, settings);
+        report.set_metric("without_information", read.uninformative as f64);
+        report
     }
 }

@@ -1,7 +1,7 @@
 //! The steps of the linearizability pipeline for a decoded history: its searches, and its counterexamples.
 
 use duress_checker_api::nil_reads::Reads;
-use duress_checker_api::{Deadline, Examination, Initial, Run, Settings, Verdict, operation, text};
+use duress_checker_api::{Deadline, Examination, Initial, RunView, Settings, Verdict, operation, text};
 use duress_core::history::{Operation, Value};
 
 use super::calls::{Calls, Partition};
@@ -20,14 +20,14 @@ const MAX_ALTERNATIVES: usize = 12;
 /// Checks a history that has been decoded into `parts`.
 pub(super) fn check(
     checker: &str,
-    history: &Run<'_>,
+    history: &RunView<'_>,
     parts: &[Partition<'_>],
     inner_reads: Reads,
     deadline: Deadline,
     settings: &Settings,
 ) -> Examination {
     let partitions = ObjectPartitions { history, parts, initial: &settings.initial };
-    let wording = Wording::Parts { already_valid: history.besides };
+    let wording = Wording::Parts { already_valid: history.besides() };
     let PipelineResult { mut report, totals, invalid, monitored } =
         pipeline::check(checker, &partitions, wording, history.observes_state(), deadline, settings);
     if report.verdict == Verdict::Invalid {
@@ -54,7 +54,7 @@ pub(super) fn check(
 }
 
 struct ObjectPartitions<'h> {
-    history: &'h Run<'h>,
+    history: &'h RunView<'h>,
     parts: &'h [Partition<'h>],
     initial: &'h Initial,
 }
@@ -107,7 +107,7 @@ impl Partitions for ObjectPartitions<'_> {
 impl ObjectPartitions<'_> {
     /// A sentence that lists the results that were possible at the point where every order fails.
     fn possible_results(&self, part: &Partition<'_>, stuck: usize, limits: PartitionLimits) -> Option<String> {
-        let (operations, alternatives) = (&self.history.operations, part.calls.alternatives(stuck));
+        let alternatives = part.calls.alternatives(stuck);
         if !(1..=MAX_ALTERNATIVES).contains(&alternatives.len()) {
             return None;
         }
@@ -123,11 +123,11 @@ impl ObjectPartitions<'_> {
             }
             values.push(match writer.map(|at| part.sources[at]) {
                 Some(SYNTHETIC) => self.initial.value_for(part.key.as_ref()).unwrap_or(&Value::Nil),
-                Some(source) => operation::written_value(&operations[source as usize]),
+                Some(source) => operation::written_value_ref(self.history.operation(source as usize).op),
                 None => &Value::Nil,
             });
         }
-        describe_alternatives(&operations[part.sources[stuck] as usize], values)
+        describe_alternatives(&self.history.expanded_operation(part.sources[stuck] as usize), values)
     }
 }
 

@@ -5,7 +5,7 @@ use std::hash::{Hash, Hasher};
 
 use duress_checker_api::Deadline;
 use duress_checker_api::values::ValueInterner;
-use duress_core::history::{KnownEffect, Op, Operation, Value};
+use duress_core::history::{KnownEffect, Op, OpRef, Operation, Value};
 
 use super::model::Model;
 use crate::object::{DecodedCall, Object, ObjectPartition};
@@ -97,7 +97,7 @@ impl<'m, M: Model> Object for Adapter<'m, M> {
     }
 
     /// Only the model knows whether its keys are independent.
-    fn key<'o>(&self, _: &'o Operation) -> Option<&'o Value> {
+    fn key<'o>(&self, _: OpRef<'o>) -> Option<&'o Value> {
         None
     }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use duress_checker_api::operation::{acquires, token, validate_lock_result};
 use duress_checker_api::values::ValueInterner;
-use duress_core::history::{KnownEffect, Operation, Value};
+use duress_core::history::{KnownEffect, OpRef, Operation, Value};
 
 use super::unsupported;
 use crate::models::locks::{Discipline, Lock, LockOp, LockRet};
@@ -47,8 +47,8 @@ impl Object for Locks {
     }
 
     /// The lock's name may stand in the value: `:acquire "l"`, or `{:lock "l"}`.
-    fn key<'o>(&self, operation: &'o Operation) -> Option<&'o Value> {
-        operation.op.key.as_ref().or(match &operation.op.value {
+    fn key<'o>(&self, op: OpRef<'o>) -> Option<&'o Value> {
+        op.key.or(match op.value {
             // These are lock modes, not names.
             Value::Keyword(mode) if matches!(mode.as_str(), "read" | "write" | "shared" | "exclusive") => None,
             name @ (Value::Text(_) | Value::Keyword(_) | Value::Symbol(_)) => Some(name),

@@ -48,7 +48,7 @@ impl Checker for RegisterDispatch {
         };
         // The generic checker reports unsupported operations consistently across models.
         let unknown = settings.initial == Initial::Any;
-        if run.foreign || unknown || !run.operations().all(|operation| is_supported(operation.op)) {
+        if run.foreign || unknown || !(0..run.operation_count()).all(|at| is_supported(run.operation(at).op)) {
             return Linearizable(self.0).examine_view(run, settings);
         }
         super::Linearizable::default().examine_view(run, settings).renamed(self.name()).with_input(self.name())

@@ -127,7 +127,7 @@ impl WindowExplainer<'_> {
             .history
             .all
             .iter()
-            .map(|at| self.run.operation(*at))
+            .map(|at| self.run.operation(*at as usize))
             .filter(|o| RegisterOp::from_ref(o.op).is_some_and(|op| op.written_value() == Some(value)))
             .collect();
         if seen == self.history.initial

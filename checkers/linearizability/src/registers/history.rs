@@ -3,13 +3,16 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use duress_checker_api::groups::Groups;
 use duress_checker_api::{RegisterOp, RunView};
 use duress_core::history::{Conventions, KnownEffect, OperationRef, Value};
-use foldhash::{HashMap, HashMapExt};
+use foldhash::HashMap;
 
 use crate::models::register::RegisterRet;
-use crate::pipeline::KeyIndex;
 use crate::search::Entry;
+
+/// The values below this number, which most workloads use, are found without hashing.
+const SMALL_INTEGERS: usize = 256;
 
 /// An index into [`KeyHistory::values`], which is cheap to compare and hash.
 pub(super) type Symbol = u32;
@@ -25,7 +28,7 @@ pub(super) struct KeyHistory<'r> {
     /// Each entry's index among the run's operations.
     pub(super) operations: Vec<usize>,
     /// All operations on this key, among the run's operations.
-    pub(super) all: &'r [usize],
+    pub(super) all: &'r [u32],
     pub(super) values: Vec<Value>,
     pub(super) initial: Symbol,
 }
@@ -48,7 +51,7 @@ impl fmt::Display for Key<'_> {
 pub(super) struct KeyOperations<'r> {
     pub(super) key: Key<'r>,
     /// Indices among the run's operations.
-    pub(super) all: Vec<usize>,
+    pub(super) all: Vec<u32>,
     /// How many entries return.
     pub(super) completed: usize,
 }
@@ -93,15 +96,16 @@ fn ending<'r>(operation: OperationRef<'r>, op: &RegisterOp<&Value>, conventions:
 }
 
 pub(super) fn by_key<'r>(run: &RunView<'r>) -> KeyedOperations<'r> {
-    let (mut index, mut all) = (KeyIndex::default(), KeyedOperations::default());
-    for (at, operation) in run.operations().enumerate() {
+    let (mut keys, mut all) = (Groups::default(), KeyedOperations::default());
+    for at in 0..run.operation_count() {
+        let operation = run.operation(at);
         let Some(op) = RegisterOp::from_ref(operation.op) else {
             all.unsupported = (all.unsupported.0 + 1, all.unsupported.1.or(Some(at)));
             continue;
         };
         let new = || KeyOperations { key: Key(operation.op.key), all: Vec::new(), completed: 0 };
-        let register = index.partition(operation.op.key, &mut all.keys, new);
-        register.all.push(at);
+        let register = keys.get_or_insert_with(operation.op.key, new);
+        register.all.push(at as u32);
         match ending(operation, &op, run.conventions) {
             Ending::Returned(_) => register.completed += usize::from(operation.completed.is_some()),
             Ending::Indeterminate => all.indeterminate += 1,
@@ -109,23 +113,29 @@ pub(super) fn by_key<'r>(run: &RunView<'r>) -> KeyedOperations<'r> {
             Ending::Uninformative => {}
         }
     }
+    all.keys.extend(keys.into_entries().into_iter().map(|(_, register)| register));
     all.keys.sort_by_key(|register| register.key);
     all
 }
 
-pub(super) fn history<'r>(run: &RunView<'r>, initial: &'r Value, key: Key<'r>, all: &'r [usize]) -> KeyHistory<'r> {
+pub(super) fn history<'r>(run: &RunView<'r>, initial: &'r Value, key: Key<'r>, all: &'r [u32]) -> KeyHistory<'r> {
     // Most registers have few values, and growing these costs as much as the search.
     let capacity = all.len().min(128);
-    let (mut known, mut values) = (HashMap::with_capacity(capacity), Vec::with_capacity(capacity));
+    let (mut known, mut values) = (HashMap::default(), Vec::with_capacity(capacity));
+    let mut small: [Option<Symbol>; SMALL_INTEGERS] = [None; _];
     let mut intern = |value: &'r Value| {
-        *known.entry(value).or_insert_with(|| {
+        let add = || {
             values.push(value.clone());
             values.len() as Symbol - 1
-        })
+        };
+        match value.as_int().and_then(|number| small.get_mut(usize::try_from(number).ok()?)) {
+            Some(symbol) => *symbol.get_or_insert_with(add),
+            None => *known.entry(value).or_insert_with(add),
+        }
     };
     let initial = intern(initial);
     let (mut entries, mut operations) = (Vec::with_capacity(all.len()), Vec::with_capacity(all.len()));
-    for &at in all {
+    for at in all.iter().map(|at| *at as usize) {
         let (operation, span) = (run.operation(at), run.span(at));
         let Some(request) = RegisterOp::from_ref(operation.op) else { continue };
         let op = match request {
@@ -145,11 +155,13 @@ pub(super) fn history<'r>(run: &RunView<'r>, initial: &'r Value, key: Key<'r>, a
         entries.push(Entry { op, invoked: span.invoked as u64, returned, passive });
         operations.push(at);
     }
-    let keep = observable(&entries);
-    let mut kept = keep.iter();
-    operations.retain(|_| *kept.next().unwrap_or(&true));
-    let mut kept = keep.iter();
-    entries.retain(|_| *kept.next().unwrap_or(&true));
+    if entries.iter().any(|entry| entry.returned.is_none()) {
+        let keep = observable(&entries);
+        let mut kept = keep.iter();
+        operations.retain(|_| *kept.next().unwrap_or(&true));
+        let mut kept = keep.iter();
+        entries.retain(|_| *kept.next().unwrap_or(&true));
+    }
     KeyHistory { key, entries, operations, all, values, initial }
 }
 

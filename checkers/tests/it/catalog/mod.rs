@@ -7,6 +7,8 @@ mod decision;
 mod every_checker;
 mod indeterminate;
 mod inputs;
+mod long_runs;
 mod packed;
+mod plain_counts;
 mod read_back;
 mod runner;

@@ -4,9 +4,12 @@ use std::collections::BTreeSet;
 use std::fmt::Write;
 
 use duress_catalog::models::{check_packed, named};
-use duress_checker_api::{Run, Settings, Verdict};
+use duress_checker_api::{Run, RunView, Settings, Verdict};
+use duress_core::history::packed::PackedRun;
+use duress_core::history::{Event, EventKind, Function, Invocation, Op, Process, Value};
 use duress_core::seed::Seed;
 use duress_formats::{Options, compact};
+use duress_synth::HistoryRequest;
 
 /// Four clients of a container. Depending on the seed it loses, repeats, reorders or invents elements.
 fn history(seed: u64, model: &str) -> String {
@@ -78,4 +81,29 @@ fn packed_rows_give_the_reports_of_the_ordinary_checkers() {
             "{compared:?}"
         );
     }
+}
+
+#[test]
+fn every_linearizability_model_examines_a_packed_run_like_its_operations() {
+    let (settings, mut verdicts) = (Settings::default(), BTreeSet::new());
+    for name in duress_synth::models() {
+        let Some(model) = duress_linearizability::named(name) else { continue };
+        let anomalies = duress_synth::anomalies(name).unwrap().into_iter().map(|(name, _)| Some(name.to_string()));
+        for (seed, anomaly) in (0..).zip([None, None].into_iter().chain(anomalies)) {
+            let request = HistoryRequest { operations: 60, indeterminate: 0.03, anomaly, ..HistoryRequest::default() };
+            let Ok(generated) = duress_synth::imported(name, Seed(seed), &request) else { continue };
+            let mut events = generated.history.events().events;
+            let probe = (1, Op::on(Function::Write, "probe-1", 1));
+            let unsupported = (events.len() - 1, Op::new(Function::other("frobnicate"), Value::Nil));
+            for (process, (at, op)) in (1000..).zip([probe, unsupported].into_iter().take(1 + seed as usize % 2)) {
+                let kind = EventKind::Invoke(Invocation { process: Process(process), client: None, op });
+                events.insert(at, Event { time: events[at].time, kind });
+            }
+            let (run, packed): (_, PackedRun) = (Run::new(&events, false).unwrap(), events.iter().cloned().collect());
+            let examination = model.examine_view(&RunView::packed(&packed).unwrap(), &settings);
+            assert_eq!(examination, model.examine(&run, &settings), "{name}, seed {seed}");
+            verdicts.insert(examination.verdict);
+        }
+    }
+    assert_eq!(verdicts.len(), 3);
 }

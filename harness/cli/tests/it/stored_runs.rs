@@ -177,7 +177,7 @@ fn commands_do_not_write_through_symbolic_links() {
 }
 
 #[test]
-fn a_run_beyond_the_memory_budget_is_unknown_and_can_be_checked_later() {
+fn a_run_beyond_the_memory_budget_is_unknown_unless_a_log_shows_a_crash() {
     let here = Workspace::new();
     here.write(
         "s.yaml",
@@ -187,6 +187,10 @@ fn a_run_beyond_the_memory_budget_is_unknown_and_can_be_checked_later() {
     let run = here.json("run s.yaml --backend sim", 2);
     assert!(report(&run["results"], "history")["summary"].as_str().unwrap().contains("64 MiB"), "{run:#}");
     here.json(&format!("check {RUN} --memory-limit 256MiB --no-report"), 0);
+    fs::create_dir_all(here.path(&format!("{RUN}/nodes/n1"))).unwrap();
+    here.write(&format!("{RUN}/nodes/n1/log"), "thread 'main' panicked at src/main.rs:2:5:\nno leader\n");
+    let results = here.json(&format!("check {RUN} --no-report"), 1)["results"].take();
+    assert_eq!(["history", "log-patterns"].map(|name| &report(&results, name)["verdict"]), ["unknown", "invalid"]);
 }
 
 #[duress_testkit::requires("script")]

@@ -4,7 +4,6 @@
 //! optimised.
 
 use std::io::{self, BufRead, Write};
-use std::ops::ControlFlow;
 
 use thiserror::Error;
 
@@ -71,43 +70,44 @@ pub fn read(mut from: impl BufRead) -> Result<StoredHistory, ReadError> {
 
 fn read_lines(from: &mut dyn BufRead) -> Result<StoredHistory, ReadError> {
     let mut events = Vec::new();
-    let truncated = for_each_line(from, |number, line| {
-        events.extend(parse_line(number, line)?);
-        Ok(ControlFlow::Continue(()))
-    })?;
-    Ok(StoredHistory { events, truncated: truncated == Some(true) })
+    let truncated = for_each_line(from, |number, line| parse_line(number, line).map(|event| events.extend(event)))?;
+    Ok(StoredHistory { events, truncated })
 }
 
-/// Visits each complete line, with its number and its line break. Returns whether an incomplete line follows, or `None`
-/// if `visit` stopped early.
-pub(super) fn for_each_line(
+/// Visits each complete line, with its number and its line break. Returns whether an incomplete line follows.
+fn for_each_line(
     from: &mut dyn BufRead,
-    mut visit: impl FnMut(usize, &[u8]) -> Result<ControlFlow<()>, ReadError>,
-) -> Result<Option<bool>, ReadError> {
+    mut visit: impl FnMut(usize, &[u8]) -> Result<(), ReadError>,
+) -> Result<bool, ReadError> {
     // Only a line that spans two buffers is copied.
     let (mut start, mut line) = (Vec::new(), 1);
     loop {
         let buffer = match from.fill_buf() {
-            Ok([]) => return Ok(Some(!start.is_empty())),
+            Ok([]) => return Ok(!start.is_empty()),
             Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
             other => other?,
         };
         let end = memchr::memchr(b'\n', buffer);
         let length = end.map_or(buffer.len(), |end| end + 1);
-        if start.len() + length > MAX_LINE {
-            return Err(ReadError::Line { line, column: MAX_LINE, reason: "the line is too long".into() });
-        }
+        check_length(line, start.len() + length)?;
         if end.is_none() || !start.is_empty() {
             start.extend_from_slice(&buffer[..length]);
         }
         if end.is_some() {
-            if visit(line, if start.is_empty() { &buffer[..length] } else { &start })?.is_break() {
-                return Ok(None);
-            }
+            visit(line, if start.is_empty() { &buffer[..length] } else { &start })?;
             start.clear();
             line += 1;
         }
         from.consume(length);
+    }
+}
+
+/// Refuses a line that is longer than [`MAX_LINE`], including its line break.
+#[inline]
+pub(super) fn check_length(line: usize, length: usize) -> Result<(), ReadError> {
+    match length {
+        ..=MAX_LINE => Ok(()),
+        _ => Err(ReadError::Line { line, column: MAX_LINE, reason: "the line is too long".into() }),
     }
 }
 

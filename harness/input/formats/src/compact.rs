@@ -44,7 +44,7 @@ pub(crate) fn read_in_blocks<'r>(
     reopen: Option<Reopen<'r>>,
     plan: &ReadPlan,
 ) -> Result<Parsed<CompactHistory>, ReadError> {
-    let FastPathAttempt { parsed, text, is_spent } = fast_path::attempt(size, from, plan, reopen.is_none())?;
+    let FastPathAttempt { parsed, text, is_spent } = fast_path::attempt(size, from, plan, reopen.is_none(), true)?;
     if let Some(PackedParts { sample, counts, form }) = parsed {
         return Ok(Parsed {
             history: CompactHistory::packed(sample, counts, form),

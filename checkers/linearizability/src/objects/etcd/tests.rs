@@ -135,7 +135,7 @@ proptest! {
             }
         }
         let history = history(&exchanges);
-        let Ok(calls) = decode::read(&Etcd, &Run::imported(&history), &Initial::Usual) else { panic!("unreadable") };
+        let Ok(calls) = decode::read(&Etcd, &(&Run::imported(&history)).into(), &Initial::Usual) else { panic!("unreadable") };
         let (entries, budget) = (&calls.parts[0].entries, Budget::default());
         let is_valid = |outcome| matches!(outcome, crate::search::Outcome::Linearizable { .. });
         let expected = is_valid(wgl::search(Etcd.initial(), entries, &budget));

@@ -6,6 +6,7 @@ use std::sync::OnceLock;
 use super::counts::Counts;
 use super::entries::Entries;
 use super::numeric::{HistorySubset, NumericHistory, NumericOperations};
+use super::run::PackedRun;
 use super::table::Table;
 use crate::history::transactions::{self, OPEN};
 use crate::history::{Format, Function, Imported, Moment, Operation, OperationRef, Outcome, Process};
@@ -44,6 +45,8 @@ pub enum PackedForm {
     Table(Table),
     /// Invariant: the numbers are [`NumericOperations::Transactions`].
     Transactions(Box<NumericHistory>, Entries),
+    /// A native history. Invariant: it is not malformed, and the sample has its other events.
+    Run(Box<PackedRun>),
 }
 
 /// A history in the most compact form that can hold it.
@@ -117,6 +120,13 @@ impl CompactHistory {
         Some(numeric)
     }
 
+    /// The rows of a packed native history.
+    #[doc(hidden)]
+    pub fn run(&self) -> Option<&PackedRun> {
+        let Some(PackedForm::Run(run)) = &self.form else { return None };
+        Some(run)
+    }
+
     /// The operation with an index, without its values. Allocates nothing.
     ///
     /// # Panics
@@ -125,6 +135,7 @@ impl CompactHistory {
     pub fn outline(&self, at: usize) -> OperationOutline {
         let (process, outcome, invoked, completed, entries) = match &self.form {
             None => return OperationOutline::from(&self.sample.operations[at]),
+            Some(PackedForm::Run(run)) => return run.operation(at).into(),
             Some(PackedForm::Table(table)) => {
                 let row = &table.rows()[at];
                 (row.process, row.outcome, row.invoked, row.completed, &table.entries)
@@ -152,6 +163,7 @@ impl CompactHistory {
             None => self.sample.operations[at].op.f.clone(),
             Some(PackedForm::Table(table)) => table.rows()[at].verb.function(),
             Some(PackedForm::Transactions(..)) => Function::Txn,
+            Some(PackedForm::Run(run)) => run.operation(at).op.f.clone(),
         }
     }
 
@@ -162,6 +174,7 @@ impl CompactHistory {
     pub fn operation(&self, at: usize) -> Cow<'_, Operation> {
         match &self.form {
             None => Cow::Borrowed(&self.sample.operations[at]),
+            Some(PackedForm::Run(run)) => Cow::Owned(run.operation(at).cloned()),
             Some(PackedForm::Table(table)) => Cow::Owned(table.operation(&table.rows()[at])),
             Some(PackedForm::Transactions(numeric, entries)) => {
                 let OperationOutline { invoked, completed, .. } = self.outline(at);
@@ -189,7 +202,13 @@ impl CompactHistory {
     pub fn expanded(&self) -> &Imported {
         match self.form {
             None => &self.sample,
-            Some(_) => self.expanded.get_or_init(|| self.select((0..self.counts.operations).collect()).history),
+            Some(_) => self.expanded.get_or_init(|| {
+                let mut history = self.select((0..self.counts.operations).collect()).history;
+                if let Some(run) = self.run() {
+                    history.events = run.events().map(Cow::into_owned).collect();
+                }
+                history
+            }),
         }
     }
 

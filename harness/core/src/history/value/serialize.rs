@@ -15,6 +15,16 @@ impl Value {
     pub fn from_json(text: &str) -> Option<Value> {
         super::wide::from_exact_json(text).ok()
     }
+
+    /// The value of a JSON array with these items.
+    pub(in crate::history) fn json_array(mut items: Vec<Value>) -> Value {
+        if let [Value::Text(name), _, _] = &items[..]
+            && is_micro(name)
+        {
+            items[0] = Value::Keyword(name.clone());
+        }
+        Value::Vector(items)
+    }
 }
 
 /// A tagged mirror of [`Value`], for formats such as postcard that are not self-describing.
@@ -204,12 +214,7 @@ impl<'de> Visitor<'de> for Text {
         while let Some(item) = sequence.next_element()? {
             items.push(item);
         }
-        if let [Value::Text(name), _, _] = &items[..]
-            && is_micro(name)
-        {
-            items[0] = Value::Keyword(name.clone());
-        }
-        Ok(Value::Vector(items))
+        Ok(Value::json_array(items))
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Value, A::Error> {

@@ -8,7 +8,9 @@ mod tests;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use duress_checker_api::{Budget, Checker, Class, Examination, Initial, Limit, Results, Run, Settings, Verdict};
+use duress_checker_api::{
+    Budget, Checker, Class, Examination, Initial, Limit, Results, Run, RunView, Settings, Verdict,
+};
 use duress_core::history::packed::CompactHistory;
 use duress_core::history::{Format, Imported};
 use duress_detect::{ModelInference, ambiguity};
@@ -63,7 +65,11 @@ pub fn check_detailed(input: Input, options: &Options, plan: &ReadPlan) -> Resul
     let mut checked = check(&read.history)?;
     doubt::withhold_doubted(&mut checked, &read.doubts, again.as_ref(), &plan, timer, &check)?;
     doubt::withhold_violations(&mut checked, &read, again, &plan, timer, &check)?;
-    checked.extend(unfinished(read.history.sample()).map(untimed));
+    let unfinished = match RunView::imported(&read.history) {
+        Some(run) => duress_checker_api::unfinished_view(&run).map(Examination::new),
+        None => unfinished(read.history.sample()),
+    };
+    checked.extend(unfinished.map(untimed));
     let ReadHistory { name, history, bytes, elapsed, unused_columns, doubts } = read;
     let read = ReadHistory { name, history: Some(history), bytes, elapsed, unused_columns, doubts };
     Ok(CheckedHistory::new(read, checked, settings.budget))
@@ -144,7 +150,10 @@ fn check_inferred(
         let sample = shared.sample();
         (
             ModelInference::infer(sample),
-            ambiguity::refused_adds(sample).map(CompactHistory::from),
+            ambiguity::has_refused_adds(sample)
+                .then(|| ambiguity::refused_adds(shared.expanded()))
+                .flatten()
+                .map(CompactHistory::from),
             ambiguity::drains_out_of_order(sample),
         )
     };
@@ -246,10 +255,13 @@ fn check_packed(model: &str, history: &CompactHistory, settings: &Settings, time
 
 /// A model that needs to know the initial state can only raise doubts about a history whose initial state is unknown.
 fn check_expanded(model: &dyn Checker, history: &CompactHistory, settings: &Settings, timer: Timer) -> Examination {
-    let history = history.expanded();
-    let account = &history.account;
-    let run = Run { excerpt: account.excerpt, before: account.before.clone(), ..Run::imported(history) };
-    let report = duress_checker_api::examine(model, &run, &with_time(settings, timer.remaining()));
+    let examine =
+        |run: &RunView<'_>| duress_checker_api::examine_view(model, run, &with_time(settings, timer.remaining()));
+    let report = RunView::imported(history).map(|run| examine(&run)).unwrap_or_else(|| {
+        let history = history.expanded();
+        let account = &history.account;
+        examine(&(&Run { excerpt: account.excerpt, before: account.before.clone(), ..Run::imported(history) }).into())
+    });
     if settings.initial != Initial::Any || model.heeds(&Initial::Any) || report.verdict != Verdict::Invalid {
         return report;
     }

@@ -51,6 +51,38 @@ fn packed_histories_get_the_reports_of_their_operations() {
     }
 }
 
+#[test]
+fn a_native_file_gets_the_same_results_packed_and_expanded() {
+    for (model, anomaly) in
+        [("cas-register", None), ("cas-register", Some("stale-read")), ("register", None), ("set", None)]
+    {
+        let request = HistoryRequest {
+            operations: 200,
+            indeterminate: 0.03,
+            anomaly: anomaly.map(String::from),
+            ..HistoryRequest::default()
+        };
+        let mut text = Vec::new();
+        let generated = duress_synth::imported(model, Seed(1), &request).unwrap().history;
+        duress_formats::write(&generated, Format::JsonLines, &mut text).unwrap();
+        // Only long texts are packed.
+        let last = text.len() - 1;
+        text.splice(last..last, std::iter::repeat_n(b' ', 256 << 10));
+        let first = text.iter().position(|byte| *byte == b'\n').unwrap();
+        text.splice(first..first, std::iter::repeat_n(b' ', 256 << 10));
+        let packed = Arc::new(compact::read(&text[..], None, &ReadOptions::default()).unwrap());
+        assert_eq!(packed.sample().operations.len() < 100, model != "set", "{model}");
+        let expanded = duress_formats::read(&text, &ReadOptions::default()).unwrap();
+        for models in [vec![], vec!["session", "stats"]] {
+            let models = models.into_iter().map(|name| Model::named(name).unwrap()).collect();
+            let options = Options { models, ..Options::default() };
+            let results = check(Input::History(packed.clone()), &options).unwrap();
+            assert_eq!(results, check(expanded.clone(), &options).unwrap(), "{model}");
+            assert!(!options.models.is_empty() || anomaly.is_some() == (results.verdict == Verdict::Invalid));
+        }
+    }
+}
+
 #[cfg(unix)]
 #[test]
 fn an_input_that_never_ends_is_unknown_at_the_end_of_the_budget() {

@@ -1,11 +1,15 @@
 //! The fast path: several threads scan a long history straight into arrays of numbers.
 //!
-//! It takes one entry per line, on whole numbers, in EDN, JSON, Jepsen's log, `history.txt` or Plume text. On anything
-//! else, and on any error, it gives up and the general reader reads the whole text. So the general reader alone defines
-//! what a text means, and tests compare the two. [`compact::read`](super::compact::read) combines them.
+//! It takes one entry per line, on whole numbers, in EDN, JSON, Jepsen's log, `history.txt` or Plume text, and native
+//! histories. On anything else, and on any error, it gives up and the general reader reads the whole text. So the
+//! general reader alone defines what a text means, and tests compare the two. [`compact::read`](super::compact::read)
+//! combines them.
 
 mod block;
 mod jepsen_log;
+mod native;
+#[cfg(test)]
+mod native_tests;
 mod numbering;
 mod pairs;
 mod plume;
@@ -62,10 +66,11 @@ pub fn read<'r>(
     options: &Options,
     keep: bool,
 ) -> Result<(Option<NumericHistory>, Text<'r>), ReadError> {
-    let FastPathAttempt { parsed, text, .. } = attempt(BLOCK, Box::new(from), &options.into(), keep)?;
+    let FastPathAttempt { parsed, text, .. } = attempt(BLOCK, Box::new(from), &options.into(), keep, false)?;
     let numeric = parsed.and_then(|PackedParts { sample, counts, form }| match form {
         PackedForm::Table(table) => NumericHistory::with_table(table, &sample, counts),
         PackedForm::Transactions(numeric, _) => Some(*numeric),
+        PackedForm::Run(_) => None,
     });
     Ok((numeric, text))
 }
@@ -78,19 +83,20 @@ pub(crate) struct FastPathAttempt<'r> {
     pub(crate) is_spent: bool,
 }
 
-/// Tries the fast path with blocks of `size` bytes.
+/// Tries the fast path with blocks of `size` bytes. A native history has no numeric form, so it is optional.
 pub(crate) fn attempt<'r>(
     size: usize,
     from: Box<dyn Read + 'r>,
     options: &ReadPlan,
     keep: bool,
+    takes_native: bool,
 ) -> Result<FastPathAttempt<'r>, ReadError> {
     let mut feed = BlockReader::new(crate::input::open(from, options)?, size, options, keep);
-    let parsed = parse(&mut feed, options);
+    let parsed = parse(&mut feed, options, takes_native);
     Ok(FastPathAttempt { parsed, is_spent: feed.is_spent, text: Text(feed.into_text()) })
 }
 
-fn parse(feed: &mut BlockReader<'_>, options: &ReadPlan) -> Option<PackedParts> {
+fn parse(feed: &mut BlockReader<'_>, options: &ReadPlan, takes_native: bool) -> Option<PackedParts> {
     let ReadPlan { format, nil_read: _, failed: _, keys, columns, order, excerpt, max_bytes: _, reports_doubts: _ } =
         options;
     if *keys != Keys::Auto || !columns.is_empty() || *order == Order::Time || *excerpt {
@@ -111,6 +117,7 @@ fn parse(feed: &mut BlockReader<'_>, options: &ReadPlan) -> Option<PackedParts> 
         Format::Edn | Format::Json if Block::<TransactionScanner>::read(&first, format).is_some() => {
             feed.scan::<Transactions>(format).and_then(|(all, entries)| all.finish(format, entries))?
         }
+        Format::JsonLines if takes_native => native::read(&mut feed.as_stream())?,
         _ => return None,
     };
     let stated = FileDirectives::parse(format, &String::from_utf8_lossy(&first));

@@ -206,7 +206,7 @@ fn numbers<'h>(history: &'h Imported) -> Vec<Operation> {
 }
 
 /// Asserts that both readers agree on a text, and returns whether the fast path took it.
-fn compare(text: &str, options: &Options) -> bool {
+pub(super) fn compare(text: &str, options: &Options) -> bool {
     let general = read(text.as_bytes(), options);
     let reopen = || Ok(Box::new(text.as_bytes()) as Box<dyn Read>);
     let from_file =

@@ -82,6 +82,12 @@ impl<'r> BlockReader<'r> {
         None
     }
 
+    /// The whole text, for a reader that cuts its own blocks. Any error means that it needs the general reader.
+    pub(super) fn as_stream(&mut self) -> impl Read {
+        self.is_spent = !self.keep;
+        Stream(self)
+    }
+
     /// Scans the whole text. `None` if it needs the general reader.
     pub(super) fn scan<T: BlockAssembler>(&mut self, format: Format) -> Option<(T, Entries)> {
         let threads = std::thread::available_parallelism().map_or(1, usize::from).min(MAX_THREADS);
@@ -111,6 +117,28 @@ impl<'r> BlockReader<'r> {
         let AssemblyState { assembler, entries, order, waiting, .. } = pool.done.into_inner();
         let is_in_order = self.ignores_times || !order.contradicts();
         (reached_end && waiting.is_empty() && !pool.failed.into_inner() && is_in_order).then_some((assembler, entries))
+    }
+}
+
+struct Stream<'f, 'r>(&'f mut BlockReader<'r>);
+
+impl Read for Stream<'_, '_> {
+    fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
+        let feed = &mut *self.0;
+        let (length, left) = if feed.rest.is_empty() {
+            let length = feed.text.read(into).map_err(|error| match error.kind() {
+                io::ErrorKind::Interrupted => error,
+                _ => feed.error.insert(error).kind().into(),
+            })?;
+            (length, feed.left.checked_sub(length as u64))
+        } else {
+            let length = feed.rest.as_slice().read(into)?;
+            feed.rest.drain(..length);
+            (length, Some(feed.left))
+        };
+        feed.kept.extend((feed.keep && length > 0).then(|| Arc::new(into[..length].to_vec())));
+        feed.left = left.ok_or(io::ErrorKind::FileTooLarge)?;
+        Ok(length)
     }
 }
 

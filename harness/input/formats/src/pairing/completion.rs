@@ -65,15 +65,23 @@ pub(super) fn steps_differ(argument: &Value, returned: &Value) -> bool {
 /// Turns the steps `[:r k]` of a transaction into `[:r k nil]`, as Clojure's destructuring reads them.
 pub(super) fn fill_short_reads(transaction: &mut Value) {
     let Value::Vector(steps) = transaction else { return };
-    for step in steps {
-        if let Value::Vector(parts) = step
-            && let [Value::Keyword(name) | Value::Text(name), _] = &parts[..]
-            && name == "r"
-        {
+    for step in steps.iter_mut().filter(|step| is_short_read(step)) {
+        if let Value::Vector(parts) = step {
             parts[0] = Value::keyword("r");
             parts.push(Value::Nil);
         }
     }
+}
+
+/// Whether pairing would neither change nor refuse this transaction.
+pub(crate) fn is_regular_transaction(Operation { op, result, .. }: &Operation) -> bool {
+    let has_short_read = |value: &Value| value.as_sequence().is_some_and(|steps| steps.iter().any(is_short_read));
+    !has_short_read(&op.value)
+        && result.as_ref().is_none_or(|one| !has_short_read(one) && !steps_differ(&op.value, one))
+}
+
+fn is_short_read(step: &Value) -> bool {
+    matches!(step.as_sequence(), Some([Value::Keyword(name) | Value::Text(name), _]) if name == "r")
 }
 
 /// A completed transaction as it was invoked: its reads have no results.

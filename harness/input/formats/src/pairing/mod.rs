@@ -18,6 +18,7 @@ use duress_core::history::{
     Event, Function, ImportMetadata, Moment, NemesisEntry, Op, Operation, Outcome, Process, Value,
 };
 
+pub(crate) use self::completion::is_regular_transaction;
 pub(crate) use self::entry::{Entry, EntryType};
 pub(crate) use self::finish::order_by_time;
 use self::processes::{NamedProcesses, ProcessLabel};

@@ -4,7 +4,7 @@ use std::io::Read;
 
 use duress_core::history::jsonl::{self, MAX_LINE};
 use duress_core::history::syntax::from_exact_json;
-use duress_core::history::{Event, EventKind, Function, Header, Outcome, Time, Value};
+use duress_core::history::{Event, EventKind, FaultEvent, Function, Header, Outcome, Stage, Time, Value};
 use smol_str::SmolStr;
 
 use crate::error::{ReadError, TextPosition};
@@ -98,19 +98,9 @@ fn entry(event: &Event) -> Result<Option<Entry>, String> {
             })
         }
         EventKind::Fault(fault) => {
-            let stage = match fault.stage {
-                duress_core::history::Stage::Start => "start",
-                duress_core::history::Stage::End => "end",
-            };
-            let function = Function::Other(SmolStr::from(format!("{stage}-{}", fault.kind)));
-            let value = Value::Text(fault.what.as_str().into());
-            Some(make_entry(
-                EntryType::Complete(Outcome::Info),
-                ProcessLabel::Named(Value::keyword("nemesis")),
-                function,
-                None,
-                value,
-            ))
+            let (process, function, value) = fault_entry(fault);
+            let (kind, function) = (EntryType::Complete(Outcome::Info), Function::Other(function));
+            Some(make_entry(kind, ProcessLabel::Named(process), function, None, value))
         }
         EventKind::Header(header) if header.version > Header::VERSION => {
             return Err(jsonl::ReadError::Version { found: header.version }.to_string());
@@ -122,4 +112,13 @@ fn entry(event: &Event) -> Result<Option<Entry>, String> {
         | EventKind::Sample(_)
         | EventKind::Phase { .. } => None,
     })
+}
+
+/// The process, function and value with which Jepsen would record a fault.
+pub(crate) fn fault_entry(fault: &FaultEvent) -> (Value, SmolStr, Value) {
+    let stage = match fault.stage {
+        Stage::Start => "start",
+        Stage::End => "end",
+    };
+    (Value::keyword("nemesis"), format!("{stage}-{}", fault.kind).into(), Value::Text(fault.what.as_str().into()))
 }

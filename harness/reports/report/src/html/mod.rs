@@ -216,9 +216,12 @@ pub fn counterexample_diagrams(report: &Report, run: &Run<'_>) -> String {
 
 /// Renders the HTML report of a checked history file.
 pub fn page(checked: &HistoryReport<'_>) -> String {
-    let (run, results) = (Run::imported(checked.history), checked.renumbered_results());
-    let run = RunView::from(&run);
-    let source = checked.whole.filter(|whole| whole.is_packed()).map_or(Source::Run(&run), Source::Packed);
+    let cited = Run::imported(checked.history);
+    let (run, results, packed) = match checked.whole.and_then(RunView::imported) {
+        Some(whole) => (whole, checked.results.clone(), None),
+        None => ((&cited).into(), checked.renumbered_results(), checked.whole.filter(|whole| whole.is_packed())),
+    };
+    let source = packed.map_or(Source::Run(&run), Source::Packed);
     HtmlReport {
         name: checked.name,
         verdict: checked.verdict(),

@@ -1,7 +1,10 @@
 //! The history of a run, with one fixed-size row for each operation. Every event can be rebuilt exactly.
 
 mod builder;
+mod cursor;
+mod read;
 mod scan;
+mod tables;
 #[cfg(test)]
 mod tests;
 
@@ -9,6 +12,9 @@ use std::borrow::Cow;
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
+use foldhash::HashSet;
+
+use super::Counts;
 use crate::history::{
     Client, Completion, Event, EventKind, Function, Host, Invocation, Malformed, Moment, OpRef, OperationRef, Outcome,
     Process, Time, Value,
@@ -36,7 +42,9 @@ struct Row {
     echoes: bool,
 }
 
-#[derive(Debug, Default)]
+type Request = (Option<Client>, Function);
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 struct Reply {
     /// Invariant: a keyword.
     error: Option<Value>,
@@ -50,7 +58,7 @@ pub struct PackedRun {
     rows: Vec<Row>,
     /// These three tables may have an entry more than once.
     values: Vec<Value>,
-    requests: Vec<(Option<Client>, Function)>,
+    requests: Vec<Request>,
     replies: Vec<Reply>,
     /// The events that are not in the rows, and their positions.
     others: Vec<Event>,
@@ -61,6 +69,8 @@ pub struct PackedRun {
     nested_bytes: usize,
     malformed: Option<Malformed>,
     is_whole: bool,
+    has_blank_lines: bool,
+    lacks_operations: bool,
 }
 
 impl PackedRun {
@@ -99,6 +109,25 @@ impl PackedRun {
             term: reply.and_then(|reply| reply.term),
             committed: None,
         }
+    }
+
+    /// The number of events, including invocations and completions.
+    pub fn event_count(&self) -> usize {
+        self.event_count as usize
+    }
+
+    /// The size of the history. O(n).
+    pub fn counts(&self) -> Counts {
+        let (mut outcomes, mut processes) = ([0; 3], HashSet::default());
+        let mut is_key = vec![false; self.values.len()];
+        for row in &self.rows {
+            outcomes[row.outcome as usize] += 1;
+            processes.insert(row.process);
+            is_key.get_mut(row.key as usize).into_iter().for_each(|is_key| *is_key = true);
+        }
+        let keys: HashSet<&Value> = self.values.iter().zip(is_key).filter(|one| one.1).map(|one| one.0).collect();
+        let [ok, failed] = [Outcome::Ok, Outcome::Fail].map(|outcome| outcomes[outcome as usize]);
+        Counts::new(self.rows.len(), ok, failed, processes.len(), keys.len())
     }
 
     /// The events other than invocations and completions, and the position of each among all events.
@@ -153,9 +182,19 @@ impl PackedRun {
         !self.is_whole
     }
 
+    /// Whether the text had blank lines, which the line numbers of operations do not count.
+    pub fn has_blank_lines(&self) -> bool {
+        self.has_blank_lines
+    }
+
+    /// Whether the operations were dropped because they exceed the memory limit. The other events are all there.
+    pub fn lacks_operations(&self) -> bool {
+        self.lacks_operations
+    }
+
     /// An estimate of the memory that it takes to hold and to check the history, in bytes.
     pub fn bytes(&self) -> usize {
-        /// The most that a built-in checker or report allocates for an operation that it does not expand.
+        /// The most that the built-in checkers together, or a report, allocate for an operation that is not expanded.
         const WORKING_BYTES: usize = 64;
         let tables = size_of_val(&*self.values) + size_of_val(&*self.requests) + size_of_val(&*self.replies);
         self.rows.len() * (size_of::<Row>() + WORKING_BYTES) + tables + size_of_val(&*self.others) + self.nested_bytes

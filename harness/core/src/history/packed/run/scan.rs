@@ -1,103 +1,155 @@
-//! Reads JSON Lines into rows.
+//! Scans a block of JSON Lines, independently of the other blocks.
 //!
 //! The fast path cuts an operation's line into pieces, as [`jsonl::write`] lays it out. Most pieces repeat, so each is
 //! parsed once and then found by its bytes. Any other line goes to the general parser.
 
-use std::io::BufRead;
-use std::ops::ControlFlow;
+use foldhash::{HashMap, HashMapExt};
 
-use foldhash::HashMap;
-use smol_str::SmolStr;
-
-use super::builder::{Builder, add};
-use super::{NIL, NONE, PackedRun, Reply};
+use super::cursor::Cursor;
+use super::tables::{add, nested_bytes};
+use super::{NIL, NONE, Reply, Request};
 use crate::history::jsonl::{self, ReadError};
-use crate::history::{Client, Function, Outcome, Process, Time, Value};
+use crate::history::{Client, Completion, Event, EventKind, Function, Invocation, Outcome, Process, Time, Value};
 
-/// A cache is emptied when it has this many pieces, so that it stays in the processor's own cache.
-const MAX_PIECES: usize = 1 << 14;
-/// A longer piece rarely repeats.
-const MAX_PIECE_BYTES: usize = 256;
-/// The number of recent invocations whose text is kept, so that their completions need not parse it again.
-const RECENT: usize = 256;
-/// Deeper values are left to the general parser, which has its own limit.
-const MAX_DEPTH: usize = 32;
-/// Keeps the indices of events and values within 32 bits.
-const MAX_BYTES: usize = 120 << 30;
+/// The number of pending invocations whose text is kept, so that their completions need not parse it again.
+const PENDING: usize = 1024;
+/// The number of recent integers whose index is kept.
+const INTEGERS: usize = 1024;
 
-impl PackedRun {
-    /// Like [`jsonl::read`]. Returns `None` once the history needs more than `max_bytes` of [memory](Self::bytes).
-    pub fn read(from: &mut dyn BufRead, max_bytes: usize) -> Result<Option<PackedRun>, ReadError> {
-        let (values, requests, replies) = Default::default();
-        let recent = vec![(usize::MAX, Vec::new()); RECENT];
-        let mut scanner = Scanner { builder: Builder::new(), values, requests, replies, recent };
-        let truncated = jsonl::for_each_line(from, |number, line| {
-            if scanner.scan(Cursor(line)).is_none() {
-                jsonl::parse_line(number, line)?.into_iter().for_each(|event| scanner.builder.push(event));
+/// A line that is not blank. Its parts are indices into the tables of its [`Block`].
+#[derive(Clone, Copy)]
+pub(super) enum Line {
+    Invocation {
+        time: Time,
+        process: Process,
+        request: u32,
+        key: u32,
+        value: u32,
+    },
+    /// Invariant: the last line of this process is in the same block, and is the matching invocation.
+    Completion {
+        time: Time,
+        process: Process,
+        outcome: Outcome,
+        result: u32,
+        reply: u32,
+    },
+    /// The next of [`Block::events`].
+    Event,
+}
+
+/// A part of a history that starts with a line. Its buffers are used again for later parts.
+#[derive(Default)]
+pub(super) struct Block {
+    pub(super) lines: Vec<Line>,
+    /// The first is nil.
+    pub(super) values: Vec<Value>,
+    pub(super) requests: Vec<Request>,
+    pub(super) replies: Vec<Reply>,
+    pub(super) events: Vec<Event>,
+    /// The memory that the values own.
+    pub(super) nested_bytes: usize,
+    /// The number of complete lines, including blank ones.
+    pub(super) line_count: usize,
+}
+
+impl Block {
+    /// Scans the complete lines of `text` into a block whose tables are empty. An error counts lines from its start.
+    pub(super) fn scan(&mut self, text: &[u8]) -> Result<(), ReadError> {
+        self.values.push(Value::Nil);
+        (self.nested_bytes, self.line_count) = (0, 0);
+        let [values, requests, replies] = [(); 3].map(|()| Cache(HashMap::with_capacity(text.len() / 1024)));
+        let (pending, integers, stack) = ([None; PENDING], [NIL; INTEGERS], Vec::new());
+        let (mut scanner, mut start) =
+            (Scanner { block: self, values, requests, replies, pending, integers, stack }, 0);
+        for end in memchr::memchr_iter(b'\n', text) {
+            let line = &text[start..=end];
+            start = end + 1;
+            scanner.block.line_count += 1;
+            jsonl::check_length(scanner.block.line_count, line.len())?;
+            match scanner.operation(Cursor(line)) {
+                Some(line) => scanner.block.lines.push(line),
+                None => scanner.event(line)?,
             }
-            let fits = scanner.builder.run.bytes() <= max_bytes.min(MAX_BYTES);
-            Ok(if fits { ControlFlow::Continue(()) } else { ControlFlow::Break(()) })
-        })?;
-        Ok(truncated.map(|truncated| PackedRun { is_whole: !truncated, ..scanner.builder.run }))
+        }
+        jsonl::check_length(self.line_count + 1, text.len() - start)
+    }
+
+    fn add_value(&mut self, value: Value) -> u32 {
+        self.nested_bytes += nested_bytes(&value);
+        if value.is_nil() { NIL } else { add(&mut self.values, value) }
     }
 }
 
 /// The index that each piece of text has in its table.
-#[derive(Default)]
-struct Cache(HashMap<Box<[u8]>, u32>);
+struct Cache<'t>(HashMap<&'t [u8], u32>);
 
-impl Cache {
-    #[inline]
-    fn get(&mut self, piece: &[u8], add: impl FnOnce(Cursor<'_>) -> Option<u32>) -> Option<u32> {
+impl<'t> Cache<'t> {
+    #[inline(always)]
+    fn get(&mut self, piece: &'t [u8], add: impl FnOnce(Cursor<'_>) -> Option<u32>) -> Option<u32> {
         if let Some(index) = self.0.get(piece) {
             return Some(*index);
         }
         let index = add(Cursor(piece))?;
-        if self.0.len() == MAX_PIECES {
-            self.0.clear();
-        }
-        self.0.extend((piece.len() <= MAX_PIECE_BYTES).then(|| (piece.into(), index)));
+        self.0.insert(piece, index);
         Some(index)
     }
 }
 
-struct Scanner {
-    builder: Builder,
-    values: Cache,
-    requests: Cache,
-    replies: Cache,
-    /// For each process, modulo [`RECENT`]: its last row, and the text of that row's function, key and value.
-    recent: Vec<(usize, Vec<u8>)>,
+struct Scanner<'t> {
+    block: &'t mut Block,
+    values: Cache<'t>,
+    requests: Cache<'t>,
+    replies: Cache<'t>,
+    /// By process, modulo the length: a pending operation's process, and the text of its function, key and value.
+    pending: [Option<(Process, &'t [u8])>; PENDING],
+    /// By integer, modulo the length: its index among the values.
+    integers: [u32; INTEGERS],
+    /// The items of the vectors that are being parsed.
+    stack: Vec<Value>,
 }
 
-impl Scanner {
-    /// `None` if the line needs the general parser. No event was added then.
-    fn scan(&mut self, mut line: Cursor<'_>) -> Option<()> {
+impl<'t> Scanner<'t> {
+    #[cold]
+    fn event(&mut self, line: &[u8]) -> Result<(), ReadError> {
+        let Some(event) = jsonl::parse_line(self.block.line_count, line)? else { return Ok(()) };
+        if let EventKind::Invoke(Invocation { process, .. }) | EventKind::Complete(Completion { process, .. }) =
+            &event.kind
+        {
+            self.pending[process.0 as usize % PENDING] = None;
+        }
+        self.block.lines.push(Line::Event);
+        self.block.events.push(event);
+        Ok(())
+    }
+
+    /// `None` if the line needs the general parser.
+    #[inline(always)]
+    fn operation(&mut self, mut line: Cursor<'t>) -> Option<Line> {
         let time = Time(line.skip(br#"{"time":"#)?.number()?);
         if line.skip(br#","type":"invoke","process":"#).is_some() {
             return self.invocation(time, Process(line.number()?), line);
         }
         let process = Process(line.skip(br#","type":"complete","process":"#)?.number()?);
-        let outcome = match line.skip(br#","outcome":"#)?.string()? {
-            b"\"ok\"" => Outcome::Ok,
-            b"\"fail\"" => Outcome::Fail,
-            b"\"info\"" => Outcome::Info,
-            _ => return None,
+        let outcome = match () {
+            () if line.skip(br#","outcome":"ok""#).is_some() => Outcome::Ok,
+            () if line.skip(br#","outcome":"fail""#).is_some() => Outcome::Fail,
+            () => line.skip(br#","outcome":"info""#).map(|_| Outcome::Info)?,
         };
-        let (at, (row, text)) = (self.builder.open_row(process)?, &self.recent[process.0 as usize % RECENT]);
-        line.0 = line.0.strip_prefix(&text[..]).filter(|_| *row == at)?;
+        let (_, op) = self.pending[process.0 as usize % PENDING].take().filter(|(owner, _)| *owner == process)?;
+        line.0 = line.0.strip_prefix(op)?;
         let result = self.field(&mut line, br#","result":"#, NIL)?;
         let reply = self.replies.get(line.0, |mut rest| {
             let error = rest.text_field(br#","error":"#)?.map(Value::Keyword);
             let node = rest.text_field(br#","by":"#)?;
             let term = rest.skip(br#","term":"#).map_or(Some(None), |rest| rest.number().map(Some))?;
-            (rest.0 == b"}\n").then(|| add(&mut self.builder.run.replies, Reply { error, node, term }))
+            (rest.0 == b"}\n").then(|| add(&mut self.block.replies, Reply { error, node, term }))
         })?;
-        self.builder.complete(time, at, outcome, [result, reply]);
-        Some(())
+        Some(Line::Completion { time, process, outcome, result, reply })
     }
 
-    fn invocation(&mut self, time: Time, process: Process, mut line: Cursor<'_>) -> Option<()> {
+    #[inline(always)]
+    fn invocation(&mut self, time: Time, process: Process, mut line: Cursor<'t>) -> Option<Line> {
         let start = line.0;
         if let Some(line) = line.skip(br#","host":"#) {
             line.string()?;
@@ -110,84 +162,27 @@ impl Scanner {
             // Format 1 has this name for the read of a set.
             let name = piece.text_field(br#","f":"#)?.filter(|name| name != "elements")?;
             let client = hosts.map(|(host, node)| Client { host, node });
-            Some(add(&mut self.builder.run.requests, (client, Function::named(&name))))
+            Some(add(&mut self.block.requests, (client, Function::named(&name))))
         })?;
         let (key, value) = (self.field(&mut line, br#","key":"#, NONE)?, self.field(&mut line, br#","value":"#, NIL)?);
         (line.0 == b"}\n").then_some(())?;
-        let (row, text) = &mut self.recent[process.0 as usize % RECENT];
-        *row = self.builder.run.rows.len();
-        line.since(op).clone_into(text);
-        self.builder.invoke(time, process, [request, key, value]);
-        Some(())
+        self.pending[process.0 as usize % PENDING] = Some((process, line.since(op)));
+        Some(Line::Invocation { time, process, request, key, value })
     }
 
     /// The index of an optional field's value.
-    #[inline]
-    fn field<const N: usize>(&mut self, line: &mut Cursor<'_>, name: &[u8; N], missing: u32) -> Option<u32> {
+    #[inline(always)]
+    fn field<const N: usize>(&mut self, line: &mut Cursor<'t>, name: &[u8; N], missing: u32) -> Option<u32> {
         let Some(line) = line.skip(name) else { return Some(missing) };
-        let parse = |piece: Cursor<'_>| Some(self.builder.value(Value::from_json(str::from_utf8(piece.0).ok()?)?));
-        self.values.get(line.value()?, parse)
-    }
-}
-
-/// The rest of a line.
-struct Cursor<'a>(&'a [u8]);
-
-impl<'a> Cursor<'a> {
-    #[inline]
-    fn skip<const N: usize>(&mut self, text: &[u8; N]) -> Option<&mut Self> {
-        self.0 = self.0.split_first_chunk().filter(|(start, _)| *start == text)?.1;
-        Some(self)
-    }
-
-    fn since(&self, start: &'a [u8]) -> &'a [u8] {
-        &start[..start.len() - self.0.len()]
-    }
-
-    #[inline]
-    fn number(&mut self) -> Option<u64> {
-        let (mut number, mut length) = (0, 0);
-        // Any 19 digits fit. The caller's next step fails at a further one.
-        for digit in self.0.iter().take(19).take_while(|byte| byte.is_ascii_digit()) {
-            (number, length) = (number * 10 + u64::from(digit - b'0'), length + 1);
-        }
-        matches!(self.0.split_off(..length)?, [_] | [b'1'..=b'9', ..]).then_some(number)
-    }
-
-    /// The text of a string, with its quotes.
-    #[inline]
-    fn string(&mut self) -> Option<&'a [u8]> {
-        let mut end = (*self.0.first()? == b'"').then_some(1)?;
-        loop {
-            match self.0.get(end)? {
-                b'"' => return self.0.split_off(..=end),
-                b'\\' => end += 2,
-                _ => end += 1,
+        let mut rest = *line;
+        if let Some(integer) = rest.integer().filter(|_| matches!(rest.0, [b',' | b'}', ..])) {
+            *line = rest;
+            let index = &mut self.integers[integer as usize % INTEGERS];
+            if self.block.values[*index as usize].as_int() != Some(integer) {
+                *index = add(&mut self.block.values, Value::Int(integer));
             }
+            return Some(*index);
         }
-    }
-
-    /// The text up to the end of a field, which may not be a valid value.
-    #[inline]
-    fn value(&mut self) -> Option<&'a [u8]> {
-        let (start, mut depth) = (self.0, 0usize);
-        loop {
-            match self.0.first()? {
-                b',' | b'}' if depth == 0 => return Some(self.since(start)),
-                b'"' => {
-                    self.string()?;
-                    continue;
-                }
-                b'[' | b'{' => depth = (depth < MAX_DEPTH).then_some(depth + 1)?,
-                b']' | b'}' => depth = depth.checked_sub(1)?,
-                _ => {}
-            }
-            self.0 = &self.0[1..];
-        }
-    }
-
-    /// An optional field with a string. The outer `None` is an error.
-    fn text_field<const N: usize>(&mut self, name: &[u8; N]) -> Option<Option<SmolStr>> {
-        self.skip(name).map_or(Some(None), |rest| serde_json::from_slice(rest.string()?).ok())
+        self.values.get(line.value()?, |piece| Some(self.block.add_value(piece.parse_value(&mut self.stack)?)))
     }
 }
