@@ -168,7 +168,7 @@ fn assertions_of_clients_commands_and_generators_are_checked() {
 #[test]
 fn only_a_monitor_that_runs_commands_is_a_process() {
     let count = r#"sleep 0.2; echo "monitors: $(cat /proc/[0-9]*/cmdline | tr '\0' '\n' | grep -cx '[a]ttend')""#;
-    let workspace = cluster(&format!("{count}; echo committed 1"));
+    let workspace = cluster(&format!("{count}; echo committed 1; echo committed 2"));
     for (ready, monitors) in [("log=committed", 0), ("command=[echo]", 1)] {
         assert_eq!(run(&workspace, &format!("--backend sim --set target.ready.{ready}"), 0), [""; 0]);
         let log = workspace.read("duress-runs/shell/latest/nodes/n1/log");

@@ -15,6 +15,7 @@ mod call;
 mod calls;
 mod clock;
 mod files;
+mod inode;
 mod machine;
 mod plain;
 mod scheduler;
@@ -33,11 +34,12 @@ pub use calls::{
 };
 pub use clock::{ClockPage, EPOCH_NS, HostClock, MAX_READS, READ_COST, UPTIME};
 pub use files::{Channel, Epoll, File, Kind, MAX_DESCRIPTORS, Socket};
+pub use inode::{Inode, Stored};
 pub use machine::Machine;
 pub use plain::{Plain, bytes_of, bytes_of_mut, zeroed};
 pub use scheduler::Next;
 pub use shared::{Maybe, Shared};
-pub use storage::{Access, AccessKind, FileName, Inode, SYNC_LATENCY, Storage, Stored};
+pub use storage::{Access, AccessKind, FileName, SYNC_LATENCY, Storage};
 pub use thread::{Process, State, Thread};
 pub use trace::{CLOCK_TRAP, Cause, STOP_COST, SUSTAINABLE_RATE, Trace, mix};
 

@@ -10,37 +10,13 @@ use crate::Maybe::Just;
 use crate::scheduler::{MAX_TURN, MAX_UNSUPERVISED_STOPS};
 use crate::shared::shared;
 use crate::slab::List;
-use crate::{Call, Errno, FileId, Host, Kernel, Kind, MAX_HOSTS, MAX_THREADS, Nanos, Pid, mix};
+use crate::{Call, Errno, FileId, Host, Inode, Kernel, Kind, MAX_HOSTS, MAX_THREADS, Nanos, Pid, Stored, mix};
 
 /// The duration of a sync on a healthy disk.
 pub const SYNC_LATENCY: Range<Nanos> = 500_000..2_000_000;
 /// The supervisor settles after so many stops, and each thread may have stopped at one more call before.
 const MAX_ACCESSES: usize = (MAX_UNSUPERVISED_STOPS + MAX_TURN) as usize + MAX_THREADS;
 const MAX_NAME_BYTES: usize = 79;
-
-shared! {
-    /// The real numbers of a file. They differ between runs, so only their equality may affect one.
-    #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-    pub struct Inode {
-        /// The `st_dev`.
-        pub device: u64,
-        /// The `st_ino`.
-        pub number: u64,
-    }
-}
-
-shared! {
-    /// An open regular file or directory.
-    #[derive(Clone, Copy, Debug)]
-    pub struct Stored {
-        /// The file.
-        pub inode: Inode,
-        /// Whether the file is a directory.
-        pub is_directory: bool,
-        /// `O_DSYNC`, which cannot change while the file is open.
-        pub syncs_writes: bool,
-    }
-}
 
 shared! {
     /// The start of the last component of a path.
