@@ -1,12 +1,16 @@
 //! Detects exits of nodes and sidecars that were not requested and that no fault explains.
 
+use std::collections::BTreeSet;
+use std::fmt;
 use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
 
 use duress_checker_api::{Checker, Class, Examination, FaultSpan, Reads, Report, Run, Settings, text};
-use duress_core::history::fault_details::{Ending, FaultDetails, NodeExit};
+use duress_core::history::fault_details::{Ending, FaultDetails, NodeExit, StackFrame};
 use duress_core::history::observed::SidecarExit;
 use duress_core::history::{EventKind, Phase, Time};
+
+use crate::log_patterns::printable;
 
 /// Checks that no node or sidecar exited unexpectedly. The executor decides which exits a fault explains, and records
 /// the others.
@@ -15,29 +19,57 @@ pub struct UnexpectedExits;
 
 /// The fault kind under which the unexpected exit of a node is recorded.
 const EXIT: &str = "exit";
+/// The number of frames in the signature of a crash.
+const SIGNATURE_FRAMES: usize = 3;
+/// The starts of the names of the libraries and functions that every failed assertion or start of a thread passes.
+const RUNTIME_LIBRARIES: [&str; 6] = ["libc.so", "libc-", "ld-", "libpthread", "libstdc++", "libgcc_s"];
+const RUNTIME_PREFIXES: [&str; 7] = ["__", "_start", "std::", "core::", "alloc::", "<std::", "<core::"];
+const RUNTIME_FUNCTIONS: [&str; 6] = ["abort", "raise", "gsignal", "pthread_kill", "rust_panic", "rust_begin_unwind"];
 
 /// An unexpected exit of a node or a sidecar.
 struct Exit {
     time: Time,
     description: String,
     signature: String,
+    backtrace: Vec<StackFrame>,
+}
+
+impl Exit {
+    fn backtrace_lines(&self) -> impl Iterator<Item = String> {
+        let title = format!("Backtrace of the crash at {}:", text::span(self.time.duration()));
+        let frames =
+            self.backtrace.iter().enumerate().map(|(at, frame)| format!("#{at} {}", printable(&frame.to_string())));
+        (!self.backtrace.is_empty()).then_some(title).into_iter().chain(frames)
+    }
+}
+
+impl fmt::Display for Exit {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} (at {})", self.description, text::span(self.time.duration()))
+    }
 }
 
 /// The unexpected exits in order.
 fn exits(run: &Run<'_>) -> Vec<Exit> {
     let nodes: Vec<_> = run.faults.iter().filter(|fault| fault.kind == EXIT).collect();
     let details = if nodes.is_empty() { Vec::new() } else { FaultDetails::all(run.events) };
-    let nodes = nodes.into_iter().map(|fault| Exit {
-        time: fault.start.unwrap_or_default(),
-        description: fault.what.clone(),
-        signature: signature(&details, fault),
+    let nodes = nodes.into_iter().map(|fault| {
+        let backtrace = exit_of(&details, fault).map(|exit| exit.backtrace.clone()).unwrap_or_default();
+        let place = own_functions(&backtrace).next().map(|function| format!("Crash in {function}: "));
+        let description = place.unwrap_or_default() + &fault.what;
+        Exit { time: fault.start.unwrap_or_default(), description, signature: signature(&details, fault), backtrace }
     });
     let sidecars = run.events.iter().filter_map(|event| match &event.kind {
         EventKind::Fact(fact) => {
             let exit = SidecarExit::from_fact(fact).filter(|exit| !exit.expected)?;
             let (node, name, sentence) = (&exit.node, &exit.name, describe(&exit));
             let description = format!("{sentence}; see nodes/{node}/{name}.log");
-            Some(Exit { time: event.time, description, signature: text::without_numbers(&sentence) })
+            Some(Exit {
+                time: event.time,
+                description,
+                signature: text::without_numbers(&sentence),
+                backtrace: Vec::new(),
+            })
         }
         _ => None,
     });
@@ -46,19 +78,32 @@ fn exits(run: &Run<'_>) -> Vec<Exit> {
     exits
 }
 
-/// The way in which a fault's node ended, and the error that it logged last. Repros store this text.
+fn exit_of<'a>(details: &'a [FaultDetails], fault: &FaultSpan) -> Option<&'a NodeExit> {
+    details.iter().find(|one| one.fault == fault.fault)?.exit.as_ref()
+}
+
+/// The functions of a backtrace that belong to the program, and not to its language's runtime.
+fn own_functions(backtrace: &[StackFrame]) -> impl Iterator<Item = String> {
+    let is_own = |frame: &&StackFrame| {
+        !RUNTIME_LIBRARIES.iter().any(|library| frame.binary.starts_with(library))
+            && !RUNTIME_PREFIXES.iter().any(|prefix| frame.function.starts_with(prefix))
+            && !RUNTIME_FUNCTIONS.contains(&frame.function.as_str())
+    };
+    backtrace.iter().filter(is_own).map(|frame| printable(&frame.function))
+}
+
+/// The way in which a fault's node ended, the error that it logged last, and its top frames. Repros store this text.
 pub(crate) fn signature(details: &[FaultDetails], fault: &FaultSpan) -> String {
-    let exit = details.iter().find(|one| one.fault == fault.fault).and_then(|one| one.exit.as_ref());
-    let Some(NodeExit { ending, last_error, .. }) = exit else { return String::new() };
+    let Some(NodeExit { ending, last_error, backtrace, .. }) = exit_of(details, fault) else { return String::new() };
     let ending = match ending {
         Ending::Exited(status) => ExitStatus::from_raw(*status).to_string().replace([':', '(', ')'], ""),
         Ending::Failed(message) => text::without_numbers(message),
         other => text::without_numbers(&format!("unexpectedly {}", NodeExit::from(other.clone()))),
     };
-    match last_error {
-        Some(error) => format!("{ending}: {}", text::without_numbers(error)),
-        None => ending,
-    }
+    let error = last_error.as_ref().map(|error| format!(": {}", text::without_numbers(error))).unwrap_or_default();
+    let functions: Vec<String> = own_functions(backtrace).take(SIGNATURE_FRAMES).collect();
+    let separator = if functions.is_empty() { "" } else { StackFrame::SIGNATURE_SEPARATOR };
+    format!("{ending}{error}{separator}{}", functions.join(" < "))
 }
 
 fn describe(SidecarExit { node, name, status, .. }: &SidecarExit) -> String {
@@ -88,28 +133,29 @@ impl Checker for UnexpectedExits {
 
     fn examine(&self, run: &Run<'_>, _: &Settings) -> Examination {
         let exits = exits(run);
-        let (signature, time) =
-            exits.first().map(|first| (first.signature.clone(), Some(first.time))).unwrap_or_default();
-        let dated =
-            |Exit { time, description, .. }| (time, format!("{description} (at {})", text::span(time.duration())));
-        let exits: Vec<(Time, String)> = exits.into_iter().map(dated).collect();
+        let mut seen = BTreeSet::new();
+        let (distinct, repeated): (Vec<&Exit>, Vec<&Exit>) =
+            exits.iter().partition(|exit| seen.insert(&exit.signature));
         let main = run.phase_start(Phase::Main);
         let during_start_up = |at: Time| !run.foreign && main.is_none_or(|main| at < main);
         let mut report = match exits.as_slice() {
             [] => Examination::valid(self.name(), "No node exited unexpectedly."),
             // A program that does not start is a fault of the scenario or the machine.
-            [(_, first), ..] if exits.iter().all(|(at, _)| during_start_up(*at)) => {
+            [first, ..] if exits.iter().all(|exit| during_start_up(exit.time)) => {
                 Examination::unknown(self.name(), Class::Infrastructure, format!("Start-up failed: {first}."))
             }
-            [(_, only)] => Examination::invalid(self.name(), only.clone()),
-            [(_, first), ..] => {
+            [only] => Examination::invalid(self.name(), only.to_string()),
+            [first, ..] => {
                 Examination::invalid(self.name(), format!("{} unexpected exits; the first: {first}", exits.len()))
             }
         };
         let nodes = run.header.as_ref().map_or(0, |header| header.nodes.len());
         report.cover("nodes watched", nodes, nodes);
         report.set_metric("ends", exits.len() as f64);
-        report.explanation = exits.into_iter().skip(1).map(|(_, description)| description).collect();
-        report.with_input(self.name()).with_signature(signature).at(time)
+        // The first lines are parallel to the other signatures.
+        report.explanation = distinct.iter().chain(&repeated).skip(1).map(ToString::to_string).collect();
+        report.explanation.extend(distinct.iter().flat_map(|exit| exit.backtrace_lines()));
+        let signatures = distinct.iter().map(|exit| exit.signature.clone()).collect();
+        report.with_input(self.name()).with_signatures(signatures).at(exits.first().map(|first| first.time))
     }
 }

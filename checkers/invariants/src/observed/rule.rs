@@ -195,6 +195,26 @@ impl Rule {
         }
     }
 
+    /// The rule as a sentence.
+    pub fn statement(&self) -> String {
+        let each = |names: &[SmolStr]| {
+            if names.is_empty() { String::new() } else { format!(" for each {}", names.join(" and ")) }
+        };
+        let claim = match &self.condition {
+            Condition::NeverDecreases(Monotonic { value, by, per_node, .. }) => {
+                let scope = if *per_node { "even across restarts" } else { "until it restarts" };
+                format!("A node's {value} never decreases{}, {scope}", each(by))
+            }
+            Condition::Agree { value, at } => format!("All nodes agree on {value}{}", each(at)),
+            Condition::OneNodePer(key) => format!("At most one node reports each {}", key.join(" and ")),
+            Condition::Holds(Comparison { operands: [left, right], operator, .. }) => {
+                format!("Every node has {} {operator} {}", left.text, right.text)
+            }
+        };
+        let filter: Vec<String> = self.filter.iter().map(|(name, value)| format!("{name} is {value}")).collect();
+        if filter.is_empty() { format!("{claim}.") } else { format!("{claim}, where {}.", filter.join(" and ")) }
+    }
+
     /// Each value's name, with the option that mentions it.
     fn uses(&self) -> Vec<(&'static str, &str)> {
         fn list<'a>(key: &'static str, names: &'a [SmolStr]) -> Vec<(&'static str, &'a str)> {

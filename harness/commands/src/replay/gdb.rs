@@ -4,8 +4,9 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
 
 use duress_engine::Failure;
-use duress_engine::program_sim::{GDB_SOCKET, GdbTarget};
+use duress_engine::program_sim::{GDB_SOCKET, GdbTarget, SimulationOptions};
 use duress_engine::real::Batch;
+use duress_engine::replay::programs::ProgramRepro;
 use duress_report::text::shell_path;
 use duress_scenario::Scenario;
 
@@ -23,6 +24,24 @@ pub(super) fn target(text: &str, scenario: &Scenario) -> Result<GdbTarget, Failu
     }
     let pid = pid.map(str::parse).transpose().map_err(|_| refusal("expected NODE or NODE:PID, as in n1:42"))?;
     Ok(GdbTarget { node: node.into(), pid })
+}
+
+/// Warns if gdb would not see the recorded run. Only a run up to the same time shows which files the programs use.
+pub(super) fn warn_of_differences(
+    repro: &ProgramRepro,
+    batch: &Batch<'_>,
+    until_ns: Option<u64>,
+) -> Result<(), Failure> {
+    // No node has this name, so none gets a core dump.
+    let options = SimulationOptions { until_ns, core: Some(String::new()), ..SimulationOptions::default() };
+    let trial = repro.replay(batch, 1, &options, &|_, _, _| {})?;
+    trial.directory.discard();
+    let differences = trial.fingerprint.differences(&repro.recorded, false);
+    if !differences.is_empty() {
+        let warning = "warning: the environment differs from the recorded run, so gdb may see another run";
+        console::print_stderr(format_args!("{warning}:\n  {}", differences.join("\n  ")));
+    }
+    Ok(())
 }
 
 /// Calls `replay`, and prints the gdb command once the batch's run waits for it. The command changes to the run

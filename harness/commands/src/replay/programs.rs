@@ -70,6 +70,9 @@ pub(super) fn replay(repro: &ProgramRepro, args: &ReplayArgs) -> Result<ExitCode
     if !args.json {
         println!("{}, simulated\n", describe(scenario));
     }
+    if options.gdb.is_some() {
+        super::gdb::warn_of_differences(repro, &batch, options.until_ns)?;
+    }
     let run = || {
         repro.replay(&batch, args.times, &options, &|number, directory, summary| {
             if args.times > 1 && !args.json {

@@ -6,6 +6,7 @@ use std::fmt;
 use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
 
+use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 
 use crate::history::{Event, EventKind, Fact, Host, Stage, Value};
@@ -30,6 +31,50 @@ pub struct NodeExit {
     pub ending: Ending,
     /// The last error in the node's log, if it exited on purpose.
     pub last_error: Option<SmolStr>,
+    /// The stack of the thread that crashed, innermost frame first. Empty if the backend did not see the crash.
+    pub backtrace: Vec<StackFrame>,
+}
+
+/// One function of a backtrace.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[non_exhaustive]
+pub struct StackFrame {
+    /// The demangled name. Without symbols, the binary and the function's address, as in `server+0x1140`.
+    pub function: SmolStr,
+    /// The file name of the executable or library.
+    pub binary: SmolStr,
+    /// The file and the line, if the binary has debugging information.
+    pub source: Option<SmolStr>,
+}
+
+impl StackFrame {
+    /// Precedes the frames at the end of a crash's signature. A signature without them stands for all that have them.
+    pub const SIGNATURE_SEPARATOR: &str = " @ ";
+
+    /// A frame with these fields.
+    pub fn new(function: SmolStr, binary: SmolStr, source: Option<SmolStr>) -> StackFrame {
+        StackFrame { function, binary, source }
+    }
+
+    fn to_value(&self) -> Value {
+        let StackFrame { function, binary, source } = self.clone();
+        let source = source.map_or(Value::Nil, Value::Text);
+        Value::record([("binary", Value::Text(binary)), ("function", Value::Text(function)), ("source", source)])
+    }
+
+    fn from_value(value: &Value) -> Option<StackFrame> {
+        let text = |name| value.get(name).and_then(Value::as_text).cloned();
+        Some(StackFrame::new(text("function")?, text("binary")?, text("source")))
+    }
+}
+
+impl fmt::Display for StackFrame {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.source {
+            Some(source) => write!(f, "{} at {source}", self.function),
+            None => write!(f, "{} in {}", self.function, self.binary),
+        }
+    }
 }
 
 /// The way in which a node ended. A status has the encoding of wait(2).
@@ -49,7 +94,12 @@ pub enum Ending {
 impl NodeExit {
     /// An exit, with the last error in the node's log.
     pub fn new(ending: Ending, last_error: Option<SmolStr>) -> NodeExit {
-        NodeExit { ending, last_error }
+        NodeExit { ending, last_error, backtrace: Vec::new() }
+    }
+
+    /// The same exit, with the stack of the thread that crashed.
+    pub fn with_backtrace(self, backtrace: Vec<StackFrame>) -> NodeExit {
+        NodeExit { backtrace, ..self }
     }
 }
 
@@ -97,10 +147,12 @@ impl FaultDetails {
             Ending::Failed(message) => ("failed", Value::Text(message.clone())),
         });
         let last_error = self.exit.as_ref().and_then(|exit| exit.last_error.clone());
+        let frames: Vec<Value> = self.exit.iter().flat_map(|exit| &exit.backtrace).map(StackFrame::to_value).collect();
         let fields = [
             Some(("fault", Value::Int(self.fault.try_into().unwrap_or(i64::MAX)))),
             ending,
             last_error.map(|error| ("last_error", Value::Text(error))),
+            (!frames.is_empty()).then_some(("backtrace", Value::Vector(frames))),
             self.disk_model.clone().map(|model| ("disk_model", Value::Text(model))),
         ];
         let fields = fields.into_iter().flatten().map(|(name, value)| (Value::keyword(name), value));
@@ -114,7 +166,9 @@ impl FaultDetails {
             .or_else(|| status("crashed_while_stopping").map(Ending::CrashedWhileStopping))
             .or_else(|| value.get("closed_channel").map(|_| Ending::ClosedChannel))
             .or_else(|| text("failed").map(Ending::Failed));
-        let exit = ending.map(|ending| NodeExit::new(ending, text("last_error")));
+        let frames = value.get("backtrace").and_then(Value::as_sequence).unwrap_or_default();
+        let backtrace = frames.iter().filter_map(StackFrame::from_value).collect();
+        let exit = ending.map(|ending| NodeExit::new(ending, text("last_error")).with_backtrace(backtrace));
         Some(FaultDetails { fault: value.get("fault")?.as_u64()?, exit, disk_model: text("disk_model") })
     }
 

@@ -8,6 +8,7 @@ use std::path::PathBuf;
 use std::process::ExitStatus;
 use std::time::Duration;
 
+use duress_core::history::fault_details::StackFrame;
 use serde::{Deserialize, Serialize};
 
 use crate::Error;
@@ -139,6 +140,12 @@ pub trait Process: Send + Sync + fmt::Debug {
     /// # Errors
     /// If the process has no listening socket, or connecting fails.
     fn knock(&self, attempts: u32) -> Result<AcceptProbe, Error>;
+
+    /// After the exit, the stack of the thread whose crash ended the process, or ended a child whose status the process
+    /// passed on. Empty if there was no such crash, or if the backend cannot see crashes.
+    fn backtrace(&self) -> Vec<StackFrame> {
+        Vec::new()
+    }
 }
 
 /// The duty cycle of a throttled process.

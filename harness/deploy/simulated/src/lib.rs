@@ -8,6 +8,8 @@
 
 mod backend;
 #[cfg(target_arch = "x86_64")]
+mod backtrace;
+#[cfg(target_arch = "x86_64")]
 mod coverage;
 #[cfg(target_arch = "x86_64")]
 mod debug;

@@ -6,6 +6,7 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use duress_core::history::fault_details::StackFrame;
 use duress_deploy_api::{
     AcceptProbe, DutyCycle, Error, ErrorKind, Exit, Process, ProcessActivity, ProcessId, ProcessState, Resource,
 };
@@ -153,6 +154,10 @@ impl Process for SimulatedProcess {
 
     fn knock(&self, _attempts: u32) -> Result<AcceptProbe, Error> {
         Err(Error::failed("the simulator cannot verify a limit on open files"))
+    }
+
+    fn backtrace(&self) -> Vec<StackFrame> {
+        self.exit.get().map(|exit| crate::backtrace::of_exit(self.pid, *exit)).unwrap_or_default()
     }
 }
 

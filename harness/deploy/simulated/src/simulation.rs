@@ -13,6 +13,7 @@ use duress_subsystems::disk::DiskSubsystem;
 use duress_subsystems::network::Network;
 use duress_supervisor::{Config, End, Subsystem};
 
+use crate::backtrace::Backtraces;
 use crate::coverage::Coverage;
 use crate::debug::{Debugger, GdbServer};
 pub(crate) use crate::deployment::deploy;
@@ -60,6 +61,7 @@ pub fn simulate(
     // The first subsystem that claims a call handles it, so generic I/O comes last.
     let mut subsystems: Vec<Box<dyn Subsystem>> =
         vec![Box::new(debugger), Box::new(loaded.clone()), Box::new(ProcessControl::default()), Box::new(network)];
+    subsystems.push(Box::new(Backtraces::default()));
     subsystems.push(Box::new(OutputLimit::new(directory)));
     subsystems.push(Box::new(StormWatch::new(directory)));
     subsystems.extend(duress_subsystems::syscalls::subsystems(sockets));

@@ -15,7 +15,9 @@ impl Totals {
         let [runs, clean, failed, unknown] = [self.runs, self.clean(), self.failed, self.unknown].map(grouped);
         let ([ok, fail, info], seconds) = (self.operations.map(grouped), self.elapsed.as_secs_f64());
         let broken = self.processes.as_ref().map(|counts| format!(", {} failed to run", counts.infrastructure));
-        let results = format!("{clean} valid, {failed} invalid, {unknown} unknown{}", broken.unwrap_or_default());
+        let known = (self.known.runs > 0).then(|| format!("{} with only known findings, ", grouped(self.known.runs)));
+        let (known, broken) = (known.unwrap_or_default(), broken.unwrap_or_default());
+        let results = format!("{clean} valid, {known}{failed} invalid, {unknown} unknown{broken}");
         let mut lines = vec![
             ("Runs", format!("{runs} in {seconds:.1} s: {results}")),
             ("Operations", format!("{ok} ok, {fail} fail, {info} info (indeterminate)")),
@@ -36,6 +38,8 @@ impl Totals {
                 ("Coverage", format!("{tested} of {} fault situations tested (-v lists them)", self.coverage.len()))
             }
         });
+        let without_faults = self.processes.as_ref().map(|counts| counts.without_faults).filter(|runs| *runs > 0);
+        lines.extend(without_faults.map(|runs| ("Additional runs without faults", grouped(runs))));
         lines.extend((self.guided && self.features > 0).then(|| ("Features reached", grouped(self.features as u64))));
         let blocks = self.blocks().map(|(reached, known)| format!("{} of {}", grouped(reached), grouped(known)));
         lines.extend(blocks.map(|blocks| ("Basic blocks reached", blocks)));
@@ -51,7 +55,13 @@ impl Totals {
 
     /// The limits of the verdict: how the runs differ from the scenario, and which obligations some did not meet.
     pub fn caveats(&self) -> Vec<(String, String)> {
-        let mut lines = Vec::new();
+        let mut lines: Vec<_> = self.known.lines().map(|line| ("Known finding", line)).collect();
+        if let Some(starved) = self.processes.as_ref().map(|counts| counts.starved).filter(|runs| *runs > 0) {
+            let runs = format!("{} of {}", grouped(starved), text::count(self.clean() as usize, "valid run"));
+            let text =
+                format!("in {runs}, under a quarter of the operations succeeded. They do not bound the failure rate.");
+            lines.push(("Little work", text));
+        }
         if let Some(written) = self.as_written.as_ref().filter(|written| written.tally.runs() > 0) {
             let (tally, variation) = (written.tally, &written.variation);
             let counts = format!("{} of {} valid", tally.valid, text::count(tally.runs() as usize, "run"));

@@ -3,7 +3,7 @@
 //! An [`Executor`] states its [`Capabilities`], and the search uses what is offered. Simulated state machines, simulated
 //! programs and real clusters all sit behind it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -11,11 +11,12 @@ use std::time::{Duration, Instant};
 use duress_checker_api::{Class, Verdict};
 use duress_core::seed::Seed;
 use duress_machine_sim::{Coverage, SimRun};
+use duress_scenario::KnownFinding;
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 
 use crate::guided::{Checkpoint, Feature, Moment, Recipe, Root};
-use crate::{Anomaly, Case, FailedCheck, FindingRecord, Undecided, Violation};
+use crate::{Anomaly, Case, FailedCheck, FindingRecord, Undecided, Violation, remove_known};
 
 /// The time for which a simulated run may continue after the time limit, before it is abandoned.
 pub const GRACE: Duration = Duration::from_secs(15);
@@ -66,6 +67,8 @@ pub struct Variation {
     pub head_start: f64,
     /// After the head start, the runs as written get one part of the work for this many parts of varied runs.
     pub varied_parts: f64,
+    /// Whether the executor takes [`Task::WithoutFaults`], which costs at most as much as a run as written.
+    pub can_omit_faults: bool,
 }
 
 /// Identifies the case of a run, relative to the scenario.
@@ -99,6 +102,8 @@ impl Origin {
 pub enum Task {
     /// Runs one case.
     Run(Origin),
+    /// Runs the load and the settings of the task's seed for the scenario's whole duration, without faults.
+    WithoutFaults,
     /// Runs cases unchanged, and reports their features.
     Repeat(Vec<Arc<Recipe>>),
     /// Starts from a new case, and reports features.
@@ -158,6 +163,7 @@ pub(crate) struct Limits<'a> {
     pub(crate) progress: &'a HuntProgress,
     pub(crate) deadline: Option<Instant>,
     pub(crate) keep_going: bool,
+    pub(crate) known: &'a [KnownFinding],
     pub(crate) is_exact: bool,
     /// Tasks from this position on are needless, because a result has ended the search.
     pub(crate) end: AtomicU64,
@@ -203,9 +209,11 @@ impl Control<'_> {
         self.limits.is_stopped() || self.limits.is_needless(self.position)
     }
 
-    /// Reports a violation before the task returns, so that no needless run starts in the meantime.
-    pub fn found_violation(&self) {
-        if !self.limits.keep_going {
+    /// Reports the violations of a run before the task returns, so that no needless run starts in the meantime.
+    pub fn report_violations(&self, failed: &[FailedCheck]) {
+        let mut failed = failed.to_vec();
+        remove_known(self.limits.known, &mut failed);
+        if !failed.is_empty() && !self.limits.keep_going {
             self.end_search();
         }
     }
@@ -228,12 +236,18 @@ pub struct RunResult {
     pub origin: Origin,
     /// The checks that found a violation.
     pub failed: Vec<FailedCheck>,
+    /// The names of the known findings that the search has removed from `failed`.
+    pub known: BTreeSet<String>,
+    /// Whether any obligation is unmet. A run with a violation is not `undecided` for that.
+    pub has_unmet: bool,
     /// The cause and the explanation, if the run has no verdict.
     pub undecided: Option<Undecided>,
     /// Whether the simulator met something that it does not model.
     pub is_aborted: bool,
     /// Whether none of the run's faults took effect. If it is valid, it then says nothing about the failure rate.
     pub is_undisturbed: bool,
+    /// Whether so few operations succeeded that the run says nothing about the failure rate either.
+    pub is_starved: bool,
     /// The counts that add up over a search.
     pub measured: Measurements,
     /// The case with its faults spelled out, and the features that the run reached.
@@ -300,9 +314,12 @@ impl RunResult {
         RunResult {
             origin,
             failed: Vec::new(),
+            known: BTreeSet::new(),
+            has_unmet: false,
             undecided: None,
             is_aborted: false,
             is_undisturbed: false,
+            is_starved: false,
             measured: Measurements::default(),
             features: None,
             kept: KeptRun::Nothing,
@@ -334,7 +351,8 @@ mod tests {
     fn only_the_end_of_the_search_shortens_a_check() {
         let (progress, allowed, now) = (&HuntProgress::default(), Duration::from_secs(600), Instant::now());
         for (deadline, expected) in [(None, allowed), (Some(now + allowed * 100), allowed), (Some(now), GRACE)] {
-            let limits = &Limits { progress, deadline, keep_going: false, is_exact: true, end: u64::MAX.into() };
+            let limits =
+                &Limits { progress, deadline, keep_going: false, known: &[], is_exact: true, end: u64::MAX.into() };
             let purpose = Purpose::Regression;
             let control = Control { purpose, attempt: 0, seed: Seed(1), position: 0, is_required: true, limits };
             assert_eq!(control.check_time(allowed), expected);

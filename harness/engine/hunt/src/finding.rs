@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use duress_checker_api::evidence::Violation;
 use duress_checker_api::{Class, Decision, Verdict, text};
+use duress_core::history::fault_details::StackFrame;
 use serde::{Deserialize, Serialize};
 
 use crate::statistics::{count_runs, grouped};
@@ -107,8 +108,15 @@ impl FailedCheck {
     /// Whether the check reproduces an anomaly.
     pub fn shows(&self, anomaly: &Anomaly) -> bool {
         self.checker == anomaly.checker
-            && (anomaly.signature.is_empty() || self.signatures.contains(&anomaly.signature))
+            && (anomaly.signature.is_empty() || self.signatures.iter().any(|own| is_instance(own, &anomaly.signature)))
     }
+}
+
+/// Whether a signature is `general`, or adds stack frames to it. Real processes and earlier releases give no frames.
+pub(crate) fn is_instance(signature: &str, general: &str) -> bool {
+    signature
+        .strip_prefix(general)
+        .is_some_and(|rest| rest.is_empty() || rest.starts_with(StackFrame::SIGNATURE_SEPARATOR))
 }
 
 /// All runs with one anomaly, and the smallest repro of any of them. The fields are those of shard format 1.
@@ -265,6 +273,12 @@ impl FindingRecord {
         if rank(&other) < rank(self) {
             self.replace_repro(other);
         }
+    }
+
+    /// Edits the text that describes the run. The signature and the repro stay as they are.
+    pub fn rewrite(&mut self, edit: impl Fn(&str) -> String) {
+        let lines = [&mut self.explanation, &mut self.counterexample, &mut self.excerpt].into_iter().flatten();
+        lines.chain([&mut self.summary]).for_each(|line| *line = edit(line));
     }
 
     /// Sentences about the frequency, the shrinking and the reruns. `runs` is the hunt's total.

@@ -26,6 +26,7 @@ mod environment;
 mod executor;
 mod finding;
 pub mod guided;
+mod known;
 mod machines;
 mod nearby;
 mod padding;
@@ -56,6 +57,7 @@ pub use executor::{
     Task, Variation, Worker,
 };
 pub use finding::{Anomaly, CaseSize, FailedCheck, FindingRecord, LocalDetails, Undecided};
+pub use known::{KnownRuns, KnownTotals, remove_known};
 pub use machines::Machines;
 pub use nearby::{NearbySearch, Recurrence, search_nearby};
 pub use padding::value_padding;

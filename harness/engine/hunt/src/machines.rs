@@ -66,6 +66,7 @@ impl Machines {
             cost: (scenario.time.as_secs_f64() / VARIED_SECONDS).max(operations / VARIED_OPERATIONS).max(1.0),
             head_start: HEAD_START,
             varied_parts: VARIED_PARTS,
+            can_omit_faults: false,
         };
         let aims_faults = !self.repertoire.kinds.is_empty() && matches!(scenario.faults, Faults::Planned(_));
         Capabilities { is_exact: true, has_snapshots: true, aims_faults, variation: Some(variation) }
@@ -118,7 +119,8 @@ impl Machines {
         };
         let undecided =
             checked.unknown.map(|Undecided(_, reason, unmet)| Undecided(Class::Inconclusive, reason, unmet));
-        Ok(RunResult { failed: checked.failed, undecided, measured: measure(run), kept, ..RunResult::new(origin) })
+        let (failed, has_unmet) = (checked.failed, checked.has_unmet);
+        Ok(RunResult { failed, has_unmet, undecided, measured: measure(run), kept, ..RunResult::new(origin) })
     }
 }
 
@@ -162,7 +164,7 @@ impl MachineWorker<'_> {
         let (mut results, mut suspect) = (Vec::new(), None);
         let (space, mut random) = (machines.space(), Random::new(control.seed));
         let starts = match task {
-            Task::Run(_) => Vec::new(),
+            Task::Run(_) | Task::WithoutFaults => Vec::new(),
             Task::Repeat(recipes) => recipes.iter().map(|recipe| space.repeat(recipe)).collect(),
             Task::Fresh(root) => vec![space.fresh(*root)],
             Task::Branch(checkpoint) => vec![space.branch(checkpoint, &mut random)],

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use duress_core::seed::Seed;
+use duress_scenario::KnownFinding;
 
 use crate::budget::{Budget, Strategy};
 use crate::executor::{Capabilities, Origin, Purpose, RunResult, Task, Variation};
@@ -29,6 +30,8 @@ const BRANCH_SHARE: f64 = 0.4;
 const INFORMED_SHARE: f64 = 0.8;
 /// During the head start, one in this many seeds also runs as written.
 const HEAD_START_STRIDE: u64 = 4;
+/// The number of runs before the first one without faults. A shorter search stays as quick as its runs.
+const FIRST_WITHOUT_FAULTS: u64 = 3;
 
 /// The options of a search.
 #[derive(Clone, Debug)]
@@ -56,6 +59,8 @@ pub struct SearchOptions {
     pub tries: usize,
     /// Cases from corpus files.
     pub stored: Vec<Arc<Recipe>>,
+    /// The violations that neither fail nor end the search.
+    pub known: Vec<KnownFinding>,
 }
 
 /// A task, and its place in the search.
@@ -66,6 +71,9 @@ pub(crate) struct Job {
     pub(crate) seed: Seed,
     /// The distance of a consecutive seed from the first.
     pub(crate) offset: Option<u64>,
+    /// Whether the task's seed then runs without faults, unless it has failed already. Faults can keep a workload from
+    /// the state that a bug needs.
+    pub(crate) also_without_faults: bool,
     /// Whether the task's seed then runs as written, unless it has failed already.
     pub(crate) also_as_written: bool,
     /// Whether the search has no verdict without this job.
@@ -82,6 +90,7 @@ impl Job {
             attempt: 0,
             seed,
             offset: None,
+            also_without_faults: false,
             also_as_written: false,
             is_required: false,
             strategy: None,
@@ -166,8 +175,14 @@ impl<'a> Planner<'a> {
 
     fn push(&mut self, job: Job) {
         if self.has_room() {
+            let position = job
+                .offset
+                .filter(|_| !self.options.is_guided)
+                .map_or(self.planned, |offset| self.options.preceding + offset);
+            let also_without_faults =
+                self.capabilities.variation.is_some_and(|variation| omits_faults(variation, position));
             self.planned += 1;
-            self.queue.push_back(job);
+            self.queue.push_back(Job { also_without_faults, ..job });
         }
     }
 
@@ -269,6 +284,12 @@ impl<'a> Planner<'a> {
 fn runs_as_written(Variation { cost, head_start, varied_parts, .. }: Variation, runs: u64) -> u64 {
     let early = (runs / HEAD_START_STRIDE).min(((head_start / cost) as u64).saturating_sub(1));
     1 + early + (runs as f64 / (varied_parts * cost)) as u64
+}
+
+/// Whether the job after `runs` runs adds one without faults. Those get the same share of the work as runs as written.
+fn omits_faults(Variation { cost, varied_parts, can_omit_faults, .. }: Variation, runs: u64) -> bool {
+    can_omit_faults
+        && runs.checked_sub(FIRST_WITHOUT_FAULTS).is_some_and(|runs| runs.is_multiple_of((varied_parts * cost) as u64))
 }
 
 /// A task that makes use of a checkpoint.

@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 use crate::executor::{Control, Executor, Limits, Origin, Purpose, RunResult, Task, Worker};
 use crate::guided::{CaseFormat, Recipe};
 use crate::planner::{Job, Planner};
-use crate::tracking::{Searched, Tracker};
-use crate::{Cursor, HuntProgress, SearchOptions, Totals};
+use crate::tracking::{JobResults, Searched, Tracker};
+use crate::{Cursor, HuntProgress, SearchOptions, Totals, remove_known};
 
 /// The time between checkpoints doubles from the first value to the second. A short search then saves its progress
 /// too, and many long ones do not overload a file server.
@@ -41,7 +41,7 @@ struct State<'a> {
     started: u64,
     counted: u64,
     /// Results that wait for those of earlier jobs, by position.
-    waiting: BTreeMap<u64, (Job, Result<Vec<RunResult>, String>)>,
+    waiting: BTreeMap<u64, (Job, Result<JobResults, String>)>,
     checkpoint_due: Instant,
     checkpoint_interval: Duration,
 }
@@ -73,6 +73,7 @@ pub fn search(
         progress,
         deadline: options.time.and_then(|time| began.checked_add(time)),
         keep_going: options.keep_going,
+        known: &options.known,
         is_exact: capabilities.is_exact,
         end: AtomicU64::new(if is_over { 0 } else { u64::MAX }),
     };
@@ -136,30 +137,39 @@ impl<'a> Search<'a> {
         }
     }
 
-    fn run(&self, worker: &mut dyn Worker, position: u64, job: &Job) -> Result<Vec<RunResult>, String> {
+    fn run(&self, worker: &mut dyn Worker, position: u64, job: &Job) -> Result<JobResults, String> {
         let Job { purpose, attempt, seed, .. } = *job;
         // A regression that the time limit left out would turn a known failure into `valid`.
         let is_required = job.is_required || (purpose == Purpose::Regression && !self.limits.is_stopped());
         let control = Control { purpose, attempt, seed, position, is_required, limits: &self.limits };
         let has_failed = |results: &[RunResult]| results.iter().any(|run| !run.failed.is_empty());
-        let mut results = worker.execute(&job.task, &control)?;
-        if job.also_as_written && !results.is_empty() && !has_failed(&results) && control.is_wanted() {
-            results.extend(worker.execute(&Task::Run(Origin::Written(seed.0)), &control)?);
+        let mut execute = |task: &Task| {
+            let mut runs = worker.execute(task, &control)?;
+            for run in &mut runs {
+                run.known = remove_known(self.limits.known, &mut run.failed);
+                control.report_violations(&run.failed);
+            }
+            Ok::<_, String>(runs)
+        };
+        let mut results = JobResults { runs: execute(&job.task)?, ..JobResults::default() };
+        let continues = !results.runs.is_empty() && !has_failed(&results.runs);
+        if job.also_without_faults && continues && control.is_wanted() {
+            results.without_faults = execute(&Task::WithoutFaults)?.pop();
         }
-        if has_failed(&results) {
-            control.found_violation();
+        if job.also_as_written && continues && !has_failed(results.without_faults.as_slice()) && control.is_wanted() {
+            results.runs.extend(execute(&Task::Run(Origin::Written(seed.0)))?);
         }
         Ok(results)
     }
 
     /// Counts the results of a job, and of the later ones that have waited for it.
-    fn count(&self, position: u64, job: Job, results: Result<Vec<RunResult>, String>) {
+    fn count(&self, position: u64, job: Job, results: Result<JobResults, String>) {
         let state = &mut *self.lock();
         state.waiting.insert(position, (job, results));
         let known = state.tracker.examples.len();
         while let Some((job, results)) = state.waiting.remove(&state.counted) {
             state.counted += 1;
-            if let (Purpose::Regression, Ok(runs)) = (job.purpose, &results) {
+            if let (Purpose::Regression, Ok(JobResults { runs, .. })) = (job.purpose, &results) {
                 runs.iter().for_each(|run| self.observer.regression(run));
             }
             // The jobs that happened to be running when the search ended must not affect exact results.

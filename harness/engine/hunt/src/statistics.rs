@@ -7,6 +7,9 @@
 /// The confidence level of each one-sided bound.
 const CONFIDENCE: f64 = 0.95;
 
+/// With fewer runs, even a hunt without failures would bound the rate only at 10 % or more.
+const MIN_BOUNDED_RUNS: u64 = 30;
+
 /// The exact bounds take time linear in the number of failures, and add little to the rate above this.
 pub(crate) const MAX_BOUNDED_FAILURES: u64 = 10_000;
 
@@ -63,6 +66,12 @@ fn binomial_cdf(failures: u64, runs: u64, rate: f64) -> f64 {
 pub fn describe(failures: u64, runs: u64) -> String {
     if runs == 0 {
         return "no run was checked, so the failure rate is unknown".into();
+    }
+    if runs < MIN_BOUNDED_RUNS {
+        return match failures {
+            0 => format!("{} clean: too few to bound the failure rate", count_runs(runs)),
+            _ => format!("{failures} of {} failed", count_runs(runs)),
+        };
     }
     let rate = percent(failures as f64 / runs as f64);
     if failures > MAX_BOUNDED_FAILURES {
@@ -160,6 +169,10 @@ mod tests {
     #[test]
     fn formats_bounds_and_numbers() {
         assert_eq!(describe(0, 20_000), "20,000 runs clean: failure rate below 0.015 % at 95 % confidence");
+        assert_eq!(
+            [describe(0, 29), describe(1, 2)],
+            ["29 runs clean: too few to bound the failure rate", "1 of 2 runs failed"]
+        );
         assert_eq!(describe(0, 0), "no run was checked, so the failure rate is unknown");
         assert!(describe(3, 1000).starts_with("3 of 1,000 runs failed: 0.3 %; "), "{}", describe(3, 1000));
         assert_eq!(percent(1.0), "100 %");

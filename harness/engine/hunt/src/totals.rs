@@ -10,10 +10,10 @@ use duress_checker_api::{Class, Conclusion, Doubt, Obligation, Tally, Verdict, c
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 
-use crate::executor::{KeptRun, Origin, RunResult};
+use crate::executor::{KeptRun, RunResult};
 use crate::finding::MAX_SEEDS;
 use crate::statistics::{self, count_runs};
-use crate::{Cursor, FindingRecord};
+use crate::{Cursor, FindingRecord, KnownTotals};
 
 /// The maximum number of runs in one file. The sum over all shards fits in 64 bits.
 const MAX_RUNS: u64 = 1 << 48;
@@ -29,7 +29,7 @@ const MAX_NAMES: usize = 100_000;
 pub struct Totals {
     /// The number of runs that a shard without findings must have, unless a time limit may end it.
     pub required_runs: Option<u64>,
-    /// A seed that also ran as written counts once. Invariant: failed + unknown + infrastructure failures <= runs.
+    /// A seed that also ran as written counts once. Invariant: failed + unknown + known + infrastructure failures <= runs.
     pub runs: u64,
     /// Runs with a violation.
     pub failed: u64,
@@ -84,6 +84,9 @@ pub struct Totals {
     /// Present if the hunt had no faults to inject.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub no_faults: Option<NoFaults>,
+    /// The known findings, which are not among `findings`.
+    #[serde(default, skip_serializing_if = "KnownTotals::is_empty")]
+    pub known: KnownTotals,
     /// The point from which an unfinished search continues.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cursor: Option<Cursor>,
@@ -117,6 +120,12 @@ pub struct ProcessCounts {
     /// The numbers of reached and of known basic blocks in native programs; for several shards, of the best one.
     #[serde(default)]
     pub blocks: Option<(u64, u64)>,
+    /// The additional runs without faults.
+    #[serde(default)]
+    pub without_faults: u64,
+    /// The valid runs in which few operations succeeded. They do not bound the failure rate.
+    #[serde(default)]
+    pub starved: u64,
 }
 
 /// The runs of the scenario as written. They are checked as `duress run` checks them, with all steps and limits.
@@ -151,7 +160,7 @@ pub struct UndecidedRuns {
 impl Totals {
     /// The number of valid runs.
     pub fn clean(&self) -> u64 {
-        self.runs - self.failed - self.unknown - self.infrastructure()
+        self.runs - self.failed - self.unknown - self.infrastructure() - self.known.runs
     }
 
     /// The number of runs that the harness could not carry out.
@@ -169,7 +178,7 @@ impl Totals {
         let processes = self.processes.clone().unwrap_or_default();
         let unavailable = u64::from(processes.unavailable).min(self.unknown);
         let mut searched = Tally::default();
-        searched.count(Verdict::Valid, None, self.clean());
+        searched.count(Verdict::Valid, None, self.clean() + self.known.complete);
         searched.count(Verdict::Invalid, self.findings.iter().map(|finding| finding.class).max(), self.failed);
         searched.count(Verdict::Unknown, Some(Class::Inconclusive), self.unknown - unavailable);
         searched.count(Verdict::Unknown, Some(Class::Unavailable), unavailable);
@@ -190,14 +199,20 @@ impl Totals {
         self.no_faults == Some(NoFaults::NoneTolerated)
     }
 
-    /// The text after "VALID" in the verdict line, which says if no faults were injected.
+    /// The text after "VALID" in the verdict line, which says if known findings occurred or no faults were injected.
     pub fn verdict_suffix(&self) -> &'static str {
-        if self.no_faults.is_some() { " (no faults were injected)" } else { "" }
+        match (self.known.has_occurred(), self.no_faults.is_some()) {
+            (true, true) => " apart from known findings (no faults were injected)",
+            (true, false) => " apart from known findings",
+            (false, true) => " (no faults were injected)",
+            (false, false) => "",
+        }
     }
 
     /// An invariant that had input in none of the valid runs.
     fn unchecked_invariant(&self) -> Option<&SmolStr> {
-        let valid = self.clean().saturating_add(self.as_written.as_ref().map_or(0, |written| written.tally.valid));
+        let valid = (self.clean() + self.known.runs)
+            .saturating_add(self.as_written.as_ref().map_or(0, |written| written.tally.valid));
         self.unchecked_invariants.iter().find(|(_, runs)| **runs >= valid).map(|(name, _)| name)
     }
 
@@ -227,6 +242,9 @@ impl Totals {
         let doubt = self.conclusion().doubt?;
         if self.processes.as_ref().is_some_and(|counts| counts.aborted > 0) {
             return Some("some runs could not be simulated to their end".into());
+        }
+        if self.known.runs == self.runs && self.runs > 0 && self.known.complete == 0 {
+            return Some("known findings kept every run from meeting its obligations".into());
         }
         if self.lacks_faults() {
             let remedy = "Name some with --faults, or pass `--faults none`";
@@ -270,6 +288,9 @@ impl Totals {
         if self.is_unfounded() {
             return format!("no violation in {}; the failure rate has no bound", count_runs(self.runs));
         }
+        if self.known.runs > 0 && self.failed + self.clean() == 0 {
+            return format!("no new violation in {}; the failure rate has no bound", count_runs(self.runs));
+        }
         statistics::describe_search((self.failed, self.failed + self.clean()), self.sample(), self.guided)
     }
 
@@ -279,8 +300,15 @@ impl Totals {
         let failed_as_written = self.as_written.as_ref().map_or(0, |written| written.tally.invalid);
         if runs > MAX_RUNS {
             Err(format!("runs: more than {MAX_RUNS}"))
-        } else if failed.saturating_add(self.unknown).saturating_add(self.infrastructure()) > runs {
+        } else if failed
+            .saturating_add(self.unknown)
+            .saturating_add(self.infrastructure())
+            .saturating_add(self.known.runs)
+            > runs
+        {
             Err(format!("runs: {runs} is fewer than the runs that failed or have no verdict"))
+        } else if self.known.complete > self.known.runs {
+            Err(format!("known: more complete runs than the {} that there are", self.known.runs))
         } else if (failed > 0) == self.findings.is_empty() || self.findings.len() > MAX_FINDINGS {
             Err(format!("findings: {} do not fit {failed} failed runs", self.findings.len()))
         } else if let Some(required) = self.required_runs.filter(|required| runs < *required)
@@ -317,6 +345,7 @@ impl Totals {
         merge_reasons(&mut self.reasons, other.reasons, &other.unmet);
         self.unmet.extend(other.unmet);
         self.undecided.clear();
+        self.known.add(other.known);
         add_counts(&mut self.facts, other.facts);
         add_counts(&mut self.marks, other.marks);
         add_counts(&mut self.coverage, other.coverage);
@@ -354,9 +383,12 @@ impl Totals {
         self.runs += 1;
         self.failed += u64::from(verdict == Verdict::Invalid);
         self.unknown += u64::from(verdict == Verdict::Unknown && !is_broken);
-        self.guided |= is_independent && matches!(run.origin, Origin::Derived(_));
-        let is_independent =
-            is_independent && run.origin.recipe().is_none() && !(run.is_undisturbed && verdict == Verdict::Valid);
+        let is_known = verdict == Verdict::Valid && !run.known.is_empty();
+        self.known.runs += u64::from(is_known);
+        self.known.complete += u64::from(is_known && !run.has_unmet);
+        self.guided |= is_independent && run.origin.recipe().is_some_and(|recipe| !recipe.schedule().is_empty());
+        let proves_nothing = verdict == Verdict::Valid && (run.is_undisturbed || run.is_starved || is_known);
+        let is_independent = is_independent && run.origin.recipe().is_none() && !proves_nothing;
         self.independent.get_or_insert_default().count(verdict, class, is_independent.into());
         self.count_unchecked_invariants(run);
         let measured = &mut run.measured;
@@ -366,6 +398,7 @@ impl Totals {
         if let Some(counts) = &mut self.processes {
             counts.infrastructure += u64::from(is_broken);
             counts.aborted += u64::from(run.is_aborted);
+            counts.starved += u64::from(run.is_starved && verdict == Verdict::Valid && !is_known);
             counts.unavailable |= (verdict, class) == (Verdict::Unknown, Some(Class::Unavailable));
             add_counts(&mut counts.faults, std::mem::take(&mut measured.faults));
             counts.blocks = counts.blocks.max(measured.blocks);
@@ -413,6 +446,8 @@ impl ProcessCounts {
     fn add(&mut self, other: ProcessCounts) {
         self.infrastructure += other.infrastructure;
         self.aborted = self.aborted.saturating_add(other.aborted);
+        self.without_faults = self.without_faults.saturating_add(other.without_faults);
+        self.starved = self.starved.saturating_add(other.starved);
         self.unavailable |= other.unavailable;
         self.gave_up |= other.gave_up;
         add_counts(&mut self.faults, other.faults);

@@ -13,7 +13,7 @@ use crate::finding::MAX_SEEDS;
 use crate::guided::{CaseFormat, Corpus, Recipe};
 use crate::planner::{Job, Planner};
 use crate::totals::{MAX_FINDINGS, WrittenRuns, add_counts};
-use crate::{Cursor, FailedCheck, HuntProgress, ProgressSample, Property, SearchOptions, Totals};
+use crate::{Cursor, FailedCheck, HuntProgress, ProgressSample, Property, SearchOptions, Totals, remove_known};
 
 /// The number of consecutive infrastructure failures or aborted simulations that ends a search.
 const MAX_FAILURE_STREAK: u32 = 5;
@@ -40,6 +40,14 @@ pub struct Searched {
     pub first_unknown: Option<Origin>,
     /// The error with which the executor ended the search.
     pub failure: Option<String>,
+}
+
+/// The runs of one job.
+#[derive(Default)]
+pub(crate) struct JobResults {
+    /// The runs of its task, and then any run as written.
+    pub(crate) runs: Vec<RunResult>,
+    pub(crate) without_faults: Option<RunResult>,
 }
 
 pub(crate) struct Tracker<'a> {
@@ -75,6 +83,7 @@ impl<'a> Tracker<'a> {
         let capabilities = executor.capabilities();
         totals.guided |= options.is_guided && capabilities.has_snapshots;
         totals.processes.iter_mut().for_each(|counts| counts.gave_up = false);
+        totals.known.declare(&options.known);
         if let Some(variation) = capabilities.variation {
             let (variation, is_partial) = (variation.description.into(), options.preceding > 0);
             totals.as_written.get_or_insert(WrittenRuns { variation, is_partial, ..WrittenRuns::default() });
@@ -109,18 +118,21 @@ impl<'a> Tracker<'a> {
     }
 
     /// Counts a run of an attempt that has left no checkpoint. Such runs come in the order of their seeds.
-    pub(crate) fn recover(&mut self, run: RunResult) {
+    pub(crate) fn recover(&mut self, mut run: RunResult) {
+        run.known = remove_known(&self.options.known, &mut run.failed);
+        self.totals.known.count_findings(&run.known);
         let offset = run.origin.seed().wrapping_sub(self.options.base).min(self.cursor.next_offset + MAX_SEEDS as u64);
         (self.cursor.next_offset..=offset).for_each(|at| self.cursor.advance(at, at == offset));
         self.cursor.runs += 1;
         self.count_run(run, true);
     }
 
-    pub(crate) fn count(&mut self, job: &Job, results: Result<Vec<RunResult>, String>, planner: &mut Planner<'_>) {
-        let mut runs = results.unwrap_or_else(|failure| {
+    pub(crate) fn count(&mut self, job: &Job, results: Result<JobResults, String>, planner: &mut Planner<'_>) {
+        let JobResults { mut runs, without_faults } = results.unwrap_or_else(|failure| {
             self.failure.get_or_insert(failure);
-            Vec::new()
+            JobResults::default()
         });
+        runs.iter().chain(&without_faults).for_each(|run| self.totals.known.count_findings(&run.known));
         if job.purpose == Purpose::Regression {
             let seeds = self.totals.findings.iter().flat_map(|finding| &finding.seeds);
             let is_known = |run: &RunResult| job.attempt > 0 && seeds.clone().any(|seed| *seed == run.origin.seed());
@@ -134,6 +146,13 @@ impl<'a> Tracker<'a> {
         if let Some(run) = runs.pop_if(|run| matches!(run.origin, Origin::Written(_))) {
             self.totals.as_written.get_or_insert_default().count(&run);
             self.totals.count_unchecked_invariants(&run);
+            if !run.failed.is_empty() {
+                runs = vec![run];
+            }
+        }
+        // Likewise, a run without faults counts only if it fails.
+        if let Some((run, counts)) = without_faults.zip(self.totals.processes.as_mut()) {
+            counts.without_faults += 1;
             if !run.failed.is_empty() {
                 runs = vec![run];
             }

@@ -100,6 +100,8 @@ pub struct RunCheck {
     pub failed: Vec<FailedCheck>,
     /// The reason why the verdict is unknown, if it is.
     pub unknown: Option<Undecided>,
+    /// Whether any obligation is unmet, whatever the verdict.
+    pub has_unmet: bool,
     /// The panic message, if the simulator itself failed.
     pub harness_failure: Option<String>,
 }
@@ -130,6 +132,7 @@ impl RunCheck {
                 .collect(),
             failed: decision.violations.iter().map(FailedCheck::from).collect(),
             unknown: Undecided::of(decision),
+            has_unmet: !decision.unmet.is_empty(),
             harness_failure: None,
         }
     }

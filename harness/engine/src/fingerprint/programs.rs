@@ -108,7 +108,7 @@ impl Strings {
         match (value, key) {
             (Value::String(text), "here") => self.folders.push(text.into()),
             (Value::String(text), "kind") => self.is_compose |= text == "compose",
-            (Value::String(_), "name" | "promises" | "assumes") | (_, "kinds" | "log_patterns") => {}
+            (Value::String(_), "name" | "promises" | "assumes") | (_, "kinds" | "log_patterns" | "known_findings") => {}
             (Value::String(text), _) => {
                 self.all.extend([text, "\n"]);
                 self.arguments.extend(is_argument.then_some([text, "\n"]).into_iter().flatten());

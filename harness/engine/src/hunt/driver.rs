@@ -169,6 +169,8 @@ impl<'a> Hunt<'a> {
             regressions: self.seeds.as_ref().map(SeedStore::origins).unwrap_or_default(),
             tries: request.tries,
             stored: stored.unwrap_or_default(),
+            // The search for a repro's own violation must not excuse it.
+            known: if request.nearby.is_some() { Vec::new() } else { self.scenario.limits.known_findings.clone() },
         };
         let files = Checkpoints { hunt: &self, corpus: Mutex::new(corpus), passed: 0.into() };
         let mut searched = duress_hunt::search(executor, &search, &format, earlier, &request.progress, &files)

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use duress_checker_api::{Class, Verdict};
-use duress_hunt::{CaseSize, Divergence, FindingRecord, Totals};
+use duress_hunt::{CaseSize, Divergence, FindingRecord, KnownRuns, Totals};
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 
@@ -50,6 +50,9 @@ pub struct HuntOutput {
     pub simulated_s: f64,
     pub elapsed_s: f64,
     pub findings: Vec<FindingRow>,
+    /// The entries of `known_findings`. Runs whose violations are all known count neither as clean nor as failed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub known_findings: Vec<KnownFindingRow>,
     /// The number of times that nodes reported each fact.
     pub facts: BTreeMap<SmolStr, u64>,
     pub coverage: Vec<CoverageRow>,
@@ -76,6 +79,18 @@ pub struct AsWrittenRow {
     pub reasons: BTreeMap<String, u64>,
     /// How the other runs differ.
     pub variation: String,
+}
+
+/// A violation that the scenario lists as known.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
+#[non_exhaustive]
+pub struct KnownFindingRow {
+    /// The property, and any signature in parentheses.
+    pub name: String,
+    pub reason: String,
+    /// The number of runs that showed the violation.
+    pub runs: u64,
 }
 
 /// The details of a hunt on real processes.
@@ -270,6 +285,7 @@ impl FinishedHunt {
             FindingRow { real: details, ..FindingRow::from(record) }
         };
         let divergence = |Divergence { seed, event, first, second }| DivergenceRow { seed, event, first, second };
+        let known = |(name, KnownRuns { reason, runs })| KnownFindingRow { name, reason, runs };
         HuntOutput {
             verdict: conclusion.verdict,
             class: conclusion.class,
@@ -294,6 +310,7 @@ impl FinishedHunt {
             simulated_s: totals.simulated.as_secs_f64(),
             elapsed_s: self.elapsed.as_secs_f64(),
             findings: totals.findings.iter().map(finding).collect(),
+            known_findings: totals.known.findings.clone().into_iter().map(known).collect(),
             facts: totals.facts.clone(),
             coverage: CoverageRow::all(totals),
             assumption: totals.assumption.clone(),

@@ -31,6 +31,19 @@ pub fn record(directory: &RunDir) -> Option<SimulationRecord> {
     files::read_json(&directory.path().join(RECORD_FILE))
 }
 
+/// A function that replaces the simulation's paths in a text with those of this machine.
+#[cfg(feature = "run")]
+pub(crate) fn user_paths(directory: &RunDir) -> impl Fn(&str) -> String {
+    let with_run = |record: SimulationRecord| {
+        record.files.into_iter().chain([(super::RUN_DIRECTORY.into(), directory.path().into())])
+    };
+    let paths = record(directory).into_iter().flat_map(with_run).map(|(from, to)| (from, to.display().to_string()));
+    let mut paths: Vec<(String, String)> = paths.filter(|(from, to)| from != to).collect();
+    // One path may be the start of another.
+    paths.sort_by_key(|(from, _)| std::cmp::Reverse(from.len()));
+    move |text| paths.iter().fold(text.to_owned(), |text, (from, to)| text.replace(from, to))
+}
+
 /// The only examination of a simulation that ended early. Its history is not checked, because the target may have been
 /// misled by the call that the simulator could not handle.
 pub(crate) fn early_end(directory: &RunDir) -> Option<Examination> {

@@ -18,7 +18,7 @@ mod session;
 mod stages;
 
 pub use profile::Profile;
-pub use read_back::{CONVERGENCE_POLL_INTERVAL, FinalRead, ReadBack, ReadStep, logs_agree};
+pub use read_back::{CONVERGENCE_POLL_INTERVAL, FinalRead, ReadBack, ReadStep, is_repeatable, logs_agree};
 pub use repeats::{Repeats, TrackerFactory, WriteTracker};
 pub use session::{Done, MIN_SLOT_WAIT, Session, Sessions, lock_holder};
 pub use stages::{Ending, Lifecycle, Milestone, Stage, Task, Transition, header};

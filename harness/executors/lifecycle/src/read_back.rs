@@ -125,7 +125,7 @@ impl FinalRead {
     ) -> ReadStep {
         let Completion { op, outcome, .. } = completion;
         self.attempts += 1;
-        if *outcome != Outcome::Ok && (is_repeatable(op) || generator.is_repeatable(op)) {
+        if *outcome != Outcome::Ok && is_repeatable(op, generator) {
             if self.attempts < MAX_ATTEMPTS {
                 return ReadStep::Retry(RETRY_DELAY);
             }
@@ -143,11 +143,12 @@ impl FinalRead {
 }
 
 /// Whether repeating an operation after a failure is harmless.
-fn is_repeatable(op: &Op) -> bool {
+pub fn is_repeatable(op: &Op, generator: &dyn Generator) -> bool {
     let reads = |step: &Value| matches!(step.as_sequence(), Some([Value::Keyword(name), ..]) if name == "r");
-    match op.f {
+    let is_harmless = match op.f {
         Function::Txn => op.value.as_sequence().is_some_and(|steps| steps.iter().all(reads)),
         Function::Dequeue => true,
         _ => op.f.is_read() || op.f.name() == "contains",
-    }
+    };
+    is_harmless || generator.is_repeatable(op)
 }

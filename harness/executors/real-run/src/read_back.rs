@@ -4,7 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use duress_core::history::{EventKind, Function, Op, Outcome, Phase, Value};
-use duress_lifecycle::{CONVERGENCE_POLL_INTERVAL, FinalRead, Lifecycle, ReadBack, ReadStep, Repeats, logs_agree};
+use duress_lifecycle::{
+    CONVERGENCE_POLL_INTERVAL, FinalRead, Lifecycle, Profile, ReadBack, ReadStep, Repeats, is_repeatable, logs_agree,
+};
 use duress_scheduler::RunConfig;
 use duress_workload_api::FinalOp;
 use tokio::task::JoinSet;
@@ -33,14 +35,34 @@ pub(crate) async fn read_back(
     if let Some(tracker) = &clients.write_tracker {
         tracker.lock().record(&EventKind::Phase { phase: Phase::Final });
     }
-    let (mut operations, mut repeats) = (operations.collect(), Repeats::new(origin.elapsed()));
+    let perform = |reads| perform_all(lifecycle.read_back(reads, origin.elapsed()), origin, clients, generator, nodes);
+    let (began, mut round) = (Instant::now(), perform(operations.collect()).await);
+    // A probe can succeed before the cluster serves, as when it only connects.
+    let mut served_from = Duration::ZERO;
+    while !round.refused.is_empty() && (round.has_success || began.elapsed() < config.recovery) {
+        let was_serving = round.has_success;
+        sleep(Profile::REAL.probe_backoff(began.elapsed())).await;
+        served_from = began.elapsed();
+        round = perform(round.refused).await;
+        if was_serving {
+            break;
+        }
+    }
+    let Some(tracker) = &clients.write_tracker else { return };
+    let mut repeats = Repeats::new(began - origin + served_from);
     loop {
-        perform_all(lifecycle.read_back(operations, origin.elapsed()), origin, clients, generator, nodes).await;
-        let Some(tracker) = &clients.write_tracker else { return };
         let Some((pause, reads)) = repeats.next_round(&**tracker.lock(), config, origin.elapsed()) else { return };
         sleep(pause).await;
-        operations = reads;
+        perform(reads).await;
     }
+}
+
+/// The result of performing some final operations.
+#[derive(Default)]
+struct Round {
+    has_success: bool,
+    /// The repeatable operations that failed before any had succeeded.
+    refused: Vec<FinalOp>,
 }
 
 async fn perform_all(
@@ -49,38 +71,45 @@ async fn perform_all(
     clients: &Arc<Clients>,
     generator: &SharedGenerator,
     nodes: usize,
-) {
-    let mut running = JoinSet::new();
+) -> Round {
+    let (mut running, mut round) = (JoinSet::new(), Round::default());
     loop {
         while let Some((index, operation)) = queue.start_next(origin.elapsed()) {
-            running.spawn(read(clients.clone(), generator.clone(), index, operation, nodes));
+            let read = read(clients.clone(), generator.clone(), index, operation.clone(), nodes);
+            running.spawn(async { (read.await, Some(operation)) });
         }
-        let Some(outcome) = running.join_next().await else { break };
-        queue.finished(outcome.unwrap_or(Outcome::Info), origin.elapsed());
+        let Some(ended) = running.join_next().await else { break };
+        let ((outcome, has_success), operation) = ended.unwrap_or(((Outcome::Info, false), None));
+        queue.finished(outcome, origin.elapsed());
+        round.has_success |= has_success;
+        round.refused.extend(operation.filter(|one| !round.has_success && is_repeatable(&one.op, &**generator.lock())));
     }
     if let Some(number) = queue.timed_out_after() {
         tracing::warn!("the read-back ran out of time after {number} operations; raise `limits.recovery`");
     }
+    round
 }
 
-/// Performs one final operation and those that continue it. Returns the outcome of the last one.
+/// Performs one final operation and those that continue it. Returns the outcome of the last one, and whether any
+/// succeeded.
 async fn read(
     clients: Arc<Clients>,
     generator: SharedGenerator,
     index: usize,
     first: FinalOp,
     nodes: usize,
-) -> Outcome {
+) -> (Outcome, bool) {
     let mut session = clients.sessions().open(index, first.node);
     let mut read = FinalRead::new(first.node, nodes);
-    let mut op = first.op;
+    let (mut op, mut has_success) = (first.op, false);
     loop {
         let completion = clients.perform(&mut session, op.clone()).await;
+        has_success |= completion.outcome == Outcome::Ok;
         let step = read.completed(&completion, &mut session, &mut **generator.lock());
         match step {
             ReadStep::Retry(pause) => sleep(pause).await,
             ReadStep::Perform(next) => op = next,
-            ReadStep::Done => return completion.outcome,
+            ReadStep::Done => return (completion.outcome, has_success),
         }
     }
 }

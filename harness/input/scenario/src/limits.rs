@@ -10,7 +10,7 @@ use crate::fields::{Field, Fields};
 use crate::origin::Origin;
 use crate::plugin_options::OptionReader;
 use crate::yaml::{map, optional, time};
-use crate::{Heal, Target};
+use crate::{Heal, KnownFinding, Target};
 
 const MAX_EVENTS: u64 = 50_000_000;
 
@@ -36,6 +36,8 @@ pub struct Limits {
     pub check_memory_mb: u64,
     /// The maximum number of history events. Reaching it ends the workload.
     pub history_events: u64,
+    /// The violations that do not fail a hunt or a suite. A file has them under its own top-level key.
+    pub known_findings: Vec<KnownFinding>,
 }
 
 /// The declarations from which limits are read and documented.
@@ -119,6 +121,7 @@ impl Limits {
             check_time: options.duration("check_time"),
             check_memory_mb: options.integer("check_memory_mb"),
             history_events: options.integer("history_events"),
+            known_findings: Vec::new(),
         }
     }
 

@@ -73,6 +73,12 @@ const SCENARIO: &[Key] = &[
         "Additional log lines that make a run invalid, and lines to ignore. See [checkers](checkers.md). `marks` maps names \
          to regular expressions; see [hunting](hunting.md#marks).",
     ),
+    (
+        "known_findings",
+        "a list of maps with `property`, `reason` and optionally `signature`",
+        "",
+        "Open bugs, which hunts and suites report without failing. See [hunting](hunting.md#known-findings).",
+    ),
     ("limits", "a map", "", "Resource limits and service requirements."),
     ("seed", "an integer", "random", "The seed of all random decisions."),
 ];

@@ -18,7 +18,7 @@ use crate::origin::Origin;
 use crate::spelling::RUN_DURATION;
 use crate::steps::{self, Step, StepAction, StepContext};
 use crate::yaml::{self, map_of, optional, time};
-use crate::{CheckerConfig, Faults, Heal, Limits, LogPatterns, Options, Override, Target, Workload};
+use crate::{CheckerConfig, Faults, Heal, KnownFinding, Limits, LogPatterns, Options, Override, Target, Workload};
 
 /// A complete description of a test.
 #[derive(Clone, Debug, PartialEq)]
@@ -307,6 +307,7 @@ impl Scenario {
         let steps = fields.get("steps").and_then(Field::non_null);
         let checkers = fields.get("checkers").and_then(Field::non_null);
         let log_patterns = fields.get("log_patterns").and_then(Field::non_null);
+        let known_findings = fields.get("known_findings").and_then(Field::non_null);
         let limits = fields.get("limits");
         let seed = fields.get("seed");
         // Check this first, so that a misspelt key is not reported as missing.
@@ -331,10 +332,11 @@ impl Scenario {
         let checkers =
             checkers.map(|field| CheckerConfig::read_all(&field, &workload, plugins, base, origin)).transpose()?;
         let log_patterns = log_patterns.map(|field| LogPatterns::read(&field, origin)).transpose()?.unwrap_or_default();
-        let limits = match limits {
+        let mut limits = match limits {
             Some(field) => Limits::read(field.fields("a map")?, &target, plugins, origin)?,
             None => Limits::default(),
         };
+        limits.known_findings = known_findings.as_ref().map_or(Ok(Vec::new()), KnownFinding::read_all)?;
         let seed = seed.and_then(Field::non_null).map(|field| field.integer(0..=u64::MAX)).transpose()?;
         Ok(Scenario {
             name,
@@ -371,12 +373,14 @@ impl Scenario {
             ("steps", steps::write(&self.steps)),
             ("checkers", optional(checkers)),
             ("log_patterns", self.log_patterns.write()),
+            ("known_findings", KnownFinding::write_all(&self.limits.known_findings)),
             ("limits", self.limits.write()),
             ("seed", optional(self.seed)),
         ];
         // Most scenarios set none of these keys.
-        let is_omitted =
-            |key: &str, value: &Value| matches!(key, "hosts" | "steps" | "log_patterns") && value.is_null();
+        let is_omitted = |key: &str, value: &Value| {
+            matches!(key, "hosts" | "steps" | "log_patterns" | "known_findings") && value.is_null()
+        };
         map_of(entries.into_iter().filter(|(key, value)| !is_omitted(key, value)))
     }
 }

@@ -116,6 +116,7 @@ pub fn html_finding(engine: &Engine, finding: &hunt::Finding, runs: u64) -> Find
         remarks: finding.remarks(runs),
         counterexample: finding.counterexample(),
         operations: finding_diagrams(engine, finding),
+        page: String::new(),
         replay: finding.replay(engine),
         // Drawing simulates the case again, which would show a different run if the finding is not repeatable.
         diagram: if finding.repeatable { messages::draw(engine, &shrunk.case, from, to, false) } else { String::new() },

@@ -47,7 +47,8 @@ pub fn store_pages(engine: &Engine, hunt: &FinishedHunt) {
         (page.counterexample, page.replay) = (record.counterexample.clone(), hunt.replay_command(record));
         (page.remarks, page.excerpt) = (remarks(record, totals.runs), record.excerpt.clone());
         let run = record.local.run.as_ref().and_then(|run| html::stored_report(&RunDir::open(run).ok()?));
-        page.remarks.extend(run.map(|report| format!("Timeline and logs: {}", report.display())));
+        let relative = run.as_ref().and_then(|report| report.strip_prefix(directory.path()).ok());
+        page.page = relative.map(|path| path.display().to_string()).unwrap_or_default();
         page
     };
     // The timeline shows the first finding's run.

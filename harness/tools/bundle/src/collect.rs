@@ -56,6 +56,9 @@ pub(crate) enum PartSource {
 #[derive(Deserialize)]
 pub(crate) struct Violation {
     pub(crate) property: String,
+    /// Empty if it is not on record.
+    #[serde(default)]
+    pub(crate) signature: String,
     pub(crate) summary: String,
     pub(crate) explanation: Vec<String>,
 }
@@ -127,7 +130,12 @@ fn machine_finding(engine: &Engine, file: &Path) -> Result<Gathered, Failure> {
 fn process_finding(engine: &Engine, file: &Path, header: ReproHeader) -> Result<Gathered, Failure> {
     let unexplained = || {
         let summary = format!("the {} checker found a violation", header.checker);
-        Violation { property: header.checker.clone(), explanation: vec![summary.clone()], summary }
+        Violation {
+            property: header.checker.clone(),
+            signature: header.signature.clone(),
+            explanation: vec![summary.clone()],
+            summary,
+        }
     };
     if let Some(run) = header.stored_run(file) {
         // The run may have several violations, and its results lack those of liveness.
@@ -208,14 +216,18 @@ fn whole_directory(
         None => return Err(Failure::Usage(format!("{} has no finding to bundle", directory.path().display()))),
     };
     let results = parts.iter().any(|part| part.name == "results.json").then(|| {
-        check::stored(directory).ok_or_else(|| {
+        check::stored_decision(directory).ok_or_else(|| {
             let file = directory.results();
             Failure::Usage(format!("{} is unreadable; delete it to bundle the run without its verdict", file.display()))
         })
     });
-    let mut reports = results.transpose()?.into_iter().flat_map(|results| results.reports);
+    let decision = results.transpose()?;
+    let signature =
+        decision.as_ref().and_then(|decision| decision.violations.first()).map(|first| first.signature.clone());
+    let mut reports = decision.into_iter().flat_map(|decision| decision.results.reports);
     let violation = reports.find(|report| report.verdict == Verdict::Invalid).map(|report| Violation {
         property: report.checker.into(),
+        signature: signature.unwrap_or_default(),
         summary: report.summary,
         explanation: report.explanation,
     });

@@ -6,6 +6,7 @@ use std::path::Path;
 use duress_engine::simulation::{simulator, trace};
 use duress_engine::{Engine, program, scenario};
 use duress_hunt::{Repro, budget_of, check_run, counterexample};
+use duress_invariants::observed::{INVARIANTS, rules};
 use duress_report::text::{markdown, shell_path, shell_word};
 use duress_scenario::Scenario;
 use serde_yaml::Value;
@@ -64,7 +65,7 @@ impl Issue<'_> {
         self.block(&mut text, &details);
 
         let property = repro.map(|repro| repro.property.name()).or(violation.map(|violation| &*violation.property));
-        let _ = writeln!(text, "## Expected behavior\n\n{}\n", explain_property(property.unwrap_or_default()));
+        let _ = writeln!(text, "## Expected behavior\n\n{}\n", self.expectation(property.unwrap_or_default()));
         let facts = scenario.target.facts();
         for (label, claim) in [("Guarantees", &facts.promises), ("Assumptions", &facts.assumes)] {
             if !claim.is_empty() {
@@ -80,6 +81,19 @@ impl Issue<'_> {
         self.instructions(&mut text, file);
         self.contents(&mut text);
         text
+    }
+
+    /// The violated property, for readers who do not know its name.
+    fn expectation(&self, property: &str) -> String {
+        let (options, name) = (self.scenario.target.options(), self.violation.map_or("", |one| &one.signature));
+        let violated = || {
+            let at = options.groups(INVARIANTS.name).iter().position(|(own, _)| own == name)?;
+            rules(options).ok()?.into_iter().nth(at)
+        };
+        match (property == "invariant" && options.has(INVARIANTS.name)).then(violated).flatten() {
+            Some(rule) => self.inline(&format!("The invariant {name} holds: {}", rule.statement())),
+            None => explain_property(property).into(),
+        }
     }
 
     fn contents(&self, text: &mut String) {
@@ -243,6 +257,11 @@ fn explain_property(property: &str) -> &'static str {
         "mutual-exclusion" => "At most one client holds a lock at a time.",
         "unavailable" => "The cluster serves requests again after all faults are healed.",
         "antithesis" => "The program's own assertions hold.",
+        "invariant" => "The invariants in the scenario hold for the values that the nodes report.",
+        "terms" => "No node's term decreases, and no node is elected twice in one term.",
+        "lost-writes" => "Every acknowledged write survives, unless a later write replaces it.",
+        "service-level" => "Availability, latency and the number of messages stay within the scenario's limits.",
+        "final-checks" => "The system's own checks pass after all faults are healed.",
         "convergence" => "All replicas converge after all faults are healed.",
         "node-ends" | "panic" | "log-patterns" => "No node crashes or exits unexpectedly.",
         _ => "All responses satisfy the workload's consistency model.",

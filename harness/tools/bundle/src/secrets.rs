@@ -102,7 +102,7 @@ pub(crate) type Visitor<'a> = dyn FnMut(&mut String, Vec<CredentialMatch>) + 'a;
 
 /// Visits every free-form string of a resolved scenario, including those of an embedded Compose project.
 pub(crate) fn visit(scenario: &mut Value, visitor: &mut Visitor<'_>) {
-    for section in ["target", "log_patterns"] {
+    for section in ["target", "log_patterns", "known_findings"] {
         scenario.get_mut(section).into_iter().for_each(|value| visit_value(value, &mut vec![section.into()], visitor));
     }
     for section in ["workload", "checkers", "faults"] {

@@ -15,6 +15,7 @@ use duress_engine::real::{self, LaunchOptions};
 use duress_engine::scenario::duration;
 use duress_engine::simulation::SimulatedRun;
 use duress_engine::{Engine, Failure, Frontend, Interrupt, Interruption, RunDir, RunResults, assemble, program};
+use duress_hunt::{FailedCheck, remove_known};
 use duress_report::text::shell_path;
 use duress_scenario::Scenario;
 
@@ -124,7 +125,7 @@ fn run_machines(engine: &Engine, scenario: &Scenario, out: &Path, rerun: String)
     simulated.require_completed()?;
     let SimulatedRun { checked, directory, .. } = simulated;
     html::page(engine, &checked, &directory, scenario, &rerun);
-    Ok(Outcome::of_run(&checked, &directory, rerun))
+    Ok(Outcome::of_run(&checked, &directory, scenario, rerun))
 }
 
 fn run_processes(
@@ -138,7 +139,7 @@ fn run_processes(
     let directory = RunDir::with_scenario(engine, out, &scenario.name, scenario)?;
     let report = &mut |checked: &RunResults| html::page(engine, checked, &directory, scenario, &rerun);
     let checked = real::execute(engine, backend, &directory, scenario, LaunchOptions::QUIET, report)?;
-    Ok(Outcome::of_run(&checked, &directory, rerun))
+    Ok(Outcome::of_run(&checked, &directory, scenario, rerun))
 }
 
 fn hunt(
@@ -166,6 +167,8 @@ fn hunt(
         None if hunt.interrupted => format!("Stopped early: {}", totals.statistics()),
         None => hunt.headline(),
     };
+    let known = totals.known.lines().filter(|_| totals.known.has_occurred());
+    let summary = known.fold(summary, |summary, line| format!("{summary}; known finding {line}"));
     Ok(Outcome {
         verdict: conclusion.verdict,
         class: conclusion.class,
@@ -180,14 +183,22 @@ fn hunt(
 }
 
 impl Outcome {
-    fn of_run(checked: &RunResults, directory: &RunDir, rerun: String) -> Outcome {
+    fn of_run(checked: &RunResults, directory: &RunDir, scenario: &Scenario, rerun: String) -> Outcome {
         let results = &checked.results;
+        let mut failed: Vec<FailedCheck> = checked.violations.iter().map(FailedCheck::from).collect();
+        let known = Vec::from_iter(remove_known(&scenario.limits.known_findings, &mut failed));
         let with_verdict = |verdict| results.reports.iter().filter(move |report| report.verdict == verdict);
+        let summary = with_verdict(results.verdict).next().map(|report| report.summary.clone()).unwrap_or_default();
+        let (verdict, class, summary) = match failed.first() {
+            _ if known.is_empty() => (results.verdict, results.class, summary),
+            Some(first) => (Verdict::Invalid, Some(first.class), first.summary.clone()),
+            None => (Verdict::Valid, None, format!("Known finding {}: {summary}", known.join(", "))),
+        };
         Outcome {
-            verdict: results.verdict,
-            class: results.class,
-            summary: with_verdict(results.verdict).next().map(|report| report.summary.clone()).unwrap_or_default(),
-            violated: with_verdict(Verdict::Invalid).map(|report| report.checker.to_string()).collect(),
+            verdict,
+            class,
+            summary,
+            violated: failed.into_iter().map(|check| check.checker).collect(),
             counterexample: counterexample::steps(checked),
             rerun,
             report: html::stored_report(directory),

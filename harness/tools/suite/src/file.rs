@@ -7,7 +7,7 @@ use duress_deploy_api::Backend;
 use duress_engine::fingerprint::Inputs;
 use duress_engine::{Engine, Failure, SIM, assemble, files, program, scenario};
 use duress_report::text::{shell_path, shell_word};
-use duress_scenario::{Options, Scenario};
+use duress_scenario::{KnownFinding, Options, Scenario};
 use serde::Deserialize;
 use serde_yaml::Value;
 
@@ -59,13 +59,16 @@ pub(crate) struct Entry {
     /// The duration of the workload.
     pub(crate) time: Option<String>,
     pub(crate) set: Vec<String>,
+    /// The known findings of the suite and of the entry, which add to the scenario's.
+    pub(crate) known_findings: Vec<KnownFinding>,
 }
 
 impl Entry {
     /// The inputs of the entry with its resolved scenario, apart from Duress itself.
     fn inputs(&self, scenario: &Scenario) -> Inputs {
-        // The scenario has the effects of `seed`, `time` and `set`.
-        let Entry { name: _, scenario: file, expect, backend, hunt, seed: _, time: _, set: _ } = self;
+        // The scenario has the effects of `seed`, `time`, `set` and `known_findings`.
+        let Entry { name: _, scenario: file, expect, backend, hunt, seed: _, time: _, set: _, known_findings: _ } =
+            self;
         let options = format!("{:?}", (expect, backend, hunt, scenario.seed));
         Inputs::default().with("the entry", options).with_programs(scenario, Some(file))
     }
@@ -110,7 +113,13 @@ impl Entry {
         let invalid = |message: String| Failure::Usage(format!("{}: {message}", self.name));
         let seed = self.seed.map(|seed| seed.to_string());
         let options = Options { time: self.time.clone(), seed, set: self.set.clone(), ..Options::default() };
-        let scenario = scenario::resolve(engine, Some(&self.scenario), &options).map_err(|e| invalid(e.to_string()))?;
+        let mut scenario =
+            scenario::resolve(engine, Some(&self.scenario), &options).map_err(|e| invalid(e.to_string()))?;
+        match self.expect {
+            Expect::Valid => scenario.limits.known_findings.extend(self.known_findings.iter().cloned()),
+            // The entry must see the violation that it expects.
+            Expect::Invalid(_) | Expect::Known { .. } => scenario.limits.known_findings.clear(),
+        }
         self.backend(engine, &scenario)?;
         if let Some(limit) = &self.hunt {
             scenario::duration("hunt:", limit).map_err(|e| invalid(e.to_string()))?;
@@ -148,7 +157,17 @@ pub(crate) enum Expect {
 struct RawSuite {
     name: Option<String>,
     retries: Option<u32>,
+    #[serde(default)]
+    known_findings: Vec<RawKnownFinding>,
     runs: Vec<RawEntry>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct RawKnownFinding {
+    property: String,
+    signature: Option<String>,
+    reason: String,
 }
 
 #[derive(Deserialize)]
@@ -166,6 +185,8 @@ struct RawEntry {
     duration: Option<String>,
     #[serde(default)]
     set: BTreeMap<String, Value>,
+    #[serde(default)]
+    known_findings: Vec<RawKnownFinding>,
 }
 
 /// Reads a suite. Scenario paths are relative to the suite's folder.
@@ -178,6 +199,7 @@ pub fn read(file: &Path) -> Result<Suite, Failure> {
     }
     let folder = file.parent().unwrap_or(Path::new(""));
     let stem = |path: &Path| path.file_stem().map_or_else(String::new, |stem| stem.to_string_lossy().into_owned());
+    let shared = known_findings(&raw.known_findings).map_err(invalid)?;
     let mut names = BTreeSet::new();
     let mut entries = Vec::new();
     for (at, raw) in raw.runs.into_iter().enumerate() {
@@ -191,8 +213,13 @@ pub fn read(file: &Path) -> Result<Suite, Failure> {
             return Err(invalid(format!("scenario file not found: {}", scenario.display())));
         }
         let set = raw.set.iter().map(|(key, value)| Ok(format!("{key}={}", scalar_text(value)?)));
+        let expect = expect(&raw.expect).map_err(invalid)?;
+        if expect != Expect::Valid && !raw.known_findings.is_empty() {
+            return Err(invalid("an entry that expects a violation cannot have `known_findings`".into()));
+        }
         entries.push(Entry {
-            expect: expect(&raw.expect).map_err(invalid)?,
+            expect,
+            known_findings: [shared.clone(), known_findings(&raw.known_findings).map_err(invalid)?].concat(),
             set: set.collect::<Result<_, String>>().map_err(invalid)?,
             scenario,
             name,
@@ -203,6 +230,14 @@ pub fn read(file: &Path) -> Result<Suite, Failure> {
         });
     }
     Ok(Suite { name: raw.name.unwrap_or_else(|| stem(file)), retries: raw.retries.unwrap_or(2), entries })
+}
+
+fn known_findings(list: &[RawKnownFinding]) -> Result<Vec<KnownFinding>, String> {
+    let read = |(at, raw): (usize, &RawKnownFinding)| {
+        KnownFinding::new(&raw.property, raw.signature.as_deref(), &raw.reason)
+            .map_err(|key| format!("known_findings[{at}].{key} is empty"))
+    };
+    list.iter().enumerate().map(read).collect()
 }
 
 fn scalar_text(value: &Value) -> Result<String, String> {

@@ -137,7 +137,10 @@ impl TrialRunner {
         };
         let mut request = HuntRequest::simulated(options);
         request.progress = self.progress.clone();
-        let hunt = Hunt::new(&self.engine, scenario, &request, &|_| {})?.run()?;
+        // A known bug still violates a guarantee.
+        let mut strict = scenario.clone();
+        strict.limits.known_findings.clear();
+        let hunt = Hunt::new(&self.engine, &strict, &request, &|_| {})?.run()?;
         let (claims, doubt, caveats) = (hunt.claims().collect(), hunt.totals().doubt(), hunt.totals().caveats());
         let HuntReport { stats: hunt_result, mut findings, .. } = hunt.into();
         let folder = self.directory.path().join(name);

@@ -4,6 +4,7 @@ mod agreement;
 mod as_written;
 mod clocks;
 mod guided;
+mod known;
 mod regressions;
 mod steering;
 mod textbook;

@@ -139,6 +139,7 @@ fn recorded_schedules_repeat_the_steered_runs() {
         regressions: Vec::new(),
         tries: 1,
         stored: Vec::new(),
+        known: Vec::new(),
     };
     let (format, progress) = (CaseFormat::new(&scenario, None), HuntProgress::default());
     let searched = duress_hunt::search(&executor, &options, &format, Default::default(), &progress, &executor).unwrap();

@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use super::failures::store;
 use super::runtimes::{simulate, tokio_node, tool};
-use crate::support::{TIMEOUT, Workspace, eventually, reap, root, start, transcript};
+use crate::support::{TIMEOUT, Workspace, eventually, kill, reap, root, start, transcript};
 
 /// Replays the latest run of a scenario, calls `client` with the directory of the socket, and checks that the run is
 /// the recorded one.
@@ -95,4 +95,20 @@ fn a_run_of_threads_continues_unchanged_after_gdb_detaches() {
     let output = debug(&workspace, "tokio", "--until 200ms --gdb n1", |directory| gdb(directory, &commands));
     assert_eq!(output.split("\nThread ").filter(|thread| thread.contains("worker::run")).count(), 4, "{output}");
     assert_shows(&output, &["hit Breakpoint 1", "detached]"]);
+}
+
+#[requires("userns", "cc")]
+#[test]
+fn a_changed_program_is_reported_before_the_wait_for_gdb() {
+    let (workspace, source) = (store(), root().join("harness/cli/tests/programs/failures/store.c"));
+    workspace.json("run store.yaml --backend sim --no-report", 0);
+    tool(&workspace, "cc", &["-O1", "-o", "store", source.to_str().unwrap()]);
+    let errors = File::create(workspace.path("errors")).unwrap();
+    let line = "replay duress-runs/store/latest --allow-programs --json --until 1s --gdb n1";
+    let mut replay =
+        start(workspace.command(line).stdout(File::create(workspace.path("output")).unwrap()).stderr(errors));
+    let errors = eventually(TIMEOUT, || workspace.read("errors"), |text| text.contains("Waiting for gdb"));
+    kill(replay.pid().parse().unwrap(), nix::sys::signal::Signal::SIGINT);
+    reap(&mut replay, TIMEOUT);
+    assert!(errors.split("Waiting for gdb").next().unwrap().contains("changed files"), "{errors}");
 }

@@ -2,9 +2,11 @@
 
 mod conformance;
 mod coverage;
+mod crashes;
 mod debugging;
 mod disks;
 mod failures;
+mod findings;
 mod gdb;
 mod hunts;
 mod invariants;

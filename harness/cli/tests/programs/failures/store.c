@@ -9,6 +9,7 @@
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/syscall.h>
+#include <time.h>
 #include <unistd.h>
 
 enum { MAX_KEYS = 500, MAX_CONNECTIONS = 200 };
@@ -17,6 +18,8 @@ static struct {
     int starts, count;
     struct { char key[32], value[32]; } cells[MAX_KEYS];
 } *disk;
+
+static time_t started;
 
 static int has(const char *defect) {
     return disk->starts > 1 && strstr(getenv("DEFECT"), defect);
@@ -27,10 +30,14 @@ static int serve(int connection) {
     char text[1024] = "", key[32] = "", value[32] = "";
     if (read(connection, text, sizeof text - 1) <= 0) return 0;
     int writes = sscanf(text, "%*s /%31[^/ ]/%31s", key, value) == 2, at = 0;
+    int is_electing = has("elects-slowly") && time(0) < started + 3;
+    writes &= !is_electing;
     while (at < disk->count && strcmp(disk->cells[at].key, key)) at++;
     if (writes && at == disk->count) strcpy(disk->cells[disk->count++].key, key);
     if (writes) strcpy(disk->cells[at].value, value);
-    int status = has("leaderless") ? 503 : at < disk->count ? 200 : 404;
+    /* This defect needs a long time without a restart. */
+    if (strstr(getenv("DEFECT"), "ages") && time(0) > started + 4) disk->count = 0;
+    int status = has("leaderless") || is_electing ? 503 : at < disk->count ? 200 : 404;
     const char *body = status == 200 ? disk->cells[at].value : "";
     int length = sprintf(text, "HTTP/1.1 %d X\r\nContent-Length: %zu\r\n\r\n%s", status, strlen(body), body);
     send(connection, text, length, MSG_NOSIGNAL);
@@ -75,6 +82,7 @@ int main(void) {
     if (ftruncate(file, sizeof *disk)) return 1;
     disk = mmap(0, sizeof *disk, PROT_READ | PROT_WRITE, MAP_SHARED, file, 0);
     disk->starts++;
+    started = time(0);
     if (has("panics")) fputs("thread 'a' panicked at a.rs:1:1:\none\nthread 'b' panicked at a.rs:2:1:\ntwo\n", stderr);
     if (has("needs-uring") && syscall(SYS_io_uring_setup, 1, (char[120]){0}) < 0) return 1;
     if (has("tries-uring")) syscall(SYS_io_uring_setup, 1, (char[120]){0}), alarm(3);

@@ -8,13 +8,12 @@ use std::io;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
+pub use duress_program_sim_api::RUN_DIRECTORY;
 use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, unshare};
 
 /// The directory of everything that belongs to the simulation.
 pub(crate) const BASE: &str = "/duress";
-/// The run directory, as simulated programs see it.
-pub const RUN_DIRECTORY: &str = "/duress/run";
 /// This executable, as simulated programs see it.
 pub const EXECUTABLE: &str = "/duress/bin/duress";
 pub(super) const HOME: &str = "/duress/home";

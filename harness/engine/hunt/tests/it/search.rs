@@ -35,6 +35,7 @@ pub(crate) fn options(runs: u64, jobs: usize, keep_going: bool) -> SearchOptions
         regressions,
         tries: 3,
         stored,
+        known: Vec::new(),
     }
 }
 
@@ -70,7 +71,13 @@ impl Table {
 
 impl Executor for Table {
     fn capabilities(&self) -> Capabilities {
-        let variation = Some(Variation { description: "differ", cost: 1.0, head_start: 0.0, varied_parts: 12.0 });
+        let variation = Some(Variation {
+            description: "differ",
+            cost: 1.0,
+            head_start: 0.0,
+            varied_parts: 12.0,
+            can_omit_faults: false,
+        });
         Capabilities { is_exact: self.is_exact, has_snapshots: false, aims_faults: false, variation }
     }
 

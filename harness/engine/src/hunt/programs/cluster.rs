@@ -167,7 +167,9 @@ impl<'a> ClusterRunner<'a> {
             calm.limits.heal = None;
             self.batch.launch(&calm, RunDir::HUNT_RUNS, None, &|| false)
         };
-        if let Some(outage) = may_stall.then(|| liveness::examine(run, &history, &control)).flatten() {
+        if let Some(outage) =
+            may_stall.then(|| liveness::examine(run, &history, scenario.limits.recovery, &control)).flatten()
+        {
             failed = failed_checks(&checked.decision.clone().with(outage));
         }
         for check in &mut failed {

@@ -146,7 +146,10 @@ impl<'a> ProgramExecutor<'a> {
             let warning = "warning: some varied runs are not valid scenarios, so they run without that variation";
             self.rejection_warning.call_once(|| self.engine.warn(&format!("{warning}: {error}")));
         }
-        let is_varied = self.swarm.is_simulated && !matches!(origin, Origin::Written(_));
+        // Runs as written and runs without faults last longer than the others.
+        let is_long =
+            matches!(origin, Origin::Written(_)) || origin.recipe().is_some_and(|recipe| recipe.schedule().is_empty());
+        let is_varied = self.swarm.is_simulated && !is_long;
         let (began, limit) = (Instant::now(), lock(&self.experience).run_limit().filter(|_| is_varied));
         if self.abandoned.get().is_some_and(|key| *key == TrialKey::new(control.purpose, &scenario, control.attempt)) {
             return Some(runaway(origin, false));
@@ -162,9 +165,7 @@ impl<'a> ProgramExecutor<'a> {
             control.attempt,
             (&wanted, &|| control.is_overdue() || is_runaway()),
             &|outcome| {
-                if !outcome.failed.is_empty() {
-                    control.found_violation();
-                }
+                control.report_violations(&outcome.failed);
                 lock(&self.experience).add_failovers(&outcome.features.failovers);
                 // A run from the journal took no time.
                 if is_varied && started.get() {
@@ -206,6 +207,7 @@ impl Worker for &ProgramExecutor<'_> {
         };
         let origins = match task {
             Task::Run(origin) => vec![origin.clone()],
+            Task::WithoutFaults => derived(Some(Recipe::new(control.seed.0, self.swarm.base.time, Vec::new()))),
             Task::Repeat(recipes) => recipes.iter().cloned().map(Origin::Derived).collect(),
             Task::Fresh(_) => derived(self.informed(control.seed)),
             Task::Branch(checkpoint) => derived(self.branch(checkpoint, control.seed)),
@@ -225,7 +227,8 @@ impl Executor for ProgramExecutor<'_> {
             Faults::Scripted(_) | Faults::None if self.swarm.extra.is_none() => ("vary the target's settings", 1.0),
             _ => ("vary the faults and their timing", 1.0),
         };
-        let variation = Variation { description, cost, head_start: 0.0, varied_parts: 12.0 };
+        let can_omit_faults = self.can_guide();
+        let variation = Variation { description, cost, head_start: 0.0, varied_parts: 12.0, can_omit_faults };
         let varies = matches!(self.swarm.base.faults, Faults::Planned(_))
             || self.swarm.extra.is_some()
             || settings::declared(&self.swarm.base.target).next().is_some();

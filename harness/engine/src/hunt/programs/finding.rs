@@ -16,9 +16,10 @@ use super::journal::TrialKey;
 use super::landmarks::{Landmarks, violation_time};
 use super::outcome::RunOutcome;
 use super::pin::schedule;
+use super::settings;
 use super::shrink::{Shrinker, ShrunkRun};
 use crate::hunt::HuntEvent;
-use crate::program_sim::{RunFingerprint, SimulationOptions, TRACE_FILE};
+use crate::program_sim::{self, RunFingerprint, SimulationOptions, TRACE_FILE};
 use crate::real::pool::lock;
 use crate::replay::{ReproHeader, runs_programs};
 use crate::{RunDir, SIM, check, counterexample, program};
@@ -58,7 +59,8 @@ impl ProgramExecutor<'_> {
             let read = |run: &Run<'_>, _: &Report, time| Landmarks::new(run, time, &scenario.node_names());
             self.examine(outcome, anomaly, read).unwrap_or_default()
         };
-        let shrinker = Shrinker { trials, plugins, anomaly, landmarks, tries, began: Instant::now(), time };
+        let written = &self.swarm.written.target;
+        let shrinker = Shrinker { trials, plugins, anomaly, written, landmarks, tries, began: Instant::now(), time };
         if is_active() && !time.is_zero() {
             (self.notify)(HuntEvent::Shrinking(anomaly));
         }
@@ -96,6 +98,7 @@ impl ProgramExecutor<'_> {
             };
             record.excerpt = self.examine(&shrunk.outcome, anomaly, select).unwrap_or_default();
         }
+        self.directory(&shrunk.outcome).inspect(|directory| record.rewrite(program_sim::user_paths(directory)));
         Some(record)
     }
 
@@ -183,6 +186,7 @@ impl ProgramExecutor<'_> {
         record.repro = self.repro(&record, shrunk, run.as_ref());
 
         let (local, backend) = (&mut record.local, self.backend.name());
+        local.options = settings::describe(&shrunk.scenario.target, &self.swarm.written.target);
         (local.tried, local.shrink_time, local.trace_hash) =
             (shrunk.runs, shrunk.elapsed, hash.unwrap_or_default().into());
         (local.tries, local.reproduced, local.reruns) = (self.request.tries, reruns.reproduced, reruns.total);
@@ -245,7 +249,9 @@ impl ProgramExecutor<'_> {
         let doubt = "An isolated run has confirmed this kind of violation, but not this run; `replay` does.";
         let doubt = shrunk.outcome.is_unconfirmed.then(|| doubt.into());
         let lines = [format!("{result} ({runs}, up to {tries} per candidate).{end}"), rate];
-        written.into_iter().chain(lines).chain(doubt).collect()
+        let settings = settings::describe(&shrunk.scenario.target, &self.swarm.written.target);
+        let settings = (!settings.is_empty()).then(|| format!("With {}.", settings.join(", ")));
+        written.into_iter().chain(lines).chain(settings).chain(doubt).collect()
     }
 }
 

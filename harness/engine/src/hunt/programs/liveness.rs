@@ -1,9 +1,11 @@
 //! Collects the evidence that a simulated cluster failed to recover through its own fault.
 
+use std::time::Duration;
+
 use duress_checker_api::evidence::Evidence;
-use duress_checker_api::text::without_numbers;
+use duress_checker_api::text::{between, without_numbers};
 use duress_checker_api::{Examination, Obligation, Run};
-use duress_core::history::{Host, Outcome};
+use duress_core::history::{Host, Outcome, Phase};
 use duress_health::liveness::{self, Diagnosis};
 use duress_health::log_patterns;
 use duress_hunt::Property;
@@ -13,7 +15,12 @@ use crate::{node_logs, program_sim};
 
 /// The outage in a simulated run, if it has one. `control` runs the same scenario without faults, and is
 /// called only for a storm or a loop.
-pub(super) fn examine(run: &BatchRun, history: &Run<'_>, control: &dyn Fn() -> BatchRun) -> Option<Examination> {
+pub(super) fn examine(
+    run: &BatchRun,
+    history: &Run<'_>,
+    recovery: Duration,
+    control: &dyn Fn() -> BatchRun,
+) -> Option<Examination> {
     let (directory, checked) = (run.directory.as_ref()?, run.outcome.as_ref().ok()?);
     // A target that never served may only be misconfigured.
     history.operations.iter().find(|operation| operation.outcome == Outcome::Ok)?;
@@ -22,6 +29,10 @@ pub(super) fn examine(run: &BatchRun, history: &Run<'_>, control: &dyn Fn() -> B
     {
         program_sim::storm(record, history).filter(|_| is_calm(control(), None))?
     } else if checked.unmet.iter().any(|unmet| unmet.obligation == Obligation::Recovery) {
+        // Final operations that cannot be repeated may fail long before the limit.
+        if history.phase_start(Phase::Final).is_some_and(|start| between(start, history.end) < recovery) {
+            return None;
+        }
         let logs = node_logs::tails(directory);
         let last_crash =
             |node: &Host| log_patterns::last_crash(&logs.iter().find(|(name, _)| name == node.as_str())?.1);

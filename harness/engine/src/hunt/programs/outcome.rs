@@ -5,9 +5,10 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use duress_checker_api::{Class, Decision};
+use duress_checker_api::{Checker, Class, Decision};
 use duress_core::history::{Event, EventKind, Outcome, Stage};
 use duress_fault::Kind;
+use duress_health::crashes::UnexpectedExits;
 use duress_health::{antithesis, log_patterns};
 use duress_hunt::guided::Recipe;
 use duress_hunt::{Anomaly, FailedCheck, KeptRun, Origin, RunResult, Undecided};
@@ -18,12 +19,18 @@ use super::features::RunFeatures;
 use super::pin::{Injection, injections, pinned, schedule};
 use crate::program_sim::{BlockCoverage, SimulationRecord};
 
+/// A run is starved if fewer than one in this many operations succeed.
+const STARVED_RATIO: u64 = 4;
+
 /// The result of one run.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 pub(super) struct RunOutcome {
     pub(super) failed: Vec<FailedCheck>,
     /// The cause and the explanation, if the run has no verdict.
     pub(super) undecided: Option<Undecided>,
+    /// Whether any obligation is unmet, whatever the verdict.
+    #[serde(default)]
+    pub(super) has_unmet: bool,
     /// The invariants without input, if the run lacks nothing else. It then counts as valid.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) unchecked_invariants: Vec<String>,
@@ -61,6 +68,7 @@ impl RunOutcome {
         RunOutcome {
             failed: failed_checks(decision),
             undecided: Undecided::of(decision),
+            has_unmet: !decision.unmet.is_empty(),
             injections: injections(events),
             operations,
             ..RunOutcome::default()
@@ -90,7 +98,10 @@ impl RunOutcome {
             (Arc::new(recipe), self.features.moments(scenario.time))
         });
         let kept = self.run.clone().map(|name| KeptRun::Directory { name, has_data: self.has_data });
+        let [ok, fail, info] = self.operations.map(u64::from);
         let mut result = RunResult {
+            has_unmet: self.has_unmet,
+            is_starved: ok * STARVED_RATIO < ok + fail + info,
             failed: self.failed.clone(),
             undecided: self.undecided.clone(),
             is_aborted: self.failed.is_empty()
@@ -102,7 +113,7 @@ impl RunOutcome {
         };
         let measured = &mut result.measured;
         measured.unchecked_invariants = self.unchecked_invariants.iter().map(Into::into).collect();
-        measured.operations = self.operations.map(u64::from);
+        measured.operations = [ok, fail, info];
         measured.simulated = Duration::from_nanos(self.simulation.as_ref().map_or(0, |record| record.virtual_ns));
         measured.blocks = self.blocks().map(|blocks| (blocks.reached, blocks.known));
         measured.marks = self.features.marks.iter().map(|mark| (mark.into(), 1)).collect();
@@ -156,7 +167,7 @@ pub(super) fn failed_checks(decision: &Decision) -> Vec<FailedCheck> {
     let mut failed = Vec::new();
     for violation in &decision.violations {
         let check = FailedCheck::from(violation);
-        if [log_patterns::NAME, antithesis::NAME].contains(&check.checker.as_str()) {
+        if [log_patterns::NAME, antithesis::NAME, UnexpectedExits.name()].contains(&check.checker.as_str()) {
             let summaries = [&check.summary].into_iter().chain(&decision.results.reports[violation.report].explanation);
             failed.extend(violation.signatures().zip(summaries).map(|(signature, summary)| FailedCheck {
                 signatures: vec![signature.into()],

@@ -1,9 +1,10 @@
 //! Draws the settings of a program that its scenario declares in `target.vary`.
 
-use duress_core::plugin::Opts;
+use duress_core::plugin::{Opts, Value};
 use duress_core::seed::Seed;
 use duress_scenario::{Override, Target};
 
+const ENVIRONMENT: &str = "environment";
 /// The share of the runs that keep a setting as written, and of those that take its minimum.
 const WRITTEN_SHARE: f64 = 0.2;
 const MIN_SHARE: f64 = 0.2;
@@ -31,4 +32,31 @@ pub(super) fn draw(target: &Target, seed: Seed) -> Vec<Override> {
         Some(Override::option("target.vary", &format!("target.environment.{name}"), &quoted))
     };
     declared(target).filter_map(draw).collect()
+}
+
+fn value<'a>(target: &'a Target, name: &str) -> Option<&'a str> {
+    target.options().pairs(ENVIRONMENT).iter().find(|(key, _)| key == name).map(|(_, value)| value.as_str())
+}
+
+/// The variables of `target` that differ from those of the scenario as `written`.
+pub(super) fn changed<'a>(target: &Target, written: &'a Target) -> Vec<&'a str> {
+    declared(written).map(|(name, _)| name).filter(|name| value(target, name) != value(written, name)).collect()
+}
+
+/// Describes each [changed] variable.
+pub(super) fn describe(target: &Target, written: &Target) -> Vec<String> {
+    let describe = |name| {
+        let [drawn, original] =
+            [target, written].map(|one| value(one, name).map_or("none".into(), |text| format!("{text:?}")));
+        format!("target.environment.{name}={drawn} (the scenario has {original})")
+    };
+    changed(target, written).into_iter().map(describe).collect()
+}
+
+/// A copy of `target` with one variable as `written`.
+pub(super) fn restored(target: &Target, written: &Target, name: &str) -> Option<Target> {
+    let (mut options, mut variables) = (target.options().clone(), target.options().pairs(ENVIRONMENT).to_vec());
+    variables.retain_mut(|(key, own)| key != name || value(written, name).map(|text| *own = text.into()).is_some());
+    options.set(ENVIRONMENT, Value::Pairs(variables)).ok()?;
+    Target::new(target.plugin, options).ok()
 }

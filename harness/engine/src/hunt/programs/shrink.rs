@@ -1,4 +1,4 @@
-//! Shrinks a failing run of programs: its length, faults, nodes, clients and operations.
+//! Shrinks a failing run of programs: its length, faults, settings, nodes, clients and operations.
 //!
 //! Every candidate is run, and runs are expensive, so the passes come in the order of their gain per run. A simulated
 //! run repeats up to its first difference, so cutting off everything after the violation takes one run. Any other change
@@ -20,7 +20,7 @@ use std::time::{Duration, Instant};
 use duress_checker_api::Class;
 use duress_core::plugin::PluginCatalog;
 use duress_hunt::{Anomaly, FailedCheck, GRACE, Purpose};
-use duress_scenario::Scenario;
+use duress_scenario::{Scenario, Target};
 
 use self::candidate::{Aim, Candidate};
 use super::journal::TrialKey;
@@ -57,6 +57,8 @@ pub(super) struct Shrinker<'a> {
     pub(super) trials: &'a Trials<'a>,
     pub(super) plugins: &'a PluginCatalog<'a>,
     pub(super) anomaly: &'a Anomaly,
+    /// The target before the hunt varied its settings.
+    pub(super) written: &'a Target,
     /// Reads the landmarks of a failing run of a scenario.
     pub(super) landmarks: &'a (dyn Fn(&Scenario, &RunOutcome) -> Landmarks + Sync),
     /// The number of runs without the anomaly that reject a candidate.

@@ -169,6 +169,8 @@ impl Swarm {
     fn complete(&self, seed: u64, faults: Faults, time: Duration, plugins: &PluginCatalog<'_>) -> Option<Scenario> {
         let mut scenario = Scenario { faults, time, ..self.with_load(seed) };
         scenario.steps.retain(|step| step.at < time);
+        // Healing only a quorum injects faults of its own.
+        scenario.limits.heal.take_if(|_| scenario.faults == Faults::None && self.base.faults != Faults::None);
         let settings = settings::draw(&scenario.target, Seed(seed).derive("settings"));
         reparse(&scenario, &settings, plugins).inspect_err(|error| _ = self.rejected.set(error.to_string())).ok()
     }

@@ -88,8 +88,17 @@ impl FakeCluster {
         let trials = &Trials { engine, runner: self, journal: &self.journal, jobs: 1, notify: &|_| {} };
         let anomaly = &Anomaly { checker: "set".into(), signature: "lost".into() };
         let landmarks = &|_: &Scenario, _: &RunOutcome| Landmarks::default();
-        let shrinker =
-            Shrinker { trials, plugins, anomaly, landmarks, tries, began: Instant::now(), time: Duration::MAX };
+        let written = &scenario("none").target;
+        let shrinker = Shrinker {
+            trials,
+            plugins,
+            anomaly,
+            written,
+            landmarks,
+            tries,
+            began: Instant::now(),
+            time: Duration::MAX,
+        };
         let mut shrunk = ShrunkRun::new(scenario("[partition, kill, pause, delay]"), outcome("lost"));
         shrinker.shrink(&mut shrunk);
         let reruns = shrinker.confirm(&shrunk.scenario, 9);

@@ -19,6 +19,8 @@ pub use relocated::{RelocatedFile, RelocatedScenario};
 pub use timeline::{TIMELINE_FILE, TimelineEntry, TimelineEvent};
 pub use trace::{RAW_TRACE_FILE, TraceMask, trace_text};
 
+/// The run directory, as the simulated programs see it.
+pub const RUN_DIRECTORY: &str = "/duress/run";
 /// [`SimulationOptions`] as JSON. Without this file, the defaults apply.
 pub const OPTIONS_FILE: &str = "simulation-options.json";
 /// A [`SimulationRecord`] as JSON. The supervisor writes it however the run ends.

@@ -59,6 +59,9 @@ pub trait Subsystem {
         false
     }
 
+    /// A thread has stopped at a signal, which it receives next.
+    fn signal(&mut self, cx: &mut Context, tid: Tid, signal: i32) {}
+
     /// Lets a debugger inspect the programs, after [`Context::report_pauses`].
     fn pause(&mut self, cx: &mut Context, pause: Pause) {}
 

@@ -237,6 +237,7 @@ impl Supervisor {
                     cx.undo_fault(tid)?;
                 } else {
                     self.pause(Pause::Signal(tid, signal));
+                    self.each(|subsystem, cx| subsystem.signal(cx, tid, signal));
                     self.cx.record_stop(tid, Cause::Signal(signal), &registers)?;
                     self.cx.deliver(tid, signal, info)?;
                 }

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use duress_core::history::fault_details::Ending;
+use duress_core::history::fault_details::{Ending, NodeExit};
 use duress_deploy_api::{Exit, Process, ProcessState, Resource};
 use duress_logs::assertions::Writer;
 use tokio::sync::oneshot;
@@ -221,7 +221,10 @@ impl Cluster {
         state.stopping = None;
         let (outcome, exit) = stopped?;
         if let Some(exit) = exit.filter(|exit| self.crashed_while_stopping(node, &state, ExitKind::of(*exit))) {
-            self.record_crash(node, Ending::CrashedWhileStopping(exit.0).into());
+            self.record_crash(
+                node,
+                NodeExit::from(Ending::CrashedWhileStopping(exit.0)).with_backtrace(process.backtrace()),
+            );
         }
         Ok(outcome)
     }

@@ -43,7 +43,7 @@ impl Cluster {
         let directory = self.directory.join("actions").join(name.as_str());
         std::fs::create_dir_all(&directory)?;
         let log = directory.join("runner.log");
-        let no_result = RunError::Harness(format!("the step reported no result; see {}", log.display()));
+        let no_result = RunError::Harness(format!("the step reported no result; see actions/{name}/runner.log"));
         let plan = plan.reporting_as(&Writer::Command, &directory);
         let (cluster, host, plan) = (self.clone(), name.clone(), ProcessPlan { working_dir: Some(directory), ..plan });
         let started = tasks::blocking(move || spawn(&*cluster.site, &host, &plan, &log, None));

@@ -81,24 +81,19 @@ impl Cluster {
             return;
         }
         self.end_leadership(node, &state);
-        let status = match state.take_process() {
-            Some(process) => {
-                let status = process.wait(self.scaled(Duration::from_secs(2))).ok().flatten();
-                let _ = process.kill();
-                status
-            }
-            None => None,
-        };
+        let Some(process) = state.take_process() else { return };
+        let status = process.wait(self.scaled(Duration::from_secs(2))).ok().flatten();
+        let _ = process.kill();
         let excuse = self.excuse(node, &state, status.map_or(ExitKind::Orderly, ExitKind::of));
         state.exits += 1;
         self.scheduler.down(node);
         let ending = status.map_or(Ending::ClosedChannel, |status| Ending::Exited(status.0));
-        let (name, log) = (&self.node_names[node], self.log(node));
+        let name = &self.node_names[node];
         // A program that exits on purpose usually says why.
         let is_deliberate = status.is_some_and(|exit| exit.0 != 0 && ExitKind::of(exit) != ExitKind::Defect);
         let explained = || {
             let last_error = is_deliberate.then(|| self.last_error_line(node)).flatten();
-            NodeExit::new(ending.clone(), last_error.map(Into::into))
+            NodeExit::new(ending.clone(), last_error.map(Into::into)).with_backtrace(process.backtrace())
         };
         let departure = match excuse {
             Some(Excuse::Hazard) => {
@@ -109,11 +104,11 @@ impl Cluster {
             Some(Excuse::Disk(_)) if state.data_change.is_some() && self.scheduler.lock().is_halted(node) => return,
             Some(Excuse::Disk(why)) => {
                 let exit = NodeExit::from(ending.clone());
-                OutageCause::Halt(format!("{name} {exit}, because {why}; see {}", log.display()), exit)
+                OutageCause::Halt(format!("{name} {exit}, because {why}; see nodes/{name}/log"), exit)
             }
             Some(Excuse::Declared) => {
                 let exit = explained();
-                OutageCause::Halt(format!("{name} {exit}; see {}", log.display()), exit)
+                OutageCause::Halt(format!("{name} {exit}; see nodes/{name}/log"), exit)
             }
             None => return self.record_crash(node, explained()),
         };
@@ -123,7 +118,8 @@ impl Cluster {
 
     /// Records an exit that nothing explains.
     pub(super) fn record_crash(&self, node: usize, exit: NodeExit) {
-        let description = format!("{} unexpectedly {exit}; see {}", self.node_names[node], self.log(node).display());
+        let name = &self.node_names[node];
+        let description = format!("{name} unexpectedly {exit}; see nodes/{name}/log");
         self.scheduler
             .notify(|scheduler, now| scheduler.outage_started(node, OutageCause::Exit(description, exit), now));
     }

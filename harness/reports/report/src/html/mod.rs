@@ -87,6 +87,8 @@ pub struct Finding {
     pub excerpt: Vec<String>,
     /// The HTML of [`counterexample_diagrams`].
     pub operations: String,
+    /// The relative address of the report of the failing run. Empty if there is none.
+    pub page: String,
     /// The command that reproduces the violation.
     pub replay: String,
     /// Messages between nodes, as a drawing of [`crate::diagram`].

@@ -37,6 +37,7 @@ pub(super) fn finding(finding: &Finding) -> Markup {
                 h3 { "Leading up to the violation" }
                 pre { (finding.excerpt.join("\n")) }
             }
+            @if !finding.page.is_empty() { p { a href=(finding.page) { "Timeline and logs of the failing run" } } }
             @if !finding.replay.is_empty() { (command("Replay", &finding.replay)) }
             @for remark in &finding.remarks { p.remark { (remark) } }
             @if !finding.diagram.is_empty() {

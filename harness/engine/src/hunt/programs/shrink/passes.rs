@@ -8,6 +8,7 @@ use duress_scenario::Scenario;
 use super::candidate::{Aim, Candidate};
 use super::{Reduction, Severity, nodes};
 use crate::hunt::programs::pin::pin_victims;
+use crate::hunt::programs::settings;
 
 /// The time that a run keeps after its last fault, and a real run also before its first fault and after the violation.
 const MARGIN: Duration = Duration::from_secs(3);
@@ -37,6 +38,7 @@ impl Reduction<'_> {
         (self.time, self.best.complete) = (self.shrinker.time, has_time);
         self.cut_end();
         self.cut_start();
+        self.restore_settings();
         self.remove_nodes();
         self.remove_clients();
         self.lower_rate(if self.is_exact { MIN_EXACT_RATE } else { MIN_RATE });
@@ -167,6 +169,15 @@ impl Reduction<'_> {
         });
         if left.len() == 1 {
             self.improve(vec![self.current().with_faults(|_| false)]);
+        }
+    }
+
+    /// Returns each varied setting to its value in the scenario, unless the violation needs the change.
+    fn restore_settings(&mut self) {
+        let written = self.shrinker.written;
+        for name in settings::changed(&self.best.scenario.target, written) {
+            let (current, target) = (self.current(), settings::restored(&self.best.scenario.target, written, name));
+            self.thin(Vec::from_iter(target.map(|target| current.edited(|scenario| scenario.target = target))));
         }
     }
 

@@ -79,8 +79,17 @@ fn shrink(faults: &str, class: Class, fails: fn(&Scenario) -> Option<Duration>) 
     let trials = &Trials { engine, runner, journal: &Mutex::default(), jobs: 1, notify: &|_| {} };
     let mut shrunk = ShrunkRun::new(original.clone(), runner.outcome(&original));
     let anomaly = &shrunk.outcome.failed[0].anomaly();
-    Shrinker { trials, plugins, anomaly, landmarks, tries: 3, began: Instant::now(), time: Duration::MAX }
-        .shrink(&mut shrunk);
+    Shrinker {
+        trials,
+        plugins,
+        anomaly,
+        written: &original.target,
+        landmarks,
+        tries: 3,
+        began: Instant::now(),
+        time: Duration::MAX,
+    }
+    .shrink(&mut shrunk);
     assert!(shrunk.complete && shrunk.scenario.can_be_written());
     (original, shrunk.scenario, runner.executed.lock().unwrap().clone())
 }

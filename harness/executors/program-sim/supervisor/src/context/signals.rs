@@ -61,6 +61,12 @@ impl Context {
         }
     }
 
+    /// Whether a thread's process catches or ignores a signal.
+    pub fn survives(&self, tid: Tid, signal: i32) -> bool {
+        let sets = SignalSets::of(tid);
+        (sets.caught | sets.ignored) & bit(signal) != 0
+    }
+
     /// Wakes the receivers of signals that the caller has queued for a [stopped](Self::stop_threads) process or any of
     /// its threads.
     pub fn signal_sent(&mut self, pid: Pid) {

@@ -1,0 +1,108 @@
+//! The unwind tables, symbols and line numbers of an executable or a library.
+
+use std::ops::Range;
+use std::path::Path;
+
+use duress_core::history::fault_details::StackFrame;
+use gimli::{BaseAddresses, Dwarf, EhFrame, EndianSlice, UnwindContext, UnwindSection as _, UnwindTableRow};
+use object::LittleEndian as LE;
+use object::elf::{self, FileHeader64};
+use object::read::elf::{FileHeader as _, ProgramHeader as _, SectionHeader as _, SectionTable, Sym as _};
+
+const PAGE: u64 = 4096;
+/// Names with many template arguments are cut off here.
+const MAX_NAME_CHARS: usize = 200;
+
+type Section<'a> = EndianSlice<'a, gimli::LittleEndian>;
+
+pub(super) struct Binary {
+    name: String,
+    bytes: Vec<u8>,
+    /// The addresses of the executable segment.
+    pub(super) code: Range<u64>,
+    /// The address of the first page of the segment after that.
+    pub(super) data_start: u64,
+}
+
+impl Binary {
+    pub(super) fn read(path: &Path) -> Option<Binary> {
+        let bytes = path.is_file().then(|| std::fs::read(path).ok()).flatten()?;
+        let segments = FileHeader64::<LE>::parse(&*bytes).ok()?.program_headers(LE, &*bytes).ok()?;
+        let loaded = segments.iter().filter(|segment| segment.p_type(LE) == elf::PT_LOAD);
+        let mut rest = loaded.skip_while(|segment| !segment.p_flags(LE).contains(elf::PF_X));
+        let (code, data) = (rest.next()?, rest.next()?);
+        let code = code.p_vaddr(LE)..code.p_vaddr(LE).checked_add(code.p_memsz(LE))?;
+        let (name, data_start) = (path.file_name()?.to_string_lossy().into_owned(), data.p_vaddr(LE) / PAGE * PAGE);
+        Some(Binary { name, bytes, code, data_start })
+    }
+
+    fn sections(&self) -> Option<SectionTable<'_, FileHeader64<LE>>> {
+        FileHeader64::<LE>::parse(&*self.bytes).ok()?.sections(LE, &*self.bytes).ok()
+    }
+
+    /// The address and the contents of a section that is not compressed.
+    fn section(&self, name: &str) -> Option<(u64, Section<'_>)> {
+        let (_, header) = self.sections()?.section_by_name(LE, name.as_bytes())?;
+        let data = header.data(LE, &*self.bytes).ok().filter(|_| !header.sh_flags(LE).contains(elf::SHF_COMPRESSED))?;
+        Some((header.sh_addr(LE), Section::new(data, gimli::LittleEndian)))
+    }
+
+    fn unwind_table(&self) -> Option<(EhFrame<Section<'_>>, BaseAddresses)> {
+        let (start, data) = self.section(".eh_frame")?;
+        Some((data.into(), BaseAddresses::default().set_eh_frame(start)))
+    }
+
+    /// The rules that give the caller's registers at an instruction.
+    pub(super) fn row(&self, address: u64) -> Option<UnwindTableRow<usize>> {
+        let ((table, bases), mut context) = (self.unwind_table()?, UnwindContext::new());
+        table.unwind_info_for_address(&bases, &mut context, address, EhFrame::cie_from_offset).ok().cloned()
+    }
+
+    /// The function at an instruction, after any that were inlined there.
+    pub(super) fn frames(&self, address: u64) -> Vec<StackFrame> {
+        let mut described = self.described(address).unwrap_or_default();
+        let (name, source) = described.pop().unwrap_or_default();
+        let name = name.or_else(|| self.symbol(address)).unwrap_or_else(|| self.unnamed(address));
+        let inlined = described.into_iter().filter_map(|(name, source)| Some((name?, source)));
+        let frame = |(name, source): (String, Option<String>)| {
+            StackFrame::new(
+                name.chars().take(MAX_NAME_CHARS).collect(),
+                self.name.as_str().into(),
+                source.map(Into::into),
+            )
+        };
+        inlined.chain([(name, source)]).map(frame).collect()
+    }
+
+    /// The name and the source line of each frame, as far as the debugging information has them.
+    fn described(&self, address: u64) -> Option<Vec<(Option<String>, Option<String>)>> {
+        let load =
+            |id: gimli::SectionId| Ok::<_, ()>(self.section(id.name()).map(|(_, data)| data).unwrap_or_default());
+        let context = addr2line::Context::from_dwarf(Dwarf::load(load).ok()?).ok()?;
+        let (mut frames, mut described) = (context.find_frames(address).skip_all_loads().ok()?, Vec::new());
+        while let Ok(Some(frame)) = frames.next() {
+            let name = frame.function.and_then(|function| Some(function.demangle().ok()?.into_owned()));
+            described.push((name, frame.location.and_then(|at| Some(format!("{}:{}", at.file?, at.line?)))));
+        }
+        Some(described)
+    }
+
+    fn symbol(&self, address: u64) -> Option<String> {
+        let sections = self.sections()?;
+        let name = [elf::SHT_SYMTAB, elf::SHT_DYNSYM].into_iter().find_map(|kind| {
+            let table = sections.symbols(LE, &*self.bytes, kind).ok()?;
+            let mut functions = table.iter().filter(|symbol| symbol.st_type() == elf::STT_FUNC);
+            let symbol = functions.find(|symbol| address.wrapping_sub(symbol.st_value(LE)) < symbol.st_size(LE))?;
+            table.symbol_name(LE, symbol).ok()
+        })?;
+        Some(addr2line::demangle_auto(String::from_utf8_lossy(name), None).into_owned())
+    }
+
+    /// Names a function of a stripped binary after its first instruction.
+    fn unnamed(&self, address: u64) -> String {
+        let function = self
+            .unwind_table()
+            .and_then(|(table, bases)| table.fde_for_address(&bases, address, EhFrame::cie_from_offset).ok());
+        format!("{}+{:#x}", self.name, function.map_or(address, |function| function.initial_address()))
+    }
+}

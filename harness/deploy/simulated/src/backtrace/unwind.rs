@@ -1,0 +1,120 @@
+//! Walks the stack of a stopped thread, by the call frame information in `.eh_frame` (DWARF 5, section 6.4).
+
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::ops::Range;
+use std::path::Path;
+
+use duress_core::history::fault_details::StackFrame;
+use duress_supervisor::{Context, Tid};
+use gimli::{CfaRule, Register, RegisterRule, UnwindTableRow, X86_64};
+
+use super::binary::Binary;
+use crate::sandbox::RUN_DIRECTORY;
+
+const MAX_FRAMES: usize = 32;
+/// `mov rax, SYS_rt_sigreturn`, with which the code that a signal handler returns to begins.
+const SIGNAL_RETURN: [u8; 7] = [0x48, 0xc7, 0xc0, 0x0f, 0, 0, 0];
+/// The offset of the general registers in `ucontext_t`.
+const SAVED_REGISTERS: u64 = 40;
+/// The registers that a function preserves for its caller, each with its index in `ucontext_t`.
+#[rustfmt::skip]
+const PRESERVED: [(Register, i32); 8] = [
+    (X86_64::RA, libc::REG_RIP), (X86_64::RSP, libc::REG_RSP), (X86_64::RBP, libc::REG_RBP),
+    (X86_64::RBX, libc::REG_RBX), (X86_64::R12, libc::REG_R12), (X86_64::R13, libc::REG_R13),
+    (X86_64::R14, libc::REG_R14), (X86_64::R15, libc::REG_R15),
+];
+
+/// The known registers of a frame. `RA` is its instruction pointer.
+type Registers = BTreeMap<Register, u64>;
+
+/// A line of `/proc/PID/maps`.
+struct Mapping<'a> {
+    addresses: Range<u64>,
+    permissions: &'a str,
+    path: &'a Path,
+}
+
+impl Mapping<'_> {
+    fn parse(line: &str) -> Option<Mapping<'_>> {
+        let mut fields = line.splitn(6, ' ');
+        let (start, end) = fields.next()?.split_once('-')?;
+        let addresses = u64::from_str_radix(start, 16).ok()?..u64::from_str_radix(end, 16).ok()?;
+        Some(Mapping { addresses, permissions: fields.next()?, path: fields.nth(3)?.trim_start().as_ref() })
+    }
+}
+
+/// The frames of a thread, innermost first. If it crashed while handling a signal that arrived at one of the `caught`
+/// instructions, the stack starts there: the handler only reports the earlier crash.
+pub(super) fn stack(cx: &Context, tid: Tid, caught: &BTreeSet<u64>) -> Vec<StackFrame> {
+    let maps = fs::read_to_string(format!("/proc/{tid}/maps")).unwrap_or_default();
+    let mappings: Vec<Mapping<'_>> = maps.lines().filter_map(Mapping::parse).collect();
+    let read = |address| cx.get::<u64>(tid, address).ok();
+    let libc::user_regs_struct { rip, rsp, rbp, rbx, r12, r13, r14, r15, .. } = cx.registers(tid);
+    let names = PRESERVED.into_iter().map(|(name, _)| name);
+    let mut registers: Registers = names.zip([rip, rsp, rbp, rbx, r12, r13, r14, r15]).collect();
+    let (mut binaries, mut frames, mut is_interrupted) = (BTreeMap::new(), Vec::new(), true);
+    // Each signal frame takes a step too.
+    for _ in 0..4 * MAX_FRAMES {
+        let (Some(&ip), Some(&sp)) = (registers.get(&X86_64::RA), registers.get(&X86_64::RSP)) else { break };
+        if cx.read_vec(tid, ip, SIGNAL_RETURN.len()).is_ok_and(|code| code == SIGNAL_RETURN) {
+            let saved = |(name, index)| Some((name, read(sp.checked_add(SAVED_REGISTERS + 8 * index as u64)?)?));
+            (registers, is_interrupted) = (PRESERVED.into_iter().filter_map(saved).collect(), true);
+            if registers.get(&X86_64::RA).is_some_and(|ip| caught.contains(ip)) {
+                frames.clear();
+            }
+            continue;
+        }
+        // A return address may already belong to the next line or function.
+        let ip = if is_interrupted { ip } else { ip.wrapping_sub(1) };
+        if let Some((binary, address)) = locate(tid, ip, &mappings, &mut binaries) {
+            frames.extend(binary.frames(address));
+            registers = binary.row(address).and_then(|row| caller(&row, &registers, &read)).unwrap_or_default();
+        } else if let Some(from) = read(sp).filter(|_| is_interrupted) {
+            // A call through a bad pointer has only pushed its return address.
+            registers.extend([(X86_64::RA, from), (X86_64::RSP, sp + 8)]);
+        } else {
+            break;
+        }
+        is_interrupted = false;
+    }
+    frames.truncate(MAX_FRAMES);
+    frames
+}
+
+/// The binary that has an instruction, and the instruction's address in that file.
+fn locate<'m, 'b>(
+    tid: Tid,
+    ip: u64,
+    mappings: &[Mapping<'m>],
+    binaries: &'b mut BTreeMap<&'m Path, Binary>,
+) -> Option<(&'b Binary, u64)> {
+    // Coverage maps the code from a copy, so the data that follows it identifies the file.
+    let mut rest = mappings.iter().skip_while(|mapping| !mapping.addresses.contains(&ip));
+    let data = rest.find(|mapping| mapping.permissions.starts_with('r') && !mapping.permissions.contains('x'))?;
+    // Reading from a simulated disk would wait for the stopped controller.
+    let path = Some(data.path).filter(|path| path.is_absolute() && !path.starts_with(RUN_DIRECTORY))?;
+    let binary = match binaries.entry(path) {
+        Entry::Occupied(known) => known.into_mut(),
+        Entry::Vacant(new) => {
+            new.insert(Binary::read(&Path::new(&format!("/proc/{tid}/root")).join(path.strip_prefix("/").ok()?))?)
+        }
+    };
+    let address = ip.wrapping_sub(data.addresses.start).wrapping_add(binary.data_start);
+    binary.code.contains(&address).then_some((binary, address))
+}
+
+/// The registers of the calling frame.
+fn caller(row: &UnwindTableRow<usize>, callee: &Registers, read: &dyn Fn(u64) -> Option<u64>) -> Option<Registers> {
+    let CfaRule::RegisterAndOffset { register, offset } = row.cfa() else { return None };
+    let frame = callee.get(register)?.checked_add_signed(*offset)?;
+    let value = |name| match (name, row.register(name)) {
+        (X86_64::RSP, _) => Some(frame),
+        (_, Some(RegisterRule::Offset(offset))) => read(frame.checked_add_signed(offset)?),
+        (X86_64::RA, _) => None,
+        (_, None | Some(RegisterRule::SameValue)) => callee.get(&name).copied(),
+        _ => None,
+    };
+    Some(PRESERVED.into_iter().filter_map(|(name, _)| Some((name, value(name)?))).collect())
+}
