@@ -133,9 +133,11 @@ impl Checker for UnexpectedExits {
 
     fn examine(&self, run: &Run<'_>, _: &Settings) -> Examination {
         let exits = exits(run);
+        // An exit without details has no signature of its own.
         let mut seen = BTreeSet::new();
-        let (distinct, repeated): (Vec<&Exit>, Vec<&Exit>) =
-            exits.iter().partition(|exit| seen.insert(&exit.signature));
+        let (distinct, repeated): (Vec<&Exit>, Vec<&Exit>) = exits
+            .iter()
+            .partition(|exit| seen.insert(&exit.signature) && (seen.len() == 1 || !exit.signature.is_empty()));
         let main = run.phase_start(Phase::Main);
         let during_start_up = |at: Time| !run.foreign && main.is_none_or(|main| at < main);
         let mut report = match exits.as_slice() {

@@ -65,7 +65,8 @@ impl Totals {
         if let Some(written) = self.as_written.as_ref().filter(|written| written.tally.runs() > 0) {
             let (tally, variation) = (written.tally, &written.variation);
             let counts = format!("{} of {} valid", tally.valid, text::count(tally.runs() as usize, "run"));
-            lines.push(("As written", format!("{counts}. The other runs {variation}.")));
+            let known = if self.known.has_occurred() { " apart from known findings" } else { "" };
+            lines.push(("As written", format!("{counts}{known}. The other runs {variation}.")));
             let first = written.first_unknown_seed.map(|seed| format!(" (first with seed {seed})")).unwrap_or_default();
             let reasons = written.reasons.iter().map(|(reason, count)| format!("{count} x{first} {reason}"));
             lines.extend(reasons.map(|reason| ("No verdict as written", reason)));

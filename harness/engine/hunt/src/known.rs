@@ -25,7 +25,7 @@ pub struct KnownTotals {
 pub struct KnownRuns {
     /// The user's reason.
     pub reason: String,
-    /// The number of runs, including those as written and those without faults.
+    /// The number of runs.
     pub runs: u64,
 }
 

@@ -384,9 +384,9 @@ impl Totals {
         self.failed += u64::from(verdict == Verdict::Invalid);
         self.unknown += u64::from(verdict == Verdict::Unknown && !is_broken);
         let is_known = verdict == Verdict::Valid && !run.known.is_empty();
+        self.known.count_findings(&run.known);
         self.known.runs += u64::from(is_known);
         self.known.complete += u64::from(is_known && !run.has_unmet);
-        self.guided |= is_independent && run.origin.recipe().is_some_and(|recipe| !recipe.schedule().is_empty());
         let proves_nothing = verdict == Verdict::Valid && (run.is_undisturbed || run.is_starved || is_known);
         let is_independent = is_independent && run.origin.recipe().is_none() && !proves_nothing;
         self.independent.get_or_insert_default().count(verdict, class, is_independent.into());

@@ -120,10 +120,10 @@ impl<'a> Tracker<'a> {
     /// Counts a run of an attempt that has left no checkpoint. Such runs come in the order of their seeds.
     pub(crate) fn recover(&mut self, mut run: RunResult) {
         run.known = remove_known(&self.options.known, &mut run.failed);
-        self.totals.known.count_findings(&run.known);
         let offset = run.origin.seed().wrapping_sub(self.options.base).min(self.cursor.next_offset + MAX_SEEDS as u64);
         (self.cursor.next_offset..=offset).for_each(|at| self.cursor.advance(at, at == offset));
         self.cursor.runs += 1;
+        self.totals.guided |= run.origin.recipe().is_some();
         self.count_run(run, true);
     }
 
@@ -132,7 +132,6 @@ impl<'a> Tracker<'a> {
             self.failure.get_or_insert(failure);
             JobResults::default()
         });
-        runs.iter().chain(&without_faults).for_each(|run| self.totals.known.count_findings(&run.known));
         if job.purpose == Purpose::Regression {
             let seeds = self.totals.findings.iter().flat_map(|finding| &finding.seeds);
             let is_known = |run: &RunResult| job.attempt > 0 && seeds.clone().any(|seed| *seed == run.origin.seed());
@@ -142,20 +141,15 @@ impl<'a> Tracker<'a> {
         if let Some(offset) = job.offset {
             self.cursor.advance(offset, !runs.is_empty());
         }
-        // A run as written has a claim of its own. If it fails, it also replaces its seed's varied run in the totals.
+        // A run as written has a claim of its own.
         if let Some(run) = runs.pop_if(|run| matches!(run.origin, Origin::Written(_))) {
             self.totals.as_written.get_or_insert_default().count(&run);
             self.totals.count_unchecked_invariants(&run);
-            if !run.failed.is_empty() {
-                runs = vec![run];
-            }
+            fold_into(&mut runs, run);
         }
-        // Likewise, a run without faults counts only if it fails.
         if let Some((run, counts)) = without_faults.zip(self.totals.processes.as_mut()) {
             counts.without_faults += 1;
-            if !run.failed.is_empty() {
-                runs = vec![run];
-            }
+            fold_into(&mut runs, run);
         }
         let (events, known) = (runs.iter().map(|run| run.measured.events).collect(), planner.corpus.features());
         for (index, run) in runs.into_iter().enumerate() {
@@ -177,6 +171,8 @@ impl<'a> Tracker<'a> {
         if let Some(counts) = &mut self.totals.processes {
             counts.gave_up |= self.failure_streak >= MAX_FAILURE_STREAK;
         }
+        // A random search derives only its runs without faults.
+        self.totals.guided |= is_searched && self.options.is_guided && run.origin.recipe().is_some();
         self.totals.count(&mut run, is_searched);
         self.coverage.add(&run.measured.coverage);
         if verdict == Verdict::Unknown {
@@ -252,5 +248,14 @@ impl<'a> Tracker<'a> {
         let (totals, corpus) = self.snapshot(corpus);
         let Tracker { examples, coverage, samples, block_samples, first_unknown, failure, .. } = self;
         Searched { totals, examples, corpus, coverage, samples, block_samples, first_unknown, failure }
+    }
+}
+
+/// Lets a seed count once although it has an `additional` run. That run replaces the others if it fails.
+fn fold_into(runs: &mut Vec<RunResult>, additional: RunResult) {
+    if !additional.failed.is_empty() {
+        *runs = vec![additional];
+    } else if let Some(first) = runs.first_mut() {
+        first.known.extend(additional.known);
     }
 }

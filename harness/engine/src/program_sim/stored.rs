@@ -38,10 +38,19 @@ pub(crate) fn user_paths(directory: &RunDir) -> impl Fn(&str) -> String {
         record.files.into_iter().chain([(super::RUN_DIRECTORY.into(), directory.path().into())])
     };
     let paths = record(directory).into_iter().flat_map(with_run).map(|(from, to)| (from, to.display().to_string()));
-    let mut paths: Vec<(String, String)> = paths.filter(|(from, to)| from != to).collect();
+    let mut paths: Vec<(String, String)> = paths.filter(|(from, to)| from != to && !from.is_empty()).collect();
     // One path may be the start of another.
     paths.sort_by_key(|(from, _)| std::cmp::Reverse(from.len()));
-    move |text| paths.iter().fold(text.to_owned(), |text, (from, to)| text.replace(from, to))
+    move |mut rest| {
+        let next =
+            |text: &str| paths.iter().filter_map(|path| Some((text.find(&path.0)?, path))).min_by_key(|(at, _)| *at);
+        let mut result = String::new();
+        while let Some((at, (from, to))) = next(rest) {
+            result.extend([&rest[..at], to]);
+            rest = &rest[at + from.len()..];
+        }
+        result + rest
+    }
 }
 
 /// The only examination of a simulation that ended early. Its history is not checked, because the target may have been
