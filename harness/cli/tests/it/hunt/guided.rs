@@ -15,14 +15,16 @@ fn the_search_follows_from_the_limits_and_the_faults() {
     for (arguments, search) in [
         ("plan.yaml --time-limit 1ms", "guided"),
         ("plan.yaml --runs 2", "random"),
+        ("script.yaml --runs 30", "random"),
         ("plan.yaml --runs 2 --search guided", "guided"),
         ("plan.yaml --time-limit 1ms --search random", "random"),
         ("script.yaml --time-limit 1ms", "random"),
     ] {
         let hunt = workspace.json(&format!("hunt {arguments} --seed 1 --no-report"), 0);
         assert_eq!(hunt["search"], search, "{arguments}");
-        let is_bounded = hunt["failure_rate_at_most"].as_f64() < Some(1.0);
-        assert_eq!([is_bounded, hunt["statistics"].as_str().unwrap().contains("95 %")], [true; 2]);
+        assert!(hunt["failure_rate_at_most"].as_f64() < Some(1.0), "{arguments}");
+        let prints_bound = hunt["statistics"].as_str().unwrap().contains("95 %");
+        assert_eq!(prints_bound, hunt["independent_runs"].as_u64() >= Some(30), "{arguments}");
     }
     for arguments in ["script.yaml --search guided", "--runs 2 --corpus c", "--search best"] {
         assert_eq!(workspace.run(&format!("hunt {arguments} --json")).0, 255, "{arguments}");

@@ -1,7 +1,7 @@
 //! Compares the disk with a real file system. Each accepted difference is a row in the manual.
 
 use duress_disk::Model;
-use libc::{EEXIST, ENOSPC, ENOTEMPTY, O_DIRECT};
+use libc::{EEXIST, EIO, ENOSPC, ENOTEMPTY, O_DIRECT};
 
 use super::real::{BTRFS, EXT4, Kind};
 use super::reference::Part;
@@ -14,6 +14,7 @@ const LOSES_MORE: &str = "early writeback";
 pub(super) const WRITEBACK_IN_FLIGHT: &str = "writeback in flight";
 const FAILED_DATA: &str = "data after a failed sync";
 const FAILED_PAGE: &str = "page of a failed sync";
+const REPEATED_ERROR: &str = "error after a failed sync";
 const EARLY_ALLOCATION: &str = "rename after `sync_file_range`";
 const JOURNAL_ERRORS: &str = "errors of the journal";
 const FULL_NAMES: &str = "names on a full disk";
@@ -27,13 +28,16 @@ const STALE_LENGTH: &str = "length after a partial sync";
 fn compare_results(kind: Kind, ours: &Outcome, theirs: &Outcome) -> Result<Option<&'static str>, String> {
     // On ext4, a refused allocation may take effect in part, and a refused write frees the space beyond the end.
     let (mut is_full, mut is_reserved, mut is_uncertain) = (false, false, kind != EXT4 || theirs.has_spare_blocks);
+    let mut has_failed = false;
     for ((step, our), (_, their)) in ours.results.iter().zip(&theirs.results) {
+        has_failed |= matches!(step, Step::Failing(_));
         let is_short = matches!(step, Step::Write(_, range, _) if is_full && *our < range.len() as i64);
         is_uncertain |= is_short && is_reserved;
         match (step, -our as i32, -their as i32) {
             (Step::Failing(sync), ..) if kind == BTRFS && (our != their || matches!(**sync, Step::Write(..))) => {
                 return Ok(Some(JOURNAL_ERRORS));
             }
+            (Step::Allocate(..), 0, EIO) if kind == BTRFS && has_failed => return Ok(Some(REPEATED_ERROR)),
             (Step::Fill, ..) => is_full = true,
             (Step::Allocate(.., mode), 0, 0) => is_reserved |= *mode != PUNCH && mode & KEEP_SIZE != 0,
             (Step::Allocate(..), ENOSPC, ENOSPC) => is_uncertain = true,
