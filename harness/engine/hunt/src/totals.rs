@@ -211,7 +211,7 @@ impl Totals {
 
     /// An invariant that had input in none of the valid runs.
     fn unchecked_invariant(&self) -> Option<&SmolStr> {
-        let valid = (self.clean() + self.known.runs)
+        let valid = (self.clean() + self.known.complete)
             .saturating_add(self.as_written.as_ref().map_or(0, |written| written.tally.valid));
         self.unchecked_invariants.iter().find(|(_, runs)| **runs >= valid).map(|(name, _)| name)
     }
@@ -422,6 +422,12 @@ impl Totals {
 impl WrittenRuns {
     pub(crate) fn count(&mut self, run: &RunResult) {
         let (verdict, class) = run.verdict();
+        if verdict == Verdict::Valid && !run.known.is_empty() && run.has_unmet {
+            self.tally.count(Verdict::Unknown, Some(Class::Inconclusive), 1);
+            self.first_unknown_seed.get_or_insert(run.origin.seed());
+            add_reason(&mut self.reasons, "The run has a known finding, and an unmet obligation.".into(), "", 1);
+            return;
+        }
         self.tally.count(verdict, class, 1);
         if run.is_aborted {
             self.tally.mark_gap(Class::Inconclusive);
@@ -539,6 +545,26 @@ mod tests {
         assert!(total.caveats()[0].1.starts_with("no run."), "{:?}", total.caveats());
         total.add(shard(false)).unwrap();
         assert_eq!(total.conclusion().verdict, Verdict::Unknown);
+    }
+
+    #[test]
+    fn a_run_with_a_known_finding_and_an_unmet_obligation_supports_no_claim() {
+        let known = |has_unmet| RunResult {
+            known: ["crash".into()].into(),
+            has_unmet,
+            ..RunResult::new(crate::Origin::Seed(1))
+        };
+        for (has_unmet, expected) in [(false, Verdict::Valid), (true, Verdict::Unknown)] {
+            let mut written = WrittenRuns::default();
+            written.count(&known(has_unmet));
+            assert_eq!(written.tally.conclusion().verdict, expected);
+
+            // Only the run with the known finding can have given the invariant input.
+            let mut total = on_processes(1, 0, ProcessCounts::default());
+            total.unchecked_invariants.insert("a".into(), 1);
+            total.count(&mut known(has_unmet), true);
+            assert_eq!(total.conclusion().verdict, expected);
+        }
     }
 
     #[test]

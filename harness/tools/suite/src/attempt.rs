@@ -192,7 +192,15 @@ impl Outcome {
         let (verdict, class, summary) = match failed.first() {
             _ if known.is_empty() => (results.verdict, results.class, summary),
             Some(first) => (Verdict::Invalid, Some(first.class), first.summary.clone()),
-            None => (Verdict::Valid, None, format!("Known finding {}: {summary}", known.join(", "))),
+            None => {
+                let finding = format!("Known finding {}: {summary}", known.join(", "));
+                match checked.unmet.first() {
+                    None => (Verdict::Valid, None, finding),
+                    Some(unmet) => {
+                        (Verdict::Unknown, Some(unmet.class), format!("{finding} Unmet obligation: {}.", unmet.name))
+                    }
+                }
+            }
         };
         Outcome {
             verdict,

@@ -100,4 +100,6 @@ fn a_signature_without_frames_stands_for_every_such_crash() {
     // Every run crashes before it has done enough work for a verdict.
     let hunt = workspace.json(line, 2);
     assert_eq!((&hunt["known_findings"][0]["runs"], &hunt["failed"]), (&1.into(), &0.into()), "{hunt:#}");
+    workspace.write("suite.yaml", "runs: [{scenario: crash.yaml, backend: sim}]");
+    workspace.json("suite suite.yaml --no-report", 2);
 }
