@@ -3,12 +3,14 @@
 
     run.py pysyncobj=0.3.11 libraft                   one version, and all listed versions
     run.py etcd=3.4.16 -- --nodes 1 --time-limit 1m   with more options for `duress hunt`
+    run.py paxos --compare default random log_weight=0   the cost of the first finding with each search
 """
 
 import argparse
 import hashlib
 import json
 import os
+import resource
 import shutil
 import subprocess
 import sys
@@ -154,7 +156,8 @@ def print_row(*cells: object) -> None:
     print("|", " | ".join(str(cell).replace("|", r"\|") for cell in cells), "|", flush=True)
 
 
-def benchmark(name: str, version: str, arguments: argparse.Namespace, options: list[str]) -> None:
+def prepare(name: str, version: str, arguments: argparse.Namespace, options: list[str]) -> tuple[list[str], Path]:
+    """Installs a version, and returns the command of its hunt and the directory for its runs."""
     library, duress = LIBRARIES[name], arguments.duress
     if library.install:
         prefix = arguments.cache / f"{name}-{version}"
@@ -163,11 +166,40 @@ def benchmark(name: str, version: str, arguments: argparse.Namespace, options: l
     else:
         settings = [f"target.command.1={duress}", f"target.environment.BUG={version}"]
     runs = arguments.cache / "runs" / f"{name}-{version}-{time.strftime('%Y%m%dT%H%M%S')}"
-    command = [duress, "hunt", str(HERE / library.scenario), "--keep-going", "--runs-dir", str(runs)]
+    command = [duress, "hunt", str(HERE / library.scenario), "--runs-dir", str(runs)]
     given = {option.partition("=")[0] for option in options}
     command += [f"{option}={value}" for option, value in HUNT_OPTIONS.items() if option not in given]
     command += [f"--set={setting}" for setting in settings] + options
     print(*command, file=sys.stderr)
+    return command, runs
+
+
+def first_finding(command: list[str], search: str, seed: int) -> tuple[str, int, float]:
+    """Returns the first finding of a hunt or an empty string, the number of runs, and the CPU seconds."""
+    command = [*command, f"--seed={seed * 1_000_000}", "--shrink=0s", "--confirm=0", "--no-report", "--json"]
+    command.append("--search=random" if search == "random" else "--search=guided")
+    environment = os.environ | {"DURESS_TUNING": search if "=" in search else ""}
+    before = resource.getrusage(resource.RUSAGE_CHILDREN)
+    process = subprocess.run(command, capture_output=True, text=True, env=environment, check=False)
+    after = resource.getrusage(resource.RUSAGE_CHILDREN)
+    if process.returncode > 2:
+        sys.exit(f"the hunt exited with {process.returncode}: {process.stderr}{process.stdout}")
+    results = json.loads(process.stdout)
+    names = [f"{finding['property']} {finding['signature']}".strip() for finding in results["findings"]]
+    return "".join(names[:1]), results["runs"], after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime
+
+
+def compare(name: str, version: str, arguments: argparse.Namespace, options: list[str]) -> None:
+    command, _ = prepare(name, version, arguments, options)
+    for search in arguments.compare:
+        findings, runs, cpu = zip(*(first_finding(command, search, seed) for seed in arguments.seeds), strict=True)
+        found = f"{sum(map(bool, findings))} of {len(findings)}"
+        kinds = ", ".join(sorted(set(filter(None, findings))))
+        print_row(f"{name} {version}", search, found, ", ".join(map(str, runs)), f"{sum(cpu):.0f}", kinds)
+
+
+def benchmark(name: str, version: str, arguments: argparse.Namespace, options: list[str]) -> None:
+    (command, runs), duress = prepare(name, version, arguments, [*options, "--keep-going"]), arguments.duress
     if arguments.install_only:
         return
     runs.mkdir(parents=True)
@@ -190,6 +222,9 @@ def main() -> None:
     parser.add_argument("--duress", default="duress", help="the binary [default: duress]")
     parser.add_argument("--cache", type=Path, default=HERE.parent / "target/benchmarks", help="for packages and runs")
     parser.add_argument("--install-only", action="store_true", help="print each hunt's command instead of running it")
+    searches = "`default`, `random`, or changes to the search's numbers such as `log_weight=0`"
+    parser.add_argument("--compare", nargs="+", metavar="SEARCH", help=f"stop at the first finding, with {searches}")
+    parser.add_argument("--seeds", nargs="+", type=int, default=[1, 2, 3], help="for --compare [default: 1 2 3]")
     end = sys.argv.index("--") if "--" in sys.argv else len(sys.argv)
     arguments = parser.parse_args(sys.argv[1:end])
     arguments.cache = arguments.cache.resolve()
@@ -198,13 +233,17 @@ def main() -> None:
     for name, _, _ in choices:
         if name not in LIBRARIES:
             parser.error(f"unknown library {name}")
-    if not arguments.install_only:
+    measure = compare if arguments.compare and not arguments.install_only else benchmark
+    if measure is compare:
+        print_row("library", "search", "seeds with a finding", "runs", "CPU s", "findings")
+        print_row(*["---"] * 6)
+    elif not arguments.install_only:
         print_row("library", "checker", "signature", "runs", "CPU s to first", "shrunk to", "exact replay")
         print_row(*["---"] * 7)
     for name, _, versions in choices:
         for version in versions.split(",") if versions else LIBRARIES[name].versions.split():
             try:
-                benchmark(name, version, arguments, sys.argv[end + 1 :])
+                measure(name, version, arguments, sys.argv[end + 1 :])
             except (OSError, subprocess.CalledProcessError) as error:
                 sys.exit(f"{name} {version}: {error}")
 

@@ -3,7 +3,7 @@ target:
   kind: exec
   command: [hashicorp-raft-server, "{address}", "{nodes}"]
   environment: {SNAPSHOT: "20", TRAILING: "10"}
-  vary: {SNAPSHOT: {min: 2, max: 100}, TRAILING: {min: 1, max: 50}}
+  vary: {SNAPSHOT: {min: 2, max: 100}, TRAILING: {min: 1, max: 50}, cpus: {values: [1, 4]}}
   port: 8000
   quorum: 2
   role: {log: 'became (?<role>\w+) in term (?<term>\d+)'}
@@ -26,7 +26,7 @@ target:
 workload: {kind: register, concurrency: 6, rate: 30}
 duration: 10s
 faults:
-  kinds: [partition, delay, kill, pause, power-loss, slow-disk, remove-node, transfer]
+  kinds: [partition, delay, kill, pause, stall, power-loss, slow-disk, remove-node, transfer]
   slow-disk: [{by: 20ms}, {by: 200ms}]
   interval: 1s
   duration: 1s

@@ -8,9 +8,10 @@ target:
   quorum: 2
   role: {log: '(?<role>leader|follower|candidate) in term (?<term>\d+)'}
   client:
+    max_value_size: 3000
     http:
       read: {request: "GET /kv/{key}", value: /value}
       write: {request: "PUT /kv/{key}", body: '{"value": "{value}"}'}
-workload: {kind: register, rate: 40}
+workload: {kind: register, rate: 40, value_size: 32}
 duration: 12s
 faults: [partition, kill, pause, power-loss]

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use duress_checker_api::{Class, Examination, FaultSpan, Results, Run, text};
 use duress_core::history::fault_details::FaultDetails;
-use duress_core::history::{EventKind, Host, Operation, Outcome, Phase, Stage, Time, takes_down};
+use duress_core::history::{Event, EventKind, Host, Operation, Outcome, Phase, Stage, Time, takes_down};
 
 use crate::crashes;
 use crate::log_patterns::printable;
@@ -17,6 +17,12 @@ use crate::log_patterns::printable;
 pub const QUIESCENCE: &str = "quiescence";
 /// The name of the fact with the line that an idle, healed node kept logging.
 const KEEPS_LOGGING: &str = "keeps-logging";
+/// The name of the fact that an idle, healed node stayed busy. Its value is the node's share of a CPU, in millionths.
+const KEEPS_WORKING: &str = "keeps-working";
+/// The name of the sample with that share, as a fraction, in a run without faults.
+const IDLE_CPU: &str = "idle_cpu";
+/// A busy node must also work this many times as hard as any idle node of a run without faults.
+const IDLE_FACTOR: f64 = 4.0;
 /// How long a storm of calls must outlast the last fault. A retry loop may need a moment to notice the heal.
 const MIN_STORM: Duration = Duration::from_secs(1);
 
@@ -163,7 +169,37 @@ pub fn repetition(run: &Run<'_>) -> Option<Diagnosis> {
     Some(Diagnosis { signature: format!("endless retries: {}", text::without_numbers(line)), summary })
 }
 
-/// The remark on a [repetition]. It is valid, because one run cannot tell whether the program always logs that line.
+/// The remark on a [repetition] or on [heavy work](heavy_work). It is valid, because one run cannot tell whether the
+/// program always behaves so.
 pub fn quiescence(run: &Run<'_>) -> Option<Examination> {
-    Some(Examination::valid(QUIESCENCE, repetition(run)?.summary))
+    Some(Examination::valid(QUIESCENCE, repetition(run).or_else(|| heavy_work(run))?.summary))
+}
+
+/// A node that stayed busy for all of `limits.recovery` without load or faults, and its share of a CPU.
+fn busy_node<'r>(run: &Run<'r>) -> Option<(&'r Host, f64)> {
+    run.events.iter().rev().find_map(|event| match &event.kind {
+        EventKind::Fact(fact) if fact.what == KEEPS_WORKING => Some((&fact.node, fact.value.as_int()? as f64 / 1e6)),
+        _ => None,
+    })
+}
+
+/// Diagnoses a node that stayed busy, such as a leader that sends the same snapshot again and again.
+pub fn heavy_work(run: &Run<'_>) -> Option<Diagnosis> {
+    let (node, share) = busy_node(run)?;
+    // A simulated system call takes a microsecond.
+    let summary = format!(
+        "After all faults were healed and the load had ended, {node} kept making about {:.0} system calls a second for \
+         all of `limits.recovery`, at least twice as many as any node before the first fault.",
+        share * 1e6
+    );
+    Some(Diagnosis { signature: "endless work".into(), summary })
+}
+
+/// Whether the [busy node](heavy_work) of `run` works far harder than the idle nodes in the events of a run without faults.
+pub fn exceeds_idle_work(run: &Run<'_>, control: &[Event]) -> bool {
+    let idle = control.iter().rev().find_map(|event| match &event.kind {
+        EventKind::Sample(sample) if sample.what == IDLE_CPU => Some(sample.value),
+        _ => None,
+    });
+    busy_node(run).zip(idle).is_some_and(|((_, busy), idle)| busy > IDLE_FACTOR * idle)
 }

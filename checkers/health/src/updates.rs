@@ -38,7 +38,8 @@ impl Updates {
         names: &'r [&str],
     ) -> impl Iterator<Item = OperationRef<'r>> + Clone {
         let counts = move |op: OpRef<'_>| {
-            names.contains(&op.name())
+            // The register and watch workloads record a deletion as a write of nil.
+            (names.contains(&op.name()) || (names == ["delete"] && *op.f == Function::Write && op.value.is_nil()))
                 && !op.is_probe()
                 && self.scope.contains_ref(op)
                 && (*op.f != Function::Txn || self.updates.is_empty() || stored_keys::written_ref(op).next().is_some())

@@ -7,7 +7,7 @@ use std::time::Duration;
 use clap::Args;
 use duress_core::seed::Seed;
 use duress_engine::{Failure, scenario};
-use duress_fault::{Kind, Schedule, TimedFault, Trigger};
+use duress_fault::{Kind, Schedule, TimedFault};
 use duress_report::terminal;
 use duress_scenario::{Heal, Scenario, format_duration};
 use tabled::builder::Builder;
@@ -81,7 +81,7 @@ fn describe_start(timed: &TimedFault, earliest: Option<Duration>) -> String {
     let Some(trigger) = &timed.when else { return rounded(timed.at) };
     let delay = if timed.at.is_zero() { String::new() } else { format!(" + {}", rounded(timed.at)) };
     match (trigger, earliest) {
-        (Trigger::Faults { .. }, Some(earliest)) => {
+        (_, Some(earliest)) if trigger.awaited().is_some() => {
             format!("{trigger:#}{delay} ({} at the earliest)", rounded(earliest))
         }
         _ => format!("{trigger:#}{delay}"),

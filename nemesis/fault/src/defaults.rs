@@ -40,6 +40,7 @@ impl Kind {
             Kind::Byzantine => hosts(&[HostFault::Lie(Share::percent(30)), HostFault::Lie(Share::ALL)]),
             Kind::Adversary => hosts(&[HostFault::Stall(ms(20))]),
             Kind::Pause => hosts(&[HostFault::Stop]),
+            Kind::Stall => hosts(&[HostFault::StallThread]),
             Kind::Suspend => hosts(&[HostFault::Suspend]),
             Kind::Slow => hosts(&[HostFault::Slow(Share::percent(5)), HostFault::Slow(Share::percent(30))]),
             Kind::CrashLoop => {

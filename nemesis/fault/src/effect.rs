@@ -160,6 +160,8 @@ pub enum HostFault {
     Lie(Share),
     /// A message that would bring a node closer to a decision waits until no other has arrived for this long.
     Stall(Duration),
+    /// One thread of each node does not run until the fault's end.
+    StallThread,
 }
 
 /// Combines message faults into the forged share and the stall time.
@@ -322,6 +324,7 @@ impl HostFault {
             HostFault::Disk(fault) | HostFault::ScopedDisk(fault, _) => fault.kind(),
             HostFault::Lie(_) => Kind::Byzantine,
             HostFault::Stall(_) => Kind::Adversary,
+            HostFault::StallThread => Kind::Stall,
         }
     }
 
@@ -390,6 +393,7 @@ impl fmt::Display for HostFault {
             HostFault::Kill | HostFault::Shutdown | HostFault::Stop | HostFault::Suspend | HostFault::NewAddress => {
                 kind.fmt(f)
             }
+            HostFault::StallThread => f.write_str("stall of one thread"),
             HostFault::Slow(share) => write!(f, "slow to {share}"),
             HostFault::CrashLoop { every } => write!(f, "crash-loop every {every:?}"),
             HostFault::Memory { headroom } => write!(f, "memory limited to {headroom} more bytes"),

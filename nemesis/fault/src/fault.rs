@@ -61,6 +61,29 @@ impl Fault {
         fault
     }
 
+    /// The same fault, with `replacement` in place of [`Selector::TriggerNode`].
+    pub fn with_trigger_node(&self, replacement: &Selector) -> Fault {
+        let mut fault = self.clone();
+        let replace = |selector: &mut Selector| {
+            if *selector == Selector::TriggerNode {
+                selector.clone_from(replacement);
+            }
+        };
+        match &mut fault {
+            Fault::Hosts { selector, .. } | Fault::Admin { selector, .. } => replace(selector),
+            Fault::Links { grudge: Grudge::Between { groups, .. }, .. } => {
+                groups.iter_mut().flat_map(|(from, to)| [from, to]).for_each(replace);
+            }
+            Fault::Links { .. } => {}
+        }
+        fault
+    }
+
+    /// Whether the fault selects [`Selector::TriggerNode`].
+    pub fn needs_trigger_node(&self) -> bool {
+        self.with_trigger_node(&Selector::One) != *self
+    }
+
     /// The fault's kind.
     pub fn kind(&self) -> Kind {
         match self {

@@ -85,6 +85,7 @@ kinds! {
     Upgrade, Hosts, "upgrade", "restarts nodes one at a time as another variant";
     Damage, Hosts, "damage", "permanently corrupts, truncates or deletes a file";
     WriteError, Hosts, "write-error", "fails disk writes with EIO";
+    Stall, Hosts, "stall", "holds one thread of each node, while its other threads run";
 }
 
 impl Kind {

@@ -23,10 +23,12 @@ mod share;
 mod skew;
 mod spelling;
 mod trigger;
+mod watcher;
 
 pub use admin::{AdminFault, Damage, DataFault};
 pub use disk_scope::DiskScope;
 pub use duress_core::seed::DelayDistribution;
+pub use duress_deploy_api::traps::{DiskCall, ProgramEvent};
 pub use effect::{
     Checksum, ClockChange, Clocks, DiskFault, DiskModel, Effect, HostFault, LinkFault, Nanos, SLICE, tampered,
 };
@@ -41,7 +43,8 @@ pub use selector::Selector;
 pub use share::Share;
 pub use skew::{ClockKind, Skew};
 pub use spelling::{RENAMED, standard_description};
-pub use trigger::{FaultTransition, Trigger, TriggerRole, TriggerWatcher};
+pub use trigger::{FaultTransition, Trigger, TriggerRole, Window};
+pub use watcher::TriggerWatcher;
 
 /// The name of a host: a node (`n1`) or a client host (`c1`).
 pub type Host = smol_str::SmolStr;

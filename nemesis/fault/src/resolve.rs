@@ -272,6 +272,7 @@ impl Resolver<'_> {
                 hosts.sort();
                 return Ok(hosts);
             }
+            Selector::TriggerNode => return Err(Unresolvable::Nothing),
             Selector::One => 1,
             Selector::Minority => largest_minority(n),
             Selector::Majority => n / 2 + 1,

@@ -46,6 +46,16 @@ impl TimedFault {
         kind.is_permanent() || (self.lasts.is_zero() && matches!(kind, Kind::Action | Kind::RemoveNode))
     }
 
+    /// The shortest time from the start of the main phase, or from the awaited faults, to the injection.
+    pub fn min_wait(&self) -> Duration {
+        self.at.saturating_add(self.when.as_ref().and_then(Trigger::window).map_or(Duration::ZERO, |one| one.delay))
+    }
+
+    /// Whether the trigger has a timeout. Such a fault has no fixed time, so it waits for a safe moment as planned ones do.
+    pub fn has_timeout(&self) -> bool {
+        self.when.as_ref().and_then(Trigger::window).is_some_and(|window| window.timeout.is_some())
+    }
+
     /// The heal time, relative to the start of the main phase or to the trigger.
     pub fn end(&self) -> Duration {
         self.at.saturating_add(self.lasts)
@@ -93,8 +103,9 @@ impl Schedule {
         // The pending events: time, transition and fault number.
         let mut pending: BTreeSet<(Duration, FaultTransition, u64)> = BTreeSet::new();
         for timed in &self.faults {
-            if !matches!(timed.when, Some(Trigger::Faults { .. })) {
-                pending.insert((timed.at, FaultTransition::Starts, timed.number));
+            let window = timed.when.as_ref().and_then(Trigger::window);
+            if window.map_or(!matches!(timed.when, Some(Trigger::Faults { .. })), |window| window.since.is_none()) {
+                pending.insert((timed.min_wait(), FaultTransition::Starts, timed.number));
             }
         }
         let mut earliest = BTreeMap::new();
@@ -105,7 +116,7 @@ impl Schedule {
                 pending.insert((now.saturating_add(lasts), FaultTransition::Ends, number));
             }
             for fired in watcher.fault(number, transition) {
-                let after = by_number.get(&fired).map_or(Duration::ZERO, |timed| timed.at);
+                let after = by_number.get(&fired).map_or(Duration::ZERO, |timed| timed.min_wait());
                 pending.insert((now.saturating_add(after), FaultTransition::Starts, fired));
             }
         }
@@ -120,7 +131,7 @@ impl Schedule {
         let renumber = |timed: &TimedFault| {
             let mut timed = timed.clone();
             timed.number = numbers[&timed.number];
-            if let Some(Trigger::Faults { numbers: waited, .. }) = &mut timed.when {
+            if let Some(waited) = timed.when.as_mut().and_then(Trigger::awaited_mut) {
                 *waited = waited.iter().filter_map(|number| numbers.get(number).copied()).collect();
                 if waited.is_empty() {
                     timed.when = None;

@@ -31,10 +31,12 @@ pub enum Selector {
     Holder,
     /// Any one client host.
     Client,
+    /// The node whose event fired the fault's trigger. The scheduler [replaces](crate::Fault::with_trigger_node) it.
+    TriggerNode,
 }
 
 impl Selector {
-    /// Every selector without parameters, with a one-line description.
+    /// Every selector that needs neither parameters nor a trigger, with a one-line description.
     pub const ALL: &'static [(Selector, &'static str)] = &[
         (Selector::One, "one random node"),
         (Selector::Minority, "the largest possible minority of nodes"),
@@ -62,6 +64,7 @@ impl Selector {
             Selector::PrimaryAndBackup => "primary-and-backup",
             Selector::Holder => "holder",
             Selector::Client => "client",
+            Selector::TriggerNode => "trigger-node",
         }
     }
 
@@ -99,7 +102,7 @@ impl Selector {
     pub fn leaves_majority(&self, nodes: usize) -> bool {
         let hit = match self {
             Selector::Names(names) => names.iter().filter(|name| name.starts_with('n')).collect::<BTreeSet<_>>().len(),
-            Selector::One | Selector::Primary | Selector::Backup => 1,
+            Selector::One | Selector::Primary | Selector::Backup | Selector::TriggerNode => 1,
             Selector::Backups => nodes.saturating_sub(1),
             Selector::PrimaryAndBackup => 2,
             Selector::Minority => nodes.saturating_sub(1) / 2,

@@ -1,14 +1,13 @@
-//! Fault triggers and their watcher, shared by the simulator and real runs.
+//! The events that a fault can wait for.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fmt;
+use std::time::Duration;
 
-use smol_str::SmolStr;
+use crate::{Host, LogPattern, ProgramEvent, spelling};
 
-use crate::{Host, LogPattern, spelling};
-
-/// An event that a fault waits for. Roles and operations count from the start of the main phase; log lines and other
-/// faults also count while the cluster starts.
+/// An event that a fault waits for. Roles and operations count from the start of the main phase; all other events
+/// also count while the cluster starts.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Trigger {
     /// A node reports a new role.
@@ -37,6 +36,73 @@ pub enum Trigger {
         /// Which occurrence fires the trigger, starting at 1.
         nth: u32,
     },
+    /// A simulated program reaches an event, at which it is held briefly.
+    Program {
+        /// The node; `None` matches any.
+        node: Option<Host>,
+        event: ProgramEvent,
+        /// Which occurrence fires the trigger, starting at 1.
+        nth: u32,
+    },
+    /// Another trigger, whose events count only from some moment on.
+    Within(Box<Window>),
+}
+
+/// The period in which a fault waits for an event.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Window {
+    /// A [`Trigger::Faults`] from which `delay` counts. `None` stands for the start of the main phase.
+    pub since: Option<Trigger>,
+    /// The time until the window opens.
+    pub delay: Duration,
+    /// Invariant: it is no window, and it waits for faults only if `since` is `None`.
+    pub event: Trigger,
+    /// The time after the opening at which the trigger fires without its event.
+    pub timeout: Option<Duration>,
+}
+
+impl Trigger {
+    /// The window, if the trigger has one.
+    pub fn window(&self) -> Option<&Window> {
+        if let Trigger::Within(window) = self { Some(window) } else { None }
+    }
+
+    /// The trigger without its window.
+    pub fn event(&self) -> &Trigger {
+        self.window().map_or(self, |window| &window.event)
+    }
+
+    /// The faults that the trigger or its window waits for.
+    pub fn awaited(&self) -> Option<(&BTreeSet<u64>, FaultTransition)> {
+        match self {
+            Trigger::Faults { numbers, transition } => Some((numbers, *transition)),
+            Trigger::Within(window) => window.since.as_ref().unwrap_or(&window.event).awaited(),
+            _ => None,
+        }
+    }
+
+    /// The numbers of the [awaited](Self::awaited) faults, for a change.
+    pub fn awaited_mut(&mut self) -> Option<&mut BTreeSet<u64>> {
+        match self {
+            Trigger::Faults { numbers, .. } => Some(numbers),
+            Trigger::Within(window) => {
+                let Window { since, event, .. } = &mut **window;
+                since.as_mut().unwrap_or(event).awaited_mut()
+            }
+            _ => None,
+        }
+    }
+
+    /// The node and the occurrence, if the event is one of a node.
+    pub fn node_and_nth_mut(&mut self) -> Option<(&mut Option<Host>, &mut u32)> {
+        match self {
+            Trigger::Becomes { node, nth, .. }
+            | Trigger::Logs { node, nth, .. }
+            | Trigger::Program { node, nth, .. } => Some((node, nth)),
+            Trigger::Within(window) => window.event.node_and_nth_mut(),
+            Trigger::Faults { .. } | Trigger::Operations(_) => None,
+        }
+    }
 }
 
 /// The beginning or the end of faults.
@@ -108,7 +174,7 @@ impl TriggerRole {
         }
     }
 
-    fn from_report(role: &str, leads: bool) -> Option<TriggerRole> {
+    pub(crate) fn from_report(role: &str, leads: bool) -> Option<TriggerRole> {
         if leads { Some(TriggerRole::Primary) } else { TriggerRole::named(role) }
     }
 }
@@ -141,6 +207,26 @@ impl fmt::Display for Trigger {
                 write!(f, "when {} logs `{}`", node.as_deref().unwrap_or("any node"), pattern.as_str())?;
                 if *nth > 1 { write!(f, " for the {}", ordinal(*nth)) } else { Ok(()) }
             }
+            Trigger::Program { node, event, nth } => {
+                write!(f, "when {} {event}", node.as_deref().unwrap_or("any node"))?;
+                if *nth > 1 { write!(f, " for the {}", ordinal(*nth)) } else { Ok(()) }
+            }
+            Trigger::Within(window) => {
+                let Window { since, delay, event, timeout } = &**window;
+                event.fmt(f)?;
+                match (since.as_ref().and_then(Trigger::awaited), delay.is_zero()) {
+                    (None, true) => {}
+                    (None, false) => write!(f, " from {delay:?} on")?,
+                    (Some((numbers, transition)), is_immediate) => {
+                        let lead = if is_immediate { String::new() } else { format!("{delay:?} after ") };
+                        let moment = if transition == FaultTransition::Starts { "start" } else { "end" };
+                        let noun = if numbers.len() > 1 { "faults" } else { "fault" };
+                        let numbers: Vec<String> = numbers.iter().map(u64::to_string).collect();
+                        write!(f, " from {lead}the {moment} of {noun} {} on", numbers.join(", "))?;
+                    }
+                }
+                timeout.map_or(Ok(()), |timeout| write!(f, ", or else after {timeout:?}"))
+            }
         }
     }
 }
@@ -154,140 +240,4 @@ fn ordinal(n: u32) -> String {
         _ => "th",
     };
     format!("{n}{ending} time")
-}
-
-/// A fault with the unmet remainder of its trigger.
-#[derive(Clone, Debug)]
-struct PendingTrigger {
-    number: u64,
-    trigger: Trigger,
-}
-
-impl PendingTrigger {
-    /// Counts one occurrence. Returns whether the trigger fires.
-    fn count_occurrence(&mut self) -> bool {
-        match &mut self.trigger {
-            Trigger::Becomes { nth: left, .. } | Trigger::Logs { nth: left, .. } => {
-                *left = left.saturating_sub(1);
-                *left == 0
-            }
-            Trigger::Operations(left) => {
-                *left = left.saturating_sub(1);
-                *left == 0
-            }
-            Trigger::Faults { .. } => false,
-        }
-    }
-}
-
-/// Matches cluster events against the triggers of a schedule. The driver reports events in order and gets back the
-/// numbers of the triggered faults. Each trigger fires once.
-///
-/// Roles reported before [`begin`](Self::begin) set the baseline and fire nothing. Each event takes time linear in the
-/// number of waiting faults.
-#[derive(Clone, Debug, Default)]
-pub struct TriggerWatcher {
-    begun: bool,
-    waiting: Vec<PendingTrigger>,
-    /// Each node's last role, and its term if it leads.
-    roles: BTreeMap<Host, (Option<TriggerRole>, u64)>,
-}
-
-impl TriggerWatcher {
-    /// Creates a watcher from pairs of fault number and trigger.
-    pub fn new<'a>(triggered: impl IntoIterator<Item = (u64, &'a Trigger)>) -> TriggerWatcher {
-        let waiting =
-            triggered.into_iter().map(|(number, trigger)| PendingTrigger { number, trigger: trigger.clone() });
-        TriggerWatcher { waiting: waiting.collect(), ..TriggerWatcher::default() }
-    }
-
-    /// Whether no trigger is pending, so that events need not be reported.
-    pub fn is_idle(&self) -> bool {
-        self.waiting.is_empty()
-    }
-
-    /// Starts the main phase, after which roles and operations count.
-    pub fn begin(&mut self) {
-        self.begun = true;
-    }
-
-    /// The faults whose triggers have not fired.
-    pub fn waiting(&self) -> impl Iterator<Item = u64> + '_ {
-        self.waiting.iter().map(|waiting| waiting.number)
-    }
-
-    /// Reports a node's role. Returns the faults that this fires.
-    pub fn role(&mut self, node: &str, role: &str, leads: bool, term: u64) -> Vec<u64> {
-        self.becomes(node, TriggerRole::from_report(role, leads), if leads { term } else { 0 })
-    }
-
-    /// A node has no process any more. Returns the faults that this fires.
-    pub fn down(&mut self, node: &str) -> Vec<u64> {
-        self.becomes(node, Some(TriggerRole::Down), 0)
-    }
-
-    fn becomes(&mut self, node: &str, now: Option<TriggerRole>, term: u64) -> Vec<u64> {
-        if self.is_idle() {
-            return Vec::new();
-        }
-        let before = self.roles.insert(SmolStr::new(node), (now, term));
-        if !self.begun || before == Some((now, term)) {
-            return Vec::new();
-        }
-        self.fire(|waiting| match &waiting.trigger {
-            Trigger::Becomes { node: wanted, role, .. } => {
-                now == Some(*role)
-                    && wanted.as_deref().is_none_or(|wanted| wanted == node)
-                    && waiting.count_occurrence()
-            }
-            _ => false,
-        })
-    }
-
-    /// A fault begins or ends. Returns the faults that this fires.
-    pub fn fault(&mut self, number: u64, transition: FaultTransition) -> Vec<u64> {
-        self.fire(|waiting| match &mut waiting.trigger {
-            Trigger::Faults { numbers, transition: wanted } if *wanted == transition => {
-                numbers.remove(&number) && (transition == FaultTransition::Starts || numbers.is_empty())
-            }
-            _ => false,
-        })
-    }
-
-    /// An operation has ended. Returns the faults that this fires.
-    pub fn operation(&mut self) -> Vec<u64> {
-        let begun = self.begun;
-        self.fire(|waiting| begun && matches!(waiting.trigger, Trigger::Operations(_)) && waiting.count_occurrence())
-    }
-
-    /// Whether a pending trigger waits for a log line.
-    pub fn awaits_logs(&self) -> bool {
-        self.waiting.iter().any(|waiting| matches!(waiting.trigger, Trigger::Logs { .. }))
-    }
-
-    /// A node has logged a line. Returns the faults that this fires.
-    pub fn log_line(&mut self, node: &str, line: &str) -> Vec<u64> {
-        self.fire(|waiting| match &waiting.trigger {
-            Trigger::Logs { node: wanted, pattern, .. } => {
-                wanted.as_deref().is_none_or(|wanted| wanted == node)
-                    && pattern.is_match(line)
-                    && waiting.count_occurrence()
-            }
-            _ => false,
-        })
-    }
-
-    fn fire(&mut self, mut fires: impl FnMut(&mut PendingTrigger) -> bool) -> Vec<u64> {
-        let mut fired = Vec::new();
-        if !self.waiting.is_empty() {
-            self.waiting.retain_mut(|waiting| {
-                let fires = fires(waiting);
-                if fires {
-                    fired.push(waiting.number);
-                }
-                !fires
-            });
-        }
-        fired
-    }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use duress_core::history::{Evidence, Fact, FaultEvent, Stage};
-use duress_fault::{ClusterView, Host, ResolvedFault};
+use duress_fault::{ClusterView, Host, ProgramEvent, ResolvedFault};
 
 /// A command for the driver. Nodes are identified by their index in the run configuration.
 #[derive(Clone, Debug, PartialEq)]
@@ -47,6 +47,10 @@ pub enum FaultCommand {
     Evidence(Evidence),
     /// A fault was abandoned. The preceding commands have recorded that.
     Abandoned { kind: &'static str },
+    /// Wait for the `nth` event of a program on any of these nodes, and [report](crate::FaultScheduler::trapped) it.
+    SetTrap { number: u64, nodes: Vec<Host>, event: Box<ProgramEvent>, nth: u32 },
+    /// Stop waiting for that event.
+    ClearTrap { number: u64 },
 }
 
 /// A timer of the fault scheduler. Stale timers are ignored, so they need no cancellation.
@@ -60,6 +64,10 @@ pub enum FaultTimer {
     Repeat { number: u64, node: usize },
     /// Fenced and exited nodes are due to be restarted.
     Repair,
+    /// The window of a fault's trigger opens at this time.
+    Open { number: u64, at: u64 },
+    /// The timeout of a fault's trigger expires at this time.
+    Expire { number: u64, at: u64 },
 }
 
 /// A snapshot of the cluster.

@@ -36,7 +36,9 @@ pub use command::{ClusterSnapshot, FaultCommand, FaultTimer, NodeSnapshot};
 pub use measurement::{FaultFindings, affected_calls};
 pub use quorum::QuorumSplit;
 pub use run_config::RunConfig;
-pub use scheduler::{ActiveFault, FaultActivity, FaultScheduler, FenceDecision, OutageCause};
+pub use scheduler::{
+    ActiveFault, FaultActivity, FaultScheduler, FenceDecision, OutageCause, TRIGGERS_FAULT, is_precise,
+};
 
 use std::time::Duration;
 

@@ -1,6 +1,7 @@
 //! The state machine of scheduled faults, from trigger to heal.
 
 mod membership;
+mod triggers;
 mod unscheduled;
 
 use std::collections::BTreeSet;
@@ -10,7 +11,8 @@ use duress_core::history::fault_details::FaultDetails;
 use duress_core::history::{Evidence, FaultEvent, Stage};
 use duress_core::seed::Seed;
 use duress_fault::{
-    Effect, Fault, FaultTransition, Host, HostFault, Leeway, ResolvedFault, TimedFault, TriggerWatcher, Unresolvable,
+    Effect, Fault, FaultTransition, Host, HostFault, Leeway, ResolvedFault, Selector, TimedFault, Trigger,
+    TriggerWatcher, Unresolvable,
 };
 use smol_str::SmolStr;
 
@@ -18,6 +20,7 @@ use crate::{
     ClusterSnapshot, FaultCommand, FaultFindings, FaultTimer, MIN_TARGET_WAIT, QuorumSplit, RETRY_INTERVAL, RunConfig,
 };
 use membership::Membership;
+pub use triggers::{TRIGGERS_FAULT, is_precise};
 use unscheduled::Unscheduled;
 pub use unscheduled::{FenceDecision, OutageCause};
 
@@ -41,7 +44,7 @@ pub struct FaultScheduler {
 /// The progress of the run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Phase {
-    /// The cluster is starting. Only log lines, and the faults that they trigger, start faults.
+    /// The cluster is starting. Only log lines and traps, and the faults that they trigger, start faults.
     Starting,
     Main,
     /// No scheduled fault is injected any more.
@@ -55,6 +58,14 @@ struct ScheduledFault {
     state: ScheduleState,
     /// The reason why the last attempt found no target.
     last_error: Option<Unresolvable>,
+    /// The node whose event has fired the trigger.
+    trigger_node: Option<usize>,
+}
+
+impl ScheduledFault {
+    fn new(timed: TimedFault, state: ScheduleState) -> ScheduledFault {
+        ScheduledFault { timed, state, last_error: None, trigger_node: None }
+    }
 }
 
 /// The progress of a scheduled fault.
@@ -62,6 +73,10 @@ struct ScheduledFault {
 enum ScheduleState {
     /// The trigger has not fired, or the main phase has not begun.
     Waiting,
+    /// The trigger's window opens after its delay.
+    Opening,
+    /// The trigger's window is open.
+    Open,
     /// Due at `at`, and abandoned if there is still no target at `until`.
     Due { at: u64, until: u64 },
     /// The fault was injected.
@@ -170,10 +185,7 @@ impl FaultScheduler {
         let RunConfig { nodes, clients, schedule, seed, heal_first, .. } = config;
         FaultScheduler {
             triggers: TriggerWatcher::for_faults(schedule),
-            planned: schedule
-                .iter()
-                .map(|timed| ScheduledFault { timed: timed.clone(), state: ScheduleState::Waiting, last_error: None })
-                .collect(),
+            planned: schedule.iter().map(|timed| ScheduledFault::new(timed.clone(), ScheduleState::Waiting)).collect(),
             unscheduled: Unscheduled::new(nodes.len()),
             nodes: nodes.clone(),
             clients: clients.clone(),
@@ -191,50 +203,13 @@ impl FaultScheduler {
         assert_ne!(self.phase, Phase::Main, "the main phase begins twice");
         self.phase = Phase::Main;
         self.triggers.begin();
-        let untriggered = (0..self.planned.len()).filter(|index| self.planned[*index].timed.when.is_none());
-        untriggered.collect::<Vec<_>>().into_iter().flat_map(|index| self.schedule_injection(index, now)).collect()
-    }
-
-    /// Reports a node's role.
-    pub fn role(&mut self, node: usize, role: &str, leads: bool, term: u64, now: u64) -> Vec<FaultCommand> {
-        self.fire_triggers(now, |triggers, nodes| triggers.role(&nodes[node], role, leads, term))
-    }
-
-    /// A node has no process any more.
-    pub fn down(&mut self, node: usize, now: u64) -> Vec<FaultCommand> {
-        self.fire_triggers(now, |triggers, nodes| triggers.down(&nodes[node]))
-    }
-
-    /// An operation has ended.
-    pub fn operation(&mut self, now: u64) -> Vec<FaultCommand> {
-        self.fire_triggers(now, |triggers, _| triggers.operation())
-    }
-
-    /// Whether a pending trigger waits for a log line, so that the driver must [report](Self::log_line) them.
-    pub fn awaits_logs(&self) -> bool {
-        self.triggers.awaits_logs()
-    }
-
-    /// A node has logged a line. This can start a fault before the main phase.
-    pub fn log_line(&mut self, node: usize, line: &str, now: u64) -> Vec<FaultCommand> {
-        self.fire_triggers(now, |triggers, nodes| triggers.log_line(&nodes[node], line))
-    }
-
-    fn fire_triggers(
-        &mut self,
-        now: u64,
-        event: impl FnOnce(&mut TriggerWatcher, &[Host]) -> Vec<u64>,
-    ) -> Vec<FaultCommand> {
-        if self.triggers.is_idle() {
-            return Vec::new();
-        }
-        let fired = event(&mut self.triggers, &self.nodes);
-        let indices: Vec<usize> = fired.into_iter().filter_map(|number| self.index(number)).collect();
-        indices.into_iter().flat_map(|index| self.schedule_injection(index, now)).collect()
-    }
-
-    fn on_transition(&mut self, number: u64, transition: FaultTransition, now: u64) -> Vec<FaultCommand> {
-        self.fire_triggers(now, |triggers, _| triggers.fault(number, transition))
+        let count = self.planned.len();
+        let start = |index: usize| match &self.planned[index].timed.when {
+            None => self.schedule_injection(index, now),
+            Some(Trigger::Within(window)) if window.since.is_none() => self.schedule_opening(index, now),
+            Some(_) => None,
+        };
+        (0..count).filter_map(start).collect()
     }
 
     fn index(&self, number: u64) -> Option<usize> {
@@ -244,7 +219,7 @@ impl FaultScheduler {
     /// Schedules a fault for its delay after `since`, or as soon afterwards as it has a target.
     fn schedule_injection(&mut self, index: usize, since: u64) -> Option<FaultCommand> {
         let ScheduledFault { timed, state, .. } = &mut self.planned[index];
-        if *state != ScheduleState::Waiting {
+        if !matches!(state, ScheduleState::Waiting | ScheduleState::Open) {
             return None;
         }
         let at = since.saturating_add(nanos(timed.at));
@@ -265,6 +240,8 @@ impl FaultScheduler {
                 None => Vec::new(),
             },
             FaultTimer::Repair => self.repair(),
+            FaultTimer::Open { number, at } => self.open(number, at),
+            FaultTimer::Expire { number, at } => self.expire(number, at),
         }
     }
 
@@ -285,19 +262,23 @@ impl FaultScheduler {
         let held = hosts.filter(|host| self.active_faults.iter().any(|active| active.holds_down(host)));
         let down: BTreeSet<Host> = held.cloned().collect();
         let view = snapshot.view(&self.nodes, &self.membership.absent, &self.clients, down);
-        let timed = &self.planned[index].timed;
+        let ScheduledFault { timed, trigger_node, .. } = &self.planned[index];
+        // After a timeout, no node has fired the trigger.
+        let node = trigger_node.map_or(Selector::One, |node| Selector::Names(vec![self.nodes[node].clone()]));
+        let timed = &TimedFault { fault: timed.fault.with_trigger_node(&node), ..timed.clone() };
         let view = self.membership.restrict(view, timed.fault.kind());
         let is_planned = timed.leeway != Leeway::None;
-        let confined = self.membership.confine_damage(&timed.fault, view.nodes.len()).filter(|_| is_planned);
+        let is_flexible = is_planned || timed.has_timeout();
+        let confined = self.membership.confine_damage(&timed.fault, view.nodes.len()).filter(|_| is_flexible);
         let resolve = |fault: &Fault| fault.resolve(&view, self.seed.derive("nemesis"), number);
-        let allowed = if is_planned { self.check_planned(index, &view) } else { Ok(()) };
+        let allowed = if is_flexible { self.check_planned(index, &view) } else { Ok(()) };
         let resolved = match allowed.and_then(|()| resolve(confined.as_ref().unwrap_or(&timed.fault))) {
             Err(Unresolvable::NoPrimary) if timed.leeway == Leeway::TimeAndTarget && now >= until => {
                 resolve(&timed.fault.on_any_node())
             }
             resolved => resolved,
         };
-        let waits_for_heal = is_planned
+        let waits_for_heal = is_flexible
             && resolved.as_ref().is_err_and(|why| match why {
                 // A planned removal is temporary.
                 Unresolvable::TooFewNodes { .. } => !view.absent.is_empty(),
@@ -460,7 +441,7 @@ impl FaultScheduler {
     pub fn extend(&mut self, timed: TimedFault, began: u64) {
         // The end of the main phase heals the faults in this order.
         let index = self.planned.partition_point(|planned| planned.timed.at <= timed.at);
-        self.planned.insert(index, ScheduledFault { timed, state: ScheduleState::Waiting, last_error: None });
+        self.planned.insert(index, ScheduledFault::new(timed, ScheduleState::Waiting));
         self.schedule_injection(index, began);
     }
 
@@ -469,7 +450,7 @@ impl FaultScheduler {
         assert!(self.index(number).is_none(), "fault {number} is already scheduled");
         let timed = TimedFault::new(number, Duration::ZERO, lasts, fault);
         let state = ScheduleState::Due { at: now, until: now.saturating_add(nanos(MIN_TARGET_WAIT)) };
-        self.planned.push(ScheduledFault { timed, state, last_error: None });
+        self.planned.push(ScheduledFault::new(timed, state));
         vec![FaultCommand::Observe { number }]
     }
 
@@ -548,9 +529,12 @@ impl FaultScheduler {
         }
         let mut commands = Vec::new();
         for index in 0..self.planned.len() {
-            let ScheduledFault { timed, state, last_error } = &self.planned[index];
+            let ScheduledFault { timed, state, last_error, .. } = &self.planned[index];
             let why = match (state, &timed.when, last_error) {
-                (ScheduleState::Waiting, Some(trigger), _) => format!("the trigger never fired ({trigger:#})"),
+                (ScheduleState::Waiting | ScheduleState::Opening | ScheduleState::Open, Some(trigger), _) => {
+                    commands.extend(self.clear_trap(index));
+                    format!("the trigger never fired ({trigger:#})")
+                }
                 (ScheduleState::Due { .. }, ..) if self.is_optional(&self.planned[index]) => continue,
                 (ScheduleState::Due { .. }, _, Some(why)) => why.to_string(),
                 (ScheduleState::Due { at, .. }, ..) if *at < now => {
@@ -561,7 +545,9 @@ impl FaultScheduler {
                     commands.extend(self.never_due(index));
                     continue;
                 }
-                (ScheduleState::Waiting, None, _) => unreachable!("the main phase schedules all untriggered faults"),
+                (ScheduleState::Waiting | ScheduleState::Opening | ScheduleState::Open, None, _) => {
+                    unreachable!("the main phase schedules all untriggered faults")
+                }
                 (ScheduleState::Applied | ScheduleState::Abandoned, ..) => continue,
             };
             commands.extend(self.abandon(index, &why, now));

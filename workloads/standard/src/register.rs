@@ -69,12 +69,24 @@ static OPTIONS: &[Opt] = &[
     )
     .hunted(30, 70),
     Opt::value_size(),
+    Opt::integer(
+        "deletes",
+        1..=99,
+        1,
+        "Percentage of the writes that delete their key. Histories show a write of nil.",
+    )
+    .unset(),
 ];
 
 /// Whether the text is a valid key prefix.
 pub(crate) fn is_prefix(text: &str) -> bool {
     let fits = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
     !text.is_empty() && text.len() <= 16 && text.chars().all(fits)
+}
+
+/// The percentage of the writes that are deletions.
+fn deletes(options: &Opts) -> u64 {
+    options.maybe_integer("deletes").unwrap_or_default()
 }
 
 impl RegisterWorkloadOptions {
@@ -117,6 +129,12 @@ impl duress_core::plugin::Workload for RegisterWorkload {
             let message = format!("workload.mix.cas is {cas}, but a {target} target has no compare-and-set");
             return Err(OptionError::new(&["mix.cas"], message).suggest("set it to 0 or remove it"));
         }
+        if deletes(options) > 0 && RegisterWorkloadOptions::from_opts(options).mix.write == 0 {
+            return Err(OptionError::new(
+                &["deletes"],
+                "workload.deletes is a share of the writes, but `mix` has none",
+            ));
+        }
         check_mix(options)
     }
 
@@ -127,16 +145,21 @@ impl duress_core::plugin::Workload for RegisterWorkload {
     fn functions(&self, options: &Opts) -> Vec<&'static str> {
         let Mix { write, cas, .. } = RegisterWorkloadOptions::from_opts(options).mix;
         // The final phase always reads.
-        [("read", 1), ("write", write), ("cas", cas)].iter().filter(|(_, w)| *w > 0).map(|(name, _)| *name).collect()
+        let deletes = write * deletes(options) as u32;
+        [("read", 1), ("write", write), ("cas", cas), ("delete", deletes)]
+            .iter()
+            .filter(|(_, w)| *w > 0)
+            .map(|(name, _)| *name)
+            .collect()
     }
 }
 
 impl Workload for RegisterWorkload {
     fn generator(&self, options: &Opts, size: &WorkloadSize, seed: Seed) -> Box<dyn Generator> {
-        let readers = options.integer("readers") as usize;
+        let (readers, deletes) = (options.integer("readers") as usize, deletes(options));
         let options = RegisterWorkloadOptions::from_opts(options);
         let (keys, ops_per_key) = (options.keys, options.ops_per_key);
-        Box::new(Keyed::new(Registers { options, readers }, keys, ops_per_key, size, seed))
+        Box::new(Keyed::new(Registers { options, readers, deletes }, keys, ops_per_key, size, seed))
     }
 
     fn judges(&self, _options: &Opts) -> Vec<Box<dyn Checker>> {
@@ -169,6 +192,8 @@ struct Registers {
     options: RegisterWorkloadOptions,
     /// The percentage of the slots that only read.
     readers: usize,
+    /// The percentage of the writes that are deletions.
+    deletes: u64,
 }
 
 /// A register in use.
@@ -193,6 +218,9 @@ impl ObjectKind for Registers {
         let kind = pick_weighted(&[read, write, cas].map(u64::from), decide(FIRST_KEY));
         if kind == 0 {
             return RegisterOp::Read.on(name);
+        }
+        if kind == 1 && self.deletes > 0 && decide(FIRST_KEY + 1).below(100) < self.deletes {
+            return RegisterOp::Write(Value::Nil).on(name);
         }
         register.values += 1;
         let value = Value::Int(register.values);

@@ -3,13 +3,15 @@
 //! The first slots subscribe and the others write. In the final phase, subscribers write *markers* and poll until they
 //! receive one. A marker follows every earlier write, so it distinguishes a lost event from a late one.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use duress_core::history::{Completion, Function, Op, Outcome, Value};
+use duress_core::plugin::Opts;
 use duress_core::seed::Seed;
 use duress_workload_api::{FinalOp, Generator, Next, Slot, WorkloadSize};
 
-use crate::poll::{Batch, Poll, START};
+use crate::poll::{Batch, COMPACT, Poll, START};
 
 /// Each key is this prefix and a number.
 pub(crate) const KEY_PREFIX: &str = "w";
@@ -17,6 +19,8 @@ pub(crate) const KEY_PREFIX: &str = "w";
 const MAX_IDLE_POLLS: u32 = 40;
 /// How many final polls one subscriber may need in total.
 const MAX_FINAL_POLLS: u32 = 10_000;
+/// Replays and compactions choose among this many of a key's latest revisions, so that they often meet at the same one.
+const RECENT_REVISIONS: usize = 4;
 
 #[derive(Clone)]
 struct Subscriber {
@@ -31,15 +35,31 @@ pub(crate) struct WatchGenerator {
     keys: u64,
     /// Indexed by slot.
     subscribers: Vec<Subscriber>,
-    /// The number of writes of each slot.
+    /// The number of writes of each slot, including the operations that take their place.
     writes: Vec<i64>,
+    /// The percentages of deletions, compactions and replays.
+    shares: [u64; 3],
+    /// The latest revisions of each key.
+    revisions: Vec<BTreeSet<i64>>,
+    /// The last subscriber's wait between polls, and the time of its next poll.
+    slow: Option<(Duration, Duration)>,
 }
 
 impl WatchGenerator {
-    pub(crate) fn new(size: &WorkloadSize, subscribers: usize, keys: u64, seed: Seed) -> WatchGenerator {
+    pub(crate) fn new(size: &WorkloadSize, subscribers: usize, options: &Opts, seed: Seed) -> WatchGenerator {
         let subscriber = Subscriber { from: START, final_polls: 0, idle_polls: 0 };
         let subscribers = vec![subscriber; subscribers.min(size.concurrency)];
-        WatchGenerator { seed, nodes: size.nodes, keys, subscribers, writes: vec![0; size.concurrency] }
+        let keys = options.integer("keys");
+        WatchGenerator {
+            seed,
+            nodes: size.nodes,
+            keys,
+            subscribers,
+            writes: vec![0; size.concurrency],
+            shares: ["deletes", "compactions", "replays"].map(|name| options.maybe_integer(name).unwrap_or_default()),
+            revisions: vec![BTreeSet::new(); keys as usize],
+            slow: options.maybe_duration("slow_subscriber").map(|wait| (wait, Duration::ZERO)),
+        }
     }
 
     fn key(&self, number: u64) -> Value {
@@ -47,13 +67,29 @@ impl WatchGenerator {
     }
 
     fn poll(&self, subscriber: usize) -> Op {
-        Poll { subscriber, from: self.subscribers[subscriber].from }.on(self.key(subscriber as u64))
+        Poll { subscriber, from: self.subscribers[subscriber].from, is_replay: false }.on(self.key(subscriber as u64))
     }
 
     /// A write of a new value, whose remainder identifies the slot.
     fn write(&mut self, slot: usize, key: u64) -> Op {
         self.writes[slot] += 1;
         Op::on(Function::Write, self.key(key), self.writes[slot] * self.writes.len() as i64 + slot as i64)
+    }
+
+    /// The deletion, compaction or replay that takes the place of a slot's next write, if any does.
+    fn substitute(&self, slot: usize, key: u64) -> Option<Op> {
+        let decide = |topic| self.seed.decide(&[slot as u64, self.writes[slot] as u64, topic]);
+        let revisions = &self.revisions[key as usize];
+        let revision = revisions.iter().nth(decide(0).below(revisions.len().max(1) as u64) as usize).copied();
+        let ([deletes, compactions, replays], key) = (self.shares, self.key(key));
+        match decide(1).below(100) {
+            point if point < deletes => Some(Op::on(Function::Write, key, Value::Nil)),
+            point if point < deletes + compactions => Some(Op::on(Function::other(COMPACT), key, revision?)),
+            point if point < deletes + compactions + replays => {
+                Some(Poll { subscriber: slot, from: revision?, is_replay: true }.on(key))
+            }
+            _ => None,
+        }
     }
 
     /// The subscriber that wrote `value`, if the value is a marker.
@@ -68,18 +104,29 @@ impl WatchGenerator {
         let batch = Batch::parse(&completion.result)?;
         self.subscribers.get_mut(poll.subscriber)?.from =
             batch.after_events(poll.from).max(batch.compacted.unwrap_or(START));
+        let revisions = &mut self.revisions[poll.subscriber % self.keys as usize];
+        revisions.extend(batch.events.iter().filter_map(|event| event.revision));
+        while revisions.len() > RECENT_REVISIONS {
+            revisions.pop_first();
+        }
         Some(batch)
     }
 }
 
 impl Generator for WatchGenerator {
-    fn next(&mut self, slot: Slot, _now: Duration) -> Next {
+    fn next(&mut self, slot: Slot, now: Duration) -> Next {
         let Some(writes) = self.writes.get(slot.index) else { return Next::Done };
+        match self.slow.as_mut().filter(|_| slot.index + 1 == self.subscribers.len()) {
+            Some((_, due)) if now < *due => return Next::Wait(*due),
+            Some((wait, due)) => *due = now + *wait,
+            None => {}
+        }
         if slot.index < self.subscribers.len() {
             return Next::Op(self.poll(slot.index));
         }
         let key = self.seed.decide(&[slot.index as u64, *writes as u64]).below(self.keys);
-        Next::Op(self.write(slot.index, key))
+        let substitute = self.substitute(slot.index, key).inspect(|_| self.writes[slot.index] += 1);
+        Next::Op(substitute.unwrap_or_else(|| self.write(slot.index, key)))
     }
 
     fn completed(&mut self, _slot: Slot, completion: &Completion, _now: Duration) {

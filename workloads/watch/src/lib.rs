@@ -26,6 +26,10 @@ static OPTIONS: &[Opt] = &[
         .unset(),
     Opt::integer("keys", 1..=999, 1, "Number of keys. Each subscriber watches one."),
     Opt::value_size(),
+    Opt::integer("deletes", 1..=30, 1, "Percentage of the writers' operations that delete a key.").unset(),
+    Opt::integer("compactions", 1..=30, 1, "Percentage that discard the revisions before a recent one.").unset(),
+    Opt::integer("replays", 1..=30, 1, "Percentage that subscribe anew from a recent revision.").unset(),
+    Opt::millis("slow_subscriber", 1..=60_000, 1, "Time for which the last subscriber waits between polls.").unset(),
 ];
 
 struct Watch;
@@ -65,14 +69,20 @@ impl duress_core::plugin::Workload for Watch {
         KeySpace::Numbered(generator::KEY_PREFIX.into())
     }
 
-    fn functions(&self, _options: &Opts) -> Vec<&'static str> {
-        vec!["write", poll::WATCH]
+    fn functions(&self, options: &Opts) -> Vec<&'static str> {
+        let optional = [("deletes", "delete"), ("compactions", poll::COMPACT)].into_iter();
+        let used = optional.filter(|(option, _)| options.maybe_integer(option).is_some()).map(|(_, name)| name);
+        ["write", poll::WATCH].into_iter().chain(used).collect()
     }
 }
 
 impl Workload for Watch {
     fn generator(&self, options: &Opts, size: &WorkloadSize, seed: Seed) -> Box<dyn Generator> {
-        Box::new(generator::WatchGenerator::new(size, subscribers(options) as usize, options.integer("keys"), seed))
+        Box::new(generator::WatchGenerator::new(size, subscribers(options) as usize, options, seed))
+    }
+
+    fn updates(&self, _options: &Opts) -> Vec<&'static str> {
+        vec!["write"]
     }
 
     fn judges(&self, _options: &Opts) -> Vec<Box<dyn Checker>> {

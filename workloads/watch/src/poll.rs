@@ -4,6 +4,8 @@ use duress_core::history::{Function, Op, Value};
 
 /// The name of the operation.
 pub(crate) const WATCH: &str = "watch";
+/// The operation that discards the revisions before its value.
+pub(crate) const COMPACT: &str = "compact";
 /// The position of a subscriber that has received nothing.
 pub(crate) const START: i64 = 1;
 /// How long a client waits for the first event, in milliseconds.
@@ -15,19 +17,26 @@ pub(crate) struct Poll {
     pub(crate) subscriber: usize,
     /// The lowest revision that the subscriber still needs. In a feed without revisions, each event adds one.
     pub(crate) from: i64,
+    /// Whether the poll is a subscription of its own, which ends with it.
+    pub(crate) is_replay: bool,
 }
 
 impl Poll {
     pub(crate) fn on(self, key: Value) -> Op {
         let subscriber = Value::Int(self.subscriber as i64);
-        let value =
-            Value::record([("from", self.from.into()), ("subscriber", subscriber), ("wait-ms", WAIT_MS.into())]);
+        let [from, subscriber, wait] =
+            [("from", self.from.into()), ("subscriber", subscriber), ("wait-ms", WAIT_MS.into())];
+        let value = match self.is_replay {
+            true => Value::record([from, ("replay", true.into()), subscriber, wait]),
+            false => Value::record([from, subscriber, wait]),
+        };
         Op::on(Function::other(WATCH), key, value)
     }
 
     pub(crate) fn from_op(op: &Op) -> Option<Poll> {
         let field = |name| op.value.get(name).filter(|_| op.name() == WATCH)?.as_int();
-        Some(Poll { subscriber: field("subscriber")?.try_into().ok()?, from: field("from")? })
+        let is_replay = op.value.get("replay") == Some(&Value::Bool(true));
+        Some(Poll { subscriber: field("subscriber")?.try_into().ok()?, from: field("from")?, is_replay })
     }
 }
 

@@ -137,6 +137,29 @@ pub trait DirectAccess: Send + Sync {
     /// # Errors
     /// If the eventfd cannot be created.
     fn count_writes(&self, log: BorrowedFd<'_>) -> Result<OwnedFd, Error>;
+
+    /// Sets a trap, which is removed when it springs.
+    ///
+    /// # Errors
+    /// If the trap is malformed.
+    #[doc(hidden)]
+    fn set_trap(&self, trap: crate::traps::Trap) -> Result<(), Error>;
+
+    /// Removes the trap with this ID, if it is set.
+    ///
+    /// # Errors
+    /// If the request fails.
+    #[doc(hidden)]
+    fn clear_trap(&self, id: u64) -> Result<(), Error>;
+
+    /// Returns a function that waits until traps spring, and returns their IDs and hosts. Call this before the first
+    /// trap is set, and only once.
+    ///
+    /// # Errors
+    /// If the request fails.
+    #[doc(hidden)]
+    #[expect(clippy::type_complexity, reason = "the type has no other use")]
+    fn sprung_traps(&self) -> Result<Box<dyn FnMut() -> Result<Vec<(u64, crate::Host)>, Error> + Send>, Error>;
 }
 
 /// Hosts that can be suspended as a whole, like virtual machines during migration.

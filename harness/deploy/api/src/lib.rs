@@ -29,6 +29,8 @@ mod error;
 mod hosts;
 pub mod links;
 mod process;
+#[doc(hidden)]
+pub mod traps;
 
 use smol_str::SmolStr;
 

@@ -146,6 +146,28 @@ pub trait Process: Send + Sync + fmt::Debug {
     fn backtrace(&self) -> Vec<StackFrame> {
         Vec::new()
     }
+
+    /// Holds one thread of the process or of its descendants, while all others run. `choice` is a random number that
+    /// selects the thread. The hold may begin with that thread's next system call.
+    ///
+    /// # Errors
+    /// If the backend cannot hold threads, or the process has exited.
+    fn stall_thread(&self, _choice: u64) -> Result<(), Error> {
+        Err(Error::failed("this backend cannot stall a thread"))
+    }
+
+    /// Releases all [stalled](Process::stall_thread) threads.
+    ///
+    /// # Errors
+    /// If the request fails.
+    fn release_threads(&self) -> Result<(), Error> {
+        Ok(())
+    }
+
+    /// The number of threads that are held now.
+    fn stalled_threads(&self) -> usize {
+        0
+    }
 }
 
 /// The duty cycle of a throttled process.

@@ -21,6 +21,9 @@ const SCRIPT_FILE: &str = "run.script";
 /// The programs' limit on open files: the kernel's default hard limit, which every user can set.
 const MAX_OPEN_FILES: u64 = 4096;
 
+/// The limit of `target.cpus`.
+const MAX_CPUS: u32 = 8;
+
 /// Moves a scenario, given as YAML, and its files below a root directory.
 pub type Relocate = fn(yaml: &str, root: &str) -> Result<RelocatedScenario, String>;
 
@@ -86,8 +89,13 @@ impl Backend for Simulator {
 impl Simulator {
     fn supervise_controller(&self) -> io::Result<i32> {
         #[derive(Deserialize)]
-        struct Seeded {
+        struct Settings {
             seed: u64,
+            target: Machine,
+        }
+        #[derive(Deserialize)]
+        struct Machine {
+            cpus: Option<u32>,
         }
         let mut args: Vec<OsString> = std::env::args_os().skip(1).collect();
         let directory = args.iter_mut().skip_while(|arg| *arg != "--run").nth(1);
@@ -99,9 +107,10 @@ impl Simulator {
         let mask = options.trace.then(|| (self.credential_mask)(&original)).transpose().map_err(io::Error::other)?;
         let scenario = (self.relocate)(&original, BASE).map_err(io::Error::other)?;
         let yaml = scenario.yaml.clone();
-        let Seeded { seed } = duress_yaml::from_str(&yaml).map_err(io::Error::other)?;
+        let Settings { seed, target } = duress_yaml::from_str(&yaml).map_err(io::Error::other)?;
 
         let mut sandbox = Sandbox::create(scenario)?;
+        sandbox.cpus = target.cpus.unwrap_or(1).clamp(1, MAX_CPUS);
         sandbox.coverage = options.coverage.as_ref().and_then(|shared| File::open(shared).ok());
         sandbox.real_directory = options.gdb.as_ref().map(|_| File::open(&directory)).transpose()?;
         sandbox.progress = File::create(directory.join(PROGRESS_FILE)).ok();

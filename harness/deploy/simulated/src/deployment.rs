@@ -12,6 +12,7 @@ use duress_deploy_api::clocks::Clocks;
 use duress_deploy_api::data::{DataOperation, DataReport};
 use duress_deploy_api::disks::Disks;
 use duress_deploy_api::links::Links;
+use duress_deploy_api::traps::Trap;
 use duress_deploy_api::{Deployment, DirectAccess, Error, HostSpec, Process, ProcessSpec, UnsupportedFamily};
 use duress_local::{EtcHosts, HostLauncher};
 use duress_subsystems::disk::VirtualDisks;
@@ -22,6 +23,7 @@ use parking_lot::Mutex;
 
 use crate::process::SimulatedProcess;
 use crate::process_control::Request;
+use crate::traps;
 
 /// The host of the controller. The deployment's hosts are numbered from 1.
 const CONTROLLER: Host = 0;
@@ -137,5 +139,17 @@ impl DirectAccess for SimulatedDeployment {
 
     fn count_writes(&self, log: BorrowedFd<'_>) -> Result<OwnedFd, Error> {
         follow_writes(log).map_err(|e| Error::failed(format!("cannot follow a log: {e}")))
+    }
+
+    fn set_trap(&self, trap: Trap) -> Result<(), Error> {
+        traps::Request::Set(trap).send().map(drop)
+    }
+
+    fn clear_trap(&self, id: u64) -> Result<(), Error> {
+        traps::Request::Clear(id).send().map(drop)
+    }
+
+    fn sprung_traps(&self) -> Result<Box<dyn FnMut() -> Result<traps::Sprung, Error> + Send>, Error> {
+        Ok(Box::new(traps::listen()?))
     }
 }

@@ -36,6 +36,8 @@ pub mod sandbox;
 mod simulation;
 #[cfg(target_arch = "x86_64")]
 mod storm_watch;
+#[cfg(target_arch = "x86_64")]
+mod traps;
 
 pub use backend::{Relocate, Simulator};
 pub use simulation::simulate;

@@ -156,6 +156,18 @@ impl Process for SimulatedProcess {
         Err(Error::failed("the simulator cannot verify a limit on open files"))
     }
 
+    fn stall_thread(&self, choice: u64) -> Result<(), Error> {
+        self.request(Operation::Stall(choice)).map(drop)
+    }
+
+    fn release_threads(&self) -> Result<(), Error> {
+        self.request_unless_gone(Operation::ReleaseThreads)
+    }
+
+    fn stalled_threads(&self) -> usize {
+        self.request(Operation::StalledThreads).unwrap_or(0) as usize
+    }
+
     fn backtrace(&self) -> Vec<StackFrame> {
         self.exit.get().map(|exit| crate::backtrace::of_exit(self.pid, *exit)).unwrap_or_default()
     }

@@ -12,6 +12,9 @@ const NAME: &str = "processes";
 /// A whole slice of a duty cycle, in parts per million.
 const WHOLE_SLICE: u32 = 1_000_000;
 
+/// About the number of calls with which a server handles a request.
+const MAX_CALLS_BEFORE_STALL: u64 = 24;
+
 /// A control call. Queries reply with a number, and commands with 0.
 #[derive(Clone, Copy, Debug, Deserialize, Serialize)]
 pub(crate) enum Request {
@@ -36,6 +39,10 @@ pub(crate) enum Operation {
     Limit(Resource),
     LimitWithSpare(Resource, u64),
     SetLimit(Resource, Option<u64>),
+    /// Stalls a thread of the tree that this random number selects.
+    Stall(u64),
+    ReleaseThreads,
+    StalledThreads,
 }
 
 impl Request {
@@ -61,6 +68,14 @@ impl ProcessControl {
             Operation::Used(resource) => return limits::used(root as u32, resource),
             Operation::Limit(resource) => return limits::soft_limit(root as u32, resource),
             Operation::LimitWithSpare(resource, spare) => return limits::with_spare(root as u32, resource, spare),
+            Operation::StalledThreads => {
+                return Ok(tree.flat_map(|pid| cx.threads(pid)).filter(|tid| cx.is_stalled(*tid)).count() as u64);
+            }
+            Operation::Stall(choice) => stall(cx, root, choice),
+            Operation::ReleaseThreads => tree.for_each(|pid| {
+                cx.stall_at_call(pid, 0);
+                cx.threads(pid).into_iter().for_each(|tid| cx.set_stalled(tid, false));
+            }),
             Operation::Signal(signal) => cx.signal(root, signal),
             Operation::SetPaused(paused) => tree.for_each(|pid| cx.set_paused(pid, paused)),
             Operation::Slow(cycle) => {
@@ -85,6 +100,25 @@ impl ProcessControl {
             Some(cycle) => self.duty_cycles.insert(pid, cycle),
             None => self.duty_cycles.remove(&pid),
         };
+    }
+}
+
+fn executable(pid: Pid) -> Option<std::path::PathBuf> {
+    std::fs::read_link(format!("/proc/{pid}/exe")).ok()
+}
+
+/// Stalls the thread that a trap holds. Otherwise a thread of the busiest process is stalled at one of its next calls.
+fn stall(cx: &mut Context, root: Pid, choice: u64) {
+    let tree = cx.family(root);
+    let threads: Vec<Tid> = tree.iter().flat_map(|pid| cx.threads(*pid)).collect();
+    let trapped: Vec<Tid> = threads.into_iter().filter(|tid| cx.is_trapped(*tid)).collect();
+    if let [tid] = trapped[..] {
+        return cx.set_stalled(tid, true);
+    }
+    let is_monitor = |pid: Pid| pid == root && tree.len() > 1 && executable(pid) == executable(cx.controller());
+    let candidates = tree.iter().filter(|pid| !is_monitor(**pid));
+    if let Some(&pid) = candidates.max_by_key(|pid| cx.cpu_time(**pid)) {
+        cx.stall_at_call(pid, 1 + (choice % MAX_CALLS_BEFORE_STALL) as u32);
     }
 }
 

@@ -23,6 +23,7 @@ use crate::process_control::ProcessControl;
 use crate::progress::Progress;
 use crate::sandbox::{RUN_DIRECTORY, Sandbox};
 use crate::storm_watch::StormWatch;
+use crate::traps::Traps;
 
 /// Checks that the kernel allows tracing. Yama's lower levels do not restrict the root of a user namespace.
 pub(crate) fn check_machine() -> Result<(), Error> {
@@ -57,10 +58,12 @@ pub fn simulate(
     });
     let progress = sandbox.progress.as_ref().map(File::try_clone).transpose()?;
     let progress = progress.map(|file| Progress::new(file, debugger.shared_origin.clone()));
-    let loaded = LoadedFiles::default();
+    let (loaded, traps) = (LoadedFiles::default(), Traps::new(debugger.shared_origin.clone(), &mut network));
     // The first subsystem that claims a call handles it, so generic I/O comes last.
     let mut subsystems: Vec<Box<dyn Subsystem>> =
         vec![Box::new(debugger), Box::new(loaded.clone()), Box::new(ProcessControl::default()), Box::new(network)];
+    // The network reports its packets before the traps settle.
+    subsystems.push(Box::new(traps));
     subsystems.push(Box::new(Backtraces::default()));
     subsystems.push(Box::new(OutputLimit::new(directory)));
     subsystems.push(Box::new(StormWatch::new(directory)));
@@ -76,7 +79,7 @@ pub fn simulate(
     let stops = File::create(directory.join(STOPS_FILE))?;
     let (trace, _unused) = if options.stops { (Some(stops), None) } else { (None, Some(stops)) };
     let (args, env, shim) = (args.into(), sandbox.environment(), !options.isolated && options.gdb.is_none());
-    let config = Config { args, env, seed, trace, shim, ..Config::new(program) };
+    let config = Config { args, env, seed, cpus: sandbox.cpus, trace, shim, ..Config::new(program) };
     let report = duress_supervisor::run(config, subsystems)?;
     if !options.stops {
         fs::remove_file(directory.join(STOPS_FILE))?;

@@ -38,6 +38,10 @@ impl Totals {
                 ("Coverage", format!("{tested} of {} fault situations tested (-v lists them)", self.coverage.len()))
             }
         });
+        // Only a guided search aims at most events.
+        let events =
+            self.processes.as_ref().filter(|_| self.guided).map(|counts| counts.events.lines()).unwrap_or_default();
+        lines.extend(events.iter().map(|(label, text)| (label.as_str(), text.clone())));
         let without_faults = self.processes.as_ref().map(|counts| counts.without_faults).filter(|runs| *runs > 0);
         lines.extend(without_faults.map(|runs| ("Additional runs without faults", grouped(runs))));
         lines.extend((self.guided && self.features > 0).then(|| ("Features reached", grouped(self.features as u64))));

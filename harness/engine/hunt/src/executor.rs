@@ -273,6 +273,8 @@ pub struct Measurements {
     pub faults: BTreeMap<SmolStr, u64>,
     /// The numbers of reached and of known basic blocks, in this and all earlier runs of programs.
     pub blocks: Option<(u64, u64)>,
+    /// Events of simulated programs and the faults that struck at them, in this run and possibly in earlier ones.
+    pub aimed: crate::aiming::EventCoverage,
     /// The faults by role and cluster state.
     pub coverage: Coverage,
     /// The invariants that had no input. The run counts as valid, but another run must give them some.

@@ -2,6 +2,7 @@
 //!
 //! - [`search()`] runs cases on an [`Executor`] and returns [`Totals`], which have a [`FindingRecord`] for each anomaly.
 //! - [`guided`] has the features and the corpus by which a search derives cases from earlier runs.
+//! - [`aiming`] writes the faults of a run of programs, each aimed at a class of events.
 //! - [`Envelope`] is the first line of every repro file.
 //!
 //! The rest serves the simulator of state machines. The caller provides the [`CaseRunner`], so this crate knows no
@@ -13,6 +14,7 @@
 //! - [`Repro`] stores a case, and [`search_nearby`] looks for its violation after the code has changed.
 //! - [`counterexample`] and [`trace`] render a run.
 
+pub mod aiming;
 mod branch;
 mod budget;
 mod case;

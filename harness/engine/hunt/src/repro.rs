@@ -8,7 +8,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use duress_core::plugin::{PluginCatalog, duration};
-use duress_fault::{FaultTransition, Host, Leeway, Trigger, TriggerRole};
+use duress_fault::{Host, Leeway};
 use duress_machine_sim::{Clocks, Crash, Disk, Latency, Network, RandomizedMessages, TimedFault, Transport};
 use duress_scenario::{Scenario, fault_to_yaml};
 use serde::{Deserialize, Serialize};
@@ -17,8 +17,10 @@ use thiserror::Error;
 
 use crate::{Case, Envelope, Gap, Property, ReproKind, Selection, WallClocks};
 use numbers::NumbersRow;
+use triggers::TriggerRow;
 
 mod numbers;
+mod triggers;
 
 /// A finding that can be repeated.
 #[derive(Clone, Debug, PartialEq)]
@@ -111,26 +113,6 @@ pub(crate) struct TimedRow {
 enum LeewayRow {
     Time,
     TimeAndAim,
-}
-
-#[derive(Deserialize, Serialize)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
-enum TriggerRow {
-    Becomes {
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        node: Option<String>,
-        part: String,
-        nth: u32,
-    },
-    Starts(Vec<u64>),
-    Ends(Vec<u64>),
-    Operations(u64),
-    Logs {
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        node: Option<String>,
-        pattern: String,
-        nth: u32,
-    },
 }
 
 #[derive(Deserialize, Serialize)]
@@ -496,29 +478,9 @@ fn read_chance(rows: Option<&Vec<ChanceRow>>, hosts: &BTreeSet<Host>) -> ParseRe
     Ok(RandomizedMessages::Only(links))
 }
 
-fn write_trigger(trigger: &Trigger) -> TriggerRow {
-    match trigger {
-        Trigger::Becomes { node, role: part, nth } => {
-            TriggerRow::Becomes { node: node.as_ref().map(ToString::to_string), part: part.name().into(), nth: *nth }
-        }
-        Trigger::Faults { numbers, transition: FaultTransition::Starts } => {
-            TriggerRow::Starts(numbers.iter().copied().collect())
-        }
-        Trigger::Faults { numbers, transition: FaultTransition::Ends } => {
-            TriggerRow::Ends(numbers.iter().copied().collect())
-        }
-        Trigger::Operations(count) => TriggerRow::Operations(*count),
-        Trigger::Logs { node, pattern, nth } => TriggerRow::Logs {
-            node: node.as_ref().map(ToString::to_string),
-            pattern: pattern.as_str().into(),
-            nth: *nth,
-        },
-    }
-}
-
 pub(crate) fn write_timed(timed: &TimedFault) -> TimedRow {
     let fault = fault_to_yaml(&timed.fault);
-    let when = timed.when.as_ref().map(write_trigger);
+    let when = timed.when.as_ref().map(TriggerRow::new);
     TimedRow {
         number: timed.number,
         at: Span(timed.at),
@@ -541,42 +503,6 @@ pub(crate) fn has_valid_faults(case: &Case) -> bool {
         let fits = serde_yaml::to_string(&row.fault).is_ok_and(|fault| case.scenario.fault(&fault, "fault").is_ok());
         fits && read_timed(&row, &hosts, &case.scenario, true).is_ok()
     })
-}
-
-/// The context for validating one schedule entry.
-struct Reader<'a> {
-    hosts: &'a BTreeSet<Host>,
-    scenario: &'a Scenario,
-    number: u64,
-}
-
-impl Reader<'_> {
-    fn host(&self, name: &str) -> ParseResult<Host> {
-        let unknown = || format!("fault {}: unknown host `{}`", self.number, clip_name(name));
-        self.hosts.get(name).cloned().ok_or_else(unknown)
-    }
-
-    /// A trigger may name a fault that does not exist. It then never fires.
-    fn trigger(&self, row: &TriggerRow) -> ParseResult<Trigger> {
-        let faults = |numbers: &[u64], turn| {
-            check_count("a fault's dependency list", numbers.len(), MAX_FAULTS)?;
-            Ok(Trigger::Faults { numbers: numbers.iter().copied().collect(), transition: turn })
-        };
-        match row {
-            TriggerRow::Becomes { node, part, nth } => {
-                let unknown = || format!("fault {}: unknown role `{}`", self.number, clip_name(part));
-                let part = TriggerRole::named(part).filter(|part| part.fits(self.scenario.target.has_leader()));
-                let node = node.as_ref().map(|node| self.host(node)).transpose()?;
-                Ok(Trigger::Becomes { node, role: part.ok_or_else(unknown)?, nth: *nth })
-            }
-            TriggerRow::Starts(numbers) => faults(numbers, FaultTransition::Starts),
-            TriggerRow::Ends(numbers) => faults(numbers, FaultTransition::Ends),
-            TriggerRow::Operations(count) => Ok(Trigger::Operations(*count)),
-            TriggerRow::Logs { .. } => {
-                Err(format!("fault {}: the simulator does not support `logs` triggers", self.number))
-            }
-        }
-    }
 }
 
 fn clip_name(name: &str) -> String {
@@ -602,7 +528,7 @@ fn read_timed(
     scenario: &Scenario,
     for_machines: bool,
 ) -> ParseResult<TimedFault> {
-    let reader = Reader { hosts, scenario, number: row.number };
+    let trigger = |when: &TriggerRow| when.read(hosts, scenario).map_err(|why| format!("fault {}: {why}", row.number));
     let fault = serde_yaml::to_string(&row.fault).map_err(|e| truncate(&e.to_string()))?;
     let fault =
         scenario.stored_fault(&fault, &format!("fault {}", row.number)).map_err(|e| truncate(&e.to_string()))?;
@@ -611,7 +537,7 @@ fn read_timed(
         at: row.at.0,
         lasts: row.lasts.0,
         fault,
-        when: row.when.as_ref().map(|when| reader.trigger(when)).transpose()?,
+        when: row.when.as_ref().map(trigger).transpose()?,
         leeway: match row.leeway {
             None => Leeway::None,
             Some(LeewayRow::Time) => Leeway::Time,

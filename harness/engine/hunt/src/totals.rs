@@ -10,6 +10,7 @@ use duress_checker_api::{Class, Conclusion, Doubt, Obligation, Tally, Verdict, c
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 
+use crate::aiming::EventCoverage;
 use crate::executor::{KeptRun, RunResult};
 use crate::finding::MAX_SEEDS;
 use crate::statistics::{self, count_runs};
@@ -126,6 +127,9 @@ pub struct ProcessCounts {
     /// The valid runs in which few operations succeeded. They do not bound the failure rate.
     #[serde(default)]
     pub starved: u64,
+    /// The events of simulated programs, and the faults that struck at each.
+    #[serde(default, skip_serializing_if = "EventCoverage::is_empty")]
+    pub events: EventCoverage,
 }
 
 /// The runs of the scenario as written. They are checked as `duress run` checks them, with all steps and limits.
@@ -402,6 +406,7 @@ impl Totals {
             counts.unavailable |= (verdict, class) == (Verdict::Unknown, Some(Class::Unavailable));
             add_counts(&mut counts.faults, std::mem::take(&mut measured.faults));
             counts.blocks = counts.blocks.max(measured.blocks);
+            counts.events.add(std::mem::take(&mut measured.aimed));
         }
         let Some(undecided) = run.undecided.as_ref().filter(|_| verdict == Verdict::Unknown) else { return };
         self.first_unknown_seed.get_or_insert(seed);
@@ -458,6 +463,7 @@ impl ProcessCounts {
         self.gave_up |= other.gave_up;
         add_counts(&mut self.faults, other.faults);
         self.blocks = self.blocks.max(other.blocks);
+        self.events.add(other.events);
     }
 }
 

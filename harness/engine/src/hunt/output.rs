@@ -3,7 +3,7 @@
 //! The JSON Schema is generated from these types. Field names are a released interface: add fields, but never rename or
 //! remove one.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use duress_checker_api::{Class, Verdict};
@@ -111,6 +111,9 @@ pub struct RealHuntRow {
     pub blocks_reached: Option<u64>,
     /// The number of basic blocks in those programs and their libraries.
     pub blocks_known: Option<u64>,
+    /// The kinds of faults that struck at each event of simulated programs, by the event's category and description.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub events: BTreeMap<SmolStr, BTreeMap<String, BTreeSet<SmolStr>>>,
 }
 
 /// Real runs that have no verdict for the same reason.
@@ -269,6 +272,7 @@ impl FinishedHunt {
             faults: counts.faults.clone(),
             blocks_reached: counts.blocks.map(|(reached, _)| reached),
             blocks_known: counts.blocks.map(|(_, known)| known),
+            events: counts.events.0.clone(),
         });
         let finding = |record: &FindingRecord| {
             let details = real.is_some().then(|| RealFindingRow {

@@ -73,7 +73,7 @@ fn self_test(engine: &Engine, scenario: &Scenario) -> Result<Option<SelfTest>, F
     let (writes, cas) = (functions.contains(&"write"), functions.contains(&"cas"));
     let facts = scenario.target.facts();
     let applies = wanted && workload.name() == "register" && (writes || cas) && facts.serves("write");
-    Ok(applies.then_some(SelfTest { cas, any_key: facts.probe == "write" }))
+    Ok(applies.then_some(SelfTest { cas, delete: functions.contains(&"delete"), any_key: facts.probe == "write" }))
 }
 
 /// The fault kinds that are recorded but not injected. Tests use this to show that verification detects it.

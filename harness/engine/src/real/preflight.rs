@@ -2,8 +2,8 @@
 
 use duress_core::seed::Seed;
 use duress_deploy_api::{Backend, FaultFamily, HostSpec};
-use duress_fault::{AdminFault, Fault, Kind};
-use duress_scenario::Scenario;
+use duress_fault::{AdminFault, Fault, Kind, Trigger};
+use duress_scenario::{Faults, Scenario};
 
 use super::external_target::ExternalTarget;
 use super::plan;
@@ -19,6 +19,7 @@ pub fn backend(engine: &Engine, backend: &str) -> Result<&'static dyn Backend, F
 /// The maximum size of a real cluster. All pairs of hosts are probed at start-up, and at about forty hosts probes get
 /// lost.
 const MAX_NODES: u16 = 32;
+const MAX_VALUE_SIZE: &str = "max_value_size";
 
 /// Refuses a scenario whose faults the backend or the target does not support. Faults are never silently skipped.
 pub fn check(engine: &Engine, backend: &dyn Backend, scenario: &Scenario) -> Result<(), Failure> {
@@ -33,6 +34,16 @@ pub fn check(engine: &Engine, backend: &dyn Backend, scenario: &Scenario) -> Res
     if duress_hunt::value_padding(&scenario.target) > 0 {
         return Err(Failure::Usage("only simulated clients obey target.value_padding; use `--backend sim`".into()));
     }
+    let client = scenario.target.options().has("client").then(|| scenario.target.options().group("client")).flatten();
+    if let Some(max) =
+        client.filter(|client| client.has(MAX_VALUE_SIZE)).and_then(|one| one.maybe_integer(MAX_VALUE_SIZE))
+    {
+        let sizes: Vec<usize> = scenario.workload.scopes().iter().filter_map(|scope| scope.value_size).collect();
+        if sizes.is_empty() || sizes.iter().any(|min| *min as u64 > max) {
+            let remedy = "set the workload's `value_size` to the smallest size, such as 32";
+            return Err(Failure::Usage(format!("target.client.{MAX_VALUE_SIZE} needs a lower bound; {remedy}")));
+        }
+    }
     let kinds = scenario.fault_kinds();
     assemble::require_supported(engine, scenario, &kinds)?;
     if backend.name() == SIM && kinds.contains(&Kind::Descriptors) {
@@ -40,6 +51,7 @@ pub fn check(engine: &Engine, backend: &dyn Backend, scenario: &Scenario) -> Res
                        `faults`, or use real processes";
         return Err(Failure::Usage(message.into()));
     }
+    check_reach(backend.name(), scenario, &kinds).map_err(Failure::Usage)?;
     let Some(seed) = scenario.seed else { return Ok(()) };
     let heal_first = scenario.heal_first().is_some();
     let schedule = scenario.schedule(Seed(seed));
@@ -72,6 +84,21 @@ pub fn check(engine: &Engine, backend: &dyn Backend, scenario: &Scenario) -> Res
     backend.check(&hosts, &placement).map_err(|e| Failure::Infrastructure(e.to_string()))?;
     duress_real_run::check(backend, &placement, schedule.faults(), heal_first)
         .map_err(|refusal| Failure::Infrastructure(refusal.to_string()))
+}
+
+/// Refuses the faults and triggers that reach into a process, on a backend that cannot.
+fn check_reach(backend: &str, scenario: &Scenario, kinds: &[Kind]) -> Result<(), String> {
+    if kinds.contains(&Kind::Stall) && ![SIM, "local"].contains(&backend) {
+        return Err(format!("cannot inject stall on the {backend} backend; use `--backend local` or `--backend sim`"));
+    }
+    let script = if let Faults::Scripted(faults) = &scenario.faults { &faults[..] } else { &[] };
+    let trapped = script.iter().find_map(|timed| match timed.when.as_ref()?.event() {
+        Trigger::Program { event, .. } => Some((timed.number, event)),
+        _ => None,
+    });
+    trapped.filter(|_| backend != SIM).map_or(Ok(()), |(number, event)| {
+        Err(format!("fault {number}: only the simulator sees when a node {event}; use `--backend sim`"))
+    })
 }
 
 /// Refuses packet capture on a backend that does not see the frames.

@@ -48,8 +48,11 @@ pub(crate) struct PendingChange {
 
 /// Names the feature of a scheduled fault that the simulator cannot model, if there is one.
 pub fn unsupported(timed: &TimedFault) -> Option<&'static str> {
-    if matches!(timed.when, Some(Trigger::Logs { .. })) {
-        return Some("`logs` triggers, because simulated nodes print nothing");
+    match timed.when {
+        Some(Trigger::Logs { .. }) => return Some("`logs` triggers, because simulated nodes print nothing"),
+        Some(Trigger::Program { .. }) => return Some("triggers on files, data or functions, which only programs have"),
+        Some(Trigger::Within(_)) => return Some("`since` or `timeout` in a trigger of state machines"),
+        _ => {}
     }
     let port = if let Fault::Links { port, .. } = timed.fault { port } else { None };
     unsupported_effect(&timed.fault.effect(), port)
@@ -65,6 +68,7 @@ pub fn unsupported_effect(effect: &Effect, port: Option<u16>) -> Option<&'static
         (Effect::Hosts(HostFault::ScopedDisk(..)), _) => {
             Some("disk faults with `files` or `share`, because simulated disks have no files or system calls")
         }
+        (_, Kind::Stall) => Some("`stall`, because state machines have no threads"),
         (_, Kind::Action) => Some("actions, because simulated hosts run no commands"),
         (_, Kind::Upgrade) => Some("`upgrade`, because simulated nodes have no variants"),
         (_, Kind::Damage) => Some("`damage`, because simulated disks have no files"),

@@ -121,7 +121,7 @@ impl Driver<'_> {
         }
     }
 
-    /// Boots the cluster. A fault that a log line triggers meanwhile runs its course, and the wait then starts again.
+    /// Boots the cluster. A fault that is triggered meanwhile runs its course, and the wait then starts again.
     async fn boot_under_faults(&mut self) -> Result<Milestone, RunError> {
         let mut injected = self.nemesis.injected.subscribe();
         loop {
@@ -135,7 +135,9 @@ impl Driver<'_> {
                 _ = injected.changed() => {}
                 booted = self.boot() => return match booted {
                     // A node that cannot recover from the fault is a finding, so the run goes on.
-                    Err(RunError::Ended { .. }) if after_fault => Ok(Milestone::Serving),
+                    Err(RunError::Ended { .. } | RunError::NotReady { .. } | RunError::NeverServed { .. }) if after_fault => {
+                        Ok(Milestone::Serving)
+                    }
                     booted => booted,
                 },
             }
@@ -221,7 +223,16 @@ impl Driver<'_> {
                 served.map(|served| if served { Milestone::Serving } else { timed_out })
             }
             Task::Converge { timeout } => {
-                let agree = unless_stopped(&mut self.stop, wait_for_replicas(self.plan, &self.cluster, timeout)).await;
+                let settle = async {
+                    let agree = wait_for_replicas(self.plan, &self.cluster, timeout).await;
+                    // The final reads can end a loop, so they come later. Idle time is cheap only in the simulator.
+                    if is_simulated(self.backend) {
+                        let logs = tasks::boxed(self.cluster.watch_for_retry_loops(timeout));
+                        tokio::join!(logs, tasks::boxed(self.cluster.watch_for_heavy_work(timeout)));
+                    }
+                    agree
+                };
+                let agree = unless_stopped(&mut self.stop, settle).await;
                 agree.map(|agree| if agree { Milestone::Converged } else { timed_out })
             }
             Task::ReadBack => {
@@ -229,10 +240,6 @@ impl Driver<'_> {
                     read_back(&self.lifecycle, self.began, &self.clients, &self.generator, &self.plan.config).await;
                     tasks::boxed(run_final_checks(&self.cluster)).await;
                     tasks::boxed(self.cluster.await_last_polls(self.plan.config.recovery)).await;
-                    // Idle time is cheap only in the simulator.
-                    if is_simulated(self.backend) {
-                        tasks::boxed(self.cluster.watch_for_retry_loops(self.plan.config.recovery)).await;
-                    }
                 };
                 unless_stopped(&mut self.stop, reads).await.map(|()| Milestone::ReadBackOver)
             }

@@ -77,6 +77,8 @@ impl RunPlan {
 pub struct SelfTest {
     /// Also test a compare-and-set that must succeed and one that must fail.
     pub cas: bool,
+    /// Also test a deletion.
+    pub delete: bool,
     /// Whether the target is known to accept writes to any key. If not, a refused write skips the test.
     pub any_key: bool,
 }

@@ -3,13 +3,15 @@
 //! Commands that record an event or set a timer are executed here, from any thread. The [nemesis](crate::nemesis)
 //! executes the rest.
 
+use std::collections::VecDeque;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use duress_core::history::{EventKind, Evidence, NodeReport, Stage};
 use duress_scheduler::{FaultCommand, FaultScheduler, FaultTimer};
 use parking_lot::{Mutex, MutexGuard};
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::time::Instant;
 
 use crate::Recorder;
@@ -27,6 +29,16 @@ pub(crate) struct SchedulerHandle {
     wakeups: mpsc::UnboundedSender<FaultTimer>,
     /// The evidence of each fault, kept for interactive requests.
     evidence: Mutex<Vec<Evidence>>,
+    /// Present if the schedule has faults that must strike at the moment of an event.
+    urgent: Option<Arc<UrgentTimers>>,
+}
+
+/// The expired timers that interrupt the nemesis while it waits for a node to start. Each also has a message in the
+/// channel of wakeups.
+#[derive(Debug, Default)]
+struct UrgentTimers {
+    expired: Mutex<VecDeque<FaultTimer>>,
+    added: Notify,
 }
 
 impl SchedulerHandle {
@@ -35,8 +47,10 @@ impl SchedulerHandle {
         scheduler: FaultScheduler,
         recorder: Recorder,
         wakeups: mpsc::UnboundedSender<FaultTimer>,
+        is_precise: bool,
     ) -> SchedulerHandle {
         SchedulerHandle {
+            urgent: is_precise.then(Arc::default),
             scheduler: Mutex::new(scheduler),
             recorder,
             begun: AtomicBool::new(false),
@@ -85,9 +99,39 @@ impl SchedulerHandle {
     }
 
     fn alarm(&self, at: u64, timer: FaultTimer) -> (std::time::Instant, Action) {
-        let wakeups = self.wakeups.clone();
-        // The receiver is dropped once all faults are healed.
-        (self.instant_at(at).into_std(), Box::new(move || _ = wakeups.send(timer)))
+        let (wakeups, urgent) = (self.wakeups.clone(), self.queue_of(timer).cloned());
+        let action = move || {
+            if let Some(urgent) = urgent {
+                urgent.expired.lock().push_back(timer);
+                urgent.added.notify_one();
+            }
+            // The receiver is dropped once all faults are healed.
+            let _ = wakeups.send(timer);
+        };
+        (self.instant_at(at).into_std(), Box::new(action))
+    }
+
+    fn queue_of(&self, timer: FaultTimer) -> Option<&Arc<UrgentTimers>> {
+        let leads_to_injection =
+            matches!(timer, FaultTimer::Inject { .. } | FaultTimer::Open { .. } | FaultTimer::Expire { .. });
+        self.urgent.as_ref().filter(|_| leads_to_injection)
+    }
+
+    /// The timer to handle for a message in the channel of wakeups, unless an interruption has taken it already.
+    pub(crate) fn claim(&self, timer: FaultTimer) -> Option<FaultTimer> {
+        self.queue_of(timer).map_or(Some(timer), |urgent| urgent.expired.lock().pop_front())
+    }
+
+    /// Waits for an urgent timer, which may never come.
+    pub(crate) async fn urgent_timer(&self) -> FaultTimer {
+        let Some(urgent) = &self.urgent else { return std::future::pending().await };
+        loop {
+            let expired = urgent.expired.lock().pop_front();
+            match expired {
+                Some(timer) => return timer,
+                None => urgent.added.notified().await,
+            }
+        }
     }
 
     /// Whether the main phase has begun.

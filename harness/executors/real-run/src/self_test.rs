@@ -78,9 +78,20 @@ impl SelfTest {
             _ => return Err(PassFailure::Inconclusive),
         }
         pass.expect(FIRST, "an acknowledged write").await?;
-        if !self.cas {
+        if self.cas {
+            Self::compare_and_set(pass).await?;
+        }
+        if !self.delete {
             return Ok(());
         }
+        match pass.perform(Function::Write, Value::Nil).await.outcome {
+            Outcome::Ok => pass.expect(Value::Nil, "an acknowledged delete").await,
+            Outcome::Fail => Err(PassFailure::Wrong("a delete failed".into())),
+            Outcome::Info => Err(pass.indeterminate()),
+        }
+    }
+
+    async fn compare_and_set(pass: &mut Pass<'_>) -> Result<(), PassFailure> {
         match pass.perform(Function::Cas, vec![Value::Int(FIRST), Value::Int(SECOND)].into()).await.outcome {
             Outcome::Ok => pass.expect(SECOND, "an acknowledged cas").await?,
             Outcome::Fail => {
@@ -115,11 +126,11 @@ impl Pass<'_> {
     }
 
     /// Reads the key until it holds `value`. Only the last read stays in the transcript.
-    async fn expect(&mut self, value: i64, after: &str) -> Result<(), PassFailure> {
-        let deadline = Instant::now() + self.clients.cluster.scaled(MAX_STALENESS);
+    async fn expect(&mut self, value: impl Into<Value>, after: &str) -> Result<(), PassFailure> {
+        let (value, deadline) = (value.into(), Instant::now() + self.clients.cluster.scaled(MAX_STALENESS));
         loop {
             let read = self.perform(Function::Read, Value::Nil).await;
-            if read.outcome == Outcome::Ok && read.result == Value::Int(value) {
+            if read.outcome == Outcome::Ok && read.result == value {
                 return Ok(());
             }
             if Instant::now() > deadline {

@@ -218,7 +218,12 @@ pub(crate) fn write(plugin: &'static str, options: &Opts) -> Yaml {
 }
 
 fn written(options: &Opts) -> impl Iterator<Item = (&'static str, Yaml)> {
-    options.iter().map(|(option, value)| (option.name, yaml(option, value)))
+    // Without these, earlier versions can read the file and its fingerprint stays the same.
+    const OMITTED_IF_UNSET: [&str; 7] =
+        ["value_size", "max_value_size", "cpus", "deletes", "compactions", "replays", "slow_subscriber"];
+    let is_omitted = |option: &Opt, value: &Value| *value == Value::Nothing && OMITTED_IF_UNSET.contains(&option.name);
+    let options = options.iter().filter(move |(option, value)| !is_omitted(option, value));
+    options.map(|(option, value)| (option.name, yaml(option, value)))
 }
 
 fn yaml(option: &Opt, value: &Value) -> Yaml {

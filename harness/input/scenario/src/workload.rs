@@ -322,14 +322,7 @@ impl Workload {
     }
 
     pub(crate) fn write(&self) -> serde_yaml::Value {
-        let write = |part: &Workload| {
-            let mut yaml = plugin_options::write(part.kind(), &part.options);
-            // Without the unset option, earlier versions can read the file and its fingerprint stays the same.
-            if let Some(map) = yaml.as_mapping_mut() {
-                map.retain(|key, value| key != VALUE_SIZE || !value.is_null());
-            }
-            yaml
-        };
+        let write = |part: &Workload| plugin_options::write(part.kind(), &part.options);
         if self.is_combined() { self.each().map(write).collect() } else { write(self) }
     }
 }

@@ -26,7 +26,7 @@ pub(super) struct Membership {
 
 impl Membership {
     pub(super) fn new(RunConfig { nodes, absent, serving_nodes, schedule, .. }: &RunConfig) -> Membership {
-        let has_admin = schedule.iter().any(|timed| timed.fault.kind().is_admin());
+        let has_admin = schedule.iter().any(|timed| timed.fault.kind().is_admin() && !timed.has_timeout());
         Membership {
             absent: absent.iter().cloned().collect(),
             is_fixed: absent.is_empty(),

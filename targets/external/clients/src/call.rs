@@ -7,7 +7,7 @@ use duress_core::plugin::intern;
 use serde::{Deserialize, Serialize};
 
 use crate::failure::{Failure, Redirect, one_line};
-use crate::operations::{CUSTOM, OPERATIONS, split};
+use crate::operations::{CUSTOM, OPERATIONS, WATCH, split};
 use crate::outcome::{Evidence, Success};
 use crate::values::ResultShape;
 
@@ -26,7 +26,7 @@ impl<T> Templates<T> {
     pub(crate) fn operations(&self) -> impl Iterator<Item = &'static str> {
         let names = self.0.iter().map(|(name, _)| split(name));
         names
-            .filter(|(workload, f)| *workload == Some(CUSTOM) || OPERATIONS.contains(&f.name()))
+            .filter(|(workload, f)| matches!(workload, Some(CUSTOM | WATCH)) || OPERATIONS.contains(&f.name()))
             .map(|(_, f)| intern(f.name()))
     }
 }

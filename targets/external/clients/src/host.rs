@@ -1,10 +1,11 @@
 //! Runs a client host: dispatches each operation to the configured client.
 
+use std::borrow::Cow;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::os::unix::net::UnixStream;
 use std::time::Duration;
 
-use duress_core::history::{Host, Op};
+use duress_core::history::{Function, Host, Op, Value};
 use duress_core::plugin::WorkloadScope;
 use duress_node_runtime::client_host::{ClientHostError, TargetClient, run_client_host_with};
 use duress_target_api::client::Outcome;
@@ -15,6 +16,7 @@ use tokio::time::timeout;
 use crate::answer::{ClientReply, with_backoff};
 use crate::endpoint::Nodes;
 use crate::json_lines;
+use crate::operations::DELETE;
 use crate::padding::Padding;
 use crate::plan::{ClientPlan, ClientProtocol};
 use crate::sessions::SessionPool;
@@ -31,6 +33,7 @@ struct ClientDispatcher {
     client: ProtocolClient,
     timeout: Duration,
     probe_ports: Option<Vec<u16>>,
+    max_value_size: Option<usize>,
     workloads: Vec<WorkloadScope>,
 }
 
@@ -51,7 +54,7 @@ enum ProtocolClient {
 
 impl ClientDispatcher {
     fn new(clients: ClientPlan) -> ClientDispatcher {
-        let ClientPlan { nodes, protocol, timeout, probe_ports, workloads } = clients;
+        let ClientPlan { nodes, protocol, timeout, probe_ports, max_value_size, workloads } = clients;
         let all = Nodes(nodes.clone());
         let client = match protocol {
             ClientProtocol::Programs(commands) => {
@@ -93,7 +96,7 @@ impl ClientDispatcher {
                 ProtocolClient::Mongodb(SessionPool::new::<crate::mongodb::Mongodb>(config, all, timeout))
             }
         };
-        ClientDispatcher { nodes, client, timeout, probe_ports, workloads }
+        ClientDispatcher { nodes, client, timeout, probe_ports, max_value_size, workloads }
     }
 
     async fn dispatch(&self, origin: RequestOrigin, op: &Op, workload: &str, node: usize) -> ClientReply {
@@ -113,10 +116,16 @@ impl ClientDispatcher {
             return ClientReply::failed("no-such-node");
         };
         match timeout(self.timeout, TcpStream::connect((*address, *port))).await {
-            Ok(Ok(_)) => ClientReply::ok(duress_core::history::Value::Nil),
+            Ok(Ok(_)) => ClientReply::ok(Value::Nil),
             _ => ClientReply::failed("unreachable"),
         }
     }
+}
+
+/// The request for a write of nil, which stands for a deletion in a workload that has them.
+fn deletion(scope: &WorkloadScope, op: &Op) -> Option<Op> {
+    let deletes = op.f == Function::Write && op.value.is_nil() && scope.functions.iter().any(|name| name == DELETE);
+    deletes.then(|| Op { f: Function::named(DELETE), ..op.clone() })
 }
 
 impl TargetClient for ClientDispatcher {
@@ -124,9 +133,12 @@ impl TargetClient for ClientDispatcher {
         let node = usize::from(first.0);
         let answer = async {
             let scope = WorkloadScope::find(&self.workloads, op);
-            let padding = Padding::of(scope, op);
-            let mut answer =
-                self.dispatch(origin, &padding.pad(op), scope.map_or("", |scope| &scope.workload), node).await;
+            let padding = Padding::of(scope, op, self.max_value_size);
+            let request = scope.and_then(|scope| deletion(scope, op)).map_or_else(|| padding.pad(op), Cow::Owned);
+            let mut answer = self.dispatch(origin, &request, scope.map_or("", |scope| &scope.workload), node).await;
+            if request.f != op.f {
+                answer.reply.result = Value::Nil;
+            }
             padding.verify(op, &mut answer.reply.result);
             answer
         };

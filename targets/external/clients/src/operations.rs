@@ -7,6 +7,10 @@ use crate::values::SCALAR_READS;
 
 /// The operation that collects the events of a subscription.
 pub(crate) const WATCH: &str = "watch";
+/// The operation that removes a key.
+pub(crate) const DELETE: &str = "delete";
+/// The operation that discards old revisions. Only the watch workload has it, so its template is `watch/compact`.
+const COMPACT: &str = "compact";
 /// The workload whose operations the scenario defines.
 pub(crate) const CUSTOM: &str = "custom";
 
@@ -38,7 +42,7 @@ pub(crate) const OPERATIONS: &[&str] = &[
     "list",
     "echo",
     "propose",
-    "delete",
+    DELETE,
     WATCH,
 ];
 
@@ -76,6 +80,7 @@ pub(crate) fn check(name: &str, kind: &str) -> Result<(), (&'static str, String)
         (_, WATCH) if !matches!(kind, "http" | "redis") => {
             Err(("this client cannot subscribe", "use `http`, `redis` or a client program".into()))
         }
+        (Some(WATCH), COMPACT) => Ok(()),
         (Some(CUSTOM), name) if is_user_name(name) => Ok(()),
         (Some(CUSTOM), _) => Err(("this is not a valid name", format!("use {USER_NAME}"))),
         (_, name) if OPERATIONS.contains(&name) || (has_transactions && TRANSACTION_CONTROL.contains(&name)) => Ok(()),

@@ -96,6 +96,13 @@ pub const CLIENT: &[Opt] = &[
         true,
         "Whether a write, a read and two compare-and-sets are tried before a register workload, to catch a client that misreads replies.",
     ),
+    Opt::integer(
+        "max_value_size",
+        32..=8 << 20,
+        32,
+        "Gives each value its own size in bytes, from the workload's `value_size` to this.",
+    )
+    .unset(),
     Opt::millis("timeout", 10..=600_000, 2_000, "The time after which an operation without a reply is indeterminate."),
     Opt::choice(
         "probe",

@@ -74,6 +74,9 @@ pub struct ClientPlan {
     pub timeout: Duration,
     /// The port of each node, if probes only open a TCP connection.
     pub(crate) probe_ports: Option<Vec<u16>>,
+    /// The largest size of a padded value, if the sizes vary.
+    #[serde(default)]
+    pub(crate) max_value_size: Option<usize>,
     /// The workloads of the run. Empty if they are not known.
     pub workloads: Vec<WorkloadScope>,
 }
@@ -165,6 +168,7 @@ pub fn clients_with_ports(options: &Opts, nodes: &[(Host, Ipv4Addr)], ports: &[u
         protocol,
         timeout: client.duration("timeout"),
         probe_ports,
+        max_value_size: client.maybe_integer("max_value_size").map(|size| size as usize),
         workloads: Vec::new(),
     })
 }

@@ -237,6 +237,8 @@ pub(crate) static OPTIONS: &[Opt] = &[
         "Groups of nodes that do not serve clients, by name. The group `proxy` has the nodes `proxy1`, `proxy2`, ….",
     ),
     HERE,
+    Opt::integer("cpus", 1..=8, 1, "The number of CPUs that a simulated host reports. Real hosts have their own.")
+        .unset(),
     crate::vary::VARY,
     READINESS,
     SHUTDOWN,

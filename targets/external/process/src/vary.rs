@@ -13,14 +13,21 @@ const RANGE: &[Opt] = &[
 pub(crate) const VARY: Opt = Opt::groups(
     "vary",
     RANGE,
-    "Variables of `environment` that hunts vary, by name: `{SNAPSHOT: {min: 2, max: 100}}`.",
+    "Variables of `environment` that hunts vary, by name: `{SNAPSHOT: {min: 2, max: 100}}`. `cpus` varies that option.",
 );
 
 /// Checks that each variable has a value as written, and either a range or a list.
 pub(crate) fn check(options: &Opts) -> Result<(), OptionError> {
     for (name, range) in options.groups("vary") {
         let problem = |message: String| Err(OptionError::at(format!("vary.{name}"), message));
-        if name.contains('.') || options.pairs("environment").iter().all(|(variable, _)| variable != name) {
+        let is_variable = options.pairs("environment").iter().any(|(variable, _)| variable == name);
+        if name == "cpus" && !is_variable {
+            let bounds = ["min", "max"].into_iter().filter_map(|key| range.maybe_integer(key));
+            let mut counts = bounds.chain(range.words("values").iter().map(|text| text.parse().unwrap_or(0)));
+            if !counts.all(|count| (1..=8).contains(&count)) {
+                return problem("the number of CPUs must be from 1 to 8".into());
+            }
+        } else if name.contains('.') || !is_variable {
             return problem(format!("{name} is not a variable of `environment`, which gives its value as written"));
         }
         match (range.maybe_integer("min"), range.maybe_integer("max"), range.words("values")) {

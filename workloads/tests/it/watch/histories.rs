@@ -5,7 +5,8 @@ use duress_core::history::{Completion, EventKind, Function, Op, Outcome, Phase, 
 use super::{History, conclusion};
 
 /// Parses sequential operations. `OUTCOME VALUE` is a write. `SUBSCRIBER FROM ITEM...` is a poll, whose items are
-/// `VALUE@REVISION`, `VALUE`, `<REVISION` for a compaction, or an outcome. `final` starts the final phase.
+/// `VALUE@REVISION`, `VALUE`, `<REVISION` for a compaction, or an outcome. The subscriber `r` is a replay, and `final`
+/// starts the final phase.
 fn history(script: &str) -> History {
     let json = |text: &str| Value::from_json(text).unwrap();
     let mut history = History::default();
@@ -17,9 +18,10 @@ fn history(script: &str) -> History {
         let words: Vec<&str> = line.split(' ').collect();
         let outcome =
             [("info", Outcome::Info), ("fail", Outcome::Fail)].into_iter().find(|(name, _)| words.contains(name));
-        let mut completion = history.invoke(match ["a", "b"].iter().position(|name| *name == words[0]) {
+        let mut completion = history.invoke(match ["a", "b", "r"].iter().position(|name| *name == words[0]) {
             Some(id) => {
-                Op::new(Function::named("watch"), json(&format!(r#"{{"subscriber":{id},"from":{}}}"#, words[1])))
+                let poll = format!(r#"{{"subscriber":{id},"from":{},"replay":{}}}"#, words[1], words[0] == "r");
+                Op::new(Function::named("watch"), json(&poll))
             }
             None => Op::new(Function::Write, json(words[1])),
         });
@@ -53,6 +55,18 @@ fn only_proven_anomalies_are_reported() {
         // A deletion has no value, and stands in for no write.
         ("ok 1; ok 2; a 1 1@5 null@6; a 7 2@9", "valid"),
         ("ok 1; ok 2; a 1 null@5 2@9", "lost"),
+        // Only another subscriber shows that a deletion has caused an event.
+        ("ok 1; ok null; ok null; ok 2; a 1 1@5 2@9", "valid"),
+        ("ok 1; ok null; ok 2; a 1 1@5 2@9; b 1 1@5 null@6 2@9", "lost"),
+        ("ok 1; ok null; a 1 1@5 null@6 null@6", "duplicated"),
+        ("ok 1; ok null; ok 2; a 1 1@5 2@9 null@6", "reordered"),
+        ("ok 1; ok null; a 1 1@5; r 5 null@5", "conflicting"),
+        // A replay starts anywhere, and may end at any event.
+        ("ok 1; ok 2; ok 3; a 1 1@5 2@6 3@7; r 6 2@6; r 5 1@5; r 5; r 5 <6", "valid"),
+        ("ok 1; ok 2; ok 3; a 1 1@5 2@6 3@7; r 6 3@7", "lost"),
+        ("ok 1; ok null; ok 2; a 1 1@5 null@6 2@7; r 6 2@7", "lost"),
+        ("ok 1; ok null; ok 2; a 1 1@5 null@6 2@7; r 7 2@7", "valid"),
+        ("ok 1; a 1 1@5; r 5 1@5 2@6", "unexpected"),
         // An indeterminate write may take effect late or never, but alike for all subscribers.
         ("info 1; ok 2; a 1 2@6", "valid"),
         ("info 1; ok 2; a 1 2@6 1@7", "valid"),

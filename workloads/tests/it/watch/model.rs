@@ -16,6 +16,8 @@ struct Log {
     oldest: i64,
     /// The planted bug: the revision that no subscriber receives.
     dropped: Option<i64>,
+    /// Another planted bug: a compaction also discards a deletion at its own revision.
+    compacts_deletions: bool,
 }
 
 impl Log {
@@ -23,9 +25,13 @@ impl Log {
         if call.op.f == Function::Write {
             return self.values.push(call.op.value.clone());
         }
+        if call.op.name() == "compact" {
+            return self.oldest = self.oldest.max(call.op.value.as_int().unwrap());
+        }
         let from = call.op.value.get("from").and_then(Value::as_int).unwrap();
         let events =
             (1..).zip(&self.values).filter(|(revision, _)| *revision >= from && Some(*revision) != self.dropped);
+        let events = events.filter(|(at, value)| !(self.compacts_deletions && *at == self.oldest && value.is_nil()));
         let events = events.take(3).map(|(revision, value)| Value::Vector(vec![Value::Int(revision), value.clone()]));
         call.result = match from < self.oldest {
             true => Value::record([("compacted", self.oldest.into()), ("events", Value::Vector(Vec::new()))]),
@@ -34,12 +40,17 @@ impl Log {
     }
 }
 
-fn run(seed: Seed, drop_last_write: bool) -> String {
+/// `others` is the percentage of deletions, of compactions and of replays.
+fn run(seed: Seed, others: Option<u64>, has_bug: bool) -> String {
     const SLOTS: usize = 10;
     let workload = duress_watch::WORKLOADS[0];
     let size = WorkloadSize { nodes: 3, concurrency: SLOTS, time: Duration::ZERO };
-    let mut generator = workload.generator(&Opts::defaults(workload.options()), &size, seed);
-    let (mut history, mut log) = (History::default(), Log::default());
+    let mut options = Opts::defaults(workload.options());
+    for (name, share) in ["deletes", "compactions", "replays"].into_iter().filter_map(|name| Some((name, others?))) {
+        options.set(name, duress_core::plugin::Value::Integer(share)).unwrap();
+    }
+    let (mut generator, drop_last_write) = (workload.generator(&options, &size, seed), has_bug && others.is_none());
+    let (mut history, mut log) = (History::default(), Log { compacts_deletions: has_bug, ..Log::default() });
     let slot = |index| Slot { index, process: Process(0) };
     // Each slot's operation in progress, and whether the log has executed it.
     let mut calls = vec![None; SLOTS];
@@ -89,6 +100,13 @@ fn run(seed: Seed, drop_last_write: bool) -> String {
 #[test]
 fn a_correct_log_is_valid_and_the_loss_of_its_last_event_is_found() {
     for seed in 0..50 {
-        assert_eq!([false, true].map(|bug| run(Seed(seed), bug)), ["valid", "lost"], "seed {seed}");
+        assert_eq!([false, true].map(|bug| run(Seed(seed), None, bug)), ["valid", "lost"], "seed {seed}");
     }
+}
+
+#[test]
+fn replays_find_a_deletion_that_a_compaction_has_discarded() {
+    let count = |has_bug, expected| (0..50).filter(|seed| run(Seed(*seed), Some(25), has_bug) == expected).count();
+    assert_eq!(count(false, "valid"), 50);
+    assert!(count(true, "lost") > 25, "{}", count(true, "lost"));
 }

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use duress_core::history::{Function, Operation, Outcome, Value};
 
-use crate::poll::{Batch, Event, Poll, START};
+use crate::poll::{Batch, COMPACT, Event, Poll, START};
 
 /// The moment of something that is not known to have happened.
 pub(super) const NEVER: u64 = u64::MAX;
@@ -34,7 +34,10 @@ pub(super) struct Segment<'a> {
     pub(super) from: i64,
     /// The segment covers the writes that were invoked at this moment or later.
     pub(super) since: u64,
+    /// The events that have a value.
     pub(super) deliveries: Vec<Delivery<'a>>,
+    /// All events, including deletions.
+    pub(super) events: Vec<Delivery<'a>>,
 }
 
 /// The writes and subscriptions of one key.
@@ -44,7 +47,10 @@ pub(super) struct Feed<'a> {
     pub(super) changes: BTreeMap<&'a Value, Change>,
     /// By subscriber.
     pub(super) subscriptions: BTreeMap<usize, Vec<Segment<'a>>>,
+    /// The subscriptions that consist of one poll, each with its subscriber.
+    pub(super) replays: Vec<(usize, Segment<'a>)>,
     pub(super) has_revisions: bool,
+    pub(super) has_deletions: bool,
     /// The number of gaps that the server reported.
     pub(super) compactions: usize,
 }
@@ -76,6 +82,13 @@ impl<'a> Feed<'a> {
         for &index in indices {
             let operation = &operations[index];
             let is_ok = operation.outcome == Outcome::Ok;
+            if operation.op.name() == COMPACT {
+                continue;
+            }
+            if operation.op.f == Function::Write && operation.op.value.is_nil() {
+                feed.has_deletions = true;
+                continue;
+            }
             if operation.op.f == Function::Write {
                 let committed = if is_ok { completed(operation) } else { NEVER };
                 let change = Change { write: index, invoked: operation.invoked.index, committed, revision: None };
@@ -95,7 +108,14 @@ impl<'a> Feed<'a> {
                     return Err((index, "only some events have a revision"));
                 }
             }
-            polls.entry(poll.subscriber).or_default().push((index, poll, batch));
+            if poll.is_replay {
+                let events = batch.iter().flat_map(|batch| &batch.events);
+                let events = events.map(|&event| Delivery { event, poll: index }).collect();
+                let segment = Segment { from: poll.from, since: NEVER, deliveries: Vec::new(), events };
+                feed.replays.push((poll.subscriber, segment));
+            } else {
+                polls.entry(poll.subscriber).or_default().push((index, poll, batch));
+            }
         }
         if polls.is_empty() {
             return Err((indices[0], "no subscriber watches the key"));
@@ -114,7 +134,7 @@ impl<'a> Feed<'a> {
         operations: &[Operation],
         polls: Vec<ParsedPoll<'a>>,
     ) -> Result<Vec<Segment<'a>>, Unsupported> {
-        let segment = |from, since| Segment { from, since, deliveries: Vec::new() };
+        let segment = |from, since| Segment { from, since, deliveries: Vec::new(), events: Vec::new() };
         let mut segments = Vec::new();
         // A feed with revisions replays its past. Any other feed starts when the subscription is confirmed.
         let mut current = self.has_revisions.then(|| segment(START, 0));
@@ -136,7 +156,7 @@ impl<'a> Feed<'a> {
                 segments.extend(current.take());
             }
             let open = current.get_or_insert_with(|| segment(poll.from, completed(operation)));
-            // An event without a value, such as a deletion, only advances the position.
+            open.events.extend(batch.events.iter().map(|&event| Delivery { event, poll: index }));
             for &event in batch.events.iter().filter(|event| !event.value.is_nil()) {
                 open.deliveries.push(Delivery { event, poll: index });
                 if let Some(change) = self.changes.get_mut(event.value) {

@@ -7,6 +7,7 @@ mod feed;
 mod findings;
 mod loss;
 mod order;
+mod revisions;
 
 use duress_checker_api::unclear::{Property, check_supported};
 use duress_checker_api::{
@@ -63,6 +64,7 @@ fn search(run: &Run<'_>, feeds: &[Feed<'_>], deadline: Deadline) -> Option<Findi
     let mut findings = Findings::default();
     for feed in feeds {
         order::check_revisions(feed, &mut findings);
+        revisions::check(feed, &mut findings);
         for &subscriber in feed.subscriptions.keys() {
             in_time()?;
             order::check_subscriber(&run.operations, feed, subscriber, &mut findings);

@@ -43,6 +43,7 @@ pub(crate) fn scripted(kind: Kind) -> &'static str {
         Kind::BitFlip => "bit-flip: n3",
         Kind::ReadError => "read-error: n1",
         Kind::WriteError => "write-error: n2",
+        Kind::Stall => "stall: n3",
         // The target does not tolerate Byzantine nodes, so the share is too small to take effect.
         Kind::Byzantine => "byzantine: {who: n2, share: 0.01%}",
         Kind::Adversary => "adversary: {who: n1, by: 5ms}",

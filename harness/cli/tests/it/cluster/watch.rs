@@ -2,7 +2,7 @@
 
 use duress_testkit::requires;
 
-use crate::support::real;
+use crate::support::{Workspace, real, simulated, stored_history};
 
 #[requires("userns", "etcd", "etcdctl", "python3")]
 #[test]
@@ -27,4 +27,37 @@ fn etcd_watches_continue_after_a_reset_and_a_deletion() {
 fn redis_subscribers_lose_messages_only_when_they_reconnect() {
     real("examples/systems/redis-pubsub.yaml --duration 1s --faults none").valid("watch");
     real("examples/systems/redis-pubsub.yaml --seed 1").invalid("watch");
+}
+
+/// Debian's etcd has <https://github.com/etcd-io/etcd/issues/18089>, which needs all three operations.
+#[requires("userns", "etcd")]
+#[test]
+fn etcd_drops_a_deletion_at_the_compacted_revision() {
+    let scenario = |others: &str| {
+        let workload = format!("{{kind: watch, rate: 100, ops: 400, concurrency: 4, replays: 25, {others}}}");
+        simulated("examples/systems/etcd-watch.yaml --nodes 1 --faults none --set target.quorum=1")
+            .set(&format!("workload={workload}"))
+    };
+    scenario("deletes: 25, slow_subscriber: 300ms").valid("watch");
+    scenario("compactions: 25").valid("watch");
+    scenario("deletes: 25, compactions: 25").invalid("watch").prints("never received a deletion");
+}
+
+#[requires("userns", "etcd")]
+#[test]
+fn registers_can_be_deleted_and_have_values_of_many_sizes() {
+    let workspace = Workspace::with_examples();
+    let run = "run examples/systems/etcd-watch.yaml --backend sim --nodes 1 --faults none --seed 1 --no-report \
+               --set target.quorum=1 --set target.client.max_value_size=4000 \
+               --workload register --set workload.ops=200 --set workload.deletes=30 --set workload.value_size=32";
+    workspace.json(run, 0);
+    let history = stored_history(&workspace.latest("etcd-watch"));
+    let is_deletion =
+        |event: &&serde_json::Value| event["outcome"] == "ok" && event["f"] == "write" && event["value"].is_null();
+    assert!(history.iter().filter(is_deletion).count() > 10);
+
+    // This request succeeds too, but deletes nothing.
+    let scenario = workspace.read("examples/systems/etcd-watch.yaml").replace("kv/deleterange", "kv/range");
+    workspace.write("examples/systems/etcd-watch.yaml", &scenario);
+    assert!(workspace.text(run, 255).contains("a read after an acknowledged delete returned 71"));
 }

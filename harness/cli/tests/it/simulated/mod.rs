@@ -1,5 +1,6 @@
 //! Unmodified programs in the simulator.
 
+mod aiming;
 mod conformance;
 mod coverage;
 mod crashes;

@@ -59,6 +59,19 @@ impl duress_deploy_api::Process for LocalProcess {
         LocalProcess::watch(self, duration)
     }
 
+    fn stall_thread(&self, choice: u64) -> Result<(), Error> {
+        Ok(LocalProcess::stall_thread(self, choice)?)
+    }
+
+    fn release_threads(&self) -> Result<(), Error> {
+        LocalProcess::release_threads(self);
+        Ok(())
+    }
+
+    fn stalled_threads(&self) -> usize {
+        LocalProcess::stalled_threads(self)
+    }
+
     fn used(&self, resource: Resource) -> Result<u64, Error> {
         Ok(LocalProcess::used(self, resource)?)
     }

@@ -1,5 +1,6 @@
 //! Running processes on hosts: pausing, killing and measuring them.
 
+mod stall;
 mod throttle;
 
 use std::collections::BTreeMap;
@@ -18,6 +19,7 @@ use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 use parking_lot::Mutex;
 
+use self::stall::Stall;
 use self::throttle::Throttler;
 use super::hosts::HostNamespace;
 use super::limits;
@@ -39,6 +41,7 @@ pub struct LocalProcess {
     control: Mutex<Option<UnixStream>>,
     state: Mutex<ChildState>,
     throttler: Mutex<Option<Throttler>>,
+    stalls: Mutex<Vec<Stall>>,
     /// The host's clock, if its supervisor traces this process.
     clock: Option<Arc<HostClock>>,
 }
@@ -91,6 +94,7 @@ impl LocalProcess {
             control: Mutex::new(control),
             state: Mutex::new(ChildState { child, limits_before: BTreeMap::new(), ended: None }),
             throttler: Mutex::default(),
+            stalls: Mutex::default(),
             clock,
         })
     }
@@ -201,7 +205,10 @@ impl LocalProcess {
         // Hold the lock so that the throttling thread cannot interfere before the state is confirmed.
         let mut paused = self.target.paused.lock();
         *paused = pause;
+        // A stalled thread is traced whenever no stop signal holds it.
+        self.trace_stalled_threads(true);
         self.target.signal(signal)?;
+        self.trace_stalled_threads(!pause);
         self.wait_for_state(wanted)
     }
 

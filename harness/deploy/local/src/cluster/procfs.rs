@@ -45,6 +45,12 @@ pub(super) fn state(pid: u32, clock: Option<&HostClock>) -> io::Result<ProcessSt
     Ok(seen)
 }
 
+/// The letter by which /proc describes a thread. `None` if the thread has ended.
+pub(super) fn thread_state(tid: u32) -> Option<u8> {
+    let letter = fs::read(format!("/proc/{tid}/task/{tid}/stat")).and_then(|stat| state_letter(&stat)).ok()?;
+    (!matches!(letter, b'Z' | b'X' | b'x')).then_some(letter)
+}
+
 fn is_missing(e: &io::Error) -> bool {
     e.kind() == io::ErrorKind::NotFound || e.raw_os_error() == Some(libc::ESRCH)
 }

@@ -9,6 +9,8 @@ use duress_core::history::fault_details::StackFrame;
 use duress_deploy_api::Exit;
 use duress_supervisor::{Context, Errno, Pid, Subsystem, Tid, control};
 
+pub(crate) use self::unwind::entries_of;
+
 const NAME: &str = "backtraces";
 /// The signals by which a thread reports its own failure.
 const CRASHES: [i32; 6] = [libc::SIGABRT, libc::SIGBUS, libc::SIGFPE, libc::SIGILL, libc::SIGSEGV, libc::SIGTRAP];

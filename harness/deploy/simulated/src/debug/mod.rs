@@ -8,14 +8,16 @@ mod timeline;
 mod trace;
 
 use std::cell::RefCell;
-use std::os::unix::ffi::OsStrExt;
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::{fs, io};
 
+use duress_deploy_api::traps::DiskCall;
 use duress_kernel::{AccessKind, FileName, Inode};
 use duress_logs::Line;
 use duress_program_sim_api::{CoreDump, RAW_TRACE_FILE, SimulationOptions, TIMELINE_FILE, TraceMask};
+use duress_subsystems::disk::{CHANGING_CALLS, disk_change};
 use duress_subsystems::network::Network;
 use duress_supervisor::{Access, Call, Context, Errno, Host, Nanos, Outcome, Pid, Rule, Subsystem, Tid, control};
 
@@ -47,6 +49,8 @@ pub(crate) struct Debugger {
     timeline: Rc<RefCell<Timeline>>,
     /// The time and the log of a write that has passed the subsystems, and whose lines have not been read.
     pending_write: Option<(Nanos, Inode)>,
+    /// The name of each file that has been written to, by its device and inode.
+    names: BTreeMap<(u64, u64), FileName>,
     halted: bool,
     cores: CoreDumps,
     pub(crate) shared_origin: Origin,
@@ -78,6 +82,7 @@ impl Debugger {
             trace,
             timeline,
             pending_write: None,
+            names: BTreeMap::new(),
             halted: false,
             cores: cores.clone(),
             shared_origin: Origin::default(),
@@ -115,9 +120,9 @@ impl Debugger {
         }
     }
 
-    fn record_sync(&self, time: Nanos, host: Host, file: &FileName) {
+    fn record_disk_call(&self, time: Nanos, host: Host, call: DiskCall, file: &FileName) {
         if let Some(host) = (host as usize).checked_sub(1).and_then(|index| self.hosts.get(index)) {
-            self.timeline.borrow_mut().sync(time, host, file);
+            self.timeline.borrow_mut().disk_call(time, host, call, file);
         }
     }
 
@@ -160,10 +165,8 @@ impl Subsystem for Debugger {
         NAME
     }
 
-    /// The disk subsystem stops these calls in every run.
     fn rules(&self) -> Vec<Rule> {
-        let calls = [libc::SYS_write, libc::SYS_writev, libc::SYS_fsync, libc::SYS_fdatasync];
-        calls.into_iter().filter(|_| self.options.timeline || self.options.trace).map(Rule::Stop).collect()
+        CHANGING_CALLS.into_iter().filter(|_| self.options.timeline || self.options.trace).map(Rule::Stop).collect()
     }
 
     fn start(&mut self, cx: &mut Context) {
@@ -174,8 +177,19 @@ impl Subsystem for Debugger {
         self.read_pending_write(cx);
         for &Access { time, host, inode, kind, .. } in accesses {
             match kind {
-                AccessKind::Write(length) => self.read_logs(cx, time, Some((inode, length))),
-                AccessKind::Sync(file) => self.record_sync(time, host, &file),
+                AccessKind::Write(length) if self.logs.contains(inode) => {
+                    self.read_logs(cx, time, Some((inode, length)));
+                }
+                AccessKind::Write(_) => {
+                    let name = self.names.get(&(inode.device, inode.number));
+                    name.into_iter().for_each(|name| self.record_disk_call(time, host, DiskCall::Write, name));
+                }
+                AccessKind::Name(file) => _ = self.names.insert((inode.device, inode.number), file),
+                AccessKind::Sync(file) => {
+                    // The file may have been renamed.
+                    self.names.insert((inode.device, inode.number), file);
+                    self.record_disk_call(time, host, DiskCall::Sync, &file);
+                }
                 AccessKind::Read(_) => {}
             }
         }
@@ -187,9 +201,10 @@ impl Subsystem for Debugger {
         if matches!(call.number, libc::SYS_write | libc::SYS_writev) {
             let inode = cx.lookup(call.tid, fd).and_then(|file| cx.identity(file)).map(|file| file.inode());
             self.pending_write = inode.filter(|inode| self.logs.contains(*inode)).map(|inode| (call.started, inode));
-        } else if call.woken.is_none() {
-            let path = fs::read_link(format!("/proc/{}/fd/{fd}", call.tid)).unwrap_or_default();
-            self.record_sync(call.started, call.host, &FileName::of(path.as_os_str().as_bytes()));
+        }
+        let is_change = self.options.timeline && self.pending_write.is_none() && call.pid != cx.controller();
+        if let Some((kind, file)) = is_change.then(|| disk_change(cx, call)).flatten() {
+            self.record_disk_call(call.started, call.host, kind, &file);
         }
         Ok(Outcome::Next)
     }

@@ -1,10 +1,11 @@
-//! Collects the log lines, syncs and messages of a run with their times.
+//! Collects the log lines, disk operations and messages of a run with their times.
 
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, BufWriter, Write};
 use std::path::Path;
 
+use duress_deploy_api::traps::DiskCall;
 use duress_kernel::FileName;
 use duress_logs::{Line, TraceTracker};
 use duress_program_sim_api::{TimelineEntry, TimelineEvent};
@@ -41,8 +42,17 @@ impl Timeline {
         self.push(time, source.split('/').next().unwrap_or(source), TimelineEvent::Log(text.into()));
     }
 
-    pub(super) fn sync(&mut self, time: Nanos, host: &str, file: &FileName) {
-        self.push(time, host, TimelineEvent::Sync(String::from_utf8_lossy(file.as_bytes()).into()));
+    pub(super) fn disk_call(&mut self, time: Nanos, host: &str, call: DiskCall, file: &FileName) {
+        let event = match call {
+            DiskCall::Write => TimelineEvent::Write,
+            DiskCall::Sync => TimelineEvent::Sync,
+            DiskCall::Rename => TimelineEvent::Rename,
+        };
+        let event = event(String::from_utf8_lossy(file.as_bytes()).into());
+        // A file is often written in many small pieces.
+        if call != DiskCall::Write || self.entries.last().is_none_or(|last| last.host != host || last.event != event) {
+            self.push(time, host, event);
+        }
     }
 
     pub(super) fn packet(&mut self, Packet { time, from, to, kind, dropped, payload, .. }: &Packet) {

@@ -86,6 +86,8 @@ pub struct Sandbox {
     environment: Vec<(OsString, OsString)>,
     /// The user's mask, which applies to the results.
     umask: Mode,
+    /// The number of CPUs that each host reports.
+    pub(crate) cpus: u32,
     /// The directory of the hunt's coverage, to which the simulation may have no path.
     pub(crate) coverage: Option<File>,
     /// The real run directory, if it is to get a socket for gdb.
@@ -109,7 +111,7 @@ impl Sandbox {
         files::stage(&scenario)?;
         root::finish()?;
         let environment = environment.into_iter().map(|(name, value)| (name.into(), value.into())).collect();
-        Ok(Sandbox { scenario, environment, umask, coverage: None, real_directory: None, progress: None })
+        Ok(Sandbox { scenario, environment, umask, cpus: 1, coverage: None, real_directory: None, progress: None })
     }
 
     /// The environment variables of the first program.
@@ -136,7 +138,7 @@ impl Sandbox {
         unshare(CloneFlags::CLONE_NEWPID)?;
         // SAFETY: `create` has checked that this process has one thread, so the child's memory is consistent.
         let ForkResult::Parent { child } = (unsafe { fork() })? else {
-            std::process::exit(become_supervisor(output, supervise).unwrap_or_else(|error| {
+            std::process::exit(become_supervisor(output, self.cpus, supervise).unwrap_or_else(|error| {
                 eprintln!("duress: the supervisor failed: {error}");
                 INFRASTRUCTURE
             }))
@@ -179,9 +181,13 @@ impl Sandbox {
     }
 }
 
-fn become_supervisor(output: File, supervise: impl FnOnce() -> io::Result<(i32, SimulationRecord)>) -> io::Result<i32> {
+fn become_supervisor(
+    output: File,
+    cpus: u32,
+    supervise: impl FnOnce() -> io::Result<(i32, SimulationRecord)>,
+) -> io::Result<i32> {
     root::mount_proc()?;
-    kernel::cover()?;
+    kernel::cover(cpus)?;
     root::enter()?;
     nix::unistd::setsid()?;
     dup2_stdin(File::open("/dev/null")?)?;

@@ -125,12 +125,6 @@ impl FaultSource<'_> {
         Drawn { fault, lag: Duration::ZERO, lasts: random.scaled(self.timeout, 0.01, 1.0) }
     }
 
-    /// A partition between these nodes and all others.
-    pub(super) fn separate(&self, minority: &[usize], random: &mut Random) -> Fault {
-        let sides: Vec<bool> = (0..self.nodes.len()).map(|node| minority.contains(&node)).collect();
-        on_links(&self.split(&sides, random), LinkFault::Cut)
-    }
-
     /// The focus alone, with others, all nodes except the focus, or those with unsynced writes.
     fn victims(&self, Aim { cluster, focus, .. }: Aim<'_>, random: &mut Random) -> Selector {
         let syncing = self.nodes.iter().zip(&cluster.nodes).filter(|(_, node)| node.unsynced);

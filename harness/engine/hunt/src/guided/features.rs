@@ -87,7 +87,7 @@ pub enum ProgramFeature {
     LogLine,
     /// Two consecutive kinds of log lines.
     LogSequence,
-    /// A file that a node syncs in some role.
+    /// A file that a node writes, syncs or renames in some role.
     Sync,
     /// The size of a message between two roles.
     Message,

@@ -69,6 +69,7 @@ impl Random {
 
     /// `unit` times a log-uniform factor, in whole milliseconds and at least one.
     pub(crate) fn scaled(&mut self, unit: Duration, low: f64, high: f64) -> Duration {
-        Duration::from_millis((unit.mul_f64(self.next().log_uniform(low, high)).as_millis() as u64).max(1))
+        let factor = self.next().log_uniform(low.max(f64::EPSILON), high.max(f64::EPSILON));
+        Duration::from_millis((unit.mul_f64(factor).as_millis() as u64).max(1))
     }
 }

@@ -24,7 +24,11 @@ fn plugins() -> PluginCatalog<'static> {
 fn good() -> String {
     let scenario = Scenario::parse(SCENARIO, "atc", &[], &plugins()).unwrap();
     let extras = ExtraFaults {
-        kinds: Kind::ALL.iter().map(|(kind, _)| *kind).filter(|kind| *kind != Kind::Damage).collect(),
+        kinds: Kind::ALL
+            .iter()
+            .map(|(kind, _)| *kind)
+            .filter(|kind| ![Kind::Damage, Kind::Stall].contains(kind))
+            .collect(),
         requested: true,
     };
     let cases = (0..).map(|seed| draw(&scenario, &extras, Seed(seed)));

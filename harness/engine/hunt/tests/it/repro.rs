@@ -51,7 +51,11 @@ fn scenarios() -> Vec<Scenario> {
 
 fn every_extra() -> ExtraFaults {
     ExtraFaults {
-        kinds: Kind::ALL.iter().map(|(kind, _)| *kind).filter(|kind| *kind != Kind::Damage).collect(),
+        kinds: Kind::ALL
+            .iter()
+            .map(|(kind, _)| *kind)
+            .filter(|kind| ![Kind::Damage, Kind::Stall].contains(kind))
+            .collect(),
         requested: true,
     }
 }

@@ -9,14 +9,18 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use duress_checker_api::text::without_numbers;
 use duress_checker_api::{Class, Verdict};
+use duress_core::history::Outcome;
+use duress_fault::Trigger;
 use duress_health::antithesis::Assertions;
 use duress_health::liveness::is_reported;
+use duress_hunt::aiming::Knowledge;
 use duress_hunt::{Anomaly, FailedCheck, Purpose, Undecided};
 use duress_scenario::{Faults, Scenario};
 
 use super::blocks::BlockDirectory;
 use super::features::RunFeatures;
 use super::outcome::{RunOutcome, failed_checks, has_verified_fault};
+use super::pin::schedule;
 use super::trials::{IsOverdue, Runner};
 use super::{assumptions, liveness};
 use crate::program_sim::{SimulationOptions, SimulationRecord};
@@ -42,10 +46,15 @@ pub(super) struct ClusterRunner<'a> {
     has_worked: AtomicBool,
     /// An error in the scenario that only a running cluster reveals, such as a failed self-test of the client.
     pub(super) misconfigured: Mutex<Option<Failure>>,
+    /// Whether faults are aimed at events.
+    is_aiming: bool,
+    pub(super) knowledge: Mutex<Knowledge>,
+    /// Whether an operation has succeeded in any run.
+    has_served: AtomicBool,
 }
 
 impl<'a> ClusterRunner<'a> {
-    pub(super) fn new(engine: &'a Engine, batch: Batch<'a>, hunt: &RunDir) -> Self {
+    pub(super) fn new(engine: &'a Engine, batch: Batch<'a>, hunt: &RunDir, is_aiming: bool) -> Self {
         ClusterRunner {
             engine,
             blocks: batch.is_simulated().then(|| BlockDirectory::open(hunt.path())).flatten(),
@@ -55,6 +64,9 @@ impl<'a> ClusterRunner<'a> {
             seen: Mutex::default(),
             has_worked: false.into(),
             misconfigured: Mutex::default(),
+            is_aiming,
+            knowledge: Mutex::default(),
+            has_served: false.into(),
         }
     }
 
@@ -116,8 +128,13 @@ impl<'a> ClusterRunner<'a> {
         let checked = run.outcome.as_ref().ok().filter(|_| purpose == Purpose::Search);
         let blocks = run.simulation.as_ref().and_then(|record| record.blocks.as_ref());
         let bursts = blocks.map_or(&[][..], |blocks| &blocks.bursts);
-        let features =
-            checked.map(|checked| RunFeatures::new(scenario, checked.events(), bursts, run.directory.as_ref()));
+        let features = checked.map(|checked| {
+            let (mut features, course) = RunFeatures::new(scenario, checked.events(), bursts, run.directory.as_ref());
+            if self.is_aiming {
+                features.aimed = lock(&self.knowledge).learn(&schedule(scenario), scenario.time, &course);
+            }
+            features
+        });
         let assertions =
             checked.and(run.directory.as_ref()).and_then(|run| node_logs::assertions(run, scenario.limits.check_time));
         // A run whose only violation is a loop has a valid verdict, but its files are needed.
@@ -128,6 +145,7 @@ impl<'a> ClusterRunner<'a> {
                 let mut outcome = RunOutcome::new(&checked.decision, checked.events());
                 outcome.undecided.take_if(|_| !failed.is_empty());
                 outcome.failed = failed;
+                self.has_served.fetch_or(outcome.operations[0] > 0, Ordering::SeqCst);
                 outcome.is_unconfirmed = run.confirmation == Confirmation::Missing;
                 outcome.is_undisturbed = self.batch.is_varied(scenario) && !has_verified_fault(checked.events());
                 outcome
@@ -167,9 +185,11 @@ impl<'a> ClusterRunner<'a> {
             calm.limits.heal = None;
             self.batch.launch(&calm, RunDir::HUNT_RUNS, None, &|| false)
         };
-        if let Some(outage) =
-            may_stall.then(|| liveness::examine(run, &history, scenario.limits.recovery, &control)).flatten()
-        {
+        // A target that has never served may only be misconfigured.
+        let has_served = history.operations.iter().any(|operation| operation.outcome == Outcome::Ok)
+            || (self.has_served.load(Ordering::SeqCst) && has_startup_fault(scenario));
+        let examine = || liveness::examine(run, &history, scenario.limits.recovery, &control);
+        if let Some(outage) = (may_stall && has_served).then(examine).flatten() {
             failed = failed_checks(&checked.decision.clone().with(outage));
         }
         for check in &mut failed {
@@ -222,4 +242,9 @@ impl Runner for ClusterRunner<'_> {
 /// Whether a run had native code with coverage breakpoints.
 pub(super) fn has_breakpoints(run: &BatchRun) -> bool {
     run.simulation.as_ref().and_then(|record| record.blocks.as_ref()).is_some_and(|blocks| blocks.known > 0)
+}
+
+/// Whether a fault can strike before any client has sent an operation.
+fn has_startup_fault(scenario: &Scenario) -> bool {
+    schedule(scenario).iter().any(|timed| matches!(timed.when, Some(Trigger::Logs { .. } | Trigger::Program { .. })))
 }

@@ -9,6 +9,7 @@ use duress_checker_api::Class;
 use duress_core::seed::Seed;
 use duress_deploy_api::Backend;
 use duress_fault::Kind;
+use duress_hunt::aiming::Tuning;
 use duress_hunt::guided::{CaseFormat, Checkpoint, Recipe};
 use duress_hunt::{
     Capabilities, Control, Divergence, Example, Executor, FindingRecord, Origin, ProcessCounts, Purpose, RunResult,
@@ -21,10 +22,9 @@ use super::experience::{Experience, default_run_limit};
 use super::journal::{Journal, TrialKey};
 use super::outcome::RunOutcome;
 use super::pin::schedule;
-use super::splice::{self, Hindsight};
 use super::swarm::Swarm;
 use super::trials::Trials;
-use super::{determinism, economy, nearby, settings};
+use super::{determinism, economy, nearby, settings, splice};
 use crate::hunt::executor::{HuntExecutor, Investigation};
 use crate::hunt::{HuntRequest, Notify};
 use crate::real::pool::lock;
@@ -32,6 +32,8 @@ use crate::real::{self, Batch, Keep};
 use crate::{Engine, Failure, Interrupt, RunDir, SIM, scenario};
 
 const JOURNAL: &str = "runs.jsonl";
+/// The variable by which benchmarks change the [`Tuning`].
+const TUNING: &str = "DURESS_TUNING";
 
 pub(in crate::hunt) struct ProgramExecutor<'a> {
     pub(super) engine: &'a Engine,
@@ -62,7 +64,9 @@ impl<'a> ProgramExecutor<'a> {
         let backend = real::backend(engine, backend)?;
         let also = request.options.also.as_deref();
         let swarm = Swarm::new(scenario, also.unwrap_or_default(), &engine.definitions())?;
-        let swarm = if backend.name() == SIM { swarm.simulated(also) } else { swarm };
+        let tuning = Tuning::parse(&std::env::var(TUNING).unwrap_or_default());
+        let tuning = tuning.map_err(|problem| Failure::Usage(format!("{TUNING}: {problem}")))?;
+        let swarm = if backend.name() == SIM { swarm.simulated(also, tuning) } else { swarm };
         let jobs = real::max_jobs(backend, scenario, request.options.jobs)?;
         let (journal, has_diverged, experience) = Default::default();
         Ok(ProgramExecutor {
@@ -120,19 +124,26 @@ impl<'a> ProgramExecutor<'a> {
         runs
     }
 
-    /// A new case that suits the target's failover time. A plan has safeguards that its script would lack, so it runs only
+    /// A new case that suits the target's failover time and events. A plan has safeguards that its script would lack, so it runs only
     /// as the case of a seed.
     fn informed(&self, seed: Seed) -> Option<Recipe> {
-        let failover = lock(&self.experience).failover(seed)?;
-        let scenario = self.swarm.draw_for(seed.0, Some(failover), &self.engine.definitions());
+        let (failover, knowledge) = (lock(&self.experience).failover(seed), &self.opened().1.knowledge);
+        let scenario = self.swarm.draw_for(seed.0, (failover, &mut lock(knowledge)), &self.engine.definitions());
         matches!(scenario.faults, Faults::Scripted(_)).then(|| Recipe::new(seed.0, scenario.time, schedule(&scenario)))
     }
 
     fn branch(&self, checkpoint: &Checkpoint, seed: Seed) -> Option<Recipe> {
         let (family, at) = (checkpoint.recipe.seed(), checkpoint.moment.at);
-        let landmark = lock(&self.journal).searched(family).find_map(|outcome| outcome.features.landmark(at));
-        let hindsight = Hindsight { landmark, failover: lock(&self.experience).failover(seed) };
-        splice::branch(&self.swarm, checkpoint, seed.0, hindsight, &self.engine.definitions())
+        let parent = self.scenario(&Origin::Derived(checkpoint.recipe.clone()));
+        let point = {
+            // The runs of a seed and of its scenario as written are not the runs of their recipes.
+            let journal = lock(&self.journal);
+            let own = journal.outcomes.get(&TrialKey::new(Purpose::Search, &parent, 0));
+            own.into_iter().chain(journal.searched(family)).find_map(|outcome| outcome.features.branch_point(at))
+        };
+        let (failover, knowledge) = (lock(&self.experience).failover(seed), &self.opened().1.knowledge);
+        let hindsight = (failover, &mut *lock(knowledge));
+        splice::branch(&self.swarm, (checkpoint, point), seed.0, hindsight, &self.engine.definitions())
     }
 
     /// The limit on a run for which there is no other.
@@ -172,6 +183,8 @@ impl<'a> ProgramExecutor<'a> {
                     lock(&self.experience).add_run(began.elapsed());
                 }
                 let mut run = outcome.result(origin.clone(), Some(&scenario));
+                // The first to see an event may have been a run that the totals leave out.
+                run.measured.aimed = lock(&self.opened().1.knowledge).coverage().clone();
                 if self.request.nearby.as_ref().is_some_and(|anomaly| nearby::recurs(anomaly, &mut run)) {
                     control.end_search();
                 }
@@ -288,7 +301,8 @@ impl HuntExecutor for ProgramExecutor<'_> {
         let batch = Batch::new(self.engine, self.backend, directory.path(), self.request.options.jobs, Keep::Failures);
         let invents_faults = self.swarm.is_simulated && self.can_guide() && !self.swarm.has_requested_faults;
         let batch = batch.varying(invents_faults.then(|| self.swarm.written.faults.clone()));
-        self.opened = Some((directory.clone(), ClusterRunner::new(self.engine, batch, directory)));
+        self.opened =
+            Some((directory.clone(), ClusterRunner::new(self.engine, batch, directory, self.swarm.writer.is_some())));
         Ok(self.recorded())
     }
 

@@ -6,17 +6,18 @@ use std::time::Duration;
 
 use duress_core::history::{Event, EventKind, FaultEvent, Host, NodeReport, Phase, Stage};
 use duress_core::seed::Seed;
-use duress_hunt::guided::{Feature, Landmark, Moment, ProgramFeature};
+use duress_fault::{DiskCall, TriggerRole};
+use duress_hunt::aiming::{Course, EventClass, EventCoverage, Landmark, Span};
+use duress_hunt::guided::{Feature, Moment, ProgramFeature};
 use duress_scenario::Scenario;
 use serde::{Deserialize, Serialize};
 
+use super::landmarks::FaultTimes;
 use crate::program_sim::{BlockBurst, TIMELINE_FILE, TimelineEntry, TimelineEvent};
 use crate::{RunDir, files, node_logs};
 
 /// The maximum number of features of each kind in one run.
 const MAX_FEATURES: usize = 150;
-/// The number of words that identify the kind of a log line.
-const SHAPE_WORDS: usize = 12;
 
 /// The coverage of one run.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
@@ -27,6 +28,14 @@ pub(super) struct RunFeatures {
     pub(super) marks: BTreeSet<String>,
     /// The times from a fault on the leader to the election of another, in milliseconds.
     pub(super) failovers: Vec<u32>,
+    /// The events that no earlier run had, and those at which faults struck.
+    #[serde(skip_serializing_if = "EventCoverage::is_empty")]
+    pub(super) aimed: EventCoverage,
+    /// The times of the faults.
+    spans: BTreeMap<u64, Span>,
+    /// The class of the event behind each sighting. Without it, a branch aims at the time alone.
+    #[serde(skip)]
+    classes: Vec<Option<EventClass>>,
 }
 
 /// The first occurrence of a feature in the main phase: its kind and hash, the time in microseconds, the node, and the
@@ -35,16 +44,18 @@ pub(super) struct RunFeatures {
 struct Sighting(ProgramFeature, u32, Option<u64>, usize, Option<(usize, u16)>);
 
 impl RunFeatures {
+    /// The features of a run, and all events at which faults can be aimed.
     pub(super) fn new(
         scenario: &Scenario,
         events: &[Event],
         bursts: &[BlockBurst],
         directory: Option<&RunDir>,
-    ) -> RunFeatures {
+    ) -> (RunFeatures, Course) {
         let path = directory.map(|directory| directory.path().join(TIMELINE_FILE));
         let timeline: Option<Vec<TimelineEntry>> = path.as_ref().and_then(|path| files::read_json(path));
         path.map(std::fs::remove_file);
-        let mut reader = Reader { nodes: scenario.node_names(), ..Reader::default() };
+        let leads = scenario.target.has_leader();
+        let mut reader = Reader { nodes: scenario.node_names(), leads, ..Reader::default() };
         let (mut entries, mut bursts) = (timeline.iter().flatten().peekable(), bursts.iter().peekable());
         for event in events {
             while let Some(entry) = entries.next_if(|entry| entry.at_ns < event.time.0) {
@@ -67,10 +78,11 @@ impl RunFeatures {
                 }
             }
             if timeline.is_none() {
-                reader.add(ProgramFeature::LogLine, &shape(record.first().headline()), None, (0, None));
+                reader.add(ProgramFeature::LogLine, &EventClass::shape(record.first().headline()), None, (0, None));
             }
         }
-        reader.features
+        let FaultTimes { spans, hits, .. } = FaultTimes::new(events);
+        (RunFeatures { spans: spans.clone(), ..reader.features }, Course { spans, hits, ..reader.course })
     }
 
     /// Adds a situation that the program says it has reached, at an unknown time.
@@ -87,25 +99,27 @@ impl RunFeatures {
         self.sightings.iter().map(moment).collect()
     }
 
-    /// The event behind a feature at this time.
-    pub(super) fn landmark(&self, at: Duration) -> Option<Landmark> {
-        let found = self.sightings.iter().find(|sighting| sighting.2.map(Duration::from_micros) == Some(at));
-        found.map(|&Sighting(.., node, receiver)| Landmark { at, node, receiver })
+    /// The event behind a feature at this time, and the times of the faults.
+    pub(super) fn branch_point(&self, at: Duration) -> Option<(Landmark, BTreeMap<u64, Span>)> {
+        let index = self.sightings.iter().position(|sighting| sighting.2.map(Duration::from_micros) == Some(at))?;
+        let (Sighting(.., sender, receiver), class) =
+            (self.sightings[index], self.classes.get(index).cloned().flatten());
+        Some((Landmark { at, node: receiver.map_or(sender, |(node, _)| node), class }, self.spans.clone()))
     }
-}
-
-/// The first words of a text that have no digits, which leaves out times, counts, addresses and identifiers.
-fn shape(text: &str) -> String {
-    let words = text.split(|c: char| !c.is_alphanumeric());
-    let words = words.filter(|word| !word.is_empty() && !word.contains(|c: char| c.is_ascii_digit()));
-    words.take(SHAPE_WORDS).collect::<Vec<_>>().join(" ")
 }
 
 /// Follows a run in the order of time.
 #[derive(Default)]
 struct Reader<'a> {
     nodes: Vec<Host>,
+    /// Whether the target has a leader.
+    leads: bool,
     features: RunFeatures,
+    course: Course,
+    /// The class of the current event.
+    class: Option<EventClass>,
+    /// Whether the main phase is over.
+    has_ended: bool,
     seen: BTreeMap<ProgramFeature, BTreeSet<u32>>,
     /// The start of the main phase, while it lasts.
     began: Option<u64>,
@@ -134,12 +148,31 @@ impl<'a> Reader<'a> {
         let at = time.zip(self.began).map(|(time, began)| time.saturating_sub(began) / 1_000);
         if at.is_some() == time.is_some() && seen.len() < MAX_FEATURES && seen.insert(hash) {
             self.features.sightings.push(Sighting(kind, hash, at, site.0, site.1));
+            self.features.classes.push(self.class.clone().filter(|_| kind != ProgramFeature::Code));
+        }
+    }
+
+    /// Notes the classes of the current event.
+    fn classify(&mut self, time: u64, classes: impl IntoIterator<Item = EventClass>) {
+        self.class = None;
+        for class in classes.into_iter().filter(|_| !self.has_ended) {
+            match self.began {
+                Some(began) => {
+                    self.course.events.push((Duration::from_nanos(time.saturating_sub(began)), class.clone()))
+                }
+                None => self.course.startup.push(class.clone()),
+            }
+            self.class.get_or_insert(class);
         }
     }
 
     fn event(&mut self, Event { time, kind }: &'a Event) {
+        self.class = None;
         let host = match kind {
-            EventKind::Phase { phase } => return self.began = (*phase == Phase::Main).then_some(time.0),
+            EventKind::Phase { phase } => {
+                self.has_ended |= self.began.is_some();
+                return self.began = (*phase == Phase::Main).then_some(time.0);
+            }
             EventKind::Observation(report) if report.role.is_some() => {
                 let Some(node) = self.node(&report.node) else { return };
                 let is_same =
@@ -147,6 +180,14 @@ impl<'a> Reader<'a> {
                 if self.roles.get(&node).is_some_and(is_same) {
                     return;
                 }
+                let role = if report.leads {
+                    Some(TriggerRole::Primary)
+                } else {
+                    report.role.as_deref().and_then(TriggerRole::named)
+                };
+                let is_change = report.leads || self.role(node) != report.role.as_deref().unwrap_or_default();
+                let role = role.filter(|role| is_change && role.fits(self.leads) && self.began.is_some());
+                self.classify(time.0, role.map(EventClass::Role));
                 self.roles.insert(node, (report, time.0));
                 if report.leads {
                     let failover = self.deposing.take().map(|(_, since)| ((time.0 - since) / 1_000_000) as u32);
@@ -190,6 +231,16 @@ impl<'a> Reader<'a> {
     }
 
     fn entry(&mut self, TimelineEntry { at_ns, host, event }: &TimelineEntry) {
+        let subject = if let TimelineEvent::Message { to, .. } = event { to } else { host };
+        let classes = match event {
+            _ if self.node(subject).is_none() => Vec::new(),
+            TimelineEvent::Log(line) => Vec::from_iter(EventClass::log(line)),
+            TimelineEvent::Write(file) => EventClass::disk(DiskCall::Write, file).into(),
+            TimelineEvent::Sync(file) => EventClass::disk(DiskCall::Sync, file).into(),
+            TimelineEvent::Rename(file) => EventClass::disk(DiskCall::Rename, file).into(),
+            TimelineEvent::Message { ports, bytes, .. } => vec![EventClass::message(*ports, *bytes)],
+        };
+        self.classify(*at_ns, classes);
         let Some(node) = self.node(host) else { return };
         let (time, role) = (Some(*at_ns), self.role(node).to_owned());
         // The first actions in a role differ from the steady state.
@@ -197,13 +248,13 @@ impl<'a> Reader<'a> {
         let age = age.flatten().map(|magnitude| magnitude.min(1));
         match event {
             TimelineEvent::Log(line) => {
-                let line = shape(line);
+                let line = EventClass::shape(line);
                 self.add(ProgramFeature::LogLine, &format!("{role} {line}"), time, (node, None));
                 let previous = self.lines.insert(node, line.clone()).unwrap_or_default();
                 self.add(ProgramFeature::LogSequence, &format!("{previous}\n{line}"), time, (node, None));
             }
-            TimelineEvent::Sync(file) => {
-                self.add(ProgramFeature::Sync, &format!("{role} {age:?} {}", shape(file)), time, (node, None));
+            TimelineEvent::Write(_) | TimelineEvent::Sync(_) | TimelineEvent::Rename(_) => {
+                self.add(ProgramFeature::Sync, &format!("{role} {age:?} {:?}", self.class), time, (node, None));
             }
             TimelineEvent::Message { to, ports, bytes } => {
                 let Some(peer) = self.node(to) else { return };
@@ -214,16 +265,5 @@ impl<'a> Reader<'a> {
                 self.add(ProgramFeature::Message, &text, time, (node, Some((peer, client))));
             }
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn log_lines_that_differ_in_numbers_and_identifiers_have_one_shape() {
-        assert_eq!(shape("12:01 8e9e05c5 resync from 10.0.0.1"), shape("12:07:30 f7ad resync from 10.0.0.22"));
-        assert_ne!(shape("12:01 resync from 10.0.0.1"), shape("12:01 connection lost"));
     }
 }

@@ -5,12 +5,54 @@ use std::time::Duration;
 
 use duress_checker_api::evidence::Violation;
 use duress_checker_api::{Run, text};
-use duress_core::history::{EventKind, Host, Phase, Stage, Time};
+use duress_core::history::{Event, EventKind, Host, Phase, Stage, Time};
 use duress_fault::{Kind, TimedFault};
 use duress_health::log_patterns;
+use duress_hunt::aiming::{Span, opening};
+use duress_scheduler::TRIGGERS_FAULT;
 
 /// A fault that started later than this after its time had to wait for a victim.
 const MAX_LATENESS: Duration = Duration::from_millis(50);
+
+/// When the faults of a run came, and what fired their triggers.
+#[derive(Clone, Debug, Default)]
+pub(super) struct FaultTimes {
+    pub(super) spans: BTreeMap<u64, Span>,
+    /// The node whose event fired each precise trigger. One that timed out has none.
+    pub(super) trigger_nodes: BTreeMap<u64, Host>,
+    /// The faults that hit that node.
+    pub(super) hits: BTreeSet<u64>,
+    /// The hosts of each fault.
+    pub(super) hosts: BTreeMap<u64, Vec<Host>>,
+}
+
+impl FaultTimes {
+    pub(super) fn new(events: &[Event]) -> FaultTimes {
+        let (mut times, mut began) = (FaultTimes::default(), None);
+        for Event { time, kind } in events {
+            // Scenario files have microseconds.
+            let at = Duration::from_micros(began.map_or(0, |began| time.0.saturating_sub(began) / 1_000));
+            match kind {
+                EventKind::Phase { phase: Phase::Main } => began = Some(time.0),
+                EventKind::Phase { .. } if began.is_some() => break,
+                EventKind::Fact(fact) if fact.what == TRIGGERS_FAULT => {
+                    times.trigger_nodes.extend(fact.value.as_u64().map(|number| (number, fact.node.clone())));
+                }
+                EventKind::Fault(fault) if Kind::named(&fault.kind).is_none() => {}
+                EventKind::Fault(fault) if fault.stage == Stage::Start => {
+                    times.spans.entry(fault.fault).or_insert(Span { start: at, end: None });
+                    times.hosts.entry(fault.fault).or_insert_with(|| fault.hosts.clone());
+                    let mut hosts = fault.hosts.iter().chain(fault.links.iter().flat_map(|(from, to)| [from, to]));
+                    let node = times.trigger_nodes.get(&fault.fault);
+                    times.hits.extend(hosts.any(|host| Some(host) == node).then_some(fault.fault));
+                }
+                EventKind::Fault(fault) => _ = times.spans.entry(fault.fault).and_modify(|span| span.end = Some(at)),
+                _ => {}
+            }
+        }
+        times
+    }
+}
 
 /// The course of a run. Times count from the start of the main phase.
 #[derive(Clone, Debug, Default)]
@@ -19,6 +61,7 @@ pub(super) struct Landmarks {
     pub(super) violation: Option<Duration>,
     /// The start of each fault that was injected, by number.
     pub(super) starts: BTreeMap<u64, Duration>,
+    pub(super) faults: FaultTimes,
     /// The times at which a node became the leader.
     pub(super) elections: Vec<Duration>,
     /// The largest number of nodes that had a fault of their own at once. `None` if the run is not on record.
@@ -54,7 +97,7 @@ impl Landmarks {
                 _ => {}
             }
         }
-        Landmarks { max_affected: Some(max_affected), ..landmarks }
+        Landmarks { max_affected: Some(max_affected), faults: FaultTimes::new(run.events), ..landmarks }
     }
 
     /// The time at which a fault started, or should have. `None` if its trigger is not known to have fired.
@@ -64,6 +107,12 @@ impl Landmarks {
             None => actual.filter(|actual| *actual > timed.at + MAX_LATENESS).or(Some(timed.at)),
             Some(_) => actual,
         }
+    }
+
+    /// The time from which a fault affected the run. A trap changes a run as soon as it is set.
+    pub(super) fn onset(&self, timed: &TimedFault) -> Option<Duration> {
+        let window = timed.when.as_ref().filter(|when| when.window().is_some());
+        window.and_then(|when| opening(when, &self.faults.spans)).or_else(|| self.start(timed))
     }
 
     /// The time at which the last of `faults` was healed.

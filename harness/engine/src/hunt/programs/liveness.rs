@@ -5,16 +5,16 @@ use std::time::Duration;
 use duress_checker_api::evidence::Evidence;
 use duress_checker_api::text::{between, without_numbers};
 use duress_checker_api::{Examination, Obligation, Run};
-use duress_core::history::{Host, Outcome, Phase};
+use duress_core::history::{Host, Phase};
 use duress_health::liveness::{self, Diagnosis};
 use duress_health::log_patterns;
 use duress_hunt::Property;
 
 use crate::real::BatchRun;
-use crate::{node_logs, program_sim};
+use crate::{RunDir, node_logs, program_sim};
 
 /// The outage in a simulated run, if it has one. `control` runs the same scenario without faults, and is
-/// called only for a storm or a loop.
+/// called only for a storm, a loop or heavy work.
 pub(super) fn examine(
     run: &BatchRun,
     history: &Run<'_>,
@@ -22,8 +22,6 @@ pub(super) fn examine(
     control: &dyn Fn() -> BatchRun,
 ) -> Option<Examination> {
     let (directory, checked) = (run.directory.as_ref()?, run.outcome.as_ref().ok()?);
-    // A target that never served may only be misconfigured.
-    history.operations.iter().find(|operation| operation.outcome == Outcome::Ok)?;
     let Diagnosis { signature, summary, .. } = if let Some(record) = run.simulation.as_ref()
         && record.aborted.is_some()
     {
@@ -38,8 +36,10 @@ pub(super) fn examine(
             |node: &Host| log_patterns::last_crash(&logs.iter().find(|(name, _)| name == node.as_str())?.1);
         liveness::outage(history, &last_crash)
     } else {
-        let (_, line) = liveness::repeated_error(history)?;
-        liveness::repetition(history).filter(|_| is_calm(control(), Some(line)))?
+        let repetition = liveness::repetition(history).zip(liveness::repeated_error(history));
+        let repetition = repetition.filter(|(_, (_, line))| is_calm(control(), Some(line)));
+        let heavy_work = || liveness::heavy_work(history).filter(|_| works_less(control(), history));
+        repetition.map(|(diagnosis, _)| diagnosis).or_else(heavy_work)?
     };
     Some(Examination::silent(Property::Unavailable.name()).with(Evidence::simulated_outage(signature, summary)))
 }
@@ -53,4 +53,11 @@ fn is_calm(control: BatchRun, line: Option<&str>) -> bool {
     });
     directory.discard();
     control.outcome.is_ok() && control.simulation.is_some_and(|record| record.aborted.is_none()) && !is_logged
+}
+
+/// Whether the idle nodes of a run work far less than the busy node in `history`. Deletes the run.
+fn works_less(control: BatchRun, history: &Run<'_>) -> bool {
+    let works_less = control.outcome.is_ok_and(|checked| liveness::exceeds_idle_work(history, checked.events()));
+    control.directory.inspect(RunDir::discard);
+    works_less
 }

@@ -116,6 +116,7 @@ impl RunOutcome {
         measured.operations = [ok, fail, info];
         measured.simulated = Duration::from_nanos(self.simulation.as_ref().map_or(0, |record| record.virtual_ns));
         measured.blocks = self.blocks().map(|blocks| (blocks.reached, blocks.known));
+        measured.aimed = self.features.aimed.clone();
         measured.marks = self.features.marks.iter().map(|mark| (mark.into(), 1)).collect();
         for (name, is_reached) in &self.assertions {
             measured.marks.entry(name.into()).or_insert((*is_reached).into());

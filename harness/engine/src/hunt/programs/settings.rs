@@ -5,6 +5,7 @@ use duress_core::seed::Seed;
 use duress_scenario::{Override, Target};
 
 const ENVIRONMENT: &str = "environment";
+const CPUS: &str = "cpus";
 /// The share of the runs that keep a setting as written, and of those that take its minimum.
 const WRITTEN_SHARE: f64 = 0.2;
 const MIN_SHARE: f64 = 0.2;
@@ -28,13 +29,30 @@ pub(super) fn draw(target: &Target, seed: Seed) -> Vec<Override> {
                 .to_string(),
             None => decide(2).pick(range.words("values"))?.to_string(),
         };
-        let quoted = serde_json::Value::from(value).to_string();
-        Some(Override::option("target.vary", &format!("target.environment.{name}"), &quoted))
+        let value = if is_option(target, name) { value } else { serde_json::Value::from(value).to_string() };
+        Some(Override::option("target.vary", &path(target, name), &value))
     };
     declared(target).filter_map(draw).collect()
 }
 
-fn value<'a>(target: &'a Target, name: &str) -> Option<&'a str> {
+/// Whether a name stands for the option `cpus`, and not for a variable.
+fn is_option(target: &Target, name: &str) -> bool {
+    name == CPUS && variable(target, name).is_none()
+}
+
+fn path(target: &Target, name: &str) -> String {
+    if is_option(target, name) { format!("target.{name}") } else { format!("target.{ENVIRONMENT}.{name}") }
+}
+
+/// The value of a setting, as YAML.
+fn value(target: &Target, name: &str) -> Option<String> {
+    match is_option(target, name) {
+        true => Some(target.options().maybe_integer(CPUS).unwrap_or(1).to_string()),
+        false => variable(target, name).map(|text| format!("{text:?}")),
+    }
+}
+
+fn variable<'a>(target: &'a Target, name: &str) -> Option<&'a str> {
     target.options().pairs(ENVIRONMENT).iter().find(|(key, _)| key == name).map(|(_, value)| value.as_str())
 }
 
@@ -46,9 +64,8 @@ pub(super) fn changed<'a>(target: &Target, written: &'a Target) -> Vec<&'a str> 
 /// Describes each [changed] variable.
 pub(super) fn describe(target: &Target, written: &Target) -> Vec<String> {
     let describe = |name| {
-        let [drawn, original] =
-            [target, written].map(|one| value(one, name).map_or("none".into(), |text| format!("{text:?}")));
-        format!("target.environment.{name}={drawn} (the scenario has {original})")
+        let [drawn, original] = [target, written].map(|one| value(one, name).unwrap_or_else(|| "none".into()));
+        format!("{}={drawn} (the scenario has {original})", path(written, name))
     };
     changed(target, written).into_iter().map(describe).collect()
 }
@@ -56,7 +73,10 @@ pub(super) fn describe(target: &Target, written: &Target) -> Vec<String> {
 /// A copy of `target` with one variable as `written`.
 pub(super) fn restored(target: &Target, written: &Target, name: &str) -> Option<Target> {
     let (mut options, mut variables) = (target.options().clone(), target.options().pairs(ENVIRONMENT).to_vec());
-    variables.retain_mut(|(key, own)| key != name || value(written, name).map(|text| *own = text.into()).is_some());
+    if is_option(written, name) {
+        options.set(CPUS, written.options().maybe_integer(CPUS).map_or(Value::Nothing, Value::Integer)).ok()?;
+    }
+    variables.retain_mut(|(key, own)| key != name || variable(written, name).map(|text| *own = text.into()).is_some());
     options.set(ENVIRONMENT, Value::Pairs(variables)).ok()?;
     Target::new(target.plugin, options).ok()
 }

@@ -3,54 +3,63 @@
 //! A branch has its parent's seed and earlier faults. The simulator then repeats the parent's run exactly up to the
 //! branch point; real processes only repeat its schedule.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use duress_core::plugin::PluginCatalog;
 use duress_core::seed::Seed;
-use duress_fault::{Fault, Plan, TimedFault};
-use duress_hunt::guided::{Checkpoint, Landmark, Recipe, ScriptWriter};
+use duress_fault::{Plan, TimedFault};
+use duress_hunt::aiming::{Frame, Landmark, Span, needs_disk};
+use duress_hunt::guided::{Checkpoint, Recipe};
 use duress_scenario::{Faults, Scenario};
 
 use super::economy;
 use super::pin::{schedule, whole_millis};
-use super::swarm::{Swarm, in_order, may_overlap, validated};
+use super::swarm::{Hindsight, Swarm, in_order, validated};
 
 /// The range of the time that a simulated branch runs after its branch point, in failovers.
 const CONTINUATION: (f64, f64) = (4.0, 9.0);
 
-/// The knowledge that earlier runs give a branch.
-#[derive(Clone, Copy, Default)]
-pub(super) struct Hindsight {
-    /// The event at the branch point.
-    pub(super) landmark: Option<Landmark>,
-    /// The time that the target takes to replace a leader.
-    pub(super) failover: Option<Duration>,
-}
+/// The event at a branch point, and the times of the faults in that run.
+pub(super) type BranchPoint = (Landmark, BTreeMap<u64, Span>);
 
 /// The faults of an earlier run up to a checkpoint, and then others that `seed` draws. `None` if there is no room for any.
 pub(super) fn branch(
     swarm: &Swarm,
-    checkpoint: &Checkpoint,
+    (checkpoint, point): (&Checkpoint, Option<BranchPoint>),
     seed: u64,
-    hindsight: Hindsight,
+    (failover, knowledge): Hindsight<'_>,
     plugins: &PluginCatalog<'_>,
 ) -> Option<Recipe> {
-    let (Faults::Planned(plan), Checkpoint { recipe: parent, moment }) = (&swarm.base.faults, checkpoint) else {
+    let (Faults::Planned(plan), Checkpoint { recipe: parent, .. }) = (&swarm.base.faults, checkpoint) else {
         return None;
     };
     let mut earlier = parent.schedule().to_vec();
     earlier.sort_by_key(|timed| timed.number);
+    let aimed = swarm.writer.as_ref().zip(point).and_then(|(writer, (landmark, spans))| {
+        let failover = failover.unwrap_or_else(|| economy::guess_failover(plan, Seed(parent.seed())));
+        let continuation = failover.mul_f64(Seed(seed).decide(&[0]).log_uniform(CONTINUATION.0, CONTINUATION.1));
+        let time = whole_millis(landmark.at + continuation).max(economy::min_length(&swarm.base)).min(swarm.base.time);
+        let frame = Frame { seed: Seed(seed), failover, time };
+        Some((time, writer.branch(knowledge, frame, (&earlier, &spans), &landmark)?))
+    });
+    let (time, faults) = aimed.or_else(|| spliced(swarm, plan, (checkpoint, earlier), &swarm.draw(seed, plugins)))?;
+    let branch = validated(&Scenario { faults: in_order(faults), time, ..swarm.base.clone() }, plugins).ok()?;
+    Some(Recipe::new(parent.seed(), time, schedule(&branch)))
+}
+
+/// The length of a branch that continues the `earlier` faults with those of `other`, and all of its faults.
+fn spliced(
+    swarm: &Swarm,
+    plan: &Plan,
+    (Checkpoint { recipe: parent, moment }, earlier): (&Checkpoint, Vec<TimedFault>),
+    other: &Scenario,
+) -> Option<(Duration, Vec<TimedFault>)> {
+    let needs_disk = |timed: &TimedFault| needs_disk(&timed.fault);
+    let has_disk_faults = earlier.iter().any(needs_disk);
     let (mut kept, dropped): (Vec<_>, Vec<_>) =
         earlier.into_iter().partition(|timed| timed.when.is_some() || timed.at <= moment.at);
-    let has_disk_faults = kept.iter().chain(&dropped).any(needs_disk);
-    let writer = swarm.writer.as_ref().filter(|_| kept.iter().all(|timed| may_overlap(timed.fault.kind())));
-    let (time, mut added) = match writer.zip(hindsight.landmark) {
-        Some((writer, landmark)) => {
-            let failover = hindsight.failover.unwrap_or_else(|| economy::guess_failover(plan, Seed(parent.seed())));
-            aimed(writer, &swarm.base, (landmark, failover), has_disk_faults, Seed(seed))
-        }
-        None => planned(plan, &kept, moment.at, &swarm.draw(seed, plugins), swarm.base.time)?,
-    };
+    let (time, mut added) = planned(plan, &kept, moment.at, other, swarm.base.time)?;
     if swarm.is_simulated {
         // Disk faults change the file system from the start, so a branch has some exactly if its parent has.
         added.retain(|timed| has_disk_faults || !needs_disk(timed));
@@ -63,33 +72,11 @@ pub(super) fn branch(
     for timed in &mut kept {
         // A fault that lasted to the end of the parent's run lasts to the end of this one.
         let room = time.saturating_sub(timed.at);
-        timed.lasts = if timed.end() == parent.time() && timed.when.is_none() { room } else { timed.lasts.min(room) };
+        timed.lasts = if timed.end() == parent.time() { room } else { timed.lasts.min(room) };
     }
     kept.retain(|timed| timed.at < time);
     added.sort_by_key(|timed| timed.at);
-    let faults = (!added.is_empty()).then(|| in_order([kept, added].concat()))?;
-    let branch = validated(&Scenario { faults, time, ..swarm.base.clone() }, plugins).ok()?;
-    Some(Recipe::new(parent.seed(), time, schedule(&branch)))
-}
-
-fn needs_disk(timed: &TimedFault) -> bool {
-    match &timed.fault {
-        Fault::Hosts { effect, .. } => effect.needs_disk(),
-        _ => false,
-    }
-}
-
-/// The length of a branch, and faults that are aimed at its landmark.
-fn aimed(
-    writer: &ScriptWriter,
-    base: &Scenario,
-    (landmark, failover): (Landmark, Duration),
-    has_disk_faults: bool,
-    seed: Seed,
-) -> (Duration, Vec<TimedFault>) {
-    let continuation = failover.mul_f64(seed.decide(&[0]).log_uniform(CONTINUATION.0, CONTINUATION.1));
-    let time = whole_millis(landmark.at + continuation).max(economy::min_length(base)).min(base.time);
-    (time, writer.branch(seed, failover, time, landmark, has_disk_faults))
+    (!added.is_empty()).then(|| (time, [kept, added].concat()))
 }
 
 /// The length of a branch, and the faults of `other`, moved behind those that are `kept`. The two parts never overlap, so

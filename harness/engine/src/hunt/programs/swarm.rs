@@ -4,6 +4,7 @@
 //! victims, at its own pace. Real processes keep their duration and load, because a run takes wall-clock time anyway.
 //! Simulated runs are [short and light](super::economy), and most of their faults are [aimed](ScriptWriter).
 
+use std::collections::BTreeMap;
 use std::sync::OnceLock;
 use std::time::Duration;
 
@@ -11,7 +12,7 @@ use duress_core::plugin::PluginCatalog;
 use duress_core::seed::Seed;
 use duress_fault::{Kind, Plan, Schedule, TimedFault, Trigger};
 use duress_hunt::Origin;
-use duress_hunt::guided::ScriptWriter;
+use duress_hunt::aiming::{Frame, Knowledge, ScriptWriter, Tuning};
 use duress_scenario::{Faults, Override, Scenario};
 
 use super::pin::whole_millis;
@@ -20,9 +21,9 @@ use crate::Failure;
 
 /// The range of the factor by which a plan's interval and duration are multiplied.
 const PACE: (f64, f64) = (0.6, 2.5);
-/// The share of simulated runs that follow the plan although their faults could be aimed. It is larger among the runs
-/// with kinds that only a plan can schedule safely.
-const PLANNED_SHARE: (f64, f64) = (0.15, 0.6);
+
+/// The lessons of earlier runs: the time that the target takes to replace a leader, and its events.
+pub(super) type Hindsight<'a> = (Option<Duration>, &'a mut Knowledge);
 
 /// The scenarios that a hunt can draw.
 pub(super) struct Swarm {
@@ -61,21 +62,19 @@ pub(super) fn script(faults: Vec<TimedFault>) -> Faults {
 
 /// A script that numbers its faults in the given order. The number decides a fault's random choices.
 pub(super) fn in_order(faults: Vec<TimedFault>) -> Faults {
-    if faults.is_empty() || faults.iter().any(|timed| matches!(timed.when, Some(Trigger::Faults { .. }))) {
-        return script(faults);
-    }
     // Scenario files have microseconds.
     let truncate = |time: Duration| Duration::new(time.as_secs(), time.subsec_micros() * 1_000);
-    let renumber = |(timed, number): (TimedFault, u64)| TimedFault {
-        when: timed.when,
-        ..TimedFault::new(number, truncate(timed.at), truncate(timed.lasts), timed.fault)
+    let numbers: BTreeMap<u64, u64> = faults.iter().map(|timed| timed.number).zip(1..).collect();
+    let renumber = |(mut timed, number): (TimedFault, u64)| {
+        if let Some(awaited) = timed.when.as_mut().and_then(Trigger::awaited_mut) {
+            *awaited = awaited.iter().filter_map(|number| numbers.get(number).copied()).collect();
+        }
+        TimedFault {
+            when: timed.when,
+            ..TimedFault::new(number, truncate(timed.at), truncate(timed.lasts), timed.fault)
+        }
     };
-    Faults::Scripted(faults.into_iter().zip(1..).map(renumber).collect())
-}
-
-/// Whether a kind of fault preserves data, whichever other faults are active.
-pub(super) fn may_overlap(kind: Kind) -> bool {
-    !kind.is_admin() && !matches!(kind, Kind::BitFlip | Kind::SyncLies | Kind::SyncFails)
+    if faults.is_empty() { Faults::None } else { Faults::Scripted(faults.into_iter().zip(1..).map(renumber).collect()) }
 }
 
 impl Swarm {
@@ -108,9 +107,9 @@ impl Swarm {
     }
 
     /// The swarm of the simulator. `also` is the option as the user gave it.
-    pub(super) fn simulated(self, also: Option<&[String]>) -> Swarm {
+    pub(super) fn simulated(self, also: Option<&[String]>, tuning: Tuning) -> Swarm {
         let may_aim = also.is_none_or(|names| names.iter().any(|name| name != "none")) && !self.has_requested_faults;
-        let writer = ScriptWriter::new(&self.base, also.is_none()).filter(|_| may_aim);
+        let writer = ScriptWriter::new(&self.base, also.is_none(), tuning).filter(|_| may_aim);
         Swarm { is_simulated: true, writer, ..self }
     }
 
@@ -137,14 +136,14 @@ impl Swarm {
 
     /// The scenario of a seed. A variation that is not a valid scenario is replaced by the unchanged one.
     pub(super) fn draw(&self, seed: u64, plugins: &PluginCatalog<'_>) -> Scenario {
-        self.draw_for(seed, None, plugins)
+        self.draw_for(seed, (None, &mut Knowledge::default()), plugins)
     }
 
-    /// Like [`draw`](Self::draw), for a target whose `failover` time may be known.
-    pub(super) fn draw_for(&self, seed: u64, failover: Option<Duration>, plugins: &PluginCatalog<'_>) -> Scenario {
+    /// Like [`draw`](Self::draw), but after other runs.
+    pub(super) fn draw_for(&self, seed: u64, hindsight: Hindsight<'_>, plugins: &PluginCatalog<'_>) -> Scenario {
         let (choices, time) = (Seed(seed).derive("swarm"), self.base.time);
         let (faults, time) = match (&self.base.faults, &self.extra) {
-            (Faults::Planned(plan), _) if self.is_simulated => self.dense(plan, seed, failover),
+            (Faults::Planned(plan), _) if self.is_simulated => self.dense(plan, seed, hindsight),
             (Faults::Planned(plan), _) => (Faults::Planned(pace(subset(plan, choices), choices, time)), time),
             (Faults::Scripted(own), Some(extra)) => {
                 let added = pace(subset(extra, choices), choices, time).schedule(choices, time);
@@ -176,28 +175,22 @@ impl Swarm {
     }
 
     /// The faults and the length of a simulated run.
-    fn dense(&self, plan: &Plan, seed: u64, failover: Option<Duration>) -> (Faults, Duration) {
+    fn dense(&self, plan: &Plan, seed: u64, (failover, knowledge): Hindsight<'_>) -> (Faults, Duration) {
         let choices = Seed(seed).derive("swarm");
         let failover = failover.unwrap_or_else(|| economy::guess_failover(plan, choices)).min(self.base.time / 6);
-        let (mut plan, time) = (
+        let (plan, time) = (
             economy::compress(subset(plan, choices), failover, choices),
             economy::length(&self.base, failover, choices),
         );
-        let share = if plan.kinds.iter().all(|kind| may_overlap(*kind)) { PLANNED_SHARE.0 } else { PLANNED_SHARE.1 };
-        let aims = !choices.derive("planned").decide(&[0]).chance(share);
-        let Some(writer) = self.writer.as_ref().filter(|_| aims) else {
-            // A shorter run would compress the plan further.
-            let kinds = plan.drawable_kinds().len().max(2) as u32;
-            let time = time.max(plan.interval * kinds).min(self.base.time);
-            return (Faults::Planned(plan), time);
-        };
-        let mut faults = writer.start(choices, failover, time, self.with_load(seed).workload.rate());
-        plan.kinds.retain(|kind| may_overlap(*kind) && !writer.kinds().contains(kind));
-        plan.interval *= 2;
-        faults.extend(plan.schedule(choices, time).faults().iter().cloned());
-        // A branch replaces the last timed faults, which must leave the numbers of all others unchanged.
-        faults.sort_by_key(|timed| (timed.when.is_none(), timed.at));
-        (in_order(faults), time)
+        match self.writer.as_ref().filter(|writer| !writer.defers_to(&plan, choices)) {
+            Some(writer) => (in_order(writer.start(knowledge, Frame { seed: choices, failover, time })), time),
+            None => {
+                // A shorter run would compress the plan further.
+                let kinds = plan.drawable_kinds().len().max(2) as u32;
+                let time = time.max(plan.interval * kinds).min(self.base.time);
+                (Faults::Planned(plan), time)
+            }
+        }
     }
 }
 

@@ -9,7 +9,8 @@ use duress_checker_api::{Report, Results};
 use duress_core::history::{FaultEvent, Stage};
 use duress_core::plugin::PluginCatalog;
 use duress_fault::{Fault, Kind, Selector};
-use duress_hunt::guided::{CaseFormat, Checkpoint, Landmark, Moment, Recipe};
+use duress_hunt::aiming::{Knowledge, Landmark, Span, Tuning};
+use duress_hunt::guided::{CaseFormat, Checkpoint, Moment, Recipe};
 use duress_hunt::{Anomaly, Origin, Purpose};
 use duress_scenario::Scenario;
 
@@ -19,7 +20,7 @@ use super::nearby::variant;
 use super::outcome::RunOutcome;
 use super::pin::{Injection, pinned, schedule};
 use super::shrink::{Shrinker, ShrunkRun};
-use super::splice::{Hindsight, branch};
+use super::splice::branch;
 use super::swarm::Swarm;
 use super::trials::{IsOverdue, Runner, Trials};
 use crate::{Engine, Registry};
@@ -119,7 +120,9 @@ fn branches_keep_the_limits_of_the_plan_and_survive_a_corpus_file() {
     let recipe = Arc::new(Recipe::new(2, parent.time, pinned(&parent, &[])));
     let checkpoint = Checkpoint { recipe, moment: Moment { at, events: 0 } };
     let branches: Vec<_> = (10..40)
-        .filter_map(|seed| branch(swarm, &checkpoint, seed, Hindsight::default(), plugins).map(Arc::new))
+        .filter_map(|seed| {
+            branch(swarm, (&checkpoint, None), seed, (None, &mut Knowledge::default()), plugins).map(Arc::new)
+        })
         .collect();
     assert!(branches.len() > 20);
     assert_eq!(format.read(&format.write(&branches), usize::MAX).unwrap(), (branches.clone(), 0));
@@ -133,7 +136,7 @@ fn branches_keep_the_limits_of_the_plan_and_survive_a_corpus_file() {
 fn simulated(faults: &str) -> Swarm {
     let mut scenario = scenario(faults);
     scenario.workload.set_rate(Some(400.0));
-    Swarm::new(&scenario, &[], &plugins()).unwrap().simulated(None)
+    Swarm::new(&scenario, &[], &plugins()).unwrap().simulated(None, Tuning::default())
 }
 
 #[test]
@@ -144,11 +147,6 @@ fn simulated_runs_are_light_and_dense_within_the_plan() {
     assert_eq!(share(&|run| run.workload.rate() <= Some(50.0) && run.time < Duration::from_secs(30)), 100);
     assert_eq!(share(&|run| kinds(run).iter().all(|kind| swarm.kinds().contains(kind))), 100);
     assert!(share(&|run| schedule(run).iter().any(|timed| timed.when.is_some())) > 25);
-    let hands_over = |run: &Scenario| {
-        let cuts: Vec<_> = schedule(run).into_iter().filter(|timed| timed.fault.kind() == Kind::Partition).collect();
-        cuts.len() > 2 && cuts.windows(2).all(|pair| pair[0].end().abs_diff(pair[1].at) <= Duration::from_millis(1))
-    };
-    assert!(share(&hands_over) > 20);
     assert_eq!(swarm.rejected.get(), None);
     assert!((5..50).contains(&share(&|run| !run.steps.is_empty())));
     assert!(!swarm.kinds().contains(&Kind::Pause));
@@ -170,35 +168,34 @@ fn simulated_runs_are_light_and_dense_within_the_plan() {
 fn a_simulated_branch_differs_from_its_parent_only_after_the_landmark() {
     let (swarm, plugins, at) =
         (simulated("[partition, kill, power-loss]"), &plugins(), Duration::from_micros(1_500_250));
-    let landmark = Some(Landmark { at, node: 1, receiver: Some((2, 40_000)) });
-    let past = |run: &Scenario| {
-        let faults = schedule(run).into_iter().filter(|timed| timed.when.is_some() || timed.at.as_millis() < 1_499);
-        let faults: Vec<_> = faults.map(|timed| (timed.number, timed.at.as_micros(), timed.fault)).collect();
-        (
-            run.seed,
-            run.workload.clone(),
-            faults,
-            kinds(run).iter().any(|kind| matches!(kind, Kind::PowerLoss | Kind::SlowDisk)),
-        )
-    };
-    let (mut branches, mut holds) = (0, 0);
+    let (format, mut branches) = (CaseFormat::new(&swarm.base, None).implying(swarm.kinds()), 0);
     for seed in 0..30 {
         let parent = swarm.draw(seed, plugins);
-        let recipe = Arc::new(Recipe::new(seed, parent.time, schedule(&parent)));
-        let checkpoint = Checkpoint { recipe, moment: Moment { at, events: 0 } };
-        let Some(recipe) = branch(&swarm, &checkpoint, 100 + seed, Hindsight { landmark, failover: None }, plugins)
-        else {
-            continue;
+        // Every event comes at once.
+        let (faults, earliest) = (schedule(&parent), parent.schedule(duress_core::seed::Seed(seed)).earliest());
+        let span = |timed: &duress_fault::TimedFault| {
+            let start = earliest[&timed.number];
+            (timed.number, Span { start, end: Some(start + timed.lasts).filter(|end| *end < parent.time) })
         };
-        let child = swarm.scenario(&Origin::Derived(Arc::new(recipe)), plugins);
-        assert_eq!(past(&child), past(&parent), "seed {seed}");
+        let point = (Landmark { at, node: 1, class: None }, faults.iter().map(span).collect());
+        let checkpoint =
+            Checkpoint { recipe: Arc::new(Recipe::new(seed, parent.time, faults)), moment: Moment { at, events: 0 } };
+        let hindsight = (None, &mut Knowledge::default());
+        let Some(recipe) = branch(&swarm, (&checkpoint, Some(point)), 100 + seed, hindsight, plugins) else { continue };
+        let recipes = vec![Arc::new(recipe)];
+        assert_eq!(format.read(&format.write(&recipes), 1).unwrap().0, recipes);
+        let past = |run: &Scenario| {
+            let earliest = run.schedule(duress_core::seed::Seed(seed)).earliest();
+            let faults = schedule(run).into_iter().filter(|timed| earliest[&timed.number] < at);
+            let faults: BTreeSet<_> =
+                faults.map(|timed| format!("{:?} {}", earliest[&timed.number], timed.fault)).collect();
+            let has_disk_faults = kinds(run).iter().any(|kind| matches!(kind, Kind::PowerLoss | Kind::SlowDisk));
+            (run.seed, run.workload.clone(), faults, has_disk_faults)
+        };
+        assert_eq!(past(&swarm.scenario(&Origin::Derived(recipes[0].clone()), plugins)), past(&parent), "seed {seed}");
         branches += 1;
-        holds += schedule(&child)
-            .iter()
-            .filter(|timed| matches!(timed.fault, Fault::Links { port: Some(40_000), .. }))
-            .count();
     }
-    assert!(branches > 20 && holds > 3, "{branches} branches, {holds} held connections");
+    assert!(branches > 20, "{branches} branches");
 }
 
 /// Loses data in every third run with a kill and a pause. A kill alone causes another anomaly.

@@ -53,6 +53,8 @@ impl ActiveRun<'_> {
             FaultCommand::Details(fact) => return self.record(EventKind::Fact(fact)),
             FaultCommand::Evidence(evidence) => return self.record(EventKind::Evidence(evidence)),
             FaultCommand::Abandoned { kind } => return self.s.coverage.count(kind, "nobody", "not injected"),
+            // Schedules with traps are refused.
+            FaultCommand::SetTrap { .. } | FaultCommand::ClearTrap { .. } => return,
             FaultCommand::Start { node } => return self.start_node(node as u16),
             FaultCommand::Repeat { number, node } => return self.crash_and_restart(number, node as u16),
             FaultCommand::Observe { number } => self.s.scheduler.choose(number, &self.cluster_view(), now),

@@ -23,6 +23,10 @@ pub enum TimelineEvent {
     Log(String),
     /// It began to sync the file or directory with this name.
     Sync(String),
+    /// It began to write to the file with this name.
+    Write(String),
+    /// It began to give a file this name.
+    Rename(String),
     /// A packet with its data arrived at another host.
     Message {
         /// The receiving host.

@@ -23,5 +23,7 @@ shared! {
         pub is_directory: bool,
         /// `O_DSYNC`, which cannot change while the file is open.
         pub syncs_writes: bool,
+        /// Whether the file's name has entered the journal.
+        pub is_named: bool,
     }
 }

@@ -69,6 +69,8 @@ shared! {
         pub now: Nanos,
         /// The source of the scheduler's decisions.
         pub seed: u64,
+        /// The number of CPUs that each host reports. Only one thread runs at a time all the same.
+        pub cpus: u32,
         /// The hash and the number of all stops.
         pub trace: Trace,
         /// The next instant at which the supervisor has work to do. Virtual time never jumps past it.

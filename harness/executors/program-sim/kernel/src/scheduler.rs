@@ -3,7 +3,7 @@
 
 use core::sync::atomic::AtomicU32;
 
-use crate::Maybe::Just;
+use crate::Maybe::{Just, Nothing};
 use crate::shared::shared;
 use crate::{Call, Kernel, Nanos, State, ThreadId, Wait, Wake, mix};
 
@@ -115,6 +115,20 @@ impl Kernel {
         }
     }
 
+    /// Ends the turn of a thread at whose call a stall or a trap is due.
+    pub(crate) fn hold_if_due(&mut self, id: ThreadId) {
+        let thread = &mut self.threads[id];
+        let left = &mut self.processes[thread.process].calls_until_stall;
+        let stalls = *left == 1;
+        *left = left.saturating_sub(1);
+        thread.is_stalled |= stalls;
+        let is_watched = core::mem::take(&mut thread.is_watched);
+        if stalls || is_watched {
+            self.enqueue(id);
+            self.scheduler.is_urgent |= is_watched;
+        }
+    }
+
     pub(crate) fn count_stop(&mut self) {
         self.scheduler.remaining = self.scheduler.remaining.saturating_sub(1);
         self.scheduler.unsupervised_stops += 1;
@@ -185,7 +199,10 @@ impl Kernel {
     }
 
     fn begin_turn(&mut self, id: ThreadId) {
-        if let Some(held) = self.process_of(id).hold(self.now) {
+        let thread = &self.threads[id];
+        let stalled = thread.is_stalled.then_some(State::Held(Nothing));
+        let trapped = (self.now < thread.trapped_until).then_some(State::Held(Just(thread.trapped_until)));
+        if let Some(held) = stalled.or(self.process_of(id).hold(self.now)).or(trapped) {
             return self.set_state(id, held);
         }
         self.set_state(id, State::Running);

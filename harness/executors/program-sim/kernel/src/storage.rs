@@ -15,7 +15,8 @@ use crate::{Call, Errno, FileId, Host, Inode, Kernel, Kind, MAX_HOSTS, MAX_THREA
 /// The duration of a sync on a healthy disk.
 pub const SYNC_LATENCY: Range<Nanos> = 500_000..2_000_000;
 /// The supervisor settles after so many stops, and each thread may have stopped at one more call before.
-const MAX_ACCESSES: usize = (MAX_UNSUPERVISED_STOPS + MAX_TURN) as usize + MAX_THREADS;
+/// A call has up to two entries.
+const MAX_ACCESSES: usize = 2 * ((MAX_UNSUPERVISED_STOPS + MAX_TURN) as usize + MAX_THREADS);
 const MAX_NAME_BYTES: usize = 79;
 
 shared! {
@@ -52,6 +53,8 @@ shared! {
         Write(u64),
         /// The start of a sync. Only recorded with [`Storage::records_syncs`].
         Sync(FileName),
+        /// The name of a file, before the first write through a descriptor. Only recorded with the same option.
+        Name(FileName),
     }
 }
 
@@ -92,6 +95,8 @@ shared! {
         pub is_watched: bool,
         /// Whether syncs enter the journal.
         pub records_syncs: bool,
+        /// Whether the supervisor must see every write and sync, because a trap waits for one.
+        pub inspects_changes: bool,
         /// The disks whose faults delay calls.
         slow_devices: List<u64, MAX_HOSTS>,
         followers: List<Follower, MAX_HOSTS>,

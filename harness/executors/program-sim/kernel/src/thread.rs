@@ -74,6 +74,12 @@ shared! {
         /// The latest distinct stack pointers at which the thread has executed `rdtsc`.
         pub(crate) counter_stacks: [u64; 8],
         pub(crate) reads: Reads,
+        /// Whether a fault holds the thread.
+        pub is_stalled: bool,
+        /// Whether the thread is to be held at its next call, until the supervisor has settled.
+        pub is_watched: bool,
+        /// The instant before which a trap keeps the thread from running.
+        pub trapped_until: Nanos,
     }
 }
 
@@ -106,6 +112,8 @@ shared! {
         pub calibration_budget: Nanos,
         /// Whether the process has opened or entered a directory of `/proc` or `/sys`, where relative paths may then lead.
         pub browses_kernel_files: bool,
+        /// The number of further calls up to the one whose thread is stalled, or 0.
+        pub calls_until_stall: u32,
         pub(crate) table: Id<Table>,
     }
 }
@@ -140,6 +148,7 @@ impl Kernel {
             duty_cycle: Nothing,
             calibration_budget,
             browses_kernel_files: parent.is_some_and(|parent| self.processes[parent].browses_kernel_files),
+            calls_until_stall: 0,
             table,
         });
         self.allocated(id)
@@ -171,6 +180,9 @@ impl Kernel {
             polls: 0,
             counter_stacks: [0; 8],
             reads: Reads::default(),
+            is_stalled: false,
+            is_watched: false,
+            trapped_until: 0,
         });
         let id = self.allocated(id)?;
         self.turns[id.index()].store(0, Ordering::Relaxed);

@@ -111,6 +111,7 @@ impl Kernel {
         if delay > 0 {
             self.set_state(id, State::Held(Just(self.now + delay)));
         }
+        self.hold_if_due(id);
     }
 
     /// Records the call at which a thread has stopped.

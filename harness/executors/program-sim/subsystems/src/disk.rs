@@ -6,6 +6,7 @@
 //! serves Linux AIO. [`VirtualDisks`] controls the disks from inside the simulation.
 
 mod aio;
+mod changes;
 mod in_flight;
 mod mount;
 mod protocol;
@@ -13,5 +14,6 @@ mod stub;
 mod subsystem;
 mod worker;
 
+pub use changes::{CHANGING_CALLS, disk_change};
 pub use stub::VirtualDisks;
 pub use subsystem::DiskSubsystem;

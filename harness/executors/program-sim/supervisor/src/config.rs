@@ -18,6 +18,8 @@ pub struct Config {
     pub env: Vec<(OsString, OsString)>,
     /// The source of every random decision.
     pub seed: u64,
+    /// The number of CPUs that each host reports, from 1 to 64.
+    pub cpus: u32,
     /// Receives one line per stop. Equal runs write equal lines, up to the ` # ` that starts a comment.
     pub trace: Option<File>,
     /// The virtual time at which the simulation aborts.
@@ -39,6 +41,7 @@ impl Config {
             args: Vec::new(),
             env: Vec::new(),
             seed: 0,
+            cpus: 1,
             trace: None,
             time_limit: None,
             spin_limit: Duration::from_secs(20),

@@ -59,6 +59,12 @@ pub trait Subsystem {
         false
     }
 
+    /// A thread is at a breakpoint of [`Context::set_trap_breakpoint`]. Returns whether its turn ends there, for which the
+    /// subsystem must have removed the breakpoint.
+    fn trapped(&mut self, cx: &mut Context, tid: Tid) -> bool {
+        false
+    }
+
     /// A thread has stopped at a signal, which it receives next.
     fn signal(&mut self, cx: &mut Context, tid: Tid, signal: i32) {}
 

@@ -253,6 +253,9 @@ impl Supervisor {
         loop {
             stop = match stop {
                 Some((tid, Stop::Breakpoint)) => {
+                    if self.cx.is_at_trap(tid) && self.subsystems.iter_mut().any(|one| one.trapped(&mut self.cx, tid)) {
+                        return self.cx.stop_at_trap(tid).map(|()| None);
+                    }
                     if self.cx.must_pause(tid) {
                         self.pause(Pause::Breakpoint(tid));
                     }

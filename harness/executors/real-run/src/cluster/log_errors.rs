@@ -94,11 +94,15 @@ impl Cluster {
         (0..self.nodes.len()).map(|node| self.log_length(node)).collect()
     }
 
+    /// Whether every node is a running member. The peers of a missing node are right to retry.
+    pub(super) fn is_whole(&self) -> bool {
+        (0..self.nodes.len()).all(|node| self.is_up(node) && self.member_status(node) == MemberStatus::Member)
+    }
+
     /// Records an error that no node logged before the first fault, and that one keeps repeating for all of `limit`.
     /// Returns at once if no log ends with repeated errors.
     pub(crate) async fn watch_for_retry_loops(&self, limit: Duration) {
-        // The peers of a missing node are right to retry.
-        let is_whole = || (0..self.nodes.len()).all(|n| self.is_up(n) && self.member_status(n) == MemberStatus::Member);
+        let is_whole = || self.is_whole();
         let Some(healthy) = self.healthy_log_lengths.get().filter(|_| is_whole()) else { return };
         let mut lengths = self.log_lengths();
         let mut suspects: Vec<Suspect> = (0..self.nodes.len()).flat_map(|n| self.repeats(n, lengths[n])).collect();

@@ -148,7 +148,8 @@ impl Cluster {
         let mut chunk = [0; CHUNK_BYTES];
         let read = file.read_at(&mut chunk, state.log.offset).unwrap_or(0);
         state.log.offset += read as u64;
-        let triggers = read > 0 && self.scheduler.lock().awaits_logs();
+        // A report reads the clock, so a later window would otherwise change a simulated run.
+        let triggers = read > 0 && self.scheduler.lock().listens_to_logs();
         for line in state.log.splitter.push(&chunk[..read]) {
             self.observe_line(node, state, line.raw());
             if triggers {

@@ -23,7 +23,9 @@ mod members;
 mod messages;
 mod monitors;
 mod private_tmp;
+mod quiet;
 mod steps;
+mod traps;
 mod unscheduled;
 mod unusable_data;
 
@@ -98,6 +100,10 @@ pub(crate) struct Cluster {
     pub(crate) has_had_disk_fault: AtomicBool,
     /// Whether the nodes' logs are being followed.
     follows_logs: AtomicBool,
+    /// Whether a thread waits for traps to spring.
+    awaits_traps: AtomicBool,
+    /// In a simulation, the share of the time for which the busiest node has run before the first fault.
+    healthy_work: OnceLock<f64>,
     /// The length of each node's log before the first fault.
     healthy_log_lengths: OnceLock<Vec<u64>>,
 }
@@ -238,7 +244,9 @@ impl Cluster {
             clients.push(Mutex::new(ClientHost { process, control: sender }));
         }
         let fault_scheduler = FaultScheduler::new(&plan.config);
-        let scheduler = SchedulerHandle::new(fault_scheduler, recorder.clone(), wakeups);
+        let (traps, is_precise) =
+            (fault_scheduler.initial_traps(), plan.config.schedule.iter().any(duress_scheduler::is_precise));
+        let scheduler = SchedulerHandle::new(fault_scheduler, recorder.clone(), wakeups, is_precise);
         let cluster = Arc::new(Cluster {
             site,
             target,
@@ -266,7 +274,10 @@ impl Cluster {
             power: Mutex::default(),
             has_had_disk_fault: false.into(),
             follows_logs: false.into(),
+            awaits_traps: false.into(),
+            healthy_work: OnceLock::new(),
         });
+        traps.into_iter().try_for_each(|trap| cluster.change_traps(trap))?;
         for node in plan.config.absent.iter().filter_map(|name| cluster.node_index(name)) {
             cluster.set_member_status(node, MemberStatus::Absent);
             // The node may never start, and a missing log would count as unsearched.

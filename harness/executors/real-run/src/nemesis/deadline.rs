@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use duress_fault::Effect;
-use duress_scheduler::FaultFindings;
+use duress_scheduler::{FaultFindings, FaultTimer};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::{FaultState, InjectedFault, Nemesis};
@@ -23,6 +23,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(5);
 pub(super) enum Interrupted {
     /// This fault is due to be healed. The step is to be repeated afterwards.
     HealDue(u64),
+    /// This timer of a precise fault has expired. The step is to be repeated afterwards.
+    TimerDue(FaultTimer),
     /// The harness failed.
     Failed(RunError),
 }
@@ -46,6 +48,18 @@ impl Nemesis {
             biased;
             done = work => Ok(done?),
             () = sleep_until(scheduler.instant_at(due)) => Err(Interrupted::HealDue(number)),
+        }
+    }
+
+    /// Like [`until_heal`](Self::until_heal), for a wait during which a node starts. A fault may be aimed at that start.
+    pub(super) async fn until_heal_or_strike<T>(
+        &self,
+        work: BoxFuture<'_, Result<T, RunError>>,
+    ) -> Result<T, Interrupted> {
+        tokio::select! {
+            biased;
+            done = self.until_heal(work) => done,
+            timer = self.cluster.scheduler.urgent_timer() => Err(Interrupted::TimerDue(timer)),
         }
     }
 

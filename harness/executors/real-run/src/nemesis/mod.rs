@@ -10,6 +10,7 @@ pub(crate) mod disks;
 mod links;
 mod processes;
 mod silence;
+mod stall;
 mod suspend;
 mod throttle;
 
@@ -66,6 +67,7 @@ struct FaultState {
     processes: processes::ProcessFaultState,
     disks: disks::DiskFaultState,
     data: data::DataFaultState,
+    stalls: stall::StallState,
     /// The process of each host that was suspended last, and the lead of its monotonic clock then, in nanoseconds.
     suspended: HashMap<Host, (ProcessId, i64)>,
     /// The number of faults that keep each node's machine suspended.
@@ -126,7 +128,9 @@ impl Nemesis {
     pub(crate) async fn handle_timers(self: Arc<Self>, mut wakeups: mpsc::UnboundedReceiver<FaultTimer>) {
         while let Some(wake) = wakeups.recv().await {
             let mut state = self.state.lock().await;
-            self.dispatch(&mut state, |scheduler, _| scheduler.wake(wake)).await;
+            if let Some(wake) = self.cluster.scheduler.claim(wake) {
+                self.dispatch(&mut state, |scheduler, _| scheduler.wake(wake)).await;
+            }
         }
     }
 
@@ -212,6 +216,10 @@ impl Nemesis {
                         commands.push_front(command);
                         self.cluster.scheduler.step(|scheduler, _| scheduler.heal(number))
                     }
+                    Err(Interrupted::TimerDue(timer)) => {
+                        commands.push_front(command);
+                        self.cluster.scheduler.step(|scheduler, _| scheduler.wake(timer))
+                    }
                     Err(Interrupted::Failed(error)) => {
                         state.error.get_or_insert(error);
                         continue;
@@ -267,7 +275,7 @@ impl Nemesis {
                 let probes = self.measure(&active, state, stage);
                 let mut findings = match stage {
                     Stage::Start => self.until_heal(boxed(self.verify_in_time(&active, state, probes))).await?,
-                    Stage::End => self.until_heal(probes).await?,
+                    Stage::End => self.until_heal_or_strike(probes).await?,
                 };
                 boxed(self.measure_silence(&active, state, stage, &mut findings)).await?;
                 if stage == Stage::End {
@@ -294,7 +302,11 @@ impl Nemesis {
                 Ok(commands)
             }
             FaultCommand::Start { node } => {
-                self.until_heal(boxed(self.cluster.repair_node(node, self.cluster.ready_timeout))).await?;
+                self.until_heal_or_strike(boxed(self.cluster.repair_node(node, self.cluster.ready_timeout))).await?;
+                Ok(Vec::new())
+            }
+            FaultCommand::SetTrap { .. } | FaultCommand::ClearTrap { .. } => {
+                self.cluster.change_traps(command)?;
                 Ok(Vec::new())
             }
             // Crash loops run their own timers.
@@ -341,6 +353,9 @@ impl Nemesis {
         state.current = number;
         let resolved = &active.resolved;
         self.cluster.end_healthy_logs();
+        if self.is_simulated {
+            self.cluster.end_healthy_work();
+        }
         let real = !self.sabotage.iter().any(|kind| kind == resolved.kind);
         if let Effect::Hosts(
             HostFault::Disk(_) | HostFault::ScopedDisk(..) | HostFault::Memory { .. } | HostFault::Descriptors { .. },
@@ -360,6 +375,7 @@ impl Nemesis {
                 boxed(self.skew_clocks(resolved, (clocks, change), real))
             }
             Effect::Hosts(HostFault::Suspend) => boxed(self.suspend(resolved, state, real)),
+            Effect::Hosts(HostFault::StallThread) => boxed(self.stall_threads(&active, state, real)),
             Effect::Hosts(fault) if fault.needs_disk() => boxed(self.inject_disk_fault(&active, fault, state, real)),
             Effect::Hosts(HostFault::NewAddress) => {
                 boxed(self.inject_process_fault(resolved, HostFault::Kill, state, real))
@@ -384,6 +400,7 @@ impl Nemesis {
             Effect::Links(fault) => boxed(self.heal_link_fault(resolved, fault, state)),
             Effect::Hosts(HostFault::Clock { clocks, change }) => boxed(self.heal_clocks(resolved, (clocks, change))),
             Effect::Hosts(HostFault::Suspend) => boxed(self.resume(resolved, state)),
+            Effect::Hosts(HostFault::StallThread) => boxed(self.release_threads(active, state)),
             Effect::Hosts(fault) if fault.needs_disk() => boxed(self.heal_disk_fault(active, fault, state)),
             Effect::Hosts(HostFault::NewAddress) => boxed(self.move_nodes(resolved, state)),
             Effect::Hosts(fault) => boxed(self.heal_process_fault(resolved, fault, state)),
@@ -435,6 +452,7 @@ impl Nemesis {
                 infallible(self.measure_clocks(active, (clocks, change), stage))
             }
             Effect::Hosts(HostFault::Suspend) => infallible(self.measure_suspended(active, state, stage)),
+            Effect::Hosts(HostFault::StallThread) => infallible(ready(self.measure_stalls(active, state, stage))),
             Effect::Hosts(fault) if fault.needs_disk() => boxed(self.measure_disks(active, fault, state, stage)),
             Effect::Hosts(HostFault::NewAddress) => boxed(self.measure_moves(active, state, stage)),
             Effect::Hosts(fault) => infallible(self.measure_processes(active, fault, state, stage)),

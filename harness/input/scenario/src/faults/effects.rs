@@ -89,6 +89,7 @@ pub(crate) fn read<'a>(kind: Kind, fields: &mut Fields<'a>, owner: &Field<'a>) -
         Kind::Crash => Effect::Hosts(HostFault::Kill),
         Kind::Shutdown => Effect::Hosts(HostFault::Shutdown),
         Kind::Pause => Effect::Hosts(HostFault::Stop),
+        Kind::Stall => Effect::Hosts(HostFault::StallThread),
         Kind::Suspend => Effect::Hosts(HostFault::Suspend),
         Kind::NewAddress => Effect::Hosts(HostFault::NewAddress),
         Kind::Slow => Effect::Hosts(HostFault::Slow(keys.share()?)),
@@ -383,7 +384,7 @@ pub(crate) fn write(effect: &Effect) -> Vec<(&'static str, Value)> {
                 keys
             }
             HostFault::Disk(DiskFault::Slow(by)) | HostFault::Stall(by) => vec![("by", time(*by))],
-            HostFault::Disk(_) => Vec::new(),
+            HostFault::Disk(_) | HostFault::StallThread => Vec::new(),
             HostFault::ScopedDisk(fault, scope) => {
                 let mut keys = write(&Effect::Hosts(HostFault::Disk(*fault)));
                 keys.extend(scope.files.map(|glob| ("files", glob.into())));

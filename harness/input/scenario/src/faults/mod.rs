@@ -7,6 +7,7 @@ mod script;
 mod single;
 mod support;
 mod tolerated;
+mod trigger;
 
 use std::time::Duration;
 

@@ -266,7 +266,11 @@ impl FaultContext<'_> {
     ) -> Result<Vec<Selector>, Problem> {
         let Some(field) = field else { return Ok(default) };
         let items = field.list("a list of selectors or hosts", MAX_NAMES)?;
-        items.iter().map(|item| self.selector(item, kind)).collect()
+        let read = |item: &Field<'_>| match self.selector(item, kind)? {
+            Selector::TriggerNode => Err(item.problem("random faults have no trigger, and so no `trigger-node`")),
+            selector => Ok(selector),
+        };
+        items.iter().map(read).collect()
     }
 
     fn effect(&self, kind: Kind, field: &Field<'_>) -> Result<Effect, Problem> {

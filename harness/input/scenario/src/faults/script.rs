@@ -6,11 +6,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use duress_fault::{FaultTransition, Schedule, TimedFault, Trigger, TriggerRole};
+use duress_fault::{FaultTransition, Schedule, TimedFault, Trigger};
 use serde_yaml::Value;
 
 use super::single::{FaultContext, MAX_FAULTS, fault_entries, write_fault};
-use crate::document;
+use super::trigger::{self, name};
 use crate::error::{Problem, did_you_mean, excerpt};
 use crate::fields::{Field, Fields};
 use crate::origin::Origin;
@@ -18,7 +18,7 @@ use crate::spelling::FAULT_DURATION;
 use crate::yaml::{list, map_of, time};
 
 /// The maximum duration or delay.
-const MAX_DURATION: Duration = Duration::from_secs(24 * 3600);
+pub(super) const MAX_DURATION: Duration = Duration::from_secs(24 * 3600);
 /// The expected form of an entry, for error messages.
 const ENTRY: &str = "a map with `at`, `duration` and a fault, such as {at: 5s, duration: 2s, kill: one}";
 
@@ -86,7 +86,7 @@ impl<'a> Script<'a, '_> {
         let start = match (at, when) {
             (Some(at), None) => Start { at: at.duration(Duration::ZERO..=time)?, when: None, names: Vec::new() },
             (None, Some(when)) => {
-                let (when, names) = self.trigger(&when)?;
+                let (when, names) = trigger::read(&when, self.context)?;
                 Start { at: Duration::ZERO, when: Some(when), names }
             }
             (Some(_), Some(when)) => {
@@ -148,11 +148,9 @@ impl<'a> Script<'a, '_> {
         let mut ends = BTreeSet::new();
         for round in 0..repeat.times {
             let mut start = start.clone();
-            match (repeat.every, &mut start.when) {
+            match (repeat.every, start.when.as_mut().and_then(Trigger::node_and_nth_mut)) {
                 (Some(every), _) => start.at = start.at.saturating_add(every.saturating_mul(round)),
-                (None, Some(Trigger::Becomes { nth, .. } | Trigger::Logs { nth, .. })) => {
-                    *nth = nth.saturating_add(round)
-                }
+                (None, Some((_, nth))) => *nth = nth.saturating_add(round),
                 _ => {}
             }
             ends.append(&mut self.body(field, &mut fields, start)?);
@@ -183,9 +181,11 @@ impl<'a> Script<'a, '_> {
         let count = times.as_ref().map_or(Ok(1), |times| times.integer(1..=max))? as u32;
         let Some(every) = every else {
             if let Some(times) = times
-                && !matches!(start.when, Some(Trigger::Becomes { .. } | Trigger::Logs { .. }))
+                && start.when.clone().is_none_or(|mut when| when.node_and_nth_mut().is_none())
             {
-                let problem = times.problem("`times` requires `every`, or a `becomes` or `logs` trigger");
+                let problem = times.problem(
+                    "`times` requires `every`, or a `becomes` or `logs` trigger, or another on a node's events",
+                );
                 return Err(problem.suggest("add an interval such as `every: 5s`"));
             }
             return Ok(Repeat { times: count, every: None });
@@ -206,6 +206,11 @@ impl<'a> Script<'a, '_> {
         match (&faults[..], &blocks[..]) {
             ([(kind, spec)], []) => {
                 let fault = self.context.fault(*kind, spec)?;
+                let has_node = start.when.as_ref().is_some_and(|when| !matches!(when.event(), Trigger::Operations(_)));
+                if fault.needs_trigger_node() && !has_node {
+                    let problem = spec.problem("`trigger-node` needs a trigger on a node's event or on another fault");
+                    return Err(problem.suggest("add one such as `when: {node: any, becomes: leader}`"));
+                }
                 let duration = match &lasts {
                     None if self.context.target.needs_duration(&fault) => {
                         let problem = field.problem(format!("{path} has no `duration`"));
@@ -278,86 +283,6 @@ impl<'a> Script<'a, '_> {
         Ok([number].into())
     }
 
-    /// Reads a trigger and the fault names that it references.
-    fn trigger(&self, field: &Field<'a>) -> Result<(Trigger, Vec<Field<'a>>), Problem> {
-        let mut fields = field.fields("a map such as {node: n2, becomes: leader} or {ends: cut}")?;
-        let [node, becomes, logs, nth] = ["node", "becomes", "logs", "nth"].map(|key| fields.get(key));
-        let [starts, ends, operations] = ["starts", "ends", "operations"].map(|key| fields.get(key));
-        fields.finish("a trigger")?;
-        let conditions = [becomes.is_some(), logs.is_some(), starts.is_some(), ends.is_some(), operations.is_some()];
-        if conditions.into_iter().filter(|given| *given).count() != 1 {
-            let problem = field.problem(format!("{} must have exactly one condition", field.path));
-            return Err(problem.suggest("use one of becomes, logs, starts, ends, operations"));
-        }
-        if let Some(condition) = becomes.as_ref().or(logs.as_ref()) {
-            let node = match &node {
-                Some(node) => self.node(node)?,
-                None => None,
-            };
-            let nth = nth.map_or(Ok(1), |nth| nth.integer(1..=MAX_FAULTS as u64))? as u32;
-            let trigger = match logs {
-                Some(_) => Trigger::Logs { node, pattern: crate::log_patterns::compile(condition)?, nth },
-                None => Trigger::Becomes { node, role: self.role(condition)?, nth },
-            };
-            return Ok((trigger, Vec::new()));
-        }
-        for (key, given) in [("node", &node), ("nth", &nth)] {
-            if let Some(given) = given {
-                return Err(given.problem(format!("`{key}` requires `becomes` or `logs`")).suggest("remove the key"));
-            }
-        }
-        if let Some(operations) = operations {
-            return Ok((Trigger::Operations(operations.integer(1..=50_000_000)?), Vec::new()));
-        }
-        let (named, edge) = match (starts, ends) {
-            (Some(starts), _) => (starts, FaultTransition::Starts),
-            (None, ends) => (ends.unwrap_or_else(|| field.clone()), FaultTransition::Ends),
-        };
-        let names = match &named.node.value {
-            document::Value::List(_) => named.list("a list of fault names", MAX_FAULTS)?,
-            _ => vec![named.clone()],
-        };
-        if names.is_empty() {
-            return Err(named.problem(format!("{} is empty", named.path)).suggest("name at least one fault"));
-        }
-        Ok((Trigger::Faults { numbers: BTreeSet::new(), transition: edge }, names))
-    }
-
-    fn node(&self, field: &Field<'a>) -> Result<Option<duress_fault::Host>, Problem> {
-        let text = field.text("the name of a node, such as n1, or any")?;
-        if text == "any" {
-            return Ok(None);
-        }
-        let host = self.context.host(field)?;
-        if !self.context.is_node(&host) {
-            let problem = field.problem(format!("{host} is a client host, and only nodes have roles and logs"));
-            return Err(problem.suggest("use a node name or `any`"));
-        }
-        Ok(Some(host))
-    }
-
-    fn role(&self, field: &Field<'a>) -> Result<TriggerRole, Problem> {
-        let text = field.text("a role such as leader or down")?;
-        let leads = self.context.target.has_leader();
-        let known: Vec<&str> = TriggerRole::ALL
-            .iter()
-            .filter(|(role, _)| role.fits(leads))
-            .map(|(role, _)| role.standard_name())
-            .collect();
-        match TriggerRole::named(text) {
-            Some(role) if role.fits(leads) => Ok(role),
-            Some(_) => {
-                let kind = self.context.target.kind();
-                let problem = field.problem(format!("the {kind} target has no role `{}`", excerpt(text)));
-                Err(problem.suggest(format!("choose from {}", known.join(", "))))
-            }
-            None => {
-                let problem = field.problem(format!("unknown role `{}`", excerpt(text)));
-                Err(problem.suggest(did_you_mean(text, &known, "roles")))
-            }
-        }
-    }
-
     /// Resolves names to numbers, and rejects faults that can't start or end within the scenario's time.
     fn resolve(mut self) -> Result<Vec<TimedFault>, Problem> {
         let known: Vec<&str> = self.names.keys().copied().collect();
@@ -374,7 +299,7 @@ impl<'a> Script<'a, '_> {
                 };
                 waited.extend(numbers);
             }
-            if let Some(Trigger::Faults { numbers, .. }) = &mut self.faults[*waiting as usize - 1].0.when {
+            if let Some(numbers) = self.faults[*waiting as usize - 1].0.when.as_mut().and_then(Trigger::awaited_mut) {
                 *numbers = waited;
             }
         }
@@ -404,21 +329,10 @@ impl<'a> Script<'a, '_> {
     }
 }
 
-/// The name under which a resolved scenario refers to a fault.
-fn name(number: u64) -> String {
-    format!("f{number}")
-}
-
 /// Writes faults numbered by position starting at 1. The output reads back unchanged.
 pub(crate) fn write(faults: &[TimedFault]) -> Value {
-    let waited: BTreeSet<u64> = faults
-        .iter()
-        .filter_map(|timed| match &timed.when {
-            Some(Trigger::Faults { numbers, .. }) => Some(numbers.iter().copied()),
-            _ => None,
-        })
-        .flatten()
-        .collect();
+    let awaited = faults.iter().filter_map(|timed| timed.when.as_ref()?.awaited());
+    let waited: BTreeSet<u64> = awaited.flat_map(|(numbers, _)| numbers).copied().collect();
     list(faults.iter().map(|timed| {
         let mut entries = Vec::new();
         if waited.contains(&timed.number) {
@@ -427,7 +341,7 @@ pub(crate) fn write(faults: &[TimedFault]) -> Value {
         match &timed.when {
             None => entries.push(("at", time(timed.at))),
             Some(trigger) => {
-                entries.push(("when", write_trigger(trigger)));
+                entries.push(("when", trigger::write(trigger)));
                 entries.push(("after", time(timed.at)));
             }
         }
@@ -437,24 +351,4 @@ pub(crate) fn write(faults: &[TimedFault]) -> Value {
         entries.push((timed.fault.kind().name(), write_fault(&timed.fault)));
         map_of(entries)
     }))
-}
-
-fn write_trigger(trigger: &Trigger) -> Value {
-    match trigger {
-        Trigger::Becomes { node, role, nth } => map_of([
-            ("node", node.as_deref().unwrap_or("any").into()),
-            ("becomes", role.name().into()),
-            ("nth", (*nth).into()),
-        ]),
-        Trigger::Faults { numbers, transition: edge } => {
-            let key = if *edge == FaultTransition::Starts { "starts" } else { "ends" };
-            map_of([(key, list(numbers.iter().map(|number| name(*number).into())))])
-        }
-        Trigger::Logs { node, pattern, nth } => map_of([
-            ("node", node.as_deref().unwrap_or("any").into()),
-            ("logs", pattern.as_str().into()),
-            ("nth", (*nth).into()),
-        ]),
-        Trigger::Operations(count) => map_of([("operations", (*count).into())]),
-    }
 }

@@ -287,6 +287,9 @@ impl FaultContext<'_> {
             document::Value::List(_) => field.list("a list of hosts", MAX_NAMES)?,
             _ => {
                 let text = field.text("a selector such as one or leader, a host, or a list of hosts")?;
+                if text == Selector::TriggerNode.name() {
+                    return Ok(Selector::TriggerNode);
+                }
                 let group = self.target.facts().groups.iter().find(|group| group.name == text && group.count > 0);
                 // Existing scenarios may have a group named `leader` or `followers`, which keeps its meaning.
                 if let Some(selector) = Selector::named(text).filter(|one| group.is_none() || one.name() == text) {

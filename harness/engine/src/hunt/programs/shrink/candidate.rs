@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use duress_core::history::Host;
-use duress_fault::{Fault, Grudge, Leeway, Selector, TimedFault, Trigger, TriggerRole};
+use duress_fault::{Fault, Grudge, Leeway, Selector, TimedFault, Trigger, TriggerRole, Window};
 use duress_scenario::{Faults, Scenario};
 
-use crate::hunt::programs::landmarks::Landmarks;
+use crate::hunt::programs::landmarks::{FaultTimes, Landmarks};
 use crate::hunt::programs::pin::{self, Injection, schedule, whole_millis};
 
 /// A fault that starts within this time of an election probably depends on it.
@@ -26,6 +26,8 @@ pub(super) enum Aim {
     Rounded,
     /// Every fault that hit the leader follows that role, and one that came just after an election waits for it.
     Triggered,
+    /// Pinned, and every fault starts at the time at which it did.
+    Timed,
 }
 
 /// A scenario whose faults still have the numbers of the failing run.
@@ -69,7 +71,9 @@ impl Candidate {
     pub(super) fn ending_at(mut self, time: Duration, landmarks: &Landmarks) -> Candidate {
         let time = whole_millis(time).max(MIN_TIME).min(self.scenario.time);
         self.faults.retain_mut(|timed| {
-            let left = time.saturating_sub(landmarks.start(timed).unwrap_or(time));
+            let waiting = || Some(landmarks.onset(timed).filter(|_| timed.when.is_some())? + timed.at);
+            let left = time
+                .saturating_sub(landmarks.start(timed).filter(|start| *start < time).or_else(waiting).unwrap_or(time));
             timed.lasts = timed.lasts.min(left);
             left >= Duration::from_millis(1)
         });
@@ -81,10 +85,40 @@ impl Candidate {
     /// A copy that starts its faults earlier, and ends earlier, by the same amount.
     pub(super) fn shifted(&self, by: Duration) -> Candidate {
         let mut candidate = self.edited(|scenario| scenario.time = scenario.time.saturating_sub(by).max(MIN_TIME));
-        for timed in candidate.faults.iter_mut().filter(|timed| timed.when.is_none()) {
-            timed.at = timed.at.saturating_sub(by);
-        }
+        candidate.faults.iter_mut().filter_map(fixed_time).for_each(|at| *at = at.saturating_sub(by));
         candidate
+    }
+
+    /// The first of the times that count from the start of the main phase.
+    pub(super) fn first_fixed_time(&self) -> Option<Duration> {
+        self.faults.iter().cloned().filter_map(|mut timed| fixed_time(&mut timed).copied()).min()
+    }
+
+    /// Gives fixed times to the faults that wait for removed ones, and to those that `is_timed` selects.
+    pub(super) fn detached(&self, landmarks: &Landmarks, is_timed: impl Fn(&TimedFault) -> bool) -> Candidate {
+        let is_kept = |number: &u64| self.faults.iter().any(|timed| timed.number == *number);
+        let detach = |timed: &TimedFault| {
+            let Some(when) = &timed.when else { return timed.clone() };
+            let is_attached = when.awaited().is_none_or(|(numbers, _)| numbers.iter().all(is_kept));
+            let latest = self.scenario.time.saturating_sub(timed.lasts);
+            match when.window().filter(|window| window.since.is_some()) {
+                _ if is_attached && !is_timed(timed) => timed.clone(),
+                Some(window) if !is_timed(timed) => {
+                    let delay = landmarks.onset(timed).unwrap_or(latest).min(latest.saturating_sub(timed.at));
+                    let window = Window { since: None, delay, ..window.clone() };
+                    TimedFault { when: Some(Trigger::Within(Box::new(window))), ..timed.clone() }
+                }
+                _ => {
+                    let FaultTimes { trigger_nodes, hosts, .. } = &landmarks.faults;
+                    let hit = hosts.get(&timed.number).filter(|_| timed.fault.selector().is_some());
+                    let node = trigger_nodes.get(&timed.number).or_else(|| hit?.first());
+                    let node = node.map_or(Selector::One, |node| Selector::Names(vec![node.clone()]));
+                    let at = landmarks.start(timed).unwrap_or(timed.at).min(latest);
+                    TimedFault { when: None, at, fault: timed.fault.with_trigger_node(&node), ..timed.clone() }
+                }
+            }
+        };
+        Candidate { faults: self.faults.iter().map(detach).collect(), ..self.clone() }
     }
 
     /// Renames the hosts that faults name. A host without a new name is left out, as is a fault that has none left.
@@ -95,7 +129,7 @@ impl Candidate {
             !names.is_empty()
         };
         self.faults.retain_mut(|timed| {
-            if let Some(Trigger::Becomes { node, .. } | Trigger::Logs { node, .. }) = &mut timed.when {
+            if let Some((node, _)) = timed.when.as_mut().and_then(Trigger::node_and_nth_mut) {
                 *node = node.as_ref().and_then(&rename);
             }
             match &mut timed.fault {
@@ -128,15 +162,8 @@ impl Candidate {
                 pin::follow_leader(&mut timed, injections, &nodes);
                 self.follow_election(&mut timed, landmarks);
             }
-            if let Some(Trigger::Faults { numbers: awaited, .. }) = &mut timed.when {
-                let renumbered: Option<_> = awaited.iter().map(|number| numbers.get(number).copied()).collect();
-                match renumbered {
-                    Some(renumbered) => *awaited = renumbered,
-                    None => {
-                        let latest = self.scenario.time.saturating_sub(timed.lasts);
-                        (timed.when, timed.at) = (None, landmarks.start(original).unwrap_or(timed.at).min(latest));
-                    }
-                }
+            if let Some(awaited) = timed.when.as_mut().and_then(Trigger::awaited_mut) {
+                *awaited = awaited.iter().filter_map(|number| numbers.get(number).copied()).collect();
             }
             if aim == Aim::Rounded {
                 let end = whole_millis(timed.end());
@@ -145,7 +172,16 @@ impl Candidate {
             }
             TimedFault { number: numbers[&original.number], ..timed }
         };
-        let faults: Vec<TimedFault> = self.faults.iter().map(build).collect();
+        let is_timed = |timed: &TimedFault| match aim {
+            // A fault in the start-up has no time in the main phase.
+            Aim::Timed => landmarks.start(timed).is_some_and(|start| !start.is_zero()),
+            Aim::Pinned | Aim::Triggered => {
+                let has_timed_out = timed.has_timeout() && !landmarks.faults.trigger_nodes.contains_key(&timed.number);
+                has_timed_out && landmarks.start(timed).is_some() && !timed.fault.kind().is_admin()
+            }
+            Aim::Unchanged | Aim::Rounded => false,
+        };
+        let faults: Vec<TimedFault> = self.detached(landmarks, is_timed).faults.iter().map(build).collect();
         let faults = if faults.is_empty() { Faults::None } else { Faults::Scripted(faults) };
         Scenario { faults, ..self.scenario.clone() }
     }
@@ -163,5 +199,16 @@ impl Candidate {
             let trigger = Trigger::Becomes { node: None, role: TriggerRole::Primary, nth: elections.len() as u32 };
             (timed.when, timed.at) = (Some(trigger), Duration::from_millis(delay.as_millis() as u64));
         }
+    }
+}
+
+/// The time of a fault, or of its window, if that counts from the start of the main phase.
+fn fixed_time(timed: &mut TimedFault) -> Option<&mut Duration> {
+    match &mut timed.when {
+        None => Some(&mut timed.at),
+        Some(Trigger::Within(window)) if window.since.is_none() && window.event.awaited().is_none() => {
+            Some(&mut window.delay)
+        }
+        Some(_) => None,
     }
 }

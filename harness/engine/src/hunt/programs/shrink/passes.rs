@@ -45,7 +45,16 @@ impl Reduction<'_> {
         if has_more_faults {
             self.remove_faults();
         }
+        self.remove_windows();
         self.cut_at_violation();
+    }
+
+    /// Replaces precise triggers by times, unless the violation needs them. Such a script also runs on real processes.
+    fn remove_windows(&mut self) {
+        let current = self.current();
+        if self.is_exact && current.faults.iter().any(duress_scheduler::is_precise) {
+            self.improve_with(vec![current], &[Aim::Timed], 1);
+        }
     }
 
     fn operations(&self) -> u32 {
@@ -74,7 +83,7 @@ impl Reduction<'_> {
     /// Ends the run at its violation. Returns whether it now ends there.
     fn cut_at_violation(&mut self) -> bool {
         let Some(at) = self.landmarks.violation.filter(|_| !self.first.is_liveness()) else { return false };
-        let earlier = self.current().with_faults(|timed| self.landmarks.start(timed).is_some_and(|start| start <= at));
+        let earlier = self.current().with_faults(|timed| self.landmarks.onset(timed).is_some_and(|onset| onset <= at));
         let end = Duration::from_millis((at + self.margin()).as_millis() as u64 / 100 * 100);
         let candidate = earlier.ending_at(end, &self.landmarks);
         !self.is_gain(&candidate) || self.accept_prefix(candidate)
@@ -112,9 +121,8 @@ impl Reduction<'_> {
 
     /// The time before a candidate's first fault that can probably go.
     fn idle_time(&self, candidate: &Candidate) -> Duration {
-        let first = candidate.faults.iter().filter(|timed| timed.when.is_none()).map(|timed| timed.at).min();
         // Steps keep their times.
-        let first = first.filter(|_| candidate.scenario.steps.is_empty()).unwrap_or_default();
+        let first = candidate.first_fixed_time().filter(|_| candidate.scenario.steps.is_empty()).unwrap_or_default();
         Duration::from_millis(first.saturating_sub(self.margin()).as_millis() as u64 / 100 * 100)
     }
 
@@ -140,7 +148,8 @@ impl Reduction<'_> {
             let last = &order[order.len() - count..];
             // Without the earlier faults, the first leader of a simulated run is still in place.
             let leaders = leader(&order[0]).zip(leader(&last[0])).filter(|_| self.is_exact);
-            let kept = pinned.with_faults(|timed| last.contains(&timed.number)).renamed(|host| match leaders {
+            let kept = pinned.with_faults(|timed| last.contains(&timed.number));
+            let kept = kept.detached(&self.landmarks, |_| false).renamed(|host| match leaders {
                 Some((one, other)) if host == one => Some(other.clone()),
                 Some((one, other)) if host == other => Some(one.clone()),
                 _ => Some(host.clone()),

@@ -4,10 +4,17 @@
 use super::transfer::Buffers;
 use crate::Maybe::Just;
 use crate::abi::*;
-use crate::{AccessKind, Call, Errno, FileName, Interrupt, Kernel, Machine, Outcome, Stored, Wait};
+use crate::{AccessKind, Call, Errno, FileId, FileName, Interrupt, Kernel, Machine, Outcome, Stored, Wait};
 
 /// A longer path gets a wrong name in the journal.
 const MAX_PATH_BYTES: usize = 1024;
+
+/// The name of the file in a call's first argument.
+fn name_of(machine: &impl Machine, call: &Call) -> FileName {
+    let mut path = [0; MAX_PATH_BYTES];
+    let length = machine.path_of(call.args[0] as i32, &mut path);
+    FileName::of(&path[..length])
+}
 
 impl Kernel {
     /// Handles a call that works on any file.
@@ -17,8 +24,11 @@ impl Kernel {
             // A subsystem that parks a call sets its progress.
             (Some(_), _) if call.progress != 0 => Ok(Outcome::Next),
             (Some(file), _) if self.needs_model(file) => Ok(Outcome::Next),
+            (Some(_), WRITE | WRITEV | PWRITE64 | PWRITEV | FSYNC | FDATASYNC) if self.storage.inspects_changes => {
+                Ok(Outcome::Next)
+            }
             (Some(file), FSYNC | FDATASYNC) => Ok(self.sync(machine, call, file)),
-            (Some(file), _) => Ok(self.transfer_stored(machine, call, file)),
+            (Some(file), _) => Ok(self.transfer_stored(machine, call, id, file)),
             (None, READ | READV) => self.receive(machine, call),
             (None, WRITE | WRITEV) => self.send(machine, call),
             (None, _) => Ok(Outcome::Next),
@@ -29,12 +39,16 @@ impl Kernel {
         file.inode.device == self.storage.memfd_device || self.storage.is_slow(file.inode.device)
     }
 
-    fn transfer_stored(&mut self, machine: &impl Machine, call: &Call, file: Stored) -> Outcome {
+    fn transfer_stored(&mut self, machine: &impl Machine, call: &Call, id: FileId, file: Stored) -> Outcome {
         let is_write = matches!(call.number, WRITE | WRITEV | PWRITE64 | PWRITEV);
         if file.is_directory || is_write && file.syncs_writes {
             return Outcome::Next;
         }
         let Ok(Some(Buffers { length, .. })) = Buffers::of(machine, call) else { return Outcome::Next };
+        if is_write && self.storage.records_syncs && !file.is_named {
+            self.files[id].stored = Just(Stored { is_named: true, ..file });
+            self.storage.record(call, file.inode, AccessKind::Name(name_of(machine, call)));
+        }
         let kind = if is_write { AccessKind::Write } else { AccessKind::Read };
         self.storage.record(call, file.inode, kind(length as u64));
         if is_write {
@@ -47,9 +61,7 @@ impl Kernel {
     /// Parks a sync until its latency has passed. Until then it has no effect.
     fn sync(&mut self, machine: &impl Machine, call: &Call, file: Stored) -> Outcome {
         if self.storage.records_syncs && call.woken.is_none() {
-            let mut path = [0; MAX_PATH_BYTES];
-            let length = machine.path_of(call.args[0] as i32, &mut path);
-            self.storage.record(call, file.inode, AccessKind::Sync(FileName::of(&path[..length])));
+            self.storage.record(call, file.inode, AccessKind::Sync(name_of(machine, call)));
         }
         match call.started + self.sync_latency(call) {
             done if done <= self.now => Outcome::Native,

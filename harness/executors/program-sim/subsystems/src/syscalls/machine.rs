@@ -1,4 +1,11 @@
-//! The hardware that every simulated host reports. It has one CPU, because runtimes spin when they see more.
+//! The hardware that every simulated host reports. By default it has one CPU, because runtimes spin when they see more.
+
+use duress_supervisor::Context;
+
+/// The mask of a host's CPUs.
+pub(crate) fn cpu_mask(cx: &Context) -> u64 {
+    u64::MAX >> (64 - cx.kernel().cpus)
+}
 
 /// The frequency of the CPU and of its time-stamp counter.
 pub(crate) const CPU_GHZ: u64 = 2;

@@ -155,10 +155,12 @@ impl System {
             libc::SYS_sched_getaffinity if (second as u32) < 8 || !second.is_multiple_of(8) => {
                 return Err(Errno(libc::EINVAL));
             }
-            libc::SYS_sched_getaffinity => return cx.put(call.tid, third, &1_u64).map(|()| 8),
+            libc::SYS_sched_getaffinity => return cx.put(call.tid, third, &super::machine::cpu_mask(cx)).map(|()| 8),
             libc::SYS_sched_getparam => return cx.put(call.tid, second, &0_u32).map(|()| 0),
             libc::SYS_sched_rr_get_interval => return cx.put(call.tid, second, &[0_u64; 2]).map(|()| 0),
-            libc::SYS_sched_setaffinity if cx.get::<u8>(call.tid, third)? & 1 == 0 => return Err(Errno(libc::EINVAL)),
+            libc::SYS_sched_setaffinity if cx.get::<u8>(call.tid, third)? & super::machine::cpu_mask(cx) as u8 == 0 => {
+                return Err(Errno(libc::EINVAL));
+            }
             libc::SYS_sched_setparam if cx.get::<u32>(call.tid, second)? != 0 => return Err(Errno(libc::EINVAL)),
             libc::SYS_setpriority => priority.nice = (third as i32).clamp(-20, 19),
             libc::SYS_ioprio_set => match third as u16 >> 13 {
@@ -173,7 +175,7 @@ impl System {
                     _ => return Err(Errno(libc::EINVAL)),
                 }
             }
-            // The only CPU and the only static priority are already set.
+            // Affinity has no effect, and the only static priority is already set.
             _ => return Ok(0),
         }
         process.set_priority(cx, pid, tid, priority);

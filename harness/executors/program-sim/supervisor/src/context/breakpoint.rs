@@ -21,6 +21,8 @@ pub(super) enum Owner {
     Spin = 2,
     /// A request of an interactive debugger.
     Debugger = 4,
+    /// The entry of a function that a trap waits for.
+    Trap = 8,
 }
 
 #[derive(Clone, Copy)]

@@ -7,6 +7,7 @@ mod clocks;
 mod code;
 mod debugger;
 mod files;
+mod holds;
 mod inject;
 mod machine;
 mod memory;
@@ -89,7 +90,7 @@ impl Context {
         // A write beyond a limit would raise a signal in the shim.
         let limits_files = getrlimit(Resource::RLIMIT_FSIZE)?.0 != RLIM_INFINITY;
         let mut kernel = SharedKernel::create(config.shim && config.trace.is_none() && !limits_files)?;
-        kernel.seed = config.seed;
+        (kernel.seed, kernel.cpus) = (config.seed, config.cpus);
         Ok(Self {
             kernel,
             threads: BTreeMap::new(),

@@ -104,16 +104,17 @@ impl KernelFiles {
 
     /// A file directly in `/proc`.
     fn machine(&mut self, cx: &Context, clocks: &ClockTable, host: Host, name: &str) -> Option<String> {
+        let cpus = cx.kernel().cpus;
         Some(match name {
             "cmdline" => "root=/dev/sda rw\n".into(),
-            "cpuinfo" => format!(
-                "processor\t: 0\nvendor_id\t: Simulated\ncpu family\t: 6\nmodel\t\t: 0\nmodel name\t: Simulated CPU\n\
-                 stepping\t: 0\ncpu MHz\t\t: {CPU_GHZ}000.000\ncache size\t: 8192 KB\nphysical id\t: 0\nsiblings\t: 1\n\
-                 core id\t\t: 0\ncpu cores\t: 1\napicid\t\t: 0\nfpu\t\t: yes\n\
+            "cpuinfo" => (0..cpus).map(|cpu| format!(
+                "processor\t: {cpu}\nvendor_id\t: Simulated\ncpu family\t: 6\nmodel\t\t: 0\nmodel name\t: Simulated CPU\n\
+                 stepping\t: 0\ncpu MHz\t\t: {CPU_GHZ}000.000\ncache size\t: 8192 KB\nphysical id\t: 0\nsiblings\t: {cpus}\n\
+                 core id\t\t: {cpu}\ncpu cores\t: {cpus}\napicid\t\t: {cpu}\nfpu\t\t: yes\n\
                  flags\t\t: fpu tsc cx8 cmov mmx fxsr sse sse2 lm pni ssse3 cx16 sse4_1 sse4_2 popcnt\n\
                  bogomips\t: {}000.00\ncache_alignment\t: 64\n\n",
                 2 * CPU_GHZ
-            ),
+            )).collect::<Vec<_>>().concat(),
             "diskstats" => format!("   8       0 sda{}\n", " 0".repeat(17)),
             "filesystems" => "nodev\tsysfs\nnodev\ttmpfs\nnodev\tproc\n\text4\nnodev\tfuse\n".into(),
             "loadavg" => "0.00 0.00 0.00 1/1 1\n".into(),
@@ -123,8 +124,11 @@ impl KernelFiles {
             }
             "stat" => {
                 let [busy, idle] = self.cpu_ticks(cx, host);
+                // All work is on the first CPU.
+                let others: Vec<_> = (1..cpus).map(|cpu| format!("cpu{cpu} 0 0 0 {} 0 0 0 0 0 0\n", busy + idle)).collect();
+                let (others, all_idle) = (others.concat(), idle + (busy + idle) * u64::from(cpus - 1));
                 format!(
-                    "cpu  {busy} 0 0 {idle} 0 0 0 0 0 0\ncpu0 {busy} 0 0 {idle} 0 0 0 0 0 0\nintr 0\nctxt 0\nbtime {}\n\
+                    "cpu  {busy} 0 0 {all_idle} 0 0 0 0 0 0\ncpu0 {busy} 0 0 {idle} 0 0 0 0 0 0\n{others}intr 0\nctxt 0\nbtime {}\n\
                      processes 1\nprocs_running 1\nprocs_blocked 0\nsoftirq{}\n",
                     clocks.wall_time(cx, host).saturating_sub(clocks.uptime(cx, host)) / SECOND,
                     " 0".repeat(11)

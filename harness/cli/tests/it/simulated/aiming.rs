@@ -1,0 +1,154 @@
+//! Faults at the events of a program: triggers, stalled threads, and hunts that try each event.
+
+use duress_testkit::requires;
+
+use super::runtimes::tool;
+use crate::support::{Workspace, root, share_machine, stored_history};
+
+const SCENARIO: &str = "\
+target:
+  kind: exec
+  nodes: 1
+  command: [sh, -c, 'cd {data} && exec {here}/saver']
+  environment: {DEFECT: none}
+  port: 8000
+  client: {probe: connect, timeout: 200ms, http: {echo: {request: 'GET /{value}', value: body}}}
+workload: {kind: echo, rate: 10, concurrency: 1}
+duration: 2s
+limits: {recovery: 2s, min_ok: 1}
+";
+const RUN: &str = "run saver.yaml --seed 1 --no-report";
+const HUNT: &str = "hunt saver.yaml --backend sim --seed 1 --jobs 1 --no-report --confirm 0";
+
+fn compiled() -> Workspace {
+    let (workspace, source) = (Workspace::new(), root().join("harness/cli/tests/programs/failures/saver.c"));
+    tool(&workspace, "cc", &["-O1", "-pthread", "-o", "saver", source.to_str().unwrap()]);
+    workspace
+}
+
+fn set_faults(workspace: &Workspace, faults: &str) {
+    workspace.write("saver.yaml", &format!("{SCENARIO}faults: {faults}\n"));
+}
+
+/// The node's log in a valid run.
+fn log(workspace: &Workspace, faults: &str, options: &str) -> Vec<String> {
+    set_faults(workspace, faults);
+    workspace.json(&format!("{RUN} {options}"), 0);
+    workspace.read("duress-runs/saver/latest/nodes/n1/log").lines().map(String::from).collect()
+}
+
+#[requires("userns", "cc")]
+#[test]
+fn a_kill_strikes_on_the_named_side_of_its_event() {
+    let workspace = compiled();
+    for (event, files) in [
+        ("enters: save", "found 2 and -1"),
+        ("writes: '*.tmp'", "found 2 and 0"),
+        ("writes: '*.tmp', completed: true", "found 2 and 3"),
+        ("syncs: state.tmp", "found 2 and 3"),
+        ("renames: state", "found 2 and 3"),
+        ("renames: state, completed: true", "found 3 and -1"),
+    ] {
+        let faults = format!("[{{when: {{{event}, nth: 3}}, duration: 300ms, kill: trigger-node}}]");
+        let log = log(&workspace, &faults, "--backend sim");
+        assert_eq!(log.iter().rfind(|line| line.starts_with("found")).unwrap(), files, "{event}");
+    }
+    let log = log(&workspace, "[{when: {receives: {port: 8000}, nth: 4}, duration: 300ms, kill: n1}]", "--backend sim");
+    let before = log.iter().skip(1).take_while(|line| !line.starts_with("cpus"));
+    assert_eq!(before.filter(|line| *line == "request").count(), 3);
+    assert!(workspace.text(&format!("{RUN} --backend local"), 255).contains("only the simulator sees"));
+}
+
+#[requires("userns", "cc")]
+#[test]
+fn a_trigger_counts_from_its_window_and_fires_at_its_timeout() {
+    let workspace = compiled();
+    let faults = "[{name: first, when: {syncs: '*', since: 500ms}, duration: 100ms, pause: n1}, \
+                  {when: {logs: never, since: {ends: first, after: 200ms}, timeout: 300ms}, duration: 300ms, kill: n1}]";
+    log(&workspace, faults, "--backend sim");
+    let history = stored_history(&workspace.latest("saver"));
+    let time =
+        |key: &str, name: &str| history.iter().find(|event| event[key] == name).unwrap()["time"].as_u64().unwrap();
+    let [pause, kill] = ["pause", "crash"].map(|kind| (time("kind", kind) - time("phase", "main")) / 1_000_000);
+    assert!((500..555).contains(&pause) && (600..605).contains(&(kill - pause)), "{pause} {kill}");
+}
+
+#[requires("userns", "cc")]
+#[test]
+fn a_stalled_thread_waits_while_the_others_run() {
+    let (workspace, _machine) = (compiled(), share_machine());
+    let longest = |log: &[String], line: &str, other: &str| {
+        log.split(|one| one == other).map(|part| part.iter().filter(|one| *one == line).count()).max().unwrap()
+    };
+    let held = log(&workspace, "[{when: {enters: save, nth: 10}, duration: 1s, stall: trigger-node}]", "--backend sim");
+    assert!((20..=22).contains(&longest(&held, "tick", "saved")), "{held:?}");
+
+    // Each of the three threads has a line, and the pause must not release the held one.
+    let faults = "[{at: 100ms, duration: 1800ms, stall: n1}, {at: 900ms, duration: 50ms, pause: n1}]";
+    let held = log(&workspace, faults, "--backend local");
+    let gaps =
+        [("tick", "saved"), ("saved", "tick"), ("tick", "request")].map(|(line, other)| longest(&held, line, other));
+    assert_eq!(gaps.iter().filter(|gap| **gap > 20).count(), 1, "{gaps:?}");
+    log(&workspace, "[{at: 100ms, duration: 1s, stall: n1}, {at: 500ms, duration: 50ms, kill: n1}]", "--backend local");
+}
+
+#[requires("userns", "cc")]
+#[test]
+fn a_host_has_the_cpus_that_the_scenario_or_the_hunt_gives_it() {
+    let workspace = compiled();
+    assert_eq!(log(&workspace, "none", "--backend sim")[0], "cpus 1 of 1");
+    assert_eq!(log(&workspace, "none", "--backend sim --set target.cpus=3")[0], "cpus 3 of 3");
+    let vary = "--set target.vary.cpus.values=[4] --set log_patterns.add=[cpus.4]";
+    let found = workspace.text(&format!("{HUNT} --runs 5 --shrink 20s {vary}"), 1);
+    assert!(found.contains("target.cpus=4 (the scenario has 1)"), "{found}");
+}
+
+#[requires("userns", "cc")]
+#[test]
+fn a_hunt_kills_at_every_disk_operation() {
+    let workspace = compiled();
+    set_faults(&workspace, "{kinds: [kill], interval: 500ms, duration: 300ms}");
+    let events =
+        workspace.json(&format!("{HUNT} --search guided --runs 40"), 0)["real"]["events"]["disk operations"].take();
+    let events = events.as_object().unwrap();
+    assert!(events.len() == 6 && events.values().all(|kinds| kinds[0] == "kill"), "{events:#?}");
+
+    // The file is empty for a few microseconds in every 50 ms.
+    let mut found =
+        workspace.json(&format!("{HUNT} --search guided --runs 40 --set target.environment.DEFECT=in-place"), 1);
+    let finding = found["findings"][0].take();
+    assert_eq!(finding["after"]["faults"], 1, "{finding:#}");
+    workspace.json(&format!("replay {} --allow-programs --no-report", finding["repro"].as_str().unwrap()), 1);
+}
+
+#[requires("userns", "cc")]
+#[test]
+fn a_node_that_never_becomes_quiet_is_a_finding() {
+    let workspace = compiled();
+    set_faults(&workspace, "[{at: 500ms, duration: 100ms, kill: n1}]");
+    workspace.json(&format!("{HUNT} --runs 1"), 0);
+    let found = workspace.json(&format!("{HUNT} --runs 1 --shrink 0s --set target.environment.DEFECT=restless"), 1);
+    assert_eq!(found["findings"][0]["signature"], "endless work");
+}
+
+#[requires("userns", "cc")]
+#[test]
+fn a_run_does_not_depend_on_windows_that_open_later() {
+    let workspace = compiled();
+    let history = |later: &str| {
+        let faults = format!("[{{when: {{logs: tick, since: 100ms}}, duration: 300ms, kill: n1}}, {later}]");
+        log(&workspace, &faults, "--backend sim");
+        let mut events = stored_history(&workspace.latest("saver")).split_off(1);
+        events.retain(|event| event["time"].as_u64().unwrap() < 1_200_000_000);
+        events
+    };
+    let parent = history("{at: 1500ms, duration: 300ms, kill: n1}");
+    assert!(parent.len() > 20);
+    for event in ["logs: saved", "syncs: '*'", "receives: {}"] {
+        assert_eq!(
+            history(&format!("{{when: {{{event}, since: 1200ms}}, duration: 300ms, kill: n1}}")),
+            parent,
+            "{event}"
+        );
+    }
+}

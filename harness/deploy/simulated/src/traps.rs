@@ -1,0 +1,244 @@
+//! A subsystem that holds a program at an event and reports it, and the controller's end of that.
+//!
+//! A trap on a call holds only the calling thread. One on a message holds all threads of the receiving host, because any of
+//! them may read the data.
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::os::fd::AsRawFd;
+use std::rc::Rc;
+
+use duress_deploy_api::Error;
+use duress_deploy_api::traps::{HOLD, ProgramEvent, Trap};
+use duress_kernel::Maybe::Just;
+use duress_subsystems::disk::{CHANGING_CALLS, disk_change};
+use duress_subsystems::network::{Network, Packet, PacketKind};
+use duress_supervisor::{
+    Call, Context, Errno, FileId, Host, Interrupt, Nanos, Outcome, Pid, Rule, Subsystem, Tid, Wait, control,
+};
+use nix::sys::eventfd::{EfdFlags, EventFd};
+use serde::{Deserialize, Serialize};
+
+use crate::backtrace::entries_of;
+use crate::origin::Origin;
+
+const NAME: &str = "traps";
+
+/// The ID of each trap that has sprung, and the host at which it did.
+pub(crate) type Sprung = Vec<(u64, duress_deploy_api::Host)>;
+
+/// A control call. Only `Take` has a reply that is not empty.
+#[derive(Debug, Deserialize, Serialize)]
+pub(crate) enum Request {
+    /// Names the eventfd that counts the traps that spring.
+    Listen(i32),
+    Set(Trap),
+    Clear(u64),
+    Take,
+}
+
+impl Request {
+    pub(crate) fn send(&self) -> Result<Sprung, Error> {
+        control::call(NAME, self).map_err(|e| Error::failed(format!("the supervisor did not answer {self:?}: {e}")))?
+    }
+}
+
+/// Returns a function that waits for traps to spring.
+pub(crate) fn listen() -> Result<impl FnMut() -> Result<Sprung, Error> + Send, Error> {
+    let counter = EventFd::from_flags(EfdFlags::EFD_CLOEXEC).map_err(Error::failed)?;
+    Request::Listen(counter.as_raw_fd()).send()?;
+    Ok(move || counter.read().map_err(Error::failed).and_then(|_| Request::Take.send()))
+}
+
+struct SetTrap {
+    hosts: Vec<Host>,
+    event: ProgramEvent,
+    files: Option<glob::Pattern>,
+    /// The number of occurrences up to the one that springs the trap.
+    left: u32,
+    /// The thread whose return from its call springs the trap.
+    caller: Option<Tid>,
+    /// The entries of the function, in each process that has it.
+    breakpoints: BTreeMap<Pid, BTreeSet<u64>>,
+}
+
+impl SetTrap {
+    /// Counts an occurrence, and returns whether it is the awaited one.
+    fn count(&mut self) -> bool {
+        self.left = self.left.saturating_sub(1);
+        self.left == 0
+    }
+
+    fn insert_breakpoints(&mut self, cx: &mut Context, pid: Pid) {
+        if let (ProgramEvent::Function(name), true) = (&self.event, self.hosts.contains(&cx.host(pid))) {
+            let mut entries = entries_of(pid, name);
+            entries.retain(|address| cx.set_trap_breakpoint(pid, *address, true).is_ok());
+            self.breakpoints.insert(pid, entries);
+        }
+    }
+}
+
+/// The receiver, the two ports and the size of each packet since the last settling.
+type Arrivals = Vec<(duress_deploy_api::Host, [u16; 2], usize)>;
+
+pub(crate) struct Traps {
+    origin: Origin,
+    traps: BTreeMap<u64, SetTrap>,
+    /// `None` while no trap waits for a message.
+    arrivals: Rc<RefCell<Option<Arrivals>>>,
+    sprung: Sprung,
+    counter: Option<FileId>,
+}
+
+impl Traps {
+    pub(crate) fn new(origin: Origin, network: &mut Network) -> Traps {
+        let arrivals = Rc::<RefCell<Option<Arrivals>>>::default();
+        let tap = arrivals.clone();
+        network.add_tap(Box::new(move |Packet { from, to, kind, dropped, payload, .. }| {
+            if let Some(arrivals) = tap.borrow_mut().as_mut().filter(|_| *kind == PacketKind::Data && !dropped) {
+                arrivals.extend((from.0 != to.0).then(|| (to.0.clone(), [from.1, to.1], payload.len())));
+            }
+        }));
+        Traps { origin, traps: BTreeMap::new(), arrivals, sprung: Vec::new(), counter: None }
+    }
+
+    fn set(&mut self, cx: &mut Context, Trap { id, hosts, event, nth }: Trap) -> Result<(), Error> {
+        let files = if let ProgramEvent::Disk { files, .. } = &event { Some(glob::Pattern::new(files)) } else { None };
+        let (hosts, files) = (hosts.iter().filter_map(|name| self.origin.host(name)), files.transpose());
+        let (hosts, files) = (hosts.collect(), files.map_err(Error::failed)?);
+        let mut trap = SetTrap { hosts, event, files, left: nth, caller: None, breakpoints: BTreeMap::new() };
+        cx.processes().into_iter().for_each(|pid| trap.insert_breakpoints(cx, pid));
+        self.traps.insert(id, trap);
+        self.select_events(cx);
+        Ok(())
+    }
+
+    fn clear(&mut self, cx: &mut Context, id: u64) {
+        for (pid, entries) in self.traps.remove(&id).map(|trap| trap.breakpoints).unwrap_or_default() {
+            let is_needed = |address: &u64| {
+                self.traps.values().any(|one| one.breakpoints.get(&pid).is_some_and(|own| own.contains(address)))
+            };
+            // The code may have been unmapped.
+            entries
+                .into_iter()
+                .filter(|entry| !is_needed(entry))
+                .for_each(|entry| _ = cx.set_trap_breakpoint(pid, entry, false));
+        }
+        self.select_events(cx);
+    }
+
+    /// Lets only those events reach the subsystem that a trap may wait for.
+    fn select_events(&self, cx: &mut Context) {
+        cx.kernel_mut().storage.inspects_changes = self.traps.values().any(|trap| trap.files.is_some());
+        let awaits_messages = self.traps.values().any(|trap| matches!(trap.event, ProgramEvent::Message { .. }));
+        *self.arrivals.borrow_mut() = awaits_messages.then(Vec::new);
+    }
+
+    /// Holds `threads` and notifies the controller. Returns the end of the hold.
+    fn spring(&mut self, cx: &mut Context, id: u64, host: Host, threads: &[Tid]) -> Nanos {
+        let until = cx.now() + HOLD.as_nanos() as Nanos;
+        self.clear(cx, id);
+        threads.iter().for_each(|tid| cx.trap_thread(*tid, until));
+        self.sprung.extend(self.origin.name(host).map(|name| (id, name.into())));
+        self.counter.into_iter().for_each(|counter| _ = cx.kernel_mut().add_to_counter(counter, 1));
+        until
+    }
+
+    /// Counts an event on a host for each trap that `matches`, and returns the IDs of those that it springs.
+    fn count(&mut self, host: Host, matches: impl Fn(&SetTrap) -> bool) -> Vec<u64> {
+        let waiting = self.traps.iter_mut().filter(|(_, trap)| trap.hosts.contains(&host) && trap.caller.is_none());
+        waiting.filter_map(|(id, trap)| (matches(trap) && trap.count()).then_some(*id)).collect()
+    }
+}
+
+impl Subsystem for Traps {
+    fn name(&self) -> &'static str {
+        NAME
+    }
+
+    fn rules(&self) -> Vec<Rule> {
+        CHANGING_CALLS.map(Rule::Stop).into()
+    }
+
+    fn syscall(&mut self, cx: &mut Context, call: &Call) -> Result<Outcome, Errno> {
+        let change = cx.kernel().storage.inspects_changes.then(|| disk_change(cx, call)).flatten();
+        let Some((kind, name)) = change else { return Ok(Outcome::Next) };
+        let name = String::from_utf8_lossy(name.as_bytes());
+        let matches = |trap: &SetTrap| {
+            matches!(trap.event, ProgramEvent::Disk { call, .. } if call == kind)
+                && trap.files.as_ref().is_some_and(|files| files.matches(&name))
+        };
+        let mut outcome = Outcome::Next;
+        for id in self.count(call.host, matches) {
+            match self.traps.get_mut(&id) {
+                Some(SetTrap { event: ProgramEvent::Disk { completed: true, .. }, caller, .. }) => {
+                    *caller = Some(call.tid);
+                    cx.watch_next_call(call.tid);
+                }
+                _ => {
+                    let deadline = Just(self.spring(cx, id, call.host, &[call.tid]));
+                    outcome = Outcome::Park(Wait { deadline, interrupt: Interrupt::Never, ..Wait::default() });
+                }
+            }
+        }
+        Ok(outcome)
+    }
+
+    fn trapped(&mut self, cx: &mut Context, tid: Tid) -> bool {
+        let (host, pid, address) = (cx.host(tid), cx.pid(tid).unwrap_or(tid), cx.registers(tid).rip);
+        let sprung = self.count(host, |trap| trap.breakpoints.get(&pid).is_some_and(|own| own.contains(&address)));
+        sprung.iter().for_each(|id| _ = self.spring(cx, *id, host, &[tid]));
+        !sprung.is_empty()
+    }
+
+    fn settle(&mut self, cx: &mut Context) {
+        let callers: Vec<(u64, Tid)> = self.traps.iter().filter_map(|(id, trap)| Some((*id, trap.caller?))).collect();
+        for (id, tid) in callers {
+            match (cx.has_made_next_call(tid), self.traps.get_mut(&id)) {
+                (Some(true), _) => _ = self.spring(cx, id, cx.host(tid), &[tid]),
+                (None, Some(trap)) => trap.caller = None,
+                _ => {}
+            }
+        }
+        let arrivals = self.arrivals.borrow_mut().as_mut().map(std::mem::take).unwrap_or_default();
+        for (name, ports, size) in arrivals {
+            let Some(host) = self.origin.host(&name) else { continue };
+            let matches = |trap: &SetTrap| {
+                matches!(trap.event, ProgramEvent::Message { port, bytes: (min, max) }
+                    if port.is_none_or(|port| ports.contains(&port)) && (min as usize..=max as usize).contains(&size))
+            };
+            for id in self.count(host, matches) {
+                let processes = cx.processes().into_iter().filter(|pid| cx.host(*pid) == host);
+                let threads: Vec<Tid> = processes.flat_map(|pid| cx.threads(pid)).collect();
+                self.spring(cx, id, host, &threads);
+            }
+        }
+    }
+
+    fn control(&mut self, cx: &mut Context, tid: Tid, request: &[u8]) -> Result<Vec<u8>, Errno> {
+        control::serve(request, |request: Request| -> Result<Sprung, Error> {
+            match request {
+                Request::Listen(fd) => self.counter = cx.lookup(tid, fd),
+                Request::Set(trap) => self.set(cx, trap)?,
+                Request::Clear(id) => self.clear(cx, id),
+                Request::Take => return Ok(std::mem::take(&mut self.sprung)),
+            }
+            Ok(Vec::new())
+        })
+    }
+
+    /// Only the executable is mapped at this point.
+    fn exec(&mut self, cx: &mut Context, pid: Pid) {
+        self.traps.values_mut().for_each(|trap| trap.insert_breakpoints(cx, pid));
+    }
+
+    fn fork(&mut self, _: &mut Context, parent: Pid, child: Pid) {
+        for trap in self.traps.values_mut() {
+            trap.breakpoints.extend(trap.breakpoints.get(&parent).cloned().map(|entries| (child, entries)));
+        }
+    }
+
+    fn exit(&mut self, _: &mut Context, pid: Pid, _: i32) {
+        self.traps.values_mut().for_each(|trap| _ = trap.breakpoints.remove(&pid));
+    }
+}

@@ -1,0 +1,129 @@
+//! Aims faults at the events of programs.
+//!
+//! There is one rule. Runs show which [classes of events](EventClass) follow the start-up, a calm period, and the start
+//! or the end of each kind of fault. A new run is a chain of faults, in which each waits for an event that is likely to
+//! follow an earlier one. Among those events, it takes the class that its kind of fault has tried least often.
+
+mod chain;
+mod coverage;
+mod events;
+mod knowledge;
+mod moves;
+#[cfg(test)]
+mod tests;
+mod tuning;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use duress_core::seed::Seed;
+use duress_fault::{Fault, Kind, Plan, TimedFault};
+use duress_scenario::{Faults, Scenario};
+
+use self::chain::Chain;
+pub use self::chain::opening;
+pub use self::coverage::EventCoverage;
+pub use self::events::EventClass;
+pub use self::knowledge::{Course, Knowledge, Span};
+use self::moves::Moves;
+pub use self::tuning::Tuning;
+use crate::ExtraFaults;
+use crate::guided::Repertoire;
+
+/// The event of an earlier run at which a branch begins.
+#[derive(Clone, Debug)]
+pub struct Landmark {
+    /// The time since the start of the main phase.
+    pub at: Duration,
+    /// The node's position among all nodes.
+    pub node: usize,
+    /// `None` if no trigger can wait for the event.
+    pub class: Option<EventClass>,
+}
+
+/// The inputs that differ between the runs of a hunt.
+#[derive(Clone, Copy)]
+pub struct Frame {
+    pub seed: Seed,
+    /// The time that the target takes to replace a leader. It is the unit of all durations.
+    pub failover: Duration,
+    /// The length of the main phase.
+    pub time: Duration,
+}
+
+/// Writes the scripts of one scenario. Their faults are numbered by position, starting at 1.
+pub struct ScriptWriter {
+    moves: Moves,
+    /// Whether a fault may strike before the main phase. Commands that prepare a cluster cannot be repeated.
+    may_disturb_startup: bool,
+}
+
+impl ScriptWriter {
+    /// `None` if the plan's faults must keep their distance. With `implies`, a plan that has partitions also gets delays,
+    /// and one that has power losses gets slow disks: both only widen the windows in which the others strike.
+    pub fn new(scenario: &Scenario, implies: bool, tuning: Tuning) -> Option<ScriptWriter> {
+        let Faults::Planned(plan) = &scenario.faults else { return None };
+        let slows_disks = implies && !plan.keep_majority && plan.kinds.contains(&Kind::PowerLoss);
+        // Any additional kind permits overlapping faults, and `slow` is never part of a repertoire.
+        let kinds = [Kind::Slow].into_iter().chain(slows_disks.then_some(Kind::SlowDisk)).collect();
+        let free = Repertoire::new(scenario, &ExtraFaults { kinds, requested: !implies }).kinds;
+        let options = scenario.target.options();
+        let has_commands = ["prepare", "setup"].iter().any(|key| options.has(key) && !options.list(key).is_empty());
+        (!free.is_empty()).then(|| ScriptWriter {
+            moves: Moves::new(scenario, plan, free, tuning),
+            may_disturb_startup: !has_commands,
+        })
+    }
+
+    /// The kinds of faults that the scripts have.
+    pub fn kinds(&self) -> &[Kind] {
+        &self.moves.kinds
+    }
+
+    /// Whether a run with these choices follows the plan instead. Only a plan can restore old data, or overlap the loss of
+    /// data with other faults.
+    pub fn defers_to(&self, plan: &Plan, seed: Seed) -> bool {
+        plan.kinds.contains(&Kind::Restore)
+            || (plan.kinds.iter().any(|kind| moves::loses_data(*kind))
+                && seed.derive("planned").decide(&[0]).chance(self.moves.tuning.planned_share))
+    }
+
+    /// The script of a whole run.
+    pub fn start(&self, knowledge: &mut Knowledge, frame: Frame) -> Vec<TimedFault> {
+        let mut chain = Chain::new(&self.moves, knowledge, frame, &|_| true);
+        chain.slow_down();
+        if self.may_disturb_startup {
+            chain.disturb_startup();
+        }
+        chain.extend()
+    }
+
+    /// The faults of `parent` up to a landmark, a fault at that event, and a chain from there. `spans` are the times of the
+    /// parent's faults. `None` if one of the earlier faults must not overlap with others.
+    pub fn branch(
+        &self,
+        knowledge: &mut Knowledge,
+        frame: Frame,
+        (parent, spans): (&[TimedFault], &BTreeMap<u64, Span>),
+        landmark: &Landmark,
+    ) -> Option<Vec<TimedFault>> {
+        // Disk faults change the file system from the start, so a branch has some exactly if its parent has.
+        let has_disk_faults = parent.iter().any(|timed| needs_disk(&timed.fault));
+        let allows = |kind: Kind| {
+            !self.moves.is_exclusive(kind) && kind != Kind::AddNode && (has_disk_faults || !self.moves.needs_disk(kind))
+        };
+        let attempt = |number: u64| {
+            let frame = Frame { seed: Seed(frame.seed.decide(&[number]).bits()), ..frame };
+            let mut chain = Chain::new(&self.moves, knowledge, frame, &allows);
+            chain.inherit(parent, spans, landmark.at)?;
+            chain.strike(landmark)?;
+            Some(chain.extend()).filter(|faults| faults.iter().any(|one| needs_disk(&one.fault)) == has_disk_faults)
+        };
+        (0..8).find_map(attempt)
+    }
+}
+
+/// Whether a fault needs the modelled disk.
+pub fn needs_disk(fault: &Fault) -> bool {
+    matches!(fault, Fault::Hosts { effect, .. } if effect.needs_disk())
+}

@@ -1,0 +1,177 @@
+//! Learns from runs which events follow each situation, and counts the faults that were aimed at each.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use duress_fault::{Fault, FaultTransition, Kind, TimedFault, Trigger, TriggerRole};
+use serde::{Deserialize, Serialize};
+
+use super::moves::{Victim, is_background};
+use super::{EventClass, EventCoverage};
+
+/// The maximum number of classes in each category. Further ones are not tracked.
+const MAX_CLASSES: usize = 300;
+/// An event follows a situation if it comes within this fraction of the run's length.
+const HORIZON: u32 = 3;
+
+/// The times of a fault, since the start of the main phase. Those of the start-up are zero.
+#[derive(Clone, Copy, Debug, Default, Deserialize, Serialize)]
+pub struct Span {
+    pub start: Duration,
+    /// `None` if the fault lasted to the end of the main phase.
+    pub end: Option<Duration>,
+}
+
+/// The events of one run.
+#[derive(Default)]
+pub struct Course {
+    /// The events before the main phase.
+    pub startup: Vec<EventClass>,
+    /// The events of the main phase, in the order of their times.
+    pub events: Vec<(Duration, EventClass)>,
+    /// The faults that started or were abandoned, by number.
+    pub spans: BTreeMap<u64, Span>,
+    /// The faults that hit the node whose event fired their trigger.
+    pub hits: BTreeSet<u64>,
+}
+
+/// A situation from which a fault waits for an event.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Situation {
+    Startup,
+    Calm,
+    After(Kind, Victim, FaultTransition),
+}
+
+impl Situation {
+    pub(super) fn after(fault: &Fault, transition: FaultTransition) -> Situation {
+        Situation::After(fault.kind(), Victim::of(fault), transition)
+    }
+}
+
+/// The events that followed the occurrences of a situation.
+#[derive(Default)]
+struct Followers {
+    occasions: u32,
+    sums: BTreeMap<EventClass, Sums>,
+}
+
+#[derive(Default)]
+struct Sums {
+    /// The occasions on which the class occurred.
+    occasions: u32,
+    /// The times until its first event.
+    wait: Duration,
+    events: u32,
+}
+
+/// A class of events that can be expected. The numbers are means over the occasions on which it occurred.
+pub(super) struct Prospect {
+    pub(super) class: EventClass,
+    pub(super) wait: Duration,
+    pub(super) events: u32,
+}
+
+/// The default knows no run.
+#[derive(Default)]
+pub struct Knowledge {
+    classes: [BTreeSet<EventClass>; 4],
+    followers: BTreeMap<Situation, Followers>,
+    attempts: BTreeMap<(Kind, EventClass), u32>,
+    coverage: EventCoverage,
+}
+
+impl Knowledge {
+    /// Learns from a run of `schedule` that lasted for `time`. Returns its new classes, and those at which it had faults.
+    pub fn learn(&mut self, schedule: &[TimedFault], time: Duration, course: &Course) -> EventCoverage {
+        let mut coverage = EventCoverage::default();
+        for class in course.startup.iter().chain(course.events.iter().map(|(_, class)| class)) {
+            let known = &mut self.classes[class.category()];
+            if known.len() < MAX_CLASSES && !known.contains(class) {
+                known.insert(class.clone());
+                coverage.insert(class, None);
+            }
+        }
+        for timed in schedule.iter().filter(|timed| timed.at.is_zero() && course.hits.contains(&timed.number)) {
+            let class = timed.when.as_ref().and_then(EventClass::of);
+            class.into_iter().for_each(|class| coverage.insert(&class, Some(timed.fault.kind())));
+        }
+        // A fault in the start-up causes events that an ordinary one lacks.
+        if !schedule.iter().any(|timed| matches!(timed.when, Some(Trigger::Logs { .. } | Trigger::Program { .. }))) {
+            self.observe(Situation::Startup, course.startup.iter().map(|class| (Duration::ZERO, class)));
+        }
+        let horizon = time / HORIZON;
+        for (at, situation) in situations(schedule, time, &course.spans).filter(|(at, _)| *at + horizon / 2 < time) {
+            let later = &course.events[course.events.partition_point(|(own, _)| *own < at)..];
+            let waits = later.iter().map(|(own, class)| (own.saturating_sub(at), class));
+            self.observe(situation, waits.take_while(|(wait, _)| *wait < horizon));
+        }
+        self.coverage.add(coverage.clone());
+        coverage
+    }
+
+    /// The coverage of all runs so far.
+    pub fn coverage(&self) -> &EventCoverage {
+        &self.coverage
+    }
+
+    fn observe<'a>(&mut self, situation: Situation, events: impl Iterator<Item = (Duration, &'a EventClass)>) {
+        let mut firsts: BTreeMap<&EventClass, (Duration, u32)> = BTreeMap::new();
+        events.for_each(|(wait, class)| firsts.entry(class).or_insert((wait, 0)).1 += 1);
+        let followers = self.followers.entry(situation).or_default();
+        followers.occasions += 1;
+        for (class, (wait, events)) in firsts.into_iter().filter(|(one, _)| self.classes[one.category()].contains(one))
+        {
+            let sums = followers.sums.entry(class.clone()).or_default();
+            *sums = Sums {
+                occasions: sums.occasions + 1,
+                wait: sums.wait + wait,
+                events: sums.events.saturating_add(events),
+            };
+        }
+    }
+
+    /// The classes that follow a situation with at least this likelihood. Before any run has shown the situation, a lost
+    /// leader is expected to cause an election, which takes one `failover`.
+    pub(super) fn prospects(&self, situation: Situation, likelihood: f64, failover: Duration) -> Vec<Prospect> {
+        let Some(Followers { occasions, sums }) = self.followers.get(&situation) else {
+            let stops = |kind| matches!(kind, Kind::Partition | Kind::Crash | Kind::PowerLoss | Kind::Pause);
+            let elects =
+                matches!(situation, Situation::After(kind, Victim::Leader, FaultTransition::Starts) if stops(kind));
+            let roles = [TriggerRole::Primary, TriggerRole::Candidate].into_iter().filter(|_| elects);
+            return roles.map(|role| Prospect { class: EventClass::Role(role), wait: failover, events: 1 }).collect();
+        };
+        let likely = sums.iter().filter(|(_, sums)| f64::from(sums.occasions) >= likelihood * f64::from(*occasions));
+        let prospect = |(class, sums): (&EventClass, &Sums)| Prospect {
+            class: class.clone(),
+            wait: sums.wait / sums.occasions,
+            events: sums.events / sums.occasions,
+        };
+        likely.map(prospect).collect()
+    }
+
+    /// The number of faults of a kind that were aimed at a class.
+    pub(super) fn attempts(&mut self, kind: Kind, class: &EventClass) -> &mut u32 {
+        self.attempts.entry((kind, class.clone())).or_default()
+    }
+}
+
+/// The situations of a run, with their times. It is calm at the start, and halfway through each gap between faults.
+fn situations(
+    schedule: &[TimedFault],
+    time: Duration,
+    spans: &BTreeMap<u64, Span>,
+) -> impl Iterator<Item = (Duration, Situation)> {
+    let injected = schedule.iter().filter(|timed| !is_background(timed, time));
+    let mut injected: Vec<_> = injected.filter_map(|timed| Some((spans.get(&timed.number)?, &timed.fault))).collect();
+    injected.retain(|(span, _)| span.end != Some(span.start));
+    injected.sort_by_key(|(span, _)| span.start);
+    let (mut situations, mut healed) = (vec![(Duration::ZERO, Situation::Calm)], Duration::ZERO);
+    for (Span { start, end }, fault) in injected {
+        situations.extend((*start > healed + time / 10).then(|| ((healed + *start) / 2, Situation::Calm)));
+        situations.push((*start, Situation::after(fault, FaultTransition::Starts)));
+        situations.extend(end.map(|end| (end, Situation::after(fault, FaultTransition::Ends))));
+        healed = healed.max(end.unwrap_or(time));
+    }
+    situations.into_iter()
+}

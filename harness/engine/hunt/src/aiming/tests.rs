@@ -1,0 +1,142 @@
+use std::collections::{BTreeMap, BTreeSet};
+
+use duress_core::plugin::PluginCatalog;
+use duress_fault::{DiskCall, FaultTransition, ProgramEvent, Trigger};
+
+use super::*;
+
+const FAILOVER: Duration = Duration::from_millis(500);
+const TIME: Duration = Duration::from_secs(8);
+
+fn parse(text: &str) -> Scenario {
+    let (workloads, judges) = (duress_standard_workloads::definitions(), duress_catalog::definitions());
+    let plugins = PluginCatalog { targets: duress_kv::target::TARGETS, workloads, judges };
+    Scenario::parse(text, "test", &[], &plugins).unwrap_or_else(|error| panic!("{error}\n{text}"))
+}
+
+fn writer(faults: &str) -> (Scenario, ScriptWriter) {
+    let scenario = parse(&format!("{{target: paxos, duration: {TIME:?}, faults: {faults}}}"));
+    let writer = ScriptWriter::new(&scenario, true, Tuning::default()).unwrap();
+    (scenario, writer)
+}
+
+fn frame(seed: u64) -> Frame {
+    Frame { seed: Seed(seed), failover: FAILOVER, time: TIME }
+}
+
+/// The knowledge of a run that syncs each of these files all the time, and logs a line while it starts.
+fn knowing(files: &[&str]) -> Knowledge {
+    let classes: Vec<_> = files.iter().flat_map(|file| EventClass::disk(DiskCall::Sync, file)).collect();
+    let events = (0..400).map(|step| (TIME / 400 * step, classes[step as usize % classes.len()].clone())).collect();
+    let mut knowledge = Knowledge::default();
+    knowledge.learn(
+        &[],
+        TIME,
+        &Course { startup: Vec::from_iter(EventClass::log("starting")), events, ..Course::default() },
+    );
+    knowledge
+}
+
+/// For each fault, the earlier ones that have certainly ended when it starts.
+fn certainly_ended(faults: &[TimedFault]) -> Vec<BTreeSet<u64>> {
+    let mut ended: Vec<BTreeSet<u64>> = Vec::new();
+    for timed in faults {
+        let (awaited, transition) = timed.when.as_ref().and_then(Trigger::awaited).unzip();
+        let inherited = awaited.into_iter().flatten().flat_map(|number| ended[*number as usize - 1].clone());
+        let own = awaited.filter(|_| transition == Some(FaultTransition::Ends)).into_iter().flatten().copied();
+        ended.push(inherited.chain(own).collect());
+    }
+    ended
+}
+
+#[test]
+fn classes_ignore_numbers_and_survive_their_triggers() {
+    assert_eq!(
+        EventClass::log("12:01 8e9e05c5 resync from 10.0.0.1"),
+        EventClass::log("12:07:30 f7ad resync from 10.0.0.22")
+    );
+    assert_ne!(EventClass::log("12:01 resync from 10.0.0.1"), EventClass::log("12:01 connection lost"));
+    let [before, after] = EventClass::disk(DiskCall::Rename, "00af-[x].snap.tmp7");
+    assert_eq!(after.to_string(), "has renamed a file to `*-*.snap.*`");
+    for class in [before, after, EventClass::log("sent 3 (of 4) snapshots").unwrap()] {
+        assert_eq!(EventClass::of(&class.trigger(None, 1).unwrap()), Some(class));
+    }
+    for size in 1..10_000 {
+        let class = EventClass::message((40_000, 2380), size as usize);
+        let trigger = class.trigger(None, 1).unwrap();
+        let Trigger::Program { event: ProgramEvent::Message { bytes, .. }, .. } = &trigger else { panic!("{trigger}") };
+        assert!((bytes.0..=bytes.1).contains(&size) && EventClass::of(&trigger) == Some(class), "{size}: {trigger}");
+    }
+}
+
+#[test]
+fn every_pair_of_a_kind_and_a_class_is_tried_equally_often() {
+    let ((scenario, writer), mut knowledge) =
+        (writer("[partition, kill, power-loss]"), knowing(&["a.wal", "b.wal", "meta"]));
+    let (mut tries, mut at_startup) = (BTreeMap::<_, u32>::new(), 0);
+    for seed in 0..200 {
+        let faults = writer.start(&mut knowledge, frame(seed));
+        let script = Scenario { faults: Faults::Scripted(faults.clone()), ..scenario.clone() };
+        assert!(faults.is_empty() || parse(&script.to_yaml()).faults == script.faults, "{}", script.to_yaml());
+        for timed in faults.iter().filter(|timed| timed.fault.kind() == Kind::Crash) {
+            match timed.when.as_ref().and_then(EventClass::of) {
+                Some(class @ EventClass::Disk(..)) => *tries.entry(class).or_default() += 1,
+                Some(EventClass::Log(_)) => at_startup += 1,
+                _ => {}
+            }
+        }
+    }
+    // The last fault of a run may find no room.
+    let (min, max) = (tries.values().min().unwrap(), tries.values().max().unwrap());
+    assert!(tries.len() == 6 && *min > 5 && max - min <= 2 && at_startup > 0, "{tries:?} {at_startup}");
+}
+
+#[test]
+fn faults_that_the_plan_keeps_apart_never_overlap() {
+    let (_, writer) = writer("{kinds: [partition, power-loss, kill, pause, sync-lies, loss], kill: [one]}");
+    let (mut knowledge, mut seen) = (knowing(&["a.wal"]), BTreeSet::new());
+    for seed in 0..500 {
+        let faults = writer.start(&mut knowledge, frame(seed));
+        let ended = certainly_ended(&faults);
+        for (later, earlier) in (0..faults.len()).flat_map(|later| (0..later).map(move |earlier| (later, earlier))) {
+            let kinds = [earlier, later].map(|index| faults[index].fault.kind());
+            let must_be_apart = kinds == [Kind::Pause; 2]
+                || kinds.iter().all(|kind| matches!(kind, Kind::Crash | Kind::Loss))
+                || (kinds.contains(&Kind::SyncLies)
+                    && !kinds.contains(&Kind::Delay)
+                    && !kinds.contains(&Kind::SlowDisk));
+            assert!(!must_be_apart || ended[later].contains(&faults[earlier].number), "seed {seed}: {faults:#?}");
+            seen.extend(must_be_apart.then_some(kinds));
+        }
+    }
+    assert!(seen.len() > 12, "{seen:?}");
+}
+
+#[test]
+fn coverage_counts_faults_that_hit_the_node_of_their_event_at_once() {
+    let [before, after] = EventClass::disk(DiskCall::Sync, "7.wal");
+    let fault = |number, class: &EventClass, delay| TimedFault {
+        when: class.trigger(None, 1),
+        ..TimedFault::new(
+            number,
+            Duration::from_millis(delay),
+            FAILOVER,
+            Fault::crash(duress_fault::Selector::TriggerNode),
+        )
+    };
+    let schedule = [fault(1, &before, 0), fault(2, &after, 5), fault(3, &after, 0)];
+    let course = Course { startup: vec![before, after], hits: [1, 2].into(), ..Course::default() };
+    let lines = Knowledge::default().learn(&schedule, TIME, &course).lines();
+    let lines: Vec<String> = lines.iter().map(|(label, text)| format!("{label}: {text}")).collect();
+    assert_eq!(lines, ["Faults at disk operations: at 1 of 2 (kill at 1)", "No fault when a node: has synced `*.wal`"]);
+}
+
+#[test]
+fn tuning_refuses_what_it_would_ignore() {
+    assert_eq!(Tuning::parse("log_weight=0").map(|tuning| tuning.log_weight), Ok(0.0));
+    assert!(
+        ["log_wieght=0", "log_weight", "follow_share=2", "max_rest=NaN"]
+            .iter()
+            .all(|text| Tuning::parse(text).is_err())
+    );
+}

@@ -1,0 +1,113 @@
+//! The triggers of faults in repro and corpus files.
+
+use std::collections::BTreeSet;
+
+use duress_fault::{FaultTransition, Host, LogPattern, ProgramEvent, Trigger, TriggerRole, Window};
+use duress_scenario::Scenario;
+use serde::{Deserialize, Serialize};
+
+use super::{MAX_FAULTS, ParseResult, Span, check_count, clip_name};
+
+#[derive(Deserialize, Serialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+pub(super) enum TriggerRow {
+    Becomes {
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        node: Option<String>,
+        part: String,
+        nth: u32,
+    },
+    Starts(Vec<u64>),
+    Ends(Vec<u64>),
+    Operations(u64),
+    Logs {
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        node: Option<String>,
+        pattern: String,
+        nth: u32,
+    },
+    Program {
+        node: Option<String>,
+        event: ProgramEvent,
+        nth: u32,
+    },
+    Within {
+        since: Option<Box<TriggerRow>>,
+        delay: Span,
+        event: Box<TriggerRow>,
+        timeout: Option<Span>,
+    },
+}
+
+impl TriggerRow {
+    pub(super) fn new(trigger: &Trigger) -> TriggerRow {
+        let name = |node: &Option<Host>| node.as_ref().map(ToString::to_string);
+        match trigger {
+            Trigger::Becomes { node, role, nth } => {
+                TriggerRow::Becomes { node: name(node), part: role.name().into(), nth: *nth }
+            }
+            Trigger::Faults { numbers, transition: FaultTransition::Starts } => {
+                TriggerRow::Starts(numbers.iter().copied().collect())
+            }
+            Trigger::Faults { numbers, transition: FaultTransition::Ends } => {
+                TriggerRow::Ends(numbers.iter().copied().collect())
+            }
+            Trigger::Operations(count) => TriggerRow::Operations(*count),
+            Trigger::Logs { node, pattern, nth } => {
+                TriggerRow::Logs { node: name(node), pattern: pattern.as_str().into(), nth: *nth }
+            }
+            Trigger::Program { node, event, nth } => {
+                TriggerRow::Program { node: name(node), event: event.clone(), nth: *nth }
+            }
+            Trigger::Within(window) => TriggerRow::Within {
+                since: window.since.as_ref().map(TriggerRow::new).map(Box::new),
+                delay: Span(window.delay),
+                event: Box::new(TriggerRow::new(&window.event)),
+                timeout: window.timeout.map(Span),
+            },
+        }
+    }
+
+    /// A trigger may name a fault that does not exist. It then never fires.
+    pub(super) fn read(&self, hosts: &BTreeSet<Host>, scenario: &Scenario) -> ParseResult<Trigger> {
+        let host = |name: &String| {
+            hosts.get(name.as_str()).cloned().ok_or_else(|| format!("unknown host `{}`", clip_name(name)))
+        };
+        let host = |node: &Option<String>| node.as_ref().map(host).transpose();
+        let faults = |numbers: &[u64], transition| {
+            check_count("a fault's dependency list", numbers.len(), MAX_FAULTS)?;
+            Ok(Trigger::Faults { numbers: numbers.iter().copied().collect(), transition })
+        };
+        match self {
+            TriggerRow::Becomes { node, part, nth } => {
+                let role = TriggerRole::named(part).filter(|role| role.fits(scenario.target.has_leader()));
+                let unknown = || format!("unknown role `{}`", clip_name(part));
+                Ok(Trigger::Becomes { node: host(node)?, role: role.ok_or_else(unknown)?, nth: *nth })
+            }
+            TriggerRow::Starts(numbers) => faults(numbers, FaultTransition::Starts),
+            TriggerRow::Ends(numbers) => faults(numbers, FaultTransition::Ends),
+            TriggerRow::Operations(count) => Ok(Trigger::Operations(*count)),
+            TriggerRow::Logs { node, pattern, nth } => {
+                let pattern =
+                    LogPattern::new(pattern).map_err(|_| format!("invalid pattern `{}`", clip_name(pattern)))?;
+                Ok(Trigger::Logs { node: host(node)?, pattern, nth: *nth })
+            }
+            TriggerRow::Program { node, event, nth } => {
+                Ok(Trigger::Program { node: host(node)?, event: event.clone(), nth: *nth })
+            }
+            TriggerRow::Within { since, delay, event, timeout } => {
+                let since = since.as_ref().map(|since| since.read(hosts, scenario)).transpose()?;
+                let (event, timeout) = (event.read(hosts, scenario)?, timeout.as_ref().map(|timeout| timeout.0));
+                match (&since, &event) {
+                    (_, Trigger::Within(_)) | (Some(_), Trigger::Faults { .. }) => {
+                        Err("a window must wait for an event".into())
+                    }
+                    (None | Some(Trigger::Faults { .. }), _) => {
+                        Ok(Trigger::Within(Box::new(Window { since, delay: delay.0, event, timeout })))
+                    }
+                    _ => Err("a window must open with other faults".into()),
+                }
+            }
+        }
+    }
+}

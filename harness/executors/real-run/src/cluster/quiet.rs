@@ -1,0 +1,59 @@
+//! Waits for a healed, idle cluster to become quiet. A loop that logs no error still shows in the work of its nodes.
+//!
+//! Only simulated runs do this: their CPU time counts system calls exactly, and idle time costs them little.
+
+use std::time::Duration;
+
+use duress_core::history::{EventKind, Fact, Sample, Value};
+use tokio::time::{Instant, sleep};
+
+use super::Cluster;
+
+/// An idle node is busy if it works this many times as hard as the busiest node did before the first fault, which
+/// includes its start and the load.
+const BUSY_FACTOR: f64 = 2.0;
+/// The lengths of the first measurement, which every run pays for, and of the later ones.
+const INTERVALS: [Duration; 2] = [Duration::from_millis(250), Duration::from_secs(1)];
+
+impl Cluster {
+    fn node_cpu_times(&self) -> Vec<Duration> {
+        let cpu_time = |name| self.process(name).map(|process| process.cpu_time()).unwrap_or_default();
+        self.node_names.iter().map(|name| cpu_time(name.as_str())).collect()
+    }
+
+    /// Notes how hard the nodes have worked, if this is the first fault.
+    pub(crate) fn end_healthy_work(&self) {
+        self.healthy_work.get_or_init(|| {
+            let busiest = self.node_cpu_times().into_iter().max().unwrap_or_default();
+            busiest.div_duration_f64(Duration::from_nanos(self.scheduler.now().max(1)))
+        });
+    }
+
+    /// The node that works hardest during the next `interval`, and the share of that time for which it runs.
+    async fn busiest(&self, interval: Duration) -> Option<(usize, f64)> {
+        let before = self.node_cpu_times();
+        sleep(interval).await;
+        let used = self.node_cpu_times().into_iter().zip(before).map(|(now, before)| now.saturating_sub(before));
+        used.enumerate().max_by_key(|(_, used)| *used).map(|(node, used)| (node, used.div_duration_f64(interval)))
+    }
+
+    /// Records a node that stays busy for all of `limit`. A run without faults records the work of its idle nodes, as
+    /// the measure for others.
+    pub(crate) async fn watch_for_heavy_work(&self, limit: Duration) {
+        let deadline = Instant::now() + limit;
+        let Some((mut node, mut work)) = self.busiest(INTERVALS[0]).await else { return };
+        let Some(healthy) = self.healthy_work.get() else {
+            let sample = Sample { host: self.node_names[node].clone(), what: "idle_cpu".into(), value: work };
+            self.recorder.record(EventKind::Sample(sample));
+            return;
+        };
+        while work > BUSY_FACTOR * healthy && self.is_whole() {
+            if Instant::now() >= deadline {
+                let (node, value) = (self.node_names[node].clone(), Value::Int((work * 1e6) as i64));
+                self.recorder.record(EventKind::Fact(Fact { node, what: "keeps-working".into(), value }));
+                return;
+            }
+            (node, work) = self.busiest(INTERVALS[1]).await.unwrap_or_default();
+        }
+    }
+}

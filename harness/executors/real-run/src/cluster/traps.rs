@@ -1,0 +1,38 @@
+//! Connects the fault scheduler to the traps of a simulator.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use duress_deploy_api::traps::Trap;
+use duress_scheduler::FaultCommand;
+
+use super::Cluster;
+use crate::RunError;
+
+impl Cluster {
+    /// Executes a command that sets or clears a trap.
+    pub(crate) fn change_traps(self: &Arc<Self>, command: FaultCommand) -> Result<(), RunError> {
+        let access = self.site.direct_access().ok_or_else(|| RunError::Harness("this backend has no traps".into()))?;
+        match command {
+            FaultCommand::SetTrap { number, nodes, event, nth } => {
+                // The thread starts only now, so that a run does not depend on the traps in its future.
+                if !self.awaits_traps.swap(true, Ordering::SeqCst) {
+                    let (mut next, cluster) = (access.sprung_traps()?, Arc::downgrade(self));
+                    std::thread::spawn(move || {
+                        while let Some((sprung, cluster)) = next().ok().and_then(|one| Some((one, cluster.upgrade()?)))
+                        {
+                            for (number, node) in
+                                sprung.iter().filter_map(|(id, host)| Some((*id, cluster.node_index(host)?)))
+                            {
+                                cluster.scheduler.notify(|scheduler, now| scheduler.trapped(number, node, now));
+                            }
+                        }
+                    });
+                }
+                Ok(access.set_trap(Trap { id: number, hosts: nodes, event: *event, nth })?)
+            }
+            FaultCommand::ClearTrap { number } => Ok(access.clear_trap(number)?),
+            other => unreachable!("{other:?} does not concern a trap"),
+        }
+    }
+}
