@@ -216,19 +216,27 @@ def benchmark(name: str, version: str, arguments: argparse.Namespace, options: l
         print_row(f"{name} {version}", finding["property"], signature, share, first, size, "yes" if exact else "no")
 
 
+def add_common_options(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("--duress", default="duress", help="the binary [default: duress]")
+    parser.add_argument("--cache", type=Path, default=HERE.parent / "target/benchmarks", help="for packages and runs")
+
+
+def resolved(parser: argparse.ArgumentParser, arguments: argparse.Namespace) -> argparse.Namespace:
+    arguments.cache = arguments.cache.resolve()
+    arguments.duress = os.path.abspath(shutil.which(arguments.duress) or parser.error(f"{arguments.duress} not found"))
+    return arguments
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("libraries", nargs="+", metavar="LIBRARY[=VERSION,...]", help=", ".join(LIBRARIES))
-    parser.add_argument("--duress", default="duress", help="the binary [default: duress]")
-    parser.add_argument("--cache", type=Path, default=HERE.parent / "target/benchmarks", help="for packages and runs")
+    add_common_options(parser)
     parser.add_argument("--install-only", action="store_true", help="print each hunt's command instead of running it")
     searches = "`default`, `random`, or changes to the search's numbers such as `log_weight=0`"
     parser.add_argument("--compare", nargs="+", metavar="SEARCH", help=f"stop at the first finding, with {searches}")
     parser.add_argument("--seeds", nargs="+", type=int, default=[1, 2, 3], help="for --compare [default: 1 2 3]")
     end = sys.argv.index("--") if "--" in sys.argv else len(sys.argv)
-    arguments = parser.parse_args(sys.argv[1:end])
-    arguments.cache = arguments.cache.resolve()
-    arguments.duress = os.path.abspath(shutil.which(arguments.duress) or parser.error(f"{arguments.duress} not found"))
+    arguments = resolved(parser, parser.parse_args(sys.argv[1:end]))
     choices = [choice.partition("=") for choice in arguments.libraries]
     for name, _, _ in choices:
         if name not in LIBRARIES:

@@ -49,7 +49,8 @@ def cpu_seconds() -> float:
 
 
 def runs_per_cpu_minute(binary: Path, system: str, options: argparse.Namespace) -> float:
-    command = [str(binary), "hunt", str(HERE / system / f"{system}.yaml"), "--backend=sim", "--seed=1", "--jobs=1"]
+    scenario = HERE / system / ("libraft.yaml" if system == "libraft" else "speed.yaml")
+    command = [str(binary), "hunt", str(scenario), "--backend=sim", "--seed=1", "--jobs=1"]
     command += [f"--runs={options.runs}", "--json", *(f"--set={setting}" for setting in settings(system, options))]
     with tempfile.TemporaryDirectory() as runs:
         before = cpu_seconds()

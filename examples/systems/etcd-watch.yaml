@@ -28,7 +28,7 @@ target:
     http:
       write: {request: POST /v3/kv/put, body: '{"key": "{key:base64}", "value": "{value:base64}"}'}
       read: {request: POST /v3/kv/range, body: '{"key": "{key:base64}"}', value: /kvs/0/value, as: base64, absent: [missing]}
-      delete: {request: POST /v3/kv/range, body: '{"key": "{key:base64}"}'}
+      delete: {request: POST /v3/kv/deleterange, body: '{"key": "{key:base64}"}'}
       watch/compact: {request: POST /v3/kv/compaction, body: '{"revision": {value}}', fails: [400]}
       watch:
         request: POST /v3/watch

@@ -19,7 +19,7 @@ pub(crate) const KEY_PREFIX: &str = "w";
 const MAX_IDLE_POLLS: u32 = 40;
 /// How many final polls one subscriber may need in total.
 const MAX_FINAL_POLLS: u32 = 10_000;
-/// Replays and compactions choose among this many of a key's latest revisions, so that they often meet at the same one.
+/// Replays and compactions choose among this many of a key's latest revisions, unless they take a boundary.
 const RECENT_REVISIONS: usize = 4;
 
 #[derive(Clone)]
@@ -41,6 +41,8 @@ pub(crate) struct WatchGenerator {
     shares: [u64; 3],
     /// The latest revisions of each key.
     revisions: Vec<BTreeSet<i64>>,
+    /// The highest revision at which a compaction has succeeded.
+    compacted: Option<i64>,
     /// The last subscriber's wait between polls, and the time of its next poll.
     slow: Option<(Duration, Duration)>,
 }
@@ -58,6 +60,7 @@ impl WatchGenerator {
             writes: vec![0; size.concurrency],
             shares: ["deletes", "compactions", "replays"].map(|name| options.maybe_integer(name).unwrap_or_default()),
             revisions: vec![BTreeSet::new(); keys as usize],
+            compacted: None,
             slow: options.maybe_duration("slow_subscriber").map(|wait| (wait, Duration::ZERO)),
         }
     }
@@ -81,12 +84,16 @@ impl WatchGenerator {
         let decide = |topic| self.seed.decide(&[slot as u64, self.writes[slot] as u64, topic]);
         let revisions = &self.revisions[key as usize];
         let revision = revisions.iter().nth(decide(0).below(revisions.len().max(1) as u64) as usize).copied();
+        // Half of the compactions take the newest revision, and half of the replays the oldest that remains.
+        let choose = |boundary: Option<i64>| boundary.filter(|_| decide(2).chance(0.5)).or(revision);
         let ([deletes, compactions, replays], key) = (self.shares, self.key(key));
         match decide(1).below(100) {
             point if point < deletes => Some(Op::on(Function::Write, key, Value::Nil)),
-            point if point < deletes + compactions => Some(Op::on(Function::other(COMPACT), key, revision?)),
+            point if point < deletes + compactions => {
+                Some(Op::on(Function::other(COMPACT), key, choose(revisions.last().copied())?))
+            }
             point if point < deletes + compactions + replays => {
-                Some(Poll { subscriber: slot, from: revision?, is_replay: true }.on(key))
+                Some(Poll { subscriber: slot, from: choose(self.compacted)?, is_replay: true }.on(key))
             }
             _ => None,
         }
@@ -130,6 +137,9 @@ impl Generator for WatchGenerator {
     }
 
     fn completed(&mut self, _slot: Slot, completion: &Completion, _now: Duration) {
+        if completion.op.name() == COMPACT && completion.outcome == Outcome::Ok {
+            self.compacted = self.compacted.max(completion.op.value.as_int());
+        }
         self.advance(completion);
     }
 

@@ -3,6 +3,7 @@
 //! There is one rule. Runs show which [classes of events](EventClass) follow the start-up, a calm period, and the start
 //! or the end of each kind of fault. A new run is a chain of faults, in which each waits for an event that is likely to
 //! follow an earlier one. Among those events, it takes the class that its kind of fault has tried least often.
+//! Some runs instead pass the work from one bare majority to the next, which such a chain would hardly ever do.
 
 mod chain;
 mod coverage;
@@ -92,6 +93,9 @@ impl ScriptWriter {
     pub fn start(&self, knowledge: &mut Knowledge, frame: Frame) -> Vec<TimedFault> {
         let mut chain = Chain::new(&self.moves, knowledge, frame, &|_| true);
         chain.slow_down();
+        if let Some(faults) = chain.hand_over() {
+            return faults;
+        }
         if self.may_disturb_startup {
             chain.disturb_startup();
         }

@@ -2,7 +2,7 @@
 
 use duress_testkit::requires;
 
-use crate::support::{Workspace, real, simulated, stored_history};
+use crate::support::{Workspace, real, root, simulated, stored_history};
 
 #[requires("userns", "etcd", "etcdctl", "python3")]
 #[test]
@@ -46,8 +46,10 @@ fn etcd_drops_a_deletion_at_the_compacted_revision() {
 #[requires("userns", "etcd")]
 #[test]
 fn registers_can_be_deleted_and_have_values_of_many_sizes() {
-    let workspace = Workspace::with_examples();
-    let run = "run examples/systems/etcd-watch.yaml --backend sim --nodes 1 --faults none --seed 1 --no-report \
+    let workspace = Workspace::new();
+    let scenario = std::fs::read_to_string(root().join("examples/systems/etcd-watch.yaml")).unwrap();
+    workspace.write("etcd-watch.yaml", &scenario);
+    let run = "run etcd-watch.yaml --backend sim --nodes 1 --faults none --seed 1 --no-report \
                --set target.quorum=1 --set target.client.max_value_size=4000 \
                --workload register --set workload.ops=200 --set workload.deletes=30 --set workload.value_size=32";
     workspace.json(run, 0);
@@ -57,7 +59,6 @@ fn registers_can_be_deleted_and_have_values_of_many_sizes() {
     assert!(history.iter().filter(is_deletion).count() > 10);
 
     // This request succeeds too, but deletes nothing.
-    let scenario = workspace.read("examples/systems/etcd-watch.yaml").replace("kv/deleterange", "kv/range");
-    workspace.write("examples/systems/etcd-watch.yaml", &scenario);
+    workspace.write("etcd-watch.yaml", &scenario.replace("kv/deleterange", "kv/range"));
     assert!(workspace.text(run, 255).contains("a read after an acknowledged delete returned 71"));
 }

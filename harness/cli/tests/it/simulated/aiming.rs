@@ -118,7 +118,7 @@ fn a_hunt_kills_at_every_disk_operation() {
         workspace.json(&format!("{HUNT} --search guided --runs 40 --set target.environment.DEFECT=in-place"), 1);
     let finding = found["findings"][0].take();
     assert_eq!(finding["after"]["faults"], 1, "{finding:#}");
-    workspace.json(&format!("replay {} --allow-programs --no-report", finding["repro"].as_str().unwrap()), 1);
+    workspace.json(&format!("replay {} --allow-programs", finding["repro"].as_str().unwrap()), 1);
 }
 
 #[requires("userns", "cc")]
@@ -137,7 +137,8 @@ fn a_run_does_not_depend_on_windows_that_open_later() {
     let workspace = compiled();
     let history = |later: &str| {
         let faults = format!("[{{when: {{logs: tick, since: 100ms}}, duration: 300ms, kill: n1}}, {later}]");
-        log(&workspace, &faults, "--backend sim");
+        // The log is then followed in any case.
+        log(&workspace, &faults, "--backend sim --set log_patterns.add=[never]");
         let mut events = stored_history(&workspace.latest("saver")).split_off(1);
         events.retain(|event| event["time"].as_u64().unwrap() < 1_200_000_000);
         events

@@ -3,6 +3,8 @@
 //! Times are only estimated here. The limits on overlap rest on the triggers alone: a fault counts as active until a later
 //! one waits for its end.
 
+mod handovers;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -21,6 +23,8 @@ const MAX_STEPS: usize = 60;
 const MAX_ACTIVE: usize = 3;
 /// A fault waits for one of the first few events of its class.
 const MAX_NTH: u32 = 3;
+/// The largest factor by which failing operations lengthen the rests.
+const MAX_ROOM: f64 = 2.0;
 /// The shares of the faults that hit the node of their event, and of those that hit the node of the fault before them.
 const FOCUSED_SHARES: (f64, f64) = (0.7, 0.15);
 
@@ -32,6 +36,8 @@ struct Anchor {
     /// The estimated time, including the delay.
     at: Duration,
     situation: Situation,
+    /// The time until the situation is expected to change.
+    lasts: Duration,
 }
 
 pub(super) struct Chain<'a> {
@@ -86,6 +92,18 @@ impl<'a> Chain<'a> {
         self.random.scaled(self.frame.failover, low, high)
     }
 
+    /// The factor by which rests are longer and more frequent, so that most operations succeed.
+    fn room(&self) -> f64 {
+        let shortfall = self.knowledge.success().map(|share| self.moves.tuning.success_share / share.max(f64::EPSILON));
+        shortfall.unwrap_or(1.0).powi(2).clamp(1.0, MAX_ROOM)
+    }
+
+    /// A time without faults. The cluster has just served the probes, so the first one can be shorter.
+    fn rest(&mut self, is_first: bool) -> Duration {
+        let [min, max] = [self.moves.tuning.min_rest, self.moves.tuning.max_rest].map(|rest| rest * self.room());
+        if is_first { self.scaled(min / 4.0, min) } else { self.scaled(min, max) }
+    }
+
     fn kind(&mut self, allows: impl Fn(&Self, Kind) -> bool) -> Option<Kind> {
         let weight = |(kind, weight): (&Kind, &f64)| if allows(self, *kind) { *weight } else { 0.0 };
         let weights: Vec<f64> = self.moves.kinds.iter().zip(&self.weights).map(weight).collect();
@@ -101,7 +119,8 @@ impl<'a> Chain<'a> {
         lasts: Duration,
     ) -> Option<u64> {
         let room = self.frame.time.checked_sub(start).filter(|room| *room >= MILLISECOND)?;
-        let number = self.faults.len() as u64 + 1;
+        // Scenario files have microseconds.
+        let (room, number) = (Duration::from_micros(room.as_micros() as u64), self.faults.len() as u64 + 1);
         self.faults.push(TimedFault { when, ..TimedFault::new(number, at, lasts.min(room), fault) });
         Some(number)
     }
@@ -122,7 +141,7 @@ impl<'a> Chain<'a> {
         let is_safe = !used.any(|(kind, _)| self.moves.is_exclusive(*kind));
         let is_wanted = is_safe && self.random.chance(self.moves.tuning.startup_share);
         let kind = self.kind(|chain, kind| is_wanted && chain.moves.is_free(kind) && kind != Kind::Pause)?;
-        let Prospect { class, events, .. } = self.event(kind, Situation::Startup, 0.0)?;
+        let Prospect { class, events, .. } = self.event(kind, (Situation::Startup, Duration::MAX), 0.0)?;
         let (nodes, focus) = (&self.moves.nodes, (&Selector::TriggerNode, 1.0));
         let nth = 1 + self.random.below((events as usize / nodes.len()).max(1)) as u32;
         let when = class.trigger(self.random.next().pick(nodes).cloned(), nth)?;
@@ -211,11 +230,17 @@ impl<'a> Chain<'a> {
         let may_follow = !kinds.any(|kind| self.moves.is_exclusive(kind));
         let mut latest = self.active.last().map_or(Duration::ZERO, |(_, start)| *start);
         if let Some(&(last, at)) = self.active.last().filter(|_| may_follow)
-            && self.random.chance(self.moves.tuning.follow_share)
+            && self.random.chance(self.moves.tuning.follow_share / self.room().sqrt())
         {
             if self.may_add(kind) && self.random.below(self.active.len() + 1) == 0 {
                 let situation = Situation::after(&self.fault(last).fault, Starts);
-                return Anchor { since: faults([last].into(), Starts), delay: Duration::ZERO, at, situation };
+                return Anchor {
+                    since: faults([last].into(), Starts),
+                    delay: Duration::ZERO,
+                    at,
+                    situation,
+                    lasts: self.fault(last).lasts,
+                };
             }
             // Faults that should have ended by now make room, and so does the next one to end.
             while let Some(next) = self.active.iter().copied().min_by_key(|one| end(self, *one)) {
@@ -224,7 +249,7 @@ impl<'a> Chain<'a> {
                 if end(self, next) >= latest && self.may_add(kind) {
                     let (since, at) = (faults(self.ended.clone(), Ends), end(self, next));
                     let situation = Situation::after(&self.fault(next.0).fault, Ends);
-                    return Anchor { since, delay: Duration::ZERO, at, situation };
+                    return Anchor { since, delay: Duration::ZERO, at, situation, lasts: Duration::MAX };
                 }
                 latest = latest.max(end(self, next));
             }
@@ -232,19 +257,16 @@ impl<'a> Chain<'a> {
         latest = self.active.iter().map(|one| end(self, *one)).fold(latest, Duration::max);
         let mut all = std::mem::take(&mut self.ended);
         all.extend(self.active.drain(..).map(|(number, _)| number));
-        let super::Tuning { min_rest, max_rest, .. } = self.moves.tuning;
-        // The cluster has just served the probes, so the first rest can be shorter.
-        let delay =
-            if all.is_empty() { self.scaled(min_rest / 5.0, min_rest) } else { self.scaled(min_rest, max_rest) };
+        let delay = self.rest(all.is_empty());
         let since = if all.is_empty() { None } else { faults(all, Ends) };
-        Anchor { since, delay, at: latest + delay, situation: Situation::Calm }
+        Anchor { since, delay, at: latest + delay, situation: Situation::Calm, lasts: Duration::MAX }
     }
 
     /// The least tried class of a random category, among those that follow a situation. `None` stands for no event.
-    fn event(&mut self, kind: Kind, situation: Situation, none_weight: f64) -> Option<Prospect> {
+    fn event(&mut self, kind: Kind, (situation, lasts): (Situation, Duration), none_weight: f64) -> Option<Prospect> {
         let (tuning, failover) = (self.moves.tuning, self.frame.failover);
         let mut prospects = self.knowledge.prospects(situation, tuning.min_likelihood, failover);
-        prospects.retain(|prospect| prospect.wait <= failover.mul_f64(tuning.max_wait));
+        prospects.retain(|prospect| prospect.wait <= failover.mul_f64(tuning.max_wait).min(lasts));
         let disk_weight = tuning.disk_weight * if self.moves.needs_disk(kind) { 3.0 } else { 1.0 };
         // Role changes count only in the main phase.
         let role_weight = if situation == Situation::Startup { 0.0 } else { tuning.role_weight };
@@ -266,12 +288,19 @@ impl<'a> Chain<'a> {
         if is_exact { Duration::ZERO } else { self.random.scaled(MILLISECOND, 1.0, longest) }
     }
 
+    /// A slow disk, and the time until the power loss that it prepares. It delays writes too, so it lets one write through
+    /// in that time, which the power loss can then tear.
+    fn hold_syncs(&mut self, selector: Selector) -> (Fault, Duration) {
+        let wait = self.scaled(self.moves.tuning.max_brief / 4.0, self.moves.tuning.min_lasting);
+        (slow_disk(selector, self.random.scaled(wait, 0.52, 0.65)), wait)
+    }
+
     /// Adds a fault that waits for an event from an anchor on.
-    fn link(&mut self, kind: Kind, Anchor { since, delay, at, situation }: Anchor) -> Option<()> {
+    fn link(&mut self, kind: Kind, Anchor { since, delay, at, situation, lasts }: Anchor) -> Option<()> {
         let (tuning, failover) = (self.moves.tuning, self.frame.failover);
         // After a rest, an event is as good a moment as any.
         let prospect =
-            self.event(kind, situation, if situation == Situation::Calm { 0.0 } else { tuning.fault_weight });
+            self.event(kind, (situation, lasts), if situation == Situation::Calm { 0.0 } else { tuning.fault_weight });
         let event = prospect.as_ref().and_then(|Prospect { class, events, .. }| {
             let nth =
                 if self.random.chance(0.5) { 1 } else { 1 + self.random.below((*events).clamp(1, MAX_NTH) as usize) };
@@ -298,9 +327,7 @@ impl<'a> Chain<'a> {
             && (kind == Kind::PowerLoss && !is_at_disk && self.moves.is_free(Kind::SlowDisk))
             && self.random.chance(tuning.unsynced_share)
         {
-            // A slow disk delays writes too, so this delay lets one write through, which the power loss can then tear.
-            let wait = self.scaled(tuning.max_background, tuning.min_lasting);
-            let slow = slow_disk(selector.clone(), self.random.scaled(wait, 0.52, 0.65));
+            let (slow, wait) = self.hold_syncs(selector.clone());
             let number = self.push(when, times, slow, wait + 2 * MILLISECOND)?;
             if matches!(selector, Selector::One | Selector::Primary | Selector::Backup) {
                 *selector = Selector::TriggerNode;

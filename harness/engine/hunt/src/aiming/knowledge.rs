@@ -1,6 +1,6 @@
 //! Learns from runs which events follow each situation, and counts the faults that were aimed at each.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use duress_fault::{Fault, FaultTransition, Kind, TimedFault, Trigger, TriggerRole};
@@ -11,8 +11,12 @@ use super::{EventClass, EventCoverage};
 
 /// The maximum number of classes in each category. Further ones are not tracked.
 const MAX_CLASSES: usize = 300;
-/// An event follows a situation if it comes within this fraction of the run's length.
+/// An event follows a situation if it comes before the next start or end of a fault, and within this fraction of the run.
 const HORIZON: u32 = 3;
+/// The number of runs whose operations decide the length of the rests.
+const RECENT_RUNS: usize = 20;
+/// A fault that lasts no longer than this was abandoned.
+const INSTANT: Duration = Duration::from_micros(100);
 
 /// The times of a fault, since the start of the main phase. Those of the start-up are zero.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Serialize)]
@@ -33,6 +37,8 @@ pub struct Course {
     pub spans: BTreeMap<u64, Span>,
     /// The faults that hit the node whose event fired their trigger.
     pub hits: BTreeSet<u64>,
+    /// The numbers of the successful operations of the main phase, and of the others.
+    pub operations: (u32, u32),
 }
 
 /// A situation from which a fault waits for an event.
@@ -52,7 +58,8 @@ impl Situation {
 /// The events that followed the occurrences of a situation.
 #[derive(Default)]
 struct Followers {
-    occasions: u32,
+    /// The time for which each occasion lasted, in ascending order.
+    lengths: Vec<Duration>,
     sums: BTreeMap<EventClass, Sums>,
 }
 
@@ -79,6 +86,8 @@ pub struct Knowledge {
     followers: BTreeMap<Situation, Followers>,
     attempts: BTreeMap<(Kind, EventClass), u32>,
     coverage: EventCoverage,
+    /// The share of the operations that succeeded, in the latest runs with faults.
+    successes: VecDeque<f64>,
 }
 
 impl Knowledge {
@@ -98,16 +107,25 @@ impl Knowledge {
         }
         // A fault in the start-up causes events that an ordinary one lacks.
         if !schedule.iter().any(|timed| matches!(timed.when, Some(Trigger::Logs { .. } | Trigger::Program { .. }))) {
-            self.observe(Situation::Startup, course.startup.iter().map(|class| (Duration::ZERO, class)));
+            self.observe(Situation::Startup, time, course.startup.iter().map(|class| (Duration::ZERO, class)));
         }
-        let horizon = time / HORIZON;
-        for (at, situation) in situations(schedule, time, &course.spans).filter(|(at, _)| *at + horizon / 2 < time) {
+        for (at, length, situation) in situations(schedule, time, &course.spans) {
             let later = &course.events[course.events.partition_point(|(own, _)| *own < at)..];
             let waits = later.iter().map(|(own, class)| (own.saturating_sub(at), class));
-            self.observe(situation, waits.take_while(|(wait, _)| *wait < horizon));
+            self.observe(situation, length, waits.take_while(|(wait, _)| *wait < length));
+        }
+        let (ok, others) = course.operations;
+        if ok + others > 0 && !schedule.is_empty() {
+            self.successes.push_front(f64::from(ok) / f64::from(ok + others));
+            self.successes.truncate(RECENT_RUNS);
         }
         self.coverage.add(coverage.clone());
         coverage
+    }
+
+    /// The mean share of the operations that succeeded in the latest runs with faults.
+    pub(super) fn success(&self) -> Option<f64> {
+        (!self.successes.is_empty()).then(|| self.successes.iter().sum::<f64>() / self.successes.len() as f64)
     }
 
     /// The coverage of all runs so far.
@@ -115,11 +133,16 @@ impl Knowledge {
         &self.coverage
     }
 
-    fn observe<'a>(&mut self, situation: Situation, events: impl Iterator<Item = (Duration, &'a EventClass)>) {
+    fn observe<'a>(
+        &mut self,
+        situation: Situation,
+        length: Duration,
+        events: impl Iterator<Item = (Duration, &'a EventClass)>,
+    ) {
         let mut firsts: BTreeMap<&EventClass, (Duration, u32)> = BTreeMap::new();
         events.for_each(|(wait, class)| firsts.entry(class).or_insert((wait, 0)).1 += 1);
         let followers = self.followers.entry(situation).or_default();
-        followers.occasions += 1;
+        followers.lengths.insert(followers.lengths.partition_point(|other| *other < length), length);
         for (class, (wait, events)) in firsts.into_iter().filter(|(one, _)| self.classes[one.category()].contains(one))
         {
             let sums = followers.sums.entry(class.clone()).or_default();
@@ -134,14 +157,17 @@ impl Knowledge {
     /// The classes that follow a situation with at least this likelihood. Before any run has shown the situation, a lost
     /// leader is expected to cause an election, which takes one `failover`.
     pub(super) fn prospects(&self, situation: Situation, likelihood: f64, failover: Duration) -> Vec<Prospect> {
-        let Some(Followers { occasions, sums }) = self.followers.get(&situation) else {
+        let Some(Followers { lengths, sums }) = self.followers.get(&situation) else {
             let stops = |kind| matches!(kind, Kind::Partition | Kind::Crash | Kind::PowerLoss | Kind::Pause);
             let elects =
                 matches!(situation, Situation::After(kind, Victim::Leader, FaultTransition::Starts) if stops(kind));
             let roles = [TriggerRole::Primary, TriggerRole::Candidate].into_iter().filter(|_| elects);
             return roles.map(|role| Prospect { class: EventClass::Role(role), wait: failover, events: 1 }).collect();
         };
-        let likely = sums.iter().filter(|(_, sums)| f64::from(sums.occasions) >= likelihood * f64::from(*occasions));
+        // An occasion that ended before the usual wait says nothing about the class.
+        let chances =
+            |sums: &Sums| lengths.len() - lengths.partition_point(|length| *length < sums.wait / sums.occasions);
+        let likely = sums.iter().filter(|(_, sums)| f64::from(sums.occasions) >= likelihood * chances(sums) as f64);
         let prospect = |(class, sums): (&EventClass, &Sums)| Prospect {
             class: class.clone(),
             wait: sums.wait / sums.occasions,
@@ -156,22 +182,35 @@ impl Knowledge {
     }
 }
 
-/// The situations of a run, with their times. It is calm at the start, and halfway through each gap between faults.
+/// The situations of a run, each with its time and its length. It is calm in the second half of each gap between faults.
 fn situations(
     schedule: &[TimedFault],
     time: Duration,
     spans: &BTreeMap<u64, Span>,
-) -> impl Iterator<Item = (Duration, Situation)> {
+) -> Vec<(Duration, Duration, Situation)> {
     let injected = schedule.iter().filter(|timed| !is_background(timed, time));
-    let mut injected: Vec<_> = injected.filter_map(|timed| Some((spans.get(&timed.number)?, &timed.fault))).collect();
-    injected.retain(|(span, _)| span.end != Some(span.start));
-    injected.sort_by_key(|(span, _)| span.start);
-    let (mut situations, mut healed) = (vec![(Duration::ZERO, Situation::Calm)], Duration::ZERO);
-    for (Span { start, end }, fault) in injected {
-        situations.extend((*start > healed + time / 10).then(|| ((healed + *start) / 2, Situation::Calm)));
-        situations.push((*start, Situation::after(fault, FaultTransition::Starts)));
-        situations.extend(end.map(|end| (end, Situation::after(fault, FaultTransition::Ends))));
-        healed = healed.max(end.unwrap_or(time));
+    let injected = injected.filter_map(|timed| Some((spans.get(&timed.number)?, &timed.fault)));
+    let mut changes = Vec::new();
+    for (Span { start, end }, fault) in
+        injected.filter(|(span, _)| span.end.is_none_or(|end| end > span.start + INSTANT))
+    {
+        changes.push((*start, 1, Situation::after(fault, FaultTransition::Starts)));
+        changes.extend(end.map(|end| (end, -1, Situation::after(fault, FaultTransition::Ends))));
     }
-    situations.into_iter()
+    changes.sort_unstable();
+    let (mut situations, mut active, horizon) = (Vec::new(), 0, time / HORIZON);
+    for index in 0..=changes.len() {
+        let (previous, next) =
+            (index.checked_sub(1).map(|index| changes[index]), changes.get(index).map_or(time, |next| next.0));
+        let mut calm = Duration::ZERO;
+        if let Some((at, change, situation)) = previous {
+            (active, calm) = (active + change, (at + next) / 2);
+            situations.push((at, next.saturating_sub(at).min(horizon), situation));
+        }
+        while active == 0 && calm < next {
+            situations.push((calm, (next - calm).min(horizon), Situation::Calm));
+            calm += horizon;
+        }
+    }
+    situations
 }

@@ -66,6 +66,8 @@ pub(super) struct Moves {
     /// The kinds that may hit any nodes at any time. The others keep the plan's victims, effects and overlap.
     free: Vec<Kind>,
     pub(super) nodes: Vec<Host>,
+    /// The nodes that serve clients from the start.
+    pub(super) members: Vec<Host>,
     target: Target,
 }
 
@@ -74,7 +76,10 @@ impl Moves {
         let mut kinds = free.clone();
         // A restore needs a copy from before its event.
         kinds.extend(plan.drawable_kinds().into_iter().filter(|kind| !free.contains(kind) && *kind != Kind::Restore));
-        Moves { tuning, plan: plan.clone(), kinds, free, nodes: scenario.node_names(), target: scenario.target.clone() }
+        let (nodes, target) = (scenario.node_names(), scenario.target.clone());
+        let serving = nodes.iter().take(target.facts().serving_nodes().into());
+        let members = serving.filter(|node| !target.administration().absent.contains(node)).cloned().collect();
+        Moves { tuning, plan: plan.clone(), kinds, free, nodes, members, target }
     }
 
     pub(super) fn is_free(&self, kind: Kind) -> bool {
@@ -129,8 +134,8 @@ impl Moves {
         }
     }
 
-    fn has_leader(&self) -> bool {
-        self.target.has_leader() && self.target.facts().serving_nodes() > 1
+    pub(super) fn has_leader(&self) -> bool {
+        self.target.has_leader() && self.members.len() > 1
     }
 
     fn selector(&self, kind: Kind, focus: Option<Selector>, random: &mut Random) -> Option<Selector> {

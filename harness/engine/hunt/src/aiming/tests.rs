@@ -16,7 +16,8 @@ fn parse(text: &str) -> Scenario {
 
 fn writer(faults: &str) -> (Scenario, ScriptWriter) {
     let scenario = parse(&format!("{{target: paxos, duration: {TIME:?}, faults: {faults}}}"));
-    let writer = ScriptWriter::new(&scenario, true, Tuning::default()).unwrap();
+    // Handovers have fixed times.
+    let writer = ScriptWriter::new(&scenario, true, Tuning::parse("handover_share=0").unwrap()).unwrap();
     (scenario, writer)
 }
 
@@ -139,4 +140,21 @@ fn tuning_refuses_what_it_would_ignore() {
             .iter()
             .all(|text| Tuning::parse(text).is_err())
     );
+}
+
+#[test]
+fn an_event_is_not_attributed_to_the_calm_before_its_fault() {
+    let (crash, second) = (Fault::crash(duress_fault::Selector::Primary), Duration::from_secs(1));
+    let election = EventClass::Role(duress_fault::TriggerRole::Primary);
+    let (spans, events) =
+        ([(1, Span { start: second, end: Some(2 * second) })].into(), vec![(second + FAILOVER, election)]);
+    let mut knowledge = Knowledge::default();
+    knowledge.learn(
+        &[TimedFault::new(1, second, second, crash.clone())],
+        TIME,
+        &Course { spans, events, ..Course::default() },
+    );
+    let waits = |situation| Vec::from_iter(knowledge.prospects(situation, 0.01, second).iter().map(|one| one.wait));
+    assert_eq!(waits(knowledge::Situation::after(&crash, FaultTransition::Starts)), [FAILOVER]);
+    assert_eq!(waits(knowledge::Situation::Calm), []);
 }

@@ -39,6 +39,8 @@ tuning! {
     min_rest: 0.7;
     /// The longest rest.
     max_rest: 2.5;
+    /// While a smaller share of the operations succeeds, rests are more frequent and longer, by the square of the ratio.
+    success_share: 0.65;
     /// The weight of waiting for no event, so that a fault comes with the start or the end of another.
     fault_weight: 4.0;
     /// The weight of waiting for a role change.
@@ -50,7 +52,7 @@ tuning! {
     /// The weight of waiting for a message.
     message_weight: 1.0;
     /// A fault waits for an event only if that has come in at least this share of the similar situations.
-    min_likelihood: 0.25;
+    min_likelihood: 0.4;
     /// The longest wait for an event.
     max_wait: 3.0;
     /// The share of the faults that strike at the very event. Only those count as coverage.
@@ -74,6 +76,8 @@ tuning! {
     max_background: 0.06;
     /// The share of the power losses before which syncs are held back.
     unsynced_share: 0.5;
+    /// The share of the runs that pass the work from one bare majority to the next.
+    handover_share: 0.3;
     /// The share of the runs with a fault while the cluster starts.
     startup_share: 0.15;
     /// The share of the runs that follow the plan, among those with faults that lose data.

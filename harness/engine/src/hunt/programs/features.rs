@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use duress_core::history::{Event, EventKind, FaultEvent, Host, NodeReport, Phase, Stage};
+use duress_core::history::{Event, EventKind, FaultEvent, Host, NodeReport, Outcome, Phase, Stage};
 use duress_core::seed::Seed;
 use duress_fault::{DiskCall, TriggerRole};
 use duress_hunt::aiming::{Course, EventClass, EventCoverage, Landmark, Span};
@@ -172,6 +172,10 @@ impl<'a> Reader<'a> {
             EventKind::Phase { phase } => {
                 self.has_ended |= self.began.is_some();
                 return self.began = (*phase == Phase::Main).then_some(time.0);
+            }
+            EventKind::Complete(done) if self.began.is_some() => {
+                let (ok, others) = &mut self.course.operations;
+                return *(if done.outcome == Outcome::Ok { ok } else { others }) += 1;
             }
             EventKind::Observation(report) if report.role.is_some() => {
                 let Some(node) = self.node(&report.node) else { return };

@@ -1,0 +1,34 @@
+# The fixed input of speed.py. It has only keys that earlier builds know.
+target:
+  kind: exec
+  command: [etcd, "--name={name}", "--data-dir={data}", "--initial-cluster={nodes:{name}=http://{address}:2380}",
+    "--initial-advertise-peer-urls=http://{address}:2380", "--listen-peer-urls=http://{address}:2380",
+    "--advertise-client-urls=http://{address}:2379", "--listen-client-urls=http://{address}:2379",
+    --election-timeout=500, --auto-compaction-retention=1s]
+  environment: {ETCD_SNAPSHOT_COUNT: "100"}
+  vary: {ETCD_SNAPSHOT_COUNT: {min: 10, max: 1000}}
+  port: 2379
+  ready: {http: /version}
+  role: {log: 'became (?<role>leader|follower|candidate) at term (?<term>\d+)'}
+  client:
+    timeout: 1s
+    http:
+      read: {request: POST /v3/kv/range, body: '{"key": "{key:base64}"}', value: /kvs/0/value, as: base64, absent: [missing]}
+      write: {request: POST /v3/kv/put, body: '{"key": "{key:base64}", "value": "{value:base64}"}'}
+      watch: {request: POST /v3/watch, body: '{"create_request": {"key": "{key:base64}", "start_revision": {from}}}',
+        events: /result/events, value: /kv/value, as: base64, revision: /kv/mod_revision, compacted: /result/compact_revision}
+  final_checks:
+    revision: {run: {http: POST /v3/kv/range, body: '{"key": "AA=="}', match: '"revision":"(\d+)"'}}
+  observe:
+    - {http: POST /v3/maintenance/status, interval: 500ms, values: {revision: /header/revision, commit: /raftIndex}}
+  invariants:
+    revision: {never_decreases: revision}  # a member serves clients only after it has caught up
+    commit-index: {never_decreases: commit, per: incarnation}
+workload: [{kind: register, concurrency: 4, rate: 20}, {kind: watch, concurrency: 4, rate: 20}]
+duration: 10s
+faults:
+  kinds: [partition, delay, kill, pause, power-loss, slow-disk]
+  slow-disk: [{by: 20ms}, {by: 200ms}]
+  interval: 1500ms
+  duration: 1500ms
+  overlap: 2
