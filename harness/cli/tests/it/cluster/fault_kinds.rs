@@ -43,7 +43,6 @@ pub(crate) fn scripted(kind: Kind) -> &'static str {
         Kind::BitFlip => "bit-flip: n3",
         Kind::ReadError => "read-error: n1",
         Kind::WriteError => "write-error: n2",
-        Kind::Stall => "stall: n3",
         // The target does not tolerate Byzantine nodes, so the share is too small to take effect.
         Kind::Byzantine => "byzantine: {who: n2, share: 0.01%}",
         Kind::Adversary => "adversary: {who: n1, by: 5ms}",
@@ -86,9 +85,10 @@ fn inject_in_sequence(kinds: &[Kind], sabotage: &str) -> (Option<i32>, String, B
     (output.status.code(), text, evidence)
 }
 
-/// All kinds but the administrative ones, which `actions`, `data_and_ports` and `reconfiguration` test.
+/// All kinds but the administrative ones, which `actions`, `data_and_ports` and `reconfiguration` test. `stall` cannot
+/// hold a process that is traced for its clock, so `simulated::aiming` tests it.
 pub(crate) fn all() -> Vec<Kind> {
-    Kind::ALL.iter().map(|(kind, _)| *kind).filter(|kind| !kind.is_admin()).collect()
+    Kind::ALL.iter().map(|(kind, _)| *kind).filter(|kind| !kind.is_admin() && *kind != Kind::Stall).collect()
 }
 
 #[requires("userns", "fuse")]

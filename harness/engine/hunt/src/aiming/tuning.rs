@@ -1,4 +1,5 @@
-//! The numbers by which faults are aimed. `docs/raft-bugs.md` has the measurements behind them.
+//! The numbers by which faults are aimed. They are estimates unless they cite evidence; `benchmarks/run.py --compare` tests
+//! a change.
 
 macro_rules! tuning {
     ($($(#[doc = $doc:literal])+ $name:ident: $default:literal;)*) => {
@@ -76,7 +77,8 @@ tuning! {
     max_background: 0.06;
     /// The share of the power losses before which syncs are held back.
     unsynced_share: 0.5;
-    /// The share of the runs that pass the work from one bare majority to the next.
+    /// The share of the runs that pass the work from one bare majority to the next. Without them, a hunt of 40 s missed two
+    /// more of the twelve planted bugs in `benchmarks/paxos`.
     handover_share: 0.3;
     /// The share of the runs with a fault while the cluster starts.
     startup_share: 0.15;
