@@ -153,3 +153,13 @@ fn a_run_does_not_depend_on_windows_that_open_later() {
         );
     }
 }
+
+#[requires("userns", "cc")]
+#[test]
+fn a_node_that_cannot_recover_from_a_crash_in_its_first_start_is_a_finding() {
+    let workspace = compiled();
+    set_faults(&workspace, "[{when: {syncs: lock}, duration: 100ms, kill: n1}]");
+    let found = workspace.json(&format!("{HUNT} --runs 1 --shrink 0s --set target.environment.DEFECT=stale-lock"), 1);
+    assert_eq!(found["findings"][0]["property"], "unavailable");
+    workspace.json(&format!("replay {} --allow-programs", found["findings"][0]["repro"].as_str().unwrap()), 1);
+}

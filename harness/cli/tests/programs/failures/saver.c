@@ -1,5 +1,6 @@
 // An echo server with two more threads: one saves a counter every 50 ms, and one logs a tick as often.
-// DEFECT=in-place saves without a temporary file, and DEFECT=restless makes a restarted node work for ever.
+// DEFECT=in-place saves without a temporary file, DEFECT=restless makes a restarted node work for ever, and with
+// DEFECT=stale-lock a node never starts after a crash during its start.
 #define _GNU_SOURCE
 #include <fcntl.h>
 #include <netinet/in.h>
@@ -56,6 +57,11 @@ int main(void) {
     printf("cpus %d of %ld\n", CPU_COUNT(&cpus), sysconf(_SC_NPROCESSORS_ONLN));
     printf("found %d and %d\n", load("state"), load("state.tmp"));
     if (load("state") == 0) abort();
+    if (has_defect("stale-lock")) {
+        while (load("lock") >= 0) sleep(1);
+        fsync(creat("lock", 0600));
+        unlink("lock");
+    }
     pthread_t thread;
     if (has_defect("restless") && load("state") > 0) pthread_create(&thread, NULL, worker, NULL);
     pthread_create(&thread, NULL, saver, NULL);

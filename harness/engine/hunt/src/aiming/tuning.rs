@@ -77,8 +77,8 @@ tuning! {
     max_background: 0.06;
     /// The share of the power losses before which syncs are held back.
     unsynced_share: 0.5;
-    /// The share of the runs that pass the work from one bare majority to the next. Without them, a hunt of 40 s missed two
-    /// more of the twelve planted bugs in `benchmarks/paxos`.
+    /// The share of the runs that pass the work from one bare majority to the next. Two planted bugs in
+    /// `benchmarks/paxos` were found by 1 of 4 hunts of 40 s without such runs, and by 6 of 6 with them.
     handover_share: 0.3;
     /// The share of the runs with a fault while the cluster starts.
     startup_share: 0.15;

@@ -9,8 +9,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use duress_checker_api::text::without_numbers;
 use duress_checker_api::{Class, Verdict};
-use duress_core::history::Outcome;
-use duress_fault::Trigger;
 use duress_health::antithesis::Assertions;
 use duress_health::liveness::is_reported;
 use duress_hunt::aiming::Knowledge;
@@ -49,8 +47,6 @@ pub(super) struct ClusterRunner<'a> {
     /// Whether faults are aimed at events.
     is_aiming: bool,
     pub(super) knowledge: Mutex<Knowledge>,
-    /// Whether an operation has succeeded in any run.
-    has_served: AtomicBool,
 }
 
 impl<'a> ClusterRunner<'a> {
@@ -66,7 +62,6 @@ impl<'a> ClusterRunner<'a> {
             misconfigured: Mutex::default(),
             is_aiming,
             knowledge: Mutex::default(),
-            has_served: false.into(),
         }
     }
 
@@ -145,7 +140,6 @@ impl<'a> ClusterRunner<'a> {
                 let mut outcome = RunOutcome::new(&checked.decision, checked.events());
                 outcome.undecided.take_if(|_| !failed.is_empty());
                 outcome.failed = failed;
-                self.has_served.fetch_or(outcome.operations[0] > 0, Ordering::SeqCst);
                 outcome.is_unconfirmed = run.confirmation == Confirmation::Missing;
                 outcome.is_undisturbed = self.batch.is_varied(scenario) && !has_verified_fault(checked.events());
                 outcome
@@ -185,11 +179,7 @@ impl<'a> ClusterRunner<'a> {
             calm.limits.heal = None;
             self.batch.launch(&calm, RunDir::HUNT_RUNS, None, &|| false)
         };
-        // A target that has never served may only be misconfigured.
-        let has_served = history.operations.iter().any(|operation| operation.outcome == Outcome::Ok)
-            || (self.has_served.load(Ordering::SeqCst) && has_startup_fault(scenario));
-        let examine = || liveness::examine(run, &history, scenario.limits.recovery, &control);
-        if let Some(outage) = (may_stall && has_served).then(examine).flatten() {
+        if let Some(outage) = may_stall.then(|| liveness::examine(run, &history, scenario, &control)).flatten() {
             failed = failed_checks(&checked.decision.clone().with(outage));
         }
         for check in &mut failed {
@@ -242,9 +232,4 @@ impl Runner for ClusterRunner<'_> {
 /// Whether a run had native code with coverage breakpoints.
 pub(super) fn has_breakpoints(run: &BatchRun) -> bool {
     run.simulation.as_ref().and_then(|record| record.blocks.as_ref()).is_some_and(|blocks| blocks.known > 0)
-}
-
-/// Whether a fault can strike before any client has sent an operation.
-fn has_startup_fault(scenario: &Scenario) -> bool {
-    schedule(scenario).iter().any(|timed| matches!(timed.when, Some(Trigger::Logs { .. } | Trigger::Program { .. })))
 }

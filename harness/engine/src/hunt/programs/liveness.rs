@@ -1,34 +1,38 @@
 //! Collects the evidence that a simulated cluster failed to recover through its own fault.
 
-use std::time::Duration;
-
 use duress_checker_api::evidence::Evidence;
 use duress_checker_api::text::{between, without_numbers};
 use duress_checker_api::{Examination, Obligation, Run};
-use duress_core::history::{Host, Phase};
+use duress_core::history::{Event, EventKind, Host, Outcome, Phase};
+use duress_fault::Kind;
 use duress_health::liveness::{self, Diagnosis};
 use duress_health::log_patterns;
 use duress_hunt::Property;
+use duress_scenario::Scenario;
 
 use crate::real::BatchRun;
 use crate::{RunDir, node_logs, program_sim};
 
 /// The outage in a simulated run, if it has one. `control` runs the same scenario without faults, and is
-/// called only for a storm, a loop or heavy work.
+/// called only if the run alone cannot tell.
 pub(super) fn examine(
     run: &BatchRun,
     history: &Run<'_>,
-    recovery: Duration,
+    scenario: &Scenario,
     control: &dyn Fn() -> BatchRun,
 ) -> Option<Examination> {
     let (directory, checked) = (run.directory.as_ref()?, run.outcome.as_ref().ok()?);
+    // A target that never served may only be misconfigured, unless a fault in its start-up makes the difference.
+    let has_served = history.operations.iter().any(|operation| operation.outcome == Outcome::Ok);
+    Some(()).filter(|()| has_served || (has_startup_fault(history) && serves(control())))?;
     let Diagnosis { signature, summary, .. } = if let Some(record) = run.simulation.as_ref()
         && record.aborted.is_some()
     {
         program_sim::storm(record, history).filter(|_| is_calm(control(), None))?
     } else if checked.unmet.iter().any(|unmet| unmet.obligation == Obligation::Recovery) {
         // Final operations that cannot be repeated may fail long before the limit.
-        if history.phase_start(Phase::Final).is_some_and(|start| between(start, history.end) < recovery) {
+        if history.phase_start(Phase::Final).is_some_and(|start| between(start, history.end) < scenario.limits.recovery)
+        {
             return None;
         }
         let logs = node_logs::tails(directory);
@@ -60,4 +64,18 @@ fn works_less(control: BatchRun, history: &Run<'_>) -> bool {
     let works_less = control.outcome.is_ok_and(|checked| liveness::exceeds_idle_work(history, checked.events()));
     control.directory.inspect(RunDir::discard);
     works_less
+}
+
+/// Whether an injected fault began before the main phase.
+fn has_startup_fault(history: &Run<'_>) -> bool {
+    let mut startup = history.events.iter().take_while(|event| !matches!(event.kind, EventKind::Phase { .. }));
+    startup.any(|event| matches!(&event.kind, EventKind::Fault(fault) if Kind::named(&fault.kind).is_some()))
+}
+
+/// Whether an operation succeeded in a run. Deletes the run.
+fn serves(control: BatchRun) -> bool {
+    let is_ok = |event: &Event| matches!(&event.kind, EventKind::Complete(done) if done.outcome == Outcome::Ok);
+    let serves = control.outcome.is_ok_and(|checked| checked.events().iter().any(is_ok));
+    control.directory.inspect(RunDir::discard);
+    serves
 }
