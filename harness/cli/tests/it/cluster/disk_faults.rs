@@ -55,7 +55,7 @@ fn overlapping_disk_faults_are_verified_and_survived() {
     let (_machine, workspace) = (share_machine(), Workspace::new());
     workspace.write("disks.yaml", EVERY_KIND);
     for backend in ["sim", "local"] {
-        workspace.text(&format!("run -v disks.yaml --backend {backend}"), 0);
+        workspace.text(&format!("run -v disks.yaml --seed 1 --backend {backend}"), 0);
         workspace.assert_verdict("disks", "faults-proven", "valid");
     }
 }
