@@ -1,3 +1,5 @@
+//! Tests the classes of events, the order in which they are tried, and the limits that a chain keeps.
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use duress_core::plugin::PluginCatalog;

@@ -10,15 +10,13 @@ use duress_fault::{FaultTransition, Schedule, TimedFault, Trigger};
 use serde_yaml::Value;
 
 use super::single::{FaultContext, MAX_FAULTS, fault_entries, write_fault};
-use super::trigger::{self, name};
+use super::trigger::{self, MAX_DURATION, name};
 use crate::error::{Problem, did_you_mean, excerpt};
 use crate::fields::{Field, Fields};
 use crate::origin::Origin;
 use crate::spelling::FAULT_DURATION;
 use crate::yaml::{list, map_of, time};
 
-/// The maximum duration or delay.
-pub(super) const MAX_DURATION: Duration = Duration::from_secs(24 * 3600);
 /// The expected form of an entry, for error messages.
 const ENTRY: &str = "a map with `at`, `duration` and a fault, such as {at: 5s, duration: 2s, kill: one}";
 

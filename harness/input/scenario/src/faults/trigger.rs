@@ -6,7 +6,6 @@ use std::time::Duration;
 use duress_fault::{DiskCall, FaultTransition, Host, ProgramEvent, Trigger, TriggerRole, Window};
 use serde_yaml::Value;
 
-use super::script::MAX_DURATION;
 use super::single::{FaultContext, MAX_FAULTS, port};
 use crate::document;
 use crate::error::{Problem, did_you_mean, excerpt};
@@ -16,6 +15,8 @@ use crate::yaml::{list, map_of, time};
 const CONDITIONS: [&str; 10] =
     ["becomes", "logs", "starts", "ends", "operations", "writes", "syncs", "renames", "receives", "enters"];
 const MAX_NAME_BYTES: usize = 256;
+/// The maximum duration or delay.
+pub(super) const MAX_DURATION: Duration = Duration::from_secs(24 * 3600);
 
 /// A trigger, and the names of the faults that it waits for. It does not have their numbers yet.
 type Unresolved<'a> = (Trigger, Vec<Field<'a>>);
