@@ -6,6 +6,7 @@
 
 mod checker;
 mod generator;
+mod has_revisions;
 mod poll;
 
 use duress_checker_api::Checker;
@@ -28,7 +29,7 @@ static OPTIONS: &[Opt] = &[
     Opt::value_size(),
     Opt::integer("deletes", 1..=30, 1, "Percentage of the writers' operations that delete a key.").unset(),
     Opt::integer("compactions", 1..=30, 1, "Percentage that discard the revisions before a recent one.").unset(),
-    Opt::integer("replays", 1..=30, 1, "Percentage that subscribe anew from a recent revision.").unset(),
+    Opt::integer("replays", 1..=30, 1, "Percentage that subscribe again from a recent revision.").unset(),
     Opt::millis("slow_subscriber", 1..=60_000, 1, "Time for which the last subscriber waits between polls.").unset(),
 ];
 
@@ -85,7 +86,11 @@ impl Workload for Watch {
         vec!["write"]
     }
 
-    fn judges(&self, _options: &Opts) -> Vec<Box<dyn Checker>> {
-        vec![Box::new(WatchChecker)]
+    fn judges(&self, options: &Opts) -> Vec<Box<dyn Checker>> {
+        let mut checkers: Vec<Box<dyn Checker>> = vec![Box::new(WatchChecker)];
+        if ["deletes", "compactions", "replays"].iter().any(|name| options.maybe_integer(name).is_some()) {
+            checkers.push(Box::new(has_revisions::HasRevisions));
+        }
+        checkers
     }
 }

@@ -52,6 +52,16 @@ pub fn check(engine: &Engine, backend: &dyn Backend, scenario: &Scenario) -> Res
         return Err(Failure::Usage(message.into()));
     }
     check_reach(backend.name(), scenario, &kinds).map_err(Failure::Usage)?;
+    let options = scenario.target.options();
+    if backend.name() != SIM && options.has("cpus") {
+        let is_variable = options.pairs("environment").iter().any(|(name, _)| name == "cpus");
+        let varies = !is_variable && options.groups("vary").iter().any(|(name, _)| name == "cpus");
+        if varies || options.maybe_integer("cpus").is_some() {
+            engine.warn(
+                "warning: target.cpus and target.vary.cpus have no effect on real processes; use `--backend sim`",
+            );
+        }
+    }
     let Some(seed) = scenario.seed else { return Ok(()) };
     let heal_first = scenario.heal_first().is_some();
     let schedule = scenario.schedule(Seed(seed));

@@ -62,3 +62,10 @@ fn registers_can_be_deleted_and_have_values_of_many_sizes() {
     workspace.write("etcd-watch.yaml", &scenario.replace("kv/deleterange", "kv/range"));
     assert!(workspace.text(run, 255).contains("a read after an acknowledged delete returned 71"));
 }
+
+#[requires("userns", "redis-server")]
+#[test]
+fn replays_of_a_feed_without_revisions_rule_out_valid() {
+    let run = simulated("examples/systems/redis-pubsub.yaml --duration 1s --faults none");
+    run.set("workload.replays=20").unknown("watch-revisions");
+}
