@@ -38,8 +38,13 @@ fn zookeeper_reads_are_fresh_only_after_a_sync() {
 #[requires("userns", "fuse", "/usr/lib/postgresql/*/bin/initdb")]
 #[test]
 fn postgres_loses_commits_only_without_synchronous_commit() {
-    let power_loss = "faults=[{at: 1s, duration: 200ms, power-loss: all}]";
-    let example = || real("examples/systems/postgres.yaml --duration 3s --rate 100 --seed 1").set(power_loss);
+    // The recovery can outlast the run, so the fault waits for the operations that a verdict needs.
+    let power_loss = "faults=[{when: {operations: 60}, duration: 200ms, power-loss: all}]";
+    let example = || {
+        real("examples/systems/postgres.yaml --duration 60s --rate 100 --seed 1")
+            .set("workload.ops=200")
+            .set(power_loss)
+    };
     example().valid("list-append");
     example()
         .set("target.environment.WAIT=off")

@@ -16,7 +16,7 @@ const MAX_ATTEMPTS: u32 = 3;
 #[must_use]
 pub(crate) struct TestRun {
     args: Vec<String>,
-    /// An expected violation must appear within this many runs.
+    /// An expected violation, or a run with enough operations, must come within this many runs.
     max_attempts: u32,
     /// Whether `duress check` may start the scenario's checker programs.
     allows_programs: bool,
@@ -54,7 +54,10 @@ impl TestRun {
 
     #[track_caller]
     pub(crate) fn valid(self, checker: &str) -> FinishedRun {
-        self.execute().expect(0, checker, "valid")
+        // On a busy machine, a short run can end before enough operations have succeeded. Any other verdict stands.
+        let goal = format!("enough operations in `duress run {}`", self.args.join(" "));
+        let attempt = |_| Some(self.execute()).filter(|run| !run.is_starved());
+        retry(&goal, self.max_attempts, attempt).expect(0, checker, "valid")
     }
 
     #[track_caller]
@@ -102,6 +105,10 @@ impl FinishedRun {
         let headline = format!("{}:", verdict.to_uppercase());
         assert!(self.output.lines().any(|line| line.starts_with(&headline)), "no line starts with {headline}");
         self.and(checker, verdict)
+    }
+
+    fn is_starved(&self) -> bool {
+        self.code == Some(2) && self.verdict("stats") == "unknown"
     }
 
     pub(crate) fn verdict(&self, checker: &str) -> &Value {
