@@ -7,7 +7,7 @@ use duress_core::plugin::intern;
 use serde::{Deserialize, Serialize};
 
 use crate::failure::{Failure, Redirect, one_line};
-use crate::operations::{CUSTOM, OPERATIONS, WATCH, split};
+use crate::operations::{CUSTOM, OPERATIONS, OWN_UPDATES, split};
 use crate::outcome::{Evidence, Success};
 use crate::values::ResultShape;
 
@@ -26,7 +26,10 @@ impl<T> Templates<T> {
     pub(crate) fn operations(&self) -> impl Iterator<Item = &'static str> {
         let names = self.0.iter().map(|(name, _)| split(name));
         names
-            .filter(|(workload, f)| matches!(workload, Some(CUSTOM | WATCH)) || OPERATIONS.contains(&f.name()))
+            .filter(|(workload, f)| {
+                let is_own = workload.is_some_and(|name| name == CUSTOM || OWN_UPDATES.contains(&(name, f.name())));
+                is_own || OPERATIONS.contains(&f.name())
+            })
             .map(|(_, f)| intern(f.name()))
     }
 }

@@ -9,8 +9,9 @@ use crate::values::SCALAR_READS;
 pub(crate) const WATCH: &str = "watch";
 /// The operation that removes a key.
 pub(crate) const DELETE: &str = "delete";
-/// The operation that discards old revisions. Only the watch workload has it, so its template is `watch/compact`.
-const COMPACT: &str = "compact";
+/// The updates that only one workload has, so that their templates are always `WORKLOAD/NAME`. Other workloads, such as
+/// `custom`, can use the same names for something else.
+pub(crate) const OWN_UPDATES: &[(&str, &str)] = &[(WATCH, "compact"), ("lease", "grant"), ("lease", "attach")];
 /// The workload whose operations the scenario defines.
 pub(crate) const CUSTOM: &str = "custom";
 
@@ -80,10 +81,13 @@ pub(crate) fn check(name: &str, kind: &str) -> Result<(), (&'static str, String)
         (_, WATCH) if !matches!(kind, "http" | "redis") => {
             Err(("this client cannot subscribe", "use `http`, `redis` or a client program".into()))
         }
-        (Some(WATCH), COMPACT) => Ok(()),
+        (Some(workload), name) if OWN_UPDATES.contains(&(workload, name)) => Ok(()),
         (Some(CUSTOM), name) if is_user_name(name) => Ok(()),
         (Some(CUSTOM), _) => Err(("this is not a valid name", format!("use {USER_NAME}"))),
         (_, name) if OPERATIONS.contains(&name) || (has_transactions && TRANSACTION_CONTROL.contains(&name)) => Ok(()),
+        (_, name) if let Some((owner, _)) = OWN_UPDATES.iter().find(|(_, own)| *own == name) => {
+            Err(("this operation belongs to one workload", format!("write `{owner}/{name}`, or `{CUSTOM}/{name}`")))
+        }
         (_, name) => Err((
             "no workload has this operation",
             format!("the operations are {}; declare your own as `{CUSTOM}/{name}`", OPERATIONS.join(", ")),

@@ -80,6 +80,7 @@ pub(crate) const SCALAR_READS: &[&str] = &[
     "counter",
     "echo",
     "kafka",
+    "lease",
     "lock",
     "multi-register",
     "pn-counter",
@@ -99,6 +100,7 @@ impl ResultShape {
         match op.name() {
             "txn" => ResultShape::Any,
             name if op.is_write_only() || name == "remove" => ResultShape::Nothing,
+            "grant" | "attach" if workload == "lease" => ResultShape::Nothing,
             "contains" => ResultShape::Boolean,
             "dequeue" | "acquire" | "propose" | "echo" => ResultShape::Scalar,
             "drain" => ResultShape::List,

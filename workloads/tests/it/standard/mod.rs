@@ -3,4 +3,5 @@
 mod checkers;
 mod fake_service;
 mod generators;
+mod lease;
 mod requests;

@@ -18,6 +18,7 @@ mod exec_target;
 mod fault_kinds;
 mod host_clocks;
 mod interrupts;
+mod leases;
 mod lost_writes;
 mod maelstrom;
 mod network_faults;
