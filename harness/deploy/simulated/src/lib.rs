@@ -26,6 +26,7 @@ mod output_hash;
 #[cfg(target_arch = "x86_64")]
 mod output_limit;
 #[cfg(target_arch = "x86_64")]
+mod place;
 mod process;
 #[cfg(target_arch = "x86_64")]
 mod process_control;

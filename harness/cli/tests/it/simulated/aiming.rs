@@ -21,8 +21,12 @@ const RUN: &str = "run saver.yaml --seed 1 --no-report";
 const HUNT: &str = "hunt saver.yaml --backend sim --seed 1 --jobs 1 --no-report --confirm 0";
 
 fn compiled() -> Workspace {
+    compiled_with(&[])
+}
+
+fn compiled_with(flags: &[&str]) -> Workspace {
     let (workspace, source) = (Workspace::new(), root().join("harness/cli/tests/programs/failures/saver.c"));
-    tool(&workspace, "cc", &["-O1", "-pthread", "-o", "saver", source.to_str().unwrap()]);
+    tool(&workspace, "cc", &[&["-O1", "-pthread", "-o", "saver", source.to_str().unwrap()], flags].concat());
     workspace
 }
 
@@ -109,7 +113,7 @@ fn a_hunt_kills_at_every_disk_operation() {
     let workspace = compiled();
     set_faults(&workspace, "{kinds: [kill], interval: 500ms, duration: 300ms}");
     let events =
-        workspace.json(&format!("{HUNT} --search guided --runs 40"), 0)["real"]["events"]["disk operations"].take();
+        workspace.json(&format!("{HUNT} --search guided --runs 60"), 0)["real"]["events"]["disk operations"].take();
     let events = events.as_object().unwrap();
     assert!(events.len() == 6 && events.values().all(|kinds| kinds[0] == "kill"), "{events:#?}");
 
@@ -119,6 +123,28 @@ fn a_hunt_kills_at_every_disk_operation() {
     let finding = found["findings"][0].take();
     assert_eq!(finding["after"]["faults"], 1, "{finding:#}");
     workspace.json(&format!("replay {} --allow-programs", finding["repro"].as_str().unwrap()), 1);
+}
+
+#[requires("userns", "cc")]
+#[test]
+fn a_hunt_stalls_a_thread_in_rare_code_of_a_stripped_program() {
+    let workspace = compiled_with(&["-s"]);
+    set_faults(&workspace, "{kinds: [kill, stall], interval: 500ms, duration: 300ms}");
+    let hunt = format!("{HUNT} --search guided --runs 100 --set target.environment.DEFECT=racy-recovery");
+    let repro = workspace.json(&hunt, 1)["findings"][0]["repro"].take();
+    let repro = repro.as_str().unwrap();
+    assert!(workspace.read(repro).contains("saver+0x"), "{}", workspace.read(repro));
+    workspace.json(&format!("replay {repro} --allow-programs"), 1);
+}
+
+#[requires("userns", "cc")]
+#[test]
+fn a_place_in_other_code_gets_no_breakpoint() {
+    let workspace = compiled();
+    // A breakpoint at each of these bytes would corrupt some instruction.
+    let faults = (0x1200..0x1220).map(|at| format!("{{when: {{enters: saver+{at:#x}@0}}, duration: 1ms, pause: n1}}"));
+    set_faults(&workspace, &format!("[{}]", Vec::from_iter(faults).join(", ")));
+    assert!(workspace.text(&format!("{RUN} --backend sim"), 2).contains("0 of 32 faults injected"));
 }
 
 #[requires("userns", "cc")]

@@ -1,6 +1,7 @@
 // An echo server with two more threads: one saves a counter every 50 ms, and one logs a tick as often.
 // DEFECT=in-place saves without a temporary file, DEFECT=restless makes a restarted node work for ever, and with
-// DEFECT=stale-lock a node never starts after a crash during its start.
+// DEFECT=stale-lock a node never starts after a crash during its start. DEFECT=racy-recovery aborts if the ticker runs
+// during a recovery, which makes no system call.
 #define _GNU_SOURCE
 #include <fcntl.h>
 #include <netinet/in.h>
@@ -39,10 +40,15 @@ static void *saver(void *unused) {
     return unused;
 }
 
+static volatile int is_recovering, recoveries;
+
 static void *ticker(void *unused) {
-    for (;; usleep(50000)) puts("tick");
+    for (; !is_recovering; usleep(50000)) puts("tick");
+    abort();
     return unused;
 }
+
+__attribute__((noinline)) static void recover(void) { recoveries++; }
 
 static void *worker(void *unused) {
     for (;; usleep(1000))
@@ -66,6 +72,13 @@ int main(void) {
     if (has_defect("restless") && load("state") > 0) pthread_create(&thread, NULL, worker, NULL);
     pthread_create(&thread, NULL, saver, NULL);
     pthread_create(&thread, NULL, ticker, NULL);
+    if (has_defect("racy-recovery")) {
+        volatile int saved = load("state");
+        usleep(20000);
+        is_recovering = 1;
+        if (saved > 0) recover();
+        is_recovering = 0;
+    }
 
     struct sockaddr_in address = {.sin_family = AF_INET, .sin_port = htons(8000)};
     int listener = socket(AF_INET, SOCK_STREAM, 0), on = 1;

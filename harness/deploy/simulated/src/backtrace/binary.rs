@@ -9,6 +9,8 @@ use object::LittleEndian as LE;
 use object::elf::{self, FileHeader64};
 use object::read::elf::{FileHeader as _, ProgramHeader as _, SectionHeader as _, SectionTable, Sym as _};
 
+use crate::place::Place;
+
 const PAGE: u64 = 4096;
 /// Names with many template arguments are cut off here.
 const MAX_NAME_CHARS: usize = 200;
@@ -20,6 +22,8 @@ pub(super) struct Binary {
     bytes: Vec<u8>,
     /// The addresses of the executable segment.
     pub(super) code: Range<u64>,
+    /// The position of that segment in the file.
+    code_offset: u64,
     /// The address of the first page of the segment after that.
     pub(super) data_start: u64,
 }
@@ -31,9 +35,10 @@ impl Binary {
         let loaded = segments.iter().filter(|segment| segment.p_type(LE) == elf::PT_LOAD);
         let mut rest = loaded.skip_while(|segment| !segment.p_flags(LE).contains(elf::PF_X));
         let (code, data) = (rest.next()?, rest.next()?);
+        let code_offset = code.p_offset(LE);
         let code = code.p_vaddr(LE)..code.p_vaddr(LE).checked_add(code.p_memsz(LE))?;
         let (name, data_start) = (path.file_name()?.to_string_lossy().into_owned(), data.p_vaddr(LE) / PAGE * PAGE);
-        Some(Binary { name, bytes, code, data_start })
+        Some(Binary { name, bytes, code, code_offset, data_start })
     }
 
     fn sections(&self) -> Option<SectionTable<'_, FileHeader64<LE>>> {
@@ -98,8 +103,16 @@ impl Binary {
         Some(addr2line::demangle_auto(String::from_utf8_lossy(name), None).into_owned())
     }
 
+    /// The instruction at a [`Place`], or else the first instructions of the functions with this name.
+    pub(super) fn entries(&self, name: &str) -> Vec<u64> {
+        let Some(place) = Place::parse(name) else { return self.functions(name).collect() };
+        let address = place.offset.checked_sub(self.code_offset).and_then(|offset| offset.checked_add(self.code.start));
+        let is_here = place.file == self.name && place.is_in(&self.bytes);
+        Vec::from_iter(address.filter(|address| is_here && self.code.contains(address)))
+    }
+
     /// The first instructions of the functions with this name, with or without a path such as `raft::` or `raft.`.
-    pub(super) fn entries<'a>(&'a self, function: &'a str) -> impl Iterator<Item = u64> + 'a {
+    fn functions<'a>(&'a self, function: &'a str) -> impl Iterator<Item = u64> + 'a {
         let has_name = move |symbol: &[u8]| {
             let symbol = String::from_utf8_lossy(symbol);
             // Mangling keeps the last component intact, and demangling every symbol would be slow.

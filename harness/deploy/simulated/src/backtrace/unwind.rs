@@ -83,7 +83,7 @@ pub(super) fn stack(cx: &Context, tid: Tid, caught: &BTreeSet<u64>) -> Vec<Stack
     frames
 }
 
-/// The addresses at which the functions with this name begin, in the binaries that a process has mapped.
+/// The addresses of a place or of the functions with this name, in the binaries that a process has mapped.
 pub(crate) fn entries_of(tid: Tid, function: &str) -> BTreeSet<u64> {
     let maps = fs::read_to_string(format!("/proc/{tid}/maps")).unwrap_or_default();
     let mappings: Vec<Mapping<'_>> = maps.lines().filter_map(Mapping::parse).collect();
@@ -92,7 +92,8 @@ pub(crate) fn entries_of(tid: Tid, function: &str) -> BTreeSet<u64> {
         // A segment may begin in the middle of its first page, but reaches into its last.
         let last_page = code.addresses.end - 4096;
         if let Some((binary, address)) = locate(tid, last_page, &mappings, &mut binaries) {
-            entries.extend(binary.entries(function).map(|entry| entry.wrapping_add(last_page.wrapping_sub(address))));
+            let bias = last_page.wrapping_sub(address);
+            entries.extend(binary.entries(function).into_iter().map(|entry| entry.wrapping_add(bias)));
         }
     }
     entries

@@ -25,14 +25,22 @@ use duress_supervisor::{Call, Context, Errno, Nanos, Outcome, Pid, Rule, Subsyst
 use self::store::{Image, Store};
 use crate::loaded_files::CODE;
 use crate::origin::Origin;
+use crate::sandbox::RUN_DIRECTORY;
 
 /// New blocks within this time of a burst's first block belong to the burst.
 const BURST_LENGTH: Nanos = 5_000_000;
 /// The maximum number of bursts in a run. Later blocks count towards the last.
 const MAX_BURSTS: usize = 256;
 
-/// An image, and the address of its first page in a process.
-type Mapped = (u64, Rc<Image>);
+/// An image in a process.
+#[derive(Clone)]
+struct Mapped {
+    /// The address of its first page.
+    start: u64,
+    image: Rc<Image>,
+    /// The name of its file, if a trap can wait for its code.
+    file: Option<Rc<str>>,
+}
 
 #[derive(Clone)]
 pub(crate) struct Coverage {
@@ -69,8 +77,9 @@ impl Coverage {
     fn arm(&mut self, cx: &mut Context, tid: Tid, image: Rc<Image>, path: &str) {
         let address =
             cx.with_descriptor(tid, image.copy.as_fd(), |cx, copy| cx.replace_code(tid, path, &image.pages, copy));
-        if let (Ok(address), Some(pid)) = (address, cx.pid(tid)) {
-            self.processes.entry(pid).or_default().push((address, image));
+        if let (Ok(start), Some(pid)) = (address, cx.pid(tid)) {
+            let file = path.rsplit('/').next().filter(|_| !Path::new(path).starts_with(RUN_DIRECTORY)).map(Rc::from);
+            self.processes.entry(pid).or_default().push(Mapped { start, image, file });
         }
     }
 
@@ -78,11 +87,11 @@ impl Coverage {
     fn disarm(&mut self, cx: &Context, tid: Tid) -> io::Result<bool> {
         let address = cx.registers(tid).rip;
         let mapped = cx.pid(tid).and_then(|pid| self.processes.get(&pid)).into_iter().flatten();
-        let locate = |(start, image): &Mapped| {
-            let offset = image.pages.start.checked_add(address.checked_sub(*start)?)?;
-            image.pages.contains(&offset).then(|| (image.clone(), offset))
+        let locate = |one: &Mapped| {
+            let offset = one.image.pages.start.checked_add(address.checked_sub(one.start)?)?;
+            one.image.pages.contains(&offset).then(|| (one.clone(), offset))
         };
-        let Some((image, offset)) = mapped.rev().find_map(locate) else { return Ok(false) };
+        let Some((Mapped { image, file, .. }, offset)) = mapped.rev().find_map(locate) else { return Ok(false) };
         let (block, is_armed) = (image.block_hash(offset), || cx.get(tid, address) == Ok(BREAKPOINT));
         let is_first_fault = self.faulted.insert(block);
         if !is_armed() {
@@ -95,7 +104,8 @@ impl Coverage {
         }
         // A full disk loses coverage, but must not end the run.
         if image.reach(offset, original).unwrap_or(false) {
-            self.count(cx.now(), block);
+            let place = || Some(image.place(file.as_deref()?, offset).ok()?.to_string());
+            self.count(cx.now(), self.origin.name(cx.host(tid)).unwrap_or_default(), block, place);
         }
         // A page that has been written to no longer follows the copy.
         if is_armed() {
@@ -104,12 +114,13 @@ impl Coverage {
         Ok(true)
     }
 
-    fn count(&self, now: Nanos, block: u64) {
+    fn count(&self, now: Nanos, host: &str, block: u64, place: impl Fn() -> Option<String>) {
         let mut bursts = self.bursts.borrow_mut();
         let is_full = bursts.len() >= MAX_BURSTS;
-        match bursts.last_mut().filter(|last| is_full || now - last.at_ns < BURST_LENGTH) {
+        let is_open = |burst: &&mut BlockBurst| is_full || now - burst.at_ns < BURST_LENGTH;
+        match bursts.iter_mut().rev().take_while(is_open).find(|burst| is_full || burst.host == host) {
             Some(last) => last.blocks += 1,
-            None => bursts.push(BlockBurst { at_ns: now, blocks: 1, first: block }),
+            None => bursts.push(BlockBurst { at_ns: now, blocks: 1, first: block, host: host.into(), place: place() }),
         }
     }
 }

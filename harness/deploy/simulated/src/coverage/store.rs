@@ -22,6 +22,8 @@ use duress_blocks::BREAKPOINT;
 use duress_program_sim_api::PATCHED_CODE_EXTENSION;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
+use crate::place::{CHECKED_BYTES, Place};
+
 const REACHED: &str = "reached";
 const NAME: &str = "name";
 const MAX_FILE_BYTES: u64 = 1 << 30;
@@ -149,6 +151,12 @@ impl Image {
     /// Identifies a block in all runs.
     pub(super) fn block_hash(&self, offset: u64) -> u64 {
         xxh3_64_with_seed(&offset.to_le_bytes(), self.hash)
+    }
+
+    /// The place of a block, in the file with this name.
+    pub(super) fn place<'a>(&self, file: &'a str, offset: u64) -> io::Result<Place<'a>> {
+        let mut code = [0; CHECKED_BYTES];
+        self.original.read_exact_at(&mut code, offset).map(|()| Place::new(file, offset, &code))
     }
 
     pub(super) fn original_byte(&self, offset: u64) -> io::Result<u8> {

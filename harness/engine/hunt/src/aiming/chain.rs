@@ -25,6 +25,8 @@ const MAX_ACTIVE: usize = 3;
 const MAX_NTH: u32 = 3;
 /// The largest factor by which failing operations lengthen the rests.
 const MAX_ROOM: f64 = 2.0;
+/// The factor on the weight of disk operations for disk faults, and on that of rare code for stalls.
+const AFFINITY: f64 = 3.0;
 /// The shares of the faults that hit the node of their event, and of those that hit the node of the fault before them.
 const FOCUSED_SHARES: (f64, f64) = (0.7, 0.15);
 
@@ -267,10 +269,12 @@ impl<'a> Chain<'a> {
         let (tuning, failover) = (self.moves.tuning, self.frame.failover);
         let mut prospects = self.knowledge.prospects(situation, tuning.min_likelihood, failover);
         prospects.retain(|prospect| prospect.wait <= failover.mul_f64(tuning.max_wait).min(lasts));
-        let disk_weight = tuning.disk_weight * if self.moves.needs_disk(kind) { 3.0 } else { 1.0 };
+        let disk_weight = tuning.disk_weight * if self.moves.needs_disk(kind) { AFFINITY } else { 1.0 };
         // Role changes count only in the main phase.
         let role_weight = if situation == Situation::Startup { 0.0 } else { tuning.role_weight };
-        let weights = [role_weight, tuning.log_weight, disk_weight, tuning.message_weight].into_iter().enumerate();
+        let code_weight = tuning.code_weight * if kind == Kind::Stall { AFFINITY } else { 1.0 };
+        let weights = [role_weight, tuning.log_weight, disk_weight, tuning.message_weight, code_weight];
+        let weights = weights.into_iter().enumerate();
         let offered = |category| prospects.iter().any(|prospect| prospect.class.category() == category);
         let weights = weights.map(|(category, weight)| if offered(category) { weight } else { 0.0 });
         let category = self.random.weighted(&weights.chain([none_weight]).collect::<Vec<_>>())?;

@@ -7,8 +7,6 @@ use smol_str::SmolStr;
 
 /// The number of words that identify the kind of a log line.
 const SHAPE_WORDS: usize = 12;
-/// The pattern between two of those words.
-const GAP: &str = ".*";
 /// All messages of at least 2 to the half of this power are one class.
 const MAX_MAGNITUDE: u32 = 24;
 
@@ -23,6 +21,8 @@ pub enum EventClass {
     Disk(DiskCall, SmolStr, bool),
     /// A node receives data on a connection to this server port. The number is the logarithm of the size, to base √2.
     Message(u16, u32),
+    /// A node reaches a block of native code that the hunt first reached after a fault. The text is that of `enters`.
+    Code(SmolStr),
 }
 
 impl EventClass {
@@ -57,18 +57,13 @@ impl EventClass {
         EventClass::Message(ports.0.min(ports.1), magnitude.min(MAX_MAGNITUDE))
     }
 
-    /// The class for which a trigger of [`Self::trigger`] waits.
-    pub(super) fn of(trigger: &Trigger) -> Option<EventClass> {
-        match trigger.event() {
-            Trigger::Becomes { role, .. } => Some(EventClass::Role(*role)),
-            Trigger::Logs { pattern, .. } => Some(EventClass::Log(pattern.as_str().replace(GAP, " ").into())),
-            Trigger::Program { event: ProgramEvent::Disk { call, files, completed }, .. } => {
-                Some(EventClass::Disk(*call, files.clone(), *completed))
-            }
-            Trigger::Program { event: ProgramEvent::Message { port, bytes }, .. } => {
-                port.map(|port| EventClass::message((port, port), bytes.0 as usize))
-            }
-            _ => None,
+    /// Whether a trigger waits for this class, as those of [`Self::trigger`] do.
+    pub(super) fn is_awaited_by(&self, trigger: &Trigger) -> bool {
+        match (self, trigger.event()) {
+            (EventClass::Role(own), Trigger::Becomes { role, .. }) => own == role,
+            (EventClass::Log(shape), Trigger::Logs { pattern, .. }) => log_pattern(shape) == pattern.as_str(),
+            (_, Trigger::Program { event, .. }) => self.program_event().as_ref() == Some(event),
+            _ => false,
         }
     }
 
@@ -76,9 +71,7 @@ impl EventClass {
     pub(super) fn trigger(&self, node: Option<Host>, nth: u32) -> Option<Trigger> {
         Some(match self {
             EventClass::Role(role) => Trigger::Becomes { node, role: *role, nth },
-            EventClass::Log(shape) => {
-                Trigger::Logs { node, pattern: LogPattern::new(&shape.replace(' ', GAP)).ok()?, nth }
-            }
+            EventClass::Log(shape) => Trigger::Logs { node, pattern: LogPattern::new(&log_pattern(shape)).ok()?, nth },
             _ => Trigger::Program { node, event: self.program_event()?, nth },
         })
     }
@@ -87,6 +80,7 @@ impl EventClass {
         let smallest = |magnitude: u32| ((1_u32 << magnitude) - 1).isqrt() + 1;
         match self {
             EventClass::Role(_) | EventClass::Log(_) => None,
+            EventClass::Code(place) => Some(ProgramEvent::Function(place.clone())),
             EventClass::Disk(call, files, completed) => {
                 Some(ProgramEvent::Disk { call: *call, files: files.clone(), completed: *completed })
             }
@@ -104,12 +98,18 @@ impl EventClass {
             EventClass::Log(_) => 1,
             EventClass::Disk(..) => 2,
             EventClass::Message(..) => 3,
+            EventClass::Code(_) => 4,
         }
     }
 }
 
+/// Matches the words of a shape, with anything between them.
+fn log_pattern(shape: &str) -> String {
+    shape.replace(' ', ".*")
+}
+
 /// The names of the variants, as reports have them.
-pub(super) const CATEGORIES: [&str; 4] = ["role changes", "log lines", "disk operations", "messages"];
+pub(super) const CATEGORIES: [&str; 5] = ["role changes", "log lines", "disk operations", "messages", "rare code"];
 
 impl fmt::Display for EventClass {
     /// A predicate whose subject is the node.

@@ -6,6 +6,7 @@ use std::time::Duration;
 use duress_fault::{Fault, FaultTransition, Kind, TimedFault, Trigger, TriggerRole};
 use serde::{Deserialize, Serialize};
 
+use super::events::CATEGORIES;
 use super::moves::{Victim, is_background};
 use super::{EventClass, EventCoverage};
 
@@ -82,7 +83,7 @@ pub(super) struct Prospect {
 /// The default knows no run.
 #[derive(Default)]
 pub struct Knowledge {
-    classes: [BTreeSet<EventClass>; 4],
+    classes: [BTreeSet<EventClass>; CATEGORIES.len()],
     followers: BTreeMap<Situation, Followers>,
     attempts: BTreeMap<(Kind, EventClass), u32>,
     coverage: EventCoverage,
@@ -102,8 +103,7 @@ impl Knowledge {
             }
         }
         for timed in schedule.iter().filter(|timed| timed.at.is_zero() && course.hits.contains(&timed.number)) {
-            let class = timed.when.as_ref().and_then(EventClass::of);
-            class.into_iter().for_each(|class| coverage.insert(&class, Some(timed.fault.kind())));
+            self.awaited(timed).into_iter().for_each(|class| coverage.insert(class, Some(timed.fault.kind())));
         }
         // A fault in the start-up causes events that an ordinary one lacks.
         if !schedule.iter().any(|timed| matches!(timed.when, Some(Trigger::Logs { .. } | Trigger::Program { .. }))) {
@@ -121,6 +121,12 @@ impl Knowledge {
         }
         self.coverage.add(coverage.clone());
         coverage
+    }
+
+    /// The class for which a fault waits.
+    pub(super) fn awaited(&self, timed: &TimedFault) -> Option<&EventClass> {
+        let trigger = timed.when.as_ref()?;
+        self.classes.iter().flatten().find(|class| class.is_awaited_by(trigger))
     }
 
     /// The mean share of the operations that succeeded in the latest runs with faults.
@@ -167,7 +173,10 @@ impl Knowledge {
         // An occasion that ended before the usual wait says nothing about the class.
         let chances =
             |sums: &Sums| lengths.len() - lengths.partition_point(|length| *length < sums.wait / sums.occasions);
-        let likely = sums.iter().filter(|(_, sums)| f64::from(sums.occasions) >= likelihood * chances(sums) as f64);
+        // Coverage reports a block only once, so its likelihood is not known.
+        let likely = sums.iter().filter(|(class, sums)| {
+            matches!(class, EventClass::Code(_)) || f64::from(sums.occasions) >= likelihood * chances(sums) as f64
+        });
         let prospect = |(class, sums): (&EventClass, &Sums)| Prospect {
             class: class.clone(),
             wait: sums.wait / sums.occasions,

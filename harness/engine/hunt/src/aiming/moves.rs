@@ -188,7 +188,8 @@ impl Moves {
 
     /// A slow network or slow disks that still let the target work.
     pub(super) fn background(&self, kind: Kind, failover: Duration, random: &mut Random) -> Fault {
-        let by = random.scaled(failover, self.tuning.max_background / 15.0, self.tuning.max_background);
+        let max = if kind.on() == On::Hosts { self.tuning.max_background } else { self.tuning.max_latency };
+        let by = random.scaled(failover, max / 15.0, max);
         if kind.on() == On::Hosts {
             return slow_disk(Selector::All, by);
         }

@@ -61,14 +61,16 @@ fn classes_ignore_numbers_and_survive_their_triggers() {
     assert_ne!(EventClass::log("12:01 resync from 10.0.0.1"), EventClass::log("12:01 connection lost"));
     let [before, after] = EventClass::disk(DiskCall::Rename, "00af-[x].snap.tmp7");
     assert_eq!(after.to_string(), "has renamed a file to `*-*.snap.*`");
-    for class in [before, after, EventClass::log("sent 3 (of 4) snapshots").unwrap()] {
-        assert_eq!(EventClass::of(&class.trigger(None, 1).unwrap()), Some(class));
+    let classes = [before, after, EventClass::log("sent 3 (of 4) snapshots").unwrap(), EventClass::Code("f".into())];
+    for class in &classes {
+        let trigger = class.trigger(None, 1).unwrap();
+        assert_eq!(Vec::from_iter(classes.iter().filter(|other| other.is_awaited_by(&trigger))), [class]);
     }
     for size in 1..10_000 {
         let class = EventClass::message((40_000, 2380), size as usize);
         let trigger = class.trigger(None, 1).unwrap();
         let Trigger::Program { event: ProgramEvent::Message { bytes, .. }, .. } = &trigger else { panic!("{trigger}") };
-        assert!((bytes.0..=bytes.1).contains(&size) && EventClass::of(&trigger) == Some(class), "{size}: {trigger}");
+        assert!((bytes.0..=bytes.1).contains(&size) && class.is_awaited_by(&trigger), "{size}: {trigger}");
     }
 }
 
@@ -82,7 +84,7 @@ fn every_pair_of_a_kind_and_a_class_is_tried_equally_often() {
         let script = Scenario { faults: Faults::Scripted(faults.clone()), ..scenario.clone() };
         assert!(faults.is_empty() || parse(&script.to_yaml()).faults == script.faults, "{}", script.to_yaml());
         for timed in faults.iter().filter(|timed| timed.fault.kind() == Kind::Crash) {
-            match timed.when.as_ref().and_then(EventClass::of) {
+            match knowledge.awaited(timed).cloned() {
                 Some(class @ EventClass::Disk(..)) => *tries.entry(class).or_default() += 1,
                 Some(EventClass::Log(_)) => at_startup += 1,
                 _ => {}

@@ -52,6 +52,8 @@ tuning! {
     disk_weight: 1.0;
     /// The weight of waiting for a message.
     message_weight: 1.0;
+    /// The weight of waiting for rare code. It counts three times for stalls.
+    code_weight: 0.5;
     /// A fault waits for an event only if that has come in at least this share of the similar situations.
     min_likelihood: 0.4;
     /// The longest wait for an event.
@@ -73,8 +75,11 @@ tuning! {
     /// The share of the runs with a slow network throughout, and of those with slow disks. Messages and syncs are then in
     /// progress when other faults strike.
     background_share: 0.4;
-    /// The largest latency of that network and of those disks. The smallest is a fifteenth of that.
+    /// The largest latency of those disks. The smallest is a fifteenth of that.
     max_background: 0.06;
+    /// The same for that network. A round trip then outlasts a usual heartbeat interval, so that a reply can be outdated.
+    /// With 0.06, a hunt of 120 s missed PySyncObj's decreasing match index; with 0.15, two of two found it.
+    max_latency: 0.15;
     /// The share of the power losses before which syncs are held back.
     unsynced_share: 0.5;
     /// The share of the runs that pass the work from one bare majority to the next. Two planted bugs in

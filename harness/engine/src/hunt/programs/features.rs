@@ -59,12 +59,13 @@ impl RunFeatures {
         let (mut entries, mut bursts) = (timeline.iter().flatten().peekable(), bursts.iter().peekable());
         for event in events {
             while let Some(entry) = entries.next_if(|entry| entry.at_ns < event.time.0) {
-                reader.entry(entry);
-                // New code most likely ran on the node that acts next.
                 while let Some(burst) = bursts.next_if(|burst| burst.at_ns <= entry.at_ns) {
-                    let site = (reader.node(&entry.host).unwrap_or_default(), None);
-                    reader.add(ProgramFeature::Code, &burst.first.to_string(), Some(burst.at_ns), site);
+                    reader.burst(burst);
                 }
+                reader.entry(entry);
+            }
+            while let Some(burst) = bursts.next_if(|burst| burst.at_ns < event.time.0) {
+                reader.burst(burst);
             }
             reader.event(event);
         }
@@ -118,6 +119,8 @@ struct Reader<'a> {
     course: Course,
     /// The class of the current event.
     class: Option<EventClass>,
+    /// Whether a fault has started.
+    is_disturbed: bool,
     /// Whether the main phase is over.
     has_ended: bool,
     seen: BTreeMap<ProgramFeature, BTreeSet<u32>>,
@@ -148,7 +151,7 @@ impl<'a> Reader<'a> {
         let at = time.zip(self.began).map(|(time, began)| time.saturating_sub(began) / 1_000);
         if at.is_some() == time.is_some() && seen.len() < MAX_FEATURES && seen.insert(hash) {
             self.features.sightings.push(Sighting(kind, hash, at, site.0, site.1));
-            self.features.classes.push(self.class.clone().filter(|_| kind != ProgramFeature::Code));
+            self.features.classes.push(self.class.clone());
         }
     }
 
@@ -207,6 +210,7 @@ impl<'a> Reader<'a> {
                     self.deposing.get_or_insert((fault.fault, time.0));
                 }
                 self.faults.insert(fault.fault, fault);
+                self.is_disturbed = true;
                 fault.hosts.first()
             }
             EventKind::Fault(fault) => {
@@ -232,6 +236,14 @@ impl<'a> Reader<'a> {
         state.sort();
         let is_partitioned = self.faults.values().any(|fault| fault.kind == "partition");
         format!("{state:?} {is_partitioned}")
+    }
+
+    /// Code that first runs without any fault is the usual path, and far too much to try block by block.
+    fn burst(&mut self, BlockBurst { at_ns, first, host, place, .. }: &BlockBurst) {
+        let Some(node) = self.node(host) else { return };
+        let place = place.as_deref().filter(|_| self.is_disturbed && self.began.is_some());
+        self.classify(*at_ns, place.map(|place| EventClass::Code(place.into())));
+        self.add(ProgramFeature::Code, &first.to_string(), Some(*at_ns), (node, None));
     }
 
     fn entry(&mut self, TimelineEntry { at_ns, host, event }: &TimelineEntry) {

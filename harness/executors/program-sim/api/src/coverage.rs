@@ -16,8 +16,8 @@ pub struct BlockCoverage {
     pub known: u64,
 }
 
-/// New blocks that were reached within a few milliseconds.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
+/// New blocks that one host reached within a few milliseconds.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 pub struct BlockBurst {
     /// The time of the first block, in nanoseconds on the clock of the history.
     pub at_ns: u64,
@@ -25,4 +25,10 @@ pub struct BlockBurst {
     pub blocks: u32,
     /// A hash of the first block's file and position.
     pub first: u64,
+    /// The name of the host. It is empty in the journals of releases that did not record it.
+    #[serde(default)]
+    pub host: String,
+    /// The first block, as the trigger `enters` names it. `None` if that trigger cannot wait for it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub place: Option<String>,
 }
