@@ -8,10 +8,12 @@
 
 import argparse
 import hashlib
+import itertools
 import json
 import os
 import resource
 import shutil
+import signal
 import subprocess
 import sys
 import time
@@ -23,6 +25,7 @@ from typing import Any
 HERE = Path(__file__).resolve().parent
 HUNT_OPTIONS = {"--backend": "sim", "--jobs": "1", "--time-limit": "5m"}
 POLL_SECONDS = 0.2
+HUNT_NUMBERS = itertools.count(1)
 
 
 def execute(*command: str | Path, **environment: str) -> None:
@@ -124,12 +127,49 @@ def cpu_seconds(process: int) -> float:
     return sum(map(int, ticks)) / os.sysconf("SC_CLK_TCK") + sum(cpu_seconds(int(child)) for child in children)
 
 
-def hunt(command: list[str], runs: Path) -> tuple[dict[str, Any], list[tuple[float, str]]]:
-    """Returns a hunt's results, and the CPU time and the violations of each failing run in its journal."""
-    failures: list[tuple[float, str]] = []
-    offset, cpu = 0, 0.0
-    with (runs / "hunt.log").open("w") as log, subprocess.Popen(command, stdout=log, stderr=log) as process:
-        running = True
+@dataclass(frozen=True)
+class Violation:
+    """A violation in one run of a hunt."""
+
+    # The property and the signature.
+    name: str
+    # The kinds of faults in the run.
+    faults: set[str]
+    # The CPU seconds that the hunt had used by then.
+    cpu: float
+
+
+def finding_name(finding: dict[str, Any]) -> str:
+    return f"{finding['property']} {finding['signature'] or ''}".strip()
+
+
+def violations_in(outcome: dict[str, Any], cpu: float) -> list[Violation]:
+    faults = {injection["event"]["kind"] for injection in outcome.get("injections", [])}
+    pairs = [(check["checker"], one) for check in outcome.get("failed", []) for one in check["signatures"] or [""]]
+    return [Violation(" ".join(pair).strip(), faults, cpu) for pair in pairs]
+
+
+def search_options(search: str, seed: int) -> tuple[list[str], dict[str, str]]:
+    """The options and the environment of a hunt that only searches."""
+    options = [f"--seed={seed * 1_000_000}", "--shrink=0s", "--confirm=0", "--no-report"]
+    options.append("--search=random" if search == "random" else "--search=guided")
+    return options, os.environ | {"DURESS_TUNING": search if "=" in search else ""}
+
+
+def hunt(
+    command: list[str],
+    runs: Path,
+    environment: dict[str, str] | None = None,
+    is_enough: Callable[[list[Violation]], bool] = lambda _: False,
+) -> tuple[dict[str, Any], list[Violation]]:
+    """Returns a hunt's results, and the violations in its journal. Interrupts the hunt once those are enough."""
+    violations: list[Violation] = []
+    offset, cpu, running, is_interrupted = 0, 0.0, True, False
+    runs.mkdir(parents=True)
+    with (
+        (runs / "hunt.log").open("w") as log,
+        subprocess.Popen(command, stdout=log, stderr=log, env=environment) as process,
+    ):
         while running:
             time.sleep(POLL_SECONDS)
             cpu = max(cpu, cpu_seconds(process.pid))
@@ -139,10 +179,12 @@ def hunt(command: list[str], runs: Path) -> tuple[dict[str, Any], list[tuple[flo
                     file.seek(offset)
                     lines = [line for line in file if line.endswith(b"\n")]
                 offset += sum(map(len, lines))
-                outcomes = (json.loads(line).get("outcome", {}) for line in lines)
-                failures += [(cpu, json.dumps(outcome["failed"])) for outcome in outcomes if outcome.get("failed")]
+                violations += [one for line in lines for one in violations_in(json.loads(line).get("outcome", {}), cpu)]
+            if not is_interrupted and is_enough(violations):
+                is_interrupted = True
+                process.send_signal(signal.SIGINT)
     for results in runs.glob("*/latest/hunt.json"):
-        return json.loads(results.read_text()), failures
+        return json.loads(results.read_text()), violations
     sys.exit(f"the hunt exited with {process.returncode}; see {runs}/hunt.log")
 
 
@@ -165,7 +207,7 @@ def prepare(name: str, version: str, arguments: argparse.Namespace, options: lis
         settings = library.install(version, prefix)
     else:
         settings = [f"target.command.1={duress}", f"target.environment.BUG={version}"]
-    runs = arguments.cache / "runs" / f"{name}-{version}-{time.strftime('%Y%m%dT%H%M%S')}"
+    runs = arguments.cache / "runs" / f"{name}-{version}-{time.strftime('%Y%m%dT%H%M%S')}-{next(HUNT_NUMBERS)}"
     command = [duress, "hunt", str(HERE / library.scenario), "--runs-dir", str(runs)]
     given = {option.partition("=")[0] for option in options}
     command += [f"{option}={value}" for option, value in HUNT_OPTIONS.items() if option not in given]
@@ -176,16 +218,15 @@ def prepare(name: str, version: str, arguments: argparse.Namespace, options: lis
 
 def first_finding(command: list[str], search: str, seed: int) -> tuple[str, int, float]:
     """Returns the first finding of a hunt or an empty string, the number of runs, and the CPU seconds."""
-    command = [*command, f"--seed={seed * 1_000_000}", "--shrink=0s", "--confirm=0", "--no-report", "--json"]
-    command.append("--search=random" if search == "random" else "--search=guided")
-    environment = os.environ | {"DURESS_TUNING": search if "=" in search else ""}
+    options, environment = search_options(search, seed)
+    command = [*command, *options, "--json"]
     before = resource.getrusage(resource.RUSAGE_CHILDREN)
     process = subprocess.run(command, capture_output=True, text=True, env=environment, check=False)
     after = resource.getrusage(resource.RUSAGE_CHILDREN)
     if process.returncode > 2:
         sys.exit(f"the hunt exited with {process.returncode}: {process.stderr}{process.stdout}")
     results = json.loads(process.stdout)
-    names = [f"{finding['property']} {finding['signature']}".strip() for finding in results["findings"]]
+    names = [finding_name(finding) for finding in results["findings"]]
     return "".join(names[:1]), results["runs"], after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime
 
 
@@ -202,13 +243,11 @@ def benchmark(name: str, version: str, arguments: argparse.Namespace, options: l
     (command, runs), duress = prepare(name, version, arguments, [*options, "--keep-going"]), arguments.duress
     if arguments.install_only:
         return
-    runs.mkdir(parents=True)
-    results, failures = hunt(command, runs)
+    results, violations = hunt(command, runs)
     if not results["findings"]:
         print_row(f"{name} {version}", f"none ({results['verdict']})", "", f"0 of {results['runs']}", "", "", "")
     for finding in results["findings"]:
-        keys = [json.dumps(key) for key in (finding["property"], finding["signature"]) if key]
-        first = next((f"{cpu:.0f}" for cpu, failed in failures if all(key in failed for key in keys)), "?")
+        first = next((f"{one.cpu:.0f}" for one in violations if one.name == finding_name(finding)), "?")
         size = f"{finding['after']['faults']} faults, {finding['after']['operations']} operations"
         exact = finding["repro"] and replays_exactly(duress, finding["repro"], runs)
         share = f"{finding['runs']} of {results['runs']}"

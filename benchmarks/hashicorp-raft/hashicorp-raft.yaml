@@ -26,7 +26,7 @@ target:
 workload: {kind: register, concurrency: 6, rate: 30}
 duration: 10s
 faults:
-  kinds: [partition, delay, kill, pause, stall, power-loss, slow-disk, remove-node, transfer]
+  kinds: [partition, delay, loss, reset, kill, pause, stall, power-loss, slow-disk, remove-node, transfer]
   slow-disk: [{by: 20ms}, {by: 200ms}]
   interval: 1s
   duration: 1s

@@ -179,6 +179,11 @@ func (s *server) handle(path string) response {
 	case "transfer/0":
 		go s.transfer(leader)
 		return response{status: http.StatusOK}
+	case "transfer/1":
+		if index, err := strconv.Atoi(words[1]); err == nil && index >= 0 && index < len(s.nodes) {
+			go s.transferTo(s.nodes[index])
+			return response{status: http.StatusOK}
+		}
 	}
 	return response{status: http.StatusBadRequest}
 }
@@ -208,13 +213,17 @@ func (s *server) transfer(leader string) {
 		for peer == leader {
 			peer = s.nodes[rand.Intn(len(s.nodes))]
 		}
-		s.raft.Load().LeadershipTransferToServer(raft.ServerID(peer), raft.ServerAddress(peer+raftPort))
+		s.transferTo(peer)
 	} else if leader != "" {
 		if connection, err := net.DialTimeout("tcp", leader+clientPort, timeout); err == nil {
 			fmt.Fprint(connection, "POST /transfer HTTP/1.1\r\n\r\n")
 			connection.Close()
 		}
 	}
+}
+
+func (s *server) transferTo(peer string) {
+	s.raft.Load().LeadershipTransferToServer(raft.ServerID(peer), raft.ServerAddress(peer+raftPort))
 }
 
 func outcome(future raft.Future) response {

@@ -31,7 +31,7 @@ target:
 workload: {kind: register, concurrency: 6, rate: 30}
 duration: 10s
 faults:
-  kinds: [partition, delay, kill, pause, power-loss, slow-disk, full-disk, remove-node]
+  kinds: [partition, delay, loss, reset, kill, pause, power-loss, slow-disk, full-disk, remove-node]
   slow-disk: [{by: 20ms}, {by: 200ms}]
   interval: 1s
   duration: 1s

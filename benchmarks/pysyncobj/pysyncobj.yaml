@@ -20,12 +20,14 @@ target:
     - {log: '^commit (?<commit>\d+)'}
     - {log: '^commit (?<entry>\d+) has term (?<entry_term>\d+)'}
     - {log: 'has term (?<committed_term>\d+) at the leader of term (?<leader_term>\d+)'}
+    - {log: '^log ends at (?<log_end>\d+), commit index at (?<committed>\d+)'}
     - {log: '^member (?<node>\S+) is (?<member>\w+) at (?<last>\d+)'}
     - {log: '^stream (?<stream>\d+) to \S+ match (?<match>\d+) next (?<next>\d+)'}
   invariants:
     same-commands: {agree: digest, at: applied}
     commit-index: {never_decreases: commit, per: incarnation}
     committed-entries: {agree: entry_term, at: entry}
+    commits-own-entries: {holds: committed <= log_end}
     commits-own-term: {holds: committed_term == leader_term, covers: reporting}
     same-members: {agree: member, at: [last, node], covers: reporting}
     match-index: {never_decreases: match, per: incarnation, by: [stream], covers: reporting}
@@ -33,7 +35,7 @@ target:
 workload: {kind: register, concurrency: 6, rate: 30}
 duration: 10s
 faults:
-  kinds: [partition, delay, kill, pause, power-loss, remove-node]
+  kinds: [partition, delay, loss, reset, kill, pause, power-loss, remove-node]
   interval: 1s
   duration: 1s
   overlap: 2

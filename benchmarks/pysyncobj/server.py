@@ -55,6 +55,7 @@ class Reporter:
         log, commit = self.field("raftLog"), self.field("raftCommitIndex")
         if commit != self.commit:
             self.commit = commit
+            self.lines.append(f"log ends at {log[-1][1]}, commit index at {commit}")
             line = f"commit {commit}"
             if 0 <= commit - log[0][1] < len(log):
                 line += f" has term {log[commit - log[0][1]][2]}"

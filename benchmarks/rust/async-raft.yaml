@@ -23,7 +23,7 @@ target:
 workload: {kind: register, concurrency: 6, rate: 30}
 duration: 10s
 faults:
-  kinds: [partition, delay, kill, pause, power-loss, slow-disk]
+  kinds: [partition, delay, loss, reset, kill, pause, power-loss, slow-disk]
   slow-disk: [{by: 20ms}, {by: 200ms}]
   interval: 1s
   duration: 1s

@@ -16,14 +16,16 @@ target:
       cas: {request: "POST /cas/{key}/{from}/{to}", fails: [409]}
   observe:
     - {log: '^applied (?<applied>\d+) digest (?<digest>\w+)'}
+    - {log: '^commit (?<entry>\d+) has term (?<entry_term>\d+)'}
     - {log: '^log ends at (?<log_end>\d+), state machine at (?<machine>\d+)'}
   invariants:
     same-commands: {agree: digest, at: applied}
+    committed-entries: {agree: entry_term, at: entry}
     keeps-applied-entries: {holds: log_end >= machine}
 workload: {kind: register, concurrency: 6, rate: 30}
 duration: 10s
 faults:
-  kinds: [partition, delay, kill, pause, power-loss, slow-disk]
+  kinds: [partition, delay, loss, reset, kill, pause, power-loss, slow-disk]
   slow-disk: [{by: 20ms}, {by: 200ms}]
   interval: 1s
   duration: 1s

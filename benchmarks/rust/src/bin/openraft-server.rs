@@ -95,6 +95,10 @@ impl Durable {
     }
 }
 
+fn log_commit(entry: &Entry<Command>) {
+    log(format!("commit {} has term {}", entry.log_id.index, entry.log_id.term));
+}
+
 struct Storage {
     journal: Mutex<Journal<Change>>,
     durable: Mutex<Durable>,
@@ -107,6 +111,11 @@ impl Storage {
         let (journal, changes) = Journal::open()?;
         let mut durable = Durable::default();
         changes.into_iter().for_each(|change| durable.apply(change));
+        // The entries that the state machine covers must be the committed ones.
+        durable
+            .log
+            .range(..durable.machine.applied.map_or(0, |id| id.index + 1))
+            .for_each(|(_, entry)| log_commit(entry));
         let registers = Sender::new(durable.machine.registers.clone());
         Ok(Self { journal: Mutex::new(journal), durable: Mutex::new(durable), registers })
     }
@@ -181,6 +190,7 @@ impl RaftStorage<Command, Status> for Storage {
     async fn apply_to_state_machine(&self, entries: &[&Entry<Command>]) -> Stored<Vec<Status>> {
         let (mut journal, mut durable) = (self.journal.lock().unwrap(), self.durable());
         entries.iter().for_each(|entry| journal.append(&Change::Apply((*entry).clone())));
+        entries.iter().copied().for_each(log_commit);
         let statuses = entries.iter().map(|entry| durable.machine.apply(entry)).collect();
         self.publish(&durable.machine);
         Ok(statuses)
