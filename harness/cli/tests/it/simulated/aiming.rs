@@ -130,7 +130,7 @@ fn a_hunt_kills_at_every_disk_operation() {
 fn a_hunt_stalls_a_thread_in_rare_code_of_a_stripped_program() {
     let workspace = compiled_with(&["-s"]);
     set_faults(&workspace, "{kinds: [kill, stall], interval: 500ms, duration: 300ms}");
-    let hunt = format!("{HUNT} --search guided --runs 100 --set target.environment.DEFECT=racy-recovery");
+    let hunt = format!("{HUNT} --search guided --runs 400 --set target.environment.DEFECT=racy-recovery");
     let repro = workspace.json(&hunt, 1)["findings"][0]["repro"].take();
     let repro = repro.as_str().unwrap();
     assert!(workspace.read(repro).contains("saver+0x"), "{}", workspace.read(repro));

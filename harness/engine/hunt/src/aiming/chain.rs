@@ -183,11 +183,16 @@ impl<'a> Chain<'a> {
 
     /// Adds a fault at an event of the parent's run.
     pub(super) fn strike(&mut self, Landmark { at, node, class }: &Landmark) -> Option<()> {
-        let kind = self.kind(|chain, kind| chain.moves.is_free(kind) && chain.may_add(kind))?;
+        // A stall holds the thread in that code only if it strikes the same node at once.
+        let stalls = matches!(class, Some(super::EventClass::Code(_)))
+            && (self.moves.kinds.contains(&Kind::Stall) && self.may_add(Kind::Stall))
+            && self.random.chance(self.moves.tuning.stall_share);
+        let is_free = |chain: &Self, kind| chain.moves.is_free(kind) && chain.may_add(kind);
+        let kind = if stalls { Kind::Stall } else { self.kind(is_free)? };
         let node = self.moves.nodes.get(*node)?;
-        let focus = (&Selector::Names(vec![node.clone()]), FOCUSED_SHARES.0);
+        let focus = (&Selector::Names(vec![node.clone()]), if stalls { 1.0 } else { FOCUSED_SHARES.0 });
         let (fault, lasts) = self.moves.draw(kind, focus, self.frame.failover, &mut self.random)?;
-        let (delay, lag) = (at.saturating_sub(MILLISECOND), self.lag());
+        let (delay, lag) = (at.saturating_sub(MILLISECOND), if stalls { Duration::ZERO } else { self.lag() });
         let window = |event| Window { since: None, delay, event, timeout: Some(self.frame.failover / 4) };
         let event = class.as_ref().and_then(|class| class.trigger(Some(node.clone()), 1));
         let when = event.map(|event| Trigger::Within(Box::new(window(event))));

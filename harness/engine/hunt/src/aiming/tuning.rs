@@ -54,6 +54,8 @@ tuning! {
     message_weight: 1.0;
     /// The weight of waiting for rare code. It counts three times for stalls.
     code_weight: 0.5;
+    /// The share of the branches at rare code that stall its thread, if the scenario has stalls.
+    stall_share: 0.5;
     /// A fault waits for an event only if that has come in at least this share of the similar situations.
     min_likelihood: 0.4;
     /// The longest wait for an event.
