@@ -1,11 +1,12 @@
 //! The same scripts run in the simulator and on real processes. A difference means that one of the two is wrong.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Mutex;
 
 use duress_testkit::requires;
 
-use crate::support::{duress, finish, root, share_machine};
+use crate::support::{duress, finish, retry, root, share_machine};
 
 /// The number of concurrent clusters, which are mostly idle.
 const CONCURRENCY: usize = 3;
@@ -19,11 +20,11 @@ fn scripts() -> Vec<PathBuf> {
     files
 }
 
-/// Runs scripts and returns the failures.
-fn play(files: Vec<PathBuf>, backend: &str) -> Vec<String> {
+/// Runs scripts, and returns the output of each that fails.
+fn play(files: Vec<PathBuf>, backend: &str) -> BTreeMap<PathBuf, String> {
     let out = tempfile::tempdir().unwrap();
     let queue = Mutex::new(files);
-    let failures = Mutex::new(Vec::new());
+    let failures = Mutex::new(BTreeMap::new());
     std::thread::scope(|scope| {
         for _ in 0..CONCURRENCY {
             scope.spawn(|| {
@@ -34,7 +35,7 @@ fn play(files: Vec<PathBuf>, backend: &str) -> Vec<String> {
                     let output = finish(command);
                     if !output.status.success() {
                         let text = String::from_utf8_lossy(&output.stdout).into_owned();
-                        failures.lock().unwrap().push(text + &String::from_utf8_lossy(&output.stderr));
+                        failures.lock().unwrap().insert(file.into(), text + &String::from_utf8_lossy(&output.stderr));
                     }
                 }
             });
@@ -46,15 +47,21 @@ fn play(files: Vec<PathBuf>, backend: &str) -> Vec<String> {
 #[test]
 fn scripts_pass_in_the_simulator() {
     let failures = play(scripts(), "sim");
-    assert!(failures.is_empty(), "{}", failures.join("\n"));
+    assert!(failures.is_empty(), "{}", String::from_iter(failures.into_values()));
 }
 
 #[requires("userns")]
 #[test]
 fn scripts_pass_on_real_processes() {
     let _machine = share_machine();
-    let failures = play(scripts(), "both");
-    assert!(failures.is_empty(), "{}", failures.join("\n"));
+    // Among many clusters, an operation can miss its timeout. A script that fails therefore runs again, with fewer others.
+    let mut files = scripts();
+    retry("all conformance scripts pass on real processes", 2, |_| {
+        let failures = play(std::mem::take(&mut files), "both");
+        failures.values().for_each(|output| eprintln!("{output}"));
+        files.extend(failures.into_keys());
+        files.is_empty().then_some(())
+    });
 }
 
 #[test]

@@ -19,10 +19,14 @@ fn survives(arguments: &str, [isolated, killed, paused]: [&str; 3], checker: &st
     run.valid(checker).and("faults-proven", "valid").prints("3 faults verified");
 }
 
+/// Some workloads have their own pace.
+fn rate(workload: &str) -> &'static str {
+    if matches!(workload, "lock" | "lease") { "" } else { "--rate 50" }
+}
+
 /// Each node is hit once, so the leader is too.
 fn bundled(target: &str, workload: &str, checker: &str) {
-    let rate = if workload == "lock" { "" } else { "--rate 50" };
-    let arguments = format!("--target {target} --nodes 3 --workload {workload} {rate}");
+    let arguments = format!("--target {target} --nodes 3 --workload {workload} {}", rate(workload));
     survives(&arguments, ["[[n1, n2], [n1, n3]]", "n2", "n3"], checker);
 }
 
@@ -40,12 +44,15 @@ target:
       pn-counter/read: "INCRBY sum 0"
       broadcast/add: "SADD all {value}"
       broadcast/read: "SMEMBERS all"
+      lease/grant: "SET {key} 1 PX {lease-ms}"
+      lease/renew: "PEXPIRE {key} {lease-ms}"
+      lease/read: "GET {key}"
 "#;
 
 fn redis(workload: &str, checker: &str) {
     let workspace = Workspace::new();
     workspace.write("redis.yaml", REDIS);
-    let arguments = format!("{} --workload {workload} --rate 50", workspace.path("redis.yaml").display());
+    let arguments = format!("{} --workload {workload} {}", workspace.path("redis.yaml").display(), rate(workload));
     survives(&arguments, ["[[c1, n1]]", "n1", "n1"], checker);
 }
 
@@ -84,6 +91,7 @@ workload_tests! {
     pn_counter: "pn-counter", ("userns", "redis-server"), |name| redis(name, "pn-counter");
     echo: "echo", ("userns", "redis-server"), |name| redis(name, "echo");
     broadcast: "broadcast", ("userns", "redis-server"), |name| redis(name, "set-replicas");
+    lease: "lease", ("userns", "redis-server"), |name| redis(name, "lease");
     kafka: "kafka", ("userns", "python3"), relayed;
     custom: "custom", ("userns", "etcd", "python3"), generated;
 }
