@@ -36,7 +36,11 @@ static OPTIONS: &[Opt] = &[
 
 const PACE: &str = "the rate follows from workload.lease and workload.concurrency";
 
-pub(crate) struct LeaseWorkload;
+/// The workload, which only the `duress` binary registers. In [`ALL`](crate::ALL), it would hide a workload with this name
+/// that a program has appended.
+pub static WORKLOADS: &[&'static dyn Workload] = &[&LeaseWorkload];
+
+struct LeaseWorkload;
 
 impl duress_core::plugin::Workload for LeaseWorkload {
     fn name(&self) -> &'static str {

@@ -12,7 +12,7 @@ pub mod echo;
 pub mod idle;
 pub mod kafka;
 mod keyed;
-mod lease;
+pub mod lease;
 pub mod lock;
 mod model_check;
 pub mod multi_register;

@@ -5,8 +5,8 @@ use std::sync::LazyLock;
 use duress_workload_api::Workload;
 
 use crate::{
-    append_log, bank, broadcast, consensus, counter, custom, echo, idle, kafka, lease, lock, multi_register,
-    pn_counter, queue, register, set, set_removes, transactions, unique_ids,
+    append_log, bank, broadcast, consensus, counter, custom, echo, idle, kafka, lock, multi_register, pn_counter,
+    queue, register, set, set_removes, transactions, unique_ids,
 };
 
 /// All standard workloads. The first is the default.
@@ -29,7 +29,6 @@ pub static ALL: &[&'static dyn Workload] = &[
     &echo::EchoWorkload,
     &consensus::ConsensusWorkload,
     &broadcast::BroadcastWorkload,
-    &lease::LeaseWorkload,
     &idle::IdleWorkload,
     &custom::CustomWorkload,
 ];

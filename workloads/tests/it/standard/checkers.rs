@@ -166,9 +166,7 @@ fn truth_is_valid_and_lies_are_found() {
     let isolated = |workload: &&&dyn duress_workload_api::Workload| {
         workload.options().iter().any(|option| option.name == duress_checker_api::isolation::ISOLATION.name)
     };
-    // Leases need a service with a clock, which `lease.rs` has.
-    let is_served = |name| !matches!(name, "idle" | "custom" | "lease");
-    for workload in ALL.iter().filter(|workload| !isolated(workload) && is_served(workload.name())) {
+    for workload in ALL.iter().filter(|workload| !isolated(workload) && !matches!(workload.name(), "idle" | "custom")) {
         let chosen = match workload.name() {
             "set" => ConfiguredWorkload::new(&set::SetWorkload, &[("rate", duress_core::plugin::Value::Nothing)]),
             "lock" => ConfiguredWorkload::new(&lock::LockWorkload, &[("fencing", false.into()), ("hold", hold.into())]),

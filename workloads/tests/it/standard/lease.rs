@@ -42,7 +42,7 @@ fn apply(keys: &mut BTreeMap<String, Duration>, op: &Op, now: Duration, behaviou
 }
 
 fn verdict(behaviour: Behaviour, seed: Seed) -> String {
-    let workload = duress_standard_workloads::named("lease").unwrap();
+    let workload = duress_standard_workloads::lease::WORKLOADS[0];
     let options = Opts::defaults(workload.options());
     let mut generator =
         workload.generator(&options, &WorkloadSize { concurrency: 1, nodes: 1, time: Duration::ZERO }, seed);

@@ -112,7 +112,8 @@ fn generated(_: &str) {
 
 #[test]
 fn every_standard_workload_has_a_test() {
-    let standard = duress_standard_workloads::ALL.iter().map(|workload| workload.name());
+    let standard = duress_standard_workloads::ALL.iter().chain(duress_standard_workloads::lease::WORKLOADS);
+    let standard = standard.map(|workload| workload.name());
     // `idle` has no operations for a fault to overlap, so such a run has no verdict.
     let standard = standard.filter(|name| *name != "idle");
     assert_eq!(BTreeSet::from_iter(TESTED.iter().copied()), BTreeSet::from_iter(standard));
