@@ -5,7 +5,7 @@ use std::path::Path;
 
 use duress_campaign::shards::CellResult;
 use duress_checker_api::{Class, Verdict};
-use duress_engine::hunt::output::AsWrittenRow;
+use duress_engine::hunt::output::{AsWrittenRow, KnownFindingRow};
 use duress_hunt::{FindingRecord, Totals};
 use duress_suite::EntryResult;
 use duress_validate::matrix::{Axis, settings_at};
@@ -87,6 +87,9 @@ pub(crate) struct MergedHuntRow {
     /// The sum over all shards.
     elapsed_s: f64,
     findings: Vec<MergedFindingRow>,
+    /// The entries of `known_findings`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    known_findings: Vec<KnownFindingRow>,
     /// The number of times that nodes reported each fact.
     facts: BTreeMap<SmolStr, u64>,
     coverage: Vec<CoverageRow>,
@@ -224,6 +227,7 @@ impl MergedHuntRow {
             simulated_s: hunt.simulated.as_secs_f64(),
             elapsed_s: hunt.elapsed.as_secs_f64(),
             findings,
+            known_findings: KnownFindingRow::all(hunt),
             facts: hunt.facts.clone(),
             coverage: CoverageRow::all(hunt),
             faults: processes.faults,

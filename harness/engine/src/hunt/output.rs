@@ -93,6 +93,14 @@ pub struct KnownFindingRow {
     pub runs: u64,
 }
 
+impl KnownFindingRow {
+    /// The known findings of a hunt.
+    pub fn all(totals: &Totals) -> Vec<KnownFindingRow> {
+        let row = |(name, KnownRuns { reason, runs })| KnownFindingRow { name, reason, runs };
+        totals.known.findings.clone().into_iter().map(row).collect()
+    }
+}
+
 /// The details of a hunt on real processes.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
@@ -289,7 +297,6 @@ impl FinishedHunt {
             FindingRow { real: details, ..FindingRow::from(record) }
         };
         let divergence = |Divergence { seed, event, first, second }| DivergenceRow { seed, event, first, second };
-        let known = |(name, KnownRuns { reason, runs })| KnownFindingRow { name, reason, runs };
         HuntOutput {
             verdict: conclusion.verdict,
             class: conclusion.class,
@@ -314,7 +321,7 @@ impl FinishedHunt {
             simulated_s: totals.simulated.as_secs_f64(),
             elapsed_s: self.elapsed.as_secs_f64(),
             findings: totals.findings.iter().map(finding).collect(),
-            known_findings: totals.known.findings.clone().into_iter().map(known).collect(),
+            known_findings: KnownFindingRow::all(totals),
             facts: totals.facts.clone(),
             coverage: CoverageRow::all(totals),
             assumption: totals.assumption.clone(),

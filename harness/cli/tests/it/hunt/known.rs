@@ -28,6 +28,7 @@ fn a_known_finding_is_counted_and_does_not_end_the_hunt() {
     }
     let merged = workspace.json("merge shards --no-report", 0);
     assert_eq!(merged["hunt"]["clean"], hunt["clean"]);
+    assert_eq!(merged["hunt"]["known_findings"], hunt["known_findings"]);
     assert!(merged["headline"].as_str().unwrap().contains("apart from known findings"), "{merged:#}");
 }
 
