@@ -132,22 +132,10 @@ pub fn shrink(
         rounds: 0,
         steps: 0,
     };
-    shrinker.coarse_pass();
-    shrinker.remove_operations();
-    if shrinker.best.schedule.len() > perturb::SHORT_FAULTS {
-        // With many incidental faults, finding a new small run is faster than shrinking this one.
-        shrinker.restart_search(case, restart::MAX_STALLED_ROUNDS, started + time / 4);
+    // Some passes simulate the case before they look at the clock, and a run as written can take many seconds.
+    if !shrinker.is_past_deadline() {
+        shrinker.alternate(case, started, time);
     }
-    // Alternate the strategies until the case is short or the time is up.
-    for _ in 0..MAX_ROUNDS {
-        shrinker.perturb(case);
-        shrinker.all_passes();
-        if shrinker.is_past_deadline() || shrinker.size().is_short() {
-            break;
-        }
-        shrinker.restart_search(case, 2, started + time);
-    }
-    shrinker.restart_search(case, restart::MAX_STALLED_ROUNDS, started + time);
     let complete = !shrinker.is_past_deadline();
     shrinker.forget_hosts();
     let run = shrinker.workers.simulate(&shrinker.best);
@@ -199,6 +187,26 @@ fn fingerprint(case: &Case) -> u64 {
 impl Shrinker<'_> {
     fn is_past_deadline(&self) -> bool {
         Instant::now() >= self.deadline
+    }
+
+    /// Applies all strategies to `case`, for `time` since `started`.
+    fn alternate(&mut self, case: &Case, started: Instant, time: Duration) {
+        self.coarse_pass();
+        self.remove_operations();
+        if self.best.schedule.len() > perturb::SHORT_FAULTS {
+            // With many incidental faults, finding a new small run is faster than shrinking this one.
+            self.restart_search(case, restart::MAX_STALLED_ROUNDS, started + time / 4);
+        }
+        // Alternate the strategies until the case is short or the time is up.
+        for _ in 0..MAX_ROUNDS {
+            self.perturb(case);
+            self.all_passes();
+            if self.is_past_deadline() || self.size().is_short() {
+                break;
+            }
+            self.restart_search(case, 2, started + time);
+        }
+        self.restart_search(case, restart::MAX_STALLED_ROUNDS, started + time);
     }
 
     fn size(&self) -> CaseSize {

@@ -31,6 +31,9 @@ impl Shrinker<'_> {
     /// Searches until the case is small, `max_stalled` consecutive rounds bring no improvement, or `until` passes.
     /// `original` is the case before shrinking.
     pub(super) fn restart_search(&mut self, original: &Case, max_stalled: u64, until: Instant) {
+        if Instant::now() >= until {
+            return;
+        }
         let mut size = self.size();
         let mut stalled = 0;
         loop {
