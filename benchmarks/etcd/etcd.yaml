@@ -6,7 +6,10 @@ target:
     "--advertise-client-urls=http://{address}:2379", "--listen-client-urls=http://{address}:2379",
     --election-timeout=500]
   environment: {ETCD_SNAPSHOT_COUNT: "100", ETCD_EXPERIMENTAL_COMPACTION_BATCH_LIMIT: "1000"}
-  vary: {ETCD_SNAPSHOT_COUNT: {min: 10, max: 1000}, ETCD_EXPERIMENTAL_COMPACTION_BATCH_LIMIT: {values: [1, 2, 1000]}}
+  vary:
+    ETCD_SNAPSHOT_COUNT: {min: 10, max: 1000}
+    ETCD_EXPERIMENTAL_COMPACTION_BATCH_LIMIT: {values: [1, 2, 1000]}
+    nodes: {values: [1, 3]}
   port: 2379
   ready: {http: /version}
   role: {log: 'became (?<role>leader|follower|candidate) at term (?<term>\d+)'}

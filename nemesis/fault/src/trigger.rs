@@ -4,9 +4,11 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::time::Duration;
 
+use smol_str::SmolStr;
+
 use crate::{Host, LogPattern, ProgramEvent, spelling};
 
-/// An event that a fault waits for. Roles and operations count from the start of the main phase; all other events
+/// An event that a fault waits for. Roles, values and operations count from the start of the main phase; all other events
 /// also count while the cluster starts.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Trigger {
@@ -33,6 +35,15 @@ pub enum Trigger {
         node: Option<Host>,
         /// The pattern to find in a line.
         pattern: LogPattern,
+        /// Which occurrence fires the trigger, starting at 1.
+        nth: u32,
+    },
+    /// One of a node's observed values differs from its previous reading.
+    Changes {
+        /// The node; `None` matches any.
+        node: Option<Host>,
+        /// The name of the value in `target.observe`.
+        value: SmolStr,
         /// Which occurrence fires the trigger, starting at 1.
         nth: u32,
     },
@@ -98,6 +109,7 @@ impl Trigger {
         match self {
             Trigger::Becomes { node, nth, .. }
             | Trigger::Logs { node, nth, .. }
+            | Trigger::Changes { node, nth, .. }
             | Trigger::Program { node, nth, .. } => Some((node, nth)),
             Trigger::Within(window) => window.event.node_and_nth_mut(),
             Trigger::Faults { .. } | Trigger::Operations(_) => None,
@@ -205,6 +217,10 @@ impl fmt::Display for Trigger {
             Trigger::Operations(count) => write!(f, "after {count} operations"),
             Trigger::Logs { node, pattern, nth } => {
                 write!(f, "when {} logs `{}`", node.as_deref().unwrap_or("any node"), pattern.as_str())?;
+                if *nth > 1 { write!(f, " for the {}", ordinal(*nth)) } else { Ok(()) }
+            }
+            Trigger::Changes { node, value, nth } => {
+                write!(f, "when {} changes `{value}`", node.as_deref().unwrap_or("any node"))?;
                 if *nth > 1 { write!(f, " for the {}", ordinal(*nth)) } else { Ok(()) }
             }
             Trigger::Program { node, event, nth } => {

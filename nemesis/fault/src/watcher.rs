@@ -17,7 +17,9 @@ impl PendingTrigger {
     /// Counts one occurrence. Returns whether the trigger fires.
     fn count_occurrence(&mut self) -> bool {
         match &mut self.trigger {
-            Trigger::Becomes { nth: left, .. } | Trigger::Logs { nth: left, .. } => {
+            Trigger::Becomes { nth: left, .. }
+            | Trigger::Logs { nth: left, .. }
+            | Trigger::Changes { nth: left, .. } => {
                 *left = left.saturating_sub(1);
                 *left == 0
             }
@@ -141,6 +143,27 @@ impl TriggerWatcher {
             Trigger::Logs { node: wanted, pattern, .. } => {
                 wanted.as_deref().is_none_or(|wanted| wanted == node)
                     && pattern.is_match(line)
+                    && waiting.count_occurrence()
+            }
+            _ => false,
+        })
+    }
+
+    /// Whether a watched trigger waits for a change of this value.
+    pub fn awaits_change(&self, name: &str) -> bool {
+        let awaits =
+            |waiting: &PendingTrigger| matches!(&waiting.trigger, Trigger::Changes { value, .. } if value == name);
+        self.begun && self.waiting.iter().any(awaits)
+    }
+
+    /// An observed value of a node has changed. Returns the faults that this fires.
+    pub fn change(&mut self, node: &str, name: &str) -> Vec<u64> {
+        let begun = self.begun;
+        self.fire(|waiting| match &waiting.trigger {
+            Trigger::Changes { node: wanted, value, .. } => {
+                begun
+                    && value == name
+                    && wanted.as_deref().is_none_or(|wanted| wanted == node)
                     && waiting.count_occurrence()
             }
             _ => false,

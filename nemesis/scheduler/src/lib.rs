@@ -31,6 +31,7 @@ mod measurement;
 mod quorum;
 mod run_config;
 mod scheduler;
+mod values;
 
 pub use command::{ClusterSnapshot, FaultCommand, FaultTimer, NodeSnapshot};
 pub use measurement::{FaultFindings, affected_calls};
@@ -39,6 +40,7 @@ pub use run_config::RunConfig;
 pub use scheduler::{
     ActiveFault, FaultActivity, FaultScheduler, FenceDecision, OutageCause, TRIGGERS_FAULT, is_precise,
 };
+pub use values::ObservedValues;
 
 use std::time::Duration;
 

@@ -42,6 +42,9 @@ pub enum ProgramEvent {
         files: SmolStr,
         /// Whether the event is the call's return, and not its start.
         completed: bool,
+        /// The simulator's number for the place in the program that makes the call. `None` matches any.
+        #[serde(default)]
+        site: Option<u8>,
     },
     /// Data arrives from another host.
     Message {
@@ -58,7 +61,7 @@ impl fmt::Display for ProgramEvent {
     /// A predicate whose subject is the node.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            ProgramEvent::Disk { call, files, completed } => {
+            ProgramEvent::Disk { call, files, completed, site } => {
                 let verb = match (call, completed) {
                     (DiskCall::Write, false) => "begins to write",
                     (DiskCall::Write, true) => "has written",
@@ -67,7 +70,8 @@ impl fmt::Display for ProgramEvent {
                     (DiskCall::Rename, false) => "begins a rename to",
                     (DiskCall::Rename, true) => "has renamed a file to",
                 };
-                write!(f, "{verb} `{files}`")
+                write!(f, "{verb} `{files}`")?;
+                site.map_or(Ok(()), |site| write!(f, " at site {site}"))
             }
             ProgramEvent::Message { port, bytes } => {
                 match bytes {

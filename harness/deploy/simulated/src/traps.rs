@@ -164,8 +164,9 @@ impl Subsystem for Traps {
         let change = cx.kernel().storage.inspects_changes.then(|| disk_change(cx, call)).flatten();
         let Some((kind, name)) = change else { return Ok(Outcome::Next) };
         let name = String::from_utf8_lossy(name.as_bytes());
+        let is_here = |site: Option<u8>| site.is_none_or(|site| site == call.site);
         let matches = |trap: &SetTrap| {
-            matches!(trap.event, ProgramEvent::Disk { call, .. } if call == kind)
+            matches!(trap.event, ProgramEvent::Disk { call, site, .. } if call == kind && is_here(site))
                 && trap.files.as_ref().is_some_and(|files| files.matches(&name))
         };
         let mut outcome = Outcome::Next;

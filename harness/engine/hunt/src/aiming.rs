@@ -1,4 +1,4 @@
-//! Aims faults at the events of programs.
+//! Aims faults at the events of programs and of state machines.
 //!
 //! There is one rule. Runs show which [classes of events](EventClass) follow the start-up, a calm period, and the start
 //! or the end of each kind of fault. A new run is a chain of faults, in which each waits for an event that is likely to
@@ -10,26 +10,27 @@ mod coverage;
 mod events;
 mod knowledge;
 mod moves;
+mod repertoire;
+mod script;
 #[cfg(test)]
 mod tests;
-mod tuning;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use duress_core::seed::Seed;
-use duress_fault::{Fault, Kind, Plan, TimedFault};
+use duress_fault::{Fault, Kind, On, Plan, TimedFault};
 use duress_scenario::{Faults, Scenario};
 
 use self::chain::Chain;
-pub use self::chain::opening;
 pub use self::coverage::EventCoverage;
 pub use self::events::EventClass;
-pub use self::knowledge::{Course, Knowledge, Span};
+pub use self::knowledge::{Course, Knowledge, Lesson, Span};
 use self::moves::Moves;
-pub use self::tuning::Tuning;
-use crate::ExtraFaults;
-use crate::guided::Repertoire;
+pub use self::repertoire::Repertoire;
+pub use self::script::opening;
+pub(crate) use self::script::{Link, transition_time};
+use crate::{ExtraFaults, Tuning, swarm};
 
 /// The event of an earlier run at which a branch begins.
 #[derive(Clone, Debug)]
@@ -76,6 +77,32 @@ impl ScriptWriter {
         })
     }
 
+    /// The writer for one `case` of a hunt of state machines. `None` if the hunt may not aim any fault freely.
+    ///
+    /// Of the plan's other faults it aims those on links, and membership changes, which the scheduler keeps apart. The
+    /// rest needs the spacing of a planned schedule.
+    pub(crate) fn for_machines(
+        (scenario, extras): (&Scenario, &ExtraFaults),
+        case: &Scenario,
+        tuning: Tuning,
+    ) -> Option<ScriptWriter> {
+        let mut plan = match &scenario.faults {
+            Faults::Planned(plan) => plan.clone(),
+            _ => Plan { kinds: Vec::new(), ..Plan::default() },
+        };
+        plan.kinds.retain(|kind| (kind.on() == On::Links || kind.changes_membership()) && !plan.keep_majority);
+        let (drifts, free): (Vec<Kind>, _) =
+            Repertoire::new(scenario, extras).kinds.into_iter().partition(|kind| *kind == Kind::ClockRate);
+        let plan =
+            Some(plan.fit(case.target.members().into(), case.target.has_leader())).filter(|_| !free.is_empty())?;
+        let mut moves = Moves::new(case, &plan, free, tuning);
+        moves.limits_admin = false;
+        if !drifts.is_empty() {
+            moves.max_drift = swarm::max_rate_error(&case.target, extras.requested) as i32;
+        }
+        Some(ScriptWriter { moves, may_disturb_startup: false })
+    }
+
     /// The kinds of faults that the scripts have.
     pub fn kinds(&self) -> &[Kind] {
         &self.moves.kinds
@@ -92,14 +119,34 @@ impl ScriptWriter {
     /// The script of a whole run.
     pub fn start(&self, knowledge: &mut Knowledge, frame: Frame) -> Vec<TimedFault> {
         let mut chain = Chain::new(&self.moves, knowledge, frame, &|_| true);
-        chain.slow_down();
-        if let Some(faults) = chain.hand_over() {
-            return faults;
+        chain.add_background();
+        if !chain.hand_over() {
+            if self.may_disturb_startup {
+                chain.disturb_startup();
+            }
+            chain.extend();
         }
-        if self.may_disturb_startup {
-            chain.disturb_startup();
+        chain.links.into_iter().map(Link::into_fault).collect()
+    }
+
+    /// The rest of a run that is paused at `origin`. It begins with a link for each of the `active` faults, and may then
+    /// have a fault that strikes a node at once.
+    pub(crate) fn resume(
+        &self,
+        knowledge: &mut Knowledge,
+        frame: Frame,
+        (origin, active): (Duration, &[&TimedFault]),
+        struck: Option<usize>,
+    ) -> Vec<Link> {
+        let mut chain = Chain::new(&self.moves, knowledge, frame, &|_| true);
+        chain.origin = origin;
+        active.iter().for_each(|timed| chain.adopt(timed));
+        chain.add_background();
+        struck.and_then(|node| chain.strike(&Landmark { at: origin, node, class: None }));
+        if !chain.hand_over() {
+            chain.extend();
         }
-        chain.extend()
+        chain.links
     }
 
     /// The faults of `parent` up to a landmark, a fault at that event, and a chain from there. `spans` are the times of the
@@ -121,7 +168,9 @@ impl ScriptWriter {
             let mut chain = Chain::new(&self.moves, knowledge, frame, &allows);
             chain.inherit(parent, spans, landmark.at)?;
             chain.strike(landmark)?;
-            Some(chain.extend()).filter(|faults| faults.iter().any(|one| needs_disk(&one.fault)) == has_disk_faults)
+            chain.extend();
+            let faults: Vec<TimedFault> = chain.links.into_iter().map(Link::into_fault).collect();
+            Some(faults).filter(|faults| faults.iter().any(|one| needs_disk(&one.fault)) == has_disk_faults)
         };
         (0..8).find_map(attempt)
     }

@@ -2,6 +2,8 @@
 //!
 //! Work is counted in simulated events, so the division depends neither on the machine nor on the number of threads.
 
+use crate::Tuning;
+
 /// A way to choose a task.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Strategy {
@@ -15,16 +17,6 @@ pub(crate) enum Strategy {
 
 impl Strategy {
     const ALL: [Strategy; 3] = [Strategy::Revisit, Strategy::Explore, Strategy::Random];
-
-    /// The share of the work that the strategy keeps without any yield. Some bugs lie near no rare feature, so the share
-    /// of random cases bounds the factor by which a guided search can be slower than a random one.
-    fn min_share(self) -> f64 {
-        match self {
-            Strategy::Revisit => 0.45,
-            Strategy::Explore => 0.10,
-            Strategy::Random => 0.15,
-        }
-    }
 }
 
 /// The weight that the results so far keep with each new generation.
@@ -53,13 +45,22 @@ impl Account {
 }
 
 /// The accounts of all strategies.
-#[derive(Debug, Default)]
-pub(crate) struct Budget([Account; Strategy::ALL.len()]);
+#[derive(Debug)]
+pub(crate) struct Budget {
+    accounts: [Account; Strategy::ALL.len()],
+    /// The share of the work that each strategy keeps without any yield.
+    min_shares: [f64; Strategy::ALL.len()],
+}
 
 impl Budget {
+    pub(crate) fn new(tuning: &Tuning) -> Budget {
+        let min_shares = [tuning.branch_share, tuning.informed_share, tuning.random_share];
+        Budget { accounts: Default::default(), min_shares }
+    }
+
     /// Counts a finished task, with the events of each of its runs and the new features that they reached.
     pub(crate) fn record(&mut self, strategy: Strategy, events: impl Iterator<Item = u64>, features: usize) {
-        let account = &mut self.0[strategy as usize];
+        let account = &mut self.accounts[strategy as usize];
         account.tasks += 1.0;
         account.cost += events.map(|events| events as f64 + RUN_OVERHEAD).sum::<f64>();
         account.features += features as f64;
@@ -69,14 +70,18 @@ impl Budget {
     /// one.
     pub(crate) fn divide(&mut self, tasks: usize, is_available: impl Fn(Strategy) -> bool) -> [usize; 3] {
         let each = |value: &dyn Fn(Strategy, Account) -> f64| {
-            Strategy::ALL
-                .map(|strategy| if is_available(strategy) { value(strategy, self.0[strategy as usize]) } else { 0.0 })
+            Strategy::ALL.map(|strategy| {
+                if is_available(strategy) { value(strategy, self.accounts[strategy as usize]) } else { 0.0 }
+            })
         };
-        let free = 1.0 - each(&|strategy, _| strategy.min_share()).iter().sum::<f64>();
+        let free =
+            (1.0 - each(&|strategy, _| self.min_shares[strategy as usize]).iter().sum::<f64>()).max(f64::EPSILON);
         let yields: f64 = each(&|_, account| account.yield_rate()).iter().sum();
-        let share = |strategy: Strategy, account: Account| strategy.min_share() + free * account.yield_rate() / yields;
+        let share = |strategy: Strategy, account: Account| {
+            self.min_shares[strategy as usize] + free * account.yield_rate() / yields
+        };
         let weights = each(&|strategy, account| share(strategy, account) / account.cost_per_task());
-        for Account { tasks, cost, features } in &mut self.0 {
+        for Account { tasks, cost, features } in &mut self.accounts {
             (*tasks, *cost, *features) = (*tasks * DECAY, *cost * DECAY, *features * DECAY);
         }
         let total: f64 = weights.iter().sum();
@@ -90,7 +95,7 @@ mod tests {
 
     /// The share of the events that each strategy gets in the end, if tasks cost and yield this much.
     fn shares(events: [u64; 3], features: [usize; 3]) -> [f64; 3] {
-        let (mut budget, mut counts) = (Budget::default(), [0; 3]);
+        let (mut budget, mut counts) = (Budget::new(&Tuning::MACHINES), [0; 3]);
         for _ in 0..50 {
             counts = budget.divide(640, |_| true);
             for (at, strategy) in Strategy::ALL.into_iter().enumerate() {
@@ -103,10 +108,12 @@ mod tests {
 
     #[test]
     fn work_follows_the_yield_and_no_strategy_starves() {
+        let min_shares = Budget::new(&Tuning::MACHINES).min_shares;
+        let free = 1.0 - min_shares.iter().sum::<f64>();
         for (at, strategy) in Strategy::ALL.into_iter().enumerate() {
             let shares = shares([80_000, 40_000, 10_000], [0, 1, 2].map(|other| usize::from(other == at)));
             for (other, share) in Strategy::ALL.into_iter().zip(shares) {
-                let expected = other.min_share() + if other == strategy { 0.3 } else { 0.0 };
+                let expected = min_shares[other as usize] + if other == strategy { free } else { 0.0 };
                 assert!((share - expected).abs() < 0.02, "{strategy:?}: {shares:?}");
             }
         }

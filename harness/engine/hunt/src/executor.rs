@@ -15,8 +15,9 @@ use duress_scenario::KnownFinding;
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 
+use crate::aiming::{Knowledge, Lesson};
 use crate::guided::{Checkpoint, Feature, Moment, Recipe, Root};
-use crate::{Anomaly, Case, FailedCheck, FindingRecord, Undecided, Violation, remove_known};
+use crate::{Anomaly, Case, FailedCheck, FindingRecord, Tuning, Undecided, Violation, remove_known};
 
 /// The time for which a simulated run may continue after the time limit, before it is abandoned.
 pub const GRACE: Duration = Duration::from_secs(15);
@@ -54,6 +55,8 @@ pub struct Capabilities {
     pub aims_faults: bool,
     /// How the case of a seed differs from the scenario. `None` if every run is the scenario as written.
     pub variation: Option<Variation>,
+    /// The numbers of a guided search.
+    pub tuning: Tuning,
 }
 
 /// The difference between the cases of seeds and the scenario as written.
@@ -135,6 +138,8 @@ pub struct Control<'a> {
     pub attempt: usize,
     /// The source of the task's own random choices.
     pub seed: Seed,
+    /// The lessons of the runs that were counted before the task was planned.
+    pub(crate) knowledge: &'a Knowledge,
     pub(crate) position: u64,
     /// Whether the search needs this task for any verdict, so that it starts even after the time limit.
     pub(crate) is_required: bool,
@@ -252,6 +257,8 @@ pub struct RunResult {
     pub measured: Measurements,
     /// The case with its faults spelled out, and the features that the run reached.
     pub features: Option<(Arc<Recipe>, Reached)>,
+    /// The events of the run, if the search is to learn them for later tasks.
+    pub lesson: Option<Box<Lesson>>,
     /// The data that is kept of the run.
     pub kept: KeptRun,
 }
@@ -324,6 +331,7 @@ impl RunResult {
             is_starved: false,
             measured: Measurements::default(),
             features: None,
+            lesson: None,
             kept: KeptRun::Nothing,
         }
     }
@@ -355,8 +363,9 @@ mod tests {
         for (deadline, expected) in [(None, allowed), (Some(now + allowed * 100), allowed), (Some(now), GRACE)] {
             let limits =
                 &Limits { progress, deadline, keep_going: false, known: &[], is_exact: true, end: u64::MAX.into() };
-            let purpose = Purpose::Regression;
-            let control = Control { purpose, attempt: 0, seed: Seed(1), position: 0, is_required: true, limits };
+            let (purpose, knowledge) = (Purpose::Regression, &Knowledge::default());
+            let control =
+                Control { purpose, attempt: 0, seed: Seed(1), knowledge, position: 0, is_required: true, limits };
             assert_eq!(control.check_time(allowed), expected);
         }
     }

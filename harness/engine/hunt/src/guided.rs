@@ -1,35 +1,29 @@
-//! The parts of a guided search: features, the corpus and its files, and the explorer that aims faults at the steps of
+//! The parts of a guided search: features, the corpus and its files, and the explorer that carries out scripts in
 //! simulated state machines. The planner decides when each is used.
 
 mod cluster;
 mod corpus;
 mod explorer;
-mod faults;
 mod features;
 mod margins;
-mod repertoire;
-mod sideline;
 mod store;
-mod style;
 mod task;
 mod tracker;
 mod watcher;
 
-use duress_fault::Kind;
 use duress_scenario::{Faults, Scenario};
 
 pub(crate) use self::corpus::Corpus;
 pub use self::corpus::{Checkpoint, Moment};
 pub use self::features::{Feature, ProgramFeature};
-pub use self::repertoire::Repertoire;
 pub use self::store::CaseFormat;
 pub(crate) use self::task::{Explored, SearchSpace};
 use crate::ExtraFaults;
+pub use crate::aiming::Repertoire;
 pub use crate::recipe::Recipe;
 pub use crate::recipe::root::Root;
 
 /// Whether a guided search has any faults to choose. A script leaves it only the additional kinds.
 pub fn can_guide(scenario: &Scenario, extras: &ExtraFaults) -> bool {
-    let disrupts = |kind: &Kind| *kind != Kind::ClockRate;
-    matches!(scenario.faults, Faults::Planned(_)) || Repertoire::new(scenario, extras).kinds.iter().any(disrupts)
+    matches!(scenario.faults, Faults::Planned(_)) || Repertoire::new(scenario, extras).disrupts()
 }

@@ -2,7 +2,8 @@
 //!
 //! - [`search()`] runs cases on an [`Executor`] and returns [`Totals`], which have a [`FindingRecord`] for each anomaly.
 //! - [`guided`] has the features and the corpus by which a search derives cases from earlier runs.
-//! - [`aiming`] writes the faults of a run of programs, each aimed at a class of events.
+//! - [`aiming`] writes the faults of a run, each aimed at a class of events.
+//! - [`Tuning`] has the numbers of both.
 //! - [`Envelope`] is the first line of every repro file.
 //!
 //! The rest serves the simulator of state machines. The caller provides the [`CaseRunner`], so this crate knows no
@@ -45,6 +46,7 @@ mod swarm;
 mod totals;
 pub mod trace;
 mod tracking;
+mod tuning;
 mod violation;
 mod wall_clocks;
 
@@ -61,7 +63,7 @@ pub use executor::{
 pub use finding::{Anomaly, CaseSize, FailedCheck, FindingRecord, LocalDetails, Undecided};
 pub use known::{KnownRuns, KnownTotals, remove_known};
 pub use machines::Machines;
-pub use nearby::{NearbySearch, Recurrence, search_nearby};
+pub use nearby::{NearbySearch, Neighbour, Recurrence, search_nearby};
 pub use padding::value_padding;
 pub use planner::SearchOptions;
 pub use repro::{Repro, ReproError};
@@ -70,9 +72,10 @@ pub use shrink::{Shrunk, resolve_selectors, shrink};
 pub use simulator::{CaseRunner, RunnerFactory};
 pub use summary::{GuidedSummary, HuntSummary, ProgressSample, ViolationGroup};
 pub use support::unsupported_fault;
-pub use swarm::{ExtraFaults, draw, implied, skews_clocks};
+pub use swarm::{ExtraFaults, draw, implied, skews_clocks, subset};
 pub use totals::{NoFaults, ProcessCounts, Totals, UndecidedRuns, WrittenRuns};
 pub use trace::{TraceEvent, TraceStep};
 pub use tracking::Searched;
+pub use tuning::Tuning;
 pub use violation::{BUDGET, Property, RunCheck, Violation, budget_of, check_run};
 pub use wall_clocks::WallClocks;

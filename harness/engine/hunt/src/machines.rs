@@ -12,7 +12,9 @@ use duress_scenario::{Faults, Scenario};
 use crate::executor::{Capabilities, Control, KeptRun, Measurements, Origin, RunResult, Task, Variation, Worker};
 use crate::guided::{Explored, Repertoire, Root, SearchSpace};
 use crate::recipe::random::Random;
-use crate::{Case, CaseRunner, Divergence, ExtraFaults, RunCheck, Undecided, budget_of, check_run, determinism, swarm};
+use crate::{
+    Case, CaseRunner, Divergence, ExtraFaults, RunCheck, Tuning, Undecided, budget_of, check_run, determinism, swarm,
+};
 
 /// The mean length and the mean number of operations of a varied run.
 const VARIED_SECONDS: f64 = 2.5;
@@ -32,6 +34,8 @@ pub struct Machines {
     pub scenario: Scenario,
     /// The additional kinds of faults.
     pub extras: ExtraFaults,
+    /// The numbers of a guided search.
+    pub tuning: Tuning,
     repertoire: Repertoire,
     /// The first run of a nondeterministic target, with its seed. The search checks it in place of a new one, because
     /// its violation may never occur again.
@@ -47,11 +51,22 @@ struct MachineWorker<'a> {
 impl Machines {
     /// The cases of `scenario`, with additional kinds of faults.
     pub fn new(scenario: Scenario, extras: ExtraFaults) -> Machines {
-        Machines { repertoire: Repertoire::new(&scenario, &extras), scenario, extras, diverged: Mutex::default() }
+        Machines {
+            repertoire: Repertoire::new(&scenario, &extras),
+            scenario,
+            extras,
+            tuning: Tuning::MACHINES,
+            diverged: Mutex::default(),
+        }
     }
 
     fn space(&self) -> SearchSpace<'_> {
-        SearchSpace { scenario: &self.scenario, extras: &self.extras, repertoire: &self.repertoire }
+        SearchSpace {
+            scenario: &self.scenario,
+            extras: &self.extras,
+            repertoire: &self.repertoire,
+            tuning: &self.tuning,
+        }
     }
 
     /// The simulator's capabilities for this scenario.
@@ -68,8 +83,14 @@ impl Machines {
             varied_parts: VARIED_PARTS,
             can_omit_faults: false,
         };
-        let aims_faults = !self.repertoire.kinds.is_empty() && matches!(scenario.faults, Faults::Planned(_));
-        Capabilities { is_exact: true, has_snapshots: true, aims_faults, variation: Some(variation) }
+        let aims_faults = self.repertoire.disrupts() && matches!(scenario.faults, Faults::Planned(_));
+        Capabilities {
+            is_exact: true,
+            has_snapshots: true,
+            aims_faults,
+            variation: Some(variation),
+            tuning: self.tuning,
+        }
     }
 
     /// The complete input of a run.
@@ -169,8 +190,8 @@ impl MachineWorker<'_> {
             Task::Fresh(root) => vec![space.fresh(*root)],
             Task::Branch(checkpoint) => vec![space.branch(checkpoint, &mut random)],
         };
-        space.run(&starts, random, runner.as_mut(), &mut |explored| {
-            let Explored { recipe, features, run, shared } = explored;
+        space.run(&starts, (random, control.knowledge.clone()), runner.as_mut(), &mut |explored| {
+            let Explored { recipe, features, run, shared, lesson } = explored;
             let (recipe, checked) = (Arc::new(recipe), check_run(run, varied, &machines.budget(control)));
             let origin = match task {
                 Task::Fresh(Root::Swarm(seed)) => Origin::Seed(*seed),
@@ -184,7 +205,7 @@ impl MachineWorker<'_> {
                 result.measured.events -= shared.0;
                 result.measured.simulated -= shared.1;
                 // The runs around one without a verdict would mostly have none either.
-                RunResult { features: result.undecided.is_none().then_some((recipe, features)), ..result }
+                RunResult { features: result.undecided.is_none().then_some((recipe, features)), lesson, ..result }
             }));
             if control.is_wanted() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         });

@@ -1,13 +1,71 @@
 //! Searches the neighbourhood of a stored finding for the same violation.
 //!
 //! A repro is minimal, so almost any change to the code moves its run off the violation, whether or not the bug is fixed.
-//! Trying the same fault schedule under other seeds tells the two cases apart.
+//! Nearby runs tell the two cases apart. They have the same faults in the same order, and differ in the seed, the times and
+//! the load that shrinking took away.
 
+use std::time::Duration;
+
+use duress_core::seed::Seed;
+use duress_fault::TimedFault;
 use duress_machine_sim::{Numbering, RandomizedMessages, SimRun};
 
 use crate::{Case, CaseRunner, Property, Selection, Violation, budget_of, check_run};
 
-/// The result of a search.
+/// The range of the largest change to a fault's time, in milliseconds.
+const JITTER: (f64, f64) = (1.0, 300.0);
+/// The range of the delay of all faults, in milliseconds.
+const DELAY: (f64, f64) = (10.0, 1_500.0);
+
+/// The difference between a repro and one of the runs near it.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct Neighbour {
+    /// The seed of the run.
+    pub seed: u64,
+    /// Whether the run gets back the load that shrinking took away.
+    pub has_load: bool,
+    /// The delay of all faults, if the workload's times allow one. Zero in most runs.
+    pub delay: Duration,
+    /// The source of the changes to the faults' times, if there are any.
+    jitter: Option<Seed>,
+}
+
+impl Neighbour {
+    /// The run with this number. Runs take turns: the repro's seed with other times, another seed, and twice another seed
+    /// with other times and more load.
+    pub fn new(repro_seed: u64, number: u64) -> Neighbour {
+        let (seed, stage) = (repro_seed.wrapping_add(number), number % 4);
+        let choices = Seed(seed).derive("nearby");
+        let delay =
+            if stage == 3 { millis(choices.decide(&[0]).log_uniform(DELAY.0, DELAY.1)) } else { Duration::ZERO };
+        let seed = if stage == 0 { repro_seed } else { seed };
+        Neighbour { seed, has_load: stage >= 2, delay, jitter: (stage != 1).then_some(choices) }
+    }
+
+    /// The faults at this run's times. Each overlaps the same others as before, so the faults get no harsher.
+    pub fn moved(&self, faults: &[TimedFault]) -> Vec<TimedFault> {
+        let Some(seed) = self.jitter else { return faults.to_vec() };
+        let moved = |timed: &TimedFault| {
+            let others = faults.iter().filter(|other| other.number != timed.number && other.when.is_none());
+            let edges = others.flat_map(|other| [other.at, other.end()]);
+            let gap = edges.flat_map(|edge| [edge.abs_diff(timed.at), edge.abs_diff(timed.end())]).min();
+            let room = if timed.when.is_none() { gap.map_or(Duration::MAX, |gap| gap / 3) } else { timed.at / 2 };
+            let jitter = seed.decide(&[1, timed.number]).log_uniform(JITTER.0, JITTER.1);
+            let jitter = millis(jitter.min(room.as_secs_f64() * 1e3));
+            let is_later = seed.decide(&[2, timed.number]).chance(0.5);
+            let at = if is_later { timed.at + jitter } else { timed.at.saturating_sub(jitter) };
+            TimedFault { at: if timed.when.is_none() { at + self.delay } else { at }, ..timed.clone() }
+        };
+        faults.iter().map(moved).collect()
+    }
+}
+
+fn millis(count: f64) -> Duration {
+    Duration::from_millis(count as u64)
+}
+
+/// The result of a search among state machines.
 #[derive(Default)]
 pub struct NearbySearch {
     /// The number of runs that were simulated.
@@ -58,17 +116,18 @@ pub fn search_nearby(
     nearby
 }
 
-/// The case with another seed and the same schedule. Shrinking has removed operations and randomness that were
-/// unnecessary for one seed only, so the variants take turns in restoring none, some or all of that.
+/// The case of a [`Neighbour`]. Its workload may end after a number of operations, so in place of a delay it gets back the
+/// randomness that shrinking took away.
 fn variant(original: &Case, number: u64) -> Case {
-    const STAGES: u64 = 3;
-    let mut case = original.clone();
-    case.scenario.seed = Some(original.seed().0.wrapping_add(number / STAGES + 1));
-    let stage = number % STAGES;
-    if stage >= 1 {
+    // The repro itself has just run.
+    let mut neighbour = Neighbour::new(original.seed().0, number + 1);
+    let is_randomized = !std::mem::take(&mut neighbour.delay).is_zero();
+    let mut case = Case { schedule: neighbour.moved(&original.schedule), ..original.clone() };
+    case.scenario.seed = Some(neighbour.seed);
+    if neighbour.has_load {
         case.operations = Selection::default();
     }
-    if stage >= 2 {
+    if is_randomized {
         (case.chance, case.numbering) = (RandomizedMessages::All, Numbering::Counted);
         // Shrinking also makes latencies constant, which rules out most interleavings.
         for latency in [&mut case.network.latency, &mut case.disk.sync, &mut case.startup] {

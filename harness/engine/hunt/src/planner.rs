@@ -11,11 +11,12 @@ use std::time::{Duration, Instant};
 use duress_core::seed::Seed;
 use duress_scenario::KnownFinding;
 
+use crate::aiming::{Knowledge, Lesson};
 use crate::budget::{Budget, Strategy};
 use crate::executor::{Capabilities, Origin, Purpose, RunResult, Task, Variation};
 use crate::guided::{Checkpoint, Corpus, Recipe, Root};
 use crate::recipe::random::Random;
-use crate::{Cursor, Totals};
+use crate::{Cursor, Totals, Tuning};
 
 /// The number of guided tasks in a generation. The [`Budget`] divides them among the strategies.
 const GENERATION: usize = 64;
@@ -23,11 +24,8 @@ const GENERATION: usize = 64;
 const SEEDS_PER_GENERATION: usize = 4;
 /// The number of seeds that run before the first generation. They find the shallow bugs, and a seed repeats those.
 const OPENING_SEEDS: u64 = 64;
-/// Without snapshots: the number of seeds before the first branch, and the share of branches among the later runs.
+/// Without snapshots: the number of seeds before the first branch.
 const WARM_UP: u64 = 4;
-const BRANCH_SHARE: f64 = 0.4;
-/// The share of the remaining runs that start afresh but use the knowledge of earlier ones, if faults can be aimed.
-const INFORMED_SHARE: f64 = 0.8;
 /// During the head start, one in this many seeds also runs as written.
 const HEAD_START_STRIDE: u64 = 4;
 /// The number of runs before the first one without faults. A shorter search stays as quick as its runs.
@@ -69,6 +67,7 @@ pub(crate) struct Job {
     pub(crate) purpose: Purpose,
     pub(crate) attempt: usize,
     pub(crate) seed: Seed,
+    pub(crate) knowledge: Knowledge,
     /// The distance of a consecutive seed from the first.
     pub(crate) offset: Option<u64>,
     /// Whether the task's seed then runs without faults, unless it has failed already. Faults can keep a workload from
@@ -89,6 +88,7 @@ impl Job {
             purpose: Purpose::Search,
             attempt: 0,
             seed,
+            knowledge: Knowledge::default(),
             offset: None,
             also_without_faults: false,
             also_as_written: false,
@@ -105,6 +105,7 @@ pub(crate) struct Planner<'a> {
     /// Cases from corpus files that have not run yet.
     pub(crate) stored: VecDeque<Arc<Recipe>>,
     pub(crate) corpus: Corpus,
+    knowledge: Knowledge,
     budget: Budget,
     random: Random,
     /// The offsets of seeds that an earlier attempt left out, and of the first seed that none has reached.
@@ -130,7 +131,8 @@ impl<'a> Planner<'a> {
             queue: VecDeque::new(),
             stored: options.stored.iter().cloned().collect(),
             corpus: Corpus::default(),
-            budget: Budget::default(),
+            knowledge: Knowledge::default(),
+            budget: Budget::new(&capabilities.tuning),
             random: Random::new(seed),
             skipped: cursor.skipped.iter().copied().collect(),
             next_offset: cursor.next_offset,
@@ -182,7 +184,7 @@ impl<'a> Planner<'a> {
             let also_without_faults =
                 self.capabilities.variation.is_some_and(|variation| omits_faults(variation, position));
             self.planned += 1;
-            self.queue.push_back(Job { also_without_faults, ..job });
+            self.queue.push_back(Job { also_without_faults, knowledge: self.knowledge.clone(), ..job });
         }
     }
 
@@ -226,12 +228,12 @@ impl<'a> Planner<'a> {
     fn single_job(&mut self) -> Job {
         // Seeds fit the numbers of every JSON reader.
         let seed = Seed(self.random.next().bits() >> 12);
-        let task = match self.random.chance(BRANCH_SHARE) {
+        let task = match self.random.chance(self.capabilities.tuning.branch_share) {
             true => self.stored.pop_front().map(|recipe| Task::Repeat(vec![recipe])).or_else(|| {
-                let checkpoint = self.corpus.choose(1, &mut self.random).pop();
+                let checkpoint = self.corpus.choose(1, &self.capabilities.tuning, &mut self.random).pop();
                 checkpoint.map(Task::Branch)
             }),
-            false => (self.capabilities.aims_faults && self.random.chance(INFORMED_SHARE))
+            false => (self.capabilities.aims_faults && self.random.chance(self.capabilities.tuning.informed_share))
                 .then_some(Task::Fresh(Root::Swarm(seed.0))),
         };
         task.map_or_else(|| self.seed_job(self.planned), |task| Job::new(task, seed))
@@ -251,9 +253,9 @@ impl<'a> Planner<'a> {
                 Strategy::Explore => self.capabilities.aims_faults,
                 Strategy::Random => true,
             });
-            let random = &mut self.random;
-            let checkpoints = self.corpus.choose(revisits, random).into_iter();
-            tasks.extend(checkpoints.map(|checkpoint| (Some(Strategy::Revisit), revisit(checkpoint, random))));
+            let (random, tuning) = (&mut self.random, &self.capabilities.tuning);
+            let checkpoints = self.corpus.choose(revisits, tuning, random).into_iter();
+            tasks.extend(checkpoints.map(|checkpoint| (Some(Strategy::Revisit), revisit(checkpoint, tuning, random))));
             let mut seeds = std::iter::repeat_with(|| random.next().bits() >> 12);
             let blank = |seed| (Some(Strategy::Explore), Task::Fresh(Root::Blank { seed, genes: 0 }));
             tasks.extend(seeds.by_ref().take(blanks).map(blank));
@@ -272,8 +274,11 @@ impl<'a> Planner<'a> {
         }
     }
 
-    /// Adds the features of a run to the corpus.
+    /// Adds the features of a run to the corpus, and its events to the knowledge.
     pub(crate) fn learn(&mut self, run: &RunResult) {
+        if let Some(Lesson { script, time, course }) = run.lesson.as_deref() {
+            self.knowledge.learn(script, *time, course);
+        }
         if let Some((recipe, features)) = run.features.as_ref().filter(|_| self.options.is_guided) {
             self.corpus.add(recipe, features, &mut self.random);
         }
@@ -293,14 +298,10 @@ fn omits_faults(Variation { cost, varied_parts, can_omit_faults, .. }: Variation
 }
 
 /// A task that makes use of a checkpoint.
-fn revisit(checkpoint: Checkpoint, random: &mut Random) -> Task {
+fn revisit(checkpoint: Checkpoint, tuning: &Tuning, random: &mut Random) -> Task {
     match checkpoint.recipe.root {
-        // A similar configuration meets new faults.
-        Root::Blank { seed, genes } if random.chance(0.1) => {
-            Task::Fresh(Root::Blank { seed, genes: random.mutate(genes) })
-        }
         // The same faults meet other operations.
-        Root::Blank { seed, genes } if random.chance(0.12) => {
+        Root::Blank { seed, genes } if random.chance(tuning.operations_share) => {
             let roots = [(); 3].map(|()| Root::Blank { seed, genes: genes ^ (random.next().bits() << 32) });
             Task::Repeat(roots.map(|root| Arc::new(Recipe { root, ..Recipe::clone(&checkpoint.recipe) })).into())
         }

@@ -391,30 +391,33 @@ fn script(faults: &[TimedFault], (pace, operations): (f64, u64), scenario: &Scen
     timed.collect()
 }
 
+/// The plan with some of its kinds, victims and effects.
+pub fn subset(plan: &Plan, seed: Seed) -> Plan {
+    let draw = Draw { seed };
+    let kinds = draw.subset(topic::KINDS, &plan.kinds);
+    let effects = plan.effects.iter().filter(|(kind, _)| kinds.contains(kind));
+    let effects = effects.map(|(kind, all)| (*kind, Draw { seed: seed.derive(kind.name()) }.subset(topic::KINDS, all)));
+    Plan {
+        grudges: draw.subset(topic::GRUDGES, &plan.grudges),
+        crash: draw.subset(topic::CRASHES, &plan.crash),
+        pause: draw.subset(topic::PAUSES, &plan.pause),
+        selectors: draw.subset(topic::SELECTORS, &plan.selectors),
+        admin_selectors: draw.subset(topic::ADMIN_SELECTORS, &plan.admin_selectors),
+        effects: effects.collect(),
+        kinds,
+        ..*plan
+    }
+}
+
 fn planned(plan: &Plan, scenario: &Scenario, draw: &Draw) -> Vec<TimedFault> {
     let detection_time = detection_time(&scenario.target);
-    let kinds = draw.subset(topic::KINDS, &plan.kinds);
     let interval = draw.log_uniform(topic::FAULTS, 0, ms(150), (scenario.time / 2).max(ms(200)));
     // From too short to be noticed to long enough for a change of leaders and more.
     let duration =
         draw.log_uniform(topic::FAULTS, 1, ms(20), detection_time * 4).min(interval.mul_f64(0.8) * plan.overlap.max(1));
     let split = plan.clients == Sides::Split || draw.decide(topic::FAULTS, 2).chance(0.25);
-    let drawn = Plan {
-        interval,
-        duration,
-        overlap: plan.overlap,
-        keep_majority: plan.keep_majority,
-        grudges: draw.subset(topic::GRUDGES, &plan.grudges),
-        clients: if split { Sides::Split } else { Sides::Stay },
-        crash: draw.subset(topic::CRASHES, &plan.crash),
-        pause: draw.subset(topic::PAUSES, &plan.pause),
-        selectors: draw.subset(topic::SELECTORS, &plan.selectors),
-        admin_selectors: draw.subset(topic::ADMIN_SELECTORS, &plan.admin_selectors),
-        spare_nodes: plan.spare_nodes,
-        port: plan.port,
-        effects: parameters(plan, draw),
-        kinds,
-    };
+    let clients = if split { Sides::Split } else { Sides::Stay };
+    let drawn = Plan { interval, duration, clients, effects: parameters(plan, draw), ..subset(plan, draw.seed) };
     let schedule = drawn.schedule(draw.seed.derive("schedule"), scenario.time);
     schedule
         .faults()

@@ -11,7 +11,7 @@ use duress_scenario::Target;
 use duress_target_api::{ClockReading, NodeId};
 
 /// The option by which a target declares the largest difference between wall clocks that its guarantees tolerate.
-pub(crate) const MAX_CLOCK_OFFSET: &str = "max_clock_offset";
+const MAX_CLOCK_OFFSET: &str = "max_clock_offset";
 
 /// An error of the nodes' wall clocks, in addition to their natural one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

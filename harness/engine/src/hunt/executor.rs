@@ -6,7 +6,9 @@ use std::sync::Arc;
 
 use duress_fault::Kind;
 use duress_hunt::guided::CaseFormat;
-use duress_hunt::{Anomaly, Divergence, Example, Executor, FindingRecord, Origin, Purpose, Repro, RunResult, Totals};
+use duress_hunt::{
+    Anomaly, Divergence, Example, Executor, FindingRecord, Origin, Purpose, Repro, RunResult, Totals, Tuning,
+};
 use duress_scenario::Scenario;
 
 use super::Finding;
@@ -88,4 +90,13 @@ pub(super) trait HuntExecutor: Executor {
     fn failure(&self, message: String) -> Failure {
         Failure::Infrastructure(message)
     }
+}
+
+/// The variable by which benchmarks change the [`Tuning`].
+const TUNING: &str = "DURESS_TUNING";
+
+/// The `defaults` with the changes in the environment.
+pub(super) fn tuned(defaults: Tuning) -> Result<Tuning, Failure> {
+    let changes = std::env::var(TUNING).unwrap_or_default();
+    defaults.with(&changes).map_err(|problem| Failure::Usage(format!("{TUNING}: {problem}")))
 }

@@ -11,7 +11,7 @@ use duress_hunt::{
 };
 use duress_scenario::Scenario;
 
-use super::executor::{HuntExecutor, Investigation};
+use super::executor::{HuntExecutor, Investigation, tuned};
 use super::{Finding, HuntOptions};
 use crate::scenario::fault_model_caveat;
 use crate::simulation::simulator;
@@ -36,7 +36,8 @@ impl<'a> MachineExecutor<'a> {
         }
         assemble::require_supported(engine, scenario, &extras.kinds)?;
         let jobs = options.jobs.unwrap_or_else(|| std::thread::available_parallelism().map_or(1, usize::from));
-        let machines = Machines::new(scenario.clone(), extras);
+        let mut machines = Machines::new(scenario.clone(), extras);
+        machines.tuning = tuned(machines.tuning)?;
         Ok(MachineExecutor { engine, machines, jobs: jobs.clamp(1, 512), shrink: options.shrink })
     }
 

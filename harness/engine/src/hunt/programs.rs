@@ -22,6 +22,7 @@ mod outcome;
 mod pin;
 mod settings;
 mod shrink;
+mod sizes;
 mod splice;
 mod swarm;
 #[cfg(test)]

@@ -50,6 +50,7 @@ pub(crate) struct PendingChange {
 pub fn unsupported(timed: &TimedFault) -> Option<&'static str> {
     match timed.when {
         Some(Trigger::Logs { .. }) => return Some("`logs` triggers, because simulated nodes print nothing"),
+        Some(Trigger::Changes { .. }) => return Some("`changes` triggers, because only programs have observed values"),
         Some(Trigger::Program { .. }) => return Some("triggers on files, data or functions, which only programs have"),
         Some(Trigger::Within(_)) => return Some("`since` or `timeout` in a trigger of state machines"),
         _ => {}

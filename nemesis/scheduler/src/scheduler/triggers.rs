@@ -61,6 +61,16 @@ impl FaultScheduler {
         self.fire_triggers(now, Some(node), |triggers, nodes| triggers.log_line(&nodes[node], line))
     }
 
+    /// Whether a change of this observed value can fire a trigger at this moment.
+    pub fn listens_to_changes(&self, name: &str) -> bool {
+        self.phase != Phase::Ended && self.triggers.awaits_change(name)
+    }
+
+    /// An observed value of a node has changed.
+    pub fn change(&mut self, node: usize, name: &str, now: u64) -> Vec<FaultCommand> {
+        self.fire_triggers(now, Some(node), |triggers, nodes| triggers.change(&nodes[node], name))
+    }
+
     /// A node has reached the event of a fault's trap. This too can start a fault before the main phase.
     pub fn trapped(&mut self, number: u64, node: usize, now: u64) -> Vec<FaultCommand> {
         self.fire_triggers(now, Some(node), |triggers, _| {

@@ -14,7 +14,14 @@ use duress_hunt::{
 use duress_machine_sim::{Execution, SimRun};
 use duress_scenario::Scenario;
 
-use crate::textbook::{engine, scenario};
+fn engine() -> duress::Engine {
+    let targets = &[duress_bundled::TARGETS, duress_bundled_systems::TARGETS];
+    duress::Plugins { targets, workloads: &[duress_textbook_workloads::WORKLOADS], ..duress::Plugins::default() }.into()
+}
+
+fn scenario(target: &str, key: &str, value: &str) -> Scenario {
+    duress::scenario(engine()).target(target).seed(1).set(key, value).build().unwrap()
+}
 
 /// A checker that accepts every history, and keeps it.
 #[derive(Clone, Default)]
@@ -123,8 +130,17 @@ impl Worker for RepeatingWorker<'_> {
 /// The nodes of this target send bursts of messages, which arrive in consecutive nanoseconds.
 #[test]
 fn recorded_schedules_repeat_the_steered_runs() {
+    repeats(scenario("snapshot", "duration", "6s"));
+}
+
+/// Only a target with a leader gets handovers and congestions, and only one with leases gets drift.
+#[test]
+fn recorded_schedules_repeat_faults_at_the_leader() {
+    repeats(scenario("paxos", "target.reads", "lease"));
+}
+
+fn repeats(scenario: Scenario) {
     const RUNS: u64 = 400;
-    let scenario = scenario("snapshot", "duration=6s", 1).unwrap();
     let machines = Machines::new(scenario.clone(), duress_hunt::implied(&scenario));
     let executor = Repeater { machines, differences: Mutex::default() };
     let options = SearchOptions {

@@ -127,6 +127,68 @@ fn a_hunt_kills_at_every_disk_operation() {
 
 #[requires("userns", "cc")]
 #[test]
+fn two_callers_of_one_disk_operation_have_different_sites() {
+    let (workspace, eager) = (compiled_with(&["-s"]), "--set target.environment.DEFECT=eager");
+    set_faults(&workspace, "{kinds: [kill], interval: 500ms, duration: 300ms}");
+    let hunt = workspace.json(&format!("{HUNT} --runs 1 {eager}"), 0);
+    let events = hunt["real"]["events"]["disk operations"].as_object().unwrap().keys();
+    let sites: Vec<_> = events.filter_map(|event| event.strip_prefix("begins to sync `state.tmp` at site ")).collect();
+    // A longer environment moves the first stack.
+    let found = |site| {
+        let faults = format!("[{{when: {{syncs: '*', site: {site}}}, duration: 100ms, kill: n1}}]");
+        let log = log(&workspace, &faults, &format!("--backend sim {eager} --set target.environment.MORE={:040}x", 0));
+        log.into_iter().rfind(|line| line.starts_with("found")).unwrap()
+    };
+    let mut found: Vec<_> = sites.iter().map(found).collect();
+    found.sort();
+    assert_eq!(found, ["found -1 and 1", "found 1 and 1"], "{sites:?}");
+}
+
+#[requires("userns", "cc")]
+#[test]
+fn a_fault_strikes_when_an_observed_value_changes() {
+    let workspace = compiled();
+    let observing = "{DEFECT: counts}\n  observe: [{log: '^count (?<count>\\d+)'}]\n  \
+                     invariants: {rises: {never_decreases: count, per: incarnation}}";
+    let write = |faults: &str| {
+        workspace.write("saver.yaml", &format!("{}faults: {faults}\n", SCENARIO.replace("{DEFECT: none}", observing)));
+    };
+    write("[{when: {changes: count, nth: 3}, duration: 300ms, kill: trigger-node}]");
+    workspace.json(&format!("{RUN} --backend sim"), 0);
+    let log = workspace.read("duress-runs/saver/latest/nodes/n1/log");
+    let first_incarnation = log.lines().skip(1).take_while(|line| !line.starts_with("cpus"));
+    let counts: Vec<_> = first_incarnation.filter(|line| line.starts_with("count")).collect();
+    assert!(counts.ends_with(&["count 2", "count 3"]), "{log}");
+
+    write("{kinds: [kill], interval: 500ms, duration: 300ms}");
+    let hunt = workspace.json(&format!("{HUNT} --search guided --runs 30"), 0);
+    assert_eq!(hunt["real"]["events"]["changes of values"]["changes `count`"][0], "kill", "{hunt:#}");
+}
+
+#[requires("userns", "cc")]
+#[test]
+fn a_hunt_varies_the_number_of_nodes() {
+    let workspace = compiled();
+    let write = |nodes: &str, faults: &str| {
+        let scenario =
+            SCENARIO.replace("nodes: 1", nodes).replace("cd {data}", "echo peers {nodes:{name}}. && cd {data}");
+        workspace.write("saver.yaml", &format!("{scenario}faults: {faults}\nlog_patterns: {{add: ['peers n1\\.']}}\n"));
+    };
+    let varied = "nodes: 3\n  quorum: 2\n  vary: {nodes: {values: [1, 5]}}";
+    write(varied, "{kinds: [partition, kill], interval: 500ms, duration: 300ms}");
+    let found = workspace.text(&format!("{HUNT} --runs 20 --shrink 0s"), 1);
+    assert!(found.contains("target.nodes=1 (the scenario has 3)"), "{found}");
+    // A single node has no other to be compared with.
+    write(&format!("{varied}\n  final_checks: {{same: {{run: [echo, same]}}}}"), "[kill]");
+    let hunt = workspace.json(&format!("{HUNT} --runs 6 --set log_patterns.add=[never]"), 0);
+    assert_eq!(hunt["unknown"], 0, "{hunt:#}");
+    write(varied, "[partition]");
+    let error = workspace.text(&format!("{HUNT} --runs 1"), 255);
+    assert!(error.contains("target.vary.nodes") && error.contains("none of the faults"), "{error}");
+}
+
+#[requires("userns", "cc")]
+#[test]
 fn a_hunt_stalls_a_thread_in_rare_code_of_a_stripped_program() {
     let workspace = compiled_with(&["-s"]);
     set_faults(&workspace, "{kinds: [kill, stall], interval: 500ms, duration: 300ms}");

@@ -1,7 +1,8 @@
 // An echo server with two more threads: one saves a counter every 50 ms, and one logs a tick as often.
 // DEFECT=in-place saves without a temporary file, DEFECT=restless makes a restarted node work for ever, and with
 // DEFECT=stale-lock a node never starts after a crash during its start. DEFECT=racy-recovery aborts if the ticker runs
-// during a recovery, which makes no system call.
+// during a recovery, which makes no system call. DEFECT=eager also saves during the start, and DEFECT=counts logs a
+// number that rises with every fifth save.
 #define _GNU_SOURCE
 #include <fcntl.h>
 #include <netinet/in.h>
@@ -36,6 +37,7 @@ static void *saver(void *unused) {
         usleep(50000);
         save(count);
         puts("saved");
+        if (has_defect("counts")) printf("count %d\n", count / 5);
     }
     return unused;
 }
@@ -68,6 +70,7 @@ int main(void) {
         fsync(creat("lock", 0600));
         unlink("lock");
     }
+    if (has_defect("eager")) save(1);
     pthread_t thread;
     if (has_defect("restless") && load("state") > 0) pthread_create(&thread, NULL, worker, NULL);
     pthread_create(&thread, NULL, saver, NULL);

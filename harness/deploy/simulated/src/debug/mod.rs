@@ -120,7 +120,7 @@ impl Debugger {
         }
     }
 
-    fn record_disk_call(&self, time: Nanos, host: Host, call: DiskCall, file: &FileName) {
+    fn record_disk_call(&self, time: Nanos, host: Host, call: (DiskCall, u8), file: &FileName) {
         if let Some(host) = (host as usize).checked_sub(1).and_then(|index| self.hosts.get(index)) {
             self.timeline.borrow_mut().disk_call(time, host, call, file);
         }
@@ -175,20 +175,20 @@ impl Subsystem for Debugger {
 
     fn accessed(&mut self, cx: &mut Context, accesses: &[Access]) {
         self.read_pending_write(cx);
-        for &Access { time, host, inode, kind, .. } in accesses {
+        for &Access { time, host, site, inode, kind, .. } in accesses {
             match kind {
                 AccessKind::Write(length) if self.logs.contains(inode) => {
                     self.read_logs(cx, time, Some((inode, length)));
                 }
                 AccessKind::Write(_) => {
                     let name = self.names.get(&(inode.device, inode.number));
-                    name.into_iter().for_each(|name| self.record_disk_call(time, host, DiskCall::Write, name));
+                    name.into_iter().for_each(|name| self.record_disk_call(time, host, (DiskCall::Write, site), name));
                 }
                 AccessKind::Name(file) => _ = self.names.insert((inode.device, inode.number), file),
                 AccessKind::Sync(file) => {
                     // The file may have been renamed.
                     self.names.insert((inode.device, inode.number), file);
-                    self.record_disk_call(time, host, DiskCall::Sync, &file);
+                    self.record_disk_call(time, host, (DiskCall::Sync, site), &file);
                 }
                 AccessKind::Read(_) => {}
             }
@@ -204,7 +204,7 @@ impl Subsystem for Debugger {
         }
         let is_change = self.options.timeline && self.pending_write.is_none() && call.pid != cx.controller();
         if let Some((kind, file)) = is_change.then(|| disk_change(cx, call)).flatten() {
-            self.record_disk_call(call.started, call.host, kind, &file);
+            self.record_disk_call(call.started, call.host, (kind, call.site), &file);
         }
         Ok(Outcome::Next)
     }

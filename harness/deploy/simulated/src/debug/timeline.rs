@@ -25,9 +25,9 @@ pub(super) struct Timeline {
 }
 
 impl Timeline {
-    fn push(&mut self, at_ns: Nanos, host: &str, event: TimelineEvent) {
+    fn push(&mut self, at_ns: Nanos, host: &str, event: TimelineEvent, site: Option<u8>) {
         if self.entries.len() < MAX_ENTRIES {
-            self.entries.push(TimelineEntry { at_ns, host: host.into(), event });
+            self.entries.push(TimelineEntry { at_ns, host: host.into(), event, site });
         }
     }
 
@@ -39,10 +39,10 @@ impl Timeline {
         }
         let text = line.headline().trim_ascii_end();
         let text = &text[..text.floor_char_boundary(MAX_LINE_BYTES)];
-        self.push(time, source.split('/').next().unwrap_or(source), TimelineEvent::Log(text.into()));
+        self.push(time, source.split('/').next().unwrap_or(source), TimelineEvent::Log(text.into()), None);
     }
 
-    pub(super) fn disk_call(&mut self, time: Nanos, host: &str, call: DiskCall, file: &FileName) {
+    pub(super) fn disk_call(&mut self, time: Nanos, host: &str, (call, site): (DiskCall, u8), file: &FileName) {
         let event = match call {
             DiskCall::Write => TimelineEvent::Write,
             DiskCall::Sync => TimelineEvent::Sync,
@@ -50,15 +50,16 @@ impl Timeline {
         };
         let event = event(String::from_utf8_lossy(file.as_bytes()).into());
         // A file is often written in many small pieces.
-        if call != DiskCall::Write || self.entries.last().is_none_or(|last| last.host != host || last.event != event) {
-            self.push(time, host, event);
+        let repeats = |last: &TimelineEntry| last.host == host && last.event == event && last.site == Some(site);
+        if call != DiskCall::Write || !self.entries.last().is_some_and(repeats) {
+            self.push(time, host, event, Some(site));
         }
     }
 
     pub(super) fn packet(&mut self, Packet { time, from, to, kind, dropped, payload, .. }: &Packet) {
         if *kind == PacketKind::Data && !dropped && from.0 != to.0 {
             let (ports, bytes) = ((from.1, to.1), payload.len());
-            self.push(*time, &from.0, TimelineEvent::Message { to: to.0.to_string(), ports, bytes });
+            self.push(*time, &from.0, TimelineEvent::Message { to: to.0.to_string(), ports, bytes }, None);
         }
     }
 

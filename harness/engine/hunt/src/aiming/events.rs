@@ -17,12 +17,17 @@ pub enum EventClass {
     Role(TriggerRole),
     /// A node logs a line with this [shape](EventClass::shape).
     Log(SmolStr),
-    /// A node makes a call on a file that matches the glob. The flag tells the call's return from its start.
-    Disk(DiskCall, SmolStr, bool),
+    /// A node makes a call on a file that matches the glob. The flag tells the call's return from its start, and the
+    /// number is its call site.
+    Disk(DiskCall, SmolStr, bool, Option<u8>),
     /// A node receives data on a connection to this server port. The number is the logarithm of the size, to base √2.
     Message(u16, u32),
     /// A node reaches a block of native code that the hunt first reached after a fault. The text is that of `enters`.
     Code(SmolStr),
+    /// A node's observed value with this name changes.
+    Value(SmolStr),
+    /// A state machine handles a message, a timer or a request of one type, or gives a response of one type.
+    Step(u64),
 }
 
 impl EventClass {
@@ -39,7 +44,7 @@ impl EventClass {
     }
 
     /// The classes of a call's start and of its return. Files whose names differ in words with digits are one class.
-    pub fn disk(call: DiskCall, file: &str) -> [EventClass; 2] {
+    pub fn disk(call: DiskCall, file: &str, site: Option<u8>) -> [EventClass; 2] {
         let mut glob = String::new();
         for part in file.split_inclusive(['.', '-', '_']) {
             let word = part.trim_end_matches(['.', '-', '_']);
@@ -48,7 +53,7 @@ impl EventClass {
             glob += &part[word.len()..];
         }
         let glob = SmolStr::from(if glob.is_empty() { "*" } else { &glob });
-        [false, true].map(|completed| EventClass::Disk(call, glob.clone(), completed))
+        [false, true].map(|completed| EventClass::Disk(call, glob.clone(), completed, site))
     }
 
     /// The class of a packet between two ports. Ephemeral ports are higher than those that servers usually listen on.
@@ -62,6 +67,7 @@ impl EventClass {
         match (self, trigger.event()) {
             (EventClass::Role(own), Trigger::Becomes { role, .. }) => own == role,
             (EventClass::Log(shape), Trigger::Logs { pattern, .. }) => log_pattern(shape) == pattern.as_str(),
+            (EventClass::Value(own), Trigger::Changes { value, .. }) => own == value,
             (_, Trigger::Program { event, .. }) => self.program_event().as_ref() == Some(event),
             _ => false,
         }
@@ -72,6 +78,7 @@ impl EventClass {
         Some(match self {
             EventClass::Role(role) => Trigger::Becomes { node, role: *role, nth },
             EventClass::Log(shape) => Trigger::Logs { node, pattern: LogPattern::new(&log_pattern(shape)).ok()?, nth },
+            EventClass::Value(name) => Trigger::Changes { node, value: name.clone(), nth },
             _ => Trigger::Program { node, event: self.program_event()?, nth },
         })
     }
@@ -79,10 +86,10 @@ impl EventClass {
     fn program_event(&self) -> Option<ProgramEvent> {
         let smallest = |magnitude: u32| ((1_u32 << magnitude) - 1).isqrt() + 1;
         match self {
-            EventClass::Role(_) | EventClass::Log(_) => None,
+            EventClass::Role(_) | EventClass::Log(_) | EventClass::Value(_) | EventClass::Step(_) => None,
             EventClass::Code(place) => Some(ProgramEvent::Function(place.clone())),
-            EventClass::Disk(call, files, completed) => {
-                Some(ProgramEvent::Disk { call: *call, files: files.clone(), completed: *completed })
+            EventClass::Disk(call, files, completed, site) => {
+                Some(ProgramEvent::Disk { call: *call, files: files.clone(), completed: *completed, site: *site })
             }
             EventClass::Message(port, magnitude) => {
                 let largest = if *magnitude < MAX_MAGNITUDE { smallest(magnitude + 1) - 1 } else { u32::MAX };
@@ -97,8 +104,9 @@ impl EventClass {
             EventClass::Role(_) => 0,
             EventClass::Log(_) => 1,
             EventClass::Disk(..) => 2,
-            EventClass::Message(..) => 3,
+            EventClass::Message(..) | EventClass::Step(_) => 3,
             EventClass::Code(_) => 4,
+            EventClass::Value(_) => 5,
         }
     }
 }
@@ -109,7 +117,8 @@ fn log_pattern(shape: &str) -> String {
 }
 
 /// The names of the variants, as reports have them.
-pub(super) const CATEGORIES: [&str; 5] = ["role changes", "log lines", "disk operations", "messages", "rare code"];
+pub(super) const CATEGORIES: [&str; 6] =
+    ["role changes", "log lines", "disk operations", "messages", "rare code", "changes of values"];
 
 impl fmt::Display for EventClass {
     /// A predicate whose subject is the node.
@@ -117,6 +126,8 @@ impl fmt::Display for EventClass {
         match self {
             EventClass::Role(role) => write!(f, "becomes {}", role.standard_name()),
             EventClass::Log(shape) => write!(f, "logs `{shape}`"),
+            EventClass::Value(name) => write!(f, "changes `{name}`"),
+            EventClass::Step(kind) => write!(f, "takes a step of type {kind:x}"),
             _ => self.program_event().map_or(Ok(()), |event| event.fmt(f)),
         }
     }

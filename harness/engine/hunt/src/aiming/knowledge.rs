@@ -1,6 +1,7 @@
 //! Learns from runs which events follow each situation, and counts the faults that were aimed at each.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
 use std::time::Duration;
 
 use duress_fault::{Fault, FaultTransition, Kind, TimedFault, Trigger, TriggerRole};
@@ -28,7 +29,7 @@ pub struct Span {
 }
 
 /// The events of one run.
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub struct Course {
     /// The events before the main phase.
     pub startup: Vec<EventClass>,
@@ -40,6 +41,14 @@ pub struct Course {
     pub hits: BTreeSet<u64>,
     /// The numbers of the successful operations of the main phase, and of the others.
     pub operations: (u32, u32),
+}
+
+/// The arguments of [`Knowledge::learn`], for a search that learns in the order of its jobs.
+#[derive(Debug)]
+pub struct Lesson {
+    pub(crate) script: Vec<TimedFault>,
+    pub(crate) time: Duration,
+    pub(crate) course: Course,
 }
 
 /// A situation from which a fault waits for an event.
@@ -57,14 +66,14 @@ impl Situation {
 }
 
 /// The events that followed the occurrences of a situation.
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Followers {
     /// The time for which each occasion lasted, in ascending order.
     lengths: Vec<Duration>,
     sums: BTreeMap<EventClass, Sums>,
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Sums {
     /// The occasions on which the class occurred.
     occasions: u32,
@@ -80,13 +89,15 @@ pub(super) struct Prospect {
     pub(super) events: u32,
 }
 
-/// The default knows no run.
-#[derive(Default)]
+/// The default knows no run. A copy is cheap unless it has aimed faults.
+#[derive(Clone, Default)]
 pub struct Knowledge {
-    classes: [BTreeSet<EventClass>; CATEGORIES.len()],
-    followers: BTreeMap<Situation, Followers>,
+    classes: Arc<[BTreeSet<EventClass>; CATEGORIES.len()]>,
+    followers: Arc<BTreeMap<Situation, Followers>>,
     attempts: BTreeMap<(Kind, EventClass), u32>,
-    coverage: EventCoverage,
+    coverage: Arc<EventCoverage>,
+    /// The number of runs that it has learned from.
+    pub(crate) runs: usize,
     /// The share of the operations that succeeded, in the latest runs with faults.
     successes: VecDeque<f64>,
 }
@@ -96,7 +107,7 @@ impl Knowledge {
     pub fn learn(&mut self, schedule: &[TimedFault], time: Duration, course: &Course) -> EventCoverage {
         let mut coverage = EventCoverage::default();
         for class in course.startup.iter().chain(course.events.iter().map(|(_, class)| class)) {
-            let known = &mut self.classes[class.category()];
+            let known = &mut Arc::make_mut(&mut self.classes)[class.category()];
             if known.len() < MAX_CLASSES && !known.contains(class) {
                 known.insert(class.clone());
                 coverage.insert(class, None);
@@ -119,7 +130,8 @@ impl Knowledge {
             self.successes.push_front(f64::from(ok) / f64::from(ok + others));
             self.successes.truncate(RECENT_RUNS);
         }
-        self.coverage.add(coverage.clone());
+        self.runs += 1;
+        Arc::make_mut(&mut self.coverage).add(coverage.clone());
         coverage
     }
 
@@ -147,7 +159,7 @@ impl Knowledge {
     ) {
         let mut firsts: BTreeMap<&EventClass, (Duration, u32)> = BTreeMap::new();
         events.for_each(|(wait, class)| firsts.entry(class).or_insert((wait, 0)).1 += 1);
-        let followers = self.followers.entry(situation).or_default();
+        let followers = Arc::make_mut(&mut self.followers).entry(situation).or_default();
         followers.lengths.insert(followers.lengths.partition_point(|other| *other < length), length);
         for (class, (wait, events)) in firsts.into_iter().filter(|(one, _)| self.classes[one.category()].contains(one))
         {

@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use duress_fault::{
-    DelayDistribution, DiskFault, Effect, Fault, Grudge, Host, HostFault, Kind, LinkFault, On, Plan, Selector, Sides,
-    TimedFault,
+    ClockChange, Clocks, DelayDistribution, DiskFault, Effect, Fault, Grudge, Host, HostFault, Kind, LinkFault, On,
+    Plan, Selector, Sides, TimedFault,
 };
 use duress_scenario::{Scenario, Target};
 
-use super::Tuning;
+use crate::Tuning;
 use crate::recipe::random::Random;
 
 /// The nodes of a fault, as far as they decide which events follow it.
@@ -69,6 +69,10 @@ pub(super) struct Moves {
     /// The nodes that serve clients from the start.
     pub(super) members: Vec<Host>,
     target: Target,
+    /// The error of a clock's rate that the target tolerates, in parts per million. Zero if hunts leave the clocks alone.
+    pub(super) max_drift: i32,
+    /// Whether the plan's overlap also keeps free faults away from administrative ones, whose commands they could break.
+    pub(super) limits_admin: bool,
 }
 
 impl Moves {
@@ -79,7 +83,7 @@ impl Moves {
         let (nodes, target) = (scenario.node_names(), scenario.target.clone());
         let serving = nodes.iter().take(target.facts().serving_nodes().into());
         let members = serving.filter(|node| !target.administration().absent.contains(node)).cloned().collect();
-        Moves { tuning, plan: plan.clone(), kinds, free, nodes, members, target }
+        Moves { tuning, plan: plan.clone(), kinds, free, nodes, members, target, max_drift: 0, limits_admin: true }
     }
 
     pub(super) fn is_free(&self, kind: Kind) -> bool {
@@ -88,7 +92,7 @@ impl Moves {
 
     /// Whether faults of this kind need a rest before and after them.
     pub(super) fn is_exclusive(&self, kind: Kind) -> bool {
-        loses_data(kind) || (kind.is_admin() && self.plan.overlap == 1)
+        loses_data(kind) || (self.limits_admin && kind.is_admin() && self.plan.overlap == 1)
     }
 
     pub(super) fn needs_disk(&self, kind: Kind) -> bool {
@@ -107,15 +111,23 @@ impl Moves {
         let fault = match self.effect(kind, failover, random)? {
             Effect::Links(effect) => {
                 let grudge = self.grudge(kind, focus, random)?;
-                let clients = if grudge.has_sides() { self.plan.clients } else { Sides::Stay };
+                let clients = match grudge.has_sides() {
+                    true if self.is_free(kind) && random.uses(self.tuning.client_share) => Sides::Split,
+                    true => self.plan.clients,
+                    false => Sides::Stay,
+                };
                 Fault::Links { grudge, clients, effect, port: self.plan.port }
             }
             Effect::Hosts(effect) => Fault::Hosts { selector: self.selector(kind, focus, random)?, effect },
             Effect::Admin(effect) => Fault::Admin { selector: self.selector(kind, focus, random)?, effect },
         };
-        let Tuning { brief_outage_share, brief_share, max_brief, min_lasting, max_lasting, .. } = self.tuning;
-        let is_outage = matches!(kind, Kind::Crash | Kind::PowerLoss) || Victim::of(&fault) == Victim::Many;
-        let lasts = match random.chance(if is_outage { brief_outage_share } else { brief_share }) {
+        let Tuning { max_brief, min_lasting, max_lasting, .. } = self.tuning;
+        let brief_share = match (kind, Victim::of(&fault)) {
+            (Kind::Crash | Kind::PowerLoss, _) | (_, Victim::Many) => self.tuning.brief_outage_share,
+            (Kind::Delay, _) => self.tuning.brief_delay_share,
+            _ => self.tuning.brief_share,
+        };
+        let lasts = match random.chance(brief_share) {
             _ if kind.is_permanent() || kind == Kind::ReplaceNode => Duration::ZERO,
             _ if kind == Kind::Action && !self.target.needs_duration(&fault) => Duration::from_millis(1),
             true => random.scaled(failover, max_brief / 50.0, max_brief),
@@ -153,7 +165,7 @@ impl Moves {
     }
 
     fn grudge(&self, kind: Kind, focus: Option<Selector>, random: &mut Random) -> Option<Grudge> {
-        use Selector::{All, Backup, Backups, Primary};
+        use Selector::{All, Backup, Backups, Majority, Minority, One, Primary};
         let between = |from, to, one_way| Grudge::Between { groups: vec![(from, to)], one_way };
         let around = |node: Selector, others: Selector, random: &mut Random| match random.below(4) {
             0 if self.is_free(kind) => between(node, others, true),
@@ -161,29 +173,43 @@ impl Moves {
             _ => between(node, others, false),
         };
         let may_isolate = self.is_free(kind) || self.plan.grudges.contains(&Grudge::IsolateOne);
-        let is_small = self.nodes.len() < 5;
+        let (is_tiny, is_small) = (self.nodes.len() < 3, self.nodes.len() < 5);
         match (focus.filter(|_| may_isolate), random.below(8)) {
+            (Some(focus), choice) if self.is_free(kind) && !is_tiny && random.uses(self.tuning.partial_share) => {
+                Some(around(focus, [One, One, Minority, Majority][choice % 4].clone(), random))
+            }
             (Some(focus), _) => Some(around(focus, All, random)),
             (None, choice @ 0..6) if self.is_free(kind) && self.has_leader() => Some(match choice {
-                0 | 1 => {
-                    if is_small {
-                        Grudge::PrimaryAlone
-                    } else {
-                        Grudge::PrimaryMinority
-                    }
-                }
+                0 | 1 => self.deposition(),
                 2 => around(Primary, Backups, random),
                 3 => around(Primary, Backup, random),
-                _ => {
-                    if is_small {
-                        between(Backup, All, false)
-                    } else {
-                        Grudge::BareMajority
-                    }
-                }
+                _ if is_small => between(Backup, All, false),
+                _ => Grudge::BareMajority,
             }),
             (None, _) => random.next().pick(&self.plan.grudges).cloned(),
         }
+    }
+
+    /// A partition that leaves the leader in a minority, and the others with a bare majority.
+    pub(super) fn deposition(&self) -> Grudge {
+        if self.nodes.len() < 5 { Grudge::PrimaryAlone } else { Grudge::PrimaryMinority }
+    }
+
+    /// A fault on links in one direction.
+    pub(super) fn one_way(&self, from: Selector, to: Selector, effect: LinkFault) -> Fault {
+        let grudge = Grudge::Between { groups: vec![(from, to)], one_way: true };
+        Fault::Links { grudge, clients: Sides::Stay, effect, port: self.plan.port }
+    }
+
+    /// Makes the clock of the leader, or those of all other nodes, as fast or as slow as the target tolerates.
+    pub(super) fn drift(&self, random: &mut Random) -> Fault {
+        let selector = match self.has_leader() {
+            true if random.chance(0.5) => Selector::Primary,
+            true => Selector::Backups,
+            false => Selector::One,
+        };
+        let change = ClockChange::Rate(self.max_drift * random.pick(&[-1, 1]));
+        Fault::Hosts { selector, effect: HostFault::Clock { clocks: Clocks::All, change } }
     }
 
     /// A slow network or slow disks that still let the target work.
@@ -202,6 +228,6 @@ pub(super) fn slow_disk(selector: Selector, by: Duration) -> Fault {
     Fault::Hosts { selector, effect: HostFault::Disk(DiskFault::Slow(by)) }
 }
 
-fn constant_delay(by: Duration) -> LinkFault {
+pub(super) fn constant_delay(by: Duration) -> LinkFault {
     LinkFault::Delay { by, jitter: Duration::ZERO, shape: DelayDistribution::Constant }
 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use duress_core::plugin::PluginCatalog;
-use duress_fault::{DiskCall, FaultTransition, ProgramEvent, Trigger};
+use duress_fault::{DiskCall, FaultTransition, Grudge, ProgramEvent, Selector, Trigger};
 
 use super::*;
 
@@ -19,7 +19,7 @@ fn parse(text: &str) -> Scenario {
 fn writer(faults: &str) -> (Scenario, ScriptWriter) {
     let scenario = parse(&format!("{{target: paxos, duration: {TIME:?}, faults: {faults}}}"));
     // Handovers have fixed times.
-    let writer = ScriptWriter::new(&scenario, true, Tuning::parse("handover_share=0").unwrap()).unwrap();
+    let writer = ScriptWriter::new(&scenario, true, Tuning::PROGRAMS.with("handover_share=0").unwrap()).unwrap();
     (scenario, writer)
 }
 
@@ -29,7 +29,7 @@ fn frame(seed: u64) -> Frame {
 
 /// The knowledge of a run that syncs each of these files all the time, and logs a line while it starts.
 fn knowing(files: &[&str]) -> Knowledge {
-    let classes: Vec<_> = files.iter().flat_map(|file| EventClass::disk(DiskCall::Sync, file)).collect();
+    let classes: Vec<_> = files.iter().flat_map(|file| EventClass::disk(DiskCall::Sync, file, None)).collect();
     let events = (0..400).map(|step| (TIME / 400 * step, classes[step as usize % classes.len()].clone())).collect();
     let mut knowledge = Knowledge::default();
     knowledge.learn(
@@ -59,7 +59,7 @@ fn classes_ignore_numbers_and_survive_their_triggers() {
         EventClass::log("12:07:30 f7ad resync from 10.0.0.22")
     );
     assert_ne!(EventClass::log("12:01 resync from 10.0.0.1"), EventClass::log("12:01 connection lost"));
-    let [before, after] = EventClass::disk(DiskCall::Rename, "00af-[x].snap.tmp7");
+    let [before, after] = EventClass::disk(DiskCall::Rename, "00af-[x].snap.tmp7", None);
     assert_eq!(after.to_string(), "has renamed a file to `*-*.snap.*`");
     let classes = [before, after, EventClass::log("sent 3 (of 4) snapshots").unwrap(), EventClass::Code("f".into())];
     for class in &classes {
@@ -119,7 +119,7 @@ fn faults_that_the_plan_keeps_apart_never_overlap() {
 
 #[test]
 fn coverage_counts_faults_that_hit_the_node_of_their_event_at_once() {
-    let [before, after] = EventClass::disk(DiskCall::Sync, "7.wal");
+    let [before, after] = EventClass::disk(DiskCall::Sync, "7.wal", None);
     let fault = |number, class: &EventClass, delay| TimedFault {
         when: class.trigger(None, 1),
         ..TimedFault::new(
@@ -138,11 +138,11 @@ fn coverage_counts_faults_that_hit_the_node_of_their_event_at_once() {
 
 #[test]
 fn tuning_refuses_what_it_would_ignore() {
-    assert_eq!(Tuning::parse("log_weight=0").map(|tuning| tuning.log_weight), Ok(0.0));
+    assert_eq!(Tuning::PROGRAMS.with("log_weight=0").map(|tuning| tuning.log_weight), Ok(0.0));
     assert!(
         ["log_wieght=0", "log_weight", "follow_share=2", "max_rest=NaN"]
             .iter()
-            .all(|text| Tuning::parse(text).is_err())
+            .all(|text| Tuning::PROGRAMS.with(text).is_err())
     );
 }
 
@@ -161,4 +161,28 @@ fn an_event_is_not_attributed_to_the_calm_before_its_fault() {
     let waits = |situation| Vec::from_iter(knowledge.prospects(situation, 0.01, second).iter().map(|one| one.wait));
     assert_eq!(waits(knowledge::Situation::after(&crash, FaultTransition::Starts)), [FAILOVER]);
     assert_eq!(waits(knowledge::Situation::Calm), []);
+}
+
+#[test]
+fn handovers_always_cut_off_a_minority_and_restart_only_nodes_of_both_quorums() {
+    let scenario = parse(&format!("{{target: paxos, duration: {TIME:?}, faults: [partition, kill]}}"));
+    let tuning = Tuning::PROGRAMS.with("handover_share=1,depose_share=0,background_share=0").unwrap();
+    let writer = ScriptWriter::new(&scenario, true, tuning).unwrap();
+    let names =
+        |selector: &Selector| if let Selector::Names(names) = selector { names.clone() } else { panic!("{selector}") };
+    let minority = |timed: &TimedFault| match timed.fault.grudge() {
+        Some(Grudge::Between { groups, .. }) => names(&groups[0].0),
+        other => panic!("{other:?}"),
+    };
+    for seed in 0..50 {
+        let faults = writer.start(&mut Knowledge::default(), frame(seed));
+        let (cuts, kills): (Vec<_>, Vec<_>) = faults.iter().partition(|timed| timed.fault.kind() == Kind::Partition);
+        assert!(cuts.len() > 2 && kills.len() == cuts.len() - 1, "{faults:#?}");
+        for (pair, kill) in cuts.windows(2).zip(kills) {
+            let parts = [minority(pair[0]), minority(pair[1]), names(kill.fault.selector().unwrap())];
+            assert_eq!(parts.each_ref().map(Vec::len), [2, 2, 1]);
+            assert_eq!(BTreeSet::from_iter(parts.concat()).len(), 5, "{parts:?}");
+            assert!(pair[1].at < pair[0].end() && kill.at == pair[1].at);
+        }
+    }
 }

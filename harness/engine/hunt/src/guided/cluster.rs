@@ -1,8 +1,11 @@
 //! A protocol-independent model of a cluster, built from the steps of its nodes.
 
+use duress_fault::{DiskCall, TriggerRole};
 use duress_machine_sim::{Cause, NodeStep};
+use smol_str::SmolStr;
 
 use super::features::hash;
+use crate::aiming::EventClass;
 
 /// Ages beyond this many elections are equivalent.
 pub(super) const MAX_AGE: usize = 2;
@@ -15,6 +18,36 @@ pub(super) struct Changes {
     pub(super) term: bool,
     /// The cluster's highest commit index rose.
     pub(super) committed: bool,
+}
+
+/// Reports the classes of the events in a step. Marks stand for log lines.
+#[inline]
+pub(super) fn classify(step: &NodeStep, changes: Changes, report: &mut impl FnMut(EventClass)) {
+    let disk = |call| EventClass::Disk(call, SmolStr::new_static("log"), true, None);
+    match step.cause {
+        Cause::Start { .. } => report(EventClass::Role(TriggerRole::Recovering)),
+        Cause::Exit => report(EventClass::Role(TriggerRole::Down)),
+        Cause::Sync => report(disk(DiskCall::Sync)),
+        Cause::Message { .. } => report(EventClass::Step(step.input_type << 2)),
+        Cause::Request => report(EventClass::Step(step.input_type << 2 | 1)),
+        Cause::Timer | Cause::Fence => report(EventClass::Step(step.input_type << 2 | 2)),
+    }
+    step.response_type.into_iter().for_each(|kind| report(EventClass::Step(kind << 2 | 3)));
+    if changes.elected {
+        report(EventClass::Role(TriggerRole::Primary));
+    } else if let Some(role) = step.status.filter(|_| changes.role).and_then(|one| TriggerRole::named(one.role.name()))
+    {
+        report(EventClass::Role(role));
+    }
+    for (name, _) in [("term", changes.term), ("commit", changes.committed)].into_iter().filter(|one| one.1) {
+        report(EventClass::Value(SmolStr::new_static(name)));
+    }
+    for (call, _) in
+        [(DiskCall::Write, step.appended), (DiskCall::Rename, step.rewrote)].into_iter().filter(|one| one.1)
+    {
+        report(disk(call));
+    }
+    step.marks.iter().for_each(|mark| report(EventClass::Log(mark.clone())));
 }
 
 /// A write to a node's log, other than a vote.

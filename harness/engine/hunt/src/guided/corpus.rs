@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::features::{Family, Feature};
+use crate::Tuning;
 use crate::recipe::Recipe;
 use crate::recipe::random::Random;
 use crate::recipe::root::Root;
@@ -91,7 +92,7 @@ pub(super) type FeatureMap<T> = HashMap<Feature, T, BuildHasherDefault<Prehashed
 #[derive(Default)]
 pub(crate) struct Corpus {
     /// The cells of each [`Family`], in the order of their discovery.
-    cells: [Vec<Cell>; Family::SHARES.len()],
+    cells: [Vec<Cell>; Family::COUNT],
     index: FeatureMap<usize>,
 }
 
@@ -120,7 +121,7 @@ impl Corpus {
     }
 
     /// Chooses `count` checkpoints, preferring features that are rare and little explored.
-    pub(crate) fn choose(&mut self, count: usize, random: &mut Random) -> Vec<Checkpoint> {
+    pub(crate) fn choose(&mut self, count: usize, tuning: &Tuning, random: &mut Random) -> Vec<Checkpoint> {
         let running_sums = self.cells.each_ref().map(|cells| {
             let add = |sum: &mut f64, cell: &Cell| {
                 *sum += cell.weight();
@@ -128,12 +129,14 @@ impl Corpus {
             };
             cells.iter().scan(0.0, add).collect::<Vec<f64>>()
         });
-        let shares = Family::SHARES.map(|(family, share)| {
+        let shares: [f64; Family::COUNT] = std::array::from_fn(|family| {
+            let is_novelty = [Family::Reaction, Family::Mark].map(|one| one as usize).contains(&family);
+            let share = if is_novelty { tuning.novelty_weight } else { 1.0 };
             // A family whose features are all well explored gives up some of its share.
-            running_sums[family as usize].last().map_or(0.0, |sum| share * sum.min(1.0).sqrt().sqrt())
+            running_sums[family].last().map_or(0.0, |sum| share * sum.min(1.0).sqrt().sqrt())
         });
         let choose = |_| {
-            let family = Family::SHARES[random.weighted(&shares)?].0 as usize;
+            let family = random.weighted(&shares)?;
             let point = random.next().unit() * running_sums[family].last()?;
             let cell = self.cells[family].get_mut(running_sums[family].partition_point(|sum| *sum <= point))?;
             (cell.visits, cell.is_used) = (cell.visits.saturating_add(1), true);

@@ -54,27 +54,8 @@ impl Family {
     /// The number of bits that identify a family.
     pub(super) const BITS: u32 = 5;
 
-    /// Every family, with its relative share of the search. Those that are closest to a violation get the most.
-    pub(super) const SHARES: [(Family, f64); 18] = [
-        (Family::Reaction, 3.0),
-        (Family::Transition, 1.5),
-        (Family::Cluster, 1.0),
-        (Family::Sequence, 1.0),
-        (Family::Mark, 2.0),
-        (Family::OldMessage, 1.0),
-        (Family::Silence, 0.3),
-        (Family::Superseded, 3.0),
-        (Family::Overlap, 1.0),
-        (Family::Restart, 0.5),
-        (Family::Handover, 1.0),
-        (Family::Support, 3.0),
-        (Family::Loss, 1.0),
-        (Family::Replacement, 2.0),
-        (Family::Succession, 0.7),
-        (Family::Unaware, 1.5),
-        (Family::Fencing, 4.0),
-        (Family::Backlog, 1.5),
-    ];
+    /// The number of families.
+    pub(super) const COUNT: usize = Family::Backlog as usize + 1;
 }
 
 /// The kinds of features that can be seen from outside a program.
@@ -93,6 +74,8 @@ pub enum ProgramFeature {
     Message,
     /// Code that no earlier run reached.
     Code,
+    /// A change of an observed value in some role, with its size.
+    Value,
 }
 
 /// A hash whose lowest bits name its kind.
@@ -104,7 +87,7 @@ impl Feature {
         Feature(hash(contents) << Family::BITS | family as u64)
     }
 
-    /// A feature of a run of programs. It counts towards the closest family of state machines.
+    /// A feature of a run of programs. Each kind takes the place of one family of state machines.
     pub fn of_program(kind: ProgramFeature, hash: u32) -> Feature {
         let family = match kind {
             ProgramFeature::ClusterState => Family::Cluster,
@@ -113,6 +96,7 @@ impl Feature {
             ProgramFeature::Sync => Family::Replacement,
             ProgramFeature::Message => Family::Transition,
             ProgramFeature::Code => Family::Reaction,
+            ProgramFeature::Value => Family::Backlog,
         };
         Feature::new(family, hash)
     }
@@ -122,7 +106,7 @@ impl Feature {
     }
 
     pub(crate) fn from_bits(bits: u64) -> Option<Feature> {
-        Some(Feature(bits)).filter(|feature| feature.family() < Family::SHARES.len())
+        Some(Feature(bits)).filter(|feature| feature.family() < Family::COUNT)
     }
 
     pub(super) fn family(self) -> usize {

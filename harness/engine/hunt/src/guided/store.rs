@@ -11,10 +11,10 @@ use duress_scenario::{Faults, Scenario};
 use serde::{Deserialize, Serialize};
 
 use super::Repertoire;
-use crate::ExtraFaults;
 use crate::recipe::Recipe;
 use crate::recipe::root::{MIN_TIME, Root};
 use crate::repro::{self, Span, TimedRow};
+use crate::{ExtraFaults, Tuning};
 
 const FORMAT: u32 = 1;
 
@@ -122,7 +122,7 @@ impl<'a> CaseFormat<'a> {
         if !(MIN_TIME.min(scenario.time)..=scenario.time).contains(&line.duration.0) {
             return Err(format!("duration must be from 1s to the scenario's {:?}", scenario.time));
         }
-        let drawn = self.extras.map(|extras| root.case(scenario, extras).scenario);
+        let drawn = self.extras.map(|extras| root.case(scenario, extras, &Tuning::MACHINES).scenario);
         let drawn = drawn.as_ref().unwrap_or(scenario);
         let hosts: BTreeSet<Host> = drawn.host_names().into_iter().collect();
         let schedule = repro::read_schedule(&line.schedule, &hosts, drawn, self.extras.is_some())?;

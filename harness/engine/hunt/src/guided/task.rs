@@ -5,25 +5,20 @@ use std::time::Duration;
 
 use duress_core::seed::Seed;
 use duress_fault::{Kind, TimedFault};
-use duress_machine_sim::SimRun;
+use duress_machine_sim::{Cause, SimRun};
 use duress_scenario::{Faults, Scenario};
 
 use super::Repertoire;
 use super::corpus::{Checkpoint, Moment};
 use super::explorer::{Explorer, FIRST_NUMBER, INTERCEPT_WINDOW};
-use super::faults::FaultSource;
 use super::features::Feature;
-use super::sideline::Sideline;
 use super::tracker::Tracker;
 use super::watcher::Watcher;
+use crate::aiming::{Course, Frame, Knowledge, Lesson, ScriptWriter, Span};
 use crate::recipe::Recipe;
 use crate::recipe::random::Random;
 use crate::recipe::root::{MAX_TIMEOUTS, MIN_TIME, Root};
-use crate::{Case, CaseRunner, ExtraFaults, swarm};
-
-/// The number of futures from the start of a new case, and from a checkpoint.
-const FRESH_FUTURES: usize = 2;
-const BRANCH_FUTURES: usize = 4;
+use crate::{Case, CaseRunner, ExtraFaults, Tuning, swarm};
 
 /// A finished run with the features that it reached after its starting point.
 pub(crate) struct Explored<'a> {
@@ -32,6 +27,7 @@ pub(crate) struct Explored<'a> {
     pub(crate) run: &'a SimRun,
     /// The events and the virtual time that the run shares with an earlier one.
     pub(crate) shared: (u64, Duration),
+    pub(crate) lesson: Option<Box<Lesson>>,
 }
 
 /// Receives each run of a task. `Break` ends the task.
@@ -42,6 +38,7 @@ pub(crate) struct SearchSpace<'a> {
     pub(crate) scenario: &'a Scenario,
     pub(crate) extras: &'a ExtraFaults,
     pub(crate) repertoire: &'a Repertoire,
+    pub(crate) tuning: &'a Tuning,
 }
 
 /// A case, and the futures to explore in it.
@@ -50,18 +47,13 @@ pub(crate) struct Start {
     case: Case,
     /// The time of the main phase at which the futures begin.
     from: Duration,
-    futures: usize,
-    /// Whether most futures begin with a fault at the leader.
-    opens_at_leader: bool,
+    /// Whether the case has had faults. Its futures then begin with one, and otherwise with a rest.
+    is_branch: bool,
 }
 
 impl Start {
-    fn new(root: Root, case: Case, from: Duration, futures: usize) -> Start {
-        Start { root, case, from, futures, opens_at_leader: false }
-    }
-
     fn unchanged(root: Root, case: Case) -> Start {
-        Start::new(root, case, Duration::MAX, 0)
+        Start { root, case, from: Duration::MAX, is_branch: false }
     }
 
     fn recipe(&self, mut schedule: Vec<TimedFault>) -> Recipe {
@@ -72,7 +64,7 @@ impl Start {
 
 impl SearchSpace<'_> {
     pub(crate) fn case(&self, recipe: &Recipe) -> Case {
-        let mut case = recipe.root.case(self.scenario, self.extras);
+        let mut case = recipe.root.case(self.scenario, self.extras, self.tuning);
         (case.scenario.time, case.schedule) = (recipe.time, recipe.schedule.clone());
         case
     }
@@ -84,79 +76,84 @@ impl SearchSpace<'_> {
 
     /// Starts from a new case. Only a blank one receives faults.
     pub(crate) fn fresh(&self, root: Root) -> Start {
-        let mut case = root.case(self.scenario, self.extras);
-        match root {
-            Root::Swarm(_) => Start::unchanged(root, case),
-            _ => match Sideline::draw(&case, self.scenario, self.repertoire) {
-                Some(Sideline { fault, settles }) => {
-                    case.schedule.push(fault);
-                    case.scenario.time += settles;
-                    Start { root, case, from: settles, futures: BRANCH_FUTURES, opens_at_leader: true }
-                }
-                None => {
-                    // Any fault can stop a target without a quorum, and a run in which nothing succeeds has no verdict.
-                    let target = &case.scenario.target;
-                    let is_fragile = target.quorum().is_none() && !target.has_leader();
-                    let lead_in = if is_fragile { target.facts().notice * 2 } else { Duration::ZERO };
-                    let from = lead_in.min(case.scenario.time / 3);
-                    Start::new(root, case, from, FRESH_FUTURES)
-                }
-            },
+        let case = root.case(self.scenario, self.extras, self.tuning);
+        if let Root::Swarm(_) = root {
+            return Start::unchanged(root, case);
         }
+        // Any fault can stop a target without a quorum, and a run in which nothing succeeds has no verdict.
+        let target = &case.scenario.target;
+        let is_fragile = target.quorum().is_none() && !target.has_leader();
+        let lead_in = if is_fragile { target.facts().notice * 2 } else { Duration::ZERO };
+        Start { root, from: lead_in.min(case.scenario.time / 3), case, is_branch: false }
     }
 
     pub(crate) fn run(
         &self,
         starts: &[Start],
-        mut random: Random,
+        (mut random, mut knowledge): (Random, Knowledge),
         runner: &mut dyn CaseRunner,
         finished: Finished<'_>,
     ) {
-        let _ = starts.iter().try_for_each(|start| self.explore(start, &mut random, runner, finished));
+        let _ =
+            starts.iter().try_for_each(|start| self.explore(start, (&mut random, &mut knowledge), runner, finished));
     }
 
     fn explore(
         &self,
         start: &Start,
-        random: &mut Random,
+        (random, knowledge): (&mut Random, &mut Knowledge),
         runner: &mut dyn CaseRunner,
         finished: Finished<'_>,
     ) -> ControlFlow<()> {
-        let (case, target) = (&start.case, &start.case.scenario.target);
-        let source = FaultSource {
-            repertoire: self.repertoire,
-            nodes: case.scenario.node_names(),
-            clients: case.scenario.client_names(),
-            timeout: target.facts().notice,
-            longest_run: self.scenario.time,
-            max_rate_error: swarm::max_rate_error(target, self.extras.requested) as i32,
-        };
+        let (case, tuning, is_calm) = (&start.case, self.tuning, !start.is_branch);
+        let (failover, time) = (case.scenario.target.facts().notice, case.scenario.time);
         let (mut last, mut flow) = (None, ControlFlow::Continue(()));
         runner.steer(case, &mut |execution| {
-            let mut prefix = Watcher::new(Tracker::new(source.nodes.len(), source.timeout));
+            let mut prefix = Watcher::new(Tracker::new(case.scenario.target.nodes().into(), failover));
             let pause = match prefix.run_until(execution, start.from) {
                 ControlFlow::Continue(pause) => pause,
                 ControlFlow::Break(run) => {
                     let (recipe, run) = (start.recipe(case.schedule.clone()), &*last.insert(run));
-                    flow = finished(Explored { recipe, features: prefix.features, run, shared: Default::default() });
+                    let (features, shared, lesson) = (prefix.features, Default::default(), None);
+                    flow = finished(Explored { recipe, features, run, shared, lesson });
                     return;
                 }
             };
             execution.save();
-            let span = pause.moment.at..case.scenario.time.saturating_sub(source.timeout / 2);
-            for future in 0..start.futures {
+            let writer = ScriptWriter::for_machines((self.scenario, self.extras), &case.scenario, *tuning);
+            let (writer, origin) = (writer.expect("only a hunt that can aim faults pauses a run"), pause.moment.at);
+            // A fault that outlasts the run only accompanies the others.
+            let is_active = |(_, timed): &(usize, &TimedFault)| {
+                timed.when.is_none() && timed.at <= origin && (origin..=time).contains(&timed.end())
+            };
+            let (adopted, active): (Vec<_>, Vec<_>) = case.schedule.iter().enumerate().filter(is_active).unzip();
+            for future in 0..(tuning.futures / if is_calm { 2.0 } else { 1.0 }).ceil().max(1.0) as usize {
                 if let Some(run) = last.take() {
                     execution.rewind(run);
                 }
-                let mut explorer = Explorer::new(&source, case, span.clone(), random.fork());
-                if start.opens_at_leader {
-                    explorer.open_at_leader();
-                }
+                let struck = match pause.step.cause {
+                    _ if is_calm => None,
+                    Cause::Message { from, .. } if random.uses(tuning.sender_share) => Some(from),
+                    _ => Some(pause.step.node),
+                };
+                let frame = Frame { seed: Seed(random.next().bits()), failover, time };
+                let (links, span) = (
+                    writer.resume(knowledge, frame, (origin, &active), struck),
+                    origin..time.saturating_sub(failover / 2),
+                );
+                let mut explorer = Explorer::new((case, tuning), (links, &adopted), span, random.fork());
                 let mut watcher = Watcher::new(prefix.tracker.clone());
-                let run = watcher.explore(execution, &mut explorer, random.chance(0.7).then_some(&pause.step));
+                watcher.events = (is_calm && (knowledge.runs as f64) < tuning.lessons).then(Vec::new);
+                let run = watcher.explore(execution, &mut explorer, &pause.step);
                 let shared = if future == 0 { Default::default() } else { (pause.moment.events, pause.simulated) };
+                let lesson = watcher.events.map(|events| {
+                    let mut spans = explorer.spans;
+                    spans.values_mut().for_each(|Span { end, .. }| *end = end.filter(|end| *end < time));
+                    let script = explorer.links.into_iter().map(|link| link.timed).collect();
+                    Box::new(Lesson { script, time, course: Course { events, spans, ..Course::default() } })
+                });
                 let (recipe, run) = (start.recipe(explorer.schedule), &*last.insert(run));
-                flow = finished(Explored { recipe, features: watcher.features, run, shared });
+                flow = finished(Explored { recipe, features: watcher.features, run, shared, lesson });
                 if flow.is_break() {
                     break;
                 }
@@ -166,19 +163,17 @@ impl SearchSpace<'_> {
         flow
     }
 
-    /// Cuts a case off near a checkpoint, and gives it time for a new ending.
+    /// Cuts a case off at a checkpoint, and gives it time for a new ending.
     pub(crate) fn branch(&self, Checkpoint { recipe, moment }: &Checkpoint, random: &mut Random) -> Start {
         let (root, mut case) = (recipe.root, self.case(recipe));
         let timeout = case.scenario.target.facts().notice;
-        // Starting earlier lets a fault catch the causes of the step that reached the feature.
-        let earlier = if random.chance(0.6) { random.scaled(timeout, 0.02, 3.0) } else { Duration::ZERO };
-        let from = moment.at.saturating_sub(earlier);
+        let (Tuning { min_continuation, max_continuation, .. }, from) = (*self.tuning, moment.at);
         // The faults that intercepted the step at `from` belong to its old future.
         let is_past = |timed: &TimedFault| timed.at + INTERCEPT_WINDOW < from;
         let Faults::Planned(_) = self.scenario.faults else {
             // A script keeps its faults and its length.
             case.schedule.retain(|timed| timed.number < FIRST_NUMBER || is_past(timed));
-            return Start::new(root, case, from, BRANCH_FUTURES);
+            return Start { root, case, from, is_branch: true };
         };
         case.schedule.retain(is_past);
         for timed in case.schedule.iter_mut().filter(|timed| timed.number >= swarm::EXTRA_NUMBERS) {
@@ -186,15 +181,16 @@ impl SearchSpace<'_> {
             timed.lasts = if timed.fault.kind() == Kind::ClockRate { self.scenario.time } else { timed.lasts };
         }
         let longest = self.scenario.time.min((timeout * MAX_TIMEOUTS).max(recipe.time));
-        let time = Duration::from_millis(from.as_millis() as u64) + random.scaled(timeout, 2.0, 7.0);
+        let time =
+            Duration::from_millis(from.as_millis() as u64) + random.scaled(timeout, min_continuation, max_continuation);
         let last_step = case.scenario.steps.iter().map(|step| step.at + Duration::from_millis(1)).max();
         case.scenario.time =
             time.max(MIN_TIME).max(swarm::min_time(self.scenario)).max(last_step.unwrap_or_default()).min(longest);
-        if self.repertoire.kinds.is_empty() {
+        if !self.repertoire.disrupts() {
             self.splice(&mut case, from, random);
             return Start::unchanged(root, case);
         }
-        Start::new(root, case, from, BRANCH_FUTURES)
+        Start { root, case, from, is_branch: true }
     }
 
     /// Appends the planned faults of another seed, once the case's own have ended. This keeps every limit of the plan.

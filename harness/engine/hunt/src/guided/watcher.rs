@@ -5,16 +5,23 @@ use std::time::Duration;
 
 use duress_machine_sim::{Controls, Execution, NodeStep, SimRun};
 
+use super::cluster::classify;
 use super::corpus::{FeatureMap, Moment};
-use super::explorer::{Explorer, Reaction};
+use super::explorer::Explorer;
 use super::features::Feature;
 use super::tracker::Tracker;
+use crate::aiming::EventClass;
+
+/// The search learns from at most this many events of a run.
+const MAX_EVENTS: usize = 20_000;
 
 pub(super) struct Watcher {
     pub(super) tracker: Tracker,
     seen: FeatureMap<()>,
     /// The features of the main phase, each with its first moment.
     pub(super) features: Vec<(Feature, Moment)>,
+    /// The events of the main phase, if they are collected.
+    pub(super) events: Option<Vec<(Duration, EventClass)>>,
 }
 
 /// The point at which a run is paused.
@@ -28,16 +35,17 @@ pub(super) struct Pause {
 
 impl Watcher {
     pub(super) fn new(tracker: Tracker) -> Watcher {
-        Watcher { tracker, seen: FeatureMap::with_capacity_and_hasher(512, Default::default()), features: Vec::new() }
+        Watcher {
+            tracker,
+            seen: FeatureMap::with_capacity_and_hasher(512, Default::default()),
+            features: Vec::new(),
+            events: None,
+        }
     }
 
     /// Tracks the steps of the last event. Returns the first one to which the explorer reacts.
     #[inline]
-    fn observe(
-        &mut self,
-        controls: &Controls<'_, '_>,
-        mut explorer: Option<&mut Explorer<'_>>,
-    ) -> Option<(Reaction, NodeStep)> {
+    fn observe(&mut self, controls: &Controls<'_, '_>, mut explorer: Option<&mut Explorer<'_>>) -> Option<NodeStep> {
         let (mut chosen, main_time) = (None, controls.main_time());
         for step in controls.steps() {
             let changes = self.tracker.apply(step, controls.now(), &mut |feature| {
@@ -47,8 +55,12 @@ impl Watcher {
                     self.features.push((feature, Moment { at, events: controls.events() }));
                 }
             });
-            if let (Some(now), Some(explorer), None) = (main_time, explorer.as_mut(), &chosen) {
-                chosen = explorer.consider(step, changes, now).map(|reaction| (reaction, step.clone()));
+            let Some(now) = main_time else { continue };
+            if let Some(events) = self.events.as_mut().filter(|events| events.len() < MAX_EVENTS) {
+                classify(step, changes, &mut |class| events.push((now, class)));
+            }
+            if explorer.as_mut().is_some_and(|explorer| explorer.consider(step, changes, now)) && chosen.is_none() {
+                chosen = Some(step.clone());
             }
         }
         chosen
@@ -75,16 +87,14 @@ impl Watcher {
         &mut self,
         execution: &mut Execution<'_>,
         explorer: &mut Explorer<'_>,
-        step: Option<&NodeStep>,
+        step: &NodeStep,
     ) -> SimRun {
-        if let Some(step) = step {
-            execution.control(&mut |controls| explorer.react(Reaction::Moves, controls, step, &self.tracker.cluster));
-        }
+        execution.control(&mut |controls| explorer.react(controls, step, &self.tracker.cluster));
         let run = execution.resume(&mut |controls| {
             if !controls.steps().is_empty()
-                && let Some((reaction, step)) = self.observe(controls, Some(explorer))
+                && let Some(step) = self.observe(controls, Some(explorer))
             {
-                explorer.react(reaction, controls, &step, &self.tracker.cluster);
+                explorer.react(controls, &step, &self.tracker.cluster);
             }
             ControlFlow::Continue(())
         });

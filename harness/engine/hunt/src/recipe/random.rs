@@ -26,11 +26,6 @@ impl Random {
         Random { seed, drawn: 0, genes }
     }
 
-    /// Changes a few of the `genes`.
-    pub(crate) fn mutate(&mut self, genes: u64) -> u64 {
-        (0..3).fold(genes, |genes, _| genes ^ ((1 + self.next().below(3)) << (2 * self.next().below(GENES))))
-    }
-
     pub(crate) fn next(&mut self) -> Decision {
         self.drawn += 1;
         self.seed.decide(&[self.drawn, self.genes >> (2 * (self.drawn % GENES)) & 3])
@@ -42,6 +37,11 @@ impl Random {
 
     pub(crate) fn chance(&mut self, probability: f64) -> bool {
         self.next().chance(probability)
+    }
+
+    /// Like `chance`, but a heuristic that is turned off leaves all later decisions unchanged.
+    pub(crate) fn uses(&mut self, share: f64) -> bool {
+        share > 0.0 && self.chance(share)
     }
 
     pub(crate) fn below(&mut self, bound: usize) -> usize {

@@ -8,7 +8,7 @@ use duress_machine_sim::{Latency, Transport};
 use duress_scenario::{Faults, Scenario, Target};
 
 use super::random::Random;
-use crate::{Case, ExtraFaults, swarm};
+use crate::{Case, ExtraFaults, Tuning, swarm};
 
 /// The shortest main phase that a scenario can have.
 pub(crate) const MIN_TIME: Duration = Duration::from_secs(1);
@@ -24,8 +24,8 @@ const SMALL_CLUSTER: u16 = 3;
 pub enum Root {
     /// The case that a random search draws for this seed.
     Swarm(u64),
-    /// A busy cluster without planned faults, for the explorer. The lower half of `genes` varies the target's options
-    /// one by one, and the upper half selects the workload.
+    /// A busy cluster without planned faults, for the explorer. The upper half of `genes` selects the workload.
+    /// The lower half, which only the cases of earlier releases have, varies the target's options one by one.
     Blank {
         /// The seed of the case.
         seed: u64,
@@ -40,20 +40,20 @@ impl Root {
         seed
     }
 
-    pub(crate) fn case(self, scenario: &Scenario, extras: &ExtraFaults) -> Case {
+    pub(crate) fn case(self, scenario: &Scenario, extras: &ExtraFaults, tuning: &Tuning) -> Case {
         match self {
             Root::Swarm(seed) => swarm::draw(scenario, extras, Seed(seed)),
-            Root::Blank { seed, genes } => blank(scenario, extras, Seed(seed), genes),
+            Root::Blank { seed, genes } => blank(scenario, extras, (Seed(seed), genes), tuning),
         }
     }
 }
 
-fn blank(scenario: &Scenario, extras: &ExtraFaults, seed: Seed, genes: u64) -> Case {
+fn blank(scenario: &Scenario, extras: &ExtraFaults, (seed, genes): (Seed, u64), tuning: &Tuning) -> Case {
     let random = &mut Random::new(seed.derive("guided"));
     let options = &mut Random::with_genes(seed.derive("options"), genes);
     let load = &mut Random::new(Seed(seed.derive("load").decide(&[genes >> 32]).bits()));
     let mut varied = Scenario { faults: Faults::None, ..scenario.clone() };
-    if random.chance(0.6) {
+    if random.chance(tuning.small_share) {
         varied.target = small_cluster(&varied.target).unwrap_or(varied.target);
     }
     // The extreme options are drawn with the case.
@@ -62,8 +62,11 @@ fn blank(scenario: &Scenario, extras: &ExtraFaults, seed: Seed, genes: u64) -> C
     varied.workload = varied.workload.draw(&varied.target, |range| option(range, load));
     let mut case = swarm::draw(&varied, &ExtraFaults::default(), seed);
     let timeout = case.scenario.target.facts().notice;
-    case.scenario.time =
-        random.scaled(timeout, 4.0, 12.0).max(MIN_TIME).max(swarm::min_time(scenario)).min(scenario.time);
+    case.scenario.time = random
+        .scaled(timeout, tuning.min_length, tuning.max_length)
+        .max(MIN_TIME)
+        .max(swarm::min_time(scenario))
+        .min(scenario.time);
     case.scenario.clients = scenario.clients;
 
     // Few keys and many clients make a wrong result visible.
@@ -74,18 +77,19 @@ fn blank(scenario: &Scenario, extras: &ExtraFaults, seed: Seed, genes: u64) -> C
         workload.set_clamped(name, count.min(load.pick(&[1, 1, 1, 2, 4])));
     }
     if !workload.has_own_pace() {
-        let rate = (load.next().log_uniform(6.0, 40.0) / timeout.as_secs_f64().max(0.01)).ceil();
+        let rate = (load.next().log_uniform(tuning.min_rate.max(0.1), tuning.max_rate.max(0.1))
+            / timeout.as_secs_f64().max(0.01))
+        .ceil();
         workload.set_rate(Some(workload.rate().map_or(rate, |requested| requested.min(rate))));
     }
-    if random.chance(0.4) {
+    if random.chance(tuning.datagram_share) {
         case.network.transport = Transport::Datagram;
     }
-    if random.chance(0.7) {
+    if random.chance(tuning.lossless_share) {
         case.network.loss = 0.0;
     }
-    // Fencing a real machine can take longer than detecting its failure.
     let slow_fences = Latency::between(Duration::ZERO, (timeout * 3).min(MAX_FENCE_DELAY));
-    case.fence_delay = random.chance(0.6).then_some(slow_fences);
+    case.fence_delay = random.chance(tuning.slow_fence_share).then_some(slow_fences);
     swarm::skew_wall_clocks(&mut case, scenario, extras);
     case
 }

@@ -26,6 +26,11 @@ pub(super) enum TriggerRow {
         pattern: String,
         nth: u32,
     },
+    Changes {
+        node: Option<String>,
+        value: String,
+        nth: u32,
+    },
     Program {
         node: Option<String>,
         event: ProgramEvent,
@@ -55,6 +60,9 @@ impl TriggerRow {
             Trigger::Operations(count) => TriggerRow::Operations(*count),
             Trigger::Logs { node, pattern, nth } => {
                 TriggerRow::Logs { node: name(node), pattern: pattern.as_str().into(), nth: *nth }
+            }
+            Trigger::Changes { node, value, nth } => {
+                TriggerRow::Changes { node: name(node), value: value.to_string(), nth: *nth }
             }
             Trigger::Program { node, event, nth } => {
                 TriggerRow::Program { node: name(node), event: event.clone(), nth: *nth }
@@ -91,6 +99,9 @@ impl TriggerRow {
                 let pattern =
                     LogPattern::new(pattern).map_err(|_| format!("invalid pattern `{}`", clip_name(pattern)))?;
                 Ok(Trigger::Logs { node: host(node)?, pattern, nth: *nth })
+            }
+            TriggerRow::Changes { node, value, nth } => {
+                Ok(Trigger::Changes { node: host(node)?, value: value.into(), nth: *nth })
             }
             TriggerRow::Program { node, event, nth } => {
                 Ok(Trigger::Program { node: host(node)?, event: event.clone(), nth: *nth })

@@ -78,7 +78,13 @@ impl Executor for Table {
             varied_parts: 12.0,
             can_omit_faults: false,
         });
-        Capabilities { is_exact: self.is_exact, has_snapshots: false, aims_faults: false, variation }
+        Capabilities {
+            is_exact: self.is_exact,
+            has_snapshots: false,
+            aims_faults: false,
+            variation,
+            tuning: duress_hunt::Tuning::MACHINES,
+        }
     }
 
     fn worker(&self) -> Box<dyn Worker + '_> {

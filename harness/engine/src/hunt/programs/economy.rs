@@ -7,24 +7,21 @@ use std::time::Duration;
 
 use duress_core::seed::Seed;
 use duress_fault::{Kind, Plan};
+use duress_hunt::Tuning;
 use duress_scenario::{Heal, Load, Scenario, Step, StepAction};
 
 use super::pin::whole_millis;
 
-/// The range of the operations per second.
-const RATES: (f64, f64) = (10.0, 50.0);
 /// An idle cluster costs about as much as this many operations per second.
 const IDLE_COST: f64 = 30.0;
 /// The rate that stands for a workload without a limit.
 const UNLIMITED_RATE: f64 = 2_000.0;
 const BURST_OPERATIONS: f64 = 150.0;
-/// The range of a run's length, in failovers.
-const LENGTHS: (f64, f64) = (7.0, 16.0);
 /// The shortest main phase that a scenario can have.
 const MIN_TIME: Duration = Duration::from_secs(1);
 
 /// The scenario with the load of a seed, and without the limits that describe only the load and faults as written.
-pub(super) fn lighten(scenario: &Scenario, seed: Seed) -> Scenario {
+pub(super) fn lighten(scenario: &Scenario, seed: Seed, tuning: &Tuning) -> Scenario {
     let (mut scenario, decide) = (scenario.clone(), |topic: &str| seed.derive(topic).decide(&[0]));
     // The nodes outside the quorum are killed or isolated, so the scenario must allow both.
     let may_heal_quorum = scenario.target.quorum().is_some()
@@ -32,8 +29,13 @@ pub(super) fn lighten(scenario: &Scenario, seed: Seed) -> Scenario {
     let limits = &mut scenario.limits;
     (limits.min_available, limits.max_latency, limits.max_messages) = (None, None, None);
     limits.min_ok = limits.min_ok.min(1);
-    if limits.heal.is_none() && may_heal_quorum && decide("heal").chance(0.4) {
+    if limits.heal.is_none() && may_heal_quorum && decide("heal").chance(tuning.quorum_share) {
         limits.heal = Some(Heal::Quorum);
+    }
+    // Steps, checkers and faults on a lock's holder may need a particular workload.
+    let is_separable = scenario.steps.is_empty() && scenario.checkers.is_none() && !scenario.workload.holds();
+    if is_separable && scenario.workload.is_combined() && decide("solo").chance(tuning.solo_share) {
+        scenario.workload = decide("workload").pick(&scenario.workload.parts()).cloned().unwrap_or(scenario.workload);
     }
     let workload = &mut scenario.workload;
     if workload.has_own_pace() || !scenario.steps.is_empty() {
@@ -43,9 +45,9 @@ pub(super) fn lighten(scenario: &Scenario, seed: Seed) -> Scenario {
     let objects = decide("objects").pick(&[1, 2, 4, 8]).copied().unwrap_or(1);
     workload.object_counts().into_iter().for_each(|(name, count)| workload.set_clamped(name, count.min(objects)));
     let full = workload.rate().unwrap_or(UNLIMITED_RATE);
-    let rate = decide("rate").log_uniform(RATES.0, RATES.1).round().min(full);
+    let rate = decide("rate").log_uniform(tuning.min_rate.max(1.0), tuning.max_rate.max(1.0)).round().min(full);
     workload.set_rate(Some(rate));
-    if full > 3.0 * rate && decide("burst").chance(0.25) {
+    if full > 3.0 * rate && decide("burst").chance(tuning.burst_share) {
         let start = whole_millis(decide("burst start").between(Duration::ZERO, 3 * MIN_TIME));
         let end = start + whole_millis(Duration::from_secs_f64(BURST_OPERATIONS / full).min(MIN_TIME));
         let step = |(at, load)| Step { at, action: StepAction::Load(load) };
@@ -60,8 +62,10 @@ pub(super) fn guess_failover(plan: &Plan, seed: Seed) -> Duration {
 }
 
 /// The length of a run. Steps and workloads with their own pace need the time that the user gave them.
-pub(super) fn length(scenario: &Scenario, failover: Duration, seed: Seed) -> Duration {
-    let length = whole_millis(failover.mul_f64(seed.derive("length").decide(&[0]).log_uniform(LENGTHS.0, LENGTHS.1)));
+pub(super) fn length(scenario: &Scenario, failover: Duration, seed: Seed, tuning: &Tuning) -> Duration {
+    let length = whole_millis(failover.mul_f64(
+        seed.derive("length").decide(&[0]).log_uniform(tuning.min_length.max(1.0), tuning.max_length.max(1.0)),
+    ));
     length.max(min_length(scenario)).min(scenario.time)
 }
 
@@ -88,9 +92,9 @@ pub(super) fn compress(mut plan: Plan, failover: Duration, seed: Seed) -> Plan {
 }
 
 /// The estimated cost of a run as written, in varied runs.
-pub(super) fn relative_cost(scenario: &Scenario, plan: &Plan) -> f64 {
+pub(super) fn relative_cost(scenario: &Scenario, plan: &Plan, tuning: &Tuning) -> f64 {
     let is_fixed = scenario.workload.has_own_pace() || !scenario.steps.is_empty();
     let rate = if is_fixed { 0.0 } else { scenario.workload.rate().unwrap_or(UNLIMITED_RATE) };
     let time = (plan.duration * 3).max(min_length(scenario)).min(scenario.time);
-    scenario.time.div_duration_f64(time) * (IDLE_COST + rate) / (IDLE_COST + rate.min(RATES.1 / 2.0))
+    scenario.time.div_duration_f64(time) * (IDLE_COST + rate) / (IDLE_COST + rate.min(tuning.max_rate / 2.0))
 }

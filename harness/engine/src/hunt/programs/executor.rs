@@ -9,11 +9,10 @@ use duress_checker_api::Class;
 use duress_core::seed::Seed;
 use duress_deploy_api::Backend;
 use duress_fault::Kind;
-use duress_hunt::aiming::Tuning;
 use duress_hunt::guided::{CaseFormat, Checkpoint, Recipe};
 use duress_hunt::{
     Capabilities, Control, Divergence, Example, Executor, FindingRecord, Origin, ProcessCounts, Purpose, RunResult,
-    Task, Totals, Undecided, Variation, Worker,
+    Task, Totals, Tuning, Undecided, Variation, Worker,
 };
 use duress_scenario::{Faults, Scenario};
 
@@ -25,15 +24,13 @@ use super::pin::schedule;
 use super::swarm::Swarm;
 use super::trials::Trials;
 use super::{determinism, economy, nearby, settings, splice};
-use crate::hunt::executor::{HuntExecutor, Investigation};
+use crate::hunt::executor::{HuntExecutor, Investigation, tuned};
 use crate::hunt::{HuntRequest, Notify};
 use crate::real::pool::lock;
 use crate::real::{self, Batch, Keep};
 use crate::{Engine, Failure, Interrupt, RunDir, SIM, scenario};
 
 const JOURNAL: &str = "runs.jsonl";
-/// The variable by which benchmarks change the [`Tuning`].
-const TUNING: &str = "DURESS_TUNING";
 
 pub(in crate::hunt) struct ProgramExecutor<'a> {
     pub(super) engine: &'a Engine,
@@ -64,8 +61,7 @@ impl<'a> ProgramExecutor<'a> {
         let backend = real::backend(engine, backend)?;
         let also = request.options.also.as_deref();
         let swarm = Swarm::new(scenario, also.unwrap_or_default(), &engine.definitions())?;
-        let tuning = Tuning::parse(&std::env::var(TUNING).unwrap_or_default());
-        let tuning = tuning.map_err(|problem| Failure::Usage(format!("{TUNING}: {problem}")))?;
+        let tuning = tuned(Tuning::PROGRAMS)?;
         let swarm = if backend.name() == SIM { swarm.simulated(also, tuning) } else { swarm };
         let jobs = real::max_jobs(backend, scenario, request.options.jobs)?;
         let (journal, has_diverged, experience) = Default::default();
@@ -143,7 +139,7 @@ impl<'a> ProgramExecutor<'a> {
         };
         let (failover, knowledge) = (lock(&self.experience).failover(seed), &self.opened().1.knowledge);
         let hindsight = (failover, &mut *lock(knowledge));
-        splice::branch(&self.swarm, (checkpoint, point), seed.0, hindsight, &self.engine.definitions())
+        splice::branch(self.swarm.sized(family), (checkpoint, point), seed.0, hindsight, &self.engine.definitions())
     }
 
     /// The limit on a run for which there is no other.
@@ -153,7 +149,7 @@ impl<'a> ProgramExecutor<'a> {
 
     fn run(&self, origin: Origin, control: &Control<'_>) -> Option<RunResult> {
         let (scenario, started, result) = (self.scenario(&origin), Cell::new(false), Cell::new(None));
-        if let Some(error) = self.swarm.rejected.get() {
+        if let Some(error) = self.swarm.sized(origin.seed()).rejected.get() {
             let warning = "warning: some varied runs are not valid scenarios, so they run without that variation";
             self.rejection_warning.call_once(|| self.engine.warn(&format!("{warning}: {error}")));
         }
@@ -234,9 +230,10 @@ impl Executor for ProgramExecutor<'_> {
     fn capabilities(&self) -> Capabilities {
         let is_exact = self.backend.name() == SIM && !self.has_diverged.load(Ordering::Relaxed);
         let (description, cost) = match &self.swarm.base.faults {
-            Faults::Planned(plan) if self.swarm.is_simulated => {
-                ("are shorter, with less load and denser faults", economy::relative_cost(&self.swarm.base, plan))
-            }
+            Faults::Planned(plan) if self.swarm.is_simulated => (
+                "are shorter, with less load and denser faults",
+                economy::relative_cost(&self.swarm.base, plan, &self.swarm.tuning),
+            ),
             Faults::Scripted(_) | Faults::None if self.swarm.extra.is_none() => ("vary the target's settings", 1.0),
             _ => ("vary the faults and their timing", 1.0),
         };
@@ -246,7 +243,13 @@ impl Executor for ProgramExecutor<'_> {
             || self.swarm.extra.is_some()
             || settings::declared(&self.swarm.base.target).next().is_some();
         let aims_faults = self.swarm.writer.is_some();
-        Capabilities { is_exact, has_snapshots: false, aims_faults, variation: varies.then_some(variation) }
+        Capabilities {
+            is_exact,
+            has_snapshots: false,
+            aims_faults,
+            variation: varies.then_some(variation),
+            tuning: self.swarm.tuning,
+        }
     }
 
     fn worker(&self) -> Box<dyn Worker + '_> {
@@ -273,7 +276,7 @@ impl HuntExecutor for ProgramExecutor<'_> {
     }
 
     fn case_format(&self) -> CaseFormat<'_> {
-        CaseFormat::new(&self.swarm.base, None).implying(self.swarm.kinds())
+        CaseFormat::new(self.swarm.largest(), None).implying(self.swarm.kinds())
     }
 
     fn empty_totals(&self) -> Totals {

@@ -4,12 +4,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use duress_core::history::{Event, EventKind, FaultEvent, Host, NodeReport, Outcome, Phase, Stage};
+use duress_core::history::{Event, EventKind, Fact, FaultEvent, Host, NodeReport, Outcome, Phase, Stage};
 use duress_core::seed::Seed;
 use duress_fault::{DiskCall, TriggerRole};
 use duress_hunt::aiming::{Course, EventClass, EventCoverage, Landmark, Span};
 use duress_hunt::guided::{Feature, Moment, ProgramFeature};
 use duress_scenario::Scenario;
+use duress_scheduler::ObservedValues;
 use serde::{Deserialize, Serialize};
 
 use super::landmarks::FaultTimes;
@@ -131,6 +132,7 @@ struct Reader<'a> {
     faults: BTreeMap<u64, &'a FaultEvent>,
     /// The shape of each node's latest log line.
     lines: BTreeMap<usize, String>,
+    values: BTreeMap<usize, ObservedValues>,
     /// The most recently elected node.
     leader: Option<&'a Host>,
     /// The first active fault on that node, and its start.
@@ -180,6 +182,7 @@ impl<'a> Reader<'a> {
                 let (ok, others) = &mut self.course.operations;
                 return *(if done.outcome == Outcome::Ok { ok } else { others }) += 1;
             }
+            EventKind::Fact(fact) => return self.fact(time.0, fact),
             EventKind::Observation(report) if report.role.is_some() => {
                 let Some(node) = self.node(&report.node) else { return };
                 let is_same =
@@ -224,6 +227,20 @@ impl<'a> Reader<'a> {
         self.add(ProgramFeature::ClusterState, &self.state(), Some(time.0), (node, None));
     }
 
+    /// A number that falls or leaps, as after a restart or a snapshot, is rarer than one that counts up.
+    fn fact(&mut self, time: u64, fact: &Fact) {
+        let Some(node) = self.node(&fact.node) else { return };
+        for (name, readings) in self.values.entry(node).or_default().update(fact) {
+            if self.began.is_some() && name != "role" {
+                let [old, new] = readings.map(|text| text.parse::<u32>().ok());
+                let step = old.zip(new).map(|(old, new)| new.checked_sub(old).and_then(|step| step.checked_ilog(4)));
+                let text = format!("{} {name} {step:?}", self.role(node));
+                self.classify(time, [EventClass::Value(name)]);
+                self.add(ProgramFeature::Value, &text, Some(time), (node, None));
+            }
+        }
+    }
+
     /// The nodes' roles, how far their terms lag, and the kinds of faults on them. Nodes are interchangeable.
     fn state(&self) -> String {
         let newest = self.roles.values().filter_map(|(report, _)| report.term).max().unwrap_or_default();
@@ -246,14 +263,14 @@ impl<'a> Reader<'a> {
         self.add(ProgramFeature::Code, &first.to_string(), Some(*at_ns), (node, None));
     }
 
-    fn entry(&mut self, TimelineEntry { at_ns, host, event }: &TimelineEntry) {
+    fn entry(&mut self, TimelineEntry { at_ns, host, event, site }: &TimelineEntry) {
         let subject = if let TimelineEvent::Message { to, .. } = event { to } else { host };
         let classes = match event {
             _ if self.node(subject).is_none() => Vec::new(),
             TimelineEvent::Log(line) => Vec::from_iter(EventClass::log(line)),
-            TimelineEvent::Write(file) => EventClass::disk(DiskCall::Write, file).into(),
-            TimelineEvent::Sync(file) => EventClass::disk(DiskCall::Sync, file).into(),
-            TimelineEvent::Rename(file) => EventClass::disk(DiskCall::Rename, file).into(),
+            TimelineEvent::Write(file) => EventClass::disk(DiskCall::Write, file, *site).into(),
+            TimelineEvent::Sync(file) => EventClass::disk(DiskCall::Sync, file, *site).into(),
+            TimelineEvent::Rename(file) => EventClass::disk(DiskCall::Rename, file, *site).into(),
             TimelineEvent::Message { ports, bytes, .. } => vec![EventClass::message(*ports, *bytes)],
         };
         self.classify(*at_ns, classes);

@@ -9,16 +9,13 @@ use std::time::Duration;
 use duress_core::plugin::PluginCatalog;
 use duress_core::seed::Seed;
 use duress_fault::{Plan, TimedFault};
-use duress_hunt::aiming::{Frame, Landmark, Span, needs_disk};
+use duress_hunt::aiming::{Frame, Knowledge, Landmark, Span, needs_disk};
 use duress_hunt::guided::{Checkpoint, Recipe};
 use duress_scenario::{Faults, Scenario};
 
 use super::economy;
 use super::pin::{schedule, whole_millis};
 use super::swarm::{Hindsight, Swarm, in_order, validated};
-
-/// The range of the time that a simulated branch runs after its branch point, in failovers.
-const CONTINUATION: (f64, f64) = (4.0, 9.0);
 
 /// The event at a branch point, and the times of the faults in that run.
 pub(super) type BranchPoint = (Landmark, BTreeMap<u64, Span>);
@@ -38,12 +35,15 @@ pub(super) fn branch(
     earlier.sort_by_key(|timed| timed.number);
     let aimed = swarm.writer.as_ref().zip(point).and_then(|(writer, (landmark, spans))| {
         let failover = failover.unwrap_or_else(|| economy::guess_failover(plan, Seed(parent.seed())));
-        let continuation = failover.mul_f64(Seed(seed).decide(&[0]).log_uniform(CONTINUATION.0, CONTINUATION.1));
+        let [min, max] = [swarm.tuning.min_continuation, swarm.tuning.max_continuation].map(|bound| bound.max(1.0));
+        let continuation = failover.mul_f64(Seed(seed).decide(&[0]).log_uniform(min, max));
         let time = whole_millis(landmark.at + continuation).max(economy::min_length(&swarm.base)).min(swarm.base.time);
         let frame = Frame { seed: Seed(seed), failover, time };
         Some((time, writer.branch(knowledge, frame, (&earlier, &spans), &landmark)?))
     });
-    let (time, faults) = aimed.or_else(|| spliced(swarm, plan, (checkpoint, earlier), &swarm.draw(seed, plugins)))?;
+    let (time, faults) = aimed.or_else(|| {
+        spliced(swarm, plan, (checkpoint, earlier), &swarm.vary(seed, (None, &mut Knowledge::default()), plugins))
+    })?;
     let branch = validated(&Scenario { faults: in_order(faults), time, ..swarm.base.clone() }, plugins).ok()?;
     Some(Recipe::new(parent.seed(), time, schedule(&branch)))
 }

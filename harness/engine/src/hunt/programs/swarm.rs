@@ -11,12 +11,12 @@ use std::time::Duration;
 use duress_core::plugin::PluginCatalog;
 use duress_core::seed::Seed;
 use duress_fault::{Kind, Plan, Schedule, TimedFault, Trigger};
-use duress_hunt::Origin;
-use duress_hunt::aiming::{Frame, Knowledge, ScriptWriter, Tuning};
+use duress_hunt::aiming::{Frame, Knowledge, ScriptWriter};
+use duress_hunt::{Origin, Tuning, subset};
 use duress_scenario::{Faults, Override, Scenario};
 
 use super::pin::whole_millis;
-use super::{economy, settings};
+use super::{economy, settings, sizes};
 use crate::Failure;
 
 /// The range of the factor by which a plan's interval and duration are multiplied.
@@ -39,6 +39,9 @@ pub(super) struct Swarm {
     pub(super) is_simulated: bool,
     /// Present if the runs are simulated, and the plan allows faults to be aimed.
     pub(super) writer: Option<ScriptWriter>,
+    pub(super) tuning: Tuning,
+    /// The swarms of the other numbers of nodes in `target.vary`.
+    resized: BTreeMap<u16, Swarm>,
     /// The error in the first variation that was not a valid scenario.
     pub(super) rejected: OnceLock<String>,
 }
@@ -95,22 +98,48 @@ impl Swarm {
                 }
             }
         }
-        Ok(Swarm {
-            has_requested_faults: base.faults != scenario.faults,
-            written: scenario.clone(),
-            base: validated(&base, plugins)?,
-            extra,
-            is_simulated: false,
-            writer: None,
-            rejected: OnceLock::new(),
-        })
+        let swarm = |varied: &Scenario, extra, resized| {
+            Ok::<_, Failure>(Swarm {
+                has_requested_faults: base.faults != scenario.faults,
+                written: scenario.clone(),
+                base: validated(varied, plugins)?,
+                extra,
+                is_simulated: false,
+                writer: None,
+                tuning: Tuning::PROGRAMS,
+                resized,
+                rejected: OnceLock::new(),
+            })
+        };
+        let mut resized = BTreeMap::new();
+        for nodes in sizes::others(&base.target) {
+            let other = sizes::resized(&base, nodes).map_err(Failure::Usage).and_then(|other| {
+                let extra = extra.as_ref().and_then(|plan| sizes::fitted(plan, &other.target));
+                swarm(&reparse(&other, &sizes::overrides(&other.target), plugins)?, extra, BTreeMap::new())
+            });
+            let refuse = |error| Failure::Usage(format!("target.vary.nodes: with `nodes: {nodes}`, {error}"));
+            resized.insert(nodes, other.map_err(refuse)?);
+        }
+        swarm(&base, extra, resized)
+    }
+
+    /// The swarm with the number of nodes that a seed draws.
+    pub(super) fn sized(&self, seed: u64) -> &Swarm {
+        settings::nodes(&self.base.target, seed).and_then(|nodes| self.resized.get(&nodes)).unwrap_or(self)
+    }
+
+    /// The scenario that has the hosts of all runs.
+    pub(super) fn largest(&self) -> &Scenario {
+        let is_larger = |other: &&Swarm| other.base.target.nodes() > self.base.target.nodes();
+        &self.resized.values().next_back().filter(is_larger).unwrap_or(self).base
     }
 
     /// The swarm of the simulator. `also` is the option as the user gave it.
     pub(super) fn simulated(self, also: Option<&[String]>, tuning: Tuning) -> Swarm {
         let may_aim = also.is_none_or(|names| names.iter().any(|name| name != "none")) && !self.has_requested_faults;
         let writer = ScriptWriter::new(&self.base, also.is_none(), tuning).filter(|_| may_aim);
-        Swarm { is_simulated: true, writer, ..self }
+        let resized = self.resized.into_iter().map(|(nodes, other)| (nodes, other.simulated(also, tuning))).collect();
+        Swarm { is_simulated: true, writer, tuning, resized, ..self }
     }
 
     /// The kinds of faults that a run can have.
@@ -126,7 +155,7 @@ impl Swarm {
         let derived = origin.recipe().and_then(|recipe| {
             let mut faults = recipe.schedule().to_vec();
             faults.sort_by_key(|timed| timed.number);
-            self.complete(origin.seed(), in_order(faults), recipe.time(), plugins)
+            self.sized(origin.seed()).complete(origin.seed(), in_order(faults), recipe.time(), plugins)
         });
         match origin {
             Origin::Written(seed) => Scenario { seed: Some(*seed), ..self.written.clone() },
@@ -141,6 +170,11 @@ impl Swarm {
 
     /// Like [`draw`](Self::draw), but after other runs.
     pub(super) fn draw_for(&self, seed: u64, hindsight: Hindsight<'_>, plugins: &PluginCatalog<'_>) -> Scenario {
+        self.sized(seed).vary(seed, hindsight, plugins)
+    }
+
+    /// The same, but with the nodes of this swarm.
+    pub(super) fn vary(&self, seed: u64, hindsight: Hindsight<'_>, plugins: &PluginCatalog<'_>) -> Scenario {
         let (choices, time) = (Seed(seed).derive("swarm"), self.base.time);
         let (faults, time) = match (&self.base.faults, &self.extra) {
             (Faults::Planned(plan), _) if self.is_simulated => self.dense(plan, seed, hindsight),
@@ -160,7 +194,9 @@ impl Swarm {
     fn with_load(&self, seed: u64) -> Scenario {
         let scenario = Scenario { seed: Some(seed), ..self.base.clone() };
         match scenario.faults {
-            Faults::Planned(_) if self.is_simulated => economy::lighten(&scenario, Seed(seed).derive("load")),
+            Faults::Planned(_) if self.is_simulated => {
+                economy::lighten(&scenario, Seed(seed).derive("load"), &self.tuning)
+            }
             _ => scenario,
         }
     }
@@ -170,7 +206,7 @@ impl Swarm {
         scenario.steps.retain(|step| step.at < time);
         // Healing only a quorum injects faults of its own.
         scenario.limits.heal.take_if(|_| scenario.faults == Faults::None && self.base.faults != Faults::None);
-        let settings = settings::draw(&scenario.target, Seed(seed).derive("settings"));
+        let settings = settings::draw(&scenario.target, seed);
         reparse(&scenario, &settings, plugins).inspect_err(|error| _ = self.rejected.set(error.to_string())).ok()
     }
 
@@ -180,7 +216,7 @@ impl Swarm {
         let failover = failover.unwrap_or_else(|| economy::guess_failover(plan, choices)).min(self.base.time / 6);
         let (plan, time) = (
             economy::compress(subset(plan, choices), failover, choices),
-            economy::length(&self.base, failover, choices),
+            economy::length(&self.base, failover, choices, &self.tuning),
         );
         match self.writer.as_ref().filter(|writer| !writer.defers_to(&plan, choices)) {
             Some(writer) => (in_order(writer.start(knowledge, Frame { seed: choices, failover, time })), time),
@@ -199,20 +235,6 @@ fn add_missing<T: PartialEq>(items: &mut Vec<T>, mut added: Vec<T>) {
     items.append(&mut added);
 }
 
-/// The plan with some of its choices.
-fn subset(plan: &Plan, seed: Seed) -> Plan {
-    let mut plan = plan.clone();
-    thin(&mut plan.kinds, seed.derive("kinds"));
-    thin(&mut plan.grudges, seed.derive("grudges"));
-    thin(&mut plan.crash, seed.derive("kills"));
-    thin(&mut plan.pause, seed.derive("pauses"));
-    thin(&mut plan.selectors, seed.derive("selectors"));
-    thin(&mut plan.admin_selectors, seed.derive("admin"));
-    plan.effects.retain(|kind, _| plan.kinds.contains(kind));
-    plan.effects.iter_mut().for_each(|(kind, effects)| thin(effects, seed.derive(kind.name())));
-    plan
-}
-
 /// The plan at another pace.
 fn pace(mut plan: Plan, seed: Seed, time: Duration) -> Plan {
     // Whole slots fill the run, so that it does not end with a long idle period.
@@ -221,15 +243,4 @@ fn pace(mut plan: Plan, seed: Seed, time: Duration) -> Plan {
     plan.duration = whole_millis(plan.duration.mul_f64(interval.div_duration_f64(plan.interval)));
     plan.interval = Duration::from_millis(interval.as_millis() as u64);
     plan
-}
-
-/// Keeps one random item, and each other with probability one half. Equal items stay or go together, which preserves
-/// weights.
-fn thin<T: Clone + PartialEq>(items: &mut Vec<T>, seed: Seed) {
-    let all = items.clone();
-    let certain = seed.decide(&[0]).pick(&all);
-    items.retain(|item| {
-        let first = all.iter().position(|other| other == item).unwrap_or_default();
-        certain == Some(item) || seed.decide(&[1, first as u64]).chance(0.5)
-    });
 }

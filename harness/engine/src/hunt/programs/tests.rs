@@ -9,7 +9,8 @@ use duress_checker_api::{Report, Results};
 use duress_core::history::{FaultEvent, Stage};
 use duress_core::plugin::PluginCatalog;
 use duress_fault::{Fault, Kind, Selector};
-use duress_hunt::aiming::{Knowledge, Landmark, Span, Tuning};
+use duress_hunt::Tuning;
+use duress_hunt::aiming::{Knowledge, Landmark, Span};
 use duress_hunt::guided::{CaseFormat, Checkpoint, Moment, Recipe};
 use duress_hunt::{Anomaly, Origin, Purpose};
 use duress_scenario::Scenario;
@@ -136,7 +137,7 @@ fn branches_keep_the_limits_of_the_plan_and_survive_a_corpus_file() {
 fn simulated(faults: &str) -> Swarm {
     let mut scenario = scenario(faults);
     scenario.workload.set_rate(Some(400.0));
-    Swarm::new(&scenario, &[], &plugins()).unwrap().simulated(None, Tuning::default())
+    Swarm::new(&scenario, &[], &plugins()).unwrap().simulated(None, Tuning::PROGRAMS)
 }
 
 #[test]

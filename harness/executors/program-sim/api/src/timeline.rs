@@ -14,6 +14,9 @@ pub struct TimelineEntry {
     pub host: String,
     /// The event.
     pub event: TimelineEvent,
+    /// The call site of a disk operation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub site: Option<u8>,
 }
 
 /// The observable actions of a program.

@@ -65,6 +65,8 @@ shared! {
         pub number: i64,
         /// The arguments.
         pub args: [u64; 6],
+        /// Identifies the place in the program from which the call was made. See [`Process::site`](crate::Process::site).
+        pub site: u8,
         /// The time of the first dispatch. Relative timeouts count from here.
         pub started: Nanos,
         /// The reason for dispatching a parked call again. `None` on the first dispatch.

@@ -68,6 +68,8 @@ shared! {
         pub pid: Pid,
         /// The host of that process.
         pub host: Host,
+        /// See [`Call::site`].
+        pub site: u8,
         /// The file.
         pub inode: Inode,
         /// The operation.
@@ -126,7 +128,7 @@ impl Storage {
     }
 
     pub(crate) fn record(&mut self, call: &Call, inode: Inode, kind: AccessKind) {
-        let access = Access { time: call.started, pid: call.pid, host: call.host, inode, kind };
+        let access = Access { time: call.started, pid: call.pid, host: call.host, site: call.site, inode, kind };
         self.journal.push(access).expect("the supervisor settles before the journal is full");
     }
 }

@@ -114,11 +114,25 @@ shared! {
         pub browses_kernel_files: bool,
         /// The number of further calls up to the one whose thread is stalled, or 0.
         pub calls_until_stall: u32,
+        /// The stack pointer with which the program began.
+        pub first_sp: u64,
         pub(crate) table: Id<Table>,
     }
 }
 
 impl Process {
+    /// The call site of a thread with this stack pointer: the depth of its stack in words, modulo 256.
+    ///
+    /// Different chains of callers rarely have the same depth (Mytkowicz et al., "Inferred call path profiling", OOPSLA
+    /// 2009), so this needs neither symbols nor unwinding. The stacks of threads and goroutines are aligned to at least
+    /// 256 words. The first stack is not, because it begins with the arguments and the environment.
+    pub fn site(&self, sp: u64) -> u8 {
+        /// Linux maps nothing else this close to the first stack.
+        const STACK_GAP: u64 = 128 << 20;
+        let depth = self.first_sp.checked_sub(sp).filter(|depth| *depth < STACK_GAP);
+        (depth.unwrap_or(sp.wrapping_neg()) / 8) as u8
+    }
+
     /// The state in which runnable threads wait, if the process may not run now.
     pub fn hold(&self, now: Nanos) -> Option<State> {
         if self.paused || self.group_stopped {
@@ -149,6 +163,7 @@ impl Kernel {
             calibration_budget,
             browses_kernel_files: parent.is_some_and(|parent| self.processes[parent].browses_kernel_files),
             calls_until_stall: 0,
+            first_sp: parent.map_or(0, |parent| self.processes[parent].first_sp),
             table,
         });
         self.allocated(id)

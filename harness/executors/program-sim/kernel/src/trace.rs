@@ -118,9 +118,9 @@ impl Kernel {
     pub fn begin_call(&mut self, id: ThreadId, number: i64, args: [u64; 6], ip: u64, sp: u64) {
         self.record_stop(id, Cause::Call(number), ip, sp);
         let (tid, process, started) = (self.threads[id].tid, self.process_of(id), self.now);
-        let (pid, host) = (process.pid, process.host);
+        let (pid, host, site) = (process.pid, process.host, process.site(sp));
         self.threads[id].call =
-            Just(Call { thread: id, tid, pid, host, number, args, started, woken: Nothing, progress: 0 });
+            Just(Call { thread: id, tid, pid, host, number, args, site, started, woken: Nothing, progress: 0 });
     }
 
     /// Ends a thread's call with a simulated result.

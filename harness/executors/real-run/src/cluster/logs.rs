@@ -12,9 +12,10 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
-use duress_core::history::EventKind;
+use duress_core::history::{EventKind, Fact};
 use duress_logs::Splitter;
 use duress_logs::buffering::{BlockDetector, BufferedOutput, MAX_LINE_DELAY};
+use duress_scheduler::ObservedValues;
 use nix::errno::Errno;
 
 use super::log_writes::Writes;
@@ -42,6 +43,8 @@ pub(super) struct NodeLog {
     observer: Option<LogObserver>,
     /// The number of role confirmations in this incarnation.
     confirmations: u64,
+    /// The latest values from the log and from polls.
+    values: ObservedValues,
 }
 
 impl NodeLog {
@@ -162,11 +165,23 @@ impl Cluster {
         read
     }
 
+    /// Records a fact that a node has reported, and fires the triggers that wait for a change of its values.
+    pub(super) fn record_fact(&self, node: usize, state: &mut Node, fact: Fact) {
+        let changes = state.log.values.update(&fact);
+        self.recorder.record(EventKind::Fact(fact));
+        for (name, _) in changes {
+            let listens = self.scheduler.lock().listens_to_changes(&name);
+            if listens {
+                self.scheduler.notify(|scheduler, now| scheduler.change(node, &name, now));
+            }
+        }
+    }
+
     fn observe_line(&self, node: usize, state: &mut Node, line: &str) {
         let Some(read) = state.log.observer.as_mut().and_then(|observer| observer.reader.as_mut()) else { return };
         for message in read(line) {
             match message {
-                NodeMessage::Fact(fact) => _ = self.recorder.record(EventKind::Fact(fact)),
+                NodeMessage::Fact(fact) => self.record_fact(node, state, fact),
                 NodeMessage::Report(report) if state.process.is_some() => self.handle_report(node, state, report),
                 // The node did lead in that term, although it is gone by now.
                 NodeMessage::Report(report) if report.leads => {

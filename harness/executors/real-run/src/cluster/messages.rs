@@ -200,7 +200,7 @@ async fn receive_messages(cluster: &Arc<Cluster>, node: usize, incarnation: u64,
                 if state.incarnation == incarnation || !state.log.is_observed() {
                     // The lines that a node logged before it became ready must precede that fact.
                     cluster.read_to_end(node, &mut state);
-                    cluster.recorder.record(EventKind::Fact(fact));
+                    cluster.record_fact(node, &mut state, fact);
                 }
             }
             Ok(Some(NodeMessage::Sent { messages, bytes })) => {

@@ -12,8 +12,8 @@ use crate::error::{Problem, did_you_mean, excerpt};
 use crate::fields::{Field, Fields};
 use crate::yaml::{list, map_of, time};
 
-const CONDITIONS: [&str; 10] =
-    ["becomes", "logs", "starts", "ends", "operations", "writes", "syncs", "renames", "receives", "enters"];
+const CONDITIONS: [&str; 11] =
+    ["becomes", "logs", "changes", "starts", "ends", "operations", "writes", "syncs", "renames", "receives", "enters"];
 const MAX_NAME_BYTES: usize = 256;
 /// The maximum duration or delay.
 pub(super) const MAX_DURATION: Duration = Duration::from_secs(24 * 3600);
@@ -24,8 +24,8 @@ type Unresolved<'a> = (Trigger, Vec<Field<'a>>);
 pub(super) fn read<'a>(field: &Field<'a>, context: &FaultContext<'_>) -> Result<Unresolved<'a>, Problem> {
     let mut fields = field.fields("a map such as {node: n2, becomes: leader} or {ends: cut}")?;
     let conditions: Vec<_> = CONDITIONS.into_iter().filter_map(|key| Some((key, fields.get(key)?))).collect();
-    let [node, nth, completed, since, timeout] =
-        ["node", "nth", "completed", "since", "timeout"].map(|key| fields.get(key));
+    let [node, nth, completed, site, since, timeout] =
+        ["node", "nth", "completed", "site", "since", "timeout"].map(|key| fields.get(key));
     fields.finish("a trigger")?;
     let [(key, condition)] = &conditions[..] else {
         let problem = field.problem(format!("{} must have exactly one condition", field.path));
@@ -37,6 +37,7 @@ pub(super) fn read<'a>(field: &Field<'a>, context: &FaultContext<'_>) -> Result<
         ("node", &node, is_of_node, "`becomes` or `logs`, or another event of a node"),
         ("nth", &nth, is_of_node, "`becomes` or `logs`, or another event of a node"),
         ("completed", &completed, call.is_some(), "`writes`, `syncs` or `renames`"),
+        ("site", &site, call.is_some(), "`writes`, `syncs` or `renames`"),
     ] {
         if let Some(given) = given.as_ref().filter(|_| !applies) {
             return Err(given.problem(format!("`{name}` requires {needs}")).suggest("remove the key"));
@@ -48,11 +49,16 @@ pub(super) fn read<'a>(field: &Field<'a>, context: &FaultContext<'_>) -> Result<
     let (event, names) = match (*key, call) {
         (_, Some(call)) => {
             let completed = completed.map_or(Ok(false), |field| field.flag())?;
-            of_program(ProgramEvent::Disk { call, files: file_glob(condition)?.into(), completed })
+            let site = site.map(|site| site.integer(0..=u8::MAX.into())).transpose()?.map(|site| site as u8);
+            of_program(ProgramEvent::Disk { call, files: file_glob(condition)?.into(), completed, site })
         }
         ("receives", _) => of_program(message(condition)?),
         ("enters", _) => of_program(ProgramEvent::Function(short_text(condition, "the name of a function")?.into())),
         ("logs", _) => (Trigger::Logs { node, pattern: crate::log_patterns::compile(condition)?, nth }, Vec::new()),
+        ("changes", _) => (
+            Trigger::Changes { node, value: short_text(condition, "the name of an observed value")?.into(), nth },
+            Vec::new(),
+        ),
         ("becomes", _) => (Trigger::Becomes { node, role: role(condition, context)?, nth }, Vec::new()),
         ("operations", _) => (Trigger::Operations(condition.integer(1..=50_000_000)?), Vec::new()),
         _ => other_faults(key, condition)?,
@@ -175,9 +181,11 @@ fn entries(trigger: &Trigger) -> Vec<(&'static str, Value)> {
     match trigger {
         Trigger::Becomes { node, role, nth } => of_node(node, ("becomes", role.name().into()), nth),
         Trigger::Logs { node, pattern, nth } => of_node(node, ("logs", pattern.as_str().into()), nth),
-        Trigger::Program { node, event: ProgramEvent::Disk { call, files, completed }, nth } => {
+        Trigger::Changes { node, value, nth } => of_node(node, ("changes", value.as_str().into()), nth),
+        Trigger::Program { node, event: ProgramEvent::Disk { call, files, completed, site }, nth } => {
             let mut entries = of_node(node, (call.verb(), files.as_str().into()), nth);
             entries.extend(completed.then(|| ("completed", true.into())));
+            entries.extend(site.map(|site| ("site", site.into())));
             entries
         }
         Trigger::Program { node, event: ProgramEvent::Message { port, bytes: (min, max) }, nth } => {

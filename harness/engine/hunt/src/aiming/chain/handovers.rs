@@ -6,19 +6,54 @@
 
 use std::time::Duration;
 
-use duress_fault::{Fault, Grudge, Host, Kind, LinkFault, Selector, Sides, TimedFault};
+use duress_fault::{Fault, Grudge, Host, Kind, LinkFault, Selector, Sides, TriggerRole};
 
-use super::{Chain, MAX_STEPS, MILLISECOND};
+use super::{Chain, MILLISECOND, Start};
+use crate::aiming::EventClass;
+use crate::aiming::script::Wait;
+
+/// The maximum number of handovers in a run.
+const MAX_STEPS: usize = 60;
 
 impl Chain<'_> {
-    /// Fills some runs with handovers, and returns their faults. The others return `None`.
-    pub(in crate::aiming) fn hand_over(&mut self) -> Option<Vec<TimedFault>> {
-        let (tuning, mut nodes) = (self.moves.tuning, self.moves.members.clone());
-        let applies = self.moves.is_free(Kind::Partition) && nodes.len() >= 3;
-        Some(()).filter(|()| applies && self.random.chance(tuning.handover_share))?;
-        let (size, mut at) = ((nodes.len() - 1) / 2, self.rest(true));
-        // A third of the runs isolate each leader soon after its election, and the others restart the shared nodes.
-        let [deposes, restarts] = self.random.pick(&[[self.moves.has_leader(), false], [false, true], [false, true]]);
+    /// Fills some runs with handovers, and returns whether the run is then complete.
+    pub(in crate::aiming) fn hand_over(&mut self) -> bool {
+        let tuning = &self.moves.tuning;
+        let applies = self.moves.is_free(Kind::Partition) && self.moves.members.len() >= 3;
+        if !(applies && self.random.chance(tuning.handover_share)) {
+            return false;
+        }
+        let at = self.rest(true);
+        match self.random.chance(tuning.depose_share) && self.moves.has_leader() {
+            true if tuning.heal_share > 0.0 => self.depose_at_elections(at),
+            deposes => self.rotate(at, deposes),
+        }
+        !self.random.uses(tuning.mixed_share)
+    }
+
+    /// Replaces the partition at each election with one that leaves the winner in a minority.
+    fn depose_at_elections(&mut self, at: Duration) {
+        let (moves, mut start) = (self.moves, Start::at(at));
+        let is_partition = |number: &u64| self.fault(*number).fault.kind() == Kind::Partition;
+        let mut ends: Vec<u64> = self.active.iter().map(|(number, _)| *number).filter(is_partition).collect();
+        for _ in 0..MAX_STEPS {
+            let grudge =
+                if self.random.chance(moves.tuning.focus_share) { moves.deposition() } else { Grudge::BareMajority };
+            let clients = if self.random.uses(moves.tuning.client_share) { Sides::Split } else { moves.plan.clients };
+            let fault = Fault::Links { grudge, clients, effect: LinkFault::Cut, port: moves.plan.port };
+            let lasts = self.scaled(2.0 * moves.tuning.min_lasting, moves.tuning.max_lasting);
+            let Some((number, estimate)) = self.push(start, fault, lasts) else { break };
+            self.links[number as usize - 1].ends = std::mem::replace(&mut ends, vec![number]);
+            let class = Some(EventClass::Role(TriggerRole::Primary));
+            let wait = Some(Wait { delay: Duration::ZERO, class, node: None, nth: 1, timeout: self.frame.time });
+            start = Start { wait, ..Start::after((number, estimate + self.frame.failover / 2), self.lag()) };
+        }
+    }
+
+    /// Isolates each leader for about a failover, or else one minority after another, with restarts of the shared nodes.
+    fn rotate(&mut self, mut at: Duration, deposes: bool) {
+        let (tuning, mut nodes) = (&self.moves.tuning, self.moves.members.clone());
+        let size = (nodes.len() - 1) / 2;
         nodes = self.random.shuffled(nodes.len()).into_iter().map(|index| nodes[index].clone()).collect();
         for step in 0..MAX_STEPS {
             // The nodes are in the order: the new minority, the shared nodes, the old minority.
@@ -32,11 +67,11 @@ impl Chain<'_> {
             let lasts = self.scaled(tuning.min_lasting * room, longest * room);
             // The partitions overlap, so that no message slips through between them.
             if at + self.frame.failover > self.frame.time
-                || self.push(None, (at, at), fault, lasts + MILLISECOND).is_none()
+                || self.push(Start::at(at), fault, lasts + MILLISECOND).is_none()
             {
                 break;
             }
-            if restarts && step > 0 {
+            if !deposes && step > 0 {
                 self.restart(&rest[..rest.len() - size], at);
             }
             at += lasts;
@@ -45,20 +80,18 @@ impl Chain<'_> {
             let order = self.random.shuffled(others);
             (0..others).for_each(|index| nodes.swap(index, order[index]));
         }
-        Some(std::mem::take(&mut self.faults))
     }
 
     /// Briefly stops nodes `at` this time. A power loss finds their last writes unsynced.
-    fn restart(&mut self, nodes: &[Host], at: Duration) -> Option<u64> {
+    fn restart(&mut self, nodes: &[Host], at: Duration) -> Option<()> {
         let kind = [Kind::PowerLoss, Kind::Crash].into_iter().find(|kind| self.moves.is_free(*kind))?;
         let (selector, max_brief) = (Selector::Names(nodes.to_vec()), self.moves.tuning.max_brief);
         let (fault, _) = self.moves.draw(kind, (&selector, 1.0), self.frame.failover, &mut self.random)?;
         if kind == Kind::PowerLoss && self.moves.is_free(Kind::SlowDisk) {
             let (slow, wait) = self.hold_syncs(selector);
-            let start = at.saturating_sub(wait);
-            self.push(None, (start, start), slow, wait + 2 * MILLISECOND);
+            self.push(Start::at(at.saturating_sub(wait).max(self.origin)), slow, wait + 2 * MILLISECOND);
         }
         let lasts = self.scaled(max_brief / 50.0, max_brief);
-        self.push(None, (at, at), fault, lasts)
+        self.push(Start::at(at), fault, lasts).map(drop)
     }
 }

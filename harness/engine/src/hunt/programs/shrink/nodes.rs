@@ -3,37 +3,28 @@
 use std::collections::BTreeMap;
 
 use duress_core::history::Host;
-use duress_core::plugin::Value;
 use duress_fault::{Fault, Selector};
-use duress_scenario::{Scenario, Target};
+use duress_scenario::Scenario;
 
 use super::candidate::Candidate;
-
-const QUORUM: &str = "quorum";
+use crate::hunt::programs::sizes;
 
 /// The next smaller cluster, if there is a meaningful one. The victims of `current` must be pinned.
 ///
 /// With faults or a quorum, the size keeps its parity, so that majorities and ties stay what they were.
 pub(super) fn smaller(current: &Candidate) -> Option<Candidate> {
     let (scenario, target) = (&current.scenario, &current.scenario.target);
-    let quorum = target.options().has(QUORUM).then(|| target.options().maybe_integer(QUORUM)).flatten();
+    let quorum = sizes::quorum(target);
     let step = if current.faults.is_empty() && quorum.is_none() { 1 } else { 2 };
     let min = if quorum.is_some() { 3 } else { 1 };
     let count = target.nodes().checked_sub(step).filter(|count| *count >= min)?;
-    let majority = |nodes: u16| u64::from(nodes / 2 + 1);
     let names = scenario.node_names();
     let (kept, dropped) = names.split_at(count.into());
     let is_uniform = target.facts().groups.len() == 1
         && target.administration().absent.is_empty()
-        && quorum.is_none_or(|quorum| quorum == majority(target.nodes()))
         && !current.faults.iter().any(|timed| matches!(timed.fault, Fault::Admin { .. }))
         && !mentions(scenario, &[dropped, &[target.nodes().to_string().into()]].concat());
-    let mut smaller = target.with_nodes(count).filter(|smaller| is_uniform && smaller.nodes() == count)?;
-    if quorum.is_some() {
-        let mut options = smaller.options().clone();
-        options.set(QUORUM, Value::Integer(majority(count))).ok()?;
-        smaller = Target::new(smaller.plugin, options).ok()?;
-    }
+    let smaller = sizes::with_nodes(target, count).filter(|smaller| is_uniform && smaller.nodes() == count)?;
 
     // A victim among the dropped nodes takes the place of a node that no fault hits.
     let is_victim = |node: &&Host| {
@@ -54,7 +45,8 @@ pub(super) fn smaller(current: &Candidate) -> Option<Candidate> {
 fn mentions(scenario: &Scenario, words: &[Host]) -> bool {
     let Ok(mut yaml) = duress_yaml::from_str::<serde_yaml::Value>(&scenario.to_yaml()) else { return true };
     let Some(target) = yaml.get_mut("target").and_then(serde_yaml::Value::as_mapping_mut) else { return true };
-    target.retain(|key, _| !matches!(key.as_str(), Some("nodes" | QUORUM | "here" | "promises" | "assumes")));
+    target
+        .retain(|key, _| !matches!(key.as_str(), Some("nodes" | "quorum" | "vary" | "here" | "promises" | "assumes")));
     let text = serde_yaml::to_string(target).unwrap_or_default();
     text.split(|c: char| !c.is_alphanumeric()).any(|word| words.iter().any(|wanted| wanted == word))
 }

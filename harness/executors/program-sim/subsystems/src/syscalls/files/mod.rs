@@ -249,7 +249,7 @@ impl Subsystem for Files {
     }
 
     fn accessed(&mut self, cx: &mut Context, accesses: &[Access]) {
-        for &Access { time, pid, host, inode, kind } in accesses {
+        for &Access { time, pid, host, inode, kind, .. } in accesses {
             if let AccessKind::Read(bytes) | AccessKind::Write(bytes) = kind {
                 let (now, is_write) =
                     (Format::Timespec.encode(cx.wall_clock_at(host, time)), matches!(kind, AccessKind::Write(_)));

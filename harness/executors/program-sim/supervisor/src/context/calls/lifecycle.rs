@@ -100,6 +100,8 @@ pub(crate) fn exec(cx: &mut Context, call: &Call) -> Result<Outcome, Errno> {
     }
     cx.attach_shim(pid)
         .map_err(|errno| cx.abort_thread(pid, &format!("cannot map the simulator's memory: {errno}")))?;
+    let (id, sp) = (cx.process_mut(pid)?.id, cx.registers(pid).rsp);
+    cx.kernel.process_mut(id).first_sp = sp;
     cx.end_vfork(pid);
     cx.events.push_back(Event::Exec(pid));
     Ok(Outcome::Return(0))

@@ -1,6 +1,6 @@
 //! The faults that a guided search may aim freely, without exceeding the scenario's fault model.
 
-use duress_fault::{Effect, Grudge, HostFault, Kind, Selector};
+use duress_fault::{Grudge, Kind, Selector};
 use duress_scenario::{Faults, Scenario};
 
 use crate::ExtraFaults;
@@ -10,8 +10,6 @@ use crate::ExtraFaults;
 pub struct Repertoire {
     /// The kinds, in a fixed order.
     pub kinds: Vec<Kind>,
-    /// The permitted forms of power loss.
-    pub(super) power_losses: Vec<HostFault>,
 }
 
 const AIMABLE: [Kind; 7] =
@@ -41,11 +39,11 @@ impl Repertoire {
             Kind::Pause => planned(*kind, Selector::One),
             _ => false,
         };
-        let power_losses = plan.map_or_else(|| Kind::PowerLoss.default_effects(), |plan| plan.effects(Kind::PowerLoss));
-        let on_hosts = |effect| if let Effect::Hosts(effect) = effect { Some(effect) } else { None };
-        Repertoire {
-            kinds: AIMABLE.into_iter().filter(qualifies).collect(),
-            power_losses: power_losses.into_iter().filter_map(on_hosts).collect(),
-        }
+        Repertoire { kinds: AIMABLE.into_iter().filter(qualifies).collect() }
+    }
+
+    /// Whether any of the kinds disturbs a cluster. The drift of clocks only accompanies other faults.
+    pub(crate) fn disrupts(&self) -> bool {
+        self.kinds.iter().any(|kind| *kind != Kind::ClockRate)
     }
 }

@@ -1,0 +1,107 @@
+//! The first faults of a chain: those that last for the whole run, one in the start-up, and those of a branch's parent.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use duress_fault::{Kind, Selector, TimedFault, Trigger};
+
+use super::{Chain, MILLISECOND, Start};
+use crate::aiming::knowledge::{Prospect, Situation};
+use crate::aiming::moves::is_background;
+use crate::aiming::script::{Link, Wait, opening};
+use crate::aiming::{EventClass, Landmark, Span};
+
+impl Chain<'_> {
+    /// Gives some runs a slow network, slow disks or drifting clocks from the origin on.
+    pub(in crate::aiming) fn add_background(&mut self) {
+        for kind in [Kind::Delay, Kind::SlowDisk] {
+            if self.moves.is_free(kind) && self.random.uses(self.moves.tuning.background_share) {
+                let fault = self.moves.background(kind, self.frame.failover, &mut self.random);
+                self.push(Start::at(self.origin), fault, self.frame.time);
+            }
+        }
+        if self.moves.max_drift > 0 && self.random.uses(self.moves.tuning.drift_share) {
+            let fault = self.moves.drift(&mut self.random);
+            self.push(Start::at(self.origin), fault, self.frame.time);
+        }
+    }
+
+    /// Gives some runs a fault at an event of the start-up. Should that event come late, the fault may overlap any other.
+    pub(in crate::aiming) fn disturb_startup(&mut self) -> Option<()> {
+        let mut used = self.moves.kinds.iter().zip(&self.weights).filter(|(_, weight)| **weight > 0.0);
+        let is_safe = !used.any(|(kind, _)| self.moves.is_exclusive(*kind));
+        let is_wanted = is_safe && self.random.chance(self.moves.tuning.startup_share);
+        let kind = self.kind(|chain, kind| is_wanted && chain.moves.is_free(kind) && kind != Kind::Pause)?;
+        let Prospect { class, events, .. } = self.event(kind, (Situation::Startup, Duration::MAX), 0.0)?;
+        let (nodes, focus) = (&self.moves.nodes, (&Selector::TriggerNode, 1.0));
+        let nth = 1 + self.random.below((events as usize / nodes.len()).max(1)) as u32;
+        let when = Some(class.trigger(self.random.next().pick(nodes).cloned(), nth)?);
+        let (fault, lasts) = self.moves.draw(kind, focus, self.frame.failover, &mut self.random)?;
+        self.push(Start { when, ..Start::default() }, fault, lasts).map(drop)
+    }
+
+    /// Takes over the faults of `parent` that had begun, or had begun to wait for their event, `at` this time.
+    pub(in crate::aiming) fn inherit(
+        &mut self,
+        parent: &[TimedFault],
+        spans: &BTreeMap<u64, Span>,
+        at: Duration,
+    ) -> Option<()> {
+        let mut numbers = BTreeMap::new();
+        let length = parent.iter().filter(|timed| timed.when.is_none()).map(TimedFault::end).max().unwrap_or_default();
+        for timed in parent {
+            let span = spans.get(&timed.number).filter(|span| span.start <= at);
+            if span.is_none()
+                && timed.when.as_ref().and_then(|when| opening(when, spans)).is_none_or(|opened| opened > at)
+            {
+                continue;
+            }
+            Some(()).filter(|()| !self.moves.is_exclusive(timed.fault.kind()))?;
+            let (mut when, start) = (timed.when.clone(), span.map_or(at + timed.at, |span| span.start));
+            if let Some(awaited) = when.as_mut().and_then(Trigger::awaited_mut) {
+                *awaited = awaited.iter().map(|number| numbers.get(number).copied()).collect::<Option<_>>()?;
+            }
+            let is_background = is_background(timed, length) && span.is_some_and(|span| span.end.is_none());
+            let lasts = if is_background { self.frame.time } else { timed.lasts };
+            let inherited = Start { when, wait: None, lag: timed.at, estimate: start.max(timed.at) };
+            let (number, _) = self.push(inherited, timed.fault.clone(), lasts)?;
+            numbers.insert(timed.number, number);
+            let is_certain = span.is_some() || timed.has_timeout();
+            match span.and_then(|span| span.end).is_some_and(|end| end <= at) {
+                _ if is_background || !is_certain => {}
+                true => _ = self.ended.insert(number),
+                false => self.active.push((number, start)),
+            }
+        }
+        Some(())
+    }
+
+    /// Takes over a fault that is active at the origin. Later faults treat it as if it had started there.
+    pub(in crate::aiming) fn adopt(&mut self, active: &TimedFault) {
+        let (number, lasts) = (self.links.len() as u64 + 1, active.end().saturating_sub(self.origin));
+        let timed = TimedFault::new(number, self.origin, lasts, active.fault.clone());
+        self.links.push(Link { timed, wait: None, ends: Vec::new() });
+        self.active.push((number, self.origin));
+    }
+
+    /// Adds a fault at an event of the parent's run.
+    pub(in crate::aiming) fn strike(&mut self, Landmark { at, node, class }: &Landmark) -> Option<()> {
+        // A stall holds the thread in that code only if it strikes the same node at once.
+        let stalls = matches!(class, Some(EventClass::Code(_)))
+            && (self.moves.kinds.contains(&Kind::Stall) && self.may_add(Kind::Stall))
+            && self.random.chance(self.moves.tuning.stall_share);
+        let is_free = |chain: &Self, kind| chain.moves.is_free(kind) && chain.may_add(kind);
+        let kind = if stalls { Kind::Stall } else { self.kind(is_free)? };
+        let node = self.moves.nodes.get(*node)?;
+        let focus = (&Selector::Names(vec![node.clone()]), if stalls { 1.0 } else { self.moves.tuning.focus_share });
+        let drawn = self.moves.draw(kind, focus, self.frame.failover, &mut self.random)?;
+        let (delay, lag) = (at.saturating_sub(MILLISECOND), if stalls { Duration::ZERO } else { self.lag() });
+        let wait =
+            Wait { delay, class: class.clone(), node: Some(node.clone()), nth: 1, timeout: self.frame.failover / 4 };
+        let start = match class {
+            Some(_) => Start { when: None, wait: Some(wait), lag, estimate: *at + lag },
+            None => Start::at(*at + lag),
+        };
+        self.add(start, drawn, true)
+    }
+}
