@@ -118,7 +118,10 @@ impl Swarm {
                 swarm(&reparse(&other, &sizes::overrides(&other.target), plugins)?, extra, BTreeMap::new())
             });
             let refuse = |error| Failure::Usage(format!("target.vary.nodes: with `nodes: {nodes}`, {error}"));
-            resized.insert(nodes, other.map_err(refuse)?);
+            // A repro keeps `vary`, and its script may name nodes that a smaller cluster lacks.
+            if other.is_ok() || !matches!(base.faults, Faults::Scripted(_)) {
+                resized.insert(nodes, other.map_err(refuse)?);
+            }
         }
         swarm(&base, extra, resized)
     }
