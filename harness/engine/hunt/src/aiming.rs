@@ -79,8 +79,8 @@ impl ScriptWriter {
 
     /// The writer for one `case` of a hunt of state machines. `None` if the hunt may not aim any fault freely.
     ///
-    /// Of the plan's other faults it aims those on links, and membership changes, which the scheduler keeps apart. The
-    /// rest needs the spacing of a planned schedule.
+    /// It also aims the plan's link faults and membership changes; the scheduler never overlaps two of the latter. The
+    /// plan's remaining faults need the spacing of a planned schedule.
     pub(crate) fn for_machines(
         (scenario, extras): (&Scenario, &ExtraFaults),
         case: &Scenario,

@@ -183,7 +183,8 @@ fn a_hunt_varies_the_number_of_nodes() {
     let hunt = workspace.json(&format!("{HUNT} --runs 6 --set log_patterns.add=[never]"), 0);
     assert_eq!(hunt["unknown"], 0, "{hunt:#}");
     write(varied, "[{at: 500ms, duration: 300ms, kill: n3}]");
-    workspace.json(&format!("{HUNT} --runs 4"), 0);
+    let text = workspace.text(&format!("{HUNT} --runs 4"), 0);
+    assert!(text.contains("warning") && text.contains("target.vary.nodes"), "{text}");
     write(varied, "[partition]");
     let error = workspace.text(&format!("{HUNT} --runs 1"), 255);
     assert!(error.contains("target.vary.nodes") && error.contains("none of the faults"), "{error}");

@@ -111,19 +111,21 @@ impl Swarm {
                 rejected: OnceLock::new(),
             })
         };
-        let mut resized = BTreeMap::new();
+        let (mut resized, rejected) = (BTreeMap::new(), OnceLock::new());
         for nodes in sizes::others(&base.target) {
             let other = sizes::resized(&base, nodes).map_err(Failure::Usage).and_then(|other| {
                 let extra = extra.as_ref().and_then(|plan| sizes::fitted(plan, &other.target));
                 swarm(&reparse(&other, &sizes::overrides(&other.target), plugins)?, extra, BTreeMap::new())
             });
             let refuse = |error| Failure::Usage(format!("target.vary.nodes: with `nodes: {nodes}`, {error}"));
-            // A repro keeps `vary`, and its script may name nodes that a smaller cluster lacks.
-            if other.is_ok() || !matches!(base.faults, Faults::Scripted(_)) {
-                resized.insert(nodes, other.map_err(refuse)?);
+            match other.map_err(refuse) {
+                Ok(other) => _ = resized.insert(nodes, other),
+                // A repro keeps `vary`, and its script may name nodes that a smaller cluster lacks.
+                Err(error) if matches!(base.faults, Faults::Scripted(_)) => _ = rejected.set(error.to_string()),
+                Err(error) => return Err(error),
             }
         }
-        swarm(&base, extra, resized)
+        Ok(Swarm { rejected, ..swarm(&base, extra, resized)? })
     }
 
     /// The swarm with the number of nodes that a seed draws.
