@@ -133,10 +133,24 @@ class Violation:
 
     # The property and the signature.
     name: str
+    summary: str
     # The kinds of faults in the run.
     faults: set[str]
     # The CPU seconds that the hunt had used by then.
     cpu: float
+
+
+@dataclass(frozen=True)
+class HuntResult:
+    # The contents of `hunt.json`.
+    report: dict[str, Any]
+    # Those in the hunt's journal.
+    violations: list[Violation]
+    cpu: float
+
+
+# Given more options, returns the command of a hunt and a new directory for its runs.
+HuntPlan = Callable[[list[str]], tuple[list[str], Path]]
 
 
 def finding_name(finding: dict[str, Any]) -> str:
@@ -145,8 +159,8 @@ def finding_name(finding: dict[str, Any]) -> str:
 
 def violations_in(outcome: dict[str, Any], cpu: float) -> list[Violation]:
     faults = {injection["event"]["kind"] for injection in outcome.get("injections", [])}
-    pairs = [(check["checker"], one) for check in outcome.get("failed", []) for one in check["signatures"] or [""]]
-    return [Violation(" ".join(pair).strip(), faults, cpu) for pair in pairs]
+    pairs = [(check, one) for check in outcome.get("failed", []) for one in check["signatures"] or [""]]
+    return [Violation(f"{check['checker']} {one}".strip(), check["summary"], faults, cpu) for check, one in pairs]
 
 
 def search_options(search: str, seed: int) -> tuple[list[str], dict[str, str]]:
@@ -161,8 +175,8 @@ def hunt(
     runs: Path,
     environment: dict[str, str] | None = None,
     is_enough: Callable[[list[Violation]], bool] = lambda _: False,
-) -> tuple[dict[str, Any], list[Violation]]:
-    """Returns a hunt's results, and the violations in its journal. Interrupts the hunt once those are enough."""
+) -> HuntResult:
+    """Interrupts the hunt once its violations are enough."""
     violations: list[Violation] = []
     offset, cpu, running, is_interrupted = 0, 0.0, True, False
     runs.mkdir(parents=True)
@@ -184,7 +198,7 @@ def hunt(
                 is_interrupted = True
                 process.send_signal(signal.SIGINT)
     for results in runs.glob("*/latest/hunt.json"):
-        return json.loads(results.read_text()), violations
+        return HuntResult(json.loads(results.read_text()), violations, cpu)
     sys.exit(f"the hunt exited with {process.returncode}; see {runs}/hunt.log")
 
 
@@ -198,22 +212,27 @@ def print_row(*cells: object) -> None:
     print("|", " | ".join(str(cell).replace("|", r"\|") for cell in cells), "|", flush=True)
 
 
-def prepare(name: str, version: str, arguments: argparse.Namespace, options: list[str]) -> tuple[list[str], Path]:
-    """Installs a version, and returns the command of its hunt and the directory for its runs."""
-    library, duress = LIBRARIES[name], arguments.duress
+def install(release: str, arguments: argparse.Namespace) -> HuntPlan:
+    """Installs a release such as `etcd=3.4.16`. That must not overlap with its hunts, whose server it replaces."""
+    (name, _, version), duress = release.partition("="), arguments.duress
+    library = LIBRARIES[name]
     if library.install:
         prefix = arguments.cache / f"{name}-{version}"
         (prefix / "bin").mkdir(parents=True, exist_ok=True)
         settings = library.install(version, prefix)
     else:
         settings = [f"target.command.1={duress}", f"target.environment.BUG={version}"]
-    runs = arguments.cache / "runs" / f"{name}-{version}-{time.strftime('%Y%m%dT%H%M%S')}-{next(HUNT_NUMBERS)}"
-    command = [duress, "hunt", str(HERE / library.scenario), "--runs-dir", str(runs)]
-    given = {option.partition("=")[0] for option in options}
-    command += [f"{option}={value}" for option, value in HUNT_OPTIONS.items() if option not in given]
-    command += [f"--set={setting}" for setting in settings] + options
-    print(*command, file=sys.stderr)
-    return command, runs
+
+    def plan(options: list[str]) -> tuple[list[str], Path]:
+        runs = arguments.cache / "runs" / f"{name}-{version}-{time.strftime('%Y%m%dT%H%M%S')}-{next(HUNT_NUMBERS)}"
+        command = [duress, "hunt", str(HERE / library.scenario), "--runs-dir", str(runs)]
+        given = {option.partition("=")[0] for option in options}
+        command += [f"{option}={value}" for option, value in HUNT_OPTIONS.items() if option not in given]
+        command += [f"--set={setting}" for setting in settings] + options
+        print(*command, file=sys.stderr)
+        return command, runs
+
+    return plan
 
 
 def first_finding(command: list[str], search: str, seed: int) -> tuple[str, int, float]:
@@ -231,7 +250,7 @@ def first_finding(command: list[str], search: str, seed: int) -> tuple[str, int,
 
 
 def compare(name: str, version: str, arguments: argparse.Namespace, options: list[str]) -> None:
-    command, _ = prepare(name, version, arguments, options)
+    command, _ = install(f"{name}={version}", arguments)(options)
     for search in arguments.compare:
         findings, runs, cpu = zip(*(first_finding(command, search, seed) for seed in arguments.seeds), strict=True)
         found = f"{sum(map(bool, findings))} of {len(findings)}"
@@ -240,10 +259,11 @@ def compare(name: str, version: str, arguments: argparse.Namespace, options: lis
 
 
 def benchmark(name: str, version: str, arguments: argparse.Namespace, options: list[str]) -> None:
-    (command, runs), duress = prepare(name, version, arguments, [*options, "--keep-going"]), arguments.duress
+    (command, runs), duress = install(f"{name}={version}", arguments)([*options, "--keep-going"]), arguments.duress
     if arguments.install_only:
         return
-    results, violations = hunt(command, runs)
+    result = hunt(command, runs)
+    results, violations = result.report, result.violations
     if not results["findings"]:
         print_row(f"{name} {version}", f"none ({results['verdict']})", "", f"0 of {results['runs']}", "", "", "")
     for finding in results["findings"]:

@@ -7,11 +7,13 @@
 """
 
 import argparse
+import itertools
 import re
 import statistics
 import sys
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
+from functools import partial
 
 import run
 import witnesses
@@ -28,13 +30,15 @@ class Bug:
     release: str
     # Matches the names of its violations.
     pattern: str
+    # Matches their summaries.
+    says: str
     # A kind of fault without which a violation belongs to another bug.
     needs: str | None
     is_aside: bool
 
     def cost(self, violations: list[run.Violation]) -> float | None:
         """The CPU seconds until the bug showed."""
-        named = (one for one in violations if re.search(self.pattern, one.name))
+        named = (one for one in violations if re.search(self.pattern, one.name) and re.search(self.says, one.summary))
         return next((one.cpu for one in named if self.needs is None or self.needs in one.faults), None)
 
 
@@ -44,7 +48,15 @@ def identify(name: str, witness: witnesses.Witness, arguments: argparse.Namespac
     if pattern == "frames":
         finding, _ = witnesses.observe(witness, witness["version"], arguments)
         pattern = re.escape(finding[finding.index(FRAMES) :]) if FRAMES in finding else sys.exit(f"{name}: no crash")
-    return Bug(name, witness["version"], pattern, witness.get("needs"), witness.get("aside", False))
+    return Bug(name, witness["version"], pattern, witness.get("says", ""), witness.get("needs"), witness.get("aside", False))
+
+
+def by_release(bugs: list[Bug]) -> dict[str, list[Bug]]:
+    return {bug.release: [one for one in bugs if one.release == bug.release] for bug in bugs}
+
+
+def have_shown(bugs: list[Bug], violations: list[run.Violation]) -> bool:
+    return all(bug.cost(violations) is not None for bug in bugs)
 
 
 def limit(release: str, arguments: argparse.Namespace) -> int:
@@ -64,22 +76,18 @@ def main() -> None:
     chosen = witnesses.chosen(parser, arguments.names).items()
     bugs = [identify(name, one, arguments) for name, one in chosen if arguments.aside or not one.get("aside")]
 
-    # Installing must not overlap with hunts, whose servers it replaces.
-    hunts = {}
-    for release in dict.fromkeys(bug.release for bug in bugs):
-        for search, seed in [(search, seed) for search in arguments.search for seed in arguments.seeds]:
-            (name, _, version), (options, environment) = release.partition("="), run.search_options(search, seed)
-            options += ["--keep-going", f"--time-limit={limit(release, arguments)}s"]
-            hunts[release, search, seed] = (*run.prepare(name, version, arguments, options), environment)
+    releases = by_release(bugs)
+    plans = {release: run.install(release, arguments) for release in releases}
 
-    def hunt(key: tuple[str, str, int]) -> list[run.Violation]:
-        own = [bug for bug in bugs if bug.release == key[0]]
-        return run.hunt(*hunts[key], lambda violations: all(bug.cost(violations) is not None for bug in own))[1]
+    def hunt(release: str, search: str, seed: int) -> list[run.Violation]:
+        options, environment = run.search_options(search, seed)
+        command, runs = plans[release]([*options, "--keep-going", f"--time-limit={limit(release, arguments)}s"])
+        return run.hunt(command, runs, environment, partial(have_shown, releases[release])).violations
 
     run.print_row("bug", "set aside", "search", "found", "CPU s by seed", "mean")
     run.print_row(*["---"] * 6)
     with ThreadPoolExecutor(arguments.jobs) as pool:
-        results = {key: pool.submit(hunt, key) for key in hunts}
+        results = {key: pool.submit(hunt, *key) for key in itertools.product(releases, arguments.search, arguments.seeds)}
         for bug, search in [(bug, search) for bug in bugs for search in arguments.search]:
             costs = [bug.cost(results[bug.release, search, seed].result()) for seed in arguments.seeds]
             is_found = 2 * sum(cost is not None for cost in costs) > len(costs)

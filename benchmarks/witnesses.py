@@ -28,9 +28,8 @@ def chosen(parser: argparse.ArgumentParser, prefixes: list[str]) -> dict[str, Wi
 
 def observe(witness: Witness, release: str, arguments: argparse.Namespace) -> tuple[str, int]:
     """Returns the expected finding or an empty string, and the number of runs that it took."""
-    name, _, version = release.partition("=")
     options = [f"--set={setting}" for setting in ["target.vary={}", *witness["set"]]]
-    command, _ = run.prepare(name, version, arguments, options)
+    command, _ = run.install(release, arguments)(options)
     for seed in range(1, witness.get("seeds", 3) + 1):
         once = [f"--seed={seed}", "--runs=1", "--keep-going", "--shrink=0s", "--confirm=0", "--no-report", "--json"]
         process = subprocess.run([*command, *once], capture_output=True, text=True, check=False)
