@@ -56,9 +56,10 @@ impl WindowExplainer<'_> {
         &self.history.values[symbol as usize]
     }
 
-    /// Entry `a` returned before entry `b` was invoked.
+    /// Entry `a` returned before entry `b` was invoked. An indeterminate one never returns, although its client gives up.
     fn precedes(&self, a: usize, b: usize) -> bool {
-        self.run.precedes(self.history.operations[a], self.history.operations[b])
+        self.operation(a).outcome != Outcome::Info
+            && self.run.precedes(self.history.operations[a], self.history.operations[b])
     }
 
     /// Entries of the window.
