@@ -244,6 +244,11 @@ pub trait ProgramAdapter: Send + Sync {
         Vec::new()
     }
 
+    /// The names of the values that the nodes' observers record.
+    fn observed_values(&self, _options: &Opts) -> Vec<String> {
+        Vec::new()
+    }
+
     /// The observer of the incarnation whose monitor has the configuration [`Program::attendant`], if it needs one.
     ///
     /// # Errors

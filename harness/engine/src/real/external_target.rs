@@ -44,7 +44,10 @@ impl ExternalTarget {
     pub(super) fn new(scenario: &Scenario, adapter: &'static dyn ProgramAdapter) -> ExternalTarget {
         let target = &scenario.target;
         let (options, facts) = (target.options().clone(), target.facts());
-        let is_log_trigger = |fault: &TimedFault| matches!(fault.when, Some(Trigger::Logs { .. }));
+        // A hunt adds triggers with a timeout to an earlier run, which must repeat until then.
+        let is_log_trigger = |fault: &TimedFault| {
+            matches!(fault.when.as_ref().map(Trigger::event), Some(Trigger::Logs { .. })) && !fault.has_timeout()
+        };
         let has_log_trigger = matches!(&scenario.faults, Faults::Scripted(faults) if faults.iter().any(is_log_trigger));
         ExternalTarget {
             has_added_patterns: !scenario.log_patterns.add.is_empty(),

@@ -2,7 +2,7 @@
 
 use duress_core::seed::Seed;
 use duress_deploy_api::{Backend, FaultFamily, HostSpec};
-use duress_fault::{AdminFault, Fault, Kind, Trigger};
+use duress_fault::{AdminFault, Fault, Kind, TimedFault, Trigger};
 use duress_scenario::{Faults, Scenario};
 
 use super::external_target::ExternalTarget;
@@ -84,6 +84,8 @@ pub fn check(engine: &Engine, backend: &dyn Backend, scenario: &Scenario) -> Res
                 checked.map_err(|why| Failure::Usage(format!("`run.command` of fault {}: {why}", timed.number)))?;
             }
         }
+        check_changes(schedule.faults(), &programs.observed_values(scenario.target.options()))
+            .map_err(Failure::Usage)?;
         programs
             .warnings(scenario.target.options())
             .iter()
@@ -108,6 +110,18 @@ fn check_reach(backend: &str, scenario: &Scenario, kinds: &[Kind]) -> Result<(),
     });
     trapped.filter(|_| backend != SIM).map_or(Ok(()), |(number, event)| {
         Err(format!("fault {number}: only the simulator sees when a node {event}; use `--backend sim`"))
+    })
+}
+
+/// Refuses a trigger that waits for a value which is not `observed`.
+fn check_changes(faults: &[TimedFault], observed: &[String]) -> Result<(), String> {
+    let unknown = faults.iter().find_map(|timed| match timed.when.as_ref()?.event() {
+        Trigger::Changes { value, .. } if !observed.iter().any(|name| name == value) => Some((timed.number, value)),
+        _ => None,
+    });
+    unknown.map_or(Ok(()), |(number, value)| {
+        let names = if observed.is_empty() { "none".into() } else { observed.join(", ") };
+        Err(format!("fault {number}: `changes` takes a value that an invariant uses ({names}), and not {value:?}"))
     })
 }
 

@@ -186,6 +186,10 @@ impl ProgramAdapter for Compose {
         [layout.project.report.warnings(), storage::warnings(&layout), Exec.warnings(options)].concat()
     }
 
+    fn observed_values(&self, options: &Opts) -> Vec<String> {
+        Exec.observed_values(options)
+    }
+
     fn contained(&self, config: Json, image: Option<String>) -> String {
         let Some(image) = image else { return "the node has no image: use `--backend docker`".into() };
         let Err(error) = from_json::<Launch>(config).and_then(|launch| launch.run(&image));

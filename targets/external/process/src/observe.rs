@@ -1,5 +1,6 @@
 //! Validates `target.observe` and `target.invariants`, and plans which values to collect from a node.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use duress_clients::placeholders::NodePlaceholders;
@@ -132,6 +133,13 @@ pub(crate) fn warnings(target: &Opts) -> Vec<String> {
     let is_unused = |entry| values(entry, "").is_ok_and(|values| needed(&rules, &values).is_empty());
     let unused = target.list("observe").iter().enumerate().filter(|(_, entry)| is_unused(entry));
     unused.map(|(number, _)| format!("target.observe.{number} has no effect: no invariant uses its values")).collect()
+}
+
+/// The names of the values that invariants use, in alphabetical order.
+pub(crate) fn names(target: &Opts) -> Vec<String> {
+    let rules = rules(target).unwrap_or_default();
+    let names: BTreeSet<&str> = rules.iter().flat_map(Rule::names).collect();
+    names.into_iter().map(Into::into).collect()
 }
 
 /// The values of a source that the rules which apply to it use.

@@ -220,6 +220,10 @@ impl ProgramAdapter for Exec {
         [duress_clients::warnings(options), observe::warnings(options), admin::warnings(options)].concat()
     }
 
+    fn observed_values(&self, options: &Opts) -> Vec<String> {
+        observe::names(options)
+    }
+
     fn may_end(&self, options: &Opts) -> bool {
         options.choice("ends") == "expected"
     }
