@@ -3,6 +3,8 @@
 //! There is one rule. Runs show which [classes of events](EventClass) follow the start-up, a calm period, and the start
 //! or the end of each kind of fault. A new run is a chain of faults, in which each waits for an event that is likely to
 //! follow an earlier one. Among those events, it takes the class that its kind of fault has tried least often.
+//! Some faults take the kind that has least often overlapped their predecessor, so that a hunt goes through all pairs.
+//! A class that is too rare to wait for gets a branch from a run that had it.
 //! Some runs instead pass the work from one bare majority to the next, which such a chain would hardly ever do.
 
 mod chain;

@@ -40,8 +40,10 @@ tuning! {
     max_links: 60.0, machines: 20.0;
     /// The number of faults that may be active at once.
     max_active: 3.0;
-    /// The share of the faults that follow an earlier one closely. The others come after a rest, in which clients work.
-    follow_share: 0.7;
+    /// The share of the faults that are joined by one of the kind that has least often come during such a fault.
+    pair_share: 0.45, machines: 0.0;
+    /// The share of the other faults that follow an earlier one closely. Otherwise there is a rest, in which clients work.
+    follow_share: 0.45, machines: 0.7;
     /// The weight of following the start of the last fault. Following the end of each active fault has 1.
     overlap_weight: 1.0, machines: 3.0;
     /// The share of the faults that end active ones as they start. No trigger of a program can do that.
@@ -50,12 +52,16 @@ tuning! {
     min_rest: 0.7, machines: 0.3;
     /// The longest rest.
     max_rest: 2.5;
-    /// While a smaller share of the operations succeeds, rests are more frequent and longer, by the square of the ratio.
+    /// While a smaller share of the operations succeeds, rests are longer, by the fourth power of the ratio.
+    /// Runs grow by the square root of that factor.
     success_share: 0.65, machines: 0.0;
     /// The largest factor by which that lengthens the rests.
-    max_room: 2.0;
+    max_room: 4.0;
     /// The weight of waiting for no event, so that a fault comes with the start or the end of another.
     fault_weight: 4.0, machines: 2.0;
+    /// The same after a rest, except for crashes and stalls. Such a fault chooses its victim by role, which tells the search
+    /// what will follow.
+    rest_weight: 6.0, machines: 0.0;
     /// The weight of waiting for a role change.
     role_weight: 3.0;
     /// The weight of waiting for a log line.
@@ -72,8 +78,9 @@ tuning! {
     affinity: 3.0;
     /// A fault waits for one of this many first events of its class.
     max_nth: 3.0;
-    /// The share of the branches at rare code that stall its thread, if the scenario has stalls.
-    stall_share: 0.5;
+    /// The share of the branches that begin with the fault that suits their event: a stall at rare code, and a power loss or
+    /// a kill at a disk operation. All do until a fault has struck at their class.
+    suited_share: 0.5;
     /// A fault waits for an event only if that has come in at least this share of the similar situations.
     min_likelihood: 0.4, machines: 0.2;
     /// The longest wait for an event.
@@ -162,6 +169,8 @@ tuning! {
     slow_fence_share: 0.6;
     /// The share of the runs that branch from an earlier one. With snapshots, it is their least share of the work.
     branch_share: 0.4, machines: 0.45;
+    /// The share of the branches of programs that begin at the least tried class of events. The others begin at a rare feature.
+    frontier_share: 0.6;
     /// The share of the other runs that use the knowledge of earlier ones. With snapshots, it is their least share of all
     /// work.
     informed_share: 0.8, machines: 0.2;

@@ -14,6 +14,7 @@ mod executor;
 mod experience;
 mod features;
 mod finding;
+mod frontier;
 mod journal;
 mod landmarks;
 mod liveness;

@@ -53,8 +53,8 @@ fn every_safe_configuration_is_clean_with_every_workload() {
     for scenario in SAFE {
         let more = if ["safe-quorum", "safe-read-one"].contains(&scenario) { "" } else { of_logs };
         for workload in of_all.split_whitespace().chain(more.split_whitespace()) {
-            // A busy machine needs more than the default time to check the run as written.
-            let options = ["--workload", workload, "--shrink", "0s", "--set", "limits.check_time=10m"];
+            // The run as written has most of the cost, and a busy machine needs more than the default time to check it.
+            let options = ["--workload", workload, "--shrink=0s", "--duration=10s", "--set=limits.check_time=10m"];
             let results = hunt(scenario, None, 1, 10, &options);
             assert_eq!(results["failed"], 0, "{scenario}, {workload}: {}", results["findings"]);
             assert!(results["clean"].as_u64() >= Some(9), "{scenario}, {workload}: {}", results["reasons"]);

@@ -127,6 +127,18 @@ fn a_hunt_kills_at_every_disk_operation() {
 
 #[requires("userns", "cc")]
 #[test]
+fn a_hunt_returns_to_disk_operations_that_few_runs_reach() {
+    let workspace = compiled();
+    set_faults(&workspace, "{kinds: [kill], interval: 500ms, duration: 300ms}");
+    let hunt =
+        workspace.json(&format!("{HUNT} --search guided --runs 80 --set target.environment.DEFECT=checkpoint"), 0);
+    let events = hunt["real"]["events"]["disk operations"].as_object().unwrap();
+    let rare: Vec<_> = events.iter().filter(|(event, _)| event.contains("checkpoint")).collect();
+    assert!(rare.len() == 4 && rare.iter().all(|(_, kinds)| kinds[0] == "kill"), "{events:#?}");
+}
+
+#[requires("userns", "cc")]
+#[test]
 fn two_callers_of_one_disk_operation_have_different_sites() {
     let (workspace, eager) = (compiled_with(&["-s"]), "--set target.environment.DEFECT=eager");
     set_faults(&workspace, "{kinds: [kill], interval: 500ms, duration: 300ms}");
@@ -159,6 +171,10 @@ fn a_fault_strikes_when_an_observed_value_changes() {
     let first_incarnation = log.lines().skip(1).take_while(|line| !line.starts_with("cpus"));
     let counts: Vec<_> = first_incarnation.filter(|line| line.starts_with("count")).collect();
     assert!(counts.ends_with(&["count 2", "count 3"]), "{log}");
+
+    write("[{when: {changes: cuont, since: 1s}, duration: 300ms, kill: trigger-node}]");
+    let error = workspace.text(&format!("{RUN} --backend sim"), 255);
+    assert!(error.contains("fault 1") && error.contains("(count)"), "{error}");
 
     write("{kinds: [kill], interval: 500ms, duration: 300ms}");
     let hunt = workspace.json(&format!("{HUNT} --search guided --runs 30"), 0);

@@ -2,7 +2,7 @@
 // DEFECT=in-place saves without a temporary file, DEFECT=restless makes a restarted node work for ever, and with
 // DEFECT=stale-lock a node never starts after a crash during its start. DEFECT=racy-recovery aborts if the ticker runs
 // during a recovery, which makes no system call. DEFECT=eager also saves during the start, and DEFECT=counts logs a
-// number that rises with every fifth save.
+// number that rises with every fifth save. DEFECT=checkpoint also syncs and renames another file, after 1.5 s without a crash.
 #define _GNU_SOURCE
 #include <fcntl.h>
 #include <netinet/in.h>
@@ -37,6 +37,10 @@ static void *saver(void *unused) {
         usleep(50000);
         save(count);
         puts("saved");
+        if (has_defect("checkpoint") && count == 30) {
+            fsync(creat("checkpoint.tmp", 0600));
+            rename("checkpoint.tmp", "checkpoint");
+        }
         if (has_defect("counts")) printf("count %d\n", count / 5);
     }
     return unused;

@@ -13,6 +13,7 @@ use std::time::Duration;
 use duress_fault::FaultTransition::{Ends, Starts};
 use duress_fault::{Fault, Kind, Selector, TimedFault, Trigger};
 
+use super::events::CATEGORIES;
 use super::knowledge::{Prospect, Situation};
 use super::moves::Moves;
 use super::script::{Link, Wait};
@@ -60,6 +61,8 @@ pub(super) struct Chain<'a> {
     knowledge: &'a mut Knowledge,
     frame: Frame,
     random: Random,
+    /// The kinds of `moves` that this run may have.
+    allowed: Vec<Kind>,
     /// The weight of each of the kinds of `moves` in this run.
     weights: Vec<f64>,
     /// Invariant: each fault's number is its position, starting at 1.
@@ -92,7 +95,8 @@ impl<'a> Chain<'a> {
         let used: Vec<usize> = (0..draws).filter_map(|_| random.weighted(&weights)).collect();
         weights.iter_mut().enumerate().filter(|(index, _)| !used.contains(index)).for_each(|(_, weight)| *weight = 0.0);
         let (links, origin, active, ended) = Default::default();
-        Chain { moves, knowledge, frame, random, weights, links, origin, active, ended }
+        let allowed = moves.kinds.iter().copied().filter(|kind| allows(*kind)).collect();
+        Chain { moves, knowledge, frame, random, allowed, weights, links, origin, active, ended }
     }
 
     fn fault(&self, number: u64) -> &TimedFault {
@@ -103,10 +107,8 @@ impl<'a> Chain<'a> {
         self.random.scaled(self.frame.failover, low, high)
     }
 
-    /// The factor by which rests are longer and more frequent, so that most operations succeed.
     fn room(&self) -> f64 {
-        let shortfall = self.knowledge.success().map(|share| self.moves.tuning.success_share / share.max(f64::EPSILON));
-        shortfall.unwrap_or(1.0).powi(2).clamp(1.0, self.moves.tuning.max_room.max(1.0))
+        self.knowledge.room(&self.moves.tuning)
     }
 
     /// A time without faults. The cluster has just served the probes, so the first one can be shorter.
@@ -152,14 +154,44 @@ impl<'a> Chain<'a> {
         let (min, max) = (self.moves.tuning.min_links.max(1.0), self.moves.tuning.max_links);
         let count = if min < max { self.random.next().log_uniform(min, max).round() } else { max };
         for _ in 0..count as usize {
-            let additions = self.links.iter().filter(|link| link.timed.fault.kind() == Kind::AddNode).count();
-            let kind = self.kind(|chain, kind| kind != Kind::AddNode || additions < chain.moves.plan.spare_nodes);
-            let Some((kind, anchor)) = kind.map(|kind| (kind, self.anchor(kind))) else { break };
+            let next = self.pair().or_else(|| self.kind(Self::is_left).map(|kind| (kind, self.anchor(kind))));
+            let Some((kind, anchor)) = next else { break };
             let is_late = anchor.at + self.frame.failover / 2 > self.frame.time;
             if is_late || self.link(kind, anchor).is_none() {
                 break;
             }
         }
+    }
+
+    /// Whether a run can have another fault of this kind.
+    fn is_left(&self, kind: Kind) -> bool {
+        let additions = self.links.iter().filter(|link| link.timed.fault.kind() == Kind::AddNode);
+        kind != Kind::AddNode || additions.count() < self.moves.plan.spare_nodes
+    }
+
+    /// Whether a fault of this kind may come without a rest since the latest ones.
+    fn may_follow(&self, kind: Kind) -> bool {
+        let recent = self.active.iter().map(|(number, _)| number).chain(&self.ended);
+        !recent.map(|number| self.fault(*number).fault.kind()).chain([kind]).any(|kind| self.moves.is_exclusive(kind))
+    }
+
+    /// The start of the last fault.
+    fn during_last(&self) -> Option<Anchor> {
+        let &(last, at) = self.active.last()?;
+        let TimedFault { fault, lasts, .. } = self.fault(last);
+        let since = Some(Trigger::Faults { numbers: [last].into(), transition: Starts });
+        Some(Anchor { since, delay: Duration::ZERO, at, situation: Situation::after(fault, Starts), lasts: *lasts })
+    }
+
+    /// Sometimes chooses the kind that has least often come during a fault like the last one, whether or not the run uses it.
+    fn pair(&mut self) -> Option<(Kind, Anchor)> {
+        let anchor = self.during_last().filter(|_| self.random.uses(self.moves.tuning.pair_share))?;
+        let fits = |kind: &Kind| self.is_left(*kind) && self.may_follow(*kind) && self.may_add(*kind);
+        let kinds: Vec<Kind> = self.allowed.iter().copied().filter(fits).collect();
+        let rank = |kind: &Kind| (*self.knowledge.pairs(anchor.situation, *kind), self.random.next().bits());
+        let kind = kinds.into_iter().min_by_key(rank)?;
+        *self.knowledge.pairs(anchor.situation, kind) += 1;
+        Some((kind, anchor))
     }
 
     /// Whether a fault of this kind may start while the active ones last.
@@ -178,18 +210,13 @@ impl<'a> Chain<'a> {
     fn anchor(&mut self, kind: Kind) -> Anchor {
         let end = |chain: &Self, (number, start): (u64, Duration)| start + chain.fault(number).lasts;
         let faults = |numbers: BTreeSet<u64>, transition| Some(Trigger::Faults { numbers, transition });
-        let recent = self.active.iter().map(|(number, _)| number).chain(&self.ended);
-        let mut kinds = recent.map(|number| self.fault(*number).fault.kind()).chain([kind]);
-        let may_follow = !kinds.any(|kind| self.moves.is_exclusive(kind));
         let mut latest = self.active.last().map_or(Duration::ZERO, |(_, start)| *start);
-        if let Some(&(last, at)) = self.active.last().filter(|_| may_follow)
-            && self.random.chance(self.moves.tuning.follow_share / self.room().sqrt())
+        if let Some(during_last) = self.during_last().filter(|_| self.may_follow(kind))
+            && self.random.chance(self.moves.tuning.follow_share)
         {
             let overlaps = self.moves.tuning.overlap_weight as usize;
             if self.may_add(kind) && self.random.below(self.active.len() + overlaps) < overlaps {
-                let TimedFault { fault, lasts, .. } = self.fault(last);
-                let (since, situation) = (faults([last].into(), Starts), Situation::after(fault, Starts));
-                return Anchor { since, delay: Duration::ZERO, at, situation, lasts: *lasts };
+                return during_last;
             }
             // Faults that should have ended by now make room, and so does the next one to end.
             while let Some(next) = self.active.iter().copied().min_by_key(|one| end(self, *one)) {
@@ -216,16 +243,18 @@ impl<'a> Chain<'a> {
         let (tuning, failover) = (&self.moves.tuning, self.frame.failover);
         let mut prospects = self.knowledge.prospects(situation, tuning.min_likelihood, failover);
         prospects.retain(|prospect| prospect.wait <= failover.mul_f64(tuning.max_wait).min(lasts));
-        let disk_weight = tuning.disk_weight * if self.moves.needs_disk(kind) { tuning.affinity } else { 1.0 };
-        let code_weight = tuning.code_weight * if kind == Kind::Stall { tuning.affinity } else { 1.0 };
-        // Changes of roles and values count only in the main phase.
-        let [role_weight, value_weight] =
-            if situation == Situation::Startup { [0.0; 2] } else { [tuning.role_weight, tuning.value_weight] };
-        let weights = [role_weight, tuning.log_weight, disk_weight, tuning.message_weight, code_weight, value_weight];
-        let weights = weights.into_iter().enumerate();
-        let offered = |category| prospects.iter().any(|prospect| prospect.class.category() == category);
-        let weights = weights.map(|(category, weight)| if offered(category) { weight } else { 0.0 });
-        let category = self.random.weighted(&weights.chain([none_weight]).collect::<Vec<_>>())?;
+        let mut weights = [0.0; CATEGORIES.len()];
+        for class in prospects.iter().map(|prospect| &prospect.class) {
+            let factor = match class {
+                EventClass::Disk(..) if self.moves.needs_disk(kind) => tuning.affinity,
+                EventClass::Code(_) if kind == Kind::Stall => tuning.affinity,
+                // Changes of roles and values count only in the main phase.
+                EventClass::Role(_) | EventClass::Value(_) if situation == Situation::Startup => 0.0,
+                _ => 1.0,
+            };
+            weights[class.category()] = class.weight(tuning) * factor;
+        }
+        let category = self.random.weighted(&[&weights[..], &[none_weight]].concat())?;
         let candidates = prospects.into_iter().filter(|prospect| prospect.class.category() == category);
         let rank = |one: Prospect| ((*self.knowledge.attempts(kind, &one.class), self.random.next().bits()), one);
         let (_, chosen) = candidates.map(rank).min_by_key(|(rank, _)| *rank)?;
@@ -243,9 +272,13 @@ impl<'a> Chain<'a> {
     /// Adds a fault that waits for an event from an anchor on.
     fn link(&mut self, kind: Kind, Anchor { since, delay, at, situation, lasts }: Anchor) -> Option<()> {
         let (tuning, failover) = (&self.moves.tuning, self.frame.failover);
-        // After a rest, an event is as good a moment as any.
-        let prospect =
-            self.event(kind, (situation, lasts), if situation == Situation::Calm { 0.0 } else { tuning.fault_weight });
+        let none_weight = match (situation, kind) {
+            // Their effect depends on the very moment.
+            (Situation::Calm, Kind::Crash | Kind::PowerLoss | Kind::Stall) => 0.0,
+            (Situation::Calm, _) => tuning.rest_weight,
+            _ => tuning.fault_weight,
+        };
+        let prospect = self.event(kind, (situation, lasts), none_weight);
         let nth = match &prospect {
             Some(one) if !self.random.chance(0.5) => {
                 1 + self.random.below(one.events.min(tuning.max_nth as u32).max(1) as usize) as u32

@@ -30,6 +30,12 @@ impl EventCoverage {
         kinds.extend(kind.map(|kind| kind.standard_name().into()));
     }
 
+    /// Whether a fault has struck at an event of this class.
+    pub(super) fn has_fault(&self, class: &EventClass) -> bool {
+        let kinds = self.0.get(CATEGORIES[class.category()]).and_then(|events| events.get(&class.to_string()));
+        kinds.is_some_and(|kinds| !kinds.is_empty())
+    }
+
     pub(crate) fn add(&mut self, other: EventCoverage) {
         for (category, events) in other.0 {
             let own = self.0.entry(category).or_default();

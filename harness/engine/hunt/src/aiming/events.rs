@@ -5,6 +5,8 @@ use std::fmt;
 use duress_fault::{DiskCall, Host, LogPattern, ProgramEvent, Trigger, TriggerRole};
 use smol_str::SmolStr;
 
+use crate::Tuning;
+
 /// The number of words that identify the kind of a log line.
 const SHAPE_WORDS: usize = 12;
 /// All messages of at least 2 to the half of this power are one class.
@@ -95,6 +97,18 @@ impl EventClass {
                 let largest = if *magnitude < MAX_MAGNITUDE { smallest(magnitude + 1) - 1 } else { u32::MAX };
                 Some(ProgramEvent::Message { port: Some(*port), bytes: (smallest(*magnitude), largest) })
             }
+        }
+    }
+
+    /// The weight of its whole category, among the events that a fault can wait for.
+    pub(super) fn weight(&self, tuning: &Tuning) -> f64 {
+        match self {
+            EventClass::Role(_) => tuning.role_weight,
+            EventClass::Log(_) => tuning.log_weight,
+            EventClass::Disk(..) => tuning.disk_weight,
+            EventClass::Message(..) | EventClass::Step(_) => tuning.message_weight,
+            EventClass::Code(_) => tuning.code_weight,
+            EventClass::Value(_) => tuning.value_weight,
         }
     }
 

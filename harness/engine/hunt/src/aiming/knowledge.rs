@@ -4,12 +4,15 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
+use duress_core::seed::Seed;
 use duress_fault::{Fault, FaultTransition, Kind, TimedFault, Trigger, TriggerRole};
 use serde::{Deserialize, Serialize};
 
 use super::events::CATEGORIES;
 use super::moves::{Victim, is_background};
 use super::{EventClass, EventCoverage};
+use crate::Tuning;
+use crate::recipe::random::Random;
 
 /// The maximum number of classes in each category. Further ones are not tracked.
 const MAX_CLASSES: usize = 300;
@@ -17,6 +20,8 @@ const MAX_CLASSES: usize = 300;
 const HORIZON: u32 = 3;
 /// The number of runs whose operations decide the length of the rests.
 const RECENT_RUNS: usize = 20;
+/// A class that faults have missed is tried this many more times than the others.
+const RETRIES: u32 = 2;
 /// A fault that lasts no longer than this was abandoned.
 const INSTANT: Duration = Duration::from_micros(100);
 
@@ -94,7 +99,8 @@ pub(super) struct Prospect {
 pub struct Knowledge {
     classes: Arc<[BTreeSet<EventClass>; CATEGORIES.len()]>,
     followers: Arc<BTreeMap<Situation, Followers>>,
-    attempts: BTreeMap<(Kind, EventClass), u32>,
+    attempts: BTreeMap<EventClass, BTreeMap<Kind, u32>>,
+    pairs: BTreeMap<(Situation, Kind), u32>,
     coverage: Arc<EventCoverage>,
     /// The number of runs that it has learned from.
     pub(crate) runs: usize,
@@ -141,9 +147,11 @@ impl Knowledge {
         self.classes.iter().flatten().find(|class| class.is_awaited_by(trigger))
     }
 
-    /// The mean share of the operations that succeeded in the latest runs with faults.
-    pub(super) fn success(&self) -> Option<f64> {
-        (!self.successes.is_empty()).then(|| self.successes.iter().sum::<f64>() / self.successes.len() as f64)
+    /// The factor by which rests are longer, so that most operations succeed.
+    pub fn room(&self, tuning: &Tuning) -> f64 {
+        let wanted = tuning.success_share * self.successes.len() as f64;
+        let shortfall = wanted / self.successes.iter().sum::<f64>().max(f64::EPSILON);
+        shortfall.powi(4).clamp(1.0, tuning.max_room.max(1.0))
     }
 
     /// The coverage of all runs so far.
@@ -199,7 +207,40 @@ impl Knowledge {
 
     /// The number of faults of a kind that were aimed at a class.
     pub(super) fn attempts(&mut self, kind: Kind, class: &EventClass) -> &mut u32 {
-        self.attempts.entry((kind, class.clone())).or_default()
+        self.attempts.entry(class.clone()).or_default().entry(kind).or_default()
+    }
+
+    /// The number of faults of a kind that were chosen to come in a situation.
+    pub(super) fn pairs(&mut self, situation: Situation, kind: Kind) -> &mut u32 {
+        self.pairs.entry((situation, kind)).or_default()
+    }
+
+    /// The number of faults of any kind that were aimed at a class, and more if one has struck there.
+    fn effort(&self, class: &EventClass) -> u32 {
+        let attempts = self.attempts.get(class).map_or(0, |kinds| kinds.values().sum());
+        attempts + if self.coverage.has_fault(class) { RETRIES } else { 0 }
+    }
+
+    /// Whether a class is one of those that are tracked.
+    pub fn has(&self, class: &EventClass) -> bool {
+        self.classes[class.category()].contains(class)
+    }
+
+    /// The least tried of `classes` in a random category. A category weighs less the more often that class was tried.
+    pub fn least_tried<'a>(
+        &self,
+        classes: impl Iterator<Item = &'a EventClass>,
+        tuning: &Tuning,
+        seed: Seed,
+    ) -> Option<&'a EventClass> {
+        let (mut random, mut best) = (Random::new(seed), [None; CATEGORIES.len()]);
+        for class in classes {
+            let (own, best) = ((self.effort(class), random.next().bits(), class), &mut best[class.category()]);
+            *best = Some(best.map_or(own, |other| own.min(other)));
+        }
+        let weight =
+            |(attempts, _, class): (u32, _, &EventClass)| class.weight(tuning) / f64::from(attempts + 1).powi(2);
+        best[random.weighted(&best.map(|one| one.map_or(0.0, weight)))?].map(|(.., class)| class)
     }
 }
 

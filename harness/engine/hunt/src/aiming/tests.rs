@@ -97,6 +97,25 @@ fn every_pair_of_a_kind_and_a_class_is_tried_equally_often() {
 }
 
 #[test]
+fn every_kind_soon_comes_during_a_partition_of_the_leader() {
+    let (_, writer) =
+        writer("{kinds: [partition, kill, power-loss, pause, loss, reset, duplicate, full-disk], overlap: 2}");
+    let (mut knowledge, mut seconds) = (knowing(&["a.wal"]), BTreeSet::new());
+    for seed in 0..100 {
+        let faults = writer.start(&mut knowledge, frame(seed));
+        for timed in &faults {
+            let Some((numbers, FaultTransition::Starts)) = timed.when.as_ref().and_then(Trigger::awaited) else {
+                continue;
+            };
+            let first = &faults[*numbers.first().unwrap() as usize - 1].fault;
+            let is_of_leader = first.kind() == Kind::Partition && moves::Victim::of(first) == moves::Victim::Leader;
+            seconds.extend(is_of_leader.then(|| timed.fault.kind()));
+        }
+    }
+    assert_eq!(seconds, writer.kinds().iter().copied().collect());
+}
+
+#[test]
 fn faults_that_the_plan_keeps_apart_never_overlap() {
     let (_, writer) = writer("{kinds: [partition, power-loss, kill, pause, sync-lies, loss], kill: [one]}");
     let (mut knowledge, mut seen) = (knowing(&["a.wal"]), BTreeSet::new());

@@ -8,6 +8,7 @@ use std::time::Duration;
 use duress_core::seed::Seed;
 use duress_fault::{Kind, Plan};
 use duress_hunt::Tuning;
+use duress_hunt::aiming::Knowledge;
 use duress_scenario::{Heal, Load, Scenario, Step, StepAction};
 
 use super::pin::whole_millis;
@@ -32,9 +33,7 @@ pub(super) fn lighten(scenario: &Scenario, seed: Seed, tuning: &Tuning) -> Scena
     if limits.heal.is_none() && may_heal_quorum && decide("heal").chance(tuning.quorum_share) {
         limits.heal = Some(Heal::Quorum);
     }
-    // Steps, checkers and faults on a lock's holder may need a particular workload.
-    let is_separable = scenario.steps.is_empty() && scenario.checkers.is_none() && !scenario.workload.holds();
-    if is_separable && scenario.workload.is_combined() && decide("solo").chance(tuning.solo_share) {
+    if is_separable(&scenario) && decide("solo").chance(tuning.solo_share) {
         scenario.workload = decide("workload").pick(&scenario.workload.parts()).cloned().unwrap_or(scenario.workload);
     }
     let workload = &mut scenario.workload;
@@ -56,14 +55,25 @@ pub(super) fn lighten(scenario: &Scenario, seed: Seed, tuning: &Tuning) -> Scena
     scenario
 }
 
+/// Whether there are several workloads, and each can run alone. Steps, checkers and faults on a lock's holder may need a
+/// particular one.
+pub(super) fn is_separable(Scenario { workload, steps, checkers, .. }: &Scenario) -> bool {
+    workload.is_combined() && steps.is_empty() && checkers.is_none() && !workload.holds()
+}
+
 /// A guess at the target's failover time. The plan's faults are presumably long enough to cause one.
 pub(super) fn guess_failover(plan: &Plan, seed: Seed) -> Duration {
     plan.duration.mul_f64(seed.derive("failover").decide(&[0]).log_uniform(0.12, 0.7))
 }
 
+/// The unit of a run's length. Longer rests would otherwise leave no time for faults.
+pub(super) fn stretched(failover: Duration, knowledge: &Knowledge, tuning: &Tuning) -> Duration {
+    failover.mul_f64(knowledge.room(tuning).sqrt())
+}
+
 /// The length of a run. Steps and workloads with their own pace need the time that the user gave them.
-pub(super) fn length(scenario: &Scenario, failover: Duration, seed: Seed, tuning: &Tuning) -> Duration {
-    let length = whole_millis(failover.mul_f64(
+pub(super) fn length(scenario: &Scenario, unit: Duration, seed: Seed, tuning: &Tuning) -> Duration {
+    let length = whole_millis(unit.mul_f64(
         seed.derive("length").decide(&[0]).log_uniform(tuning.min_length.max(1.0), tuning.max_length.max(1.0)),
     ));
     length.max(min_length(scenario)).min(scenario.time)

@@ -18,9 +18,11 @@ use duress_scenario::{Faults, Scenario};
 
 use super::cluster::ClusterRunner;
 use super::experience::{Experience, default_run_limit};
+use super::frontier::Frontier;
 use super::journal::{Journal, TrialKey};
 use super::outcome::RunOutcome;
 use super::pin::schedule;
+use super::splice::BranchPoint;
 use super::swarm::Swarm;
 use super::trials::Trials;
 use super::{determinism, economy, nearby, settings, splice};
@@ -45,6 +47,7 @@ pub(in crate::hunt) struct ProgramExecutor<'a> {
     /// Set if two simulations of one seed have differed.
     has_diverged: AtomicBool,
     experience: Mutex<Experience>,
+    frontier: Mutex<Frontier>,
     rejection_warning: Once,
     /// The run that was abandoned while determinism was checked. It would only be abandoned again.
     abandoned: OnceLock<TrialKey>,
@@ -64,7 +67,7 @@ impl<'a> ProgramExecutor<'a> {
         let tuning = tuned(Tuning::PROGRAMS)?;
         let swarm = if backend.name() == SIM { swarm.simulated(also, tuning) } else { swarm };
         let jobs = real::max_jobs(backend, scenario, request.options.jobs)?;
-        let (journal, has_diverged, experience) = Default::default();
+        let (journal, has_diverged, experience, frontier) = Default::default();
         Ok(ProgramExecutor {
             engine,
             request,
@@ -76,6 +79,7 @@ impl<'a> ProgramExecutor<'a> {
             opened: None,
             has_diverged,
             experience,
+            frontier,
             rejection_warning: Once::new(),
             abandoned: OnceLock::new(),
         })
@@ -128,18 +132,31 @@ impl<'a> ProgramExecutor<'a> {
         matches!(scenario.faults, Faults::Scripted(_)).then(|| Recipe::new(seed.0, scenario.time, schedule(&scenario)))
     }
 
+    /// A branch at a class of events that has had few faults, or else at the corpus's `checkpoint`.
     fn branch(&self, checkpoint: &Checkpoint, seed: Seed) -> Option<Recipe> {
-        let (family, at) = (checkpoint.recipe.seed(), checkpoint.moment.at);
-        let parent = self.scenario(&Origin::Derived(checkpoint.recipe.clone()));
-        let point = {
-            // The runs of a seed and of its scenario as written are not the runs of their recipes.
-            let journal = lock(&self.journal);
-            let own = journal.outcomes.get(&TrialKey::new(Purpose::Search, &parent, 0));
-            own.into_iter().chain(journal.searched(family)).find_map(|outcome| outcome.features.branch_point(at))
+        let (tuning, knowledge, choices) = (&self.swarm.tuning, &self.opened().1.knowledge, seed.derive("frontier"));
+        let untried = || lock(&self.frontier).choose(&lock(knowledge), tuning, choices.derive("class"));
+        let (checkpoint, point) = match choices.decide(&[0]).chance(tuning.frontier_share).then(untried).flatten() {
+            Some((checkpoint, point)) => (checkpoint, Some(point)),
+            None => (checkpoint.clone(), self.branch_point(checkpoint)),
         };
-        let (failover, knowledge) = (lock(&self.experience).failover(seed), &self.opened().1.knowledge);
-        let hindsight = (failover, &mut *lock(knowledge));
-        splice::branch(self.swarm.sized(family), (checkpoint, point), seed.0, hindsight, &self.engine.definitions())
+        let (swarm, failover) = (self.swarm.sized(checkpoint.recipe.seed()), lock(&self.experience).failover(seed));
+        splice::branch(
+            swarm,
+            (&checkpoint, point),
+            seed.0,
+            (failover, &mut lock(knowledge)),
+            &self.engine.definitions(),
+        )
+    }
+
+    fn branch_point(&self, Checkpoint { recipe, moment }: &Checkpoint) -> Option<BranchPoint> {
+        let (parent, journal) = (self.scenario(&Origin::Derived(recipe.clone())), lock(&self.journal));
+        // The runs of a seed and of its scenario as written are not the runs of their recipes.
+        let own = journal.outcomes.get(&TrialKey::new(Purpose::Search, &parent, 0));
+        own.into_iter()
+            .chain(journal.searched(recipe.seed()))
+            .find_map(|outcome| outcome.features.branch_point(moment.at))
     }
 
     /// The limit on a run for which there is no other.
@@ -179,6 +196,13 @@ impl<'a> ProgramExecutor<'a> {
                     lock(&self.experience).add_run(began.elapsed());
                 }
                 let mut run = outcome.result(origin.clone(), Some(&scenario));
+                // A branch would not repeat a plan.
+                let is_repeatable = !matches!(scenario.faults, Faults::Planned(_));
+                if let Some((recipe, _)) =
+                    run.features.as_ref().filter(|_| is_repeatable && self.swarm.writer.is_some())
+                {
+                    lock(&self.frontier).add(recipe, &outcome.features, &lock(&self.opened().1.knowledge));
+                }
                 // The first to see an event may have been a run that the totals leave out.
                 run.measured.aimed = lock(&self.opened().1.knowledge).coverage().clone();
                 if self.request.nearby.as_ref().is_some_and(|anomaly| nearby::recurs(anomaly, &mut run)) {
@@ -231,7 +255,10 @@ impl Executor for ProgramExecutor<'_> {
         let is_exact = self.backend.name() == SIM && !self.has_diverged.load(Ordering::Relaxed);
         let (description, cost) = match &self.swarm.base.faults {
             Faults::Planned(plan) if self.swarm.is_simulated => (
-                "are shorter, with less load and denser faults",
+                match economy::is_separable(&self.swarm.base) {
+                    true => "are shorter, with less load and denser faults, and most have only one workload",
+                    false => "are shorter, with less load and denser faults",
+                },
                 economy::relative_cost(&self.swarm.base, plan, &self.swarm.tuning),
             ),
             Faults::Scripted(_) | Faults::None if self.swarm.extra.is_none() => ("vary the target's settings", 1.0),

@@ -33,7 +33,10 @@ pub(super) struct RunFeatures {
     #[serde(skip_serializing_if = "EventCoverage::is_empty")]
     pub(super) aimed: EventCoverage,
     /// The times of the faults.
-    spans: BTreeMap<u64, Span>,
+    pub(super) spans: BTreeMap<u64, Span>,
+    /// The time and the node of the first event of each class in the main phase.
+    #[serde(skip)]
+    pub(super) firsts: BTreeMap<EventClass, (Duration, usize)>,
     /// The class of the event behind each sighting. Without it, a branch aims at the time alone.
     #[serde(skip)]
     classes: Vec<Option<EventClass>>,
@@ -157,13 +160,16 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Notes the classes of the current event.
-    fn classify(&mut self, time: u64, classes: impl IntoIterator<Item = EventClass>) {
+    /// Notes the classes of the current event, and the node on which a trigger would see it.
+    fn classify(&mut self, (time, node): (u64, usize), classes: impl IntoIterator<Item = EventClass>) {
         self.class = None;
         for class in classes.into_iter().filter(|_| !self.has_ended) {
             match self.began {
                 Some(began) => {
-                    self.course.events.push((Duration::from_nanos(time.saturating_sub(began)), class.clone()))
+                    // Scenario files have microseconds.
+                    let at = Duration::from_micros(time.saturating_sub(began) / 1_000);
+                    self.features.firsts.entry(class.clone()).or_insert((at, node));
+                    self.course.events.push((at, class.clone()));
                 }
                 None => self.course.startup.push(class.clone()),
             }
@@ -197,7 +203,7 @@ impl<'a> Reader<'a> {
                 };
                 let is_change = report.leads || self.role(node) != report.role.as_deref().unwrap_or_default();
                 let role = role.filter(|role| is_change && role.fits(self.leads) && self.began.is_some());
-                self.classify(time.0, role.map(EventClass::Role));
+                self.classify((time.0, node), role.map(EventClass::Role));
                 self.roles.insert(node, (report, time.0));
                 if report.leads {
                     let failover = self.deposing.take().map(|(_, since)| ((time.0 - since) / 1_000_000) as u32);
@@ -235,7 +241,7 @@ impl<'a> Reader<'a> {
                 let [old, new] = readings.map(|text| text.parse::<u32>().ok());
                 let step = old.zip(new).map(|(old, new)| new.checked_sub(old).and_then(|step| step.checked_ilog(4)));
                 let text = format!("{} {name} {step:?}", self.role(node));
-                self.classify(time, [EventClass::Value(name)]);
+                self.classify((time, node), [EventClass::Value(name)]);
                 self.add(ProgramFeature::Value, &text, Some(time), (node, None));
             }
         }
@@ -259,21 +265,22 @@ impl<'a> Reader<'a> {
     fn burst(&mut self, BlockBurst { at_ns, first, host, place, .. }: &BlockBurst) {
         let Some(node) = self.node(host) else { return };
         let place = place.as_deref().filter(|_| self.is_disturbed && self.began.is_some());
-        self.classify(*at_ns, place.map(|place| EventClass::Code(place.into())));
+        self.classify((*at_ns, node), place.map(|place| EventClass::Code(place.into())));
         self.add(ProgramFeature::Code, &first.to_string(), Some(*at_ns), (node, None));
     }
 
     fn entry(&mut self, TimelineEntry { at_ns, host, event, site }: &TimelineEntry) {
         let subject = if let TimelineEvent::Message { to, .. } = event { to } else { host };
+        let subject = self.node(subject);
         let classes = match event {
-            _ if self.node(subject).is_none() => Vec::new(),
+            _ if subject.is_none() => Vec::new(),
             TimelineEvent::Log(line) => Vec::from_iter(EventClass::log(line)),
             TimelineEvent::Write(file) => EventClass::disk(DiskCall::Write, file, *site).into(),
             TimelineEvent::Sync(file) => EventClass::disk(DiskCall::Sync, file, *site).into(),
             TimelineEvent::Rename(file) => EventClass::disk(DiskCall::Rename, file, *site).into(),
             TimelineEvent::Message { ports, bytes, .. } => vec![EventClass::message(*ports, *bytes)],
         };
-        self.classify(*at_ns, classes);
+        self.classify((*at_ns, subject.unwrap_or_default()), classes);
         let Some(node) = self.node(host) else { return };
         let (time, role) = (Some(*at_ns), self.role(node).to_owned());
         // The first actions in a role differ from the steady state.

@@ -251,7 +251,9 @@ impl ProgramExecutor<'_> {
         let lines = [format!("{result} ({runs}, up to {tries} per candidate).{end}"), rate];
         let settings = settings::describe(&shrunk.scenario.target, &self.swarm.written.target);
         let settings = (!settings.is_empty()).then(|| format!("With {}.", settings.join(", ")));
-        written.into_iter().chain(lines).chain(settings).chain(doubt).collect()
+        let [own, all] = [&shrunk.scenario, &self.swarm.written].map(|scenario| scenario.workload.label());
+        let workload = (own != all).then(|| format!("With only the {own} workload (the scenario has {all})."));
+        written.into_iter().chain(lines).chain(settings).chain(workload).chain(doubt).collect()
     }
 }
 

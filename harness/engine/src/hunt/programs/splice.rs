@@ -36,7 +36,8 @@ pub(super) fn branch(
     let aimed = swarm.writer.as_ref().zip(point).and_then(|(writer, (landmark, spans))| {
         let failover = failover.unwrap_or_else(|| economy::guess_failover(plan, Seed(parent.seed())));
         let [min, max] = [swarm.tuning.min_continuation, swarm.tuning.max_continuation].map(|bound| bound.max(1.0));
-        let continuation = failover.mul_f64(Seed(seed).decide(&[0]).log_uniform(min, max));
+        let continuation = economy::stretched(failover, knowledge, &swarm.tuning)
+            .mul_f64(Seed(seed).decide(&[0]).log_uniform(min, max));
         let time = whole_millis(landmark.at + continuation).max(economy::min_length(&swarm.base)).min(swarm.base.time);
         let frame = Frame { seed: Seed(seed), failover, time };
         Some((time, writer.branch(knowledge, frame, (&earlier, &spans), &landmark)?))

@@ -221,7 +221,7 @@ impl Swarm {
         let failover = failover.unwrap_or_else(|| economy::guess_failover(plan, choices)).min(self.base.time / 6);
         let (plan, time) = (
             economy::compress(subset(plan, choices), failover, choices),
-            economy::length(&self.base, failover, choices, &self.tuning),
+            economy::length(&self.base, economy::stretched(failover, knowledge, &self.tuning), choices, &self.tuning),
         );
         match self.writer.as_ref().filter(|writer| !writer.defers_to(&plan, choices)) {
             Some(writer) => (in_order(writer.start(knowledge, Frame { seed: choices, failover, time })), time),

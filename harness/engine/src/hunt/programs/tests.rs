@@ -10,7 +10,7 @@ use duress_core::history::{FaultEvent, Stage};
 use duress_core::plugin::PluginCatalog;
 use duress_fault::{Fault, Kind, Selector};
 use duress_hunt::Tuning;
-use duress_hunt::aiming::{Knowledge, Landmark, Span};
+use duress_hunt::aiming::{Course, Knowledge, Landmark, Span};
 use duress_hunt::guided::{CaseFormat, Checkpoint, Moment, Recipe};
 use duress_hunt::{Anomaly, Origin, Purpose};
 use duress_scenario::Scenario;
@@ -163,6 +163,33 @@ fn simulated_runs_are_light_and_dense_within_the_plan() {
             assert!(faults.windows(2).all(|pair| pair[0].end() <= pair[1].at), "{faults:?}");
         }
     }
+}
+
+#[test]
+fn most_simulated_runs_have_one_of_several_workloads() {
+    let labels = |more: &str| {
+        let text = format!("{{target: paxos, seed: 1, faults: [kill], workload: [register, set]{more}}}");
+        let scenario = Scenario::parse(&text, "t", &[], &plugins()).unwrap();
+        let swarm = Swarm::new(&scenario, &[], &plugins()).unwrap().simulated(None, Tuning::PROGRAMS);
+        (0..30).map(|seed| swarm.draw(seed, &plugins()).workload.label()).collect::<BTreeSet<_>>()
+    };
+    assert_eq!(Vec::from_iter(labels("")), ["register", "register+set", "set"]);
+    assert_eq!(Vec::from_iter(labels(", checkers: [lost-writes]")), ["register+set"]);
+}
+
+#[test]
+fn runs_get_longer_rests_while_few_operations_succeed() {
+    let swarm = simulated("[partition, kill]");
+    let faults_per_minute = |operations| {
+        let (mut knowledge, first) = (Knowledge::default(), swarm.draw(0, &plugins()));
+        knowledge.learn(&schedule(&first), first.time, &Course { operations, ..Course::default() });
+        let draw = |seed| swarm.draw_for(seed, (Some(Duration::from_secs(1)), &mut knowledge), &plugins());
+        let runs: Vec<Scenario> = (0..60).map(draw).collect();
+        let seconds = runs.iter().map(|run| run.time.as_secs()).sum::<u64>() as usize;
+        (runs.iter().map(|run| schedule(run).len()).sum::<usize>() * 60 / seconds, seconds)
+    };
+    let (healthy, starved) = (faults_per_minute((90, 10)), faults_per_minute((10, 90)));
+    assert!(starved.0 * 3 < healthy.0 * 2 && starved.1 > healthy.1, "{healthy:?} {starved:?}");
 }
 
 #[test]

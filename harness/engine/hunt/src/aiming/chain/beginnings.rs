@@ -86,16 +86,16 @@ impl Chain<'_> {
 
     /// Adds a fault at an event of the parent's run.
     pub(in crate::aiming) fn strike(&mut self, Landmark { at, node, class }: &Landmark) -> Option<()> {
-        // A stall holds the thread in that code only if it strikes the same node at once.
-        let stalls = matches!(class, Some(EventClass::Code(_)))
-            && (self.moves.kinds.contains(&Kind::Stall) && self.may_add(Kind::Stall))
-            && self.random.chance(self.moves.tuning.stall_share);
+        let is_new = class.as_ref().is_some_and(|class| !self.knowledge.coverage().has_fault(class));
+        let suited = class.as_ref().and_then(|class| self.suited(class));
+        let suited = suited.filter(|_| is_new || self.random.chance(self.moves.tuning.suited_share));
         let is_free = |chain: &Self, kind| chain.moves.is_free(kind) && chain.may_add(kind);
-        let kind = if stalls { Kind::Stall } else { self.kind(is_free)? };
+        let (kind, is_exact) = (suited.or_else(|| self.kind(is_free))?, is_new || suited.is_some());
         let node = self.moves.nodes.get(*node)?;
-        let focus = (&Selector::Names(vec![node.clone()]), if stalls { 1.0 } else { self.moves.tuning.focus_share });
+        let focus = (&Selector::Names(vec![node.clone()]), if is_exact { 1.0 } else { self.moves.tuning.focus_share });
         let drawn = self.moves.draw(kind, focus, self.frame.failover, &mut self.random)?;
-        let (delay, lag) = (at.saturating_sub(MILLISECOND), if stalls { Duration::ZERO } else { self.lag() });
+        let (delay, lag) = (at.saturating_sub(MILLISECOND), if is_exact { Duration::ZERO } else { self.lag() });
+        class.iter().for_each(|class| *self.knowledge.attempts(kind, class) += 1);
         let wait =
             Wait { delay, class: class.clone(), node: Some(node.clone()), nth: 1, timeout: self.frame.failover / 4 };
         let start = match class {
@@ -103,5 +103,20 @@ impl Chain<'_> {
             None => Start::at(*at + lag),
         };
         self.add(start, drawn, true)
+    }
+
+    /// The least tried of the kinds whose effect depends most on the very moment of an event of this class.
+    fn suited(&mut self, class: &EventClass) -> Option<Kind> {
+        let kinds: &[Kind] = match class {
+            EventClass::Code(_) => &[Kind::Stall],
+            EventClass::Disk(..) => &[Kind::PowerLoss, Kind::Crash],
+            _ => &[],
+        };
+        let is_allowed = |kind: &Kind| {
+            let may_focus = *kind == Kind::Stall || self.moves.is_free(*kind);
+            may_focus && self.allowed.contains(kind) && self.may_add(*kind)
+        };
+        let kinds: Vec<Kind> = kinds.iter().copied().filter(is_allowed).collect();
+        kinds.into_iter().min_by_key(|kind| *self.knowledge.attempts(*kind, class))
     }
 }
