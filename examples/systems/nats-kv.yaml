@@ -1,5 +1,5 @@
 # Registers in the key-value store of a three-node NATS JetStream cluster.
-# Expected: valid. Reads and writes are linearizable under partitions and pauses.
+# Expected: valid. NATS does not promise that: an isolated leader can briefly serve stale reads, which a hunt finds.
 #
 #   apt-get install nats-server
 #   duress run examples/systems/nats-kv.yaml
