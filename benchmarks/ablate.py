@@ -73,9 +73,7 @@ def hunts_of_machines(duress: str) -> list[Hunt]:
 
 
 def hunt_programs(plan: run.HuntPlan, bugs: list[score.Bug], changes: frozenset[str]) -> list[Attempt]:
-    search, environment = run.search_options(",".join(sorted(changes)), new_seed())
-    command, runs = plan([*search, "--keep-going", f"--time-limit={PROGRAM_SECONDS}s"])
-    result = run.hunt(command, runs, environment, partial(score.have_shown, bugs))
+    result = run.search_for(plan, ",".join(sorted(changes)), new_seed(), PROGRAM_SECONDS, partial(score.have_shown, bugs))
     costs = [(bug.name, bug.cost(result.violations)) for bug in bugs]
     return [Attempt(name, changes, result.cpu if cost is None else cost, cost is not None) for name, cost in costs]
 

@@ -10,6 +10,7 @@ import argparse
 import hashlib
 import itertools
 import json
+import math
 import os
 import resource
 import shutil
@@ -25,6 +26,8 @@ from typing import Any
 HERE = Path(__file__).resolve().parent
 HUNT_OPTIONS = {"--backend": "sim", "--jobs": "1", "--time-limit": "5m"}
 POLL_SECONDS = 0.2
+# A hunt with a limit on its CPU time also ends after this multiple of it in wall time.
+MAX_SLOWDOWN = 10
 HUNT_NUMBERS = itertools.count(1)
 
 
@@ -175,8 +178,9 @@ def hunt(
     runs: Path,
     environment: dict[str, str] | None = None,
     is_enough: Callable[[list[Violation]], bool] = lambda _: False,
+    max_cpu: float = math.inf,
 ) -> HuntResult:
-    """Interrupts the hunt once its violations are enough."""
+    """Interrupts the hunt once its violations are enough, or it has used `max_cpu` seconds. Later violations do not count."""
     violations: list[Violation] = []
     offset, cpu, running, is_interrupted = 0, 0.0, True, False
     runs.mkdir(parents=True)
@@ -194,12 +198,21 @@ def hunt(
                     lines = [line for line in file if line.endswith(b"\n")]
                 offset += sum(map(len, lines))
                 violations += [one for line in lines for one in violations_in(json.loads(line).get("outcome", {}), cpu)]
-            if not is_interrupted and is_enough(violations):
+            if not is_interrupted and (cpu >= max_cpu or is_enough(violations)):
                 is_interrupted = True
                 process.send_signal(signal.SIGINT)
     for results in runs.glob("*/latest/hunt.json"):
-        return HuntResult(json.loads(results.read_text()), violations, cpu)
+        return HuntResult(json.loads(results.read_text()), [one for one in violations if one.cpu <= max_cpu], cpu)
     sys.exit(f"the hunt exited with {process.returncode}; see {runs}/hunt.log")
+
+
+def search_for(
+    plan: HuntPlan, search: str, seed: int, seconds: int, is_enough: Callable[[list[Violation]], bool]
+) -> HuntResult:
+    """A hunt that only searches, for at most `seconds` of CPU time, so that the machine's load does not matter."""
+    options, environment = search_options(search, seed)
+    command, runs = plan([*options, "--keep-going", f"--time-limit={MAX_SLOWDOWN * seconds}s"])
+    return hunt(command, runs, environment, is_enough, seconds)
 
 
 def replays_exactly(duress: str, repro: str, runs: Path) -> bool:
