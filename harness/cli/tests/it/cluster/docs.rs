@@ -2,7 +2,7 @@
 //!
 //! A command is a line that starts with `$ ` in a plain or `console` block. Text after two spaces is a comment.
 //! The command must exit with 0, unless its comment contains `exits with N`. Commands that take minutes have the
-//! comment `# slow`, and only their flags are checked.
+//! comment `# slow`, and those for a server that CI lacks have `# needs …`. Only their flags are checked.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -82,7 +82,7 @@ fn stable(line: &str) -> &str {
 /// Splits a documented line into the command to run and its expected exit code.
 fn parse(line: &str) -> (String, i32) {
     let (command, comment) = line.split_once("  ").unwrap_or((line, ""));
-    if comment == "# slow" {
+    if comment == "# slow" || comment.starts_with("# needs ") {
         return (format!("{command} --help"), 0);
     }
     let code = comment.split_once("exits with ").map_or(0, |(_, rest)| {
