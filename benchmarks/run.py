@@ -26,6 +26,7 @@ from typing import Any
 HERE = Path(__file__).resolve().parent
 HUNT_OPTIONS = {"--backend": "sim", "--jobs": "1", "--time-limit": "5m"}
 POLL_SECONDS = 0.2
+MIN_FORGOTTEN_SECONDS = 1
 # A hunt with a limit on its CPU time also ends after this multiple of it in wall time.
 MAX_SLOWDOWN = 10
 HUNT_NUMBERS = itertools.count(1)
@@ -130,6 +131,24 @@ def cpu_seconds(process: int) -> float:
     return sum(map(int, ticks)) / os.sysconf("SC_CLK_TCK") + sum(cpu_seconds(int(child)) for child in children)
 
 
+@dataclass
+class CpuClock:
+    """The CPU time of a hunt. The kernel forgets that of an abandoned run, whose processes nobody waits for."""
+
+    process: int
+    forgotten: float = 0
+    peak: float = 0
+    previous: float = 0
+
+    def read(self) -> float:
+        now = cpu_seconds(self.process)
+        # A single low reading comes from a process that exited meanwhile.
+        if max(now, self.previous) < self.peak - MIN_FORGOTTEN_SECONDS:
+            self.forgotten, self.peak = self.forgotten + self.peak - now, now
+        self.peak, self.previous = max(self.peak, now), now
+        return self.forgotten + self.peak
+
+
 @dataclass(frozen=True)
 class Violation:
     """A violation in one run of a hunt."""
@@ -188,9 +207,10 @@ def hunt(
         (runs / "hunt.log").open("w") as log,
         subprocess.Popen(command, stdout=log, stderr=log, env=environment) as process,
     ):
+        clock = CpuClock(process.pid)
         while running:
             time.sleep(POLL_SECONDS)
-            cpu = max(cpu, cpu_seconds(process.pid))
+            cpu = clock.read()
             running = process.poll() is None
             for journal in runs.glob("*/latest/runs.jsonl"):
                 with journal.open("rb") as file:
