@@ -213,7 +213,10 @@ impl<'a> ProgramExecutor<'a> {
         );
         result.take().or_else(|| match () {
             () if !started.get() || control.is_cancelled() => None,
-            () if is_runaway() => Some(runaway(origin, limit.is_some())),
+            () if is_runaway() => {
+                lock(&self.experience).add_abandoned(began.elapsed());
+                Some(runaway(origin, limit.is_some()))
+            }
             () => control.is_overdue().then(|| RunResult::overdue(origin)),
         })
     }
