@@ -39,6 +39,8 @@ class Bug:
     says: str
     # A kind of fault without which a violation belongs to another bug.
     needs: str | None
+    # A kind of fault with which it may.
+    excludes: str | None
     is_aside: bool
 
     @property
@@ -48,7 +50,8 @@ class Bug:
     def cost(self, violations: list[run.Violation]) -> float | None:
         """The CPU seconds until the bug showed."""
         named = (one for one in violations if re.search(self.pattern, one.name) and re.search(self.says, one.summary))
-        return next((one.cpu for one in named if self.needs is None or self.needs in one.faults), None)
+        own = (one for one in named if self.needs in {None, *one.faults} and self.excludes not in one.faults)
+        return next((one.cpu for one in own), None)
 
 
 def is_planted(release: str) -> bool:
@@ -61,7 +64,8 @@ def identify(name: str, witness: witnesses.Witness, arguments: argparse.Namespac
     if pattern == "frames":
         finding, _ = witnesses.observe(witness, witness["version"], arguments)
         pattern = re.escape(finding[finding.index(FRAMES) :]) if FRAMES in finding else sys.exit(f"{name}: no crash")
-    return Bug(name, witness["version"], pattern, witness.get("says", ""), witness.get("needs"), witness.get("aside", False))
+    needs, excludes = witness.get("needs"), witness.get("excludes")
+    return Bug(name, witness["version"], pattern, witness.get("says", ""), needs, excludes, witness.get("aside", False))
 
 
 def by_release(bugs: list[Bug]) -> dict[str, list[Bug]]:
