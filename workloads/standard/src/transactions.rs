@@ -5,12 +5,12 @@
 //! groups can be large and long-lived.
 
 use duress_checker_api::Checker;
-use duress_checker_api::isolation::{ISOLATION, Level};
+use duress_checker_api::isolation::{ISOLATION, Levels};
 use duress_core::history::{Function, Op, Value};
 use duress_core::plugin::{KeySpace, Opt, OptionError, Opts, Shrink, TargetFacts, Value as Chosen};
 use duress_core::seed::{Decision, Seed};
 use duress_isolation::TransactionKind;
-use duress_isolation::checker::TransactionChecker;
+use duress_isolation::checker::{TransactionChecker, at_level};
 use duress_workload_api::{Generator, Workload, WorkloadSize};
 
 use crate::keyed::{FIRST_KEY, Keyed, MIX, ObjectKind, check_mix};
@@ -94,7 +94,9 @@ impl duress_core::plugin::Workload for TransactionWorkload {
     }
 
     fn check(&self, options: &Opts, _target: &str, _facts: &TargetFacts) -> Result<(), OptionError> {
-        further_levels(options)?;
+        if let Some(name) = further_levels(options).find(|name| Levels::named(name).is_none()) {
+            return Err(OptionError::new(&[ALSO_CHECK], format!("unknown isolation level {name:?}")));
+        }
         if options.has(MIX) { check_mix(options) } else { Ok(()) }
     }
 
@@ -134,18 +136,17 @@ impl Workload for TransactionWorkload {
         } else {
             TransactionKind::Register
         };
-        let further = further_levels(options).unwrap_or_default().into_iter();
-        let further = further.map(|level| TransactionChecker { kind, level: Some(level) });
-        let all = std::iter::once(TransactionChecker::from_options(kind, options)).chain(further);
-        all.map(|checker| Box::new(checker) as Box<dyn Checker>).collect()
+        let names = std::iter::once(options.choice(ISOLATION.name)).chain(further_levels(options));
+        names
+            .filter_map(|name| at_level(name, |level| Box::new(TransactionChecker { kind, level: Some(level) })))
+            .collect()
     }
 }
 
-/// The levels of the option `also_check`.
-fn further_levels(options: &Opts) -> Result<Vec<Level>, OptionError> {
+/// The names under the option `also_check`.
+fn further_levels(options: &Opts) -> impl Iterator<Item = &str> {
     let names = if options.has(ALSO_CHECK) { options.words(ALSO_CHECK) } else { &[] };
-    let unknown = |name| OptionError::new(&[ALSO_CHECK], format!("unknown isolation level {name:?}"));
-    names.iter().map(|name| Level::named(name).ok_or_else(|| unknown(name))).collect()
+    names.iter().map(|name| name.as_str())
 }
 
 struct Skews {

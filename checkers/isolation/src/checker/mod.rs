@@ -4,6 +4,7 @@
 //! default is the strongest.
 
 mod anomalies;
+mod models;
 mod report;
 
 use std::borrow::Cow;
@@ -24,6 +25,8 @@ use crate::read::{InvalidTransaction, Read, read_any};
 use crate::sets::sets;
 
 pub use duress_checker_api::AnomalyRecord;
+
+pub use self::models::at_level;
 
 /// The checker for each kind of transaction, in listing order.
 #[inline(never)]
@@ -76,9 +79,7 @@ impl Checker for SetTransactionChecker {
     }
 
     fn with(&self, options: &Opts) -> Option<Box<dyn Checker>> {
-        TransactionChecker::from_options(TransactionKind::Register, options)
-            .level
-            .map(|level| Box::new(SetCheckerAtLevel(level)) as Box<dyn Checker>)
+        at_level(options.choice(ISOLATION.name), |level| Box::new(SetCheckerAtLevel(level)))
     }
 
     fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
@@ -160,7 +161,7 @@ impl Checker for TransactionChecker {
     }
 
     fn with(&self, options: &Opts) -> Option<Box<dyn Checker>> {
-        Some(Box::new(TransactionChecker::from_options(self.kind, options)))
+        at_level(options.choice(ISOLATION.name), |level| Box::new(TransactionChecker { level: Some(level), ..*self }))
     }
 
     fn heeds(&self, initial: &Initial) -> bool {
