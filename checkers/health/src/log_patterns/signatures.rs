@@ -170,6 +170,10 @@ fn is_disconnect(text: &str) -> bool {
             r"|Connect call failed|Connection timed out|Transport endpoint is not connected|i/o timeout",
             r"|(Socket|SocketTimeout|Connect|NoRouteToHost|ClosedChannel|Interrupted)Exception",
             r"|[Cc]onnection (reset|refused)|[Bb]roken pipe|ECONNRESET|ECONNREFUSED|EPIPE|ETIMEDOUT|EHOSTUNREACH",
+            // The drivers of PostgreSQL, MySQL and Redis, while their server is down or starts.
+            r"|the database system is (starting up|shutting down|in recovery mode|not yet accepting connections)",
+            r"|server closed the connection unexpectedly|terminating connection|Connection terminated|ConnectionTimeout",
+            r"|MySQL server has gone away|(Lost connection|Can't connect) to MySQL server|is loading the dataset",
             // The wrappers of HTTP clients, and the kinds of Rust's I/O errors.
             r"|urlopen error .*timed out|(Read|Connect|Write)Timeout(Error)?|(Connect|MaxRetry|ClientConnector)Error",
             r"|ServerDisconnectedError|Http(Connect)?TimeoutException|socket hang up|ENETUNREACH",
@@ -284,4 +288,19 @@ fn is_logged(context: &Context<'_>) -> bool {
     // A logger may put the heading on the line of its record.
     let own = context.line.split(TRACEBACK).next().filter(|prefix| prefix.contains(char::is_alphabetic));
     own.into_iter().chain(previous).any(|record| PROBLEM.is_match(record) && !UNCAUGHT.is_match(record))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::is_disconnect;
+
+    #[test]
+    fn a_database_that_starts_is_a_lost_peer_but_a_wrong_query_is_not() {
+        let failed =
+            r#"psycopg.OperationalError: connection failed: connection to server at "10.86.0.3", port 5432 failed"#;
+        assert!(is_disconnect(&format!("{failed}: FATAL:  the database system is starting up")));
+        assert!(is_disconnect("redis.exceptions.BusyLoadingError: Redis is loading the dataset in memory"));
+        assert!(!is_disconnect(&format!(r#"{failed}: FATAL:  role "me" does not exist"#)));
+        assert!(!is_disconnect(r#"psycopg.errors.UndefinedTable: relation "orders" does not exist"#));
+    }
 }

@@ -31,8 +31,7 @@ const PASSED: &[i64] = &[
 #[rustfmt::skip]
 const ABSENT: &[i64] = &[
     SYS_pidfd_getfd, SYS_membarrier, SYS_futex_waitv, SYS_seccomp, SYS_userfaultfd, SYS_get_mempolicy,
-    SYS_set_mempolicy, SYS_mbind, SYS_move_pages, SYS_migrate_pages, SYS_pkey_alloc, SYS_pkey_free, SYS_pkey_mprotect,
-    SYS_mseal,
+    SYS_set_mempolicy, SYS_mbind, SYS_move_pages, SYS_migrate_pages, SYS_pkey_free, SYS_pkey_mprotect, SYS_mseal,
 ];
 
 /// `RLIMIT_FSIZE`, whose type depends on the C library.
@@ -55,7 +54,8 @@ pub(crate) fn rules() -> Vec<Rule> {
     rules.extend(duress_kernel::CALLS.map(Rule::Stop));
     rules.extend(duress_kernel::COMMANDS.map(|(number, command)| Rule::StopIf(number, 1, command)));
     rules.extend(descriptors::rules());
-    rules.extend([SYS_clone3, SYS_rseq].map(Rule::Absent));
+    // Runtimes probe for these, and many real machines lack them, so their absence explains no exit.
+    rules.extend([SYS_clone3, SYS_rseq, SYS_pkey_alloc].map(Rule::Absent));
     rules.extend(STOPPED.iter().map(|&number| Rule::Stop(number)));
     rules.extend(PASSED.iter().map(|&number| Rule::Pass(number)));
     rules.extend(ABSENT.iter().map(|&number| Rule::Fail(number, ENOSYS)));
