@@ -21,6 +21,7 @@ fn main() -> ExitCode {
             duress_failure_detection::WORKLOADS,
             duress_watch::WORKLOADS,
             duress_standard_workloads::lease::WORKLOADS,
+            duress_standard_workloads::jobs::WORKLOADS,
             #[cfg(feature = "textbook-systems")]
             duress_textbook_workloads::WORKLOADS,
             // `cargo xtask new workload` adds its line above this one.

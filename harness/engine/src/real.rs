@@ -17,6 +17,7 @@ mod plan;
 pub(crate) mod pool;
 mod preflight;
 mod program_trace;
+mod self_tests;
 
 pub use admission::default_jobs;
 pub(crate) use batch::max_jobs;

@@ -10,6 +10,7 @@ pub mod counter;
 pub mod custom;
 pub mod echo;
 pub mod idle;
+pub mod jobs;
 pub mod kafka;
 mod keyed;
 pub mod lease;

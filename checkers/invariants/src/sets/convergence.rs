@@ -127,8 +127,15 @@ impl Checker for Set {
 
         let elements = text::count(acknowledged, "acknowledged element");
         let reads = text::count(finals.len(), "node");
-        let mut report = if !lost.is_empty() || !unexpected.is_empty() || (self.require_convergence && stale_count > 0)
-        {
+        let doubt = (!lost.is_empty() && unexpected.is_empty()).then(|| findings.doubt()).flatten();
+        let mut report = if let Some(doubt) = &doubt {
+            let missing = text::count(lost.len(), "acknowledged element");
+            Examination::unknown(
+                self.name(),
+                Class::Inconclusive,
+                format!("Cannot prove the loss of {missing}: {doubt}"),
+            )
+        } else if !lost.is_empty() || !unexpected.is_empty() || (self.require_convergence && stale_count > 0) {
             Examination::invalid(self.name(), findings.summary(acknowledged))
         } else if let Some(first) = unsupported.first() {
             Examination::unknown(self.name(), Class::Inconclusive, text::unsupported("a set", unsupported.len(), first))
@@ -143,7 +150,10 @@ impl Checker for Set {
         } else {
             Examination::valid(self.name(), format!("None of {elements} is missing from the final reads of {reads}."))
         };
-        findings.explain(&mut report);
+        if doubt.is_none() {
+            findings.explain(&mut report);
+        }
+        findings.duplicates().into_iter().for_each(|caveat| report.add_caveat(caveat));
         let last_read = finals.values().map(|read| read.invoked).max();
         let before_reads = added.values().filter_map(|add| add.acknowledged).filter(|(at, _)| Some(*at) < last_read);
         report.cover("elements read back", before_reads.count(), acknowledged);
@@ -203,6 +213,31 @@ impl ReplicaFindings<'_, '_> {
             parts.push(format!("{} missing on some nodes", text::count(self.stale_count, "acknowledged element")));
         }
         format!("{}.", text::list(&parts, 3))
+    }
+
+    /// Why the final reads may be only one page of the set.
+    fn doubt(&self) -> Option<String> {
+        let is_present = |element| self.finals.values().any(|read| read.elements.contains(element));
+        let acknowledged = self.added.iter().filter_map(|(element, adds)| {
+            Some((self.run.operations[adds.acknowledged?.1].completed_at()?, is_present(element)))
+        });
+        let size = self.finals.values().map(|read| read.elements.len()).max()?;
+        super::pages::doubt(self.run, size, acknowledged.collect())
+    }
+
+    /// Describes the elements that a final read lists more than once.
+    fn duplicates(&self) -> Option<String> {
+        let mut repeated = BTreeSet::new();
+        for last in self.finals.values() {
+            let listed = read(&self.run.operations[last.operation]).filter(|all| all.len() > last.elements.len());
+            let mut seen = BTreeSet::new();
+            repeated.extend(listed.into_iter().flatten().filter(|element| !seen.insert(*element)));
+        }
+        let (first, count) = (repeated.first()?, text::count(repeated.len(), "element"));
+        Some(format!(
+            "The final reads list {count} more than once, such as {first}. A set allows duplicates; the job-queue workload \
+             checks them."
+        ))
     }
 
     fn explain(&self, report: &mut Examination) {

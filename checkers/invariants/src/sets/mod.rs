@@ -3,6 +3,8 @@
 mod convergence;
 pub(crate) mod final_read;
 pub(crate) mod full;
+#[doc(hidden)]
+pub mod pages;
 
 use duress_core::history::{Function, Operation, Value};
 

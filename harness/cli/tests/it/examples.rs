@@ -251,3 +251,19 @@ fn signatures_need_a_second_round() {
         .invalid("consensus")
         .prints("Conflicting decisions");
 }
+
+#[test]
+fn a_scenario_can_name_every_level_that_check_knows() {
+    let levels = duress_checker_api::isolation::model_names().chain(["repeatable-read"]);
+    crate::support::with_plugins(|plugins| {
+        for level in levels {
+            let scenario =
+                format!("target: paxos\nworkload: {{kind: list-append, isolation: {level}, also_check: [{level}]}}");
+            duress_scenario::Scenario::parse(&scenario, "s.yaml", &[], plugins).unwrap();
+        }
+    });
+    // Snapshot isolation allows write skew.
+    let skew = "--workload write-skew --set target.isolation=snapshot --duration 2s --rate 300 --set faults=none";
+    simulated(skew).set("workload.isolation=repeatable-read").invalid("rw-register");
+    simulated(skew).set("workload.isolation=strong-session-read-committed").valid("rw-register");
+}

@@ -153,6 +153,11 @@ pub trait ProgramAdapter: Send + Sync {
         self.node(options, placement)
     }
 
+    /// The indices of the nodes that must be ready before the first start of `nodes[node]`. There must be no cycle.
+    fn prerequisites(&self, _options: &Opts, _nodes: &[Host], _node: usize) -> Vec<usize> {
+        Vec::new()
+    }
+
     /// The declared action with this name.
     fn action(&self, _options: &Opts, _name: &str) -> Option<ActionPlan> {
         None
@@ -225,7 +230,7 @@ pub trait ProgramAdapter: Send + Sync {
     /// If the configuration cannot be written.
     fn clients(&self, options: &Opts, hosts: &HostAddresses<'_>) -> Result<serde_json::Value, String>;
 
-    /// Whether the client is tested with a write, a read and compare-and-sets before a register workload.
+    /// Whether an update is tried and read back before the workload.
     fn tests_client(&self, _options: &Opts) -> bool {
         false
     }

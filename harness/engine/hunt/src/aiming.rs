@@ -73,9 +73,12 @@ impl ScriptWriter {
         let free = Repertoire::new(scenario, &ExtraFaults { kinds, requested: !implies }).kinds;
         let options = scenario.target.options();
         let has_commands = ["prepare", "setup"].iter().any(|key| options.has(key) && !options.list(key).is_empty());
+        let groups = if options.has("after") { options.groups("groups") } else { &[] };
+        let mut programs = groups.iter().map(|(_, group)| group).chain([options]);
+        let has_order = programs.any(|program| program.has("after") && !program.words("after").is_empty());
         (!free.is_empty()).then(|| ScriptWriter {
             moves: Moves::new(scenario, plan, free, tuning),
-            may_disturb_startup: !has_commands,
+            may_disturb_startup: !has_commands && !has_order,
         })
     }
 

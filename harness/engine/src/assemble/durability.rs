@@ -3,13 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use duress_catalog::lost_writes::{self, DataType, Ledger, LostWrites, Tracking, WriteOrder};
+use duress_catalog::lost_writes::{self, DataType, LostWrites, Tracking, WriteOrder};
 use duress_checker_api::isolation::{ISOLATION, Level, Order};
-use duress_core::history::{EventKind, Host, Op};
 use duress_core::plugin::{Opts, WorkloadScope};
-use duress_lifecycle::{TrackerFactory, WriteTracker};
+use duress_lifecycle::TrackerFactory;
 use duress_scenario::{CheckerConfig, Scenario, Workload};
 use duress_standard_workloads::custom;
+
+use super::tracker::Tracker;
 
 /// How current the final reads must be for a workload's checkers, from weakest to strongest.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -42,8 +43,8 @@ pub(super) fn check_options(scenario: &Scenario) -> Result<(), String> {
 
 fn freshness_of_level(options: &Opts) -> Freshness {
     match Level::named(options.choice(ISOLATION.name)).map(Level::order) {
-        Some(Order::RealTime) | None => Freshness::Immediate,
-        Some(_) => Freshness::None,
+        Some(Order::RealTime) => Freshness::Immediate,
+        _ => Freshness::None,
     }
 }
 
@@ -67,7 +68,7 @@ fn standard(part: &Workload) -> Option<(DataType, Freshness)> {
         "rw-register" | "write-skew" => (DataType::Registers, freshness_of_level(&part.options)),
         "list-append" => (DataType::Collections, freshness_of_level(&part.options)),
         "append-log" => (DataType::Collections, Freshness::Immediate),
-        "set" | "broadcast" => (DataType::Collections, Freshness::Eventual),
+        "set" | "broadcast" | "job-queue" | "idempotency" => (DataType::Collections, Freshness::Eventual),
         "set-removes" => (DataType::Memberships, Freshness::Immediate),
         "counter" => (DataType::Counters, Freshness::Immediate),
         "pn-counter" => (DataType::Counters, Freshness::Eventual),
@@ -137,20 +138,8 @@ pub(super) fn checkers(scenario: &Scenario) -> Vec<LostWrites> {
     instances.map(|workloads| LostWrites::new(workloads, max_lag)).collect()
 }
 
-struct Tracker(Ledger);
-
-impl WriteTracker for Tracker {
-    fn record(&mut self, event: &EventKind) {
-        self.0.record(event);
-    }
-
-    fn stale_reads(&self) -> Vec<(Host, Op)> {
-        self.0.stale_reads()
-    }
-}
-
 /// The tracker with which an executor chooses the final reads to repeat. `None` if none is ever repeated.
 pub(crate) fn write_tracker(scenario: &Scenario) -> Option<TrackerFactory> {
     let workloads = repeats_reads(scenario).then(|| tracked(scenario, |_| true))??;
-    Some(TrackerFactory(Arc::new(move || Box::new(Tracker(Ledger::new(&workloads))))))
+    Some(TrackerFactory(Arc::new(move || Box::new(Tracker::new(&workloads)))))
 }

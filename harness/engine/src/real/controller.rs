@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use duress_deploy_api::Backend;
-use duress_real_run::{ControlRequest, OnlineCheck, Progress, RunError};
+use duress_real_run::{ControlRequest, OnlineCheck, Progress, RunError, RunPlan, SelfTest};
 use duress_scenario::Scenario;
 use tokio::sync::{mpsc, watch};
 
@@ -25,6 +25,7 @@ impl Controller {
         let mut assembled = plan::assemble(engine, &scenario, directory.path())?;
         if directory.script().exists() {
             assembled.generator = script::read(engine, &directory.script())?.generator();
+            keep_generator_unused(&mut assembled.plan);
             // The script decides when the run ends.
             assembled.plan.config.min_time = Duration::ZERO;
         }
@@ -44,6 +45,7 @@ impl Controller {
     pub fn control_channel(&mut self, checker: Option<OnlineCheck>) -> mpsc::Sender<ControlRequest> {
         let (sender, receiver) = mpsc::channel(1);
         self.assembled.plan.control = Some(receiver);
+        keep_generator_unused(&mut self.assembled.plan);
         self.assembled.plan.online_checker = checker;
         sender
     }
@@ -74,4 +76,9 @@ impl Controller {
         text.and_then(|text| std::fs::write(self.directory.run_summary(), text + "\n"))
             .map_err(|e| Failure::infrastructure("cannot write run.json", e))
     }
+}
+
+/// Removes the self-tests that take operations from the generator, for a run whose user says when it generates any.
+fn keep_generator_unused(plan: &mut RunPlan) {
+    plan.self_tests.retain(|test| !matches!(test, SelfTest::FirstUpdate(_)));
 }

@@ -131,6 +131,10 @@ impl Target for ExternalTarget {
         Ok(ProcessPlan { program, args, env, working_dir: Some(working_dir), monitor, observer, checks_output, stop })
     }
 
+    fn prerequisites(&self, node: usize) -> Vec<usize> {
+        self.adapter.prerequisites(&self.options, &self.names, node)
+    }
+
     fn action(&self, name: &str) -> Option<ActionPlan> {
         self.adapter.action(&self.options, name)
     }

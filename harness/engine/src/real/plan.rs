@@ -7,13 +7,13 @@ use duress_adapter::NodeImage;
 use duress_core::seed::Seed;
 use duress_deploy_api::{self as backend, Placement};
 use duress_hunt::Case;
-use duress_real_run::{RunPlan, SelfTest, Target};
+use duress_real_run::{RunPlan, Target};
 use duress_scenario::Scenario;
-use duress_workload_api::{ConfiguredWorkload, Generator};
+use duress_workload_api::Generator;
 
 use super::external_target::ExternalTarget;
 use super::machine_target::MachineTarget;
-use crate::assemble::{generator, policy, workload};
+use crate::assemble::{generator, policy};
 use crate::{Engine, Failure};
 
 /// Everything that a run needs.
@@ -45,7 +45,7 @@ pub(super) fn assemble(engine: &Engine, scenario: &Scenario, directory: &Path) -
     }
     let plan = RunPlan {
         config: course,
-        self_test: self_test(engine, scenario)?,
+        self_tests: super::self_tests::plan(engine, scenario)?,
         directory: directory.to_path_buf(),
         ready_timeout: scenario.target.facts().ready,
         settle: scenario.target.facts().settle,
@@ -62,18 +62,6 @@ pub(super) fn assemble(engine: &Engine, scenario: &Scenario, directory: &Path) -
         None => Arc::new(MachineTarget::new(engine, scenario, seed.derive("target"), policy)?),
     };
     Ok(RunInputs { plan, target, generator })
-}
-
-/// How the client of a user's own system is tested before the workload; `None` if it is not.
-fn self_test(engine: &Engine, scenario: &Scenario) -> Result<Option<SelfTest>, Failure> {
-    let options = scenario.target.options();
-    let wanted = engine.target_of(scenario)?.programs().is_some_and(|programs| programs.tests_client(options));
-    let ConfiguredWorkload { workload, options } = workload(engine, scenario);
-    let functions = workload.functions(&options);
-    let (writes, cas) = (functions.contains(&"write"), functions.contains(&"cas"));
-    let facts = scenario.target.facts();
-    let applies = wanted && workload.name() == "register" && (writes || cas) && facts.serves("write");
-    Ok(applies.then_some(SelfTest { cas, delete: functions.contains(&"delete"), any_key: facts.probe == "write" }))
 }
 
 /// The fault kinds that are recorded but not injected. Tests use this to show that verification detects it.

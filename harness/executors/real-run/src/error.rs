@@ -45,7 +45,7 @@ pub enum RunError {
         end: LogTail,
     },
     /// A node exited before it became ready.
-    #[error("{node} exited before it was ready; its log is {}{end}", log.display())]
+    #[error("{node} exited before it was ready; its log is {}{end}{}", log.display(), end.advice())]
     Ended {
         node: Host,
         /// The node's log.
@@ -63,10 +63,8 @@ pub enum RunError {
     /// The self-test gave wrong results, because of either the client or the target.
     #[error(
         "the self-test failed, with one operation at a time and no fault: {0}\n\
-         There are two possible causes:\n\
-         - The server has a bug. Set `target.client.self_test: false` to run the workload and get a verdict.\n\
-         - The client sends a wrong request or misreads the reply. Check the operations under `target.client`.\n\
-         A built-in client logs its requests and replies in `clients/*/log` of the run."
+         If the operations under `target.client` are right, the server has a bug: set \
+         `target.client.self_test: false` to run the workload and get a verdict."
     )]
     SelfTest(String),
     /// The network was broken before any fault was injected.
@@ -74,7 +72,8 @@ pub enum RunError {
     Network(String),
     /// The target never served a request, although no fault was injected.
     #[error(
-        "no operation succeeded within {} s of deployment, before any fault{}; the client log is {}{end}{note}",
+        "no operation succeeded within {} s of deployment, before any fault{}; the client log is {}{end}{note}\n\
+         If the client cannot write to a key such as `probe-0`, set `target.client.probe`.",
         within.as_secs(),
         last.as_ref().map(|last| format!("; the last error was `{last}`")).unwrap_or_default(),
         log.display()
@@ -140,6 +139,17 @@ impl LogTail {
         };
         // An unreadable log is treated as empty; the error still gives its path.
         LogTail(read().unwrap_or_default())
+    }
+
+    /// A line of advice if a program that exited could not connect to a server.
+    fn advice(&self) -> &'static str {
+        let log = self.0.to_ascii_lowercase();
+        match log.contains("connection refused") || log.contains("econnrefused") {
+            true => {
+                "\nCheck the address that it connects to. If it needs another group to be up, name that group in `after`."
+            }
+            false => "",
+        }
     }
 }
 

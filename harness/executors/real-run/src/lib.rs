@@ -38,7 +38,7 @@ pub use capabilities::{UnsupportedFaults, check, evidence_description, families_
 pub use control::{ControlChannel, ControlRequest, FaultEvidence, FaultStatus, LiveNodeStatus, RunStatus};
 pub use duress_core::plugin::admin::{MembershipPlan, NodeState};
 pub use error::RunError;
-pub use plan::{RealRunSummary, RunPlan, SelfTest, StopSignal};
+pub use plan::{RealRunSummary, RegisterTest, RunPlan, SelfTest, StopSignal, TestedObject, UpdateTest};
 pub use progress::{Progress, Snapshot};
 pub use recorder::{OnlineCheck, Recorder};
 pub use setup::run;

@@ -135,7 +135,13 @@ impl Driver<'_> {
                 _ = injected.changed() => {}
                 booted = self.boot() => return match booted {
                     // A node that cannot recover from the fault is a finding, so the run goes on.
-                    Err(RunError::Ended { .. } | RunError::NotReady { .. } | RunError::NeverServed { .. }) if after_fault => {
+                    Err(
+                        RunError::Ended { .. }
+                        | RunError::NotReady { .. }
+                        | RunError::NeverServed { .. }
+                        | RunError::SelfTest(_),
+                    ) if after_fault => {
+                        self.cluster.start_waiting_nodes(true)?;
                         Ok(Milestone::Serving)
                     }
                     booted => booted,
@@ -147,9 +153,10 @@ impl Driver<'_> {
     /// Waits until the cluster serves, and tests the network and the client. A real cluster that never serves is a
     /// setup error, not a finding.
     async fn boot(&mut self) -> Result<Milestone, RunError> {
-        let Driver { plan, began, cluster, clients, nemesis, stop, summary, .. } = self;
+        let Driver { plan, began, cluster, clients, nemesis, generator, stop, summary, .. } = self;
         let ready = async {
-            for node in (0..plan.config.nodes.len()).filter(|node| cluster.is_member(*node)) {
+            for node in cluster.start_order() {
+                cluster.start_waiting_nodes(false)?;
                 cluster.wait_ready(node, cluster.ready_timeout).await?;
             }
             Ok::<_, RunError>(())
@@ -184,13 +191,8 @@ impl Driver<'_> {
             }
             Some(true) => summary.serving = began.elapsed(),
         }
-        if let Some(self_test) = plan.self_test {
-            let Some(tested) = unless_stopped(
-                stop,
-                tasks::boxed(self_test.run(clients, cluster.serving_nodes, cluster.ready_timeout)),
-            )
-            .await
-            else {
+        for self_test in &plan.self_tests {
+            let Some(tested) = unless_stopped(stop, tasks::boxed(self_test.run(clients, generator))).await else {
                 return Ok(Milestone::Interrupted);
             };
             tested?;

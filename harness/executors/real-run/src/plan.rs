@@ -1,5 +1,7 @@
 //! The input and the summary of a run.
 
+mod self_tests;
+
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -12,6 +14,7 @@ use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 use tokio::sync::watch;
 
+pub use self::self_tests::{RegisterTest, SelfTest, TestedObject, UpdateTest};
 use crate::capabilities::needs_disk;
 use crate::{ControlChannel, OnlineCheck};
 
@@ -19,8 +22,8 @@ use crate::{ControlChannel, OnlineCheck};
 pub struct RunPlan {
     /// The configuration shared with the simulator.
     pub config: RunConfig,
-    /// The test of the client that precedes the workload, if there is one.
-    pub self_test: Option<SelfTest>,
+    /// The tests of the client that precede the workload.
+    pub self_tests: Vec<SelfTest>,
     /// The run directory; it exists, and `history.jsonl` in it does not.
     pub directory: PathBuf,
     /// How long a node may take to become ready.
@@ -70,17 +73,6 @@ impl RunPlan {
     pub(crate) fn has_disk_faults(&self) -> bool {
         self.config.schedule.iter().any(|timed| needs_disk(&timed.fault))
     }
-}
-
-/// Which operations the self-test covers: always a write and a read.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct SelfTest {
-    /// Also test a compare-and-set that must succeed and one that must fail.
-    pub cas: bool,
-    /// Also test a deletion.
-    pub delete: bool,
-    /// Whether the target is known to accept writes to any key. If not, a refused write skips the test.
-    pub any_key: bool,
 }
 
 /// How a run ended, apart from its history.

@@ -1,9 +1,10 @@
 //! Probes that find out whether nodes serve requests: before the workload, and after the faults are healed.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use duress_core::history::Outcome;
+use duress_core::history::{Completion, Function, Op, Outcome, Value};
 use duress_lifecycle::Profile;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -17,7 +18,14 @@ pub(crate) enum RequiredReplies {
     All,
 }
 
-/// Probes all `nodes` concurrently until they reply or `within` has passed. Only that time limits the attempts.
+/// Whether a replica of Redis, PostgreSQL or MySQL has refused a write.
+fn is_read_only(completion: &Completion) -> bool {
+    let code = completion.error.as_ref().and_then(|error| error.split(':').next());
+    completion.op.f == Function::Write && matches!(code, Some("READONLY" | "25006" | "1290"))
+}
+
+/// Probes all `nodes` concurrently until they reply or `within` has passed. Only that time limits the attempts. Once some
+/// node has accepted a write, a read-only replica only has to answer a read.
 pub(crate) async fn wait_until_serving(
     clients: &Arc<Clients>,
     nodes: &[usize],
@@ -27,13 +35,20 @@ pub(crate) async fn wait_until_serving(
     let mut probes = JoinSet::new();
     let began = Instant::now();
     let deadline = began + within;
+    let has_writer = Arc::new(AtomicBool::new(false));
     for node in nodes.iter().copied() {
-        let clients = clients.clone();
+        let (clients, has_writer) = (clients.clone(), has_writer.clone());
         let mut session = clients.sessions().open(node, node);
         probes.spawn(async move {
             loop {
                 let op = clients.sessions().next_probe();
-                if clients.perform(&mut session, op).await.outcome == Outcome::Ok {
+                let mut completion = clients.perform(&mut session, op).await;
+                if is_read_only(&completion) && has_writer.load(Ordering::Relaxed) {
+                    let read = Op { f: Function::Read, value: Value::Nil, ..completion.op };
+                    completion = clients.perform(&mut session, read).await;
+                }
+                if completion.outcome == Outcome::Ok {
+                    has_writer.store(true, Ordering::Relaxed);
                     return true;
                 }
                 if Instant::now() > deadline {

@@ -206,6 +206,11 @@ pub trait Target: Send + Sync {
         self.node(node, addresses, data_dir)
     }
 
+    /// The nodes that must be ready before a node's first start. There are no cycles.
+    fn prerequisites(&self, _node: usize) -> Vec<usize> {
+        Vec::new()
+    }
+
     /// The declared action with this name.
     fn action(&self, _name: &str) -> Option<ActionPlan> {
         None

@@ -37,7 +37,7 @@ pub(crate) fn named<'a, P: Copy, R>(
 /// The maximum length of a list option.
 const MAX_ITEMS: usize = 1_000;
 /// The list options that also accept a single name.
-const NAME_LISTS: [&str; 3] = ["at", "by", "one_node_per"];
+const NAME_LISTS: [&str; 4] = ["after", "at", "by", "one_node_per"];
 
 /// The context for reading a plugin's options.
 pub(crate) struct OptionReader<'a> {
@@ -219,8 +219,20 @@ pub(crate) fn write(plugin: &'static str, options: &Opts) -> Yaml {
 
 fn written(options: &Opts) -> impl Iterator<Item = (&'static str, Yaml)> {
     // Without these, earlier versions can read the file and its fingerprint stays the same.
-    const OMITTED_IF_UNSET: [&str; 7] =
-        ["value_size", "max_value_size", "cpus", "deletes", "compactions", "replays", "slow_subscriber"];
+    const OMITTED_IF_UNSET: &[&str] = &[
+        "value_size",
+        "max_value_size",
+        "cpus",
+        "deletes",
+        "compactions",
+        "replays",
+        "slow_subscriber",
+        "after",
+        "accounts",
+        "pages",
+        "before",
+        "servers",
+    ];
     let is_omitted = |option: &Opt, value: &Value| *value == Value::Nothing && OMITTED_IF_UNSET.contains(&option.name);
     let options = options.iter().filter(move |(option, value)| !is_omitted(option, value));
     options.map(|(option, value)| (option.name, yaml(option, value)))

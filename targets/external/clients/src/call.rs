@@ -7,7 +7,7 @@ use duress_core::plugin::intern;
 use serde::{Deserialize, Serialize};
 
 use crate::failure::{Failure, Redirect, one_line};
-use crate::operations::{CUSTOM, OPERATIONS, OWN_UPDATES, split};
+use crate::operations::{CUSTOM, OPERATIONS, OWN_OPERATIONS, split};
 use crate::outcome::{Evidence, Success};
 use crate::values::ResultShape;
 
@@ -17,7 +17,7 @@ pub(crate) struct Templates<T>(pub(crate) Vec<(String, T)>);
 
 impl<T> Templates<T> {
     /// Looks up a template, preferring the workload's own. `r` and `read` are the same name, and so are `w` and `write`.
-    fn get(&self, workload: &str, name: &str) -> Option<&T> {
+    pub(crate) fn get(&self, workload: &str, name: &str) -> Option<&T> {
         let find = |wanted| self.0.iter().find(|(declared, _)| split(declared) == (wanted, Function::named(name)));
         find(Some(workload)).or_else(|| find(None)).map(|(_, template)| template)
     }
@@ -27,7 +27,7 @@ impl<T> Templates<T> {
         let names = self.0.iter().map(|(name, _)| split(name));
         names
             .filter(|(workload, f)| {
-                let is_own = workload.is_some_and(|name| name == CUSTOM || OWN_UPDATES.contains(&(name, f.name())));
+                let is_own = workload.is_some_and(|name| name == CUSTOM || OWN_OPERATIONS.contains(&(name, f.name())));
                 is_own || OPERATIONS.contains(&f.name())
             })
             .map(|(_, f)| intern(f.name()))

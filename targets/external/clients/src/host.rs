@@ -31,6 +31,8 @@ pub fn run(clients: ClientPlan, control: UnixStream) -> Result<(), ClientHostErr
 struct ClientDispatcher {
     nodes: Vec<(Host, Ipv4Addr)>,
     client: ProtocolClient,
+    /// The clients of other servers, each with the indices of its nodes.
+    secondary: Vec<(ProtocolClient, Vec<usize>)>,
     timeout: Duration,
     probe_ports: Option<Vec<u16>>,
     max_value_size: Option<usize>,
@@ -40,7 +42,7 @@ struct ClientDispatcher {
 #[derive(Debug)]
 #[cfg_attr(
     not(any(feature = "http", feature = "mongodb")),
-    expect(clippy::large_enum_variant, reason = "a client host has only one")
+    expect(clippy::large_enum_variant, reason = "a client host has only a few")
 )]
 enum ProtocolClient {
     Programs(json_lines::ClientPrograms),
@@ -52,15 +54,19 @@ enum ProtocolClient {
     Mongodb(SessionPool<crate::mongodb::Template>),
 }
 
-impl ClientDispatcher {
-    fn new(clients: ClientPlan) -> ClientDispatcher {
-        let ClientPlan { nodes, protocol, timeout, probe_ports, max_value_size, workloads } = clients;
-        let all = Nodes(nodes.clone());
-        let client = match protocol {
+impl ProtocolClient {
+    fn new(
+        protocol: ClientProtocol,
+        nodes: &[(Host, Ipv4Addr)],
+        timeout: Duration,
+        workloads: &[WorkloadScope],
+    ) -> Self {
+        let all = Nodes(nodes.to_vec());
+        match protocol {
             ClientProtocol::Programs(commands) => {
                 let names = nodes.iter().map(|(name, _)| name.clone()).collect();
                 ProtocolClient::Programs(
-                    json_lines::ClientPrograms::new(commands, names, timeout).for_workloads(&workloads),
+                    json_lines::ClientPrograms::new(commands, names, timeout).for_workloads(workloads),
                 )
             }
             #[cfg(feature = "http")]
@@ -95,20 +101,51 @@ impl ClientDispatcher {
             ClientProtocol::Mongodb(config) => {
                 ProtocolClient::Mongodb(SessionPool::new::<crate::mongodb::Mongodb>(config, all, timeout))
             }
-        };
-        ClientDispatcher { nodes, client, timeout, probe_ports, max_value_size, workloads }
+        }
+    }
+
+    fn declares(&self, op: &Op, workload: &str) -> bool {
+        match self {
+            ProtocolClient::Programs(_) => false,
+            ProtocolClient::Text(pool) => pool.declares(op, workload),
+            #[cfg(feature = "http")]
+            ProtocolClient::Http(pool) => pool.declares(op, workload),
+            #[cfg(feature = "mongodb")]
+            ProtocolClient::Mongodb(pool) => pool.declares(op, workload),
+        }
+    }
+
+    async fn invoke(&self, origin: RequestOrigin, op: &Op, workload: &str, node: usize) -> ClientReply {
+        match self {
+            ProtocolClient::Programs(programs) => programs.invoke(origin, op, node).await,
+            ProtocolClient::Text(pool) => pool.invoke(op, workload, node).await,
+            #[cfg(feature = "http")]
+            ProtocolClient::Http(pool) => pool.invoke(op, workload, node).await,
+            #[cfg(feature = "mongodb")]
+            ProtocolClient::Mongodb(pool) => pool.invoke(op, workload, node).await,
+        }
+    }
+}
+
+impl ClientDispatcher {
+    fn new(clients: ClientPlan) -> ClientDispatcher {
+        let ClientPlan { nodes, protocol, secondary, timeout, probe_ports, max_value_size, workloads } = clients;
+        let start = |protocol| ProtocolClient::new(protocol, &nodes, timeout, &workloads);
+        let client = start(protocol);
+        let secondary = secondary.into_iter().map(|(protocol, servers)| (start(protocol), servers)).collect();
+        ClientDispatcher { nodes, client, secondary, timeout, probe_ports, max_value_size, workloads }
     }
 
     async fn dispatch(&self, origin: RequestOrigin, op: &Op, workload: &str, node: usize) -> ClientReply {
-        match (&self.probe_ports, &self.client) {
-            (Some(ports), _) if op.is_probe() => self.probe_tcp(node, ports).await,
-            (_, ProtocolClient::Programs(programs)) => programs.invoke(origin, op, node).await,
-            (_, ProtocolClient::Text(pool)) => pool.invoke(op, workload, node).await,
-            #[cfg(feature = "http")]
-            (_, ProtocolClient::Http(http)) => http.invoke(op, workload, node).await,
-            #[cfg(feature = "mongodb")]
-            (_, ProtocolClient::Mongodb(mongodb)) => mongodb.invoke(op, workload, node).await,
+        let secondary = self.secondary.iter().find(|(client, _)| !op.is_probe() && client.declares(op, workload));
+        let (client, server) =
+            secondary.map_or((&self.client, node), |(client, servers)| (client, servers[node % servers.len()]));
+        if let Some(ports) = self.probe_ports.as_ref().filter(|_| op.is_probe()) {
+            return self.probe_tcp(node, ports).await;
         }
+        let reply = client.invoke(origin, op, workload, server).await;
+        // Checkers expect replies from the serving nodes, for which the other server stands in.
+        if secondary.is_some() { reply.answered_by(Some(node)) } else { reply }
     }
 
     async fn probe_tcp(&self, node: usize, ports: &[u16]) -> ClientReply {

@@ -3,7 +3,7 @@
 //! A failure of a client is never a failure of the harness. The operation is recorded as indeterminate, with the
 //! reason, unless it is proven to have had no effect.
 //!
-//! - `options` and `plan` declare and validate `target.client`.
+//! - `options`, `plan` and `servers` declare and validate `target.client`.
 //! - `json_lines` runs a user's program.
 //! - `sessions` pools the connections of the built-in clients, and `call` is one operation on a connection.
 //! - `outcome` classifies the evidence that every client reports.
@@ -49,6 +49,7 @@ mod postgres;
 #[cfg(feature = "redis")]
 mod redis;
 mod server;
+mod servers;
 mod sessions;
 pub mod settings;
 #[cfg(any(feature = "mysql", feature = "postgres"))]

@@ -9,9 +9,10 @@ use crate::values::SCALAR_READS;
 pub(crate) const WATCH: &str = "watch";
 /// The operation that removes a key.
 pub(crate) const DELETE: &str = "delete";
-/// The updates that only one workload has, so that their templates are always `WORKLOAD/NAME`. Other workloads, such as
+/// The operations that only one workload has, so that their templates are always `WORKLOAD/NAME`. Other workloads, such as
 /// `custom`, can use the same names for something else.
-pub(crate) const OWN_UPDATES: &[(&str, &str)] = &[(WATCH, "compact"), ("lease", "grant"), ("lease", "attach")];
+pub(crate) const OWN_OPERATIONS: &[(&str, &str)] =
+    &[(WATCH, "compact"), ("lease", "grant"), ("lease", "attach"), ("job-queue", "pending")];
 /// The workload whose operations the scenario defines.
 pub(crate) const CUSTOM: &str = "custom";
 
@@ -51,7 +52,7 @@ pub(crate) const OPERATIONS: &[&str] = &[
 const TRANSACTION_CONTROL: &[&str] = &["begin", "commit", "rollback"];
 
 /// The bundled workloads that are not in [`SCALAR_READS`].
-const OTHER_WORKLOADS: &[&str] = &["append-log", "broadcast", CUSTOM, "list-append"];
+const OTHER_WORKLOADS: &[&str] = &["append-log", "broadcast", CUSTOM, "idempotency", "job-queue", "list-append"];
 
 /// The workload to which a template is restricted, and its operation.
 pub(crate) fn split(name: &str) -> (Option<&str>, Function) {
@@ -81,11 +82,11 @@ pub(crate) fn check(name: &str, kind: &str) -> Result<(), (&'static str, String)
         (_, WATCH) if !matches!(kind, "http" | "redis") => {
             Err(("this client cannot subscribe", "use `http`, `redis` or a client program".into()))
         }
-        (Some(workload), name) if OWN_UPDATES.contains(&(workload, name)) => Ok(()),
+        (Some(workload), name) if OWN_OPERATIONS.contains(&(workload, name)) => Ok(()),
         (Some(CUSTOM), name) if is_user_name(name) => Ok(()),
         (Some(CUSTOM), _) => Err(("this is not a valid name", format!("use {USER_NAME}"))),
         (_, name) if OPERATIONS.contains(&name) || (has_transactions && TRANSACTION_CONTROL.contains(&name)) => Ok(()),
-        (_, name) if let Some((owner, _)) = OWN_UPDATES.iter().find(|(_, own)| *own == name) => {
+        (_, name) if let Some((owner, _)) = OWN_OPERATIONS.iter().find(|(_, own)| *own == name) => {
             Err(("this operation belongs to one workload", format!("write `{owner}/{name}`, or `{CUSTOM}/{name}`")))
         }
         (_, name) => Err((

@@ -10,6 +10,27 @@ const MONGODB: &[Opt] = &[
     FIELDS,
 ];
 
+const EARLIER_REQUEST: &[Opt] = &[
+    Opt::phrase("request", "The method and path."),
+    Opt::phrase("body", "The body."),
+    Opt::pairs("headers", "The headers."),
+    Opt::pairs(
+        "save",
+        "New placeholders for the later requests, each with a JSON pointer, `body` or a header: `{id: /id, etag: ETag}`.",
+    ),
+    Opt::pairs(
+        "require",
+        "The values that the response must have, or else the operation fails: `{/value: \"{from}\"}`.",
+    ),
+];
+
+const PAGES: &[Opt] = &[
+    Opt::phrase("next", "A JSON pointer to the URL of the next page, or with `cursor` to its cursor."),
+    Opt::phrase("cursor", "The query parameter that takes the value at `next`."),
+    Opt::phrase("offset", "The query parameter that takes the number of elements to skip."),
+    Opt::phrase("number", "The query parameter that takes the number of a page. The first page is 1."),
+];
+
 const REQUEST: &[Opt] = &[
     Opt::phrase(
         "request",
@@ -19,7 +40,17 @@ const REQUEST: &[Opt] = &[
     Opt::pairs("headers", "The headers, with the same placeholders."),
     Opt::phrase(
         "value",
-        "The location of the result in a JSON response, as in `/node/value`, or `body` for the whole response.",
+        "The location of the result in a JSON response, as in `/node/value`, or `body` for the whole response. `*` selects every element, as in `/jobs/*/id`.",
+    ),
+    Opt::phrase(
+        "accounts",
+        "For balances that `value` selects with `*`: the location of their accounts, as in `/*/id`.",
+    ),
+    Opt::group("pages", PAGES, "How to request the further pages of a list. A `Link` header needs no option."),
+    Opt::list(
+        "before",
+        EARLIER_REQUEST,
+        "Requests that the operation sends first, for example to get a token or an ID.",
     ),
     Opt::choice("as", &[("text", "verbatim"), ("base64", "in Base64")], "The encoding of the result."),
     Opt::words(
@@ -83,6 +114,10 @@ pub const CLIENT: &[Opt] = &[
         "nats",
         "The NATS JetStream command for each operation: `read: get {key}`, `write: put {key} {value}`, `cas: cas {key} {from} {to}`; `add: publish all {value}`, `read: messages all`.",
     ),
+    Opt::pairs(
+        "servers",
+        "For a second protocol, the group or node that serves it, optionally with a port: `{postgres: db}`, `{redis: \"n1:6380\"}`.",
+    ),
     Opt::phrase(
         "login",
         "The credentials: `user=me password=secret dbname=test` for PostgreSQL and MySQL, `guest guest` for RabbitMQ and NATS, a command such as `AUTH secret` for Redis.",
@@ -94,7 +129,7 @@ pub const CLIENT: &[Opt] = &[
     Opt::flag(
         "self_test",
         true,
-        "Whether a write, a read and two compare-and-sets are tried before a register workload, to catch a client that misreads replies.",
+        "Whether an update is tried and read back before any fault, to catch a client that sends wrong requests or misreads replies.",
     ),
     Opt::integer(
         "max_value_size",
@@ -107,7 +142,10 @@ pub const CLIENT: &[Opt] = &[
     Opt::choice(
         "probe",
         &[
-            ("write", "write to a key that starts with `probe-`"),
+            (
+                "write",
+                "write to a key that starts with `probe-`, or without a `write` template send a harmless request",
+            ),
             ("read", "read a key that starts with `probe-`"),
             ("connect", "only connect to `port`"),
         ],

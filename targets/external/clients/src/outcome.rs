@@ -166,7 +166,9 @@ fn result(op: &Op, shape: ResultShape, data: Data) -> Result<Value, Failure> {
         }
         (ResultShape::Nothing, _) => Ok(Value::Nil),
         (_, Data::Undeclared) if op.is_probe() || op.is_write_only() => Ok(Value::Nil),
-        (_, Data::Undeclared) if op.name() == "assign" || !OPERATIONS.contains(&op.name()) => Ok(Value::Nil),
+        (ResultShape::Any, Data::Undeclared) if op.name() == "assign" || !OPERATIONS.contains(&op.name()) => {
+            Ok(Value::Nil)
+        }
         (_, Data::Undeclared) => Err(Failure::indeterminate("no-value: the template does not declare `value`")),
         (ResultShape::Boolean, Data::Stored(found)) => Ok((!found.is_nil()).into()),
         (ResultShape::Boolean, Data::Count(count) | Data::Typed(count @ Value::Bool(_))) => {

@@ -30,6 +30,7 @@ use crate::postgres;
 #[cfg(feature = "redis")]
 use crate::redis;
 use crate::server::Server;
+use crate::servers;
 use crate::settings::{SettingResult, at_option, expand_list, expand_map, port, require_port};
 #[cfg(any(feature = "mysql", feature = "postgres"))]
 use crate::sql;
@@ -70,6 +71,9 @@ pub(crate) enum ClientProtocol {
 pub struct ClientPlan {
     pub(crate) nodes: Vec<(Host, Ipv4Addr)>,
     pub(crate) protocol: ClientProtocol,
+    /// The protocols under `client.servers`, each with the indices of the nodes that serve it.
+    #[serde(default)]
+    pub(crate) secondary: Vec<(ClientProtocol, Vec<usize>)>,
     /// The timeout of one operation.
     pub timeout: Duration,
     /// The port of each node, if probes only open a TCP connection.
@@ -84,6 +88,18 @@ pub struct ClientPlan {
 impl ClientPlan {
     /// The operations that the client supports, and whether it may support others too.
     pub fn operations(&self, options: &Opts) -> (Cow<'static, [&'static str]>, bool) {
+        let (mut names, is_open) = self.protocol.operations(options);
+        for (protocol, _) in &self.secondary {
+            let added = protocol.operations(options).0;
+            let added: Vec<_> = added.iter().filter(|name| **name != "txn" && !names.contains(name)).collect();
+            names.to_mut().extend(added);
+        }
+        (names, is_open)
+    }
+}
+
+impl ClientProtocol {
+    fn operations(&self, options: &Opts) -> (Cow<'static, [&'static str]>, bool) {
         let declared = |mut names: Vec<&'static str>| {
             names.sort_unstable_by_key(|name| (OPERATIONS.iter().position(|known| known == name), *name));
             names.dedup();
@@ -96,7 +112,7 @@ impl ClientPlan {
             let implied = (has("read") && (has("write") || has("append"))).then_some("txn");
             declared(config.templates.operations().chain(implied).collect())
         };
-        match &self.protocol {
+        match self {
             #[cfg(feature = "http")]
             ClientProtocol::Http(config) => declared(config.templates.operations().collect()),
             #[cfg(feature = "mongodb")]
@@ -129,11 +145,30 @@ pub fn clients(options: &Opts, nodes: &[(Host, Ipv4Addr)]) -> SettingResult<Clie
 /// Like [`clients`], where `ports` replace `target.port` for the first nodes.
 pub fn clients_with_ports(options: &Opts, nodes: &[(Host, Ipv4Addr)], ports: &[u16]) -> SettingResult<ClientPlan> {
     let client = options.group("client").ok_or_else(missing)?;
-    let planner = Planner { options, client, nodes, ports, kind: kind(client)? };
-    let protocol = match planner.kind {
-        "command" => {
-            ClientProtocol::Programs((0..nodes.len()).map(|node| planner.program(node)).collect::<SettingResult<_>>()?)
-        }
+    let planner = Planner { options, client, nodes, ports, kind: kind(client)?, secondary_port: None };
+    let protocol = protocol(&planner)?;
+    let secondary = servers::plan(options, client, nodes)?.into_iter().map(|servers| {
+        let planner = Planner { kind: servers.kind, secondary_port: Some(servers.port), ..planner };
+        Ok((self::protocol(&planner)?, servers.nodes))
+    });
+    let secondary = secondary.collect::<SettingResult<_>>()?;
+    let probe_ports = (client.choice("probe") == "connect").then(|| planner.ports("client.probe")).transpose()?;
+    Ok(ClientPlan {
+        nodes: nodes.to_vec(),
+        protocol,
+        secondary,
+        timeout: client.duration("timeout"),
+        probe_ports,
+        max_value_size: client.maybe_integer("max_value_size").map(|size| size as usize),
+        workloads: Vec::new(),
+    })
+}
+
+fn protocol(planner: &Planner<'_>) -> SettingResult<ClientProtocol> {
+    Ok(match planner.kind {
+        "command" => ClientProtocol::Programs(
+            (0..planner.nodes.len()).map(|node| planner.program(node)).collect::<SettingResult<_>>()?,
+        ),
         #[cfg(feature = "http")]
         "http" => ClientProtocol::Http(planner.requests(Request::parse)?),
         #[cfg(feature = "mongodb")]
@@ -143,11 +178,11 @@ pub fn clients_with_ports(options: &Opts, nodes: &[(Host, Ipv4Addr)], ports: &[u
         #[cfg(feature = "redis")]
         "redis" => {
             let login = |login: &str| if login.is_empty() { Ok(Vec::new()) } else { placeholders::words(login) };
-            ClientProtocol::Redis(planner.commands(redis::Command::render, login)?)
+            ClientProtocol::Redis(planner.commands(redis::Batch::render, login)?)
         }
         #[cfg(feature = "postgres")]
         "postgres" => {
-            let login = |login: &str| postgres::config(login, client.group("tls").is_some());
+            let login = |login: &str| postgres::config(login, planner.client.group("tls").is_some());
             ClientProtocol::Postgres(planner.commands(|text, op| sql::statement(text, op, postgres::DIALECT), login)?)
         }
         #[cfg(feature = "mysql")]
@@ -161,15 +196,6 @@ pub fn clients_with_ports(options: &Opts, nodes: &[(Host, Ipv4Addr)], ports: &[u
         #[cfg(feature = "nats")]
         "nats" => ClientProtocol::Nats(planner.commands(nats::command, nats::connect_options)?),
         kind => return Err(compiled_out(kind)),
-    };
-    let probe_ports = (client.choice("probe") == "connect").then(|| planner.ports("client.probe")).transpose()?;
-    Ok(ClientPlan {
-        nodes: nodes.to_vec(),
-        protocol,
-        timeout: client.duration("timeout"),
-        probe_ports,
-        max_value_size: client.maybe_integer("max_value_size").map(|size| size as usize),
-        workloads: Vec::new(),
     })
 }
 
@@ -184,7 +210,8 @@ pub fn server(
     let nodes = placeholders.nodes;
     let node = nodes.iter().position(|(_, known)| *known == address.ip()).unwrap_or(placeholders.node);
     let client = options.group("client").filter(|client| unused::kinds(client).any(|kind| kind == protocol));
-    let planner = client.map(|client| Planner { options, client, nodes, ports: &[], kind: protocol });
+    let planner =
+        client.map(|client| Planner { options, client, nodes, ports: &[], kind: protocol, secondary_port: None });
     let planner = planner.filter(|planner| planner.client_port().or(placeholders.port) == Some(address.port()));
     let tls = planner.and_then(|planner| Some(planner.tls(planner.client.group("tls")?))).transpose()?;
     Ok(Server { address, node, tls })
@@ -206,26 +233,34 @@ fn invalid(path: &str, reason: impl std::fmt::Display) -> OptionError {
     OptionError::at(path, format!("target.{path}: {reason}"))
 }
 
-/// The one kind of client that is configured.
+/// The kind of client that talks to the serving nodes.
 fn kind(client: &Opts) -> SettingResult<&'static str> {
-    let mut given = unused::kinds(client);
-    let kind = given.next().ok_or_else(missing)?;
+    let is_secondary = |kind: &str| client.pairs("servers").iter().any(|(other, _)| other == kind);
+    let mut given = unused::kinds(client).filter(|kind| !is_secondary(kind));
+    let kind = given.next().ok_or_else(|| match unused::kinds(client).next() {
+        Some(_) => invalid("client.servers", "one protocol must remain for the nodes that serve clients"),
+        None => missing(),
+    })?;
     if let Some(other) = given.next() {
         let problem =
             OptionError::at(format!("client.{other}"), format!("target.client has both `{kind}` and `{other}`"));
-        return Err(problem.suggest("keep only one of them"));
+        let remedy = format!("keep only one of them, or name the group of one: `servers: {{{other}: GROUP}}`");
+        return Err(problem.suggest(remedy));
     }
     unused::refuse(client, kind)?;
     Ok(kind)
 }
 
 /// The inputs from which the settings of a client are derived.
+#[derive(Clone, Copy)]
 struct Planner<'a> {
     options: &'a Opts,
     client: &'a Opts,
     nodes: &'a [(Host, Ipv4Addr)],
     ports: &'a [u16],
     kind: &'static str,
+    /// The port of a protocol under `client.servers`.
+    secondary_port: Option<u16>,
 }
 
 impl Planner<'_> {
@@ -258,7 +293,7 @@ impl Planner<'_> {
             self.options.has(name) && self.options.group(name).is_some_and(|group| group.maybe_text("http").is_some())
         };
         let is_default = self.kind == "postgres" && (uses_http("ready") || uses_http("role"));
-        port(self.client).or(is_default.then_some(POSTGRES_PORT))
+        self.secondary_port.or(port(self.client)).or(is_default.then_some(POSTGRES_PORT))
     }
 
     /// The port of each node.

@@ -27,7 +27,7 @@ const MAX_REDIRECTS: usize = 5;
 /// The maximum number of idle connections to one server.
 const MAX_IDLE: usize = 256;
 /// How many operations of each name are written to the client host's log, with their requests and replies. Probes
-/// are counted separately.
+/// are counted separately, and an entry that repeats the one before it is left out.
 const LOGGED_CALLS: usize = 8;
 
 /// A connection that speaks one protocol.
@@ -102,7 +102,8 @@ pub(crate) struct SessionPool<T> {
     tls: io::Result<Option<Tls>>,
     idle: Mutex<HashMap<SocketAddr, Vec<Connection<T>>>>,
     subscribers: Mutex<HashMap<u64, Subscriber>>,
-    logged: Mutex<HashMap<(String, bool), usize>>,
+    /// The entries in the log, by the name of the operation and whether it is a probe.
+    logged: Mutex<HashMap<(String, bool), Vec<String>>>,
 }
 
 impl<T> std::fmt::Debug for SessionPool<T> {
@@ -130,16 +131,27 @@ impl<T> SessionPool<T> {
                 .unwrap_or_else(|_| Err(Failure::indeterminate("timeout"))),
         };
         if let Some(transcript) = call.transcript.take().filter(|transcript| !transcript.is_empty()) {
-            eprintln!("{}\n  {}", super::failure::one_line(op), transcript.join("\n  "));
+            self.log(op, format!("{}\n  {}", super::failure::one_line(op), transcript.join("\n  ")));
         }
         completion(result, call.may_take_effect).answered_by(answered_by).with_fields(call.fields)
     }
 
+    /// Whether there is a template for the operation.
+    pub(crate) fn declares(&self, op: &Op, workload: &str) -> bool {
+        self.config.templates.get(workload, op.name()).is_some()
+    }
+
     fn should_log(&self, op: &Op) -> bool {
+        self.logged.lock().get(&(op.name().to_owned(), op.is_probe())).is_none_or(|all| all.len() < LOGGED_CALLS)
+    }
+
+    fn log(&self, op: &Op, entry: String) {
         let mut logged = self.logged.lock();
-        let count = logged.entry((op.name().to_owned(), op.is_probe())).or_default();
-        *count += 1;
-        *count <= LOGGED_CALLS
+        let all = logged.entry((op.name().to_owned(), op.is_probe())).or_default();
+        if all.len() < LOGGED_CALLS && all.last() != Some(&entry) {
+            eprintln!("{entry}");
+            all.push(entry);
+        }
     }
 
     fn port(&self, node: usize) -> u16 {

@@ -65,7 +65,22 @@ pub(crate) fn json_content(argument: &Argument, context: Context<'_>) -> Result<
 
 /// Replaces the placeholders of `template` with the parts of `op`.
 pub(crate) fn render(template: &str, op: &Op, escape: Escape<'_>) -> Result<String, String> {
-    fill_in_context(template, &mut |placeholder, context| escape(&argument(placeholder, op)?, context))
+    render_with(template, op, &[], escape)
+}
+
+/// The values that an operation has taken from its earlier replies, by name.
+pub(crate) type Saved = [(String, Value)];
+
+/// Like [`render`], where a placeholder may also name a saved value.
+pub(crate) fn render_with(template: &str, op: &Op, saved: &Saved, escape: Escape<'_>) -> Result<String, String> {
+    fill_in_context(template, &mut |placeholder, context| {
+        let (name, format) = placeholder.split_once(':').unwrap_or((placeholder, ""));
+        let argument = match saved.iter().rfind(|(known, _)| known == name) {
+            Some((_, value)) => argument(&format!("value:{format}"), &Op::new(Function::Read, value.clone())),
+            None => argument(placeholder, op),
+        };
+        escape(&argument?, context)
+    })
 }
 
 /// Splits a command into words and then renders each word, so a value never becomes more than one word.

@@ -30,9 +30,19 @@ pub(crate) fn kinds(client: &Opts) -> impl Iterator<Item = &'static str> {
     KINDS.into_iter().filter(|kind| is_given(client, kind))
 }
 
-/// The given options that this kind does not use, each with a description and a remedy.
+/// The names of the templates of one kind of client.
+pub(crate) fn template_names<'a>(client: &'a Opts, kind: &str) -> Vec<&'a str> {
+    match kind {
+        "command" => Vec::new(),
+        "http" | "mongodb" => client.groups(kind).iter().map(|(name, _)| name.as_str()).collect(),
+        _ => client.pairs(kind).iter().map(|(name, _)| name.as_str()).collect(),
+    }
+}
+
+/// The given options that no configured kind uses, each with a description and a remedy.
 fn unused(client: &Opts, kind: &str, options: Users) -> impl Iterator<Item = (String, String, String)> {
-    let unused = options.iter().filter(move |(option, users)| is_given(client, option) && !users.contains(&kind));
+    let is_used = move |users: &[&str]| kinds(client).any(|kind| users.contains(&kind));
+    let unused = options.iter().filter(move |(option, users)| is_given(client, option) && !is_used(users));
     unused.map(move |(option, users)| {
         let description = format!("target.client.{option}: a `{kind}` client does not use this option");
         (format!("client.{option}"), description, format!("remove it; it applies to {}", users.join(", ")))
@@ -52,14 +62,13 @@ pub fn warnings(options: &Opts) -> Vec<String> {
     let Some((client, kind)) = options.group("client").and_then(|client| Some((client, kinds(client).next()?))) else {
         return Vec::new();
     };
-    let names: Vec<&str> = match kind {
-        "command" => Vec::new(),
-        "http" | "mongodb" => client.groups(kind).iter().map(|(name, _)| name.as_str()).collect(),
-        _ => client.pairs(kind).iter().map(|(name, _)| name.as_str()).collect(),
-    };
-    let templates = names.into_iter().filter(|name| operations::is_unused(name, kind));
-    let templates =
-        templates.map(|name| format!("target.client.{kind}.{name}: no workload has this operation; remove it"));
+    let templates = kinds(client).flat_map(|kind| {
+        let unused = template_names(client, kind).into_iter().filter(move |name| operations::is_unused(name, kind));
+        unused.map(move |name| match operations::OWN_OPERATIONS.iter().find(|(_, own)| *own == name) {
+            Some((owner, _)) => format!("target.client.{kind}.{name} is never sent; write `{owner}/{name}`"),
+            None => format!("target.client.{kind}.{name}: no workload has this operation; remove it"),
+        })
+    });
     let options = unused(client, kind, HARMLESS).map(|(_, description, remedy)| format!("{description}; {remedy}"));
     options.chain(templates).collect()
 }

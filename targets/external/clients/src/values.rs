@@ -104,6 +104,7 @@ impl ResultShape {
             "contains" => ResultShape::Boolean,
             "dequeue" | "acquire" | "propose" | "echo" => ResultShape::Scalar,
             "drain" => ResultShape::List,
+            "read" | "pending" if matches!(workload, "job-queue" | "idempotency") => ResultShape::List,
             "read" | "get" => match (workload, op.key.is_some()) {
                 ("append-log" | "list-append", true) | ("set", false) => ResultShape::List,
                 ("bank", false) => ResultShape::Map,
@@ -173,7 +174,7 @@ fn balances(reply: &Value) -> Option<Value> {
         Value::Map(entries) => map(entries.into_iter()),
         Value::Vector(items) => match items.iter().map(pair).collect::<Option<Vec<_>>>() {
             Some(pairs) => map(pairs.into_iter()),
-            None => Some(Value::Vector(items)),
+            None => Some(Value::Vector(items.iter().map(amount).collect())),
         },
         _ => None,
     }
@@ -187,7 +188,25 @@ fn pair(row: &Value) -> Option<(Value, Value)> {
 }
 
 fn map(entries: impl Iterator<Item = (Value, Value)>) -> Option<Value> {
-    Value::map(entries.map(|(key, value)| (key, structured(&value))).collect()).ok()
+    Value::map(entries.map(|(key, value)| (key, amount(&value))).collect()).ok()
+}
+
+/// A balance. Web frameworks and SQL servers send exact decimals as text, such as `100.00`.
+fn amount(reply: &Value) -> Value {
+    let decimal = |text: &str| {
+        let (whole, fraction) = text.trim().split_once('.')?;
+        let is_digits = |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
+        let is_decimal = is_digits(whole.strip_prefix('-').unwrap_or(whole)) && is_digits(fraction);
+        match is_decimal.then(|| fraction.trim_end_matches('0'))? {
+            "" => number(whole),
+            fraction => number(&format!("{whole}.{fraction}M")),
+        }
+    };
+    reply
+        .as_text()
+        .filter(|text| text.len() < MAX_DIGITS)
+        .and_then(|text| decimal(text))
+        .unwrap_or_else(|| structured(reply))
 }
 
 /// Parses integers, booleans, JSON and PostgreSQL arrays (`{1,2}`) in the texts of a reply.
@@ -248,6 +267,13 @@ mod tests {
             ("bank", &unkeyed, r#"[["0", "95"], ["1", "5"]]"#, Some(r#"{"0": 95, "1": 5}"#)),
             ("bank", &unkeyed, r#""{\"0\": \"95\"}""#, Some(r#"{"0": 95}"#)),
             ("bank", &unkeyed, r#""95""#, None),
+            (
+                "bank",
+                &unkeyed,
+                r#"{"0": "100.00", "1": "-5.0", "2": "1.x"}"#,
+                Some(r#"{"0": 100, "1": -5, "2": "1.x"}"#),
+            ),
+            ("bank", &unkeyed, r#"["100.00", "0.00"]"#, Some("[100, 0]")),
             ("set-removes", &contains, "0", Some("false")),
             ("set-removes", &contains, r#""t""#, Some("true")),
             ("set-removes", &contains, r#""maybe""#, None),

@@ -3,7 +3,7 @@
 //! A scenario states how to start a node, how to detect its readiness and role, and which client to use.
 //!
 //! - [`options`] declares the scenario's options, and `plan` validates them and replaces their placeholders.
-//! - `launch` builds a node's command line.
+//! - `order` finds the nodes that a node waits for, and `launch` builds its command line.
 //! - `monitor` watches one node from a separate process on its host, using `probe` and `sidecars`.
 //! - `observe` plans which values the invariants need, and `collect` extracts them and the roles, using `pattern`.
 //! - `admin` plans the steps of actions, membership changes and final checks, and `step` executes one.
@@ -19,6 +19,7 @@ mod launch;
 mod monitor;
 mod observe;
 pub mod options;
+mod order;
 mod pattern;
 mod plan;
 mod polling;

@@ -158,6 +158,10 @@ const PORT: Opt = Opt::integer(
 .unset();
 const READINESS: Opt =
     Opt::group("ready", READY, "The readiness probe. By default a node is ready when `port` accepts connections.");
+const AFTER: Opt = Opt::words(
+    "after",
+    "The groups or nodes that must be ready and set up before these nodes start. `nodes` means those that serve clients.",
+);
 const SHUTDOWN: Opt = Opt::group("stop", STOP, "How the `shutdown` fault stops a node.");
 
 /// The options of an auxiliary group, whose nodes do not serve clients.
@@ -172,6 +176,7 @@ const GROUP: &[Opt] = &[
     TEMPLATES,
     PORT,
     READINESS,
+    AFTER,
     SHUTDOWN,
 ];
 
@@ -241,6 +246,7 @@ pub(crate) static OPTIONS: &[Opt] = &[
         .unset(),
     crate::vary::VARY,
     READINESS,
+    AFTER,
     SHUTDOWN,
     Opt::list("setup", SETUP, "Commands that run in order once the nodes are ready."),
     ROLES,

@@ -19,7 +19,7 @@ use crate::options::OPTIONS;
 use crate::sidecars::ExitFile;
 use crate::step::{Call, StepRunner};
 use crate::templates::SCENARIO_TEMPLATES;
-use crate::{admin, launch, observe, plan};
+use crate::{admin, launch, observe, order, plan};
 
 /// The `exec` target, which runs an arbitrary program on each node.
 pub struct Exec;
@@ -46,6 +46,7 @@ impl Target for Exec {
         let groups = [vec![Group::servers(count as u16)], plan::groups(options)?].concat();
         let nodes = plan::dummy_hosts(&groups);
         admin::check_absent(options)?;
+        order::check(options, &groups.iter().flat_map(Group::names).collect::<Vec<_>>())?;
         crate::vary::check(options)?;
         let initial = initial_state(options, &nodes);
         for node in 0..nodes.len() {
@@ -159,6 +160,10 @@ impl ProgramAdapter for Exec {
             stops_within: node.stop.1,
             contained: None,
         })
+    }
+
+    fn prerequisites(&self, options: &Opts, nodes: &[Host], node: usize) -> Vec<usize> {
+        order::prerequisites(options, nodes, node)
     }
 
     fn action(&self, options: &Opts, name: &str) -> Option<ActionPlan> {

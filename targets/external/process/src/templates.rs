@@ -22,6 +22,12 @@ pub(crate) static SCENARIO_TEMPLATES: &[ScenarioTemplate] = &[
         ],
     },
     ScenarioTemplate {
+        kind: "app",
+        about: "a web service with a database and a worker, and a bug to find",
+        folder: "examples/app/",
+        files: &[example!("app", "shop.yaml"), example!("app", "shop.py")],
+    },
+    ScenarioTemplate {
         kind: "etcd",
         about: "etcd, three nodes, with the HTTP client",
         folder: "examples/systems/",

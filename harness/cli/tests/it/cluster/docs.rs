@@ -175,6 +175,7 @@ mod other_pages {
 
 page_tests! {
     readme: "README.md", ("userns");
+    applications: "docs/applications.md", ("x86_64", "userns", "ptrace", "python3", "redis-server");
     bug_reports: "docs/bug-reports.md", ("userns", "python3");
     clients: "docs/clients.md", ("python3");
     configs: "docs/configs.md", ("patch");

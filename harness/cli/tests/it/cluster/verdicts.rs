@@ -88,7 +88,9 @@ fn two_masters_are_a_split_brain_unless_they_are_shards() {
 #[test]
 fn a_misspelled_update_is_not_valid() {
     let client = r#"target.client={redis: {append: "RPUSHH {key} {value}", read: "LRANGE {key} 0 -1"}}"#;
-    on_redis("run", &[client, "workload={kind: list-append, rate: 100}"]).assert_verdict("updates", Verdict::Unknown);
+    let workload = "workload={kind: list-append, rate: 100}";
+    on_redis("run", &[client, workload]).assert_error(255, &["request: RPUSHH", "Correct the Redis command"]);
+    on_redis("run", &[client, workload, "target.client.self_test=false"]).assert_verdict("updates", Verdict::Unknown);
 }
 
 #[requires("userns", "redis-server")]
@@ -156,7 +158,7 @@ fn a_client_that_gives_wrong_results_fails_its_self_test() {
     let blind_cas = "target.client.redis.cas=SET {key} {to}";
     let run = on_redis("run", &[blind_cas]);
     run.assert_error(255, &["a cas that expected another value was reported as successful", "-> ok 73"]);
-    run.assert_error(255, &["The server has a bug", "The client sends a wrong request"]);
+    run.assert_error(255, &["the server has a bug", "request: SET selftest"]);
     let run = on_redis("run", &[blind_cas, "target.client.self_test=false"]);
     assert_ne!(run.code, Some(255), "{}", run.output);
     let run = on_redis("run", &["target.client.redis.read=STRLEN {key}"]);

@@ -1,6 +1,7 @@
 //! Unmodified programs in the simulator.
 
 mod aiming;
+mod applications;
 mod conformance;
 mod coverage;
 mod crashes;

@@ -61,6 +61,9 @@ impl Cluster {
         let node_state = self.node_state(node);
         let mut plan = self.target.incarnation(node, &self.addresses.lock(), &data, &node_state)?;
         self.observe_next_incarnation(node, &mut state, plan.observer.take(), plan.checks_output)?;
+        if std::mem::take(&mut state.is_start_delayed) {
+            super::prerequisites::delay(&mut plan);
+        }
         if plan.monitor.is_some() {
             plan = plan.reporting_as(&Writer::Node { incarnation: state.incarnation + 1, sidecar: None }, &directory);
         }

@@ -84,12 +84,13 @@ impl Cluster {
             .and_then(|s| s.process.clone());
         let name = &self.node_names[node];
         if let Some(exit) = process.and_then(|process| process.wait(Duration::ZERO).ok().flatten())
-            && self.target.restarts(
-                node,
-                &data_directory(&self.directory, name),
-                exit.0 == 0,
-                !self.scheduler.has_begun(),
-            )
+            && (self.restarts_for_prerequisite(node, exit)
+                || self.target.restarts(
+                    node,
+                    &data_directory(&self.directory, name),
+                    exit.0 == 0,
+                    !self.scheduler.has_begun(),
+                ))
         {
             tracing::info!("{name} exited ({exit}); restarting");
             if let Err(error) = self.replace_process(node, Some(incarnation)) {
@@ -100,12 +101,14 @@ impl Cluster {
         self.handle_channel_closed(node, incarnation);
     }
 
-    /// Waits until some node exits without ever having been ready, which may never happen.
-    pub(crate) async fn failed_start(&self) -> RunError {
+    /// Starts the nodes that wait for others, until some node exits without ever having been ready. That may never happen.
+    pub(crate) async fn failed_start(self: &Arc<Self>) -> RunError {
         loop {
-            if let Some(node) =
-                (0..self.nodes.len()).find(|n| self.is_member(*n) && !self.is_up(*n) && *self.ready[*n].borrow() == 0)
-            {
+            if let Err(error) = self.start_waiting_nodes(false) {
+                return error;
+            }
+            let has_exited = |node: &usize| self.is_member(*node) && self.has_started(*node) && !self.is_up(*node);
+            if let Some(node) = (0..self.nodes.len()).filter(has_exited).find(|node| *self.ready[*node].borrow() == 0) {
                 let log = self.log(node);
                 return RunError::Ended { node: self.node_names[node].clone(), end: LogTail::read(&log), log };
             }

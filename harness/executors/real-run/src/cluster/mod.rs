@@ -1,6 +1,7 @@
 //! The processes of a run: nodes, client hosts, their control channels and their state.
 //!
 //! - [`incarnations`]: starting and stopping nodes.
+//! - [`prerequisites`]: nodes that need others.
 //! - [`unscheduled`]: fencing, unexpected exits and repair.
 //! - [`excuses`]: which faults explain an exit.
 //! - [`messages`]: messages from nodes.
@@ -22,6 +23,7 @@ mod logs;
 mod members;
 mod messages;
 mod monitors;
+mod prerequisites;
 mod private_tmp;
 mod quiet;
 mod steps;
@@ -72,6 +74,9 @@ pub(crate) struct Cluster {
     /// The number of nodes, from the first, that serve clients while they are members.
     pub(crate) serving_nodes: usize,
     members: Mutex<Vec<Member>>,
+    /// For each node, the nodes that must be ready before its first start.
+    prerequisites: Vec<Vec<usize>>,
+    disturbances: Mutex<prerequisites::Disturbances>,
     directory: PathBuf,
     /// The addresses of the nodes, followed by those of the client hosts.
     addresses: Mutex<Vec<Ipv4Addr>>,
@@ -115,6 +120,8 @@ struct Node {
     stopping: Option<Arc<dyn Process>>,
     /// The number of faults that keep the node from starting.
     holds: usize,
+    /// Whether the next incarnation waits a moment before it executes the program.
+    is_start_delayed: bool,
     /// The number of incarnations that ended on their own.
     exits: u64,
     /// The monitor that reports for the node, if that is a process.
@@ -200,7 +207,7 @@ fn mount_disks(site: &dyn Deployment, plan: &RunPlan) -> Result<Vec<Arc<dyn Disk
 }
 
 impl Cluster {
-    /// Starts every process of the target on existing hosts.
+    /// Starts the processes of the target on existing hosts, except for the nodes that wait for others.
     pub(crate) fn start(
         site: Box<dyn Deployment>,
         target: Arc<dyn Target>,
@@ -248,6 +255,8 @@ impl Cluster {
             (fault_scheduler.initial_traps(), plan.config.schedule.iter().any(duress_scheduler::is_precise));
         let scheduler = SchedulerHandle::new(fault_scheduler, recorder.clone(), wakeups, is_precise);
         let cluster = Arc::new(Cluster {
+            prerequisites: (0..plan.config.nodes.len()).map(|node| target.prerequisites(node)).collect(),
+            disturbances: Mutex::default(),
             site,
             target,
             recorder,
@@ -285,9 +294,7 @@ impl Cluster {
             log.parent().map_or(Ok(()), std::fs::create_dir_all)?;
             std::fs::write(log, "")?;
         }
-        for node in 0..cluster.nodes.len() {
-            cluster.start_node(node)?;
-        }
+        cluster.start_waiting_nodes(false)?;
         Ok(cluster)
     }
 

@@ -254,6 +254,7 @@ impl Nemesis {
                     return Ok(handle.step(|scheduler, now| scheduler.refused(number, why, now)));
                 }
                 self.injected.send_replace(true);
+                self.cluster.disturb(number, &resolved.hosts);
                 // The state that the fault is to cause must not exist already.
                 let before = self.until_heal(boxed(self.measure_before(&resolved, state))).await?;
                 boxed(self.apply(number, resolved, state)).await?;
@@ -269,6 +270,7 @@ impl Nemesis {
                         return Ok(Vec::new());
                     }
                     state.faults.remove(&number);
+                    self.cluster.end_disturbance(number);
                     let findings = self.take_heal_findings(number);
                     return Ok(handle.step(|scheduler, now| scheduler.measured(number, stage, findings, now)));
                 }
@@ -280,6 +282,7 @@ impl Nemesis {
                 boxed(self.measure_silence(&active, state, stage, &mut findings)).await?;
                 if stage == Stage::End {
                     state.faults.remove(&number);
+                    self.cluster.end_disturbance(number);
                 }
                 Ok(handle.step(|scheduler, now| scheduler.measured(number, stage, findings, now)))
             }

@@ -1,5 +1,7 @@
 //! The HTTP request that a scenario declares for an operation.
 
+mod steps;
+
 use duress_core::history::{Function, Op, Value};
 use duress_core::plugin::{OptionError, Opts};
 use http_body_util::Full;
@@ -9,12 +11,14 @@ use hyper::header::{CONTENT_TYPE, HeaderName, HeaderValue};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::{Deserialize, Serialize};
 
+use self::steps::Step;
+use super::pages::Pages;
 use super::response::ResponseRules;
 use super::watch::EventRules;
 use crate::operations::WATCH;
 use crate::placeholders::Context;
 use crate::pointers::{Fields, Invalid};
-use crate::template::{Argument, Escape, json_content, render, sample, verbatim};
+use crate::template::{Argument, Escape, Saved, json_content, render_with, sample, verbatim};
 
 /// The templates of a request, and the rules for reading its response.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -25,6 +29,9 @@ pub(crate) struct Request {
     pub(super) headers: Vec<(String, String)>,
     pub(super) rules: ResponseRules,
     pub(super) fields: Fields,
+    pub(super) pages: Pages,
+    /// The requests that precede this one.
+    pub(super) before: Vec<Step>,
     /// Replaces `rules` for `watch`.
     pub(super) events: EventRules,
 }
@@ -32,6 +39,27 @@ pub(crate) struct Request {
 impl Request {
     /// Validates the options of one operation.
     pub(crate) fn parse(function: Function, options: &Opts, invalid: Invalid<'_>) -> Result<Request, OptionError> {
+        let (mut before, mut saved) = (Vec::new(), Vec::new());
+        for (index, step) in options.list("before").iter().enumerate() {
+            let invalid = |option: &str, reason| invalid(&format!("before.{index}.{option}"), reason);
+            before.push(Step::parse(step, &mut saved, &invalid)?);
+        }
+        let mut request = Request { before, ..Request::parse_message(options, &saved, invalid)? };
+        if function.name() == WATCH {
+            let mut texts = request.headers.iter().map(|(_, text)| text).chain(&request.body).chain([&request.path]);
+            let resumes = texts.any(|text| text.contains("{from"));
+            request.events = EventRules::parse(options, resumes, invalid)?;
+        } else {
+            EventRules::refuse(options, invalid)?;
+            request.rules = ResponseRules::parse(options, invalid)?;
+            request.fields = Fields::parse(options, invalid)?;
+            request.pages = Pages::parse(function, options, invalid)?;
+        }
+        Ok(request)
+    }
+
+    /// Validates the method, the path, the headers and the body. `saved` has a sample of each saved value.
+    fn parse_message(options: &Opts, saved: &Saved, invalid: Invalid<'_>) -> Result<Request, OptionError> {
         let example = "write it like `GET /kv/{key}`";
         let line = options
             .maybe_text("request")
@@ -42,36 +70,28 @@ impl Request {
             .ok_or_else(|| invalid("request", format!("{line:?} is not a method and a path")).suggest(example))?;
         let mut request = Request { method: method.into(), path: target.trim().into(), ..Request::default() };
         // Building after each part attributes an error to that part.
-        request.build(&sample()).map_err(|reason| invalid("request", reason))?;
+        request.build(&sample(), saved).map_err(|reason| invalid("request", reason))?;
         request.headers =
             options.pairs("headers").iter().map(|(name, text)| (name.to_string(), text.to_string())).collect();
-        request.build(&sample()).map_err(|reason| invalid("headers", reason))?;
+        request.build(&sample(), saved).map_err(|reason| invalid("headers", reason))?;
         request.body = options.maybe_text("body").map(ToString::to_string);
-        request.build(&sample()).map_err(|reason| invalid("body", reason))?;
-        if function.name() == WATCH {
-            let mut texts = request.headers.iter().map(|(_, text)| text).chain(&request.body).chain([&request.path]);
-            let resumes = texts.any(|text| text.contains("{from"));
-            request.events = EventRules::parse(options, resumes, invalid)?;
-        } else {
-            EventRules::refuse(options, invalid)?;
-            request.rules = ResponseRules::parse(options, invalid)?;
-            request.fields = Fields::parse(options, invalid)?;
-        }
+        request.build(&sample(), saved).map_err(|reason| invalid("body", reason))?;
         Ok(request)
     }
 
     /// The request for `op`, without a `Host` header unless the scenario gives one.
-    pub(super) fn build(&self, op: &Op) -> Result<hyper::Request<Full<Bytes>>, String> {
+    pub(super) fn build(&self, op: &Op, saved: &Saved) -> Result<hyper::Request<Full<Bytes>>, String> {
         let method = Method::from_bytes(self.method.as_bytes()).map_err(|e| e.to_string())?;
-        let mut builder = hyper::Request::builder().method(method).uri(render(&self.path, op, &percent_encoded)?);
+        let mut builder =
+            hyper::Request::builder().method(method).uri(render_with(&self.path, op, saved, &percent_encoded)?);
         for (name, template) in &self.headers {
-            let text = render(template, op, &header_content)?;
+            let text = render_with(template, op, saved, &header_content)?;
             let header =
                 HeaderName::from_bytes(name.as_bytes()).ok().zip(HeaderValue::from_bytes(text.as_bytes()).ok());
             let (name, value) = header.ok_or_else(|| format!("the header {name:?} cannot be sent"))?;
             builder = builder.header(name, value);
         }
-        let (body, is_json) = self.render_body(op)?;
+        let (body, is_json) = self.render_body(op, saved)?;
         if is_json && self.content_type().is_none() {
             builder = builder.header(CONTENT_TYPE, "application/json");
         }
@@ -84,10 +104,10 @@ impl Request {
     }
 
     /// The body, and whether it is a JSON object or array.
-    pub(super) fn render_body(&self, op: &Op) -> Result<(String, bool), String> {
+    pub(super) fn render_body(&self, op: &Op, saved: &Saved) -> Result<(String, bool), String> {
         let template = self.body.as_deref().unwrap_or_default();
         // The template's own text, without its placeholders.
-        let skeleton = render(template, op, &|_, _| Ok(String::new()))?;
+        let skeleton = render_with(template, op, saved, &|_, _| Ok(String::new()))?;
         let is_document = skeleton.trim_start().starts_with(['{', '[']);
         let content_type = self.content_type().unwrap_or_default();
         let escape: Escape<'_> = match () {
@@ -96,7 +116,7 @@ impl Request {
             () if content_type.contains("xml") => &xml_content,
             () => &verbatim,
         };
-        let body = render(template, op, escape)?;
+        let body = render_with(template, op, saved, escape)?;
         let is_json = is_document || (body.starts_with(['{', '[']) && !matches!(op.value, Value::Text(_)));
         Ok((body, is_json))
     }
@@ -136,12 +156,12 @@ mod tests {
         ] {
             let headers = content_type.map(|text| ("Content-Type".into(), text.into())).into_iter().collect();
             let request = Request { body: Some(template.into()), headers, ..Request::default() };
-            assert_eq!(request.render_body(&op).unwrap().0, expected);
+            assert_eq!(request.render_body(&op, &[]).unwrap().0, expected);
         }
         let headers = vec![("X-Value".into(), "{value}".into())];
         let request = Request { method: "PUT".into(), path: "/kv/{key}".into(), headers, ..Request::default() };
-        let built = request.build(&op).unwrap();
+        let built = request.build(&op, &[]).unwrap();
         assert_eq!((built.uri().path(), built.headers()["x-value"].to_str().unwrap()), ("/kv/a%2Fb", r#"x"&<y"#));
-        assert!(request.build(&Op::on(Function::Write, "k", "a\r\nHost: b")).is_err());
+        assert!(request.build(&Op::on(Function::Write, "k", "a\r\nHost: b"), &[]).is_err());
     }
 }

@@ -11,11 +11,11 @@ use serde_json::Value as Json;
 use crate::failure::Failure;
 use crate::json_errors::errors;
 use crate::outcome::{Data, Effect, Evidence};
-use crate::pointers::Invalid;
+use crate::pointers::{Invalid, find, pointer, split_at_wildcard};
 use crate::values::{ResultShape, boolean};
 
 /// In place of a JSON pointer, the whole body.
-const BODY: &str = "body";
+pub(super) const BODY: &str = "body";
 const ACCEPTED: u16 = 202;
 const NO_CONTENT: u16 = 204;
 
@@ -24,6 +24,8 @@ const NO_CONTENT: u16 = 204;
 pub(super) struct ResponseRules {
     /// The location of the result: a JSON pointer, or `body`.
     pub(super) value: Option<String>,
+    /// The location of the accounts whose balances are at `value`.
+    pub(super) accounts: Option<String>,
     pub(super) base64: bool,
     /// The statuses that mean that there is no value.
     pub(super) absent: Vec<u16>,
@@ -51,8 +53,15 @@ impl ResponseRules {
         };
         let absent = options.words("absent");
         let statuses = absent.iter().filter(|word| *word != "missing").map(|word| status("absent", word));
+        let (value, accounts) = (location("value")?, pointer(options, "accounts", invalid)?);
+        let has_wildcard = |pointer: &Option<String>| pointer.as_deref().and_then(split_at_wildcard).is_some();
+        if accounts.is_some() && !(has_wildcard(&accounts) && has_wildcard(&value)) {
+            let problem = invalid("accounts", "this pointer and `value` must both contain `*`".into());
+            return Err(problem.suggest("write them like `value: /*/balance, accounts: /*/id`"));
+        }
         Ok(ResponseRules {
-            value: location("value")?,
+            value,
+            accounts,
             base64: options.choice("as") == "base64",
             absent: if absent.is_empty() { vec![404] } else { statuses.collect::<Result<_, _>>()? },
             missing: absent.iter().any(|word| word == "missing"),
@@ -79,14 +88,14 @@ impl ResponseRules {
             return Err(Failure::from_server(format_args!("status-{status}: {error}"), false));
         }
         let at = |pointer: &str| match &json {
-            Some(json) => Ok(json.pointer(pointer)),
+            Some(json) => Ok(find(json, pointer)),
             None => Err(Failure::indeterminate(format_args!("not-json: {body}"))),
         };
         let done = self.done.as_deref().map(|location| {
             let flag = match location {
                 BODY => boolean(&body.into()),
                 // JSON that is generated from Protocol Buffers, such as etcd's, omits false.
-                pointer => at(pointer)?.map_or(Some(false), |flag| boolean(&Value::deserialize(flag).ok()?)),
+                pointer => at(pointer)?.map_or(Some(false), |flag| boolean(&Value::deserialize(&*flag).ok()?)),
             };
             flag.ok_or_else(|| Failure::unexpected(&format!("true or false at {location}"), body))
         });
@@ -105,15 +114,30 @@ impl ResponseRules {
             }
             (None, ResultShape::Boolean) => return Ok(Evidence::applied(body.into())),
             (None, _) | (_, ResultShape::Nothing) => return Ok(Evidence { effect, data: Data::Undeclared }),
-            (Some(BODY), _) if status == NO_CONTENT && op.f == Function::Dequeue => &Json::Null,
-            (Some(BODY), _) => &body.into(),
-            (Some(pointer), _) => match at(pointer)? {
-                Some(found) => found,
-                None if self.missing && may_be_absent => &Json::Null,
-                None => return Err(Failure::indeterminate(format_args!("no-value: nothing at {pointer} in {body}"))),
+            (Some(BODY), _) if status == NO_CONTENT && op.f == Function::Dequeue => Json::Null,
+            (Some(BODY), _) => body.into(),
+            (Some(pointer), _) => match (at(pointer)?, split_at_wildcard(pointer)) {
+                (Some(balances), Some(_)) if shape == ResultShape::Map => {
+                    let accounts = self.accounts.as_deref().map(at).transpose()?.flatten();
+                    pairs(accounts.as_deref(), &balances).ok_or_else(|| {
+                        Failure::indeterminate(format_args!("no-value: `accounts` must name each balance in {body}"))
+                    })?
+                }
+                (Some(found), _) => found.into_owned(),
+                // A list whose elements lack the field is not a missing list.
+                (None, wildcard)
+                    if self.missing
+                        && may_be_absent
+                        && wildcard.is_none_or(|(list, _)| at(list).is_ok_and(|list| list.is_none())) =>
+                {
+                    Json::Null
+                }
+                (None, _) => {
+                    return Err(Failure::indeterminate(format_args!("no-value: nothing at {pointer} in {body}")));
+                }
             },
         };
-        let reply = Value::deserialize(reply).map_err(|e| Failure::indeterminate(format_args!("no-value: {e}")))?;
+        let reply = Value::deserialize(&reply).map_err(|e| Failure::indeterminate(format_args!("no-value: {e}")))?;
         Ok(Evidence { effect, data: Data::Value(if self.base64 { from_base64(reply)? } else { reply }) })
     }
 
@@ -125,6 +149,13 @@ impl ResponseRules {
         };
         errors(json).find(|(location, _)| !is_result(location)).map(|(_, error)| error).filter(|_| !is_echo(op, json))
     }
+}
+
+/// Each account with its balance.
+fn pairs(accounts: Option<&Json>, balances: &Json) -> Option<Json> {
+    let (accounts, balances) = (accounts?.as_array()?, balances.as_array()?);
+    let pairs = accounts.iter().zip(balances).map(|(account, balance)| vec![account.clone(), balance.clone()]);
+    (accounts.len() == balances.len()).then(|| pairs.collect())
 }
 
 fn is_echo(op: &Op, json: &Json) -> bool {

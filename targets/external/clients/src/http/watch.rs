@@ -37,6 +37,8 @@ impl EventRules {
             ("fails", !options.words("fails").is_empty()),
             ("done", options.maybe_text("done").is_some()),
             ("fields", !options.pairs("fields").is_empty()),
+            ("accounts", options.maybe_text("accounts").is_some()),
+            ("pages", options.group("pages").is_some()),
         ];
         if let Some((name, _)) = unused.into_iter().find(|(_, is_given)| *is_given) {
             return Err(invalid(name, "`watch` does not use this option".into()));

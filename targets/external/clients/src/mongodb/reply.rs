@@ -85,8 +85,8 @@ fn effect(command: &Command, reply: &Json) -> Effect {
 
 /// The value at `pointer`, or nil if the pointer leads into an empty batch or a null document.
 fn select(reply: &Json, pointer: &str) -> Option<Value> {
-    if let Some(found) = reply.pointer(pointer) {
-        return Value::deserialize(found).ok();
+    if let Some(found) = crate::pointers::find(reply, pointer) {
+        return Value::deserialize(&*found).ok();
     }
     let parent = pointer.rmatch_indices('/').find_map(|(end, _)| reply.pointer(&pointer[..end]))?;
     (parent.is_null() || parent.as_array().is_some_and(Vec::is_empty)).then_some(Value::Nil)

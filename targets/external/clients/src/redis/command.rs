@@ -35,10 +35,10 @@ const SCRIPTS: &[&str] = &["EVAL", "EVAL_RO", "EVALSHA", "EVALSHA_RO", "FCALL", 
 
 /// The words of a command. Never empty.
 #[derive(Debug)]
-pub(crate) struct Command(pub(super) Vec<String>);
+pub(super) struct Command(pub(super) Vec<String>);
 
 impl Command {
-    pub(crate) fn render(template: &str, op: &Op) -> Result<Command, String> {
+    pub(super) fn render(template: &str, op: &Op) -> Result<Command, String> {
         let words = words(template)?;
         let subscribes = matches!(words[0].to_ascii_uppercase().as_str(), "SUBSCRIBE" | "PSUBSCRIBE" | "SSUBSCRIBE");
         if op.name() == WATCH && !(subscribes && words.len() == 2) {

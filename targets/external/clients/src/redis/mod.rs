@@ -3,6 +3,7 @@
 //! The client keeps no map of cluster slots. Every operation starts at its assigned node and follows redirects, so a
 //! master that has been replaced without noticing still receives requests.
 
+mod batch;
 mod command;
 mod pubsub;
 mod resp;
@@ -17,7 +18,8 @@ use std::net::IpAddr;
 
 use duress_core::history::{Function, Op, Value};
 
-pub(crate) use self::command::Command;
+pub(crate) use self::batch::Batch;
+use self::command::Command;
 use self::resp::Connection;
 pub use self::step::redis_command;
 use crate::call::{Call, steps};
@@ -70,8 +72,13 @@ impl Session for Redis {
     }
 }
 
+fn batch(template: &str, op: &Op) -> Result<Batch, Failure> {
+    Batch::render(template, op).map_err(Failure::unsendable)
+}
+
 fn command(template: &str, op: &Op) -> Result<Command, Failure> {
-    Command::render(template, op).map_err(Failure::unsendable)
+    let several = |_| Failure::unsendable("a step of a transaction, or a subscription, must be one command");
+    <[Command; 1]>::try_from(batch(template, op)?.0).map(|[only]| only).map_err(several)
 }
 
 impl Redis {
@@ -97,10 +104,7 @@ impl Redis {
         if op.f == Function::Txn && call.declared("txn").is_none() {
             return self.transaction(call).await;
         }
-        let command = command(call.template(op)?, op)?;
-        call.may_take_effect = true;
-        let reply = self.send(&command, call).await?;
-        call.classify(command.evidence(op, call.shape(op), reply))
+        self.run_batch(&batch(call.template(op)?, op)?, call).await
     }
 
     async fn transaction(&mut self, call: &mut Call<'_, String>) -> Result<Success, Failure> {
@@ -108,7 +112,7 @@ impl Redis {
         let steps = steps(op)?;
         let commands = steps.iter().map(|step| command(call.template(step)?, step)).collect::<Result<Vec<_>, _>>()?;
         let (begin, commit) =
-            (command(call.control("begin", "MULTI"), op)?, command(call.control("commit", "EXEC"), op)?);
+            (command(call.control("begin", "MULTI"), op)?, batch(call.control("commit", "EXEC"), op)?.0);
         let rollback = command(call.control("rollback", "DISCARD"), op)?;
         // After any other command, the server may execute each step as it arrives.
         let queued = begin.is(&["MULTI"]);
@@ -124,7 +128,7 @@ impl Redis {
             }
         }
         call.may_take_effect = true;
-        match self.send(&commit, call).await {
+        match self.send(&commit[0], call).await {
             Err(failure) if !queued => return Err(failure.after_effects(true).closing()),
             // Some errors leave the connection inside MULTI.
             Err(failure) => return Err(failure.closing()),
@@ -133,6 +137,7 @@ impl Redis {
             Ok(Value::Vector(results)) if results.len() == steps.len() => replies = results,
             Ok(other) => return Err(Failure::unexpected("one reply for each step", other).closing()),
         }
+        self.confirm(&commit[1..], call).await?;
         let results = steps.iter().zip(&commands).zip(replies).map(|((step, command), reply)| {
             // The other steps were applied, even if this one was declined.
             let shape = call.shape(step);

@@ -269,3 +269,24 @@ fn tls_verifies_the_server_and_presents_a_certificate() {
         }
     });
 }
+
+#[duress_testkit::requires("redis-server")]
+#[test]
+fn each_line_of_a_template_is_a_command() {
+    with_redis(async |folder| {
+        let server = server(folder, &[]);
+        for (template, op, expected) in [
+            ("SADD s {value}\nWAIT 0 100", "add - 1", "ok"),
+            ("SADD s {value}\nWAIT 1 10", "add - 2", "info unconfirmed"),
+            ("MULTI\nSADD t {value}\nSADD s {value}\nEXEC\nWAIT 0 10", "add - 3", "ok"),
+            ("MULTI\nSADD s {value}\nSADD s\nEXEC", "add - 4", "info ERR"),
+            ("LPUSH s {value}\nSADD s {value}", "add - 5", "fail WRONGTYPE"),
+            // The first command has taken effect.
+            ("SADD t {value}\nLPUSH s {value}", "add - 6", "info WRONGTYPE"),
+            ("SELECT 0\nSMEMBERS s", "read", "ok [1,2,3]"),
+        ] {
+            let name = op.split(' ').next().unwrap();
+            Client::<Redis>::new(&server, "", "set", &[(name, template)]).check(op, expected).await;
+        }
+    });
+}

@@ -1,0 +1,106 @@
+//! The read that shows the effect of an update, and the result that it must have.
+
+use duress_core::history::{Function, Op, Value};
+
+use crate::TestedObject;
+
+/// The steps of a transaction that write, each as its key and its value.
+fn writes(transaction: &Op) -> impl Iterator<Item = (&Value, &Value)> {
+    transaction.value.as_sequence().unwrap_or_default().iter().filter_map(|step| match step.as_sequence()? {
+        [name, key, value] if *name != Value::keyword("r") => Some((key, value)),
+        _ => None,
+    })
+}
+
+/// The elements that an update stores.
+pub(super) fn elements(update: &Op) -> Vec<Value> {
+    match update.f {
+        Function::Txn => writes(update).map(|(_, value)| value.clone()).collect(),
+        _ => vec![update.value.clone()],
+    }
+}
+
+fn number(value: &Value) -> Option<f64> {
+    match value {
+        Value::Int(number) => Some(*number as f64),
+        Value::Number(text) => text.trim_end_matches('M').parse().ok(),
+        _ => None,
+    }
+}
+
+fn balance(balances: &Value, account: &Value) -> Option<f64> {
+    match balances {
+        Value::Map(entries) => number(&entries.iter().find(|(name, _)| name == account)?.1),
+        _ => number(balances.as_sequence()?.get(usize::try_from(account.as_u64()?).ok()?)?),
+    }
+}
+
+impl TestedObject {
+    /// The operation that shows the effect of `op`. `None` if `op` is not an update of this kind.
+    pub(super) fn read_back(self, op: &Op) -> Option<Op> {
+        let on_key = |f, value| Op { f, key: op.key.clone(), value };
+        Some(match (self, op.name()) {
+            (TestedObject::List | TestedObject::ListWithPending, "add" | "append")
+            | (TestedObject::Counter, "add" | "increment") => on_key(Function::Read, Value::Nil),
+            (TestedObject::Members, "add") => on_key(Function::named("contains"), op.value.clone()),
+            (TestedObject::Accounts(accounts), "transfer") => {
+                on_key(Function::Read, (0..accounts).map(Value::from).collect::<Vec<_>>().into())
+            }
+            (TestedObject::Queue, "enqueue") => on_key(Function::Dequeue, Value::Nil),
+            (TestedObject::Transactions, "txn") => {
+                let step = vec![Value::keyword("r"), writes(op).last()?.0.clone(), Value::Nil];
+                on_key(Function::Txn, vec![Value::from(step)].into())
+            }
+            (TestedObject::Ids, "generate") => op.clone(),
+            _ => return None,
+        })
+    }
+
+    /// Whether the effect is a difference from an earlier read.
+    pub(super) fn is_sum(self) -> bool {
+        matches!(self, TestedObject::Counter | TestedObject::Accounts(_))
+    }
+
+    /// The stored data in the result of the read.
+    fn content(self, result: &Value) -> &Value {
+        let first_step = result.as_sequence().and_then(|steps| steps.first()?.as_sequence()?.last());
+        first_step.filter(|_| self == TestedObject::Transactions).unwrap_or(result)
+    }
+
+    /// The elements in the result of the read, if it returns any.
+    pub(super) fn listed(self, result: &Value) -> &[Value] {
+        match self {
+            TestedObject::Queue if !result.is_nil() => std::slice::from_ref(result),
+            TestedObject::List | TestedObject::ListWithPending | TestedObject::Transactions => {
+                self.content(result).as_elements().unwrap_or_default()
+            }
+            _ => &[],
+        }
+    }
+
+    /// Whether the result of the read shows the update. `before` is the earlier read of a sum, or else the update's own result.
+    pub(super) fn shows(self, update: &Op, before: &Value, result: &Value) -> bool {
+        let content = self.content(result);
+        let differs_by = |before: Option<f64>, after: Option<f64>, amount: Option<f64>| match (before, after, amount) {
+            (Some(before), Some(after), Some(amount)) => Some((after - before - amount).abs() < 1e-3),
+            _ => None,
+        };
+        match self {
+            TestedObject::Members => *content == Value::Bool(true),
+            TestedObject::Queue => !content.is_nil(),
+            TestedObject::Ids => content != before,
+            TestedObject::Counter => {
+                differs_by(number(before), number(content), number(&update.value)).unwrap_or(content != before)
+            }
+            TestedObject::Accounts(_) => [("from", -1.0), ("to", 1.0)].into_iter().all(|(side, sign)| {
+                let own = |balances| balance(balances, update.value.get(side)?);
+                let amount = update.value.get("amount").and_then(number).map(|amount| sign * amount);
+                differs_by(own(before), own(content), amount).unwrap_or(content != before)
+            }),
+            TestedObject::List | TestedObject::ListWithPending | TestedObject::Transactions => {
+                let found = content.as_elements().unwrap_or(std::slice::from_ref(content));
+                elements(update).last().is_some_and(|element| found.contains(element))
+            }
+        }
+    }
+}
