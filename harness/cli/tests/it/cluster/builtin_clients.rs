@@ -114,7 +114,8 @@ fn steps_and_probes_use_tls_on_the_port_of_the_client() {
 fn the_summary_quotes_the_reply_to_an_operation_that_mostly_fails() {
     let _machine = share_machine();
     let folder = tempfile::tempdir().unwrap();
-    let output = run(folder.path(), &SENTINEL.replace("SISMEMBER", "NOSUCH"));
+    let scenario = SENTINEL.replace("SISMEMBER", "NOSUCH").replace("  client:\n", "  client:\n    self_test: false\n");
+    let output = run(folder.path(), &scenario);
     let summary = String::from_utf8_lossy(&output.stdout);
     let (_, errors) = summary.split_once("Frequent errors").unwrap_or_else(|| panic!("{output:?}"));
     assert!(errors.contains("`contains` operations") && errors.contains("ERR: unknown command 'NOSUCH'"), "{errors}");

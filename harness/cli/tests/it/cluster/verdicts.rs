@@ -89,7 +89,8 @@ fn two_masters_are_a_split_brain_unless_they_are_shards() {
 fn a_misspelled_update_is_not_valid() {
     let client = r#"target.client={redis: {append: "RPUSHH {key} {value}", read: "LRANGE {key} 0 -1"}}"#;
     let workload = "workload={kind: list-append, rate: 100}";
-    on_redis("run", &[client, workload]).assert_error(255, &["request: RPUSHH", "Correct the Redis command"]);
+    on_redis("run", &[client, workload, "time=10s"])
+        .assert_error(255, &["request: RPUSHH", "Correct the Redis command"]);
     on_redis("run", &[client, workload, "target.client.self_test=false"]).assert_verdict("updates", Verdict::Unknown);
 }
 

@@ -83,7 +83,8 @@ impl Trial<'_> {
                 break;
             }
             self.session.assign((self.session.node + 1) % nodes);
-            sleep(began.elapsed().clamp(MIN_PAUSE, MAX_PAUSE)).await;
+            // Each attempt uses up an operation, and the few that a slot has must last until an error counts as permanent.
+            sleep(if may_pass { began.elapsed().clamp(MIN_PAUSE, MAX_PAUSE) } else { MAX_PAUSE }).await;
         }
         let is_wrong = self.test.must_succeed
             || (failures.iter().all(diagnosis::is_permanent) && self.has_waited(began, MAX_START_DELAY));
