@@ -1,5 +1,5 @@
 # Flask, Celery and Redis. Does every accepted job run if a worker is killed?
-# Expected: lost jobs. With ACKS_LATE=yes they are repeated instead, and with IDEMPOTENT=yes as well, each runs once.
+# Expected: lost jobs. ACKS_LATE=yes loses fewer, and repeats some. With IDEMPOTENT=yes and RESUBMIT=yes, each runs once.
 #
 #   pip install celery flask redis
 #   duress hunt examples/applications/celery.yaml --backend sim
@@ -7,7 +7,7 @@ target:
   kind: exec
   nodes: 1
   command: [flask, --app, "{here}/celery_app.py:web", run, --host, "{address}"]
-  environment: {BROKER: "{broker1}"}
+  environment: {BROKER: "{broker1}", RESUBMIT: "no"}
   port: 5000
   after: [broker]
   groups:

@@ -1,6 +1,7 @@
 """A Flask service that submits jobs to Celery. Each job records its own execution in Redis."""
 
 import os
+import threading
 import time
 
 import redis
@@ -28,9 +29,20 @@ def work(job: int) -> None:
 
 
 def submit(job: int) -> tuple[str, int]:
+    database.sadd("accepted", job)
     task.delay(job)
     return "", 202
 
 
+def resubmit() -> None:
+    """Celery pops a job from Redis before it records the job as unacknowledged, so a kill in between loses it."""
+    while True:
+        time.sleep(10)
+        for job in database.sdiff(["accepted", "seen"]):
+            task.delay(int(job))
+
+
 task = queue.task(work, name="work")
 web.add_url_rule("/jobs/<int:job>", view_func=submit, methods=["POST"])
+if os.environ.get("RESUBMIT") == "yes":
+    threading.Thread(target=resubmit, daemon=True).start()
