@@ -9,8 +9,8 @@ use crate::clients::Clients;
 
 /// The most bytes of a client's log that are searched for requests. It has only the first ones of each operation.
 const MAX_LOG_BYTES: u64 = 1 << 20;
-/// The most lines of requests and replies that are shown for one operation.
-const MAX_LINES: usize = 6;
+/// The most lines of requests and replies that are shown for one operation. A transaction has two for each step.
+const MAX_LINES: usize = 24;
 
 /// The codes of the errors with which a built-in client gives up on a reply.
 const UNREADABLE: &[&str] = &["unexpected-reply", "no-row", "no-value", "not-json", "not-base64"];
