@@ -126,7 +126,9 @@ impl JobsChecker {
         let acknowledged = queue.jobs.iter().filter_map(|(id, job)| Some((*id, job, job.acknowledged?)));
         let times = acknowledged.clone().map(|(id, _, at)| (end(run, at), present.contains(id))).collect();
         let missing: Vec<_> = acknowledged.filter(|(id, ..)| !present.contains(id)).collect();
-        let doubt = match (!missing.is_empty()).then(|| pages::doubt(run, elements.len(), times)).flatten() {
+        // A further page may list a missing job, or a second execution.
+        let needs_all_pages = !missing.is_empty() || !self.may_repeat;
+        let doubt = match needs_all_pages.then(|| pages::doubt(run, elements.len(), times)).flatten() {
             None => {
                 for (id, job, _) in missing {
                     add(if queue.pending.contains(id) { Anomaly::Stuck } else { Anomaly::Lost }, id, job, *read, None);
@@ -139,7 +141,7 @@ impl JobsChecker {
         findings.doubt = findings.doubt.take().or(doubt.map(|doubt| (Class::Inconclusive, doubt)));
     }
 
-    /// What happened to a job, in the order of time.
+    /// Lists a job's submissions and executions chronologically.
     fn timeline(&self, run: &Run<'_>, anomaly: Anomaly, finding: &Finding<'_>) -> String {
         let Finding { id, job, read, overtaken_by } = *finding;
         let submission = |at: &usize| {
@@ -165,7 +167,7 @@ impl JobsChecker {
         });
         events.sort_by_key(|(time, _)| *time);
         let from = events.first().map_or(at, |(time, _)| *time);
-        // Of the faults since the submission, the first is the likeliest cause.
+        // The first fault after the submission is the likeliest cause.
         let fault = run.faults_during(from, at).filter_map(|fault| fault.start).min();
         let faults =
             fault.and_then(|start| text::faults(run, from, start.max(from))).map(|faults| format!(" {faults}"));

@@ -1,7 +1,7 @@
 //! Compares the checker with a naive reading of its definitions, on generated histories.
 
 use duress_checker_api::{AnomalyKind, Budget, Run, Verdict};
-use duress_core::history::{Event, EventKind, Invocation, Phase, Process, Time};
+use duress_core::history::{Event, EventKind, Fact, Invocation, Phase, Process, Time, reply_fields};
 
 use super::*;
 
@@ -86,5 +86,19 @@ fn one_page_of_the_executions_proves_no_loss() {
     ] {
         let events = history(&[Outcome::Ok; 40], &[], &ran);
         assert_eq!(checker.examine(&Run::new(&events, false).unwrap(), &settings).verdict, verdict, "{ran:?}");
+    }
+}
+
+#[test]
+fn a_read_with_further_pages_does_not_rule_out_repeats() {
+    let settings = Budget { time: Duration::from_secs(20), memory_bytes: 1 << 30 }.into();
+    let mut events = history(&[Outcome::Ok; 3], &[], &[0, 1, 2]);
+    let value = Value::map(vec![(Value::keyword("incomplete"), "has_more".into())]).unwrap();
+    let last_read = events.len() - 2;
+    let kind = EventKind::Fact(Fact { node: "n1".into(), what: reply_fields::FACT.into(), value });
+    events.insert(last_read, Event { time: events[last_read].time, kind });
+    for (may_repeat, verdict) in [(true, Verdict::Valid), (false, Verdict::Unknown)] {
+        let checker = JobsChecker { is_idempotency: false, may_lose: false, may_repeat, is_ordered: false };
+        assert_eq!(checker.examine(&Run::new(&events, false).unwrap(), &settings).verdict, verdict);
     }
 }

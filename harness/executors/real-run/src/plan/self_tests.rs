@@ -1,4 +1,4 @@
-//! What the self-test of each workload covers.
+//! The plans of the workloads' self-tests.
 
 use std::time::Duration;
 
