@@ -9,10 +9,14 @@ fn checker(system: &str) -> &'static str {
     EXAMPLES.iter().find(|(name, _)| *name == system).unwrap().1
 }
 
-/// Runs every second system briefly, so that its messages and options cross real sockets.
+/// Runs every second system briefly, so that its messages and options cross real sockets. The operations are counted
+/// and the data is in memory, because a sync on a busy disk can outlast a short run and the systems' timeouts.
 fn check_half(first: usize) {
     for (system, checker) in EXAMPLES.into_iter().skip(first).step_by(2) {
-        real(&format!("examples/textbook/{system}.yaml --duration 1s --faults none --seed 1")).valid(checker);
+        real(&format!("examples/textbook/{system}.yaml --duration 20s --faults none --seed 1"))
+            .set("workload.ops=30")
+            .in_memory()
+            .valid(checker);
     }
 }
 

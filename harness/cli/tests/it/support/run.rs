@@ -1,6 +1,7 @@
 //! Runs a scenario and asserts the verdict of a named checker.
 
 use std::fs;
+use std::path::PathBuf;
 
 use serde_json::Value;
 
@@ -20,6 +21,8 @@ pub(crate) struct TestRun {
     max_attempts: u32,
     /// Whether `duress check` may start the scenario's checker programs.
     allows_programs: bool,
+    /// The directory in which the run is stored.
+    scratch: PathBuf,
 }
 
 /// A run on a local cluster. `line` is split by [`words`].
@@ -30,6 +33,7 @@ pub(crate) fn real(line: &str) -> TestRun {
         args: words(line).into_iter().map(String::from).collect(),
         max_attempts: MAX_ATTEMPTS,
         allows_programs: false,
+        scratch: std::env::temp_dir(),
     }
 }
 
@@ -46,6 +50,10 @@ impl TestRun {
 
     pub(crate) fn max_attempts(self, max_attempts: u32) -> TestRun {
         TestRun { max_attempts, ..self }
+    }
+
+    pub(crate) fn in_memory(self) -> TestRun {
+        TestRun { scratch: "/dev/shm".into(), ..self }
     }
 
     pub(crate) fn allow_programs(self) -> TestRun {
@@ -75,7 +83,7 @@ impl TestRun {
     /// Runs once, and verifies that `duress check` gives the stored run the same exit code.
     pub(crate) fn execute(&self) -> FinishedRun {
         let _machine = share_machine();
-        let out = tempfile::tempdir().unwrap();
+        let out = tempfile::tempdir_in(&self.scratch).unwrap();
         let mut command = duress(&["run", "-v", "--no-report", "--runs-dir", out.path().to_str().unwrap()]);
         command.args(&self.args);
         let output = finish(command);
