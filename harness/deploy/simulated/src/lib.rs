@@ -20,6 +20,8 @@ mod loaded_files;
 #[cfg(target_arch = "x86_64")]
 mod logs;
 #[cfg(target_arch = "x86_64")]
+mod mutexes;
+#[cfg(target_arch = "x86_64")]
 mod origin;
 #[cfg(target_arch = "x86_64")]
 mod output_hash;

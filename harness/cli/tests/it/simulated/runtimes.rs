@@ -144,3 +144,18 @@ fn an_unsupported_call_is_named_and_makes_the_run_unknown() {
     assert_verdict(&run["results"], "simulation", "unknown");
     assert!(report(&run["results"], "simulation").to_string().contains("mq_timedreceive"), "{run:#}");
 }
+
+/// MySQL's group replication has such a loop.
+#[requires("x86_64", "userns", "ptrace", "cc", "redis-server")]
+#[test]
+fn a_loop_that_counts_its_polls_of_a_lock_is_preempted_at_the_same_poll_in_every_run() {
+    let workspace = test_node(&["polling.c"]);
+    tool(&workspace, "cc", &["-pthread", "polling.c", "-o", "polling"]);
+    let scenario = "target: {kind: exec, nodes: 1, prepare: [{run: ['{here}/polling']}], port: 6379,
+  command: [redis-server, --protected-mode, 'no'], client: {redis: {read: 'GET {key}', write: 'SET {key} {value}'}}}";
+    workspace.write("case.yaml", scenario);
+    workspace.text("run case.yaml --backend sim --seed 1 --faults none --duration 1s --rate 30", 0);
+    assert!(workspace.read("duress-runs/case/latest/nodes/n1/log").contains(" polls\n"));
+    // A replay is isolated, and compares the hashes of the calls and of the log.
+    workspace.text("replay duress-runs/case/latest --allow-programs", 0);
+}

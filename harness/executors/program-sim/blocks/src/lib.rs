@@ -5,12 +5,15 @@
 
 mod disassembly;
 mod functions;
+mod prologue;
 
 use std::ops::Range;
 
 use object::LittleEndian as LE;
 use object::elf::{self, FileHeader64};
 use object::read::elf::{Dyn as _, FileHeader as _, ProgramHeader as _};
+
+pub use self::prologue::Prologue;
 
 /// The one-byte instruction that stands for a breakpoint: `hlt`, which raises a protection fault. No block starts with it.
 pub const BREAKPOINT: u8 = 0xf4;

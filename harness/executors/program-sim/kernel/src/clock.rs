@@ -38,6 +38,8 @@ shared! {
         pub repeats: u64,
         /// The number of repeats from which the vDSO makes a system call.
         pub max_repeats: u64,
+        /// The locks that the thread has released since it resumed.
+        pub unlocks: u64,
     }
 }
 
@@ -77,6 +79,7 @@ impl Kernel {
         let page = &mut self.clock_page;
         (page.total, page.reads, page.times, page.steps) = (0, [0; 4], times, [READ_COST; 4]);
         (page.stack, page.repeats, page.max_repeats) = (reads.stack, reads.repeats, max_repeats);
+        page.unlocks = 0;
     }
 
     /// Counts the reads of a thread that has stopped, and returns the time that they took.

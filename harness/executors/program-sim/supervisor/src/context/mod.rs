@@ -21,6 +21,7 @@ mod spin;
 mod spinner;
 pub(crate) mod thread;
 pub(crate) mod trace;
+mod unlocks;
 mod walk;
 mod watchdog;
 

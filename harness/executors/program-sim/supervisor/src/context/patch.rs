@@ -30,6 +30,8 @@ const STUB_AREAS: [u64; 3] = [0x7d00_0000, 0x5555_5400_0000, 0x7fff_f800_0000];
 const STUBS_BYTES: u64 = 16 * PAGE;
 const JUMPS_BYTES: u64 = 1 << 24;
 const AREA_BYTES: u64 = STUBS_BYTES + JUMPS_BYTES + PAGE;
+/// The page behind the last area, for the code that [counts unlocks](super::unlocks).
+pub(super) const UNLOCK_PAGE: u64 = STUB_AREAS[2] + AREA_BYTES;
 // The positions in a stub of its `mov eax`, of the instruction after that, and of the one after its `syscall`.
 const WITH_NUMBER: u64 = 16;
 const WITHOUT_NUMBER: u64 = 21;
@@ -40,14 +42,16 @@ const STUB_END: u64 = 48;
 
 const CMP_RAX: [u8; 2] = [0x48, 0x3d];
 const MOV_EAX: u8 = 0xb8;
-const JUMP: u8 = 0xe9;
+pub(super) const JUMP: u8 = 0xe9;
 const SHORT_JUMP: u8 = 0xeb;
 /// The reach of a short jump.
 const REACH: u64 = 128;
 
 /// Whether an address is in the shim's segment or in an area for stubs. Programs must not see those mappings.
 pub fn is_simulator_memory(address: u64) -> bool {
-    (shim::BASE..shim::BASE + shim::SEGMENT_BYTES).contains(&address) || stub_area(address).is_some()
+    (shim::BASE..shim::BASE + shim::SEGMENT_BYTES).contains(&address)
+        || stub_area(address).is_some()
+        || address / PAGE == UNLOCK_PAGE / PAGE
 }
 
 pub(super) fn is_shim_code(address: u64) -> bool {
@@ -82,7 +86,7 @@ impl Patches {
 }
 
 /// The operand of a jump that ends at `from`.
-fn displacement(from: u64, to: u64) -> [u8; 4] {
+pub(super) fn displacement(from: u64, to: u64) -> [u8; 4] {
     (to.wrapping_sub(from) as u32).to_le_bytes()
 }
 

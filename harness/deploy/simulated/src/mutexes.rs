@@ -1,0 +1,57 @@
+//! A subsystem that has the [unlocks](Context::count_unlocks) of a process counted once it starts a second thread.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+
+use duress_blocks::Prologue;
+use duress_linux::procfs;
+use duress_supervisor::{Call, Context, Errno, Outcome, Pid, Rule, Subsystem};
+
+const UNLOCKS: [&str; 2] = ["pthread_mutex_unlock", "pthread_rwlock_unlock"];
+
+#[derive(Default)]
+pub(crate) struct Mutexes {
+    /// The processes that have started a thread.
+    threaded: BTreeSet<Pid>,
+    /// The [`UNLOCKS`] of each library, by its path.
+    libraries: BTreeMap<String, Vec<Prologue>>,
+}
+
+fn find_unlocks(path: &str) -> Vec<Prologue> {
+    let library = fs::read(path).unwrap_or_default();
+    UNLOCKS.iter().filter_map(|name| Prologue::find(&library, name)).collect()
+}
+
+impl Subsystem for Mutexes {
+    fn name(&self) -> &'static str {
+        "mutexes"
+    }
+
+    fn rules(&self) -> Vec<Rule> {
+        vec![Rule::Stop(libc::SYS_clone)]
+    }
+
+    fn syscall(&mut self, cx: &mut Context, call: &Call) -> Result<Outcome, Errno> {
+        if call.args[0] & libc::CLONE_THREAD as u64 == 0 || !self.threaded.insert(call.pid) {
+            return Ok(Outcome::Next);
+        }
+        // Before glibc 2.34, threads had a library of their own.
+        let is_glibc = |path: &str| path.ends_with("/libc.so.6") || path.contains("/libpthread-");
+        if let Some(first) = procfs::mappings(call.tid).into_iter().find(|mapping| is_glibc(&mapping.path)) {
+            let unlocks = self.libraries.entry(first.path).or_insert_with_key(|path| find_unlocks(path)).iter();
+            let unlocks: Vec<_> =
+                unlocks.map(|one| (first.range.start.wrapping_add(one.address), &one.code[..])).collect();
+            // Without the count, a polling loop ends the run as unknown.
+            _ = cx.count_unlocks(call.tid, &unlocks);
+        }
+        Ok(Outcome::Next)
+    }
+
+    fn exec(&mut self, _: &mut Context, pid: Pid) {
+        self.threaded.remove(&pid);
+    }
+
+    fn exit(&mut self, _: &mut Context, pid: Pid, _: i32) {
+        self.threaded.remove(&pid);
+    }
+}
