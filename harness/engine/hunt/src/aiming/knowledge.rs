@@ -112,9 +112,11 @@ impl Knowledge {
     /// Learns from a run of `schedule` that lasted for `time`. Returns its new classes, and those at which it had faults.
     pub fn learn(&mut self, schedule: &[TimedFault], time: Duration, course: &Course) -> EventCoverage {
         let mut coverage = EventCoverage::default();
-        for class in course.startup.iter().chain(course.events.iter().map(|(_, class)| class)) {
+        // The set-up of a database alone can have hundreds of classes.
+        let startup = course.startup.iter().map(|class| (class, MAX_CLASSES / 2));
+        for (class, max) in startup.chain(course.events.iter().map(|(_, class)| (class, MAX_CLASSES))) {
             let known = &mut Arc::make_mut(&mut self.classes)[class.category()];
-            if known.len() < MAX_CLASSES && !known.contains(class) {
+            if known.len() < max && !known.contains(class) {
                 known.insert(class.clone());
                 coverage.insert(class, None);
             }
