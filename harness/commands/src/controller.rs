@@ -13,6 +13,7 @@ use duress_engine::{Failure, RunDir};
 use duress_real_run::{ControlRequest, Progress};
 use indicatif::{ProgressBar, ProgressStyle};
 use tracing_subscriber::filter::Targets;
+use tracing_subscriber::fmt::writer::MakeWriterExt;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 
@@ -46,7 +47,7 @@ pub(crate) fn run_controller(args: &ControllerArgs) -> Result<ExitCode, Failure>
     backend.prepare().map_err(|e| Failure::Infrastructure(e.to_string()))?;
     let directory = RunDir::open(&args.run)
         .map_err(|e| Failure::infrastructure(&format!("cannot open {}", args.run.display()), e))?;
-    log_to(&directory)?;
+    log_to(&directory, !args.quiet)?;
     let options = LaunchOptions { stop_on_violation: args.stop_on_violation, pcap: args.pcap, ..LaunchOptions::QUIET };
     // Each hash map changes its thread's later hash keys, which also seed tokio's choices. Reading the scenario on another
     // thread keeps a simulated run independent of the length of its script.
@@ -98,14 +99,17 @@ pub(crate) fn run_controller(args: &ControllerArgs) -> Result<ExitCode, Failure>
     Ok(ExitCode::SUCCESS)
 }
 
-fn log_to(directory: &RunDir) -> Result<(), Failure> {
+fn log_to(directory: &RunDir, shows_notices: bool) -> Result<(), Failure> {
     let file = std::fs::File::options().create(true).append(true).open(directory.log());
     let file = file.map_err(|e| Failure::infrastructure("cannot open duress.log", e))?;
     // `DURESS_LOG=debug`, or `duress_real_run=trace,info`.
     let requested = std::env::var("DURESS_LOG").ok().and_then(|text| text.parse::<Targets>().ok());
     let filter = requested.unwrap_or_else(|| Targets::new().with_default(tracing::Level::INFO));
     let lines = tracing_subscriber::fmt::layer().with_writer(std::sync::Mutex::new(file)).with_ansi(false);
-    tracing_subscriber::registry().with(lines).with(filter).init();
+    let notices = std::io::stderr.with_filter(|event| event.target() == duress_real_run::NOTICES);
+    let notices =
+        tracing_subscriber::fmt::layer().with_writer(notices).with_ansi(false).with_target(false).without_time();
+    tracing_subscriber::registry().with(lines).with(shows_notices.then_some(notices)).with(filter).init();
     Ok(())
 }
 

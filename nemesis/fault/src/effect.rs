@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use duress_core::seed::DelayDistribution;
 
-use crate::{AdminFault, DiskScope, Kind, Share};
+use crate::{AdminFault, DiskScope, Kind, LookupFailure, Share};
 
 /// The checksum of a corrupted frame.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -162,6 +162,13 @@ pub enum HostFault {
     Stall(Duration),
     /// One thread of each node does not run until the fault's end.
     StallThread,
+    /// This share of the data segments that nodes send on accepted connections is replaced by a reset.
+    LostReply(Share),
+    /// Nodes fall silent, and return at the fault's end with all of their data and none of their connections. With DNS,
+    /// they also get a new address.
+    Failover,
+    /// The name lookups of nodes fail.
+    DnsFailure(LookupFailure),
 }
 
 /// Combines message faults into the forged share and the stall time.
@@ -325,6 +332,9 @@ impl HostFault {
             HostFault::Lie(_) => Kind::Byzantine,
             HostFault::Stall(_) => Kind::Adversary,
             HostFault::StallThread => Kind::Stall,
+            HostFault::LostReply(_) => Kind::LostReply,
+            HostFault::Failover => Kind::Failover,
+            HostFault::DnsFailure(_) => Kind::DnsFailure,
         }
     }
 
@@ -345,7 +355,8 @@ impl HostFault {
 
     /// Whether an affected node is down until the fault's end.
     pub fn takes_down(&self) -> bool {
-        matches!(self, HostFault::Kill | HostFault::Shutdown | HostFault::NewAddress | HostFault::PowerLoss { .. })
+        use HostFault::{Failover, Kill, NewAddress, PowerLoss, Shutdown};
+        matches!(self, Kill | Shutdown | NewAddress | Failover | PowerLoss { .. })
     }
 }
 
@@ -394,6 +405,8 @@ impl fmt::Display for HostFault {
                 kind.fmt(f)
             }
             HostFault::StallThread => f.write_str("stall of one thread"),
+            HostFault::LostReply(share) => write!(f, "{kind} of {share}"),
+            HostFault::DnsFailure(how) => write!(f, "{kind} ({})", how.name()),
             HostFault::Slow(share) => write!(f, "slow to {share}"),
             HostFault::CrashLoop { every } => write!(f, "crash-loop every {every:?}"),
             HostFault::Memory { headroom } => write!(f, "memory limited to {headroom} more bytes"),
@@ -428,7 +441,7 @@ impl fmt::Display for HostFault {
             HostFault::Disk(DiskFault::Slow(by)) => write!(f, "{kind} by {by:?}"),
             HostFault::Lie(share) => write!(f, "{kind}: {share} of messages forged"),
             HostFault::Stall(by) => write!(f, "{kind}: decisive messages wait {by:?}"),
-            HostFault::Disk(_) => write!(f, "{kind}"),
+            HostFault::Disk(_) | HostFault::Failover => write!(f, "{kind}"),
             HostFault::ScopedDisk(fault, scope) => write!(f, "{}{scope}", HostFault::Disk(*fault)),
         }
     }

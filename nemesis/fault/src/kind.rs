@@ -86,6 +86,9 @@ kinds! {
     Damage, Hosts, "damage", "permanently corrupts, truncates or deletes a file";
     WriteError, Hosts, "write-error", "fails disk writes with EIO";
     Stall, Hosts, "stall", "holds one thread of each node, while its other threads run";
+    LostReply, Hosts, "lost-reply", "delivers requests to nodes, and resets the connection in place of the reply";
+    Failover, Hosts, "failover", "replaces nodes with their data intact, without closing their connections";
+    DnsFailure, Hosts, "dns-failure", "fails the name lookups of nodes";
 }
 
 impl Kind {
@@ -93,6 +96,11 @@ impl Kind {
     pub fn is_admin(self) -> bool {
         self.changes_membership()
             || matches!(self, Kind::Action | Kind::Wipe | Kind::Restore | Kind::Upgrade | Kind::Damage)
+    }
+
+    /// Whether an action with this kind's name hides it in a list of kinds. Scenarios had such actions first.
+    pub fn yields_to_action(self) -> bool {
+        self >= Kind::Stall
     }
 
     /// Whether this kind adds or removes members.

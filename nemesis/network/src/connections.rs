@@ -15,6 +15,8 @@ pub(crate) struct Connection {
     /// The latest segment that each end has sent.
     pub(crate) latest: [Option<Header>; 2],
     has_finished: [bool; 2],
+    /// The position of the end that has connected.
+    client: usize,
 }
 
 /// The connections by their ends, in ascending order.
@@ -33,7 +35,7 @@ impl Connections {
         let Some(header) = Header::parse(frame) else { return };
         let (key, sender) = locate(from, to, header.ports());
         if header.opens() && self.0.len() < MAX_CONNECTIONS {
-            self.0.insert(key, Connection::default());
+            self.0.insert(key, Connection { client: sender, ..Connection::default() });
         } else if let Some(connection) = self.0.get_mut(&key) {
             connection.has_finished[sender] |= header.finishes();
             connection.latest[sender] = Some(header);
@@ -41,6 +43,14 @@ impl Connections {
                 self.0.remove(&key);
             }
         }
+    }
+
+    /// Whether a frame has data from the end that accepted its connection.
+    pub(crate) fn is_reply(&self, from: usize, to: usize, frame: &[u8]) -> bool {
+        Header::parse(frame).filter(Header::has_data).is_some_and(|header| {
+            let (key, sender) = locate(from, to, header.ports());
+            self.0.get(&key).is_some_and(|connection| connection.client != sender)
+        })
     }
 
     /// Forgets the connection of a segment. Returns whether it was open.

@@ -57,7 +57,9 @@ pub use matrix::{ConnectivityMatrix, LinkMismatch};
 pub use options::FabricOptions;
 pub use port::PortId;
 pub use probe::{PROBE_PORT, PROBE_WAIT, Prober};
-pub use rule::{ALL, DelayDistribution, Delivery, DropCause, FrameAction, FrameInfo, Link, PayloadFlip, Rule, decide};
+pub use rule::{
+    ALL, DelayDistribution, Delivery, DropCause, FrameAction, FrameInfo, Link, PayloadFlip, Rule, decide, loses_reply,
+};
 pub use shaper::Shaper;
 pub use source_port::SourcePort;
 pub use switch::{Fabric, FabricError, PortSpec};

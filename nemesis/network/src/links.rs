@@ -4,12 +4,13 @@
 //! is the only writer of the counters.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 
 use nix::sys::eventfd::EventFd;
 use parking_lot::{Mutex, MutexGuard};
 
 pub use duress_deploy_api::flows::FlowRule;
+use duress_deploy_api::flows::ReplyLoss;
 pub use duress_deploy_api::links::LinkCounters;
 
 use crate::active::{ActiveFlow, ActiveRule};
@@ -51,6 +52,13 @@ counters! {
     flapped,
 }
 
+/// The atomic counterpart of [`ReplyLoss`].
+#[derive(Default)]
+pub(crate) struct AtomicReplyLoss {
+    pub(crate) share: AtomicU32,
+    pub(crate) lost: AtomicU64,
+}
+
 /// The state shared by the handles and the forwarding thread.
 pub(crate) struct Shared {
     names: Vec<String>,
@@ -63,6 +71,8 @@ pub(crate) struct Shared {
     counters: Vec<AtomicCounters>,
     /// Frames lost before the switch saw them, by port of entry.
     missed: Vec<AtomicU64>,
+    /// By port of entry.
+    pub(crate) reply_losses: Vec<AtomicReplyLoss>,
     /// The packet capture, if enabled.
     tap: Option<Tap>,
 }
@@ -84,6 +94,7 @@ impl Shared {
             changed,
             counters: (0..links).map(|_| AtomicCounters::default()).collect(),
             missed: (0..ports).map(|_| AtomicU64::new(0)).collect(),
+            reply_losses: (0..ports).map(|_| AtomicReplyLoss::default()).collect(),
             tap,
         }
     }
@@ -225,6 +236,18 @@ impl FabricLinks {
     /// The flow rules of one directed link.
     pub fn flows(&self, link: Link) -> Vec<FlowRule> {
         self.shared.flows()[self.shared.link_index(link)].iter().map(|active| active.flow).collect()
+    }
+
+    /// Sets the [share](ReplyLoss::share) of a host's replies that is lost.
+    pub fn lose_replies(&self, host: PortId, share: u32) {
+        self.shared.reply_losses[host.index()].share.store(share, Ordering::Relaxed);
+    }
+
+    /// A host's loss of replies.
+    pub fn reply_loss(&self, host: PortId) -> ReplyLoss {
+        let (own, mut loss) = (&self.shared.reply_losses[host.index()], ReplyLoss::default());
+        (loss.share, loss.lost) = (own.share.load(Ordering::Relaxed), own.lost.load(Ordering::Relaxed));
+        loss
     }
 
     /// Opens every link. Frames that are already delayed keep their due times.

@@ -94,6 +94,11 @@ mod decision {
     pub(super) const BIT: u64 = 7;
 }
 
+/// Whether the frame with this number on its link is lost, if it is a reply. `share` is in parts per million.
+pub fn loses_reply(share: u32, seed: Seed, (from, to): (usize, usize), number: u64) -> bool {
+    share > 0 && seed.derive("replies").decide(&[from as u64, to as u64, number]).below(1_000_000) < share.into()
+}
+
 /// Decides the action that `rule` takes on a frame of `link`.
 ///
 /// This is a pure function. Each random choice depends only on `seed` and the key (kind of decision, link, frame

@@ -11,12 +11,13 @@ pub(super) type Pages = &'static [(&'static str, &'static str)];
 const REFERENCE_PAGE: &str = "reference";
 
 /// The pages whose tables describe faults, checkers and other plugins, the most detailed first.
-const TABLE_PAGES: [&str; 11] = [
+const TABLE_PAGES: [&str; 12] = [
     "network",
     "processes",
     "clocks",
     "disks",
     "messages",
+    "services",
     "faults",
     "checkers",
     "checking",

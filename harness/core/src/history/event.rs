@@ -242,7 +242,19 @@ pub struct FaultEvent {
 /// Whether a fault of this kind leaves its hosts without a running process for its whole duration. This includes
 /// unscheduled faults: a node was fenced, exited, or halted on a disk error.
 pub fn takes_down(kind: &str) -> bool {
-    matches!(kind, "crash" | "power-loss" | "shutdown" | "new-address" | "wipe" | "restore" | "fence" | "exit" | "halt")
+    matches!(
+        kind,
+        "crash"
+            | "power-loss"
+            | "shutdown"
+            | "new-address"
+            | "failover"
+            | "wipe"
+            | "restore"
+            | "fence"
+            | "exit"
+            | "halt"
+    )
 }
 
 /// Whether a fault of this kind kills the processes of its hosts, losing their in-memory state. They may restart before

@@ -147,3 +147,39 @@ impl StepResult {
         self.status == StepStatus::Succeeded
     }
 }
+
+/// A node for which the first start of another one waits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Prerequisite {
+    /// The index of the node that is awaited.
+    pub node: usize,
+    /// The state that is awaited.
+    pub condition: StartCondition,
+    /// Whether a fault on that node excuses an exit of the waiting one, which is then restarted.
+    pub excuses_exits: bool,
+}
+
+impl Prerequisite {
+    /// A prerequisite that excuses nothing.
+    pub fn new(node: usize, condition: StartCondition) -> Prerequisite {
+        Prerequisite { node, condition, excuses_exits: false }
+    }
+
+    /// The same, with [`excuses_exits`](Self::excuses_exits).
+    pub fn excusing_exits(self) -> Prerequisite {
+        Prerequisite { excuses_exits: true, ..self }
+    }
+}
+
+/// The state of a [`Prerequisite`]. A node that has been ready meets all conditions.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum StartCondition {
+    /// It is healthy, or was started this long ago.
+    Started(Duration),
+    /// It has passed its health check. A job does so before it is ready.
+    Healthy,
+    /// It is ready and set up. A job is ready once it has completed.
+    Ready,
+}

@@ -1,7 +1,7 @@
 //! The running hosts of one run.
 
 use std::fmt;
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, UdpSocket};
 use std::os::fd::{BorrowedFd, OwnedFd};
 use std::path::Path;
 use std::sync::Arc;
@@ -73,6 +73,15 @@ pub trait Deployment: Send + Sync + fmt::Debug {
     /// If a connection remains that could still send.
     fn forget_connections(&self, _host: &str) -> Result<usize, Error> {
         Ok(0)
+    }
+
+    /// Makes the programs of all hosts look up host names with DNS, and returns the socket at which each host's queries
+    /// arrive. Call this before the first process starts.
+    ///
+    /// # Errors
+    /// If the backend does not support it, or a socket cannot be opened.
+    fn redirect_lookups(&self) -> Result<Vec<(crate::Host, UdpSocket)>, Error> {
+        Err(Error::failed("this backend has no DNS server"))
     }
 
     /// The interface for suspending entire hosts, kernels included, if supported.

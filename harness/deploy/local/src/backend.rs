@@ -6,7 +6,7 @@ mod links;
 mod process;
 
 use std::ffi::OsString;
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, UdpSocket};
 use std::path::Path;
 use std::process::ExitStatus;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use duress_deploy_api::data::{DataOperation, DataReport};
 use duress_deploy_api::disks::Disks;
 use duress_deploy_api::links::Links;
 use duress_deploy_api::{
-    Backend, CaptureStats, DeployOptions, Deployment, Error, FaultFamily, HostSpec, Network, Placement, Process,
+    Backend, CaptureStats, DeployOptions, Deployment, Error, FaultFamily, Host, HostSpec, Network, Placement, Process,
     ProcessSpec, SandboxHandle, UnsupportedFamily,
 };
 
@@ -163,6 +163,10 @@ impl Deployment for LocalDeployment {
 
     fn forget_connections(&self, host: &str) -> Result<usize, Error> {
         Ok(self.0.forget_connections(host)?)
+    }
+
+    fn redirect_lookups(&self) -> Result<Vec<(Host, UdpSocket)>, Error> {
+        Ok(self.0.redirect_lookups()?)
     }
 
     fn note(&self, text: &str) {

@@ -22,7 +22,7 @@ use std::time::{Duration, Instant};
 
 use duress_core::seed::Seed;
 use duress_deploy_api::clocks::Clocks;
-use duress_deploy_api::{HostSpec, ProcessSpec};
+use duress_deploy_api::{Host, HostSpec, ProcessSpec};
 use duress_network::{Fabric, FabricLinks, FabricOptions, PROBE_PORT, PortSpec, Prober, Tunnel};
 use parking_lot::Mutex;
 
@@ -30,7 +30,7 @@ use crate::DeployError;
 
 pub use agent_host::{AgentHost, PeerHost};
 pub use closing_sockets::{ClosingSocket, closing_sockets};
-pub use etc_hosts::EtcHosts;
+pub use etc_hosts::{EtcHosts, resolver_socket};
 pub use hosts::{HostNamespace, is_proxy_address};
 pub use process::LocalProcess;
 pub use procfs::cpu_time_self;
@@ -203,6 +203,17 @@ impl LocalCluster {
             Ok(_) => true,
             Err(e) => e.kind() == std::io::ErrorKind::ConnectionRefused,
         })
+    }
+
+    /// See [`Deployment::redirect_lookups`](duress_deploy_api::Deployment::redirect_lookups).
+    pub(crate) fn redirect_lookups(&self) -> Result<Vec<(Host, UdpSocket)>, DeployError> {
+        let failed = |e| DeployError::kernel("set up DNS", e);
+        self.names
+            .lock()
+            .as_mut()
+            .map_or(Err(std::io::ErrorKind::NotFound.into()), EtcHosts::use_dns)
+            .map_err(failed)?;
+        self.hosts().map(|name| Ok((name.into(), self.in_host(name, resolver_socket)?.map_err(failed)?))).collect()
     }
 
     /// See [`Deployment::forget_connections`](duress_deploy_api::Deployment::forget_connections).

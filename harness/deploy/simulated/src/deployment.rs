@@ -1,7 +1,7 @@
 //! The hosts of a simulation, as the traced controller sees them.
 
 use std::collections::BTreeMap;
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, UdpSocket};
 use std::os::fd::{BorrowedFd, OwnedFd};
 use std::path::Path;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use duress_deploy_api::disks::Disks;
 use duress_deploy_api::links::Links;
 use duress_deploy_api::traps::Trap;
 use duress_deploy_api::{Deployment, DirectAccess, Error, HostSpec, Process, ProcessSpec, UnsupportedFamily};
-use duress_local::{EtcHosts, HostLauncher};
+use duress_local::{EtcHosts, HostLauncher, resolver_socket};
 use duress_subsystems::disk::VirtualDisks;
 use duress_subsystems::network::VirtualLinks;
 use duress_subsystems::syscalls::{VirtualClocks, follow_writes};
@@ -120,6 +120,16 @@ impl Deployment for SimulatedDeployment {
 
     fn forget_connections(&self, host: &str) -> Result<usize, Error> {
         self.links.forget_connections(host)
+    }
+
+    fn redirect_lookups(&self) -> Result<Vec<(duress_deploy_api::Host, UdpSocket)>, Error> {
+        let failed = |e| Error::failed(format!("cannot set up DNS: {e}"));
+        self.etc_hosts.iter().try_for_each(|file| file.lock().use_dns()).map_err(failed)?;
+        let open = |name: &String| {
+            let opened = self.on_host(name, |_| thread::spawn(resolver_socket))?.join();
+            Ok((name.into(), opened.unwrap_or_else(|panic| std::panic::resume_unwind(panic)).map_err(failed)?))
+        };
+        self.hosts.keys().map(open).collect()
     }
 
     fn direct_access(&self) -> Option<&dyn DirectAccess> {

@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use duress_core::history::{Fact, Host, NodeReport};
-use duress_core::plugin::admin::{ActionPlan, FinalCheckPlan, MembershipPlan, NodeState, StepRequest};
+use duress_core::plugin::admin::{ActionPlan, FinalCheckPlan, MembershipPlan, NodeState, Prerequisite, StepRequest};
 use duress_core::plugin::{Opts, WorkloadScope};
 use serde::{Deserialize, Serialize};
 
@@ -106,6 +106,10 @@ pub enum MonitorNotice {
     },
     /// The node has answered all of its polls since the controller's request. See [`LogObserver::has_polls`].
     LastPollAnswered,
+    /// A job has passed its health check, and has yet to complete.
+    Healthy,
+    /// The node's start seems to have gone wrong, for this reason. It may still become ready.
+    NotReady(String),
 }
 
 /// Turns a line of a node's log into reports and facts.
@@ -153,9 +157,14 @@ pub trait ProgramAdapter: Send + Sync {
         self.node(options, placement)
     }
 
-    /// The indices of the nodes that must be ready before the first start of `nodes[node]`. There must be no cycle.
-    fn prerequisites(&self, _options: &Opts, _nodes: &[Host], _node: usize) -> Vec<usize> {
+    /// The nodes for which the first start of `nodes[node]` waits. There must be no cycle.
+    fn prerequisites(&self, _options: &Opts, _nodes: &[Host], _node: usize) -> Vec<Prerequisite> {
         Vec::new()
+    }
+
+    /// The time to live of DNS answers, if the nodes find each other through DNS. Only then can their addresses change.
+    fn dns_ttl(&self, _options: &Opts) -> Option<Duration> {
+        None
     }
 
     /// The declared action with this name.

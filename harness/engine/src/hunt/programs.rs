@@ -15,6 +15,7 @@ mod experience;
 mod features;
 mod finding;
 mod frontier;
+mod implied;
 mod journal;
 mod landmarks;
 mod liveness;

@@ -1,6 +1,7 @@
 //! Encodes and decodes the control messages between the controller and the processes that it starts.
 
 use std::ffi::OsString;
+use std::net::SocketAddr;
 
 use duress_core::history::{Op, Outcome, Process, Value};
 use duress_node_runtime::client_host::{Command, Completion};
@@ -27,6 +28,11 @@ pub(super) fn decode<T: serde::de::DeserializeOwned>(frame: &[u8]) -> Result<T, 
 pub(super) fn invoke(call: u64, process: Process, sequence: u64, op: &Op, first: usize) -> Vec<u8> {
     let origin = RequestOrigin { client: process.0, sequence };
     payload(&Command::Perform { call, origin, op: op.clone(), first: NodeId(first as u16) })
+}
+
+/// The frame that gives a client host a node's new address.
+pub(super) fn moved(node: usize, address: SocketAddr) -> Vec<u8> {
+    payload(&Command::Moved { node: NodeId(node as u16), address })
 }
 
 /// The frame that gives a client host the protected resource's response.

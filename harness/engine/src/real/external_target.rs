@@ -7,19 +7,19 @@ use std::time::Duration;
 use duress_adapter::{HostAddresses, MonitorNotice, MonitorReport, NodePlacement, Program, ProgramAdapter};
 use duress_core::history::{Function, Host, Op, Process};
 use duress_core::plugin::admin::{
-    ActionPlan, FinalCheckPlan, MembershipPlan, NodeState, Step, StepRequest, StepResult,
+    ActionPlan, FinalCheckPlan, MembershipPlan, NodeState, Prerequisite, Step, StepRequest, StepResult,
 };
 use duress_core::plugin::{Opts, WorkloadScope};
 use duress_fault::{TimedFault, Trigger};
 use duress_logs::buffering::LINE_BUFFERED;
 use duress_node_runtime::control;
 use duress_real_run::{
-    ClientReport, GracefulStop, LineReader, LogObserver, MonitorFunction, MonitorPlan, NodeMessage, ProcessPlan,
-    Target, TargetError,
+    AddressChange, ClientReport, GracefulStop, LineReader, LogObserver, MonitorFunction, MonitorPlan, NodeMessage,
+    ProcessPlan, Target, TargetError,
 };
 use duress_scenario::{Faults, Scenario};
 
-use super::control_frames::{arguments, client_report, invoke, resource_answer};
+use super::control_frames::{arguments, client_report, invoke, moved, resource_answer};
 
 /// A cluster of programs.
 pub(super) struct ExternalTarget {
@@ -131,8 +131,17 @@ impl Target for ExternalTarget {
         Ok(ProcessPlan { program, args, env, working_dir: Some(working_dir), monitor, observer, checks_output, stop })
     }
 
-    fn prerequisites(&self, node: usize) -> Vec<usize> {
+    fn prerequisites(&self, node: usize) -> Vec<Prerequisite> {
         self.adapter.prerequisites(&self.options, &self.names, node)
+    }
+
+    fn dns_ttl(&self) -> Option<Duration> {
+        self.adapter.dns_ttl(&self.options)
+    }
+
+    /// The clients have their ports from the scenario.
+    fn moved(&self, node: usize, addresses: &[Ipv4Addr]) -> Option<AddressChange> {
+        self.dns_ttl().map(|_| AddressChange { for_nodes: None, for_clients: moved(node, (addresses[node], 0).into()) })
     }
 
     fn action(&self, name: &str) -> Option<ActionPlan> {
@@ -178,6 +187,8 @@ impl Target for ExternalTarget {
                 MonitorNotice::SetupStarted(within) => Some(NodeMessage::SetupStarted(within)),
                 MonitorNotice::SetupFailed(reason) => Some(NodeMessage::SetupFailed(reason)),
                 MonitorNotice::RoleConfirmed(count) => Some(NodeMessage::RoleConfirmed(count)),
+                MonitorNotice::Healthy => Some(NodeMessage::Healthy),
+                MonitorNotice::NotReady(reason) => Some(NodeMessage::NotReady(reason)),
                 MonitorNotice::LastPollAnswered => Some(NodeMessage::LastPollAnswered),
                 MonitorNotice::SidecarExited { name, status } => Some(NodeMessage::SidecarExited { name, status }),
                 _ => None,

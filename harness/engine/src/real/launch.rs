@@ -1,7 +1,6 @@
 //! Starts the controller process, waits for it, and checks the history that it recorded.
 
 use std::ffi::OsString;
-use std::io::IsTerminal;
 use std::path::Path;
 use std::process::ExitStatus;
 use std::sync::Arc;
@@ -177,7 +176,7 @@ impl Launch<'_> {
             args.extend(["--hand".into(), socket.into()]);
         }
         // A simulated controller must behave the same with and without a terminal.
-        if options.quiet || backend.name() == SIM || !std::io::stderr().is_terminal() {
+        if options.quiet || backend.name() == SIM {
             args.push("--quiet".into());
         }
         let controller = backend.enter(&args).map_err(|e| Failure::Infrastructure(e.to_string()))?;

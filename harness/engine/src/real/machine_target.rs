@@ -8,7 +8,7 @@ use duress_core::plugin::TargetFacts;
 use duress_core::seed::Seed;
 use duress_fault::{HostFault, tampered};
 use duress_node_runtime::NodeConfig;
-use duress_node_runtime::client_host::{ClientHostConfig, Command};
+use duress_node_runtime::client_host::ClientHostConfig;
 use duress_node_runtime::control::{NodeCommand, RuntimeMessage};
 use duress_real_run::{
     AddressChange, ClientReport, MembershipPlan, NodeMessage, NodeState, ProcessPlan, Tampered, Target, TargetError,
@@ -18,7 +18,7 @@ use duress_target_api::client::RetryPolicy;
 use duress_target_api::{MembershipChange, NodeId, Observation, Status, Tamper};
 use smol_str::{SmolStr, ToSmolStr};
 
-use super::control_frames::{arguments, client_report, decode, invoke, payload, resource_answer};
+use super::control_frames::{arguments, client_report, decode, invoke, moved, payload, resource_answer};
 use crate::{Engine, Failure};
 
 /// Node-to-node traffic.
@@ -172,8 +172,8 @@ impl Target for MachineTarget {
         let (id, address) = (NodeId(node as u16), *addresses.get(node)?);
         let [peer, http] = [PEER_PORT, HTTP_PORT].map(|port| SocketAddr::from((address, port)));
         Some(AddressChange {
-            for_nodes: payload(&NodeCommand::Moved { node: id, peer, http }),
-            for_clients: payload(&Command::Moved { node: id, address: http }),
+            for_nodes: Some(payload(&NodeCommand::Moved { node: id, peer, http })),
+            for_clients: moved(node, http),
         })
     }
 

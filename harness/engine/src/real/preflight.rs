@@ -53,6 +53,10 @@ pub fn check(engine: &Engine, backend: &dyn Backend, scenario: &Scenario) -> Res
     }
     check_reach(backend.name(), scenario, &kinds).map_err(Failure::Usage)?;
     let options = scenario.target.options();
+    let has_dns = engine.target_of(scenario)?.programs().is_some_and(|programs| programs.dns_ttl(options).is_some());
+    if has_dns && ![SIM, "local"].contains(&backend.name()) {
+        return Err(Failure::Usage("target.dns needs `--backend local` or `--backend sim`".into()));
+    }
     if backend.name() != SIM && options.has("cpus") {
         let is_variable = options.pairs("environment").iter().any(|(name, _)| name == "cpus");
         let varies = !is_variable && options.groups("vary").iter().any(|(name, _)| name == "cpus");
@@ -65,15 +69,21 @@ pub fn check(engine: &Engine, backend: &dyn Backend, scenario: &Scenario) -> Res
     let Some(seed) = scenario.seed else { return Ok(()) };
     let heal_first = scenario.heal_first().is_some();
     let schedule = scenario.schedule(Seed(seed));
-    let impossible = schedule.faults().iter().find_map(|timed| match timed.fault.kind() {
-        kind @ Kind::NewAddress => Some((kind, "receive their peers' addresses only at startup")),
-        kind @ (Kind::Byzantine | Kind::Adversary) => Some((kind, "exchange messages that Duress cannot decode")),
-        _ => None,
-    });
-    if let (Some((kind, reason)), Some(_)) = (impossible, engine.target_of(scenario)?.programs()) {
-        return Err(Failure::Usage(format!(
-            "cannot inject {kind}: external programs {reason}; remove it from `faults`"
-        )));
+    let has_programs = engine.target_of(scenario)?.programs().is_some();
+    for kind in schedule.faults().iter().map(|timed| timed.fault.kind()) {
+        let reason = match kind {
+            Kind::NewAddress if has_programs && !has_dns => {
+                "external programs receive their peers' addresses only at startup"
+            }
+            Kind::DnsFailure if !has_dns => "the nodes do not use DNS",
+            Kind::Byzantine | Kind::Adversary if has_programs => {
+                "external programs exchange messages that Duress cannot decode"
+            }
+            _ => continue,
+        };
+        let needs_dns = options.has("dns") && matches!(kind, Kind::NewAddress | Kind::DnsFailure);
+        let remedy = if needs_dns { "add `dns: {ttl: 5s}` to the target" } else { "remove it from `faults`" };
+        return Err(Failure::Usage(format!("cannot inject {kind}: {reason}; {remedy}")));
     }
     let placement = plan::placement(engine, scenario)?;
     if let Some(programs) = engine.target_of(scenario)?.programs() {

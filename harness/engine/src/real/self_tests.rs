@@ -18,17 +18,26 @@ pub(super) fn plan(engine: &Engine, scenario: &Scenario) -> Result<Vec<SelfTest>
     }
     let (mut tests, mut slot) = (Vec::new(), 0);
     for part in scenario.workload.parts() {
-        tests.extend(register(scenario, &part).or_else(|| first_update(scenario, &part, slot)));
+        tests.extend(on_own_key(scenario, &part).or_else(|| first_update(scenario, &part, slot)));
         slot += usize::from(part.concurrency());
     }
     Ok(tests)
 }
 
-fn register(scenario: &Scenario, part: &Workload) -> Option<SelfTest> {
+fn on_own_key(scenario: &Scenario, part: &Workload) -> Option<SelfTest> {
     let (functions, facts) = (part.plugin.functions(&part.options), scenario.target.facts());
     let [writes, cas, delete] = ["write", "cas", "delete"].map(|name| functions.contains(&name));
-    let applies = part.kind() == "register" && (writes || cas) && facts.serves("write");
-    applies.then_some(SelfTest::Register(RegisterTest { cas, delete, any_key: facts.probe == "write" }))
+    let (any_key, options) = (facts.probe == "write", &part.options);
+    Some(match part.kind() {
+        "register" if (writes || cas) && facts.serves("write") => {
+            SelfTest::Register(RegisterTest { cas, delete, any_key })
+        }
+        "lock" if options.has("lease") => SelfTest::Lock(options.duration("lease")),
+        "lease" if options.has("attach") => SelfTest::Lease(options.duration("lease"), options.flag("attach")),
+        // A feed that ignores keys would show the test's write to the workload's subscribers.
+        "watch" if any_key => SelfTest::Watch(facts.settle + scenario.limits.recovery),
+        _ => return None,
+    })
 }
 
 fn first_update(scenario: &Scenario, part: &Workload, slot: usize) -> Option<SelfTest> {
@@ -46,6 +55,9 @@ fn first_update(scenario: &Scenario, part: &Workload, slot: usize) -> Option<Sel
         "queue" => TestedObject::Queue,
         "list-append" | "rw-register" | "write-skew" | "multi-register" => TestedObject::Transactions,
         "unique-ids" => TestedObject::Ids,
+        "echo" => TestedObject::Echo,
+        "consensus" => TestedObject::Decision,
+        "kafka" => TestedObject::Log,
         _ => return None,
     };
     let delay = if is_deferred { scenario.limits.recovery.min(MAX_JOB_DELAY) } else { scenario.limits.recovery };

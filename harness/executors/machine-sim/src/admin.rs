@@ -70,6 +70,10 @@ pub fn unsupported_effect(effect: &Effect, port: Option<u16>) -> Option<&'static
             Some("disk faults with `files` or `share`, because simulated disks have no files or system calls")
         }
         (_, Kind::Stall) => Some("`stall`, because state machines have no threads"),
+        (_, Kind::LostReply | Kind::Failover) => {
+            Some("`lost-reply` or `failover`, because state machines have no sockets")
+        }
+        (_, Kind::DnsFailure) => Some("`dns-failure`, because state machines look up no names"),
         (_, Kind::Action) => Some("actions, because simulated hosts run no commands"),
         (_, Kind::Upgrade) => Some("`upgrade`, because simulated nodes have no variants"),
         (_, Kind::Damage) => Some("`damage`, because simulated disks have no files"),

@@ -86,7 +86,8 @@ fn families(fault: &Fault) -> &'static [FaultFamily] {
         Fault::Hosts { effect: action, .. } if action.needs_disk() => &[FaultFamily::Disks],
         Fault::Hosts { effect: action, .. } => match action {
             HostFault::Kill | HostFault::Shutdown | HostFault::CrashLoop { .. } => &[],
-            HostFault::NewAddress => &[FaultFamily::Frames],
+            HostFault::NewAddress | HostFault::LostReply(_) => &[FaultFamily::Frames],
+            HostFault::Failover => &[FaultFamily::Links],
             HostFault::Clock { .. } => &[FaultFamily::Clocks],
             HostFault::Suspend => &[FaultFamily::Processes, FaultFamily::Clocks],
             _ => &[FaultFamily::Processes],

@@ -15,6 +15,7 @@ mod clients;
 mod clock_skew;
 mod cluster;
 mod control;
+mod dns;
 mod error;
 mod final_checks;
 mod frames;
@@ -39,7 +40,7 @@ pub use control::{ControlChannel, ControlRequest, FaultEvidence, FaultStatus, Li
 pub use duress_core::plugin::admin::{MembershipPlan, NodeState};
 pub use error::RunError;
 pub use plan::{RealRunSummary, RegisterTest, RunPlan, SelfTest, StopSignal, TestedObject, UpdateTest};
-pub use progress::{Progress, Snapshot};
+pub use progress::{NOTICES, Progress, Snapshot};
 pub use recorder::{OnlineCheck, Recorder};
 pub use setup::run;
 pub use spool::recover_history;

@@ -306,6 +306,10 @@ impl Driver<'_> {
         self.summary.harness_cpu = self.cluster.site.cpu_time().saturating_sub(main.harness_cpu);
         self.summary.clients_cpu = self.cluster.cpu_times().1.saturating_sub(main.clients_cpu);
         self.heal_and_finish_tasks().await?;
+        // A change of address is not healed while a resolver still hands out the old one.
+        if let Some(expiry) = self.cluster.dns.as_ref().and_then(|dns| dns.lock().stale_until()) {
+            unless_stopped(&mut self.stop, tokio::time::sleep_until(expiry.into())).await;
+        }
         let held = self.cluster.scheduler.lock().held().cloned();
         Ok(held.map_or(Milestone::Healed, |held| Milestone::QuorumHealed(Box::new(held))))
     }

@@ -9,6 +9,9 @@ use duress_core::history::{Outcome, Phase};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
+/// The `tracing` target of the messages that a user should see at once.
+pub const NOTICES: &str = "duress_real_run::notices";
+
 /// Counters shared between a run and its progress display.
 #[derive(Clone, Debug, Default)]
 pub struct Progress(Arc<Inner>);

@@ -7,20 +7,28 @@
 mod diagnosis;
 mod effects;
 mod first_update;
+mod leases;
 mod register;
+mod scratch;
+mod watch;
 
 use std::sync::Arc;
 
 use crate::clients::{Clients, SharedGenerator};
+use crate::tasks::boxed;
 use crate::{RunError, SelfTest};
 
 impl SelfTest {
     /// # Errors
     /// [`RunError::SelfTest`], with the requests and replies, if the client or the server is definitely wrong.
     pub(crate) async fn run(self, clients: &Arc<Clients>, generator: &SharedGenerator) -> Result<(), RunError> {
-        let cluster = &clients.cluster;
         match self {
-            SelfTest::Register(test) => test.run(clients, cluster.serving_nodes, cluster.ready_timeout).await,
+            SelfTest::Register(test) => scratch::run(clients, |pass| boxed(test.sequence(pass))).await,
+            SelfTest::Lock(lease) => scratch::run(clients, |pass| boxed(leases::lock(pass, lease))).await,
+            SelfTest::Lease(lease, attaches) => {
+                scratch::run(clients, |pass| boxed(leases::lease(pass, lease, attaches))).await
+            }
+            SelfTest::Watch(max_lag) => scratch::run(clients, |pass| boxed(watch::watch(pass, max_lag))).await,
             SelfTest::FirstUpdate(test) => test.run(clients, generator).await,
         }
     }

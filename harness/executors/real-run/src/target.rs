@@ -7,7 +7,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use duress_core::history::{Fact, NodeReport, Op, Outcome, Process, Value};
-use duress_core::plugin::admin::{ActionPlan, FinalCheckPlan, MembershipPlan, NodeState, StepRequest, StepResult};
+use duress_core::plugin::admin::{
+    ActionPlan, FinalCheckPlan, MembershipPlan, NodeState, Prerequisite, StepRequest, StepResult,
+};
 use duress_core::seed::Seed;
 use duress_fault::HostFault;
 use duress_logs::assertions::{self, Writer};
@@ -97,6 +99,10 @@ impl ProcessPlan {
 pub enum NodeMessage {
     /// The node is up and responds to status requests.
     Ready,
+    /// A job has passed its health check, and has yet to complete.
+    Healthy,
+    /// The node's start seems to have gone wrong, for this reason.
+    NotReady(String),
     /// A status report.
     Report(NodeReport),
     /// A system-specific observation.
@@ -143,8 +149,8 @@ pub struct Tampered {
 /// The frames that announce a node's new address.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AddressChange {
-    /// For every other node.
-    pub for_nodes: Vec<u8>,
+    /// For every other node, unless the nodes use DNS.
+    pub for_nodes: Option<Vec<u8>>,
     /// For every client host.
     pub for_clients: Vec<u8>,
 }
@@ -206,9 +212,14 @@ pub trait Target: Send + Sync {
         self.node(node, addresses, data_dir)
     }
 
-    /// The nodes that must be ready before a node's first start. There are no cycles.
-    fn prerequisites(&self, _node: usize) -> Vec<usize> {
+    /// The nodes for which a node's first start waits. There are no cycles.
+    fn prerequisites(&self, _node: usize) -> Vec<Prerequisite> {
         Vec::new()
+    }
+
+    /// The time to live of DNS answers, if names resolve through DNS.
+    fn dns_ttl(&self) -> Option<Duration> {
+        None
     }
 
     /// The declared action with this name.

@@ -196,6 +196,9 @@ fn page(kind: Kind) -> (u8, &'static str) {
         Some(Effect::Hosts(HostFault::Clock { .. } | HostFault::Suspend)) => (2, "clocks"),
         Some(Effect::Hosts(HostFault::Disk(_) | HostFault::PowerLoss { .. })) => (3, "disks"),
         Some(Effect::Hosts(HostFault::Lie(_) | HostFault::Stall(_))) => (4, "messages"),
+        Some(Effect::Hosts(HostFault::LostReply(_) | HostFault::Failover | HostFault::DnsFailure(_))) => {
+            (6, "services")
+        }
         Some(Effect::Admin(AdminFault::Data(_))) => (3, "disks"),
         _ if kind.is_admin() => (5, "actions"),
         _ => (1, "processes"),

@@ -117,6 +117,11 @@ impl Target {
         }
     }
 
+    /// Whether the name of a kind stands for one of the target's actions in a list of kinds.
+    pub(crate) fn hides(&self, kind: Kind) -> bool {
+        kind.yields_to_action() && self.administration.actions.iter().any(|action| action.name == kind.name())
+    }
+
     /// Whether the target has a leader.
     pub fn has_leader(&self) -> bool {
         self.facts.leads

@@ -27,6 +27,7 @@ pub(crate) const PACKAGED: &[(&str, &str)] = &[
     ("cc", "gcc"),
     ("chromedriver", "chromium chromium-driver"),
     ("curl", "curl"),
+    ("dig", "bind9-dnsutils"),
     ("docker", "docker.io"),
     ("dockerd", "docker.io"),
     ("etcd", "etcd-server"),

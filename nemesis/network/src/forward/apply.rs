@@ -27,6 +27,9 @@ impl Forwarder {
         let frame = batch.frame(i);
         let rule = self.rule_for(link_index, frame);
         let active = rule.active;
+        if !active.rule.drop && self.lose_reply(from, to, number, frame) {
+            return;
+        }
         if !active.is_faulty {
             self.connections.observe(from, to, frame);
             self.ports[to].outbox.push(i);

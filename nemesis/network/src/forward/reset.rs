@@ -1,6 +1,7 @@
 //! Resets TCP connections with forged segments.
 
 use std::borrow::Cow;
+use std::sync::atomic::Ordering;
 
 use super::Forwarder;
 use crate::active::FrameRule;
@@ -9,12 +10,30 @@ use crate::connections::End;
 use crate::counter::add;
 use crate::links::monotonic;
 use crate::packet::{Resets, resets};
+use crate::rule::loses_reply;
 
 impl Forwarder {
     /// Answers a TCP segment with resets to both ends, after the first `delivered` bytes of its payload.
     pub(super) fn reset(&mut self, from: usize, to: usize, due: u64, frame: &[u8], delivered: u32) {
         let was_open = self.connections.remove(from, to, frame);
         add(&self.shared.counters(from * self.sockets.len() + to).reset, was_open.into());
+        self.replace_with_resets(from, to, due, frame, delivered);
+    }
+
+    /// Resets the connection in place of a reply that the sender is to lose. Returns whether the frame was one.
+    pub(super) fn lose_reply(&mut self, from: usize, to: usize, number: u64, frame: &[u8]) -> bool {
+        let loss = &self.shared.reply_losses[from];
+        let is_lost = loses_reply(loss.share.load(Ordering::Relaxed), self.seed, (from, to), number)
+            && self.connections.is_reply(from, to, frame);
+        if is_lost {
+            add(&loss.lost, 1);
+            self.connections.remove(from, to, frame);
+            self.replace_with_resets(from, to, monotonic(), frame, 0);
+        }
+        is_lost
+    }
+
+    fn replace_with_resets(&mut self, from: usize, to: usize, due: u64, frame: &[u8], delivered: u32) {
         self.record(from, Direction::Sent, frame, || Cow::Borrowed("dropped: connection reset"));
         if let Some(resets) = resets(frame, delivered) {
             self.send_resets(from, to, due, resets);

@@ -66,6 +66,10 @@ impl Header {
         self.has(SYN) && !self.has(ACK)
     }
 
+    pub(crate) fn has_data(&self) -> bool {
+        self.length > 0
+    }
+
     pub(crate) fn finishes(&self) -> bool {
         self.has(FIN)
     }

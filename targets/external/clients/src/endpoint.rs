@@ -2,9 +2,11 @@
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::sync::Arc;
 
 use duress_core::history::Host;
 use nix::sys::socket::{setsockopt, sockopt};
+use parking_lot::Mutex;
 use tokio::io::BufReader;
 use tokio::net::{TcpStream, lookup_host};
 
@@ -18,17 +20,29 @@ const KEEPALIVE_SECONDS: u32 = 1;
 /// The number of unanswered keepalive probes that end a connection.
 const KEEPALIVE_PROBES: u32 = 3;
 
-/// The names and addresses of all nodes, in the order of their ids.
+/// The names and current addresses of all nodes, in the order of their ids. Clones share the addresses.
 #[derive(Clone, Debug)]
-pub(crate) struct Nodes(pub(crate) Vec<(Host, Ipv4Addr)>);
+pub(crate) struct Nodes(Arc<[(Host, Mutex<IpAddr>)]>);
 
 impl Nodes {
+    pub(crate) fn new(nodes: impl IntoIterator<Item = (Host, Ipv4Addr)>) -> Nodes {
+        Nodes(nodes.into_iter().map(|(name, address)| (name, Mutex::new(address.into()))).collect())
+    }
+
+    pub(crate) fn names(&self) -> Vec<Host> {
+        self.0.iter().map(|(name, _)| name.clone()).collect()
+    }
+
     pub(crate) fn address(&self, node: usize) -> Option<IpAddr> {
-        self.0.get(node).map(|(_, address)| (*address).into())
+        self.0.get(node).map(|(_, address)| *address.lock())
+    }
+
+    pub(crate) fn set_address(&self, node: usize, new: IpAddr) {
+        self.0.get(node).inspect(|(_, address)| *address.lock() = new);
     }
 
     pub(crate) fn index(&self, address: IpAddr) -> Option<usize> {
-        self.0.iter().position(|(_, known)| *known == address)
+        self.0.iter().position(|(_, known)| *known.lock() == address)
     }
 
     /// The node that comes `steps` after `node` in its group, wrapping around.
@@ -41,7 +55,7 @@ impl Nodes {
     /// The address of a node's name, of an address in text form, or of another host name.
     pub(crate) async fn resolve(&self, host: &str) -> Option<IpAddr> {
         match self.0.iter().find(|(name, _)| name == host) {
-            Some((_, address)) => Some((*address).into()),
+            Some((_, address)) => Some(*address.lock()),
             None => lookup_host((host, 0)).await.ok()?.map(|found| found.ip()).find(IpAddr::is_ipv4),
         }
     }

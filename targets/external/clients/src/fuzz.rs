@@ -80,7 +80,7 @@ pub fn bson(input: &[u8]) -> bool {
 
 /// Plays the greeting and the replies of a MySQL server.
 pub fn mysql(input: &[u8]) -> bool {
-    let (nodes, address, login) = (&Nodes(Vec::new()), ([127, 0, 0, 1], 0).into(), "user=me password=secret");
+    let (nodes, address, login) = (&Nodes::new([]), ([127, 0, 0, 1], 0).into(), "user=me password=secret");
     let endpoint = Endpoint { node: 0, address, nodes, login, tls: None, sentinel: None, keepalive: false };
     let templates = ["SELECT v", "UPDATE r", "UPDATE r; SELECT 1", "SELECT v", "CALL balances()", "SELECT count(*)"];
     play(input, async |stream| Mysql::start(stream, &endpoint).await, templates.map(String::from))

@@ -1,11 +1,11 @@
 //! Runs a client host: dispatches each operation to the configured client.
 
 use std::borrow::Cow;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::os::unix::net::UnixStream;
 use std::time::Duration;
 
-use duress_core::history::{Function, Host, Op, Value};
+use duress_core::history::{Function, Op, Value};
 use duress_core::plugin::WorkloadScope;
 use duress_node_runtime::client_host::{ClientHostError, TargetClient, run_client_host_with};
 use duress_target_api::client::Outcome;
@@ -29,7 +29,7 @@ pub fn run(clients: ClientPlan, control: UnixStream) -> Result<(), ClientHostErr
 /// Dispatches operations to the configured client.
 #[derive(Debug)]
 struct ClientDispatcher {
-    nodes: Vec<(Host, Ipv4Addr)>,
+    nodes: Nodes,
     client: ProtocolClient,
     /// The clients of other servers, each with the indices of its nodes.
     secondary: Vec<(ProtocolClient, Vec<usize>)>,
@@ -55,20 +55,11 @@ enum ProtocolClient {
 }
 
 impl ProtocolClient {
-    fn new(
-        protocol: ClientProtocol,
-        nodes: &[(Host, Ipv4Addr)],
-        timeout: Duration,
-        workloads: &[WorkloadScope],
-    ) -> Self {
-        let all = Nodes(nodes.to_vec());
+    fn new(protocol: ClientProtocol, all: Nodes, timeout: Duration, workloads: &[WorkloadScope]) -> Self {
         match protocol {
-            ClientProtocol::Programs(commands) => {
-                let names = nodes.iter().map(|(name, _)| name.clone()).collect();
-                ProtocolClient::Programs(
-                    json_lines::ClientPrograms::new(commands, names, timeout).for_workloads(workloads),
-                )
-            }
+            ClientProtocol::Programs(commands) => ProtocolClient::Programs(
+                json_lines::ClientPrograms::new(commands, all.names(), timeout).for_workloads(workloads),
+            ),
             #[cfg(feature = "http")]
             ClientProtocol::Http(config) => {
                 ProtocolClient::Http(SessionPool::new::<crate::http::Http>(config, all, timeout))
@@ -130,7 +121,8 @@ impl ProtocolClient {
 impl ClientDispatcher {
     fn new(clients: ClientPlan) -> ClientDispatcher {
         let ClientPlan { nodes, protocol, secondary, timeout, probe_ports, max_value_size, workloads } = clients;
-        let start = |protocol| ProtocolClient::new(protocol, &nodes, timeout, &workloads);
+        let nodes = Nodes::new(nodes);
+        let start = |protocol| ProtocolClient::new(protocol, nodes.clone(), timeout, &workloads);
         let client = start(protocol);
         let secondary = secondary.into_iter().map(|(protocol, servers)| (start(protocol), servers)).collect();
         ClientDispatcher { nodes, client, secondary, timeout, probe_ports, max_value_size, workloads }
@@ -149,10 +141,10 @@ impl ClientDispatcher {
     }
 
     async fn probe_tcp(&self, node: usize, ports: &[u16]) -> ClientReply {
-        let Some(((_, address), port)) = self.nodes.get(node).zip(ports.get(node)) else {
+        let Some((address, port)) = self.nodes.address(node).zip(ports.get(node)) else {
             return ClientReply::failed("no-such-node");
         };
-        match timeout(self.timeout, TcpStream::connect((*address, *port))).await {
+        match timeout(self.timeout, TcpStream::connect((address, *port))).await {
             Ok(Ok(_)) => ClientReply::ok(Value::Nil),
             _ => ClientReply::failed("unreachable"),
         }
@@ -182,6 +174,8 @@ impl TargetClient for ClientDispatcher {
         with_backoff(answer, first).await
     }
 
-    /// External programs receive their addresses at startup, so their nodes never move.
-    fn set_address(&self, _node: NodeId, _address: SocketAddr) {}
+    /// Client programs have host names in place of addresses that can change.
+    fn set_address(&self, node: NodeId, address: SocketAddr) {
+        self.nodes.set_address(node.0.into(), address.ip());
+    }
 }

@@ -6,6 +6,7 @@
 use std::net::Ipv4Addr;
 
 use duress_core::history::Host;
+use duress_core::plugin::Opts;
 
 /// Replaces every placeholder with the result of `resolve`.
 pub(crate) fn fill(text: &str, resolve: &mut dyn FnMut(&str) -> Result<String, String>) -> Result<String, String> {
@@ -98,6 +99,26 @@ pub struct NodePlaceholders<'a> {
     pub directories: Option<(&'a str, &'a str)>,
     /// The cluster's membership. `None` if every node is a member.
     pub membership: Option<MembershipPlaceholders<'a>>,
+    /// The form in which addresses are written.
+    pub addressing: Addressing,
+}
+
+/// The form of addresses in an expanded text. One that can change must be a name in any text that may outlive it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Addressing {
+    /// IP addresses.
+    Numeric,
+    /// Host names, except for a node's own `{address}`, to which it may bind.
+    PeersByName,
+    /// Host names.
+    Names,
+}
+
+impl Addressing {
+    /// The form in a target's texts that are expanded for each start of a node.
+    pub fn of(target: &Opts) -> Addressing {
+        if target.has("dns") && target.group("dns").is_some() { Addressing::PeersByName } else { Addressing::Numeric }
+    }
 }
 
 /// The values of the placeholders that depend on the cluster's membership.
@@ -125,19 +146,26 @@ impl NodePlaceholders<'_> {
         fill(text, &mut |placeholder| self.resolve(placeholder))
     }
 
+    /// The placeholders of a text that outlives the node's process.
+    pub fn lasting(self) -> Self {
+        let addressing = if self.addressing == Addressing::Numeric { self.addressing } else { Addressing::Names };
+        NodePlaceholders { addressing, ..self }
+    }
+
     fn resolve(&self, placeholder: &str) -> Result<String, String> {
         let (name, address) = &self.nodes[self.node];
         Ok(match (placeholder, self.directories) {
             ("name", _) => name.to_string(),
             ("index", _) => name[group(name).len()..].into(),
+            ("address", _) if self.addressing == Addressing::Names => name.to_string(),
             ("address", _) => address.to_string(),
             ("port", _) => self.port.ok_or("`{port}` needs the option `port`")?.to_string(),
             ("here", _) => self.here.into(),
             ("data", Some((data, _))) => data.into(),
             ("files", Some((_, files))) => files.into(),
             (other, _) => {
-                if let Some((_, address)) = self.nodes.iter().find(|(name, _)| name == other) {
-                    return Ok(address.to_string());
+                if let Some(node) = self.nodes.iter().position(|(name, _)| name == other) {
+                    return NodePlaceholders { node, ..self.lasting() }.resolve("address");
                 }
                 return self.expand_group(other).unwrap_or_else(|| self.resolve_in_change(other));
             }
@@ -189,7 +217,7 @@ impl NodePlaceholders<'_> {
             return None;
         }
         let each: Result<Vec<String>, String> =
-            nodes.into_iter().map(|node| NodePlaceholders { node, ..*self }.fill(text)).collect();
+            nodes.into_iter().map(|node| NodePlaceholders { node, ..self.lasting() }.fill(text)).collect();
         Some(each.map(|each| each.join(separator)))
     }
 }
@@ -216,6 +244,7 @@ mod tests {
             port: Some(80),
             directories: Some(("/d", "/f")),
             membership: None,
+            addressing: Addressing::Numeric,
         }
         .fill(text)
     }

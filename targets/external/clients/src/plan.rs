@@ -23,7 +23,7 @@ use crate::mysql;
 #[cfg(feature = "nats")]
 use crate::nats;
 use crate::operations::{self, OPERATIONS};
-use crate::placeholders::{self, NodePlaceholders, SERVER_PREFIX, group};
+use crate::placeholders::{self, Addressing, NodePlaceholders, SERVER_PREFIX, group};
 use crate::pointers::Invalid;
 #[cfg(feature = "postgres")]
 use crate::postgres;
@@ -273,7 +273,9 @@ impl Planner<'_> {
             port,
             directories: None,
             membership: None,
+            addressing: Addressing::of(self.options),
         }
+        .lasting()
     }
 
     /// A text with its placeholders replaced, for each node.

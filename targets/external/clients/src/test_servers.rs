@@ -165,7 +165,7 @@ fn nodes(servers: &[&Server]) -> Nodes {
         IpAddr::V4(address) => (format!("n{}", index + 1).into(), address),
         IpAddr::V6(_) => unreachable!("test servers use IPv4"),
     };
-    Nodes(servers.iter().enumerate().map(node).collect())
+    Nodes::new(servers.iter().enumerate().map(node))
 }
 
 /// The settings of a client of `server`.

@@ -1,17 +1,22 @@
 //! Assigns the containers of a project to nodes: `n1`, `n2`, … for the services that clients use, then all others.
 
+use std::time::Duration;
+
 use duress_clients::placeholders::SERVER_PREFIX;
 use duress_clients::settings::{self, SettingResult};
 use duress_core::history::Host;
+use duress_core::plugin::admin::{Prerequisite, StartCondition};
 use duress_core::plugin::{Group, OptionError, Opts, Value};
 use smol_str::SmolStr;
 
-use crate::container::Dependency;
 use crate::model::{Condition, Project, Restart, Service};
 use crate::resolve::{self, invalid};
 
 /// The limit on containers, which is that of a real cluster.
 const MAX_NODES: usize = 32;
+/// How long a service waits for started dependencies to become ready as well. Compose doesn't wait for that, but many
+/// files rely on the time that it takes to start a container.
+const START_GRACE: Duration = Duration::from_secs(5);
 
 /// The nodes of a project.
 pub(crate) struct ComposeLayout {
@@ -127,15 +132,16 @@ impl ComposeLayout {
     }
 
     /// The nodes that a node waits for before its first start.
-    pub(crate) fn dependencies(&self, node: usize) -> Vec<Dependency> {
+    pub(crate) fn prerequisites(&self, node: usize) -> Vec<Prerequisite> {
         let mut all = Vec::new();
         for dependency in &self.service(node).depends_on {
-            for other in
-                self.nodes.iter().filter(|other| self.project.services[other.service].name == dependency.service)
-            {
-                let (node, service) = (other.name.to_string(), dependency.service.clone());
-                all.push(Dependency { node, service, condition: dependency.condition });
-            }
+            let condition = match dependency.condition {
+                Condition::Started => StartCondition::Started(START_GRACE),
+                Condition::Healthy => StartCondition::Healthy,
+                Condition::Completed => StartCondition::Ready,
+            };
+            let replicas = (0..self.nodes.len()).filter(|other| self.service(*other).name == dependency.service);
+            all.extend(replicas.map(|other| Prerequisite::new(other, condition)));
         }
         all
     }

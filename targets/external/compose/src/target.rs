@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use duress_adapter::{HostAddresses, LogObserver, NodeImage, NodePlacement, Program, ProgramAdapter, TargetAdapter};
 use duress_clients::clients_with_ports;
-use duress_clients::placeholders::NodePlaceholders;
+use duress_clients::placeholders::{Addressing, NodePlaceholders};
 use duress_core::history::Host;
-use duress_core::plugin::admin::{ActionPlan, FinalCheckPlan, StepRequest};
+use duress_core::plugin::admin::{ActionPlan, FinalCheckPlan, Prerequisite, StepRequest};
 use duress_core::plugin::{Administration, Opt, OptionError, Opts, Target, TargetFacts, WorkloadScope};
 use duress_process::{Exec, NodeMonitor, Observations, RoleProbe, check_steps, dummy_hosts, facts, plan_step};
 use nix::sys::signal::Signal;
@@ -102,7 +102,6 @@ impl ProgramAdapter for Compose {
             node: node.name.to_string(),
             incarnation,
             stage,
-            dependencies: layout.dependencies(placement.node),
             hostname: names::hostname(&layout, placement.node),
             domain: service.network.domain.clone(),
             routes: names::routes(&layout, placement.hosts.nodes, Some(placement.node)),
@@ -137,6 +136,11 @@ impl ProgramAdapter for Compose {
             stops_within: service.stop_grace_period.unwrap_or(STOP_GRACE_PERIOD),
             contained: Some(to_json(launch)?),
         })
+    }
+
+    fn prerequisites(&self, options: &Opts, _nodes: &[Host], node: usize) -> Vec<Prerequisite> {
+        // An invalid project is reported by `images`.
+        ComposeLayout::runnable(options).map(|layout| layout.prerequisites(node)).unwrap_or_default()
     }
 
     fn action(&self, options: &Opts, name: &str) -> Option<ActionPlan> {
@@ -238,7 +242,7 @@ impl ProgramAdapter for Compose {
 
     fn attend(&self, config: Json, control: UnixStream) -> Result<(), String> {
         let watch: ReadinessWatch = from_json(config)?;
-        watch.wait_until_ready().map_err(|e| format!("cannot watch {}: {e}", watch.node))?;
+        watch.wait_until_ready(&control).map_err(|e| format!("cannot watch {}: {e}", watch.node))?;
         Exec.attend(watch.monitor, control)
     }
 
@@ -272,7 +276,7 @@ fn readiness(layout: &ComposeLayout, index: usize) -> Readiness {
 
 fn placeholders<'a>(layout: &'a ComposeLayout, nodes: &'a [(Host, Ipv4Addr)], node: usize) -> NodePlaceholders<'a> {
     let (here, port) = (layout.options.text("here"), layout.nodes.get(node).and_then(|node| node.port));
-    NodePlaceholders { nodes, node, here, port, directories: None, membership: None }
+    NodePlaceholders { nodes, node, here, port, directories: None, membership: None, addressing: Addressing::Numeric }
 }
 
 /// How the role of a serving node is observed.

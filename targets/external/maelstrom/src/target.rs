@@ -8,7 +8,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use duress_adapter::{HostAddresses, NodePlacement, Program, ProgramAdapter, TargetAdapter};
-use duress_clients::placeholders::NodePlaceholders;
+use duress_clients::placeholders::{Addressing, NodePlaceholders};
 use duress_core::plugin::{Group, Opt, OptionError, Opts, Target, TargetFacts, Value};
 use duress_process::dummy_hosts;
 use nix::sys::signal::Signal;
@@ -157,6 +157,7 @@ impl Target for Maelstrom {
                 port: None,
                 directories: None,
                 membership: None,
+                addressing: Addressing::Numeric,
             },
         )?;
         names(options)?;
@@ -197,6 +198,7 @@ impl ProgramAdapter for Maelstrom {
             port: None,
             directories: None,
             membership: None,
+            addressing: Addressing::Numeric,
         };
         let command = command(options, &placeholders).map_err(|problem| problem.message)?;
         let directory = placement.data.parent().unwrap_or(placement.data);

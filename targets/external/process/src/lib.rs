@@ -33,7 +33,7 @@ mod vary;
 use duress_adapter::TargetAdapter;
 
 pub use admin::{check_steps, plan_step};
-pub use monitor::{NodeMonitor, listening, send_json};
+pub use monitor::{NodeMonitor, json_frame, listening, send_json};
 pub use observe::Observations;
 pub use plan::{ProbeMethod, RoleProbe, SetupStep, dummy_hosts, role};
 pub use step::{PrepareCommand, StepRunner};

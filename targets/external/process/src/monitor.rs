@@ -42,6 +42,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(150);
 const POLLS_PER_CONFIRMATION: u64 = 2;
 /// The delay before logging why a node is not ready.
 const NOT_READY_LOG_DELAY: Duration = Duration::from_secs(2);
+/// The delay before warning that a node listens, but not where it is probed.
+const WRONG_PORT_DELAY: Duration = Duration::from_secs(8);
 /// The delay before retrying a failed setup command.
 const SETUP_RETRY_DELAY: Duration = Duration::from_millis(200);
 
@@ -100,8 +102,13 @@ pub(crate) fn run(monitor: NodeMonitor, control: UnixStream) -> io::Result<()> {
 /// # Errors
 /// Fails if the control channel is closed.
 pub async fn send_json(writer: &mut ControlWriter, message: &impl Serialize) -> io::Result<()> {
-    let text = serde_json::to_string(message).map_err(io::Error::other)?;
-    writer.write_all(&control::encode(&text).map_err(io::Error::other)?).await
+    writer.write_all(&json_frame(message)?).await
+}
+
+/// The frame of a JSON message to the controller.
+#[doc(hidden)]
+pub fn json_frame(message: &impl Serialize) -> io::Result<Vec<u8>> {
+    control::encode(&serde_json::to_string(message)?).map_err(io::Error::other)
 }
 
 /// Sends a message on a control channel that several tasks share.
@@ -183,11 +190,20 @@ impl NodeMonitor {
         if let Some(probe) = &self.ready {
             let mut prober =
                 NodeProber::new(probe, self.address, log(), &self.environment).map_err(io::Error::other)?;
-            let mut log_at = Some(Instant::now() + NOT_READY_LOG_DELAY);
+            let [mut log_at, mut warn_at] =
+                [NOT_READY_LOG_DELAY, WRONG_PORT_DELAY].map(|delay| Some(Instant::now() + delay));
             while prober.probe().await.is_none() {
                 sleep(READY_POLL_INTERVAL).await;
-                if log_at.take_if(|at| Instant::now() >= *at).is_some() {
-                    self.log_not_ready(probe)?;
+                let is_due = |at: &mut Option<Instant>| at.take_if(|at| Instant::now() >= *at).is_some();
+                if is_due(&mut log_at)
+                    && let Some((reason, _)) = self.why_not_ready(probe)
+                {
+                    writeln!(OpenOptions::new().append(true).create(true).open(&self.log)?, "duress: {reason}")?;
+                }
+                if is_due(&mut warn_at)
+                    && let Some((reason, true)) = self.why_not_ready(probe)
+                {
+                    send(writer, &MonitorNotice::NotReady(reason)).await?;
                 }
             }
         }
@@ -264,21 +280,23 @@ impl NodeMonitor {
         }
     }
 
-    /// Writes the probed address, and the addresses that the node actually listens on, to the node's log.
-    fn log_not_ready(&self, probe: &ProbeMethod) -> io::Result<()> {
+    /// The probed address and those that the node listens on, and whether it listens only elsewhere.
+    fn why_not_ready(&self, probe: &ProbeMethod) -> Option<(String, bool)> {
         let port = match probe {
             ProbeMethod::Tcp(port) => *port,
             ProbeMethod::Http { server, .. } => server.address.port(),
-            ProbeMethod::Log(_) | ProbeMethod::Command(_) => return Ok(()),
+            ProbeMethod::Log(_) | ProbeMethod::Command(_) => return None,
         };
-        let found: Vec<String> = listening().iter().map(ToString::to_string).collect();
+        let sockets = listening();
+        let is_elsewhere = |socket: &SocketAddr| socket.port() != port || socket.ip().is_loopback();
+        let found: Vec<String> = sockets.iter().map(ToString::to_string).collect();
         let listens = if found.is_empty() {
             "the node has no listening socket".into()
         } else {
             format!("the node listens on {}", found.join(", "))
         };
-        let mut log = OpenOptions::new().append(true).create(true).open(&self.log)?;
-        writeln!(log, "duress: {} is not ready: no response from {}:{port}; {listens}", self.name, self.address)
+        let reason = format!("{} is not ready: no response from {}:{port}; {listens}", self.name, self.address);
+        Some((reason, !sockets.is_empty() && sockets.iter().all(is_elsewhere)))
     }
 
     /// Repeats a setup command until it succeeds. If its time runs out, the failure is reported and the node never

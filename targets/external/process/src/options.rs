@@ -162,6 +162,7 @@ const AFTER: Opt = Opt::words(
     "after",
     "The groups or nodes that must be ready and set up before these nodes start. `nodes` means those that serve clients.",
 );
+const DNS: &[Opt] = &[Opt::millis("ttl", 0..=600_000, 5_000, "How long a host's resolver keeps an answer.")];
 const SHUTDOWN: Opt = Opt::group("stop", STOP, "How the `shutdown` fault stops a node.");
 
 /// The options of an auxiliary group, whose nodes do not serve clients.
@@ -245,6 +246,7 @@ pub(crate) static OPTIONS: &[Opt] = &[
     Opt::integer("cpus", 1..=8, 1, "The number of CPUs that a simulated host reports. Real hosts have their own.")
         .unset(),
     crate::vary::VARY,
+    Opt::group("dns", DNS, "Resolves the nodes' names through DNS, and expands address placeholders to those names."),
     READINESS,
     AFTER,
     SHUTDOWN,

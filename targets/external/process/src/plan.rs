@@ -7,7 +7,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use duress_clients::Server;
-use duress_clients::placeholders::{MembershipPlaceholders, NAMES, NodePlaceholders, group};
+use duress_clients::placeholders::{Addressing, MembershipPlaceholders, NAMES, NodePlaceholders, group};
 use duress_clients::settings::{SettingResult, at_option, expand_list, expand_map, port, require_port};
 use duress_core::history::Host;
 use duress_core::plugin::admin::NodeState;
@@ -211,7 +211,8 @@ pub(crate) fn placeholders<'a>(
     let port = port(admin::entry(options, "groups", group(&nodes[node].0)).unwrap_or(options));
     let membership =
         Some(MembershipPlaceholders { absent: options.words("absent"), members: &state.members, peer: None, id: None });
-    NodePlaceholders { nodes, node, here: options.text("here"), port, directories: Some(directories), membership }
+    let (here, addressing) = (options.text("here"), Addressing::of(options));
+    NodePlaceholders { nodes, node, here, port, directories: Some(directories), membership, addressing }
 }
 
 /// Plans one incarnation of a node.
@@ -239,7 +240,7 @@ pub(crate) fn node(placeholders: &NodePlaceholders<'_>, options: &Opts, state: &
     let mut names = placeholders.nodes.iter().map(|(name, _)| name);
     let first_member = names.find(|name| !options.words("absent").contains(name)).unwrap_or(name);
     for (path, step) in steps(&placeholders, options, "setup", first_member, serves)? {
-        let run = admin::call(&placeholders, options, step, (&path, "run"), *address)?;
+        let run = admin::call(&placeholders.lasting(), options, step, (&path, "run"), *address)?;
         plan.setup.push(SetupStep { run, every_start: step.flag("again"), timeout: step.duration("within") });
     }
     if serves {
@@ -252,7 +253,10 @@ pub(crate) fn node(placeholders: &NodePlaceholders<'_>, options: &Opts, state: &
 /// Applies the `args`, `environment` and `files` of a variant or an added node.
 fn extend(plan: &mut NodePlan, placeholders: &NodePlaceholders<'_>, extra: &Opts, path: &str) -> SettingResult<()> {
     plan.command.extend(expand_list(placeholders, extra, "args", &format!("{path}.args"))?);
-    for (key, entries) in [("environment", &mut plan.environment), ("files", &mut plan.files)] {
+    let lasting = &placeholders.lasting();
+    for (key, entries, placeholders) in
+        [("environment", &mut plan.environment, placeholders), ("files", &mut plan.files, lasting)]
+    {
         let added = expand_map(placeholders, extra, key, &format!("{path}.{key}"))?;
         entries.retain(|(name, _)| added.iter().all(|(other, _)| other != name));
         entries.extend(added);
@@ -302,9 +306,9 @@ fn program(placeholders: &NodePlaceholders<'_>, options: &Opts) -> SettingResult
             "write it like `command: [my-server, --listen, \"{address}:8000\"]`, or start from `duress init exec`",
         ));
     }
-    let mut files = expand_map(placeholders, options, "files", "files")?;
+    let mut files = expand_map(&placeholders.lasting(), options, "files", "files")?;
     for (number, template) in options.words("templates").iter().enumerate() {
-        files.push(at_option(format!("templates.{number}"), from_template(placeholders, template))?);
+        files.push(at_option(format!("templates.{number}"), from_template(&placeholders.lasting(), template))?);
     }
     check_file_names(&files, "files")?;
     let ready = match options.group("ready") {
@@ -313,7 +317,7 @@ fn program(placeholders: &NodePlaceholders<'_>, options: &Opts) -> SettingResult
     };
     Ok(NodePlan {
         command,
-        prepare: prepare(placeholders, options)?,
+        prepare: prepare(&placeholders.lasting(), options)?,
         sidecars: sidecars(placeholders, options)?,
         root: options.flag("root"),
         environment: expand_map(placeholders, options, "environment", "environment")?,

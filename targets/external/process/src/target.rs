@@ -11,7 +11,9 @@ use duress_adapter::{
     HostAddresses, LogObserver, NodePlacement, Program, ProgramAdapter, ScenarioTemplate, TargetAdapter,
 };
 use duress_core::history::Host;
-use duress_core::plugin::admin::{ActionPlan, FinalCheckPlan, MembershipPlan, NodeState, StepRequest};
+use duress_core::plugin::admin::{
+    ActionPlan, FinalCheckPlan, MembershipPlan, NodeState, Prerequisite, StartCondition, StepRequest,
+};
 use duress_core::plugin::{Administration, Group, Opt, OptionError, Opts, Target, TargetFacts, WorkloadScope};
 
 use crate::monitor::{self, NodeMonitor};
@@ -162,8 +164,13 @@ impl ProgramAdapter for Exec {
         })
     }
 
-    fn prerequisites(&self, options: &Opts, nodes: &[Host], node: usize) -> Vec<usize> {
-        order::prerequisites(options, nodes, node)
+    fn prerequisites(&self, options: &Opts, nodes: &[Host], node: usize) -> Vec<Prerequisite> {
+        let others = order::prerequisites(options, nodes, node).into_iter();
+        others.map(|other| Prerequisite::new(other, StartCondition::Ready).excusing_exits()).collect()
+    }
+
+    fn dns_ttl(&self, options: &Opts) -> Option<Duration> {
+        options.group("dns").map(|dns| dns.duration("ttl"))
     }
 
     fn action(&self, options: &Opts, name: &str) -> Option<ActionPlan> {

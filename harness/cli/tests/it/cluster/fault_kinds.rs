@@ -86,9 +86,9 @@ fn inject_in_sequence(kinds: &[Kind], sabotage: &str) -> (Option<i32>, String, B
 }
 
 /// All kinds but the administrative ones, which `actions`, `data_and_ports` and `reconfiguration` test. `stall` cannot
-/// hold a process that is traced for its clock, so `simulated::aiming` tests it.
+/// hold a process that is traced for its clock, so `simulated::aiming` tests it. `services` tests the later kinds.
 pub(crate) fn all() -> Vec<Kind> {
-    Kind::ALL.iter().map(|(kind, _)| *kind).filter(|kind| !kind.is_admin() && *kind != Kind::Stall).collect()
+    Kind::ALL.iter().map(|(kind, _)| *kind).filter(|kind| !kind.is_admin() && *kind < Kind::Stall).collect()
 }
 
 #[requires("userns", "fuse")]

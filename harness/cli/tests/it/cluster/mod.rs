@@ -27,6 +27,7 @@ mod overlapping_faults;
 mod real_hunts;
 mod reconfiguration;
 mod replay;
+mod services;
 mod silent_hosts;
 mod stored_runs;
 mod systems;

@@ -19,4 +19,5 @@ mod network;
 mod runtimes;
 mod sandbox;
 mod search;
+mod self_tests;
 mod storage;

@@ -18,6 +18,16 @@ pub struct FlowRule {
     pub reset_after: Option<u64>,
 }
 
+/// The loss of the data that a host sends on the TCP connections that it has accepted.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ReplyLoss {
+    /// The share of those segments that is dropped, in parts per million. Each loss resets its connection at both ends.
+    pub share: u32,
+    /// The number of connections that have lost a reply so far.
+    pub lost: u64,
+}
+
 /// Injects and measures [`FlowRule`]s. Their effects appear in the counters of their links.
 pub trait Flows: Send + Sync {
     /// Replaces the flow rules of several links atomically.
@@ -43,4 +53,20 @@ pub trait Flows: Send + Sync {
     /// # Errors
     /// If a link does not exist, or probing cannot be attempted.
     fn burst_on_port(&self, port: u16, links: &[Link], spec: &BurstSpec) -> Result<Vec<BurstResult>, Error>;
+
+    /// Sets the [share](ReplyLoss::share) of a host's replies that is lost. Zero ends the loss.
+    ///
+    /// # Errors
+    /// If the host does not exist, or the backend does not support the fault.
+    fn lose_replies(&self, _host: &str, _share: u32) -> Result<(), Error> {
+        Err(Error::failed("this backend cannot lose replies"))
+    }
+
+    /// Reads a host's loss of replies from the data plane.
+    ///
+    /// # Errors
+    /// If the host does not exist.
+    fn reply_loss(&self, _host: &str) -> Result<ReplyLoss, Error> {
+        Ok(ReplyLoss::default())
+    }
 }

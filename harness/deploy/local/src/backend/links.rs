@@ -5,9 +5,9 @@ use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 use std::time::Duration;
 
 use duress_deploy_api::Error;
-use duress_deploy_api::flows::{FlowRule, Flows};
+use duress_deploy_api::flows::{FlowRule, Flows, ReplyLoss};
 use duress_deploy_api::links::{BurstResult, BurstSpec, Link, LinkCounters, LinkProbe, Links, ProbeConnection, Rule};
-use duress_network::{Prober, SourcePort};
+use duress_network::{PortId, Prober, SourcePort};
 
 use super::LocalDeployment;
 
@@ -23,6 +23,10 @@ impl LocalDeployment {
             (Some(from), Some(to)) if from != to => Ok(duress_network::Link { from, to }),
             _ => Err(Error::failed(format!("unknown link {from} -> {to}"))),
         }
+    }
+
+    fn fabric_port(&self, host: &str) -> Result<PortId, Error> {
+        self.0.links().port(host).ok_or_else(|| Error::failed(format!("unknown host {host}")))
     }
 
     fn indices(&self, links: &[Link]) -> Result<Vec<(usize, usize)>, Error> {
@@ -53,6 +57,14 @@ impl Flows for LocalDeployment {
 
     fn flow_rules(&self, link: &Link) -> Result<Vec<FlowRule>, Error> {
         Ok(self.0.links().flows(self.link(link)?))
+    }
+
+    fn lose_replies(&self, host: &str, share: u32) -> Result<(), Error> {
+        self.fabric_port(host).map(|port| self.0.links().lose_replies(port, share))
+    }
+
+    fn reply_loss(&self, host: &str) -> Result<ReplyLoss, Error> {
+        self.fabric_port(host).map(|port| self.0.links().reply_loss(port))
     }
 
     fn probe_port(&self, port: u16, wait: Duration) -> Result<Vec<LinkProbe>, Error> {

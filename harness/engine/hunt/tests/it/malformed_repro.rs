@@ -27,7 +27,7 @@ fn good() -> String {
         kinds: Kind::ALL
             .iter()
             .map(|(kind, _)| *kind)
-            .filter(|kind| ![Kind::Damage, Kind::Stall].contains(kind))
+            .filter(|kind| *kind != Kind::Damage && *kind < Kind::Stall)
             .collect(),
         requested: true,
     };

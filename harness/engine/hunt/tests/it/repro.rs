@@ -54,7 +54,7 @@ fn every_extra() -> ExtraFaults {
         kinds: Kind::ALL
             .iter()
             .map(|(kind, _)| *kind)
-            .filter(|kind| ![Kind::Damage, Kind::Stall].contains(kind))
+            .filter(|kind| *kind != Kind::Damage && *kind < Kind::Stall)
             .collect(),
         requested: true,
     }

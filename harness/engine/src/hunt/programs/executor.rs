@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use duress_checker_api::Class;
 use duress_core::seed::Seed;
-use duress_deploy_api::Backend;
+use duress_deploy_api::{Backend, FaultFamily};
 use duress_fault::Kind;
 use duress_hunt::guided::{CaseFormat, Checkpoint, Recipe};
 use duress_hunt::{
@@ -25,7 +25,7 @@ use super::pin::schedule;
 use super::splice::BranchPoint;
 use super::swarm::Swarm;
 use super::trials::Trials;
-use super::{determinism, economy, nearby, settings, splice};
+use super::{determinism, economy, implied, nearby, settings, splice};
 use crate::hunt::executor::{HuntExecutor, Investigation, tuned};
 use crate::hunt::{HuntRequest, Notify};
 use crate::real::pool::lock;
@@ -63,7 +63,10 @@ impl<'a> ProgramExecutor<'a> {
     ) -> Result<Self, Failure> {
         let backend = real::backend(engine, backend)?;
         let also = request.options.also.as_deref();
-        let swarm = Swarm::new(scenario, also.unwrap_or_default(), &engine.definitions())?;
+        let mut swarm = Swarm::new(scenario, also.unwrap_or_default(), &engine.definitions())?;
+        if also.is_none() && backend.lacks(FaultFamily::Frames, &scenario.hosts).is_none() {
+            swarm.imply(&implied::kinds(engine, scenario)?);
+        }
         let tuning = tuned(Tuning::PROGRAMS)?;
         let swarm = if backend.name() == SIM { swarm.simulated(also, tuning) } else { swarm };
         let jobs = real::max_jobs(backend, scenario, request.options.jobs)?;
@@ -332,7 +335,8 @@ impl HuntExecutor for ProgramExecutor<'_> {
         let failed = |e| Failure::infrastructure(&format!("cannot open {}", path.display()), e);
         self.journal = Mutex::new(Journal::open(&path).map_err(failed)?);
         let batch = Batch::new(self.engine, self.backend, directory.path(), self.request.options.jobs, Keep::Failures);
-        let invents_faults = self.swarm.is_simulated && self.can_guide() && !self.swarm.has_requested_faults;
+        let invents_faults = self.swarm.has_implied_faults
+            || (self.swarm.is_simulated && self.can_guide() && !self.swarm.has_requested_faults);
         let batch = batch.varying(invents_faults.then(|| self.swarm.written.faults.clone()));
         self.opened =
             Some((directory.clone(), ClusterRunner::new(self.engine, batch, directory, self.swarm.writer.is_some())));

@@ -36,6 +36,8 @@ pub(super) struct Swarm {
     /// Whether `--also` has added faults to the plan. No run as written has those, so each varied run must verify its
     /// faults, which an aimed script with unfired triggers cannot do.
     pub(super) has_requested_faults: bool,
+    /// Whether the plan has [implied](super::implied) faults, which no run needs to verify.
+    pub(super) has_implied_faults: bool,
     pub(super) is_simulated: bool,
     /// Present if the runs are simulated, and the plan allows faults to be aimed.
     pub(super) writer: Option<ScriptWriter>,
@@ -101,6 +103,7 @@ impl Swarm {
         let swarm = |varied: &Scenario, extra, resized| {
             Ok::<_, Failure>(Swarm {
                 has_requested_faults: base.faults != scenario.faults,
+                has_implied_faults: false,
                 written: scenario.clone(),
                 base: validated(varied, plugins)?,
                 extra,
@@ -126,6 +129,15 @@ impl Swarm {
             }
         }
         Ok(Swarm { rejected, ..swarm(&base, extra, resized)? })
+    }
+
+    /// Adds [implied](super::implied) kinds to the plan.
+    pub(super) fn imply(&mut self, kinds: &[Kind]) {
+        if let Faults::Planned(plan) = &mut self.base.faults {
+            plan.kinds.extend(kinds);
+            self.has_implied_faults = !kinds.is_empty();
+        }
+        self.resized.values_mut().for_each(|other| other.imply(kinds));
     }
 
     /// The swarm with the number of nodes that a seed draws.

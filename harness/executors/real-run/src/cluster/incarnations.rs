@@ -95,6 +95,7 @@ impl Cluster {
             sender.send(tamper.clone());
         }
         state.incarnation += 1;
+        state.first_started.get_or_insert_with(Instant::now);
         let incarnation = state.incarnation;
         let exit_signal = has_monitor.then(|| watch_exit(&process));
         state.monitor = monitor;
@@ -129,6 +130,7 @@ impl Cluster {
     /// Gives a node's host a new address and notifies all running processes. Returns the old and the new address.
     pub(crate) fn renumber(&self, node: usize) -> Result<(Ipv4Addr, Ipv4Addr), RunError> {
         let new = self.site.renumber(&self.node_names[node])?;
+        self.dns.iter().for_each(|dns| dns.lock().set_address(&self.node_names[node], new));
         let mut addresses = self.addresses.lock();
         let old = std::mem::replace(&mut addresses[node], new);
         let moved = self.target.moved(node, &addresses);
@@ -137,8 +139,8 @@ impl Cluster {
         drop(addresses);
         if let Some(moved) = moved {
             for (_, other) in self.nodes.iter().enumerate().filter(|(other, _)| *other != node) {
-                if let Some(control) = &other.lock().control {
-                    control.send(moved.for_nodes.clone());
+                if let (Some(control), Some(frame)) = (&other.lock().control, &moved.for_nodes) {
+                    control.send(frame.clone());
                 }
             }
             for client in &self.clients {

@@ -15,7 +15,7 @@ use super::{Cluster, Node, SetupState, data_directory};
 use crate::error::LogTail;
 use crate::frames::Receiver;
 use crate::tasks;
-use crate::{NodeMessage, RunError};
+use crate::{NOTICES, NodeMessage, RunError};
 
 /// The observation that the leader of a report has lost its process.
 pub(super) fn down(report: &NodeReport) -> EventKind {
@@ -190,6 +190,12 @@ async fn receive_messages(cluster: &Arc<Cluster>, node: usize, incarnation: u64,
             Ok(Some(NodeMessage::Ready)) => {
                 cluster.handle_ready(node, incarnation);
                 cluster.ready[node].send_replace(incarnation);
+            }
+            Ok(Some(NodeMessage::Healthy)) => cluster.nodes[node].lock().was_healthy = true,
+            Ok(Some(NodeMessage::NotReady(reason))) => {
+                if incarnation == 1 {
+                    tracing::warn!(target: NOTICES, "{reason}");
+                }
             }
             Ok(Some(NodeMessage::Report(report))) => {
                 let mut state = cluster.nodes[node].lock();

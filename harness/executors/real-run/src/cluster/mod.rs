@@ -39,6 +39,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use duress_core::history::{EventKind, Host, NodeReport, Sample};
+use duress_core::plugin::admin::Prerequisite;
 use duress_core::seed::Seed;
 use duress_deploy_api::disks::{Disk, Model};
 use duress_deploy_api::{Deployment, DutyCycle, Process, ProcessId, ProcessSpec, ProcessState, Resource};
@@ -50,6 +51,7 @@ use parking_lot::Mutex;
 use tokio::sync::{mpsc, watch};
 
 use crate::clock_skew::Skews;
+use crate::dns::{self, Resolvers};
 use crate::frames::{self, Sender};
 use crate::scheduler::SchedulerHandle;
 use crate::tasks;
@@ -74,8 +76,10 @@ pub(crate) struct Cluster {
     /// The number of nodes, from the first, that serve clients while they are members.
     pub(crate) serving_nodes: usize,
     members: Mutex<Vec<Member>>,
-    /// For each node, the nodes that must be ready before its first start.
-    prerequisites: Vec<Vec<usize>>,
+    /// For each node, the nodes for which its first start waits.
+    prerequisites: Vec<Vec<Prerequisite>>,
+    /// Present if names resolve through DNS.
+    pub(crate) dns: Option<Arc<Mutex<Resolvers>>>,
     disturbances: Mutex<prerequisites::Disturbances>,
     directory: PathBuf,
     /// The addresses of the nodes, followed by those of the client hosts.
@@ -131,6 +135,9 @@ struct Node {
     stop: GracefulStop,
     /// The number of starts so far.
     incarnation: u64,
+    first_started: Option<std::time::Instant>,
+    /// Whether the node is a job that has passed its health check.
+    was_healthy: bool,
     log: logs::NodeLog,
     /// Whether this incarnation has polls that it must answer at the end of the run.
     awaits_last_poll: bool,
@@ -221,6 +228,7 @@ impl Cluster {
         for name in plan.config.nodes.iter().chain(&plan.config.clients) {
             addresses.push(site.address(name).ok_or_else(|| RunError::Harness(format!("host {name} has no address")))?);
         }
+        let dns = target.dns_ttl().map(|ttl| dns::start(&*site, ttl)).transpose()?;
         let wanted = plan.control.is_some() || plan.has_disk_faults();
         let (disks, mount_error) = match wanted.then(|| mount_disks(&*site, plan)).transpose() {
             Ok(disks) => (disks.unwrap_or_default(), None),
@@ -257,6 +265,7 @@ impl Cluster {
         let cluster = Arc::new(Cluster {
             prerequisites: (0..plan.config.nodes.len()).map(|node| target.prerequisites(node)).collect(),
             disturbances: Mutex::default(),
+            dns,
             site,
             target,
             recorder,

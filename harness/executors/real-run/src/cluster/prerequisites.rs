@@ -5,7 +5,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use duress_core::history::{EventKind, Fact, Host};
+use duress_core::plugin::admin::{Prerequisite, StartCondition};
 use duress_deploy_api::Exit;
+use duress_fault::{Kind, ResolvedFault};
 
 use super::Cluster;
 use super::excuses::ExitKind;
@@ -16,8 +18,26 @@ const MAX_NOTICE_DELAY: Duration = Duration::from_secs(5);
 /// The shell code that delays a restart, so that a node does not spin while its prerequisite is away.
 const DELAYED_START: &str = r#"sleep 0.25; exec "$0" "$@""#;
 
-/// The hosts of each fault, by its number, and the time of its end.
-pub(super) type Disturbances = BTreeMap<u64, (Vec<Host>, Option<Instant>)>;
+/// The active and the recent faults, by number.
+pub(super) type Disturbances = BTreeMap<u64, Disturbance>;
+
+pub(super) struct Disturbance {
+    hosts: Vec<Host>,
+    kind: Kind,
+    /// Once the fault has ended, the last moment at which it explains an exit.
+    until: Option<Instant>,
+}
+
+impl Disturbance {
+    fn is_recent(&self) -> bool {
+        self.until.is_none_or(|until| Instant::now() < until)
+    }
+
+    /// Whether the fault keeps a node from reaching its prerequisite.
+    fn separates(&self, node: &Host, prerequisite: &Host) -> bool {
+        self.is_recent() && self.hosts.contains(if self.kind == Kind::DnsFailure { node } else { prerequisite })
+    }
+}
 
 /// Delays the start of a process. The process exists meanwhile, so that faults can hit it.
 pub(super) fn delay(plan: &mut ProcessPlan) {
@@ -29,8 +49,21 @@ pub(super) fn delay(plan: &mut ProcessPlan) {
 
 impl Cluster {
     /// The members that a node needs.
-    fn prerequisites(&self, node: usize) -> impl Iterator<Item = usize> {
-        self.prerequisites[node].iter().copied().filter(|other| self.is_member(*other))
+    fn prerequisites(&self, node: usize) -> impl Iterator<Item = Prerequisite> {
+        self.prerequisites[node].iter().copied().filter(|other| self.is_member(other.node))
+    }
+
+    fn is_met(&self, Prerequisite { node, condition, .. }: Prerequisite) -> bool {
+        let was_ready = *self.ready[node].borrow() > 0;
+        let state = self.nodes[node].lock();
+        was_ready
+            || match condition {
+                StartCondition::Started(ago) => {
+                    state.was_healthy || state.first_started.is_some_and(|at| at.elapsed() >= ago)
+                }
+                StartCondition::Healthy => state.was_healthy,
+                _ => false,
+            }
     }
 
     /// The members, each after its prerequisites. Targets refuse cycles.
@@ -40,44 +73,46 @@ impl Cluster {
             let is_next = |node: &usize| {
                 self.is_member(*node)
                     && !order.contains(node)
-                    && self.prerequisites(*node).all(|one| order.contains(&one))
+                    && self.prerequisites(*node).all(|one| order.contains(&one.node))
             };
             order.extend((0..self.nodes.len()).find(is_next));
         }
         order
     }
 
-    /// Gives their first start to the nodes whose prerequisites are ready, or with `all` to every node.
+    /// Gives their first start to the nodes whose prerequisites are met, or with `all` to every node.
     pub(crate) fn start_waiting_nodes(self: &Arc<Self>, all: bool) -> Result<(), RunError> {
-        let may_start = |node| all || self.prerequisites(node).all(|other| *self.ready[other].borrow() > 0);
+        let may_start = |node| all || self.prerequisites(node).all(|other| self.is_met(other));
         let waiting = (0..self.nodes.len()).filter(|node| !self.has_started(*node) && may_start(*node));
         waiting.into_iter().try_for_each(|node| self.start_node(node))
     }
 
-    /// Notes that a fault begins on these hosts.
-    pub(crate) fn disturb(&self, fault: u64, hosts: &[Host]) {
-        self.disturbances.lock().insert(fault, (hosts.into(), None));
+    /// Notes that a fault begins.
+    pub(crate) fn disturb(&self, number: u64, fault: &ResolvedFault) {
+        let disturbance = Disturbance { hosts: fault.hosts.clone(), kind: fault.effect.kind(), until: None };
+        self.disturbances.lock().insert(number, disturbance);
     }
 
     /// Notes that a fault has ended.
     pub(crate) fn end_disturbance(&self, fault: u64) {
         let mut all = self.disturbances.lock();
-        all.retain(|_, (_, ended)| ended.is_none_or(|ended| ended.elapsed() < self.scaled(MAX_NOTICE_DELAY)));
-        all.entry(fault).and_modify(|(_, ended)| *ended = Some(Instant::now()));
+        all.retain(|_, other| other.is_recent());
+        all.entry(fault).and_modify(|ended| {
+            let stale = self.target.dns_ttl().filter(|_| matches!(ended.kind, Kind::NewAddress | Kind::Failover));
+            ended.until = Some(Instant::now() + self.scaled(MAX_NOTICE_DELAY) + stale.unwrap_or_default());
+        });
     }
 
     /// Whether a fault on a prerequisite explains an exit. If so, records that the node is restarted, as a service manager
     /// would restart it.
     pub(super) fn restarts_for_prerequisite(&self, node: usize, exit: Exit) -> bool {
-        let is_disturbed = |other: &usize| {
-            let is_recent =
-                |ended: &Option<Instant>| ended.is_none_or(|at| at.elapsed() < self.scaled(MAX_NOTICE_DELAY));
-            let all = self.disturbances.lock();
-            all.values().any(|(hosts, ended)| hosts.contains(&self.node_names[*other]) && is_recent(ended))
+        let is_disturbed = |other: &Prerequisite| {
+            let separates = |fault: &Disturbance| fault.separates(&self.node_names[node], &self.node_names[other.node]);
+            other.excuses_exits && self.disturbances.lock().values().any(separates)
         };
         let cause = self.prerequisites(node).find(is_disturbed).filter(|_| ExitKind::of(exit) == ExitKind::Orderly);
         if let Some(cause) = cause {
-            let (name, value) = (self.node_names[node].clone(), (&self.node_names[cause]).into());
+            let (name, value) = (self.node_names[node].clone(), (&self.node_names[cause.node]).into());
             self.recorder.record(EventKind::Fact(Fact { node: name, what: "restarts-after-losing".into(), value }));
             self.nodes[node].lock().is_start_delayed = true;
         }

@@ -1,11 +1,12 @@
-//! Address changes: a node is killed, renumbered when the fault heals, and probed at both addresses.
+//! Address changes: a node is killed, renumbered when the fault heals, and probed at both addresses. Without
+//! DNS, a failover keeps the address, as one behind a virtual IP address does.
 
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use duress_core::history::{Host, Stage};
-use duress_fault::{HostFault, ResolvedFault};
+use duress_fault::{Effect, HostFault, ResolvedFault};
 
 use super::links::EXTRA_WAITS;
 use super::{FaultFindings, InjectedFault, Nemesis, blocking};
@@ -26,7 +27,9 @@ impl Nemesis {
         resolved: &ResolvedFault,
         state: &mut super::FaultState,
     ) -> Result<(), RunError> {
-        for host in &resolved.hosts {
+        let keeps_address = resolved.effect == Effect::Hosts(HostFault::Failover) && self.cluster.dns.is_none();
+        state.moved.retain(|host, _| !resolved.hosts.contains(host));
+        for host in resolved.hosts.iter().filter(|_| !keeps_address) {
             let (cluster, node) = (self.cluster.clone(), self.node(host)?);
             let moved = blocking(move || cluster.renumber(node)).await??;
             state.moved.insert(host.clone(), moved);

@@ -9,6 +9,7 @@ mod deadline;
 pub(crate) mod disks;
 mod links;
 mod processes;
+mod requests;
 mod silence;
 mod stall;
 mod suspend;
@@ -68,6 +69,7 @@ struct FaultState {
     disks: disks::DiskFaultState,
     data: data::DataFaultState,
     stalls: stall::StallState,
+    requests: requests::RequestFaultState,
     /// The process of each host that was suspended last, and the lead of its monotonic clock then, in nanoseconds.
     suspended: HashMap<Host, (ProcessId, i64)>,
     /// The number of faults that keep each node's machine suspended.
@@ -254,7 +256,7 @@ impl Nemesis {
                     return Ok(handle.step(|scheduler, now| scheduler.refused(number, why, now)));
                 }
                 self.injected.send_replace(true);
-                self.cluster.disturb(number, &resolved.hosts);
+                self.cluster.disturb(number, &resolved);
                 // The state that the fault is to cause must not exist already.
                 let before = self.until_heal(boxed(self.measure_before(&resolved, state))).await?;
                 boxed(self.apply(number, resolved, state)).await?;
@@ -327,6 +329,7 @@ impl Nemesis {
             Effect::Hosts(HostFault::NewAddress) if !self.can_move(resolved) => {
                 Some("this target does not support address changes")
             }
+            Effect::Hosts(HostFault::DnsFailure(_)) if self.cluster.dns.is_none() => Some("the target has no `dns`"),
             Effect::Hosts(fault) if fault.disk_model().is_some_and(|model| model != self.cluster.disk_model) => {
                 Some("the disks were mounted with another `model`; only the faults of the scenario can select it")
             }
@@ -379,8 +382,11 @@ impl Nemesis {
             }
             Effect::Hosts(HostFault::Suspend) => boxed(self.suspend(resolved, state, real)),
             Effect::Hosts(HostFault::StallThread) => boxed(self.stall_threads(&active, state, real)),
+            Effect::Hosts(fault @ (HostFault::LostReply(_) | HostFault::DnsFailure(_))) => {
+                boxed(ready(self.fail_requests(&active, fault, &mut state.requests, real)))
+            }
             Effect::Hosts(fault) if fault.needs_disk() => boxed(self.inject_disk_fault(&active, fault, state, real)),
-            Effect::Hosts(HostFault::NewAddress) => {
+            Effect::Hosts(HostFault::NewAddress | HostFault::Failover) => {
                 boxed(self.inject_process_fault(resolved, HostFault::Kill, state, real))
             }
             Effect::Hosts(fault) => boxed(self.inject_process_fault(resolved, fault, state, real)),
@@ -404,8 +410,11 @@ impl Nemesis {
             Effect::Hosts(HostFault::Clock { clocks, change }) => boxed(self.heal_clocks(resolved, (clocks, change))),
             Effect::Hosts(HostFault::Suspend) => boxed(self.resume(resolved, state)),
             Effect::Hosts(HostFault::StallThread) => boxed(self.release_threads(active, state)),
+            Effect::Hosts(fault @ (HostFault::LostReply(_) | HostFault::DnsFailure(_))) => {
+                boxed(ready(self.heal_requests(active, fault, &mut state.requests)))
+            }
             Effect::Hosts(fault) if fault.needs_disk() => boxed(self.heal_disk_fault(active, fault, state)),
-            Effect::Hosts(HostFault::NewAddress) => boxed(self.move_nodes(resolved, state)),
+            Effect::Hosts(HostFault::NewAddress | HostFault::Failover) => boxed(self.move_nodes(resolved, state)),
             Effect::Hosts(fault) => boxed(self.heal_process_fault(resolved, fault, state)),
             Effect::Admin(AdminFault::Data(ref fault)) => boxed(self.heal_data_fault(active, fault, state)),
             Effect::Admin(_) => infallible(ready(())),
@@ -456,8 +465,13 @@ impl Nemesis {
             }
             Effect::Hosts(HostFault::Suspend) => infallible(self.measure_suspended(active, state, stage)),
             Effect::Hosts(HostFault::StallThread) => infallible(ready(self.measure_stalls(active, state, stage))),
+            Effect::Hosts(fault @ (HostFault::LostReply(_) | HostFault::DnsFailure(_))) => {
+                boxed(ready(self.measure_requests(active, fault, &state.requests, stage)))
+            }
             Effect::Hosts(fault) if fault.needs_disk() => boxed(self.measure_disks(active, fault, state, stage)),
-            Effect::Hosts(HostFault::NewAddress) => boxed(self.measure_moves(active, state, stage)),
+            Effect::Hosts(HostFault::NewAddress | HostFault::Failover) => {
+                boxed(self.measure_moves(active, state, stage))
+            }
             Effect::Hosts(fault) => infallible(self.measure_processes(active, fault, state, stage)),
             Effect::Admin(AdminFault::Data(ref fault)) => infallible(self.measure_data(active, fault, state, stage)),
             Effect::Admin(_) => infallible(ready(FaultFindings::default())),

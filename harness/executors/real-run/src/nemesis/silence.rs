@@ -15,7 +15,7 @@ use crate::RunError;
 
 /// Whether a fault stops its hosts' kernels.
 fn silences(resolved: &ResolvedFault) -> bool {
-    matches!(resolved.effect, Effect::Hosts(HostFault::PowerLoss { .. } | HostFault::Suspend))
+    matches!(resolved.effect, Effect::Hosts(HostFault::PowerLoss { .. } | HostFault::Failover | HostFault::Suspend))
 }
 
 impl Nemesis {
@@ -47,14 +47,14 @@ impl Nemesis {
         self.inject_link_fault(&isolation, LinkFault::Cut, state, real).await
     }
 
-    /// Restores the hosts' links. After a power loss, their kernels first forget all connections.
+    /// Restores the hosts' links. After a power loss or a failover, their kernels first forget all connections.
     pub(super) async fn end_silence(
         self: &Arc<Self>,
         active: &InjectedFault,
         state: &mut FaultState,
     ) -> Result<(), RunError> {
         let Some(isolation) = self.isolation(&active.resolved) else { return Ok(()) };
-        if let Effect::Hosts(HostFault::PowerLoss { .. }) = active.resolved.effect {
+        if let Effect::Hosts(HostFault::PowerLoss { .. } | HostFault::Failover) = active.resolved.effect {
             let (cluster, hosts) = (self.cluster.clone(), isolation.hosts.clone());
             let forget = move || hosts.iter().map(|host| cluster.site.forget_connections(host)).sum();
             state.forgotten_connections.insert(active.number, blocking(forget).await?);

@@ -7,6 +7,12 @@ use std::time::Duration;
 pub enum SelfTest {
     /// Tries all operations of a register.
     Register(RegisterTest),
+    /// Contends for a lock with this lease.
+    Lock(Duration),
+    /// Reads the key of a lease with this time to live. If the flag is set, `attach` creates the key.
+    Lease(Duration, bool),
+    /// Waits this long for the event of a write.
+    Watch(Duration),
     /// Performs the workload's first update, and reads its effect back.
     FirstUpdate(UpdateTest),
 }
@@ -56,4 +62,10 @@ pub enum TestedObject {
     Transactions,
     /// `generate`.
     Ids,
+    /// `echo`.
+    Echo,
+    /// `propose`.
+    Decision,
+    /// `send`, and `poll` from the start.
+    Log,
 }

@@ -53,12 +53,22 @@ pub(super) fn is_permanent(completion: &Completion) -> bool {
     code(completion).is_some_and(|code| PERMANENT.iter().any(|(codes, _)| codes.contains(&code)))
 }
 
-/// The likeliest fix, from the last operation of a test.
-fn advice(last: &Completion) -> &'static str {
-    let Some(code) = code(last) else {
-        return "Check that the update sends `{value}`, that the read selects everything that it stores, and that the \
-                workers run; their logs are in `nodes/*/log`. If the effect only takes longer, raise `target.settle`.";
-    };
+/// The likeliest fix for a wrong result, from the first operation of a test.
+fn advice_on_result(first: &Completion) -> &'static str {
+    match first.op.name() {
+        "acquire" => "Check that `acquire` fails for a held lock, and that it sends `{lease-ms}` as milliseconds.",
+        "grant" => "Check that all operations use `{key}`, and the unit of the time to live.",
+        "watch" => "Check that `watch` subscribes to `{key}`, and selects and decodes the value of each event.",
+        "echo" | "propose" => "Check that the request has `{value}`, and that the result is selected from the reply.",
+        _ => {
+            "Check that the update sends `{value}`, that the read selects everything that it stores, and that the \
+             workers run; their logs are in `nodes/*/log`. If the effect only takes longer, raise `target.settle`."
+        }
+    }
+}
+
+/// The likeliest fix for an error.
+fn advice_on_error(code: &str) -> &'static str {
     match PERMANENT.iter().find(|(codes, _)| codes.contains(&code)) {
         Some((_, advice)) => advice,
         None if code == "unreachable" => "Check the port, and `login`.",
@@ -91,7 +101,8 @@ pub(super) fn describe(clients: &Clients, why: &str, transcript: &[Completion]) 
             lines.take(MAX_LINES).for_each(|line| _ = write!(text, "\n  {}", printable(line)));
         }
     }
-    let advice = transcript.last().map_or("", advice);
+    let advice = transcript.last().and_then(code).map(advice_on_error);
+    let advice = advice.or(transcript.first().map(advice_on_result)).unwrap_or_default();
     format!("{text}\n{advice}{}", clients.cluster.hidden_socket_note())
 }
 

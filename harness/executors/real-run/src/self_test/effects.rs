@@ -51,7 +51,13 @@ impl TestedObject {
                 let step = vec![Value::keyword("r"), writes(op).last()?.0.clone(), Value::Nil];
                 on_key(Function::Txn, vec![Value::from(step)].into())
             }
-            (TestedObject::Ids, "generate") => op.clone(),
+            (TestedObject::Log, "send") => {
+                let start = Value::Map([(writes(op).last()?.0.clone(), Value::Int(0))].into());
+                on_key(Function::named("poll"), vec![Value::from(vec![Value::keyword("poll"), start])].into())
+            }
+            (TestedObject::Ids, "generate") | (TestedObject::Echo, "echo") | (TestedObject::Decision, "propose") => {
+                op.clone()
+            }
             _ => return None,
         })
     }
@@ -61,10 +67,15 @@ impl TestedObject {
         matches!(self, TestedObject::Counter | TestedObject::Accounts(_))
     }
 
+    /// Whether the read repeats the update, so that its result cannot lag.
+    pub(super) fn is_immediate(self) -> bool {
+        matches!(self, TestedObject::Ids | TestedObject::Echo | TestedObject::Decision)
+    }
+
     /// The stored data in the result of the read.
     fn content(self, result: &Value) -> &Value {
         let first_step = result.as_sequence().and_then(|steps| steps.first()?.as_sequence()?.last());
-        first_step.filter(|_| self == TestedObject::Transactions).unwrap_or(result)
+        first_step.filter(|_| matches!(self, TestedObject::Transactions | TestedObject::Log)).unwrap_or(result)
     }
 
     /// The elements in the result of the read, if it returns any.
@@ -89,6 +100,14 @@ impl TestedObject {
             TestedObject::Members => *content == Value::Bool(true),
             TestedObject::Queue => !content.is_nil(),
             TestedObject::Ids => content != before,
+            TestedObject::Echo => *content == update.value,
+            TestedObject::Decision => *content == update.value || content.is_nil(),
+            TestedObject::Log => {
+                let Value::Map(logs) = content else { return false };
+                let mut messages = logs.iter().filter_map(|(_, log)| log.as_sequence()).flatten();
+                let sent = writes(update).last().map(|(_, message)| message);
+                messages.any(|message| message.as_sequence().and_then(<[Value]>::last) == sent)
+            }
             TestedObject::Counter => {
                 differs_by(number(before), number(content), number(&update.value)).unwrap_or(content != before)
             }

@@ -105,8 +105,9 @@ impl Trial<'_> {
         let shows = |last: &Completion| updates.iter().all(|one| object.shows(&one.op, earlier, &last.result));
         let last =
             self.repeat(&read, |last| last.outcome == Outcome::Ok && (shows(last) || stranger(last).is_some())).await;
-        // An indeterminate operation can hide the effect on a sum or a queue.
-        let is_blurred = self.has_unknown && (object.is_sum() || object == TestedObject::Queue);
+        // An indeterminate operation can hide the effect on a sum, a queue or a decision.
+        let is_blurred =
+            self.has_unknown && (object.is_sum() || matches!(object, TestedObject::Queue | TestedObject::Decision));
         let has_baseline = before.as_ref().is_none_or(|before| before.outcome == Outcome::Ok);
         let why = match stranger(&last) {
             _ if last.outcome != Outcome::Ok && (test.must_succeed || diagnosis::is_permanent(&last)) => {
@@ -116,6 +117,7 @@ impl Trial<'_> {
             Some(element) => format!("`{}` returned {element}, which no `{name}` has sent", read.name()),
             None if shows(&last) => return self.list_pending(read).await.map(|()| true),
             None if object == TestedObject::Ids => "two IDs are the same".into(),
+            None if object.is_immediate() => format!("`{name}` returned {}, not {}", last.result, update.op.value),
             None => format!("`{}` did not show an acknowledged `{name}` within {:?}", read.name(), test.max_lag),
         };
         Err(self.error(&why, &before.iter().chain(&updates).chain([&last]).cloned().collect::<Vec<_>>()))
@@ -142,7 +144,7 @@ impl Trial<'_> {
         loop {
             let last = self.read(read).await;
             let limit = match last.outcome {
-                _ if is_done(&last) || self.test.object == TestedObject::Ids => return last,
+                _ if is_done(&last) || self.test.object.is_immediate() => return last,
                 Outcome::Ok if self.has_unknown && self.test.object.is_sum() => return last,
                 Outcome::Ok => self.test.max_lag,
                 _ if self.test.must_succeed || diagnosis::is_permanent(&last) => MAX_START_DELAY,
@@ -194,6 +196,11 @@ impl Trial<'_> {
 
     /// Performs an operation of the test's own, and records it only if it changes something.
     async fn read(&mut self, op: &Op) -> Completion {
+        if self.test.object == TestedObject::Log {
+            // A poll may commit its offsets. It needs a process of its own, because it goes back to the start.
+            let mut session = self.clients.sessions().open(self.test.slot, self.session.node);
+            return self.clients.perform(&mut session, op.clone()).await;
+        }
         if !matches!(op.f, Function::Dequeue | Function::Generate) {
             let mut session = self.clients.sessions().unrecorded(self.session.node);
             self.clients.cluster.avoid_non_members(&mut session);

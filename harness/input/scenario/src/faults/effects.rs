@@ -8,7 +8,7 @@ use std::time::Duration;
 use duress_core::plugin::duration;
 use duress_fault::{
     AdminFault, Checksum, ClockChange, Clocks, DataFault, DelayDistribution, DiskFault, DiskModel, DiskScope, Effect,
-    HostFault, Kind, LinkFault, Nanos, Share,
+    HostFault, Kind, LinkFault, LookupFailure, Nanos, Share,
 };
 use serde_yaml::Value;
 
@@ -51,6 +51,7 @@ pub(crate) fn example(kind: Kind) -> Option<&'static str> {
         Kind::ClockRate => "by: 500ppm",
         Kind::ClockStrobe => "by: 200ms, every: 10ms",
         Kind::SlowDisk | Kind::Adversary => "by: 20ms",
+        Kind::LostReply => "share: 20%",
         Kind::Byzantine => "share: 30%",
         Kind::Action => "name: compact",
         Kind::Restore => "age: 3s",
@@ -90,6 +91,13 @@ pub(crate) fn read<'a>(kind: Kind, fields: &mut Fields<'a>, owner: &Field<'a>) -
         Kind::Shutdown => Effect::Hosts(HostFault::Shutdown),
         Kind::Pause => Effect::Hosts(HostFault::Stop),
         Kind::Stall => Effect::Hosts(HostFault::StallThread),
+        Kind::LostReply => Effect::Hosts(HostFault::LostReply(keys.share()?)),
+        Kind::Failover => Effect::Hosts(HostFault::Failover),
+        Kind::DnsFailure => {
+            let how =
+                keys.fields.get("how").map(|field| field.choice(&LookupFailure::ALL.map(|how| (how.name(), how))));
+            Effect::Hosts(HostFault::DnsFailure(how.transpose()?.unwrap_or_default()))
+        }
         Kind::Suspend => Effect::Hosts(HostFault::Suspend),
         Kind::NewAddress => Effect::Hosts(HostFault::NewAddress),
         Kind::Slow => Effect::Hosts(HostFault::Slow(keys.share()?)),
@@ -363,7 +371,8 @@ pub(crate) fn write(effect: &Effect) -> Vec<(&'static str, Value)> {
             HostFault::Kill | HostFault::Shutdown | HostFault::Stop | HostFault::Suspend | HostFault::NewAddress => {
                 Vec::new()
             }
-            HostFault::Slow(value) | HostFault::Lie(value) => vec![share(*value)],
+            HostFault::Slow(value) | HostFault::Lie(value) | HostFault::LostReply(value) => vec![share(*value)],
+            HostFault::DnsFailure(how) => vec![("how", how.name().into())],
             HostFault::CrashLoop { every } => vec![("every", time(*every))],
             HostFault::Memory { headroom } => vec![("headroom", unit(*headroom, BYTES))],
             HostFault::Descriptors { spare } => vec![("spare", (*spare).into())],
@@ -384,7 +393,7 @@ pub(crate) fn write(effect: &Effect) -> Vec<(&'static str, Value)> {
                 keys
             }
             HostFault::Disk(DiskFault::Slow(by)) | HostFault::Stall(by) => vec![("by", time(*by))],
-            HostFault::Disk(_) | HostFault::StallThread => Vec::new(),
+            HostFault::Disk(_) | HostFault::StallThread | HostFault::Failover => Vec::new(),
             HostFault::ScopedDisk(fault, scope) => {
                 let mut keys = write(&Effect::Hosts(HostFault::Disk(*fault)));
                 keys.extend(scope.files.map(|glob| ("files", glob.into())));

@@ -30,7 +30,8 @@ fn has_parameters(kind: Kind) -> bool {
 
 /// Whether the default effects of this kind have parameters.
 fn has_default_parameters(kind: Kind) -> bool {
-    effects::example(kind).is_some() || matches!(kind, Kind::ClockFreeze | Kind::PowerLoss | Kind::Damage)
+    effects::example(kind).is_some()
+        || matches!(kind, Kind::ClockFreeze | Kind::PowerLoss | Kind::Damage | Kind::DnsFailure)
 }
 
 /// The configured effects of each kind.
@@ -47,7 +48,8 @@ fn has_links(kinds: &[Kind]) -> bool {
 
 fn write_kinds(kinds: &[Kind]) -> Value {
     let weight = |kind: &Kind| kinds.iter().filter(|other| *other == kind).count();
-    if kinds.iter().all(|kind| weight(kind) == 1) {
+    // In a map, no name stands for an action.
+    if kinds.iter().all(|kind| weight(kind) == 1 && !kind.yields_to_action()) {
         return list(kinds.iter().map(|kind| kind.name().into()));
     }
     let used = Kind::ALL.iter().map(|(kind, _)| kind).filter(|kind| kinds.contains(kind));
@@ -88,15 +90,15 @@ impl FaultContext<'_> {
         for item in &items {
             let text = item.text("a fault kind")?;
             let kind = match kind(item, &known) {
-                Ok(kind) => {
+                Ok(kind) if !self.target.hides(kind) => {
                     has_all_actions |= kind == Kind::Action;
                     kind
                 }
-                Err(_) if known.contains(&text) => {
+                Err(problem) if !known.contains(&text) => return Err(problem),
+                _ => {
                     actions.push(Effect::Admin(AdminFault::Action(text.into())));
                     Kind::Action
                 }
-                Err(problem) => return Err(problem),
             };
             check(kind, item)?;
             if !found.contains(&kind) {

@@ -20,7 +20,7 @@ impl Sentinel {
             match attempt.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {
                 Ok(master) => return Ok(master),
                 Err(e) => {
-                    error = io::Error::other(format!("through the sentinel on {}: {e}", endpoint.nodes.0[node].0))
+                    error = io::Error::other(format!("through the sentinel on {}: {e}", endpoint.nodes.names()[node]))
                 }
             }
         }
@@ -28,7 +28,7 @@ impl Sentinel {
     }
 
     async fn connect_through(&self, node: usize, endpoint: &Endpoint<'_>) -> io::Result<(Connection, IpAddr)> {
-        let address = SocketAddr::new(endpoint.nodes.0[node].1.into(), self.port);
+        let address = SocketAddr::new(endpoint.nodes.address(node).ok_or(io::ErrorKind::NotFound)?, self.port);
         let mut sentinel = Connection::open(&Endpoint { address, login: &self.login, ..*endpoint }).await?;
         let reply = sentinel.expect(&["SENTINEL", "get-master-addr-by-name", &self.master]).await?;
         let Some([Value::Text(host), Value::Text(port)]) = reply.as_sequence() else {

@@ -1,4 +1,4 @@
-//! Starts a service as the engine would: waits for its dependencies, sets up its container, and executes its command.
+//! Starts a service as the engine would: sets up its container and executes its command.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -15,11 +15,8 @@ use serde::{Deserialize, Serialize};
 
 use super::user::{self, Identity};
 use super::{Marker, Mounted, POLL_INTERVAL, Routes, failed, mounts};
-use crate::model::{Condition, Healthcheck, Process};
+use crate::model::{Healthcheck, Process};
 
-/// How long a service waits for started dependencies to become ready as well. Compose doesn't wait for that, but many
-/// files rely on the time that it takes to start a container.
-const START_GRACE: Duration = Duration::from_secs(5);
 /// The delay before a restart by the service's `restart` policy.
 const RESTART_DELAY: Duration = Duration::from_millis(500);
 /// Docker's default `healthcheck.timeout`.
@@ -32,7 +29,6 @@ pub(crate) struct Launch {
     /// The number of this start.
     pub(crate) incarnation: u32,
     pub(crate) stage: Stage,
-    pub(crate) dependencies: Vec<Dependency>,
     pub(crate) hostname: String,
     pub(crate) domain: Option<String>,
     pub(crate) routes: Routes,
@@ -55,14 +51,6 @@ pub(crate) enum Stage {
     Retry,
     /// The service has exited with status 0; keep the node idle.
     Completed { during_workload: bool },
-}
-
-/// A node to wait for.
-#[derive(Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Dependency {
-    pub(crate) node: String,
-    pub(crate) service: String,
-    pub(crate) condition: Condition,
 }
 
 /// The facts that are needed to run further commands next to a started service.
@@ -130,35 +118,10 @@ impl Launch {
         }
     }
 
-    /// Waits without a deadline of its own: the harness ends the run after `target.within`.
-    fn wait_for_dependencies(&self) {
-        for Dependency { node, service, condition } in &self.dependencies {
-            let (marker, state) = match condition {
-                Condition::Started => (Marker::Started, "start"),
-                Condition::Healthy => (Marker::Ready, "become healthy"),
-                Condition::Completed => (Marker::Completed, "complete"),
-            };
-            if !marker.is_set(node) {
-                log(&format!("waiting for the service {service} ({node}) to {state}"));
-            }
-            while !marker.is_set(node) {
-                thread::sleep(POLL_INTERVAL);
-            }
-        }
-        let began = Instant::now();
-        while began.elapsed() < START_GRACE && !self.dependencies.iter().all(|other| Marker::Ready.is_set(&other.node))
-        {
-            thread::sleep(POLL_INTERVAL);
-        }
-    }
-
     fn execute(self, image: Image) -> io::Result<Infallible> {
         let health = self.health(&image)?;
         let words = arguments(&self.process, &image);
         let (program, args) = words.split_first().ok_or(io::Error::other("neither service nor image has a command"))?;
-        if !Marker::Started.is_set(&self.node) {
-            self.wait_for_dependencies();
-        }
         self.configure_host()?;
         let working_dir = self.process.working_dir.clone().unwrap_or(image.working_dir);
         let working_dir = if working_dir.starts_with('/') { working_dir } else { format!("/{working_dir}") };
@@ -183,7 +146,6 @@ impl Launch {
 
         let context = Context { pid: std::process::id(), user, working_dir, environment, health };
         Marker::Context(self.incarnation).write(&self.node, &serde_json::to_vec(&context)?)?;
-        Marker::Started.set(&self.node)?;
         user::restrict(&self.process.dropped_capabilities, self.process.no_new_privileges)?;
         identity.assume()?;
         Err(failed(format!("run {program}"))(command.exec()))

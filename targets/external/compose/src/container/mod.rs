@@ -1,7 +1,7 @@
 //! The code that runs inside a node's container.
 //!
-//! A [`Launch`] becomes the service's process; a [`ReadinessWatch`] runs beside it until the service is ready. Containers
-//! coordinate their start through marker files on a volume that all of them mount, which no fault applies to.
+//! A [`Launch`] becomes the service's process; a [`ReadinessWatch`] runs beside it until the service is ready. The two
+//! coordinate through marker files on a volume that no fault applies to.
 
 mod launch;
 mod mounts;
@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{fs, io};
 
-pub(crate) use launch::{Dependency, Launch, Stage};
+pub(crate) use launch::{Launch, Stage};
 pub(crate) use mounts::{Backing, Mounted, VolumeSeed, add_host_names, disk_name};
 pub(crate) use routes::Routes;
 pub(crate) use step::ServiceStep;
@@ -28,8 +28,6 @@ const POLL_INTERVAL: Duration = Duration::from_millis(25);
 /// A step in the start of a node. Once set, a marker stays set for the whole run.
 #[derive(Clone, Copy, Debug)]
 enum Marker {
-    /// Its process has been started.
-    Started,
     /// It has passed its health check, or opened its port.
     Ready,
     /// It had a listening socket when it became ready, so it is a server.

@@ -6,13 +6,15 @@
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
 use std::net::{Ipv4Addr, TcpStream};
+use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use duress_process::listening;
+use duress_adapter::MonitorNotice;
+use duress_process::{json_frame, listening};
 use nix::sched::{CloneFlags, setns, unshare};
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
@@ -57,7 +59,7 @@ pub(crate) enum Readiness {
 }
 
 impl ReadinessWatch {
-    pub(crate) fn wait_until_ready(&self) -> io::Result<()> {
+    pub(crate) fn wait_until_ready(&self, mut control: &UnixStream) -> io::Result<()> {
         let started = Marker::Context(self.incarnation);
         while !started.is_set(&self.node) {
             if Marker::Completed.is_set(&self.node) {
@@ -88,7 +90,11 @@ impl ReadinessWatch {
             Marker::Listened.set(&self.node)?;
         }
         Marker::Ready.set(&self.node)?;
-        if self.readiness == Readiness::Completion { self.wait_for_exit(&mut log) } else { Ok(()) }
+        if self.readiness == Readiness::Completion {
+            control.write_all(&json_frame(&MonitorNotice::Healthy)?)?;
+            self.wait_for_exit(&mut log)?;
+        }
+        Ok(())
     }
 
     /// Never succeeds: a job that exits gets a new, idle incarnation with a watch of its own.

@@ -5,12 +5,13 @@ use std::path::Path;
 use std::time::Duration;
 
 use duress_adapter::ProgramAdapter;
+use duress_core::plugin::admin::Prerequisite;
+use duress_core::plugin::admin::StartCondition::{Healthy, Ready, Started};
 use nix::sys::signal::Signal;
 
 use super::*;
 use crate::container::{Backing, Routes, SHARED};
 use crate::layout::Lifetime;
-use crate::model::Condition;
 use crate::target::Compose;
 use crate::{names, storage};
 
@@ -68,12 +69,9 @@ fn distinguishes_jobs_from_servers() {
     let lifetimes: Vec<_> = layout.nodes.iter().map(|node| node.lifetime).collect();
     use Lifetime::{Job, Server, Unknown};
     assert_eq!(lifetimes, [Server, Job, Job, Unknown, Server, Server]);
-    let waits = |node| layout.dependencies(node).into_iter().map(|d| (d.node, d.condition)).collect::<Vec<_>>();
-    assert_eq!(waits(0), [("certs1".into(), Condition::Completed)]);
-    assert_eq!(
-        (waits(2), waits(3)),
-        (vec![("n1".into(), Condition::Healthy)], vec![("n1".into(), Condition::Started)])
-    );
+    for (node, other, condition) in [(0, 1, Ready), (2, 0, Healthy), (3, 0, Started(Duration::from_secs(5)))] {
+        assert_eq!(layout.prerequisites(node), [Prerequisite::new(other, condition)]);
+    }
     assert_eq!([0, 1].map(|node| layout.health_required(node)), [true, false]);
 }
 

@@ -2,7 +2,7 @@
 
 use std::net::{Ipv4Addr, SocketAddrV4};
 
-use duress_deploy_api::flows::FlowRule;
+use duress_deploy_api::flows::{FlowRule, ReplyLoss};
 use duress_deploy_api::links::{BurstResult, BurstSpec, Link, LinkCounters, Rule};
 use duress_deploy_api::{Error, Host};
 use nix::errno::Errno;
@@ -22,6 +22,8 @@ pub(crate) enum Request {
     Look(Vec<Link>),
     SetFlows(Vec<(Link, Vec<FlowRule>)>),
     Flows(Link),
+    LoseReplies(Host, u32),
+    ReplyLoss(Host),
     Burst(Vec<Link>, BurstSpec, Option<u16>),
     Listen(Host),
     Connect(Host, SocketAddrV4),
@@ -39,6 +41,7 @@ pub(crate) enum Reply {
     Address(Ipv4Addr),
     Links(Vec<(Rule, LinkCounters)>),
     Flows(Vec<FlowRule>),
+    Loss(ReplyLoss),
     Count(usize),
     Results(Vec<BurstResult>),
     Socket(Option<SocketId>),
@@ -90,6 +93,11 @@ pub(crate) fn serve(model: &mut Model, request: Request) -> Result<Reply, Error>
         Request::Flows(link) => {
             Reply::Flows(wire.link(wire.ends(&link)?).flows.iter().map(|active| active.flow).collect())
         }
+        Request::LoseReplies(host, share) => {
+            wire.reply_loss(wire.host(&host)?).share = share;
+            Reply::Done
+        }
+        Request::ReplyLoss(host) => Reply::Loss(*wire.reply_loss(wire.host(&host)?)),
         Request::Burst(links, spec, port) => {
             let links = ends(&mut links.iter())?;
             Reply::Results(wire.burst(now, &links, spec, port))

@@ -3,7 +3,7 @@
 use std::net::{Ipv4Addr, SocketAddrV4};
 use std::time::{Duration, Instant};
 
-use duress_deploy_api::flows::{FlowRule, Flows};
+use duress_deploy_api::flows::{FlowRule, Flows, ReplyLoss};
 use duress_deploy_api::links::{BurstResult, BurstSpec, Link, LinkCounters, LinkProbe, Links, ProbeConnection, Rule};
 use duress_deploy_api::{Error, Host};
 use duress_network::PROBE_PORT;
@@ -137,6 +137,14 @@ impl Flows for VirtualLinks {
 
     fn flow_rules(&self, link: &Link) -> Result<Vec<FlowRule>, Error> {
         request(&Request::Flows(link.clone()))
+    }
+
+    fn lose_replies(&self, host: &str, share: u32) -> Result<(), Error> {
+        request(&Request::LoseReplies(host.into(), share))
+    }
+
+    fn reply_loss(&self, host: &str) -> Result<ReplyLoss, Error> {
+        request(&Request::ReplyLoss(host.into()))
     }
 
     fn probe_port(&self, port: u16, wait: Duration) -> Result<Vec<LinkProbe>, Error> {

@@ -30,7 +30,9 @@ impl Nemesis {
     ) -> Result<Vec<LiftedStall>, RunError> {
         let after = match &resolved.effect {
             Effect::Hosts(HostFault::Stop) => Duration::ZERO,
-            Effect::Hosts(HostFault::Kill | HostFault::NewAddress | HostFault::PowerLoss { .. }) => KILL_TIMEOUT,
+            Effect::Hosts(
+                HostFault::Kill | HostFault::NewAddress | HostFault::Failover | HostFault::PowerLoss { .. },
+            ) => KILL_TIMEOUT,
             Effect::Admin(AdminFault::Data(fault)) if data::kills(fault) => Duration::ZERO,
             _ => return Ok(Vec::new()),
         };

@@ -15,8 +15,9 @@ pub(super) fn is_reset(resolved: &ResolvedFault) -> bool {
 }
 
 impl Nemesis {
-    pub(super) fn flows(&self) -> Result<&dyn Flows, RunError> {
-        let unsupported = || RunError::Harness("this backend does not support `port` or `after` in link faults".into());
+    pub(in crate::nemesis) fn flows(&self) -> Result<&dyn Flows, RunError> {
+        let unsupported =
+            || RunError::Harness("this backend does not support faults on single ports or connections".into());
         self.links()?.flows().ok_or_else(unsupported)
     }
 

@@ -12,6 +12,10 @@ const ETHERNET_HEADER: usize = 14;
 pub(crate) struct SocketId(pub(crate) u64);
 
 impl SocketId {
+    pub(super) fn is_accepted(self) -> bool {
+        self.0 & 1 == 1
+    }
+
     /// The other end of this socket's TCP connection.
     pub(super) fn peer(self) -> SocketId {
         SocketId(self.0 ^ 1)

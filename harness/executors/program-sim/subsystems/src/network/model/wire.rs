@@ -6,11 +6,11 @@ use std::ops::Range;
 use std::time::Duration;
 
 use duress_core::seed::Seed;
-use duress_deploy_api::flows::FlowRule;
+use duress_deploy_api::flows::{FlowRule, ReplyLoss};
 use duress_deploy_api::links::{Link, LinkCounters};
 use duress_deploy_api::{Error, Host};
 use duress_network::{
-    ActiveFlow, ActiveRule, Delivery, DropCause, FrameAction, FrameInfo, FrameRule, PortId, Shaper, decide,
+    ActiveFlow, ActiveRule, Delivery, DropCause, FrameAction, FrameInfo, FrameRule, PortId, Shaper, decide, loses_reply,
 };
 
 use super::packet::{Frame, Header, Packet, Segment, SegmentKind, SocketId};
@@ -95,6 +95,8 @@ pub(crate) struct Wire {
     queued: u64,
     /// The connecting ends of the connections that a rule has reset.
     reset: BTreeSet<SocketId>,
+    /// By host.
+    reply_losses: BTreeMap<usize, ReplyLoss>,
     /// Packets that arrived or were dropped, until the caller takes them.
     pub(crate) trace: Vec<Packet>,
 }
@@ -110,6 +112,7 @@ impl Wire {
             bytes_in_flight: 0,
             queued: 0,
             reset: BTreeSet::new(),
+            reply_losses: BTreeMap::new(),
             trace: Vec::new(),
         }
     }
@@ -123,6 +126,7 @@ impl Wire {
             in_flight: BTreeMap::new(),
             bytes_in_flight: 0,
             reset: BTreeSet::new(),
+            reply_losses: BTreeMap::new(),
             trace: Vec::new(),
             ..*self
         }
@@ -163,6 +167,10 @@ impl Wire {
 
     pub(crate) fn link(&mut self, ends: (usize, usize)) -> &mut LinkState {
         self.links.entry(ends).or_default()
+    }
+
+    pub(crate) fn reply_loss(&mut self, host: usize) -> &mut ReplyLoss {
+        self.reply_losses.entry(host).or_default()
     }
 
     pub(crate) fn address(&self, host: usize) -> Ipv4Addr {
@@ -207,6 +215,13 @@ impl Wire {
         let latency = LATENCY + self.latency_seed.decide(&[from as u64, to as u64, number]).below(LATENCY);
         link.last_arrival = link.last_arrival.max(now + latency);
         let arrival = link.last_arrival;
+        if let (Some(loss), Header::Tcp(receiver, _)) = (self.reply_losses.get_mut(&from), frame.header)
+            && !(receiver.is_accepted() || frame.payload.is_empty() || rule.active.rule.drop)
+            && loses_reply(loss.share, self.seed, (from, to), number)
+        {
+            loss.lost += u64::from(self.reset.insert(receiver));
+            return self.reset(now, arrival, &frame);
+        }
         let is_tcp = matches!(frame.header, Header::Tcp(_, segment) if segment.kind != SegmentKind::Reset);
         let info = FrameInfo { number, packet: frame.packet_size() as u32, is_tcp, age: rule.active.age(now) };
         let ports = duress_network::Link { from: PortId::new(from as u16), to: PortId::new(to as u16) };
