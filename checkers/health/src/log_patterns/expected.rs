@@ -37,6 +37,13 @@ static MEMORY_ERROR: LazyLock<Regex> = LazyLock::new(|| {
 });
 static DESCRIPTOR_ERROR: LazyLock<Regex> =
     LazyLock::new(|| regex(r"(?i)too many open files|out of file descriptors|\bEMFILE\b"));
+static LOOKUP_ERROR: LazyLock<Regex> = LazyLock::new(|| {
+    regex(concat!(
+        r"(?i)failure in name resolution|name or service not known|gaierror|\b(EAI_AGAIN|ENOTFOUND)\b",
+        r"|(UnknownHost|UnresolvedAddress)Exception|no such host|server misbehaving|failed to lookup address",
+        r"|(resolve|translate|unknown MySQL server) host",
+    ))
+});
 
 /// A fault that can make a node abort.
 struct Cause<'a> {
@@ -65,6 +72,7 @@ impl<'a> Causes<'a> {
             match kind {
                 "memory" => expect(Some(&*MEMORY_ERROR), u64::MAX),
                 "descriptors" => expect(Some(&*DESCRIPTOR_ERROR), u64::MAX),
+                "dns-failure" => expect(Some(&*LOOKUP_ERROR), u64::MAX),
                 _ if DISK_ERRORS.contains(&kind) => {
                     expect(Some(&*DISK_ERROR), u64::MAX);
                     // The harness records a `halt` when a node exits after its disk has failed a call.

@@ -30,7 +30,7 @@ macro_rules! tuning {
 tuning! {
     /// The probability that a run uses a kind of fault. Each run has others, as in swarm testing.
     kind_share: 0.5;
-    /// The weight of partitions and of power losses. The other kinds have 1.
+    /// The weight of partitions, power losses and lost replies. The other kinds have 1.
     major_weight: 3.0;
     /// The weight of delays.
     delay_weight: 1.0, machines: 3.0;

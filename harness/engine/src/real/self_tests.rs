@@ -32,10 +32,9 @@ fn on_own_key(scenario: &Scenario, part: &Workload) -> Option<SelfTest> {
         "register" if (writes || cas) && facts.serves("write") => {
             SelfTest::Register(RegisterTest { cas, delete, any_key })
         }
-        "lock" if options.has("lease") => SelfTest::Lock(options.duration("lease")),
+        // A single client never contends, so its lock may be re-entrant.
+        "lock" if options.has("lease") && part.concurrency() > 1 => SelfTest::Lock(options.duration("lease")),
         "lease" if options.has("attach") => SelfTest::Lease(options.duration("lease"), options.flag("attach")),
-        // A feed that ignores keys would show the test's write to the workload's subscribers.
-        "watch" if any_key => SelfTest::Watch(facts.settle + scenario.limits.recovery),
         _ => return None,
     })
 }
@@ -55,6 +54,7 @@ fn first_update(scenario: &Scenario, part: &Workload, slot: usize) -> Option<Sel
         "queue" => TestedObject::Queue,
         "list-append" | "rw-register" | "write-skew" | "multi-register" => TestedObject::Transactions,
         "unique-ids" => TestedObject::Ids,
+        "watch" => TestedObject::Feed(slot + usize::from(part.concurrency()) - 1),
         "echo" => TestedObject::Echo,
         "consensus" => TestedObject::Decision,
         "kafka" => TestedObject::Log,

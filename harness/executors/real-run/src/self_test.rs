@@ -10,7 +10,6 @@ mod first_update;
 mod leases;
 mod register;
 mod scratch;
-mod watch;
 
 use std::sync::Arc;
 
@@ -28,7 +27,6 @@ impl SelfTest {
             SelfTest::Lease(lease, attaches) => {
                 scratch::run(clients, |pass| boxed(leases::lease(pass, lease, attaches))).await
             }
-            SelfTest::Watch(max_lag) => scratch::run(clients, |pass| boxed(watch::watch(pass, max_lag))).await,
             SelfTest::FirstUpdate(test) => test.run(clients, generator).await,
         }
     }

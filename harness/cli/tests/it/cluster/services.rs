@@ -139,6 +139,15 @@ fn a_wrong_port_is_named_before_the_start_times_out() {
     assert!(output.contains("WARN n1 is not ready: no response from 10.86.0.1:8001; the node listens on"), "{output}");
 }
 
+#[requires("x86_64", "userns", "ptrace", "/usr/bin/python3", "redis-server")]
+#[test]
+fn a_service_that_cannot_look_up_its_database_at_its_start_is_restarted() {
+    let faults = "[{at: 1s, duration: 1s, dns-failure: n1}, {at: 1100ms, duration: 100ms, kill: n1}]";
+    let here = service("caches", "dns: {ttl: 1s}", faults);
+    run(&here, "sim", 0);
+    assert!(here.read("duress-runs/case/latest/nodes/n1/log").contains("socket.gaierror"));
+}
+
 #[test]
 fn faults_of_names_need_dns() {
     for kind in ["dns-failure", "new-address"] {

@@ -54,7 +54,7 @@ fn a_subscriber_must_receive_a_write() {
     check(
         "watch, rate: 30",
         client,
-        &[("SUBSCRIBE ", "SUBSCRIBE my", "did not show"), ("{value}", "1{value}", "returned 17171")],
+        &[("SUBSCRIBE ", "SUBSCRIBE my", "did not show"), ("{value}", "1{value}", "which no `write` has sent")],
     );
 }
 

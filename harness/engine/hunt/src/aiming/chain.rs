@@ -85,7 +85,7 @@ impl<'a> Chain<'a> {
         let (mut random, tuning) = (Random::new(frame.seed), &moves.tuning);
         let weight = |kind: &Kind| match kind {
             _ if !allows(*kind) => 0.0,
-            Kind::Partition | Kind::PowerLoss => tuning.major_weight,
+            Kind::Partition | Kind::PowerLoss | Kind::LostReply => tuning.major_weight,
             Kind::Delay => tuning.delay_weight,
             _ => 1.0,
         };

@@ -123,6 +123,8 @@ impl Moves {
         };
         let Tuning { max_brief, min_lasting, max_lasting, .. } = self.tuning;
         let brief_share = match (kind, Victim::of(&fault)) {
+            // A brief one would meet hardly any request.
+            (Kind::LostReply, _) => 0.0,
             (Kind::Crash | Kind::PowerLoss, _) | (_, Victim::Many) => self.tuning.brief_outage_share,
             (Kind::Delay, _) => self.tuning.brief_delay_share,
             _ => self.tuning.brief_share,

@@ -364,7 +364,11 @@ impl Nemesis {
         }
         let real = !self.sabotage.iter().any(|kind| kind == resolved.kind);
         if let Effect::Hosts(
-            HostFault::Disk(_) | HostFault::ScopedDisk(..) | HostFault::Memory { .. } | HostFault::Descriptors { .. },
+            HostFault::Disk(_)
+            | HostFault::ScopedDisk(..)
+            | HostFault::Memory { .. }
+            | HostFault::Descriptors { .. }
+            | HostFault::DnsFailure(_),
         )
         | Effect::Admin(AdminFault::Data(_)) = resolved.effect
         {

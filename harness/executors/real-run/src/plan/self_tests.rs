@@ -11,8 +11,6 @@ pub enum SelfTest {
     Lock(Duration),
     /// Reads the key of a lease with this time to live. If the flag is set, `attach` creates the key.
     Lease(Duration, bool),
-    /// Waits this long for the event of a write.
-    Watch(Duration),
     /// Performs the workload's first update, and reads its effect back.
     FirstUpdate(UpdateTest),
 }
@@ -68,4 +66,6 @@ pub enum TestedObject {
     Decision,
     /// `send`, and `poll` from the start.
     Log,
+    /// `watch`, and `write` from the slot with this index.
+    Feed(usize),
 }

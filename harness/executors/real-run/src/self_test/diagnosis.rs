@@ -38,6 +38,9 @@ const PERMANENT: &[(&[&str], &str)] = &[
     (&["42P01", "1146"], "Correct the table's name, or create the table in `target.setup`."),
 ];
 
+const GENERAL_ADVICE: &str = "Check that the update sends `{value}`, that the read selects everything that it stores, and \
+    that the workers run; their logs are in `nodes/*/log`. If the effect only takes longer, raise `target.settle`.";
+
 /// The part of an operation's error before the colon.
 fn code(completion: &Completion) -> Option<&str> {
     completion.error.as_ref()?.split(':').next()
@@ -53,18 +56,15 @@ pub(super) fn is_permanent(completion: &Completion) -> bool {
     code(completion).is_some_and(|code| PERMANENT.iter().any(|(codes, _)| codes.contains(&code)))
 }
 
-/// The likeliest fix for a wrong result, from the first operation of a test.
-fn advice_on_result(first: &Completion) -> &'static str {
-    match first.op.name() {
+/// The likeliest fix for a wrong result in a test with this operation, if that has advice of its own.
+fn advice_on_result(name: &str) -> Option<&'static str> {
+    Some(match name {
         "acquire" => "Check that `acquire` fails for a held lock, and that it sends `{lease-ms}` as milliseconds.",
         "grant" => "Check that all operations use `{key}`, and the unit of the time to live.",
         "watch" => "Check that `watch` subscribes to `{key}`, and selects and decodes the value of each event.",
         "echo" | "propose" => "Check that the request has `{value}`, and that the result is selected from the reply.",
-        _ => {
-            "Check that the update sends `{value}`, that the read selects everything that it stores, and that the \
-             workers run; their logs are in `nodes/*/log`. If the effect only takes longer, raise `target.settle`."
-        }
-    }
+        _ => return None,
+    })
 }
 
 /// The likeliest fix for an error.
@@ -102,7 +102,7 @@ pub(super) fn describe(clients: &Clients, why: &str, transcript: &[Completion]) 
         }
     }
     let advice = transcript.last().and_then(code).map(advice_on_error);
-    let advice = advice.or(transcript.first().map(advice_on_result)).unwrap_or_default();
+    let advice = advice.or(transcript.iter().find_map(|one| advice_on_result(one.op.name()))).unwrap_or(GENERAL_ADVICE);
     format!("{text}\n{advice}{}", clients.cluster.hidden_socket_note())
 }
 

@@ -100,7 +100,7 @@ impl TestedObject {
             TestedObject::Members => *content == Value::Bool(true),
             TestedObject::Queue => !content.is_nil(),
             TestedObject::Ids => content != before,
-            TestedObject::Echo => *content == update.value,
+            TestedObject::Echo | TestedObject::Feed(_) => *content == update.value,
             TestedObject::Decision => *content == update.value || content.is_nil(),
             TestedObject::Log => {
                 let Value::Map(logs) = content else { return false };

@@ -3,6 +3,8 @@
 //! The operations come from the workload's own generator and are part of the history. So the target gets no key or value
 //! that it would not get anyway, and the checkers know every change. Only the added reads are not recorded.
 
+mod feed;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -45,9 +47,10 @@ struct Trial<'a> {
 
 impl UpdateTest {
     pub(super) async fn run(self, clients: &Arc<Clients>, generator: &SharedGenerator) -> Result<(), RunError> {
-        let session = clients.sessions().open(self.slot, self.slot);
-        let (time, sent, acknowledged) = (Duration::ZERO, Vec::new(), Vec::new());
-        let mut trial = Trial { test: self, clients, generator, session, time, sent, acknowledged, has_unknown: false };
+        let mut trial = Trial::new(self, clients, generator);
+        if let TestedObject::Feed(slot) = self.object {
+            return trial.watch(Trial::new(UpdateTest { slot, ..self }, clients, generator)).await;
+        }
         let is_list = matches!(self.object, TestedObject::List | TestedObject::ListWithPending);
         for _ in 0..if is_list { LIST_ELEMENTS } else { 1 } {
             if !trial.update().await? {
@@ -58,7 +61,13 @@ impl UpdateTest {
     }
 }
 
-impl Trial<'_> {
+impl<'a> Trial<'a> {
+    fn new(test: UpdateTest, clients: &'a Arc<Clients>, generator: &'a SharedGenerator) -> Self {
+        let session = clients.sessions().open(test.slot, test.slot);
+        let (time, sent, acknowledged) = Default::default();
+        Trial { test, clients, generator, session, time, sent, acknowledged, has_unknown: false }
+    }
+
     /// Performs the next update and reads it back. Returns false if that was inconclusive.
     async fn update(&mut self) -> Result<bool, RunError> {
         let (began, object, nodes) = (Instant::now(), self.test.object, self.clients.cluster.serving_nodes);

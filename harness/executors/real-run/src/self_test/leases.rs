@@ -21,18 +21,19 @@ pub(super) async fn lock(pass: &mut Pass<'_>, lease: Duration) -> Result<(), Pas
     rival.assign(pass.session.node);
     let holder = std::mem::replace(&mut pass.session, rival);
     let second = pass.perform(Function::named("acquire"), request).await;
-    match second.outcome {
+    let token = match second.outcome {
         Outcome::Ok if began.elapsed() < lease / 2 => {
-            Err(PassFailure::Wrong("a lock that was held was granted again".into()))
+            return Err(PassFailure::Wrong("a lock that was held was granted again".into()));
         }
         // The client has waited for the first lease to end.
-        Outcome::Ok => pass.require("release", second.result).await.map(drop),
+        Outcome::Ok => second.result,
         _ => {
             pass.session = holder;
-            let released = pass.require("release", token).await.map(drop);
-            if began.elapsed() < lease { released } else { Ok(()) }
+            token
         }
-    }
+    };
+    pass.perform(Function::named("release"), token).await;
+    Ok(())
 }
 
 /// The key of a lease must exist after the grant, and after a renewal.

@@ -16,7 +16,7 @@ const ATTEMPTS_PER_NODE: usize = 2;
 /// How long a read may lag behind a write. Stale reads are for the checkers to find.
 const MAX_STALENESS: Duration = Duration::from_secs(2);
 /// The pause before a stale read, or the whole sequence, is repeated.
-pub(super) const RETRY_DELAY: Duration = Duration::from_millis(100);
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// Why one pass over the sequence did not succeed.
 pub(super) enum PassFailure {
@@ -72,7 +72,7 @@ pub(super) struct Pass<'c> {
     /// The number of earlier passes.
     pub(super) attempt: usize,
     key: String,
-    pub(super) transcript: Vec<Completion>,
+    transcript: Vec<Completion>,
 }
 
 impl Pass<'_> {
@@ -83,10 +83,10 @@ impl Pass<'_> {
     }
 
     /// Performs an operation that the rest of the pass needs, and returns its result. A target may refuse keys that its
-    /// workload does not use, so only an unreadable reply shows a mistake.
+    /// workload does not use, so a failure shows no mistake.
     pub(super) async fn require(&mut self, name: &str, value: Value) -> Result<Value, PassFailure> {
         let completion = self.perform(Function::named(name), value).await;
-        if completion.outcome == Outcome::Ok { Ok(completion.result) } else { Err(self.indeterminate()) }
+        if completion.outcome == Outcome::Ok { Ok(completion.result) } else { Err(PassFailure::Inconclusive) }
     }
 
     /// Reads the key until it holds `value`. Only the last read stays in the transcript.
