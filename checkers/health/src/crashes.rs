@@ -19,6 +19,8 @@ pub struct UnexpectedExits;
 
 /// The fault kind under which the unexpected exit of a node is recorded.
 const EXIT: &str = "exit";
+/// The name of the fact that a process exited during the first operations of the workload, which precede the main phase.
+const EXIT_IN_SELF_TEST: &str = "exit-in-self-test";
 /// The number of frames in the signature of a crash.
 const SIGNATURE_FRAMES: usize = 3;
 /// The starts of the names of the libraries and functions that every failed assertion or start of a thread passes.
@@ -139,7 +141,12 @@ impl Checker for UnexpectedExits {
             .iter()
             .partition(|exit| seen.insert(&exit.signature) && (seen.len() == 1 || !exit.signature.is_empty()));
         let main = run.phase_start(Phase::Main);
-        let during_start_up = |at: Time| !run.foreign && main.is_none_or(|main| at < main);
+        let had_started = || {
+            run.events
+                .iter()
+                .any(|event| matches!(&event.kind, EventKind::Fact(fact) if fact.what == EXIT_IN_SELF_TEST))
+        };
+        let during_start_up = |at: Time| !run.foreign && main.is_none_or(|main| at < main && !had_started());
         let mut report = match exits.as_slice() {
             [] => Examination::valid(self.name(), "No node exited unexpectedly."),
             // A program that does not start is a fault of the scenario or the machine.

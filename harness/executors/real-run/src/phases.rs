@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-use duress_core::history::{EventKind, Phase};
+use duress_core::history::{EventKind, Fact, Phase, Value};
 use duress_deploy_api::Backend;
 use duress_lifecycle::{Ending, Lifecycle, Milestone, Task, Transition};
 use duress_scheduler::FaultTimer;
@@ -191,6 +191,7 @@ impl Driver<'_> {
             }
             Some(true) => summary.serving = began.elapsed(),
         }
+        cluster.last_crashed.lock().take();
         for self_test in &plan.self_tests {
             let Some(tested) = unless_stopped(stop, tasks::boxed(self_test.run(clients, generator))).await else {
                 return Ok(Milestone::Interrupted);
@@ -198,6 +199,15 @@ impl Driver<'_> {
             tested?;
         }
         nemesis.note_startup_writes().await;
+        // The cluster had started and served, so the checkers must not take this exit for a failed start.
+        let crashed = cluster.last_crashed.lock().take();
+        if let Some(node) = crashed {
+            cluster.recorder.record(EventKind::Fact(Fact {
+                node,
+                what: "exit-in-self-test".into(),
+                value: Value::Nil,
+            }));
+        }
         Ok(Milestone::Serving)
     }
 

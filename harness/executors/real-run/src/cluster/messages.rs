@@ -138,6 +138,9 @@ impl Cluster {
         }
         let expected = status == 0 || self.excuse(node, &state, ExitKind::of_code(status)).is_some();
         let exit = SidecarExit { node: self.node_names[node].clone(), name: name.into(), status, expected };
+        if !expected {
+            *self.last_crashed.lock() = Some(exit.node.clone());
+        }
         self.recorder.record(EventKind::Fact(exit.to_fact()));
     }
 

@@ -105,6 +105,8 @@ pub(crate) struct Cluster {
     /// Held while a node is fenced or started. If two nodes fence each other, one must win, and the winner must be
     /// notified before the loser restarts.
     power: Mutex<()>,
+    /// The latest node whose process or sidecar has exited without an excuse.
+    pub(crate) last_crashed: Mutex<Option<Host>>,
     /// Whether a fault may have made a disk fail calls.
     pub(crate) has_had_disk_fault: AtomicBool,
     /// Whether the nodes' logs are being followed.
@@ -290,6 +292,7 @@ impl Cluster {
             ready_timeout: plan.ready_timeout * timeout_scale,
             healthy_log_lengths: OnceLock::new(),
             power: Mutex::default(),
+            last_crashed: Mutex::default(),
             has_had_disk_fault: false.into(),
             follows_logs: false.into(),
             awaits_traps: false.into(),

@@ -119,6 +119,7 @@ impl Cluster {
     /// Records an exit that nothing explains.
     pub(super) fn record_crash(&self, node: usize, exit: NodeExit) {
         let name = &self.node_names[node];
+        *self.last_crashed.lock() = Some(name.clone());
         let description = format!("{name} unexpectedly {exit}; see nodes/{name}/log");
         self.scheduler
             .notify(|scheduler, now| scheduler.outage_started(node, OutageCause::Exit(description, exit), now));
