@@ -18,9 +18,9 @@ mod deployment;
 #[cfg(target_arch = "x86_64")]
 mod loaded_files;
 #[cfg(target_arch = "x86_64")]
-mod logs;
+mod locks;
 #[cfg(target_arch = "x86_64")]
-mod mutexes;
+mod logs;
 #[cfg(target_arch = "x86_64")]
 mod origin;
 #[cfg(target_arch = "x86_64")]

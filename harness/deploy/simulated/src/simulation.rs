@@ -18,7 +18,7 @@ use crate::coverage::Coverage;
 use crate::debug::{Debugger, GdbServer};
 pub(crate) use crate::deployment::deploy;
 use crate::loaded_files::LoadedFiles;
-use crate::mutexes::Mutexes;
+use crate::locks::Locks;
 use crate::output_limit::OutputLimit;
 use crate::process_control::ProcessControl;
 use crate::progress::Progress;
@@ -66,7 +66,7 @@ pub fn simulate(
     // The network reports its packets before the traps settle.
     subsystems.push(Box::new(traps));
     subsystems.push(Box::new(Backtraces::default()));
-    subsystems.push(Box::new(Mutexes::default()));
+    subsystems.push(Box::new(Locks::default()));
     subsystems.push(Box::new(OutputLimit::new(directory)));
     subsystems.push(Box::new(StormWatch::new(directory)));
     subsystems.extend(duress_subsystems::syscalls::subsystems(sockets));

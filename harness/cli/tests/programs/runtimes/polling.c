@@ -1,4 +1,4 @@
-// Polls a flag under each kind of lock, without a system call, and prints the number of polls.
+// Polls a flag under locks, without a system call, and prints the number of polls.
 #include <pthread.h>
 #include <stdio.h>
 #include <unistd.h>
@@ -22,14 +22,20 @@ static void *advance(void *unused) {
 int main(void) {
     pthread_t thread;
     pthread_create(&thread, NULL, advance, NULL);
+    // The I/O threads of Redis wait like this, without counting.
+    while (!*(volatile int *)&stage) {
+        for (register int spins = 0; spins < 1000000 && !*(volatile int *)&stage; spins++) {}
+        pthread_mutex_lock(&mutex);
+        pthread_mutex_unlock(&mutex);
+    }
     long polls = 0;
-    for (int seen = 0; seen < 3; polls++) {
-        int uses_mutex = seen != 1, uses_rwlock = seen != 0;
-        if (uses_mutex) pthread_mutex_lock(&mutex);
-        if (uses_rwlock) pthread_rwlock_rdlock(&rwlock);
+    for (int seen = 1; seen < 3; polls++) {
+        int is_nested = seen == 2;
+        if (is_nested) pthread_mutex_lock(&mutex);
+        pthread_rwlock_rdlock(&rwlock);
         seen = stage;
-        if (uses_rwlock && pthread_rwlock_unlock(&rwlock)) return 1;
-        if (uses_mutex && pthread_mutex_unlock(&mutex)) return 1;
+        if (pthread_rwlock_unlock(&rwlock)) return 1;
+        if (is_nested) pthread_mutex_unlock(&mutex);
     }
     printf("%ld polls\n", polls);
     return pthread_join(thread, NULL);

@@ -98,7 +98,14 @@ impl Kernel {
             WAIT_BITSET | WAKE_BITSET if bits as u32 == 0 => return Err(EINVAL),
             WAIT => return self.futex_wait(machine, call, ANY),
             WAIT_BITSET => return self.futex_wait(machine, call, bits as u32),
-            WAKE => self.wake_futex(key(machine, call, address)?, ANY, wake_limit(count)),
+            WAKE => {
+                let woken = self.wake_futex(key(machine, call, address)?, ANY, wake_limit(count));
+                // A polling thread would take its lock back before the waiter could run, and so starve it.
+                if woken > 0 && self.is_polling(call) {
+                    self.yield_turn(call);
+                }
+                woken
+            }
             WAKE_BITSET => self.wake_futex(key(machine, call, address)?, bits as u32, wake_limit(count)),
             REQUEUE | CMP_REQUEUE => self.requeue(machine, call)?,
             WAKE_OP => self.wake_op(machine, call)?,

@@ -60,6 +60,11 @@ impl Kernel {
         }
     }
 
+    /// Whether the caller has yielded so often without blocking that its backoff is the longest.
+    pub(super) fn is_polling(&self, call: &Call) -> bool {
+        self.threads[call.thread].yields / 4 >= MAX_YIELD_DOUBLINGS
+    }
+
     pub(super) fn yield_turn(&mut self, call: &Call) -> Outcome {
         let thread = &mut self.threads[call.thread];
         let backoff = YIELD_BACKOFF << (thread.yields / 4).min(MAX_YIELD_DOUBLINGS);

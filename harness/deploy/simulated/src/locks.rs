@@ -7,10 +7,12 @@ use duress_blocks::Prologue;
 use duress_linux::procfs;
 use duress_supervisor::{Call, Context, Errno, Outcome, Pid, Rule, Subsystem};
 
-const UNLOCKS: [&str; 2] = ["pthread_mutex_unlock", "pthread_rwlock_unlock"];
+/// Mutexes are left out, because no probe recognizes a loop that counts. The I/O threads of Redis take one only after a
+/// million polls, so their count would take many seconds to run out.
+const UNLOCKS: [&str; 1] = ["pthread_rwlock_unlock"];
 
 #[derive(Default)]
-pub(crate) struct Mutexes {
+pub(crate) struct Locks {
     /// The processes that have started a thread.
     threaded: BTreeSet<Pid>,
     /// The [`UNLOCKS`] of each library, by its path.
@@ -22,9 +24,9 @@ fn find_unlocks(path: &str) -> Vec<Prologue> {
     UNLOCKS.iter().filter_map(|name| Prologue::find(&library, name)).collect()
 }
 
-impl Subsystem for Mutexes {
+impl Subsystem for Locks {
     fn name(&self) -> &'static str {
-        "mutexes"
+        "locks"
     }
 
     fn rules(&self) -> Vec<Rule> {
