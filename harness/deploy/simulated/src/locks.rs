@@ -1,4 +1,4 @@
-//! A subsystem that has the [unlocks](Context::count_unlocks) of a process counted once it starts a second thread.
+//! A subsystem that makes a process [count its unlocks](Context::count_unlocks) once it starts a second thread.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -7,8 +7,8 @@ use duress_blocks::Prologue;
 use duress_linux::procfs;
 use duress_supervisor::{Call, Context, Errno, Outcome, Pid, Rule, Subsystem};
 
-/// Mutexes are left out, because no probe recognizes a loop that counts. The I/O threads of Redis take one only after a
-/// million polls, so their count would take many seconds to run out.
+/// A counted call hides its loop from the supervisor's detection of spin loops. Mutexes are therefore left out: the I/O
+/// threads of Redis unlock one only once in a million polls, and would take many seconds to reach the limit.
 const UNLOCKS: [&str; 1] = ["pthread_rwlock_unlock"];
 
 #[derive(Default)]

@@ -156,11 +156,12 @@ impl RunOutcome {
     }
 }
 
-/// Whether any fault of a run was verified to take effect.
+/// Whether any fault of a run was verified to take effect. One that met no call or request shows that only at its end.
 pub(super) fn has_verified_fault(events: &[Event]) -> bool {
-    events
-        .iter()
-        .any(|event| matches!(&event.kind, EventKind::Evidence(one) if one.proven && one.stage == Stage::Start))
+    let evidence =
+        || events.iter().filter_map(|event| if let EventKind::Evidence(one) = &event.kind { Some(one) } else { None });
+    let is_idle = |fault| evidence().any(|one| one.fault == fault && !one.proven && one.measured.contains_key("idle"));
+    evidence().any(|one| one.proven && one.stage == Stage::Start && !is_idle(one.fault))
 }
 
 /// The violations of a run. Each distinct crash or assertion is a check of its own, so that none hides another.
@@ -190,5 +191,22 @@ impl fmt::Display for RunOutcome {
             None if anomalies.is_empty() => f.write_str("valid"),
             None => write!(f, "invalid: {}", anomalies.join(", ")),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_fault_that_met_no_request_leaves_the_run_undisturbed() {
+        let evidence = |fault: u64, stage: &str, metric: &str| -> Event {
+            let event = serde_json::json!({"time": 0, "type": "evidence", "fault": fault, "stage": stage,
+                "proven": metric != "idle", "what": "", "measured": {metric: 1.0}});
+            serde_json::from_str(&event.to_string()).unwrap()
+        };
+        let events = [evidence(1, "start", "links"), evidence(1, "end", "idle"), evidence(2, "start", "links")];
+        assert!(!has_verified_fault(&events[..2]));
+        assert!(has_verified_fault(&events));
     }
 }
