@@ -85,6 +85,10 @@ pub enum Obligation {
     },
     /// Each poll that an invariant needs is answered by every node, also after its last restart.
     Polls,
+    /// The drivers among the workload's test commands succeed.
+    Drivers,
+    /// The test commands that follow the healing run to their ends.
+    FinalCommands,
 }
 
 impl Obligation {
@@ -117,6 +121,12 @@ impl Obligation {
                 "Run longer, or correct `target.observe` or `target.invariants.{name}`. If only some nodes report its \
                  values, such as leaders, set `covers: reporting` there."
             ),
+            Obligation::Drivers => "Read the commands' logs under actions/, or raise `duration`.".into(),
+            Obligation::FinalCommands => {
+                "Read the commands' logs under actions/. Raise `workload.within` for a slow command, and keep crashes \
+                 away from the nodes that run commands."
+                    .into()
+            }
             Obligation::Logs => "Keep the nodes' logs readable, or raise `limits.check_time`.".into(),
             Obligation::Output => "Make the program flush each log line and each assertion when it writes it.".into(),
             Obligation::Limit { name } if name == "min_ok" => {
@@ -170,6 +180,8 @@ impl fmt::Display for Obligation {
             Obligation::FinalCheck { name } => write!(f, "the final check {name} completes"),
             Obligation::Polls => f.write_str("every node answers the polls"),
             Obligation::Invariant { name } => write!(f, "the invariant {name} has input"),
+            Obligation::Drivers => f.write_str("the drivers succeed"),
+            Obligation::FinalCommands => f.write_str("the final commands complete"),
             Obligation::Logs => f.write_str("all logs are searched"),
             Obligation::Output => f.write_str("no output is left in a buffer"),
             Obligation::Limit { name } => write!(f, "`{name}` is shown to hold"),

@@ -11,7 +11,7 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 use duress_checker_api::evidence::{Evidence, Examination};
-use duress_checker_api::{Deadline, Obligation, text};
+use duress_checker_api::{Deadline, Obligation, Table, text};
 use duress_logs::assertions::Writer;
 use regex_lite::{Captures, Regex};
 use serde_json::{Deserializer, Value};
@@ -55,10 +55,34 @@ impl Source {
     }
 }
 
+/// The state of an assertion. A later variant overrides an earlier one.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+enum State {
+    #[default]
+    NeverReached,
+    /// A `sometimes` assertion was evaluated, and was false each time.
+    NeverTrue,
+    Passed,
+    Failed,
+}
+
+impl State {
+    fn name(self) -> &'static str {
+        match self {
+            State::NeverReached => "never reached",
+            State::NeverTrue => "never true",
+            State::Passed => "passed",
+            State::Failed => "failed",
+        }
+    }
+}
+
 /// The assertions of one run.
 #[derive(Debug)]
 pub struct Assertions {
     marks: BTreeMap<String, bool>,
+    /// Every assertion by its ID, with its kind as the SDK spells it.
+    states: BTreeMap<String, (String, State)>,
     /// The ID and a description of each failed assertion, in the order of the files.
     failures: Vec<(String, String)>,
     /// Why records may be missing.
@@ -74,8 +98,17 @@ pub struct Assertions {
 impl Assertions {
     /// Starts without records. Reading gives up after `time`.
     pub fn new(time: Duration) -> Assertions {
-        let (marks, failures, shortfall, unflushed, unbuffered, evaluations) = Default::default();
-        Assertions { marks, failures, shortfall, unflushed, unbuffered, evaluations, deadline: Deadline::after(time) }
+        let (marks, states, failures, shortfall, unflushed, unbuffered, evaluations) = Default::default();
+        Assertions {
+            marks,
+            states,
+            failures,
+            shortfall,
+            unflushed,
+            unbuffered,
+            evaluations,
+            deadline: Deadline::after(time),
+        }
     }
 
     /// Adds the records in a file.
@@ -151,6 +184,17 @@ impl Assertions {
         if has_failed && self.failures.len() < MAX_FAILURES && self.failures.iter().all(|(known, _)| *known != id) {
             self.failures.push((id.clone(), describe(node, &id, record)));
         }
+        if self.states.len() < MAX_MARKS || self.states.contains_key(&id) {
+            let state = match () {
+                () if has_failed => State::Failed,
+                () if is_reached || !must_hit => State::Passed,
+                () if hit => State::NeverTrue,
+                () => State::NeverReached,
+            };
+            let kind = record["display_type"].as_str().or(record["assert_type"].as_str())?;
+            let known = &mut self.states.entry(id.clone()).or_insert_with(|| (printable(kind), state)).1;
+            *known = state.max(*known);
+        }
         if must_hit && (self.marks.len() < MAX_MARKS || self.marks.contains_key(&id)) {
             *self.marks.entry(id).or_default() |= is_reached;
         }
@@ -179,6 +223,10 @@ impl Assertions {
             }
         };
         report.explanation = failures.cloned().collect();
+        let row = |(id, (kind, state)): (String, (String, State))| vec![id, kind, state.name().into()];
+        let rows: Vec<_> = self.states.into_iter().map(row).collect();
+        let columns = ["assertion", "kind", "result"].map(Into::into).into();
+        report.tables.extend((!rows.is_empty()).then(|| Table { title: "Assertions".into(), columns, rows }));
         report.set_metric("failures", self.failures.len() as f64);
         report.set_metric("evaluations", self.evaluations as f64);
         let buffered = self.unflushed.iter().find(|source| !self.unbuffered.contains(&source.program()));

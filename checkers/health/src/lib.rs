@@ -4,6 +4,7 @@
 mod action_table;
 pub mod antithesis;
 mod availability;
+pub mod commands;
 pub mod crashes;
 pub mod faults;
 pub mod final_checks;

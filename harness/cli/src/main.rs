@@ -22,6 +22,7 @@ fn main() -> ExitCode {
             duress_watch::WORKLOADS,
             duress_standard_workloads::lease::WORKLOADS,
             duress_standard_workloads::jobs::WORKLOADS,
+            duress_standard_workloads::commands::WORKLOADS,
             #[cfg(feature = "textbook-systems")]
             duress_textbook_workloads::WORKLOADS,
             // `cargo xtask new workload` adds its line above this one.

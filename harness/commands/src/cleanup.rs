@@ -15,6 +15,8 @@ Examples:
   duress cleanup --dry-run
   # Remove them
   duress cleanup
+  # Show the size of the cache of container images
+  duress cleanup --images --dry-run
 
 Runs normally need no cleanup, because the kernel removes their sandbox. This
 command undoes the changes in the undo journal, such as a skew left by a killed
@@ -27,6 +29,9 @@ pub(crate) struct CleanupArgs {
     /// List the leftovers without removing them
     #[arg(long)]
     pub(crate) dry_run: bool,
+    /// Also empty the cache of container images
+    #[arg(long)]
+    pub(crate) images: bool,
     /// Print the leftovers and their outcomes as JSON
     #[arg(long)]
     pub(crate) json: bool,
@@ -44,6 +49,9 @@ struct Tally {
 pub(crate) fn run(args: &CleanupArgs) -> Result<ExitCode, Failure> {
     let mut tally = Tally { found: args.json.then(Vec::new), ..Tally::default() };
     clean_up(args.dry_run, &mut |description, outcome| tally.record(description, outcome, args.dry_run))?;
+    if args.images {
+        clear_images(&mut tally, args.dry_run)?;
+    }
     if let Some(found) = tally.found.take() {
         console::json(None, &json::CleanupOutput { dry_run: args.dry_run, found });
     }
@@ -54,6 +62,20 @@ pub(crate) fn run(args: &CleanupArgs) -> Result<ExitCode, Failure> {
         println!("nothing to clean up");
     }
     Ok(ExitCode::SUCCESS)
+}
+
+fn clear_images(tally: &mut Tally, dry_run: bool) -> Result<(), Failure> {
+    let directory =
+        duress_containers::cache_directory().map_err(|e| Failure::infrastructure("cannot find the images", e))?;
+    let name = format!("the cache of images in {}", directory.display());
+    match duress_images::Cache::clear(&directory, dry_run) {
+        Ok(0) => {}
+        Ok(bytes) => {
+            tally.record(&format!("{name} ({} MiB)", bytes.div_ceil(1 << 20)), CleanupOutcome::Undone, dry_run)
+        }
+        Err(error) => tally.record(&name, CleanupOutcome::Failed(error.to_string()), dry_run),
+    }
+    Ok(())
 }
 
 impl Tally {

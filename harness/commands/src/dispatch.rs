@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use duress_engine::{Registry, exit};
+use duress_engine::{Failure, Registry, exit};
 use duress_fault::Kind;
 
 use crate::cli::{Colour, Command};
@@ -17,6 +17,10 @@ use crate::{
 /// `pages` holds the name and the text of each documentation page, for `explain`.
 /// `examples` returns the path, the contents and the executable bit of each example file, for `init`.
 pub fn main(registry: Registry, pages: &'static [(&'static str, &'static str)], examples: init::Examples) -> ExitCode {
+    if let Err(error) = duress_containers::enter() {
+        eprintln!("duress: {error}");
+        return Failure::Infrastructure(error.to_string()).code();
+    }
     frontend::install(registry);
     let parsed = cli::parse();
     if parsed.as_ref().is_err_and(clap::Error::use_stderr) {

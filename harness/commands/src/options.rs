@@ -1,6 +1,6 @@
 //! Converts scenario arguments to a scenario, and back to a command line.
 
-use duress_engine::{Failure, program};
+use duress_engine::{Failure, program, real};
 use duress_report::text::{shell_path, shell_word};
 use duress_scenario::Scenario;
 
@@ -9,12 +9,18 @@ use crate::frontend::engine;
 
 /// The scenario that the arguments describe, with a seed. `time` is the value of `--duration`.
 pub(crate) fn scenario(args: &ScenarioArgs, time: Option<&str>) -> Result<Scenario, Failure> {
-    duress_engine::scenario::load(engine(), args.scenario.as_deref(), &args.options(time))
+    let mut scenario = unseeded_scenario(args, time)?;
+    scenario.seed.get_or_insert_with(duress_engine::scenario::fresh_seed);
+    Ok(scenario)
 }
 
 /// Like [`scenario`], but draws no seed if the arguments and the file have none.
 pub(crate) fn unseeded_scenario(args: &ScenarioArgs, time: Option<&str>) -> Result<Scenario, Failure> {
-    duress_engine::scenario::resolve(engine(), args.scenario.as_deref(), &args.options(time))
+    let (file, options) = (args.scenario.as_deref(), args.options(time));
+    match file.map(|file| real::scenario_for_compose_file(engine(), file, &options)).transpose()?.flatten() {
+        Some(scenario) => Ok(scenario),
+        None => duress_engine::scenario::resolve(engine(), file, &options),
+    }
 }
 
 /// The command that repeats a run. On real processes the seed fixes the operations and the schedule, not the outcome.

@@ -6,9 +6,12 @@
 
 mod admission;
 mod batch;
+mod commands;
+mod compose_file;
 mod control_frames;
 mod controller;
 mod external_target;
+pub(crate) mod images;
 mod isolation;
 mod launch;
 mod machine_target;
@@ -22,7 +25,9 @@ mod self_tests;
 pub use admission::default_jobs;
 pub(crate) use batch::max_jobs;
 pub use batch::{Batch, BatchEvent, BatchRun, Keep, estimate};
+pub use compose_file::scenario_for_compose_file;
 pub use controller::Controller;
+pub use duress_containers::RunImages;
 pub(crate) use isolation::Confirmation;
 pub use launch::{LaunchOptions, execute};
 pub use preflight::{backend, check, check_capture};

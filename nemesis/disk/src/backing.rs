@@ -102,8 +102,9 @@ impl Backing {
         fchmodat(&self.root, &Path::new(".").join(path), mode, FchmodatFlags::FollowSymlink)
     }
 
-    /// Makes a socket or a named pipe.
+    /// Makes a socket or a named pipe. A whiteout becomes an empty file, because not every file system allows one.
     pub(crate) fn make_special(&self, path: &Path, file_type: u32, mode: u32) -> nix::Result<()> {
+        let file_type = if file_type == libc::S_IFCHR { libc::S_IFREG } else { file_type };
         mknodat(&self.root, path, SFlag::from_bits_truncate(file_type), Mode::from_bits_truncate(mode), 0)
     }
 

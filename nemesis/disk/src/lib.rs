@@ -9,7 +9,8 @@
 //! permissions and owners are durable at once. Since Linux 6.6 only mapped files go through the kernel's page cache; on
 //! older kernels all files do, write-through.
 //!
-//! Limits: 64 MiB of unsynced bytes, beyond which files are made durable; no device nodes and no extended attributes.
+//! Limits: 64 MiB of unsynced bytes, beyond which files are made durable; no device nodes and no extended attributes,
+//! apart from those that overlayfs needs for a container's writable [`LAYER`].
 //! The backing directory itself is never synced, so it does not survive a real power loss.
 //!
 //! [`change_data`] wipes, restores or damages a data directory, with or without a mount.
@@ -38,12 +39,13 @@ mod writeback_errors;
 pub use data::change_data;
 pub use delay::Latency;
 pub use error::DiskError;
-pub use intercept::intercept_calls;
+pub use intercept::{call_handler, intercept_calls};
 pub use isolated_thread::on_isolated_thread;
 pub use mount::{FuseDisk, open_device, take_syncfs_error};
 pub use outside::OutsideFiles;
 pub use probe::Prober;
 pub use tree::PROBE_PREFIX;
+pub use volume::layer::{LAYER, LAYER_FILES, LAYER_WORK};
 pub use volume::{
     DiskConditions, DiskCounters, FlippedBit, InterruptedWrite, LossReport, LossTotals, LostChange, LostPath, Model,
     PowerCut, SyncBehavior, VirtualClock,

@@ -35,6 +35,8 @@ pub struct FuseDisk {
     directory: PathBuf,
     /// The `st_dev` of its files.
     pub(crate) device: u64,
+    /// The `st_dev` of the container whose writable layer is on this disk.
+    pub(crate) layer: Mutex<Option<u64>>,
     shared: Arc<Shared>,
     /// `None` unless the node's other files are [watched](FuseDisk::watch_outside_files).
     pub(crate) outside: Mutex<Option<OutsideFiles>>,
@@ -105,8 +107,8 @@ impl FuseDisk {
         let shared = Arc::new(Shared { device: device.into(), delays: Delays::default(), volume });
         let (server, delayed) = (Server::new(Arc::clone(&shared), cached), Arc::clone(&shared));
         // If a thread fails to start, dropping the disk unmounts it.
-        let (outside, threads) = Default::default();
-        let mut disk = FuseDisk { directory: directory.to_path_buf(), device: 0, shared, outside, threads };
+        let (layer, outside, threads) = Default::default();
+        let mut disk = FuseDisk { directory: directory.to_path_buf(), device: 0, layer, shared, outside, threads };
         disk.spawn("disk", move || server.run())?;
         disk.spawn("slow disk", move || delayed.delays.run())?;
         disk.device = on_isolated_thread(|| directory.metadata()).map_err(DiskError::io("inspect", directory))?.dev();
@@ -189,6 +191,11 @@ impl FuseDisk {
         if let Some(volume) = self.shared.lock().as_mut() {
             volume.maintenance = maintenance;
         }
+    }
+
+    /// Takes the `st_dev` of a new overlay whose writable layer is on this disk.
+    pub fn set_layer_device(&self, device: u64) {
+        *self.layer.lock() = Some(device);
     }
 
     /// Watches which files outside this disk the next incarnation of its node uses.

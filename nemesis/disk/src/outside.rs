@@ -13,8 +13,8 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use duress_linux::procfs;
-use nix::fcntl::{OFlag, OpenHow, ResolveFlag, openat2};
+use duress_linux::{procfs, remote};
+use nix::fcntl::OFlag;
 use nix::sys::inotify::{AddWatchFlags, InitFlags, Inotify, WatchDescriptor};
 
 use self::access::Access;
@@ -66,6 +66,8 @@ struct OpenedFile {
 pub struct OutsideFiles {
     /// The `st_dev` of the disk.
     disk: u64,
+    /// The `st_dev` of the container whose writable layer is on the disk.
+    pub layer: Option<u64>,
     directories: BTreeMap<PathBuf, Directory>,
     /// Directories that are on the disk.
     ignored: BTreeSet<PathBuf>,
@@ -90,9 +92,7 @@ fn version(directory: &File, name: &OsStr) -> Option<(u64, u64, i64, i64)> {
 
 /// Opens a directory as a thread sees it.
 fn open_directory(thread: i32, path: &Path) -> Option<File> {
-    let flags = OFlag::O_PATH | OFlag::O_DIRECTORY | OFlag::O_CLOEXEC;
-    let root = File::open(format!("/proc/{thread}/root")).ok()?;
-    openat2(&root, path, OpenHow::new().flags(flags).resolve(ResolveFlag::RESOLVE_IN_ROOT)).ok().map(File::from)
+    remote::open(thread, path, OFlag::O_DIRECTORY).ok()
 }
 
 /// Whether a thread belongs to Duress, such as a monitor that follows a log.
@@ -131,7 +131,16 @@ impl OutsideFiles {
     /// Takes the `st_dev` of the node's disk.
     pub fn new(disk: u64) -> OutsideFiles {
         let (directories, ignored, opened, found) = Default::default();
-        OutsideFiles { disk, directories, ignored, opened, reads: None, found, last_sample: Duration::ZERO }
+        OutsideFiles {
+            disk,
+            layer: None,
+            directories,
+            ignored,
+            opened,
+            reads: None,
+            found,
+            last_sample: Duration::ZERO,
+        }
     }
 
     /// Begins a new incarnation.
@@ -204,7 +213,7 @@ impl OutsideFiles {
             let resolved = fs::read_link(format!("/proc/thread-self/fd/{}", directory.as_raw_fd())).ok()?;
             Some((directory.metadata().ok()?.dev(), resolved))
         })?;
-        if device == self.disk {
+        if device == self.disk || Some(device) == self.layer {
             if self.ignored.len() >= MAX_IGNORED {
                 self.ignored.clear();
             }

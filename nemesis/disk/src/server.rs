@@ -91,6 +91,9 @@ impl Server {
             return Ok(Some(reply));
         }
         volume.tick(volume.now())?;
+        if volume.is_work_directory(request.inode) {
+            return volume.without_faults(|volume| self.handle(volume, &mut request)).map(Some);
+        }
         self.handle(volume, &mut request).map(Some)
     }
 
@@ -183,6 +186,7 @@ impl Server {
                 let sizes = [room.block_size() as u32, 255, room.fragment_size() as u32];
                 Ok(Body::default().u64s(&counts).u64s(&[room.files(), room.files_free()]).u32s(&sizes).u32s(&[0; 7]))
             }
+            op::GETXATTR | op::SETXATTR | op::REMOVEXATTR if volume.has_layer => extended_attribute(volume, request),
             // The kernel then stops asking, and handles locks and copies itself.
             _ => Err(Errno::ENOSYS),
         }
@@ -234,10 +238,11 @@ fn make(volume: &mut Volume, request: &mut Request<'_>) -> nix::Result<Body> {
         op::SYMLINK => (0o777, request.name()?, InodeKind::Link(request.name()?.into())),
         op::MKDIR => (request.u32s::<2>()?[0], request.name()?, InodeKind::Directory(Directory::default())),
         _ => {
-            let [mode, _device, _umask, _] = request.u32s()?;
+            let [mode, device, _umask, _] = request.u32s()?;
             let kind = match mode & libc::S_IFMT {
                 libc::S_IFREG => InodeKind::File(FileContent::default()),
                 special @ (libc::S_IFSOCK | libc::S_IFIFO) => InodeKind::Special(special),
+                libc::S_IFCHR if device == 0 && volume.has_layer => InodeKind::Special(libc::S_IFCHR),
                 _ => return Err(Errno::EPERM),
             };
             (mode, request.name()?, kind)
@@ -246,6 +251,20 @@ fn make(volume: &mut Volume, request: &mut Request<'_>) -> nix::Result<Body> {
     let made = volume.make(request.inode, name, kind, owner(request, mode))?;
     volume.tree.release_object(made);
     entry(volume, made)
+}
+
+fn extended_attribute(volume: &mut Volume, request: &mut Request<'_>) -> nix::Result<Body> {
+    let [size, _flags] = if request.opcode == op::REMOVEXATTR { [0; 2] } else { request.u32s()? };
+    let (inode, name) = (request.inode, request.name()?);
+    if request.opcode != op::GETXATTR {
+        let value = (request.opcode == op::SETXATTR).then(|| request.bytes(size as usize)).transpose()?;
+        return volume.set_attribute(inode, name, value).map(|()| Body::default());
+    }
+    match volume.attribute(inode, name)? {
+        value if size == 0 => Ok(Body::default().u32s(&[value.len() as u32, 0])),
+        value if value.len() > size as usize => Err(Errno::ERANGE),
+        value => Ok(Body(value.into())),
+    }
 }
 
 fn set_attributes(volume: &mut Volume, request: &mut Request<'_>) -> nix::Result<Body> {

@@ -60,7 +60,7 @@ pub(crate) enum InodeKind {
     File(FileContent),
     Directory(Directory),
     Link(PathBuf),
-    /// A socket or a named pipe, with its `S_IFMT` bits. The kernel does its IO.
+    /// A socket, a named pipe or a whiteout, with its `S_IFMT` bits. The kernel does its IO.
     Special(u32),
 }
 
@@ -105,6 +105,8 @@ pub(crate) struct Inode {
     /// The kinds of calls that programs have made on it, as a bit set.
     pub(crate) calls: u8,
     pub(crate) errors: WritebackErrors,
+    /// The extended attributes.
+    pub(crate) attributes: BTreeMap<OsString, Vec<u8>>,
     /// The open backing object, while the inode is in use.
     object: Option<File>,
 }
@@ -126,6 +128,7 @@ impl Inode {
             links: Vec::new(),
             calls: 0,
             errors: WritebackErrors::default(),
+            attributes: BTreeMap::new(),
             object: None,
         }
     }
@@ -376,7 +379,7 @@ impl InodeTree {
     }
 
     /// A directory and its ancestors up to the root.
-    fn ancestors(&self, inode: u64) -> impl Iterator<Item = u64> {
+    pub(crate) fn ancestors(&self, inode: u64) -> impl Iterator<Item = u64> {
         std::iter::successors(Some(inode), |at| match *at {
             ROOT => None,
             at => self.directory(at).ok().map(|directory| directory.parent),

@@ -4,6 +4,7 @@ mod durability;
 mod files;
 mod flip;
 mod handles;
+pub(crate) mod layer;
 mod power;
 mod rules;
 mod simulated;
@@ -47,6 +48,8 @@ pub(crate) struct Volume {
     pub(crate) modifications: u64,
     /// Whether the harness is accessing the files. Background writeback waits meanwhile, and no rule applies.
     pub(crate) maintenance: bool,
+    /// Whether the disk holds the writable layer of a container.
+    pub(crate) has_layer: bool,
     rules: Rules,
     pending: Pending,
     handles: Handles,
@@ -99,6 +102,7 @@ impl Volume {
             }
         }
         Ok(Volume {
+            has_layer: tree.lookup(ROOT, layer::LAYER.as_ref()).is_ok(),
             tree,
             conditions: DiskConditions::default(),
             counters: DiskCounters::default(),
@@ -241,6 +245,9 @@ impl Volume {
             libc::RENAME_EXCHANGE => self.tree.exchange(from, to)?,
             libc::RENAME_NOREPLACE if replaced.is_some() => return Err(Errno::EEXIST),
             0 | libc::RENAME_NOREPLACE => self.tree.rename(from, to)?,
+            libc::RENAME_WHITEOUT if self.has_layer => {
+                self.tree.rename(from, to).and_then(|()| self.leave_whiteout(from))?
+            }
             _ => return Err(Errno::EINVAL),
         }
         self.journal(inode, Metadata::Attributes);

@@ -2,8 +2,10 @@
 #![cfg(target_os = "linux")]
 #![expect(unsafe_code, reason = "raw system calls")]
 
+pub mod notify;
 pub mod procfs;
 pub mod ptrace;
+pub mod remote;
 pub mod seccomp;
 
 pub use nix::errno::Errno;

@@ -5,6 +5,7 @@ pub mod append_log;
 pub mod bank;
 pub mod broadcast;
 mod checkers;
+pub mod commands;
 pub mod consensus;
 pub mod counter;
 pub mod custom;

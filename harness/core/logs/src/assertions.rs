@@ -8,6 +8,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 /// The environment variable that names a process's file.
 pub const VARIABLE: &str = "ANTITHESIS_SDK_LOCAL_OUTPUT";
+/// The environment variable that seeds the SDK's random numbers. Only the runs of test templates set it.
+pub const SEED_VARIABLE: &str = "DURESS_SDK_SEED";
+/// The directory of the test templates in a container.
+pub const TEMPLATES: &str = "/opt/antithesis/test/v1";
 
 /// No sidecar can have a name that starts like this.
 const PREFIX: &str = "antithesis@";

@@ -5,6 +5,8 @@
 //! histories of other tools.
 
 pub mod admin;
+#[doc(hidden)]
+pub mod commands;
 pub mod conventions;
 mod event;
 pub mod fault_details;

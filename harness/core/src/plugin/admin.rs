@@ -91,6 +91,14 @@ pub enum Step {
     List,
     /// Performs the named final check.
     FinalCheck(SmolStr),
+    /// A test command of the scenario, with unexpanded placeholders. Its output goes to the step's log.
+    Test(Vec<String>),
+    /// Like [`Step::Test`], on a client host.
+    ClientTest(Vec<String>),
+    /// Lists the files of the node's Antithesis test templates. The value has a line `TEMPLATE/FILE` for each.
+    ListTemplates,
+    /// Like [`Step::Test`], for one of those files.
+    Template(SmolStr),
 }
 
 /// One execution of a step.

@@ -5,6 +5,7 @@ use std::process::Command;
 use duress_agent::command::{capture_output, env_setting, is_installed, run_with_input};
 use duress_agent::executable::{ExecutableBundle, PROGRAM};
 use duress_agent::{AgentLauncher, LaunchRequest};
+use duress_containers::IMAGE_VARIABLE;
 use duress_deploy_api::{FaultFamily, HostSpec, Placement};
 use duress_local::{ProcessIdentity, ProcessLiveness};
 use parking_lot::Mutex;
@@ -18,12 +19,9 @@ const LABEL: &str = "duress.controller";
 /// The environment variable that overrides the container engine.
 const ENGINE_VARIABLE: &str = "DURESS_ENGINE";
 
-/// The environment variable that passes the image's configuration into a container.
-const IMAGE_CONFIG_VARIABLE: &str = "DURESS_IMAGE";
-
 /// The `Config` object of the current container's image, as JSON. `None` outside our containers.
 pub fn image_config() -> Option<String> {
-    env_setting(IMAGE_CONFIG_VARIABLE)
+    env_setting(IMAGE_VARIABLE)
 }
 
 /// The launcher of the `docker` backend.
@@ -76,7 +74,9 @@ impl AgentLauncher for Docker {
     fn command(&self, request: &LaunchRequest) -> Result<Command, String> {
         let engine = engine();
         let reference = request.location.as_deref().map(ImageReference::parse).transpose()?;
-        let image = image(&engine, reference.as_ref().map(|reference| reference.image))?;
+        let base =
+            reference.as_ref().map(|reference| services::name_in_engine(&engine, reference.image)).transpose()?;
+        let image = image(&engine, base.as_deref())?;
         let controller = ProcessIdentity::current().map_err(|e| e.to_string())?;
         let project = reference.as_ref().and_then(|reference| reference.project);
         let mut command = Command::new(&engine);
@@ -107,7 +107,7 @@ impl AgentLauncher for Docker {
                 "{{json .Config}}",
                 &image,
             ]));
-            command.arg("--env").arg(format!("{IMAGE_CONFIG_VARIABLE}={}", config?));
+            command.arg("--env").arg(format!("{IMAGE_VARIABLE}={}", config?));
         }
         match project {
             Some(project) => services::create(&engine, project, command, &[&image, "agent"]),

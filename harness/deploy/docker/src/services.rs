@@ -8,8 +8,9 @@ use std::io::{self, Write};
 use std::process::Command;
 use std::sync::OnceLock;
 
-use duress_agent::command::{capture_output, run_with_input};
+use duress_agent::command::capture_output;
 use duress_deploy_api::HostImage;
+use duress_images::ImageName;
 use parking_lot::Mutex;
 
 /// Where the shared volume is mounted.
@@ -69,8 +70,10 @@ pub(crate) fn provide_images(engine: &str, images: &[HostImage]) -> Result<(), S
         if !provided.insert(image) {
             continue;
         } else if !build.is_empty() {
-            let _ = writeln!(io::stderr(), "building the image {image}");
-            build_image(engine, image, build).map_err(|reason| format!("cannot build the image {image}: {reason}"))?;
+            duress_images::build(engine, image, build)
+                .map_err(|reason| format!("cannot build the image {image}: {reason}"))?;
+        } else if let ImageName::File(..) = ImageName::parse(image) {
+            name_in_engine(engine, image)?;
         } else if pull == Some("always") || !is_present() {
             if pull == Some("never") {
                 return Err(format!("the image {image} is missing, and its pull policy is `never`"));
@@ -83,16 +86,9 @@ pub(crate) fn provide_images(engine: &str, images: &[HostImage]) -> Result<(), S
     Ok(())
 }
 
-/// A value of `--file` with a line break in it is the text of the Dockerfile.
-fn build_image(engine: &str, tag: &str, arguments: &[String]) -> Result<String, String> {
-    let inline = arguments.windows(2).position(|pair| pair[0] == "--file" && pair[1].contains('\n')).map(|at| at + 1);
-    let mut command = Command::new(engine);
-    command.args(["build", "--quiet", "--tag", tag]);
-    command.args(arguments.iter().enumerate().map(|(at, argument)| if Some(at) == inline { "-" } else { argument }));
-    match inline {
-        Some(at) => run_with_input(&mut command, arguments[at].as_bytes()),
-        None => capture_output(&mut command),
-    }
+/// The engine's name for an image. One in a file is loaded, unless the engine has it.
+pub(crate) fn name_in_engine(engine: &str, image: &str) -> Result<String, String> {
+    duress_images::name_in_engine(engine, image).map_err(|reason| format!("cannot load the image {image}: {reason}"))
 }
 
 /// Completes and runs a `create` command, and returns the command that starts the container. `rest` is the image and

@@ -1,6 +1,7 @@
 //! Implements the `duress-deploy-api` traits with namespaces, the fabric, vDSO clocks and FUSE disks.
 
 mod clocks;
+mod containers;
 pub(crate) mod disks;
 mod links;
 mod process;
@@ -23,6 +24,7 @@ use duress_deploy_api::{
 
 use duress_network::Tunnel;
 
+use self::containers::Containers;
 use crate::sandbox::{self, SandboxProcess};
 use crate::{DeployError, LocalCluster, cpu_time_self, preflight};
 
@@ -43,10 +45,13 @@ pub fn deploy_with_proxies(
 ) -> Result<(Box<dyn Deployment>, Vec<Tunnel>), Error> {
     let fabric =
         duress_network::FabricOptions { capture: options.capture.clone(), ..duress_network::FabricOptions::default() };
-    let local = LocalCluster::with_remote_hosts(hosts, is_remote, options.seed, &fabric)?;
+    let mut local = LocalCluster::with_remote_hosts(hosts, is_remote, options.seed, &fabric)?;
+    let has_images = !options.places.images.is_empty() && !is_remote.contains(&true);
+    let containers = has_images.then(|| Containers::create(&mut local, &options.directory)).transpose();
+    let containers = containers.map_err(|e| Error::failed(format!("cannot create the containers: {e}")))?;
     let remote = hosts.iter().zip(is_remote).filter(|(_, is_remote)| **is_remote);
     let tunnels = remote.map(|(host, _)| local.open_tunnel(&host.name)).collect::<Result<_, _>>()?;
-    Ok((Box::new(LocalDeployment(local)), tunnels))
+    Ok((Box::new(LocalDeployment(local, containers.unwrap_or_default())), tunnels))
 }
 
 struct LocalBackend;
@@ -77,6 +82,10 @@ impl Backend for LocalBackend {
                 Some(UnsupportedFamily { family, needs: "FUSE file systems".into(), why: reason })
             }
         }
+    }
+
+    fn check(&self, _: &[HostSpec], places: &Placement) -> Result<(), Error> {
+        places.reject_kernel_clocks().and_then(|()| places.reject_size())
     }
 
     fn enter(&self, args: &[OsString]) -> Result<Box<dyn SandboxHandle>, Error> {
@@ -117,7 +126,7 @@ impl SandboxHandle for SandboxProcess {
 
 /// The hosts of one run.
 #[derive(Debug)]
-struct LocalDeployment(LocalCluster);
+struct LocalDeployment(LocalCluster, Containers);
 
 impl Deployment for LocalDeployment {
     fn address(&self, host: &str) -> Option<Ipv4Addr> {
@@ -137,7 +146,7 @@ impl Deployment for LocalDeployment {
             let failed = |e| DeployError::kernel(format!("create {}", directory.display()), e);
             std::fs::create_dir_all(directory).map_err(failed)?;
         }
-        Ok(Arc::new(disks::with_disk_of(host, || self.0.spawn(host, spec))?))
+        Ok(Arc::new(self.1.intercept(host, || self.0.spawn(host, spec))??))
     }
 
     fn links(&self) -> Result<&dyn Links, UnsupportedFamily> {

@@ -253,6 +253,11 @@ impl LocalCluster {
         self.spawners[index].spawn(host, &self.hosts[index].namespace, spec)
     }
 
+    pub(crate) fn launcher(&mut self, host: &str) -> Result<&mut HostLauncher, DeployError> {
+        let index = self.index(host)?;
+        Ok(&mut self.spawners[index].launcher)
+    }
+
     pub(crate) fn clocks(&self, host: &str) -> Result<&dyn Clocks, DeployError> {
         Ok(&self.spawners[self.index(host)?].clocks)
     }

@@ -81,8 +81,8 @@ impl Backend for Simulator {
         false
     }
 
-    fn up(&self, hosts: &[HostSpec], _options: &DeployOptions) -> Result<Box<dyn Deployment>, Error> {
-        simulation::deploy(hosts)
+    fn up(&self, hosts: &[HostSpec], options: &DeployOptions) -> Result<Box<dyn Deployment>, Error> {
+        simulation::deploy(hosts, options)
     }
 }
 
@@ -110,6 +110,7 @@ impl Simulator {
         let Settings { seed, target } = duress_yaml::from_str(&yaml).map_err(io::Error::other)?;
 
         let mut sandbox = Sandbox::create(scenario)?;
+        sandbox.add_containers(&directory)?;
         sandbox.cpus = target.cpus.unwrap_or(1).clamp(1, MAX_CPUS);
         sandbox.coverage = options.coverage.as_ref().and_then(|shared| File::open(shared).ok());
         sandbox.real_directory = options.gdb.as_ref().map(|_| File::open(&directory)).transpose()?;

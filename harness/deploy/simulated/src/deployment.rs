@@ -6,23 +6,27 @@ use std::os::fd::{BorrowedFd, OwnedFd};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
-use std::{fmt, fs, thread};
+use std::{fmt, fs, io, thread};
 
+use duress_containers::{Container, RunImages, Runtime};
 use duress_deploy_api::clocks::Clocks;
 use duress_deploy_api::data::{DataOperation, DataReport};
 use duress_deploy_api::disks::Disks;
 use duress_deploy_api::links::Links;
 use duress_deploy_api::traps::Trap;
-use duress_deploy_api::{Deployment, DirectAccess, Error, HostSpec, Process, ProcessSpec, UnsupportedFamily};
+use duress_deploy_api::{
+    DeployOptions, Deployment, DirectAccess, Error, HostSpec, Process, ProcessSpec, UnsupportedFamily,
+};
 use duress_local::{EtcHosts, HostLauncher, resolver_socket};
 use duress_subsystems::disk::VirtualDisks;
 use duress_subsystems::network::VirtualLinks;
-use duress_subsystems::syscalls::{VirtualClocks, follow_writes};
+use duress_subsystems::syscalls::{Containers, VirtualClocks, follow_writes};
 use duress_supervisor::Host;
 use parking_lot::Mutex;
 
 use crate::process::SimulatedProcess;
 use crate::process_control::Request;
+use crate::sandbox::{HIDDEN_RDRAND, IMAGE_CACHE};
 use crate::traps;
 
 /// The host of the controller. The deployment's hosts are numbered from 1.
@@ -37,25 +41,41 @@ struct SimulatedDeployment {
     disks: VirtualDisks,
 }
 
-pub(crate) fn deploy(hosts: &[HostSpec]) -> Result<Box<dyn Deployment>, Error> {
+pub(crate) fn deploy(hosts: &[HostSpec], options: &DeployOptions) -> Result<Box<dyn Deployment>, Error> {
     let names = || hosts.iter().map(|host| host.name.clone());
     crate::debug::mark_origin(names().collect())
         .map_err(|e| Error::failed(format!("cannot reach the supervisor: {e}")))?;
     let numbered = || names().zip(CONTROLLER + 1..);
     let etc_hosts =
         EtcHosts::install(std::iter::empty()).inspect_err(|e| tracing::warn!("host name lookup is unavailable: {e}"));
-    let deployment = SimulatedDeployment {
+    let mut deployment = SimulatedDeployment {
         hosts: numbered().map(|(name, number)| (name, (number, HostLauncher::among(hosts)))).collect(),
         etc_hosts: etc_hosts.ok().map(Mutex::new),
         links: VirtualLinks::up(names().map(Into::into).collect())?,
         clocks: VirtualClocks::new(numbered().collect()),
         disks: VirtualDisks::new(numbered().collect()),
     };
+    if !options.places.images.is_empty() {
+        deployment
+            .create_containers(&options.directory)
+            .map_err(|e| Error::failed(format!("cannot create the containers: {e}")))?;
+    }
     deployment.publish_addresses()?;
     Ok(Box::new(deployment))
 }
 
 impl SimulatedDeployment {
+    fn create_containers(&mut self, directory: &Path) -> io::Result<()> {
+        let runtime = Runtime { backend: "sim", cache: IMAGE_CACHE.as_ref(), environment: &[HIDDEN_RDRAND] };
+        let mut images = Vec::new();
+        for (name, container) in Container::create_all(directory, &RunImages::read(directory)?, runtime)? {
+            let (number, launcher) = self.hosts.get_mut(&name).ok_or(io::ErrorKind::NotFound)?;
+            images.push((*number, container.image().clone()));
+            launcher.set_container(container);
+        }
+        Containers::announce(&images)
+    }
+
     /// Calls `start`, and places the processes and threads that it starts on a host.
     fn on_host<T>(&self, host: &str, start: impl FnOnce(&HostLauncher) -> T) -> Result<T, Error> {
         let (number, launcher) = self.hosts.get(host).ok_or_else(|| Error::failed(format!("unknown host {host:?}")))?;

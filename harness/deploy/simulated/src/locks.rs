@@ -2,9 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
 
 use duress_blocks::Prologue;
 use duress_linux::procfs;
+use duress_subsystems::syscalls::Containers;
 use duress_supervisor::{Call, Context, Errno, Outcome, Pid, Rule, Subsystem};
 
 /// A counted call hides its loop from the supervisor's detection of spin loops. Mutexes are therefore left out: the I/O
@@ -16,10 +19,17 @@ pub(crate) struct Locks {
     /// The processes that have started a thread.
     threaded: BTreeSet<Pid>,
     /// The [`UNLOCKS`] of each library, by its path.
-    libraries: BTreeMap<String, Vec<Prologue>>,
+    libraries: BTreeMap<PathBuf, Vec<Prologue>>,
+    containers: Containers,
 }
 
-fn find_unlocks(path: &str) -> Vec<Prologue> {
+impl Locks {
+    pub(crate) fn new(containers: Containers) -> Locks {
+        Locks { containers, ..Locks::default() }
+    }
+}
+
+fn find_unlocks(path: &Path) -> Vec<Prologue> {
     let library = fs::read(path).unwrap_or_default();
     UNLOCKS.iter().filter_map(|name| Prologue::find(&library, name)).collect()
 }
@@ -40,7 +50,14 @@ impl Subsystem for Locks {
         // Before glibc 2.34, threads had a library of their own.
         let is_glibc = |path: &str| path.ends_with("/libc.so.6") || path.contains("/libpthread-");
         if let Some(first) = procfs::mappings(call.tid).into_iter().find(|mapping| is_glibc(&mapping.path)) {
-            let unlocks = self.libraries.entry(first.path).or_insert_with_key(|path| find_unlocks(path)).iter();
+            let path = self.containers.locate(call.host, first.path.as_ref());
+            // The harness's own processes in a container use the machine's library.
+            if self.containers.contains(call.host)
+                && !path.metadata().is_ok_and(|file| file.ino() as u32 == first.inode as u32)
+            {
+                return Ok(Outcome::Next);
+            }
+            let unlocks = self.libraries.entry(path).or_insert_with_key(|path| find_unlocks(path)).iter();
             let unlocks: Vec<_> =
                 unlocks.map(|one| (first.range.start.wrapping_add(one.address), &one.code[..])).collect();
             // Without the count, a polling loop ends the run as unknown.

@@ -11,6 +11,7 @@ use duress_deploy_api::Error;
 use duress_program_sim_api::{STOPS_FILE, SimulationOptions, SimulationRecord, TraceMask};
 use duress_subsystems::disk::DiskSubsystem;
 use duress_subsystems::network::Network;
+use duress_subsystems::syscalls::Containers;
 use duress_supervisor::{Config, End, Subsystem};
 
 use crate::backtrace::Backtraces;
@@ -50,26 +51,29 @@ pub fn simulate(
     let directory = Path::new(RUN_DIRECTORY);
     let mut network = Network::new(seed);
     let sockets = network.tables();
-    let (debugger, cores) = Debugger::new(options, mask, directory, &mut network);
+    let containers = Containers::default();
+    let (debugger, cores) = Debugger::new(options, mask, directory, &mut network, containers.clone());
     let shared = sandbox.coverage.as_ref().map(File::try_clone).transpose()?;
-    let coverage = shared.map(|shared| Coverage::new(shared, debugger.shared_origin.clone()));
+    let coverage = shared.map(|shared| Coverage::new(shared, debugger.shared_origin.clone(), containers.clone()));
     let directory_for_gdb = sandbox.real_directory.as_ref().map(File::try_clone).transpose()?;
     let gdb = options.gdb.clone().zip(directory_for_gdb).map(|(target, directory)| {
         GdbServer::new(target, options.until_ns.unwrap_or(0), debugger.shared_origin.clone(), directory)
     });
     let progress = sandbox.progress.as_ref().map(File::try_clone).transpose()?;
     let progress = progress.map(|file| Progress::new(file, debugger.shared_origin.clone()));
-    let (loaded, traps) = (LoadedFiles::default(), Traps::new(debugger.shared_origin.clone(), &mut network));
+    let (loaded, traps) =
+        (LoadedFiles::new(containers.clone()), Traps::new(debugger.shared_origin.clone(), &mut network));
     // The first subsystem that claims a call handles it, so generic I/O comes last.
     let mut subsystems: Vec<Box<dyn Subsystem>> =
         vec![Box::new(debugger), Box::new(loaded.clone()), Box::new(ProcessControl::default()), Box::new(network)];
     // The network reports its packets before the traps settle.
     subsystems.push(Box::new(traps));
     subsystems.push(Box::new(Backtraces::default()));
-    subsystems.push(Box::new(Locks::default()));
+    subsystems.push(Box::new(Locks::new(containers.clone())));
     subsystems.push(Box::new(OutputLimit::new(directory)));
     subsystems.push(Box::new(StormWatch::new(directory)));
-    subsystems.extend(duress_subsystems::syscalls::subsystems(sockets));
+    subsystems.extend((!sandbox.images.0.is_empty()).then(|| Box::new(containers.clone()) as Box<dyn Subsystem>));
+    subsystems.extend(duress_subsystems::syscalls::subsystems(sockets, containers));
     subsystems.push(Box::new(DiskSubsystem::default()));
     subsystems.push(Box::new(duress_subsystems::syscalls::Io::default()));
     subsystems.extend(coverage.clone().map(|coverage| Box::new(coverage) as Box<dyn Subsystem>));

@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 use std::io;
 
-use duress_deploy_api::{Deployment, Error, HostSpec};
+use duress_deploy_api::{DeployOptions, Deployment, Error, HostSpec};
 use duress_program_sim_api::{SimulationOptions, SimulationRecord, TraceMask};
 
 use crate::sandbox::Sandbox;
@@ -19,7 +19,7 @@ pub(crate) fn check_machine() -> Result<(), Error> {
     Err(refusal())
 }
 
-pub(crate) fn deploy(_: &[HostSpec]) -> Result<Box<dyn Deployment>, Error> {
+pub(crate) fn deploy(_: &[HostSpec], _: &DeployOptions) -> Result<Box<dyn Deployment>, Error> {
     Err(refusal())
 }
 

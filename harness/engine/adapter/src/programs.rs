@@ -110,6 +110,8 @@ pub enum MonitorNotice {
     Healthy,
     /// The node's start seems to have gone wrong, for this reason. It may still become ready.
     NotReady(String),
+    /// The node's image names this signal for a graceful shutdown.
+    StopSignal(i32),
 }
 
 /// Turns a line of a node's log into reports and facts.
@@ -255,6 +257,11 @@ pub trait ProgramAdapter: Send + Sync {
 
     /// Warnings about the configuration, one line each, to print before a run.
     fn warnings(&self, _options: &Opts) -> Vec<String> {
+        Vec::new()
+    }
+
+    /// Further [warnings](Self::warnings) that apply to the backend with this name.
+    fn backend_warnings(&self, _options: &Opts, _backend: &str) -> Vec<String> {
         Vec::new()
     }
 

@@ -4,6 +4,7 @@ use duress_checker_api::{Checker, Examiner, Obligation, RunView};
 use duress_core::history::OpRef;
 use duress_core::plugin::{KeySpace, WorkloadScope, intern};
 use duress_fault::{Kind, Leeway};
+use duress_health::commands::TestCommands;
 use duress_health::faults::{FaultsVerified, PlannedFaults};
 use duress_health::final_checks::FinalChecks;
 use duress_health::generator::GeneratorHealth;
@@ -28,6 +29,10 @@ pub enum Scope {
 /// The examiner for the runs of a scenario. It reads only histories; [`check`](crate::check::check) adds the logs.
 pub fn examiner(engine: &Engine, scenario: &Scenario, scope: Scope) -> Examiner {
     let mut checkers = checkers(engine, scenario, None);
+    for part in scenario.workload.parts().iter().filter(|part| part.runs_commands()) {
+        let (may_fail, recovery) = (part.options.words("may_fail").into(), scenario.limits.recovery);
+        checkers.insert(0, Box::new(TestCommands { may_fail, recovery, requires_all: scope == Scope::AsWritten }));
+    }
     let mut updates = updates(engine, scenario);
     match scope {
         Scope::AsWritten => {

@@ -31,7 +31,12 @@ fn settings(request: &HuntRequest) -> String {
 }
 
 fn inputs(scenario: &Scenario) -> Result<Inputs, Failure> {
-    Ok(Inputs::new("hunt")?.with_programs(scenario, None))
+    let inputs = Inputs::new("hunt")?.with_programs(scenario, None);
+    #[cfg(feature = "run")]
+    let inputs = crate::real::images::resolved_digests()
+        .iter()
+        .fold(inputs, |all, one| all.with(&format!("the image {one}"), "used"));
+    Ok(inputs)
 }
 
 /// Creates the directory of a new hunt.

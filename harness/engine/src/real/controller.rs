@@ -69,7 +69,7 @@ impl Controller {
         let ended = ended.inspect_err(|e| tracing::error!("the run failed: {e}"));
         let ended =
             ended.inspect_err(|e| crate::ControllerFailure::store(&self.directory, e)).map_err(|e| match e {
-                RunError::SelfTest(_) => Failure::Usage(e.to_string()),
+                RunError::SelfTest(_) | RunError::Commands(_) => Failure::Usage(e.to_string()),
                 e => Failure::infrastructure("the run failed", e),
             })?;
         let text = serde_json::to_string_pretty(&ended).map_err(std::io::Error::from);

@@ -10,7 +10,9 @@ use duress_core::plugin::admin::{
     ActionPlan, FinalCheckPlan, MembershipPlan, NodeState, Prerequisite, Step, StepRequest, StepResult,
 };
 use duress_core::plugin::{Opts, WorkloadScope};
+use duress_core::seed::Seed;
 use duress_fault::{TimedFault, Trigger};
+use duress_logs::assertions::SEED_VARIABLE;
 use duress_logs::buffering::LINE_BUFFERED;
 use duress_node_runtime::control;
 use duress_real_run::{
@@ -37,6 +39,8 @@ pub(super) struct ExternalTarget {
     has_added_patterns: bool,
     /// Whether a mark or a trigger waits for a log line.
     awaits_lines: bool,
+    /// The seed of the Antithesis SDKs, in a run of test templates.
+    sdk_seed: Option<Seed>,
 }
 
 impl ExternalTarget {
@@ -49,9 +53,12 @@ impl ExternalTarget {
             matches!(fault.when.as_ref().map(Trigger::event), Some(Trigger::Logs { .. })) && !fault.has_timeout()
         };
         let has_log_trigger = matches!(&scenario.faults, Faults::Scripted(faults) if faults.iter().any(is_log_trigger));
+        let has_templates =
+            scenario.workload.parts().iter().any(|part| part.runs_commands() && part.kind() == "templates");
         ExternalTarget {
             has_added_patterns: !scenario.log_patterns.add.is_empty(),
             awaits_lines: has_log_trigger || !scenario.log_patterns.marks.is_empty(),
+            sdk_seed: has_templates.then(|| Seed(scenario.seed.unwrap_or_default()).derive("antithesis")),
             kind: target.kind(),
             adapter,
             options,
@@ -63,11 +70,10 @@ impl ExternalTarget {
         }
     }
 
-    /// Checks the placeholders of a command in the schedule, before any host exists.
-    pub(super) fn check_inline(&self, command: Vec<String>) -> Result<(), TargetError> {
+    /// Checks the placeholders of a command in the schedule or the workload, before any host exists.
+    pub(super) fn check_step(&self, step: Step) -> Result<(), TargetError> {
         let state = NodeState { members: (0..self.names.len()).collect(), ..NodeState::default() };
-        let request =
-            StepRequest { step: Step::Inline(command), node: 0, host: 0, id: None, state, timeout: Duration::ZERO };
+        let request = StepRequest { step, node: 0, host: 0, id: None, state, timeout: Duration::ZERO };
         self.step(&request, &vec![Ipv4Addr::LOCALHOST; self.names.len()], Path::new("/nonexistent/data")).map(drop)
     }
 
@@ -120,6 +126,9 @@ impl Target for ExternalTarget {
             // First, so that the target's own setting wins.
             env.insert(0, (LINE_BUFFERED.into(), "1".into()));
         }
+        env.extend(
+            self.sdk_seed.map(|seed| (SEED_VARIABLE.into(), seed.derive(&self.names[node]).0.to_string().into())),
+        );
         let (adapter, monitor_args) = (self.adapter, self.internal_args("attend", &monitor));
         let function = (!adapter.monitor_needs_host(&monitor))
             .then(|| Box::new(move |control| adapter.attend(monitor, control)) as MonitorFunction);
@@ -187,6 +196,7 @@ impl Target for ExternalTarget {
                 MonitorNotice::SetupStarted(within) => Some(NodeMessage::SetupStarted(within)),
                 MonitorNotice::SetupFailed(reason) => Some(NodeMessage::SetupFailed(reason)),
                 MonitorNotice::RoleConfirmed(count) => Some(NodeMessage::RoleConfirmed(count)),
+                MonitorNotice::StopSignal(signal) => Some(NodeMessage::StopSignal(signal)),
                 MonitorNotice::Healthy => Some(NodeMessage::Healthy),
                 MonitorNotice::NotReady(reason) => Some(NodeMessage::NotReady(reason)),
                 MonitorNotice::LastPollAnswered => Some(NodeMessage::LastPollAnswered),

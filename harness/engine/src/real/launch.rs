@@ -162,6 +162,7 @@ impl Launch<'_> {
 
     /// Starts the controller in the backend's sandbox, and waits for it.
     fn run_controller(&self, directory: &RunDir) -> Result<Ended, Failure> {
+        super::images::pin(self.engine, self.backend, self.scenario, directory)?;
         let (&Launch { engine, backend, options, .. }, directory) = (self, directory.path());
         crate::files::write(&directory.join(RunDir::BACKEND), format!("{}\n", backend.name()).as_bytes())?;
         let mut args: Vec<OsString> =

@@ -46,6 +46,7 @@ pub(super) fn assemble(engine: &Engine, scenario: &Scenario, directory: &Path) -
     let plan = RunPlan {
         config: course,
         self_tests: super::self_tests::plan(engine, scenario)?,
+        commands: super::commands::plan(scenario)?,
         directory: directory.to_path_buf(),
         ready_timeout: scenario.target.facts().ready,
         settle: scenario.target.facts().settle,

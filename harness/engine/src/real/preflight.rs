@@ -1,12 +1,15 @@
 //! Refuses a run that the backend cannot execute, before anything is deployed.
 
+use duress_containers::RunImages;
+use duress_core::plugin::admin::Step;
 use duress_core::seed::Seed;
 use duress_deploy_api::{Backend, FaultFamily, HostSpec};
 use duress_fault::{AdminFault, Fault, Kind, TimedFault, Trigger};
+use duress_real_run::{CommandPlan, CommandSource, TestCommand};
 use duress_scenario::{Faults, Scenario};
 
 use super::external_target::ExternalTarget;
-use super::plan;
+use super::{commands, images, plan};
 use crate::{Engine, Failure, SIM, assemble};
 
 /// The backend that `--backend` names.
@@ -90,14 +93,20 @@ pub fn check(engine: &Engine, backend: &dyn Backend, scenario: &Scenario) -> Res
         for timed in schedule.faults() {
             if let Fault::Admin { effect: AdminFault::Run(command), .. } = &timed.fault {
                 let checked = ExternalTarget::new(scenario, programs)
-                    .check_inline(command.iter().map(ToString::to_string).collect());
+                    .check_step(Step::Inline(command.iter().map(ToString::to_string).collect()));
                 checked.map_err(|why| Failure::Usage(format!("`run.command` of fault {}: {why}", timed.number)))?;
+            }
+        }
+        if let Some(CommandPlan { source: CommandSource::Listed(listed), .. }) = commands::plan(scenario)? {
+            for TestCommand { name, step, .. } in listed {
+                let checked = ExternalTarget::new(scenario, programs).check_step(step);
+                checked.map_err(|why| Failure::Usage(format!("workload.run.{name}.command: {why}")))?;
             }
         }
         check_changes(schedule.faults(), &programs.observed_values(scenario.target.options()))
             .map_err(Failure::Usage)?;
-        programs
-            .warnings(scenario.target.options())
+        [programs.warnings(options), programs.backend_warnings(options, backend.name())]
+            .concat()
             .iter()
             .for_each(|warning| engine.warn(&format!("warning: {warning}")));
     }
@@ -105,7 +114,8 @@ pub fn check(engine: &Engine, backend: &dyn Backend, scenario: &Scenario) -> Res
     let hosts: Vec<HostSpec> = scenario.node_names().into_iter().map(HostSpec::node).chain(clients).collect();
     backend.check(&hosts, &placement).map_err(|e| Failure::Infrastructure(e.to_string()))?;
     duress_real_run::check(backend, &placement, schedule.faults(), heal_first)
-        .map_err(|refusal| Failure::Infrastructure(refusal.to_string()))
+        .map_err(|refusal| Failure::Infrastructure(refusal.to_string()))?;
+    images::prepare(engine, backend, scenario, &RunImages::default())
 }
 
 /// Refuses the faults and triggers that reach into a process, on a backend that cannot.

@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use duress_checker_api::Verdict;
+use duress_containers::RunImages;
 use duress_deploy_api::Backend;
 use duress_hunt::{Envelope, Property, Repro, ReproKind};
 use duress_scenario::Scenario;
@@ -81,9 +82,11 @@ impl ReplayPlanner<'_> {
         checker: Option<String>,
         property: Property,
         recorded: Option<RunFingerprint>,
+        images: &RunImages,
     ) -> Result<ReplayPlan, Failure> {
         self.authorize(&mut scenario)?;
         self.require_stored_times()?;
+        real::images::prepare(self.engine, backend, &scenario, images)?;
         Ok(match recorded.filter(|_| backend.name() == SIM) {
             Some(recorded) => {
                 ReplayPlan::Programs(Box::new(ProgramRepro { scenario, checker, signature: String::new(), recorded }))
@@ -125,7 +128,7 @@ impl ReplayPlanner<'_> {
         scenario.seed.get_or_insert_with(fresh_seed);
         let checker = Some(header.checker.clone()).filter(|name| !name.is_empty());
         let property = Property::from_name(&header.checker);
-        let mut plan = self.unchanged(backend, scenario, checker, property, header.simulation)?;
+        let mut plan = self.unchanged(backend, scenario, checker, property, header.simulation, &header.images)?;
         if let ReplayPlan::Programs(repro) = &mut plan {
             repro.signature = header.signature;
         }
@@ -158,5 +161,6 @@ fn simulated_run(path: &Path) -> Option<(RunDir, ReproHeader)> {
     let checker = reports.find(|report| report.verdict == Verdict::Invalid).map(|report| report.checker.to_string());
     let version = recorded.version.clone();
     let envelope = Envelope::new(ReproKind::Scenario, checker.unwrap_or_default(), version);
-    Some((run, ReproHeader { envelope, signature: String::new(), simulation: Some(recorded) }))
+    let images = RunImages::read(run.path()).unwrap_or_default();
+    Some((run, ReproHeader { envelope, signature: String::new(), simulation: Some(recorded), images }))
 }

@@ -36,6 +36,8 @@ pub(crate) struct Clients {
     pub(crate) write_tracker: Option<Mutex<Box<dyn WriteTracker>>>,
     /// How long to wait for a client host to complete a call.
     call_timeout: Duration,
+    /// Whether the target has a client. A workload of test commands needs none.
+    pub(crate) can_probe: bool,
 }
 
 struct PendingCall {
@@ -59,6 +61,7 @@ impl Clients {
             manual_keys: Mutex::default(),
             write_tracker: plan.write_tracker.as_ref().map(|factory| Mutex::new(factory.0())),
             call_timeout: plan.config.operation_timeout,
+            can_probe: plan.commands.as_ref().is_none_or(|commands| commands.has_client),
         })
     }
 

@@ -67,6 +67,9 @@ pub enum RunError {
          `target.client.self_test: false` to run the workload and get a verdict."
     )]
     SelfTest(String),
+    /// The workload's test commands are missing, or their setup failed.
+    #[error("{0}")]
+    Commands(String),
     /// The network was broken before any fault was injected.
     #[error("network probes failed before any fault was injected: {0}")]
     Network(String),
@@ -139,6 +142,15 @@ impl LogTail {
         };
         // An unreadable log is treated as empty; the error still gives its path.
         LogTail(read().unwrap_or_default())
+    }
+
+    /// The start of the last line that is not blank.
+    pub(crate) fn last_line(&self) -> Option<String> {
+        self.0
+            .lines()
+            .map(str::trim)
+            .rfind(|line| !line.is_empty())
+            .map(|line| format!("{:.300}", line.replace(char::is_control, " ")))
     }
 
     /// A line of advice if a program that exited could not connect to a server.

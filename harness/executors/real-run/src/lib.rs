@@ -14,6 +14,7 @@ mod capabilities;
 mod clients;
 mod clock_skew;
 mod cluster;
+mod commands;
 mod control;
 mod dns;
 mod error;
@@ -39,7 +40,10 @@ pub use capabilities::{UnsupportedFaults, check, evidence_description, families_
 pub use control::{ControlChannel, ControlRequest, FaultEvidence, FaultStatus, LiveNodeStatus, RunStatus};
 pub use duress_core::plugin::admin::{MembershipPlan, NodeState};
 pub use error::RunError;
-pub use plan::{RealRunSummary, RegisterTest, RunPlan, SelfTest, StopSignal, TestedObject, UpdateTest};
+pub use plan::{
+    CommandPlan, CommandSource, RealRunSummary, RegisterTest, RunPlan, SelfTest, StopSignal, TestCommand, TestedObject,
+    UpdateTest,
+};
 pub use progress::{NOTICES, Progress, Snapshot};
 pub use recorder::{OnlineCheck, Recorder};
 pub use setup::run;

@@ -15,6 +15,7 @@ use tokio::time::{Instant, sleep};
 use crate::capabilities::is_simulated;
 use crate::clients::{Clients, SharedGenerator, run_slot};
 use crate::cluster::{Cluster, MemberStatus};
+use crate::commands::Commands;
 use crate::error::LogTail;
 use crate::final_checks::run_final_checks;
 use crate::interactive::ControlHandler;
@@ -39,6 +40,8 @@ pub(crate) struct Driver<'a> {
     pub(crate) clients: Arc<Clients>,
     pub(crate) nemesis: Arc<Nemesis>,
     pub(crate) generator: SharedGenerator,
+    /// The workload's test commands, once the first ones have run.
+    pub(crate) commands: Option<Arc<Commands>>,
     /// The control channel of an interactive run. It is closed when the main phase ends.
     pub(crate) control: Option<ControlChannel>,
     pub(crate) progress: Progress,
@@ -78,7 +81,10 @@ impl Driver<'_> {
         wakeups: mpsc::UnboundedReceiver<FaultTimer>,
     ) -> Result<RealRunSummary, RunError> {
         let timer_task = tasks::spawn(self.nemesis.clone().handle_timers(wakeups));
-        let booted = self.boot_under_faults().await?;
+        let booted = match self.boot_under_faults().await? {
+            Milestone::Serving => self.set_up_commands().await?,
+            other => other,
+        };
         let mut next = self.advance(booted);
         if let Task::Finish(_) = next.task {
             self.nemesis.cancel_tasks().await;
@@ -211,6 +217,16 @@ impl Driver<'_> {
         Ok(Milestone::Serving)
     }
 
+    async fn set_up_commands(&mut self) -> Result<Milestone, RunError> {
+        let Some(plan) = self.plan.commands.clone().filter(|_| self.control.is_none()) else {
+            return Ok(Milestone::Serving);
+        };
+        let commands =
+            tasks::boxed(Commands::set_up(plan, self.clients.clone(), self.progress.clone(), self.plan.config.seed));
+        self.commands = unless_stopped(&mut self.stop, commands).await.transpose()?.map(Arc::new);
+        Ok(if self.commands.is_some() { Milestone::Serving } else { Milestone::Interrupted })
+    }
+
     async fn execute(&mut self, task: Task, main: &mut MainPhase) -> Result<Milestone, RunError> {
         let timed_out = Milestone::TimedOut(self.lifecycle.stage());
         let milestone = match task {
@@ -250,6 +266,9 @@ impl Driver<'_> {
             Task::ReadBack => {
                 let reads = async {
                     read_back(&self.lifecycle, self.began, &self.clients, &self.generator, &self.plan.config).await;
+                    if let Some(commands) = &self.commands {
+                        tasks::boxed(commands.finish()).await;
+                    }
                     tasks::boxed(run_final_checks(&self.cluster)).await;
                     tasks::boxed(self.cluster.await_last_polls(self.plan.config.recovery)).await;
                 };
@@ -270,6 +289,9 @@ impl Driver<'_> {
             let (clients, generator) = (self.clients.clone(), self.generator.clone());
             let slot = run_slot(clients, generator, slot, session, None, main.began, main.halt.subscribe());
             main.slots.spawn(tasks::boxed(slot));
+        }
+        if let Some(commands) = self.commands.clone() {
+            main.slots.spawn(tasks::boxed(commands.drive(main.halt.subscribe())));
         }
         let idle = async {
             main.join_slots().await;

@@ -1,5 +1,6 @@
 //! The input and the summary of a run.
 
+mod commands;
 mod self_tests;
 
 use std::path::PathBuf;
@@ -14,6 +15,7 @@ use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 use tokio::sync::watch;
 
+pub use self::commands::{CommandPlan, CommandSource, TestCommand};
 pub use self::self_tests::{RegisterTest, SelfTest, TestedObject, UpdateTest};
 use crate::capabilities::needs_disk;
 use crate::{ControlChannel, OnlineCheck};
@@ -24,6 +26,8 @@ pub struct RunPlan {
     pub config: RunConfig,
     /// The tests of the client that precede the workload.
     pub self_tests: Vec<SelfTest>,
+    /// The workload's test commands, if it has any.
+    pub commands: Option<CommandPlan>,
     /// The run directory; it exists, and `history.jsonl` in it does not.
     pub directory: PathBuf,
     /// How long a node may take to become ready.

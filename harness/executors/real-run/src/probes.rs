@@ -11,6 +11,9 @@ use tokio::time::Instant;
 
 use crate::clients::Clients;
 
+/// How often the nodes of a target without a client are checked for readiness.
+const READY_POLL_INTERVAL: Duration = Duration::from_millis(50);
+
 /// Which of the probed nodes must reply.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum RequiredReplies {
@@ -32,6 +35,14 @@ pub(crate) async fn wait_until_serving(
     within: Duration,
     which: RequiredReplies,
 ) -> bool {
+    if !clients.can_probe {
+        let ready = async {
+            while !nodes.iter().all(|node| clients.cluster.is_ready(*node)) {
+                tokio::time::sleep(READY_POLL_INTERVAL).await;
+            }
+        };
+        return tokio::time::timeout(within, ready).await.is_ok();
+    }
     let mut probes = JoinSet::new();
     let began = Instant::now();
     let deadline = began + within;

@@ -110,6 +110,7 @@ async fn deploy_and_run(
         cluster: cluster.clone(),
         clients,
         generator: Arc::new(Mutex::new(generator)),
+        commands: None,
         progress,
         stop,
         summary: RealRunSummary::default(),

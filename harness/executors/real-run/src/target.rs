@@ -103,6 +103,8 @@ pub enum NodeMessage {
     Healthy,
     /// The node's start seems to have gone wrong, for this reason.
     NotReady(String),
+    /// This incarnation shuts down gracefully on this signal.
+    StopSignal(i32),
     /// A status report.
     Report(NodeReport),
     /// A system-specific observation.

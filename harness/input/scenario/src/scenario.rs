@@ -17,6 +17,7 @@ use crate::hosts::{read_placement, write_placement};
 use crate::origin::Origin;
 use crate::spelling::RUN_DURATION;
 use crate::steps::{self, Step, StepAction, StepContext};
+use crate::workload::{CLIENT_EXAMPLE, MISSING_CLIENT, lacks_client};
 use crate::yaml::{self, map_of, optional, time};
 use crate::{CheckerConfig, Faults, Heal, KnownFinding, Limits, LogPatterns, Options, Override, Target, Workload};
 
@@ -314,7 +315,12 @@ impl Scenario {
         fields.finish("the scenario")?;
         let name = given_name.map_or(Ok(name.to_string()), |field| read_name(&field))?;
         let target = match target {
-            Some(target) => Target::read(&target, plugins, base, origin)?,
+            Some(field) => match Target::read(&field, plugins, base, origin)? {
+                target if workload.is_none() && lacks_client(&target) => {
+                    return Err(field.problem(MISSING_CLIENT).suggest(CLIENT_EXAMPLE));
+                }
+                target => target,
+            },
             None => Target::default_for(plugins, base)?,
         };
         let workload = Workload::read(workload.as_ref(), &target, plugins, base, origin)?;
@@ -332,10 +338,16 @@ impl Scenario {
         let checkers =
             checkers.map(|field| CheckerConfig::read_all(&field, &workload, plugins, base, origin)).transpose()?;
         let log_patterns = log_patterns.map(|field| LogPatterns::read(&field, origin)).transpose()?.unwrap_or_default();
+        let has_min_ok =
+            limits.as_ref().is_some_and(|field| field.fields("a map").is_ok_and(|mut all| all.get("min_ok").is_some()));
         let mut limits = match limits {
             Some(field) => Limits::read(field.fields("a map")?, &target, plugins, origin)?,
             None => Limits::default(),
         };
+        // One test command can be a whole suite.
+        if workload.runs_commands() && !workload.is_combined() && !has_min_ok {
+            limits.min_ok = 1;
+        }
         limits.known_findings = known_findings.as_ref().map_or(Ok(Vec::new()), KnownFinding::read_all)?;
         let seed = seed.and_then(Field::non_null).map(|field| field.integer(0..=u64::MAX)).transpose()?;
         Ok(Scenario {

@@ -213,6 +213,12 @@ impl Workload {
         differing.map(|((option, _), _)| option.name).collect()
     }
 
+    /// Whether a part of the workload runs the user's test commands, which need no client.
+    #[doc(hidden)]
+    pub fn runs_commands(&self) -> bool {
+        self.each().any(|part| is_for_commands(part.kind(), &part.options))
+    }
+
     /// Takes one option from `other`, a workload of the same kind.
     pub fn copy_option(&mut self, other: &Workload, name: &'static str) {
         // The value is valid for this kind.
@@ -238,7 +244,11 @@ impl Workload {
         let from_fields =
             |plugin, fields: Fields<'_>| Workload::from_fields(plugin, fields, target, plugins, base, origin);
         // The default is the first workload that the target supports.
-        let served = || plugins.workloads.iter().find_map(|plugin| from_fields(*plugin, Fields::none("workload")).ok());
+        let served = || {
+            let mut all =
+                plugins.workloads.iter().filter_map(|plugin| from_fields(*plugin, Fields::none("workload")).ok());
+            all.find(|workload| !workload.runs_commands())
+        };
         match (field, plugins.workloads.first()) {
             (Some(field), _) => {
                 let known: Vec<_> = plugins.workloads.iter().map(|plugin| (plugin.name(), *plugin)).collect();
@@ -300,6 +310,9 @@ impl Workload {
         if origin == Origin::Stored {
             return Ok(Workload { plugin, options, others: Vec::new() });
         }
+        if lacks_client(target) && !is_for_commands(name, &options) {
+            return Err(fields.problem("kind", MISSING_CLIENT).suggest(CLIENT_EXAMPLE));
+        }
         let is_set = |name: &&str| options.has(name) && *options.get(name) != Value::Nothing;
         if let Some(name) = CLIENT_OPTIONS.into_iter().find(is_set).filter(|_| !target.options().has("client")) {
             let problem = fields.problem(name, format!("the {} target does not support `{name}`", target.kind()));
@@ -325,6 +338,22 @@ impl Workload {
         let write = |part: &Workload| plugin_options::write(part.kind(), &part.options);
         if self.is_combined() { self.each().map(write).collect() } else { write(self) }
     }
+}
+
+pub(crate) const MISSING_CLIENT: &str = "the target needs `client`, which defines how operations are sent to the nodes";
+pub(crate) const CLIENT_EXAMPLE: &str = "write it like `client: {command: [python3, \"{here}/client.py\", \"{address}\"]}`, \
+                                         or `client: {http: …}`; the workloads `commands` and `templates` need none";
+
+/// Whether a target of programs declares no operations.
+pub(crate) fn lacks_client(target: &Target) -> bool {
+    matches!(target.kind(), "exec" | "compose")
+        && target.options().has("client")
+        && *target.options().get("client") == Value::Nothing
+}
+
+/// The option tells the built-in workloads from a user's plugin of the same name.
+fn is_for_commands(name: &str, options: &Opts) -> bool {
+    matches!(name, "commands" | "templates") && options.has("may_fail")
 }
 
 /// Transactions and transfers name their keys inside the value, as integers.

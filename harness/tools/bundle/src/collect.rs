@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use duress_checker_api::Verdict;
 use duress_engine::program_sim::{RECORD_FILE, RunFingerprint};
+use duress_engine::real::RunImages;
 use duress_engine::replay::ReproHeader;
 use duress_engine::simulation::{simulator, trace};
 use duress_engine::{Engine, Failure, RunDir, assemble, check, files, node_logs, program, scenario};
@@ -22,7 +23,7 @@ const MAX_LOG_BYTES: u64 = 16 << 20;
 /// The results of a shard or a merge.
 const SUMMARY: &str = "summary.json";
 /// The files of a directory that are packed, apart from node logs and findings.
-const FILES: [&str; 15] = [
+const FILES: [&str; 16] = [
     "scenario.yaml",
     "results.json",
     "run.json",
@@ -34,6 +35,7 @@ const FILES: [&str; 15] = [
     trace::FILE,
     RECORD_FILE,
     RunFingerprint::FILE,
+    RunImages::FILE,
     "run.script",
     "report.html",
     "duress.log",
@@ -151,7 +153,9 @@ fn process_finding(engine: &Engine, file: &Path, header: ReproHeader) -> Result<
     let scenario = Scenario::parse_stored(&text, &name, &engine.definitions());
     let scenario = scenario.map_err(|error| Failure::Usage(error.to_string()))?;
     let fingerprint = header.simulation.as_ref().map(|fingerprint| format!("{:#}\n", serde_json::json!(fingerprint)));
-    let texts = [("scenario.yaml", Some(scenario.to_yaml())), (RunFingerprint::FILE, fingerprint)];
+    let images = (!header.images.0.is_empty()).then(|| format!("{:#}\n", serde_json::json!(header.images)));
+    let texts =
+        [("scenario.yaml", Some(scenario.to_yaml())), (RunFingerprint::FILE, fingerprint), (RunImages::FILE, images)];
     let part = |(name, text): (&str, Option<_>)| Some(Part { name: name.into(), from: PartSource::Text(text?) });
     let parts = texts.into_iter().filter_map(part).collect();
     Ok(Gathered { scenario, parts, repro: None, violation: Some(violation), simulated: false })

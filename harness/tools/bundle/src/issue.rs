@@ -44,6 +44,8 @@ pub(crate) struct Issue<'a> {
     pub(crate) mask: &'a Mask,
     pub(crate) simulated: bool,
     pub(crate) simulated_programs: bool,
+    /// Whether the run took its images from the cache, without a container engine.
+    pub(crate) has_pinned_images: bool,
 }
 
 impl Issue<'_> {
@@ -124,7 +126,7 @@ impl Issue<'_> {
         }
         let consent = if self.portable.is_some() { " --allow-programs" } else { "" };
         let needs_images = self.scenario.target.kind() == "compose" || self.scenario.hosts.image.is_some();
-        let backend = if needs_images { " --backend docker" } else { "" };
+        let backend = if needs_images && !self.has_pinned_images { " --backend docker" } else { "" };
         // The scenario configures both the cluster and its clients, so any value works as a password.
         let required = self.portable.into_iter().flat_map(PortableScenario::required).zip(1..);
         let variables: String =

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use duress_checker_api::{Results, Verdict};
 use duress_engine::Failure;
 use duress_engine::program_sim::RunFingerprint;
+use duress_engine::real::RunImages;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use sha2::{Digest, Sha256};
@@ -36,7 +37,7 @@ pub enum BundleContent {
     /// A finding that replays exactly: the contents and name of its repro file.
     Finding(Vec<u8>, String),
     /// A run of processes: its scenario, the checkers that found a violation, and its fingerprint if it was simulated.
-    Run(Vec<u8>, Vec<String>, Option<RunFingerprint>),
+    Run(Vec<u8>, Vec<String>, Option<RunFingerprint>, RunImages),
     /// A simulated run without a repro file: its scenario, and the checkers that found a violation.
     Simulation(Vec<u8>, Vec<String>),
 }
@@ -157,7 +158,15 @@ pub fn open(path: &Path) -> Result<(BundleContent, String), Failure> {
     if archive.manifest["simulated"] == true {
         return Ok((BundleContent::Simulation(scenario, failed_checkers), version));
     }
-    Ok((BundleContent::Run(scenario, failed_checkers, archive.json(RunFingerprint::FILE)?), version))
+    Ok((
+        BundleContent::Run(
+            scenario,
+            failed_checkers,
+            archive.json(RunFingerprint::FILE)?,
+            archive.json(RunImages::FILE)?.unwrap_or_default(),
+        ),
+        version,
+    ))
 }
 
 /// A checksum as sha256sum(1) prints it.

@@ -6,6 +6,7 @@ use std::io::{BufWriter, Write};
 use std::path::{Path, PathBuf};
 
 use duress_engine::program_sim::RunFingerprint;
+use duress_engine::real::RunImages;
 use duress_engine::{Engine, Failure, RunDir, scenario};
 use duress_scenario::Scenario;
 
@@ -62,6 +63,7 @@ impl BundleSource {
             portable: portable.as_ref(),
             mask: &mask,
             simulated,
+            has_pinned_images: parts.iter().any(|part| part.name == RunImages::FILE),
             simulated_programs: parts.iter().any(|part| part.name == RunFingerprint::FILE),
         };
         let attachment = output.file_name().filter(|_| !is_stdout).map_or(&*default_name, Path::new);

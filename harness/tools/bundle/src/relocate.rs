@@ -3,7 +3,8 @@
 //! The program simulator runs every scenario in this layout, so that a run and the replay of its bundle see the same
 //! paths and files.
 
-use std::path::Path;
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
 
 use duress_program_sim_api::{RelocatedFile, RelocatedScenario};
 use serde_yaml::Value;
@@ -11,6 +12,9 @@ use serde_yaml::Value;
 use crate::files::{FOLDER, Files, ROOT_TOKEN};
 use crate::portable::program_directories;
 use crate::secrets::{self, splice};
+
+/// Stands for the name of an image.
+const PINNED: &str = "pinned";
 
 /// Converts a resolved scenario as if it had been bundled, and unpacked into the directory `root`.
 ///
@@ -22,6 +26,9 @@ pub fn relocate(yaml: &str, root: &str) -> Result<RelocatedScenario, String> {
     let Some(here) = here.as_ref().and_then(Value::as_str) else {
         return Ok(RelocatedScenario { yaml: yaml.into(), ..RelocatedScenario::default() });
     };
+    forget_image_names(&mut scenario["target"]);
+    // The paths in a Compose project are those of its containers, apart from the sources of mounts.
+    let project = (scenario["target"]["kind"] == "compose").then(|| std::mem::take(&mut scenario["target"]["file"]));
     let mut texts = Vec::new();
     secrets::visit(&mut scenario, &mut |text, _| texts.push(text.clone()));
     let files = Files::collect(&texts, Path::new(here), true);
@@ -36,8 +43,12 @@ pub fn relocate(yaml: &str, root: &str) -> Result<RelocatedScenario, String> {
         *directory = new_here.as_str().into();
     }
 
+    let mut mounts = BTreeMap::new();
+    if let Some(project) = project {
+        scenario["target"]["file"] = relocate_project(project.as_str().unwrap_or_default(), root, &mut mounts)?.into();
+    }
     let yaml = serde_yaml::to_string(&scenario).map_err(|error| error.to_string())?;
-    let mut relocated = RelocatedScenario { yaml, ..RelocatedScenario::default() };
+    let mut relocated = RelocatedScenario { yaml, mounts, ..RelocatedScenario::default() };
     relocated.directories.insert(new_here.into(), here.into());
     let project = Path::new(root).join(FOLDER).join("project");
     for (original, input) in &files.packed {
@@ -51,4 +62,49 @@ pub fn relocate(yaml: &str, root: &str) -> Result<RelocatedScenario, String> {
             .insert(path, RelocatedFile { original: original.clone(), bytes, is_executable: input.is_executable });
     }
     Ok(relocated)
+}
+
+fn entries(map: Option<&mut Value>) -> impl Iterator<Item = &mut Value> {
+    map.and_then(Value::as_mapping_mut).into_iter().flat_map(|map| map.values_mut())
+}
+
+/// A simulation knows its images by their digests.
+fn forget_image_names(target: &mut Value) {
+    target.get_mut("image").into_iter().filter(|name| name.is_string()).for_each(|name| *name = PINNED.into());
+    entries(target.get_mut("groups")).for_each(forget_image_names);
+}
+
+/// Moves the host paths of a resolved Compose project below `root`. A path inside another one stays inside it.
+fn relocate_project(yaml: &str, root: &str, mounts: &mut BTreeMap<PathBuf, PathBuf>) -> Result<String, String> {
+    let mut project: Value = duress_yaml::from_str(yaml).map_err(|error| error.to_string())?;
+    let mut sources: Vec<&mut Value> = Vec::new();
+    for (section, resources) in project.as_mapping_mut().into_iter().flatten() {
+        for resource in entries(Some(resources)).filter_map(Value::as_mapping_mut) {
+            match section.as_str() {
+                Some("configs" | "secrets") => sources.extend(resource.get_mut("file")),
+                Some("volumes") => {
+                    sources.extend(resource.get_mut("driver_opts").and_then(|all| all.get_mut("device")))
+                }
+                Some("services") => {
+                    resource.shift_remove("build");
+                    resource.insert("image".into(), PINNED.into());
+                    let volumes = resource.get_mut("volumes").and_then(Value::as_sequence_mut).into_iter().flatten();
+                    sources.extend(volumes.filter_map(|volume| volume.get_mut("source")));
+                }
+                _ => {}
+            }
+        }
+    }
+    sources.retain(|source| source.as_str().is_some_and(|path| path.starts_with('/')));
+    let paths: Vec<PathBuf> =
+        sources.iter().filter_map(|source| Some(source.as_str()?.replace("$$", "$").into())).collect();
+    for (source, path) in sources.into_iter().zip(&paths) {
+        let (outer, number) =
+            paths.iter().zip(0..).filter(|(outer, _)| path.starts_with(outer)).min().unwrap_or((path, 0));
+        let new = Path::new(root).join(format!("mounts/{number}")).join(outer.file_name().unwrap_or_default());
+        let inner: PathBuf = new.iter().chain(path.iter().skip(outer.iter().count())).collect();
+        *source = inner.to_string_lossy().replace('$', "$$").into();
+        mounts.insert(new, outer.clone());
+    }
+    serde_yaml::to_string(&project).map_err(|error| error.to_string())
 }

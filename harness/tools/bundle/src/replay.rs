@@ -19,12 +19,12 @@ pub fn plan_replay(planner: &ReplayPlanner<'_>, path: &Path, out: &Path) -> Resu
         (BundleContent::Simulation(scenario, violated), _) => {
             planner.machines(stored_simulation(planner.engine, &scenario, &violated)?, ReproSource::StoredRun)
         }
-        (BundleContent::Run(scenario, violated, recorded), version) => {
+        (BundleContent::Run(scenario, violated, recorded, images), version) => {
             let backend = planner.select_backend("bundle", recorded.is_some())?;
             let scenario = restore(planner.engine, path, &scenario, planner.allow_programs, out)?;
             let checker = violated.into_iter().next();
             let property = Property::stored(checker.as_deref().unwrap_or("linearizable"), &scenario);
-            let mut plan = planner.unchanged(backend, scenario, checker, property, recorded)?;
+            let mut plan = planner.unchanged(backend, scenario, checker, property, recorded, &images)?;
             if let ReplayPlan::Cluster(cluster) = &mut plan {
                 cluster.other_version = Some(version).filter(|version| version != env!("CARGO_PKG_VERSION"));
             }

@@ -158,6 +158,8 @@ fn visit_string(text: &mut String, path: &[String], has_positional_login: bool, 
     let whole = |name: &str| CredentialMatch::new(0..text.trim_end().len(), name);
     let own = match path[..] {
         ["target", "kind" | "ends" | "serves" | "topology" | "latency_dist"] => return,
+        // A bundle records the digest of an image, and does not pack its files.
+        ["target", "image"] | ["target", "groups", _, "image"] | ["services", _, "image"] => return,
         ["target", "file"] => return visit_compose(text, visitor),
         ["secrets", name, "content"] => Some(whole(name)).filter(|found| !found.range.is_empty()),
         [.., "environment", name] => {

@@ -3,12 +3,14 @@
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io;
+use std::os::fd::AsRawFd;
 use std::os::unix::fs::{FileExt, MetadataExt, lchown, symlink};
 use std::path::Path;
 
 use nix::sys::stat::{Mode, SFlag, mknod};
 
 use super::scan::{self, Entry};
+use crate::volume::layer::LAYER;
 
 /// Copies the contents of `from` into the empty directory `to`.
 pub(super) fn tree(from: &Path, to: &Path) -> io::Result<()> {
@@ -30,7 +32,7 @@ pub(super) fn tree(from: &Path, to: &Path) -> io::Result<()> {
 fn create(from: &Path, entry: &Entry, path: &Path) -> io::Result<()> {
     let metadata = &entry.metadata;
     if metadata.is_dir() {
-        fs::create_dir(path)
+        fs::create_dir(path).and_then(|()| copy_opacity(&from.join(&entry.path), path))
     } else if metadata.is_symlink() {
         symlink(fs::read_link(from.join(&entry.path))?, path)
     } else if metadata.is_file() {
@@ -41,6 +43,21 @@ fn create(from: &Path, entry: &Entry, path: &Path) -> io::Result<()> {
     } else {
         Ok(mknod(path, SFlag::from_bits_truncate(metadata.mode()), Mode::empty(), metadata.rdev())?)
     }
+}
+
+/// Keeps the mark by which a directory of a container's writable layer hides that of the image.
+#[expect(unsafe_code, reason = "nix has no extended attributes")]
+fn copy_opacity(from: &Path, to: &Path) -> io::Result<()> {
+    if !from.iter().any(|name| name == LAYER) {
+        return Ok(());
+    }
+    let (name, from, to, mut value) = (c"user.overlay.opaque".as_ptr(), File::open(from)?, File::open(to)?, 0_u8);
+    // SAFETY: the name is terminated, and both calls access at most the one byte of `value`.
+    let failed = unsafe {
+        libc::fgetxattr(from.as_raw_fd(), name, (&raw mut value).cast(), 1) == 1
+            && libc::fsetxattr(to.as_raw_fd(), name, (&raw const value).cast(), 1, 0) < 0
+    };
+    if failed { Err(io::Error::last_os_error()) } else { Ok(()) }
 }
 
 fn set_attributes(entry: &Entry, path: &Path) -> io::Result<()> {

@@ -1,13 +1,8 @@
 //! Decodes the system calls that open or rename a file.
 
-use std::ffi::OsStr;
-use std::fs;
-use std::io::IoSliceMut;
-use std::os::unix::ffi::OsStrExt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
-use nix::sys::uio::{RemoteIoVec, process_vm_readv};
-use nix::unistd::Pid;
+use duress_linux::remote;
 
 /// The positions of a call's arguments.
 pub(crate) struct Signature {
@@ -34,7 +29,7 @@ pub(crate) const CALLS: &[Signature] = &[
 pub(super) struct Access {
     thread: i32,
     directory: i32,
-    address: usize,
+    address: u64,
     flags: i32,
 }
 
@@ -44,7 +39,7 @@ impl Access {
         let directory = call.directory.map_or(libc::AT_FDCWD, |at| args[at] as i32);
         let flags = call.flags.map_or(libc::O_WRONLY | libc::O_TRUNC, |at| args[at] as i32);
         let is_file = flags & (libc::O_DIRECTORY | libc::O_PATH) == 0;
-        is_file.then_some(Access { thread, directory, address: args[call.path] as usize, flags })
+        is_file.then_some(Access { thread, directory, address: args[call.path], flags })
     }
 
     pub(super) fn writes(&self) -> bool {
@@ -61,16 +56,6 @@ impl Access {
 
     /// The absolute path, as the thread sees it.
     pub(super) fn path(&self) -> Option<PathBuf> {
-        let mut bytes = [0; libc::PATH_MAX as usize];
-        // The read is short if the mapping ends.
-        let remote = [RemoteIoVec { base: self.address, len: bytes.len() }];
-        process_vm_readv(Pid::from_raw(self.thread), &mut [IoSliceMut::new(&mut bytes)], &remote).ok()?;
-        let path = Path::new(OsStr::from_bytes(bytes.split(|byte| *byte == 0).next()?));
-        let base = match self.directory {
-            _ if path.is_absolute() => return Some(path.into()),
-            libc::AT_FDCWD => format!("/proc/{}/cwd", self.thread),
-            descriptor => format!("/proc/{}/fd/{descriptor}", self.thread),
-        };
-        Some(fs::read_link(base).ok()?.join(path))
+        remote::absolute(self.thread, self.directory, remote::read_path(self.thread, self.address).ok()?).ok()
     }
 }

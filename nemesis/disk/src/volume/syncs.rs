@@ -80,7 +80,7 @@ impl Volume {
             volume.commit_file(inode)?;
             let awaited = if is_data_only { Metadata::Layout } else { Metadata::Attributes };
             let commits = volume.pending.transaction.get(&inode).is_some_and(|change| *change >= awaited);
-            if volume.model == Model::Ext4 && commits { volume.commit() } else { Ok(()) }
+            if commits && volume.model_of(inode) == Model::Ext4 { volume.commit() } else { Ok(()) }
         })
         .map_err(|errno| reported.err().unwrap_or(errno))
     }
@@ -89,7 +89,7 @@ impl Volume {
     pub(crate) fn sync_directory(&mut self, inode: u64) -> nix::Result<()> {
         self.count(inode, |counters| &mut counters.syncs);
         let behavior = self.sync_behavior(inode);
-        self.conclude(inode, behavior, |volume| match volume.model {
+        self.conclude(inode, behavior, |volume| match volume.model_of(inode) {
             Model::Ext4 => volume.commit(),
             Model::Posix => volume.tree.sync_names_in(inode),
         })

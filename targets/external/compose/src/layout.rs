@@ -1,4 +1,5 @@
 //! Assigns the containers of a project to nodes: `n1`, `n2`, … for the services that clients use, then all others.
+//! Without a client, every node is named after its service.
 
 use std::time::Duration;
 
@@ -61,6 +62,7 @@ impl ComposeLayout {
         };
         let (project_name, project) = resolve::project(text)?;
         let services = &project.services;
+        let has_client = duress_process::has_client(options);
         let mut jobs = named(options, "jobs", services)?;
         jobs.extend((0..services.len()).filter(|at| is_awaited(services, &services[*at], Condition::Completed)));
         let mut serving = named(options, "asks", services)?;
@@ -71,7 +73,8 @@ impl ComposeLayout {
             ));
         } else if serving.is_empty() {
             serving.extend(
-                (0..services.len()).filter(|at| !services[*at].network.published.is_empty() && !jobs.contains(at)),
+                (0..services.len())
+                    .filter(|at| !(has_client && services[*at].network.published.is_empty()) && !jobs.contains(at)),
             );
         }
         serving.retain(|at| services[*at].replicas > 0);
@@ -95,19 +98,22 @@ impl ComposeLayout {
         let mut groups: Vec<(Group, Vec<Node>)> = vec![(Group { option: None, ..Group::servers(0) }, Vec::new())];
         for at in serving.iter().copied().chain((0..services.len()).filter(|at| !serving.contains(at))) {
             let (service, serves) = (&services[at], serving.contains(&at));
-            let prefix = SmolStr::from(if serves { SERVER_PREFIX.into() } else { group_name(&service.name) });
+            let prefix =
+                SmolStr::from(if serves && has_client { SERVER_PREFIX.into() } else { group_name(&service.name) });
             let known = groups.iter().position(|(group, _)| group.prefix == prefix).unwrap_or_else(|| {
-                let group =
-                    Group { name: prefix.clone(), prefix: prefix.clone(), count: 0, serves: false, option: None };
+                let group = Group { name: prefix.clone(), prefix: prefix.clone(), count: 0, serves, option: None };
                 groups.push((group, Vec::new()));
                 groups.len() - 1
             });
             let own_port = service.network.ports().next();
             let shares_port = given_port.is_some() || service.network.ports().any(|port| Some(port) == first_port);
-            let port = if shares_port { first_port } else { own_port.or(first_port) }.filter(|_| serves);
+            let port = if shares_port { first_port } else { own_port.or(first_port.filter(|_| has_client)) }
+                .filter(|_| serves);
             let lifetime = match jobs.contains(&at) {
                 true => Lifetime::Job,
-                false if serves || own_port.is_some() || service.restart == Restart::Always => Lifetime::Server,
+                false if serves && has_client || own_port.is_some() || service.restart == Restart::Always => {
+                    Lifetime::Server
+                }
                 false => Lifetime::Unknown,
             };
             let (group, nodes) = &mut groups[known];

@@ -16,6 +16,12 @@ pub(crate) static COMPOSE_OPTIONS: &[Opt] = &[
     Opt::words("asks", "The services that clients connect to. The default is every service that publishes a port."),
     Opt::integer("port", 1..=65_535, 1, "The container port that clients use. The default is the first published one.")
         .unset(),
+    Opt::flag(
+        "image_defaults",
+        true,
+        "Whether the health check and the stop signal of an image apply. The default is yes, except on `docker`.",
+    )
+    .unset(),
     HERE,
     Opt::millis("within", 100..=600_000, 60_000, "How long nodes may take to become ready."),
     ROLES,

@@ -9,15 +9,18 @@ use duress_adapter::{HostAddresses, LogObserver, NodeImage, NodePlacement, Progr
 use duress_clients::clients_with_ports;
 use duress_clients::placeholders::{Addressing, NodePlaceholders};
 use duress_core::history::Host;
-use duress_core::plugin::admin::{ActionPlan, FinalCheckPlan, Prerequisite, StepRequest};
-use duress_core::plugin::{Administration, Opt, OptionError, Opts, Target, TargetFacts, WorkloadScope};
-use duress_process::{Exec, NodeMonitor, Observations, RoleProbe, check_steps, dummy_hosts, facts, plan_step};
+use duress_core::plugin::admin::{ActionPlan, FinalCheckPlan, Prerequisite, Step, StepRequest};
+use duress_core::plugin::{Administration, Opt, OptionError, Opts, Target, TargetFacts, Value, WorkloadScope};
+use duress_process::{
+    Exec, NodeMonitor, Observations, RoleProbe, check_steps, dummy_hosts, facts, has_client, plan_step,
+};
 use nix::sys::signal::Signal;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
-use crate::container::{Launch, Readiness, ReadinessWatch, Routes, ServiceStep};
+use crate::container::{Launch, Readiness, ReadinessWatch, Routes, ServiceStep, Task};
 use crate::layout::{ComposeLayout, Lifetime};
+use crate::model::Service;
 use crate::options::COMPOSE_OPTIONS;
 use crate::{container, exits, layout, names, resolve, storage};
 
@@ -110,6 +113,7 @@ impl ProgramAdapter for Compose {
             process: service.process.clone(),
             healthcheck: service.healthcheck.clone(),
             health_required: layout.health_required(placement.node),
+            image_defaults: (*options.get("image_defaults") != Value::Nothing).then(|| options.flag("image_defaults")),
         };
         let advertised = NodePlacement { hosts: HostAddresses { nodes: &hosts, ..placement.hosts }, ..*placement };
         let monitor = NodeMonitor::new(&advertised, None, Vec::new(), role(&layout, &hosts, placement.node)?);
@@ -123,6 +127,7 @@ impl ProgramAdapter for Compose {
             address: hosts[placement.node].1,
             log: directory.join("log"),
             post_start: service.post_start.clone(),
+            has_stop_signal: service.stop_signal.is_some(),
             readiness: readiness(&layout, placement.node),
             monitor: to_json(monitor)?,
         };
@@ -154,11 +159,19 @@ impl ProgramAdapter for Compose {
     fn step(&self, options: &Opts, placement: &NodePlacement<'_>, request: &StepRequest) -> Result<Json, String> {
         let layout = ComposeLayout::runnable(options)?;
         let hosts = names::advertised(&layout, placement.hosts.nodes);
-        let runner = plan_step(&placeholders(&layout, &hosts, placement.node), options, request);
+        let runner = || {
+            plan_step(&placeholders(&layout, &hosts, placement.node), options, request)
+                .map_err(|problem| problem.message)
+        };
+        let task = match request.step {
+            Step::ListTemplates => Task::ListTemplates,
+            Step::ClientTest(_) => Task::OnClient(runner()?, names::client_hosts(&layout, placement.hosts.nodes)),
+            _ => Task::InService(runner()?),
+        };
         to_json(ServiceStep {
             node: layout.nodes[placement.node].name.to_string(),
             incarnation: exits::latest_start(placement.data.parent().unwrap_or(placement.data))?,
-            runner: runner.map_err(|problem| problem.message)?,
+            task,
         })
     }
 
@@ -190,12 +203,28 @@ impl ProgramAdapter for Compose {
         [layout.project.report.warnings(), storage::warnings(&layout), Exec.warnings(options)].concat()
     }
 
+    fn backend_warnings(&self, options: &Opts, backend: &str) -> Vec<String> {
+        let services = ComposeLayout::runnable(options).map(|layout| layout.project.services).unwrap_or_default();
+        let warning = |keys: &str, has_them: fn(&Service) -> bool| {
+            let names: Vec<&str> = services.iter().filter(|one| has_them(one)).map(|one| one.name.as_str()).collect();
+            (!names.is_empty())
+                .then(|| format!("the {keys} of {} have no effect on the {backend} backend", names.join(", ")))
+        };
+        let limits = warning("resource limits", |service| service.engine_options.keys().any(|flag| flag != "pull"));
+        let sysctls = warning("`sysctls`", |service| !service.process.sysctls.is_empty());
+        limits
+            .filter(|_| matches!(backend, "local" | "sim"))
+            .into_iter()
+            .chain(sysctls.filter(|_| backend == "sim"))
+            .collect()
+    }
+
     fn observed_values(&self, options: &Opts) -> Vec<String> {
         Exec.observed_values(options)
     }
 
     fn contained(&self, config: Json, image: Option<String>) -> String {
-        let Some(image) = image else { return "the node has no image: use `--backend docker`".into() };
+        let Some(image) = image else { return "the node has no image".into() };
         let Err(error) = from_json::<Launch>(config).and_then(|launch| launch.run(&image));
         error
     }
@@ -209,9 +238,10 @@ impl ProgramAdapter for Compose {
     ) -> Result<Json, String> {
         let layout = ComposeLayout::runnable(options)?;
         let ports: Vec<u16> = layout.nodes.iter().map_while(|node| node.port).collect();
-        let clients = clients_with_ports(&layout.options, &names::advertised(&layout, hosts.nodes), &ports);
-        let mut clients = clients.map_err(|problem| problem.message)?;
-        clients.workloads = workloads.into();
+        let clients = has_client(options)
+            .then(|| clients_with_ports(&layout.options, &names::advertised(&layout, hosts.nodes), &ports));
+        let mut clients = clients.transpose().map_err(|problem| problem.message)?;
+        clients.iter_mut().for_each(|clients| clients.workloads = workloads.into());
         let (routes, names) = (names::routes(&layout, hosts.nodes, None), names::client_hosts(&layout, hosts.nodes));
         to_json(ClientHost { routes, names, clients: to_json(clients)? })
     }

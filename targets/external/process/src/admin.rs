@@ -166,9 +166,16 @@ pub fn plan_step(
     let placeholders = NodePlaceholders { membership: Some(membership), ..*placeholders };
     let compares = matches!(&request.step, Step::FinalCheck(name)
         if final_checks(options).iter().any(|check| check.name == *name && check.compares));
-    let (call, pattern) = if let Step::Inline(words) = &request.step {
+    let expanded = |words: &[String]| {
         let words: Result<_, _> = words.iter().map(|word| placeholders.fill(word)).collect();
-        (Call::Command(words.map_err(|message| OptionError::new(&[], message))?), None)
+        words.map_err(|message| OptionError::new(&[], message))
+    };
+    let (call, pattern) = if let Step::Inline(words) = &request.step {
+        (Call::Command(expanded(words)?), None)
+    } else if let Step::Test(words) | Step::ClientTest(words) = &request.step {
+        (Call::Test(expanded(words)?), None)
+    } else if let Step::Template(file) = &request.step {
+        (Call::Test(vec![format!("{}/{file}", duress_logs::assertions::TEMPLATES)]), None)
     } else {
         let (path, step) = declaration(options, &request.step)?;
         let pattern = step.maybe_text("match").map(|text| output_pattern(&placeholders.fill(text)?));

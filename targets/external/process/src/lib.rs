@@ -15,6 +15,7 @@
 
 mod admin;
 mod collect;
+mod images;
 mod launch;
 mod monitor;
 mod observe;
@@ -37,7 +38,7 @@ pub use monitor::{NodeMonitor, json_frame, listening, send_json};
 pub use observe::Observations;
 pub use plan::{ProbeMethod, RoleProbe, SetupStep, dummy_hosts, role};
 pub use step::{PrepareCommand, StepRunner};
-pub use target::{Exec, declared_facts, facts};
+pub use target::{Exec, declared_facts, facts, has_client};
 
 /// The targets of this crate.
 pub static TARGETS: &[&dyn TargetAdapter] = &[&Exec];

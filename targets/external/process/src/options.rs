@@ -133,6 +133,8 @@ const SOURCE: &[Opt] = &[
 
 const COMMAND: Opt =
     Opt::words("command", "The node's program and arguments. It runs in the node's data directory, without a shell.");
+const IMAGE: Opt =
+    Opt::phrase("image", "The container image in which the commands run: a name, `oci:DIR` or `docker-archive:FILE`.");
 const PREPARE_STEPS: Opt =
     Opt::list("prepare", PREPARE, "Commands that run in order in a node's data directory, before its first start.");
 const SIDECARS: Opt = Opt::groups(
@@ -169,6 +171,7 @@ const SHUTDOWN: Opt = Opt::group("stop", STOP, "How the `shutdown` fault stops a
 const GROUP: &[Opt] = &[
     Opt::integer("nodes", 1..=32, 1, "The number of nodes in the group."),
     COMMAND,
+    IMAGE,
     PREPARE_STEPS,
     SIDECARS,
     ROOT,
@@ -230,6 +233,7 @@ pub const EXIT_POLICY: Opt = Opt::choice(
 pub(crate) static OPTIONS: &[Opt] = &[
     Opt::nodes(1..=32, 3),
     COMMAND,
+    IMAGE,
     PREPARE_STEPS,
     SIDECARS,
     ROOT,

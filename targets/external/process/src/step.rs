@@ -37,16 +37,29 @@ pub type PrepareCommand<'a> = &'a dyn Fn(&mut Command) -> io::Result<()>;
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) enum Call {
     Command(Vec<String>),
-    Http { server: Server, method: String, path: String, body: String },
-    Mongodb { server: Server, command: String },
-    Redis { server: Server, words: Vec<String> },
+    /// A test command, whose output goes to the log of this process.
+    Test(Vec<String>),
+    Http {
+        server: Server,
+        method: String,
+        path: String,
+        body: String,
+    },
+    Mongodb {
+        server: Server,
+        command: String,
+    },
+    Redis {
+        server: Server,
+        words: Vec<String>,
+    },
 }
 
 impl Call {
     /// Whether the call starts a process, or reads certificates.
     pub(crate) fn needs_host(&self) -> bool {
         match self {
-            Call::Command(_) => true,
+            Call::Command(_) | Call::Test(_) => true,
             Call::Http { server, .. } | Call::Mongodb { server, .. } | Call::Redis { server, .. } => server.uses_tls(),
         }
     }
@@ -64,9 +77,11 @@ impl Call {
     ) -> StepResult {
         let attempt = async {
             match self {
-                Call::Command(words) => run_command(words, environment, prepare)
-                    .await
-                    .unwrap_or_else(|e| StepResult::new(StepStatus::NotStarted, format!("cannot be started: {e}"))),
+                Call::Command(words) | Call::Test(words) => {
+                    run_command(words, environment, prepare, matches!(self, Call::Command(_)))
+                        .await
+                        .unwrap_or_else(|e| StepResult::new(StepStatus::NotStarted, format!("cannot be started: {e}")))
+                }
                 Call::Http { server, method, path, body } => match http_request(method, path, body) {
                     Ok(request) => {
                         send(server, request).await.unwrap_or_else(|why| StepResult::new(StepStatus::NoReply, why))
@@ -90,6 +105,7 @@ impl Call {
         let late = |_| StepResult::new(StepStatus::NoReply, format!("timed out after {} ms", limit.as_millis()));
         let result = timeout(limit, attempt).await.unwrap_or_else(late);
         let call = match self {
+            Call::Test(_) => return result,
             Call::Command(words) | Call::Redis { words, .. } => words.join(" "),
             Call::Http { method, path, .. } => format!("{method} {path}"),
             Call::Mongodb { command, .. } => command.clone(),
@@ -116,11 +132,13 @@ async fn run_command(
     words: &[String],
     environment: &Environment,
     prepare: PrepareCommand<'_>,
+    captures: bool,
 ) -> io::Result<StepResult> {
     let [program, args @ ..] = words else { return Err(io::Error::other("the command is empty")) };
     let mut command = Command::new(program);
     command.args(args).envs(duress_logs::assertions::child_variable()).envs(environment.iter().cloned());
-    command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    let stream = if captures { Stdio::piped } else { Stdio::inherit };
+    command.stdin(Stdio::null()).stdout(stream()).stderr(stream());
     prepare(&mut command)?;
     let mut child = tokio::process::Command::from(command).kill_on_drop(true).spawn()?;
     let (stdout, stderr) = (read_output(child.stdout.take()), read_output(child.stderr.take()));
@@ -134,7 +152,8 @@ async fn run_command(
         Some(126 | 127) => (StepStatus::NotStarted, "failed"),
         _ => (StepStatus::Failed, "failed"),
     };
-    Ok(finished(status, &format!("{verb} ({exit})"), output, &errors))
+    let outcome = if captures { format!("{verb} ({exit})") } else { exit.to_string() };
+    Ok(finished(status, &outcome, output, &errors))
 }
 
 async fn read_output(pipe: Option<impl AsyncRead + Unpin>) -> io::Result<String> {

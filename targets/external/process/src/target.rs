@@ -8,11 +8,11 @@ use std::path::Path;
 use std::time::Duration;
 
 use duress_adapter::{
-    HostAddresses, LogObserver, NodePlacement, Program, ProgramAdapter, ScenarioTemplate, TargetAdapter,
+    HostAddresses, LogObserver, NodeImage, NodePlacement, Program, ProgramAdapter, ScenarioTemplate, TargetAdapter,
 };
 use duress_core::history::Host;
 use duress_core::plugin::admin::{
-    ActionPlan, FinalCheckPlan, MembershipPlan, NodeState, Prerequisite, StartCondition, StepRequest,
+    ActionPlan, FinalCheckPlan, MembershipPlan, NodeState, Prerequisite, StartCondition, Step, StepRequest,
 };
 use duress_core::plugin::{Administration, Group, Opt, OptionError, Opts, Target, TargetFacts, WorkloadScope};
 
@@ -21,7 +21,7 @@ use crate::options::OPTIONS;
 use crate::sidecars::ExitFile;
 use crate::step::{Call, StepRunner};
 use crate::templates::SCENARIO_TEMPLATES;
-use crate::{admin, launch, observe, order, plan};
+use crate::{admin, images, launch, observe, order, plan};
 
 /// The `exec` target, which runs an arbitrary program on each node.
 pub struct Exec;
@@ -50,6 +50,7 @@ impl Target for Exec {
         admin::check_absent(options)?;
         order::check(options, &groups.iter().flat_map(Group::names).collect::<Vec<_>>())?;
         crate::vary::check(options)?;
+        images::of_nodes(options)?;
         let initial = initial_state(options, &nodes);
         for node in 0..nodes.len() {
             plan::node(&plan::placeholders(&nodes, node, options, &initial, ("", "")), options, &initial)?;
@@ -76,13 +77,20 @@ impl Target for Exec {
 /// Validates the client and quorum options, and derives the target's facts.
 pub fn facts(options: &Opts, groups: Vec<Group>, ready: Duration) -> Result<TargetFacts, OptionError> {
     let count = servers(&groups);
-    let clients = duress_clients::clients(options, &plan::dummy_hosts(&groups))?;
+    let clients =
+        has_client(options).then(|| duress_clients::clients(options, &plan::dummy_hosts(&groups))).transpose()?;
     if let Some(quorum) = options.maybe_integer("quorum").filter(|quorum| *quorum > count) {
         let message = format!("target.quorum ({quorum}) exceeds the number of nodes ({count})");
         return Err(OptionError::new(&["quorum", "nodes"], message).suggest("lower or remove `quorum`"));
     }
+    let Some(clients) = clients else { return Ok(TargetFacts { ready, ..declared_facts(options, groups) }) };
     let (functions, open) = clients.operations(options);
     Ok(TargetFacts { attempt_timeout: clients.timeout, ready, functions, open, ..declared_facts(options, groups) })
+}
+
+/// Whether the target declares operations. A workload of test commands needs none.
+pub fn has_client(options: &Opts) -> bool {
+    options.group("client").is_some()
 }
 
 fn servers(groups: &[Group]) -> u64 {
@@ -169,6 +177,10 @@ impl ProgramAdapter for Exec {
         others.map(|other| Prerequisite::new(other, StartCondition::Ready).excusing_exits()).collect()
     }
 
+    fn images(&self, options: &Opts) -> Result<Vec<NodeImage>, String> {
+        images::of_nodes(options).map_err(|problem| problem.message)
+    }
+
     fn dns_ttl(&self, options: &Opts) -> Option<Duration> {
         options.group("dns").map(|dns| dns.duration("ttl"))
     }
@@ -196,7 +208,9 @@ impl ProgramAdapter for Exec {
         let placeholders = plan::placeholders(placement.hosts.nodes, placement.node, options, state, (&data, &files));
         let node = plan::node(&placeholders, options, state).map_err(|problem| problem.message)?;
         let mut runner = admin::plan_step(&placeholders, options, request).map_err(|problem| problem.message)?;
-        if let Call::Command(command) = &mut runner.call {
+        if matches!(request.step, Step::ClientTest(_)) {
+            return serde_json::to_value(runner).map_err(|e| e.to_string());
+        } else if let Call::Command(command) | Call::Test(command) = &mut runner.call {
             *command = launch::as_node_user(&node, command);
         }
         runner.environment = node.environment;
@@ -219,6 +233,9 @@ impl ProgramAdapter for Exec {
         _serving: usize,
         workloads: &[WorkloadScope],
     ) -> Result<serde_json::Value, String> {
+        if !has_client(options) {
+            return Ok(serde_json::Value::Null);
+        }
         let mut clients = duress_clients::clients(options, hosts.nodes).map_err(|problem| problem.message)?;
         clients.workloads = workloads.into();
         serde_json::to_value(clients).map_err(|e| e.to_string())
@@ -254,6 +271,9 @@ impl ProgramAdapter for Exec {
     }
 
     fn run_clients(&self, config: serde_json::Value, control: UnixStream) -> Result<(), String> {
+        if config.is_null() {
+            return io::copy(&mut &control, &mut io::sink()).map(drop).map_err(|e| e.to_string());
+        }
         duress_clients::run(serde_json::from_value(config).map_err(|e| e.to_string())?, control)
             .map_err(|e| e.to_string())
     }

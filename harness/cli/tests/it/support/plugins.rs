@@ -18,6 +18,7 @@ pub(crate) fn with_plugins<T>(then: impl FnOnce(&PluginCatalog<'_>) -> T) -> T {
         .chain(duress_watch::WORKLOADS)
         .chain(duress_standard_workloads::lease::WORKLOADS)
         .chain(duress_standard_workloads::jobs::WORKLOADS)
+        .chain(duress_standard_workloads::commands::WORKLOADS)
         .chain(duress_textbook_workloads::WORKLOADS);
     let own = own.map(|workload| *workload as &dyn duress_core::plugin::Workload);
     let workloads: Vec<_> = duress_standard_workloads::definitions().iter().copied().chain(own).collect();

@@ -29,7 +29,7 @@ pub fn with_disk_of<T: Send>(host: &str, spawn: impl FnOnce() -> T + Send) -> T 
     spawned
 }
 
-fn disk_of(host: &str) -> Option<Arc<FuseDisk>> {
+pub(super) fn disk_of(host: &str) -> Option<Arc<FuseDisk>> {
     MOUNTED.lock().get(host).and_then(Weak::upgrade)
 }
 

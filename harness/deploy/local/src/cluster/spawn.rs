@@ -14,6 +14,7 @@ use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use duress_clock::HostClock;
+use duress_containers::Container;
 use duress_deploy_api::{HostSpec, ProcessSpec};
 use nix::errno::Errno;
 use parking_lot::Mutex;
@@ -33,7 +34,7 @@ const CONTROL: i32 = 3;
 #[derive(Debug, Default)]
 pub(super) struct Spawner {
     pub(super) clocks: HostClocks,
-    launcher: HostLauncher,
+    pub(super) launcher: HostLauncher,
     /// Whether a process with a data directory has been started.
     has_node: AtomicBool,
 }
@@ -72,12 +73,19 @@ pub struct HostLauncher {
     tmp: Mutex<Option<PrivateTmp>>,
     /// Whether the host uses the same `/tmp` as the clients.
     shares_tmp: bool,
+    /// Set if the host's processes run in an image.
+    container: Option<Container>,
 }
 
 impl HostLauncher {
     /// The launcher of one of these hosts. A private `/tmp` keeps nodes apart, so a single node has none.
     pub fn among(hosts: &[HostSpec]) -> HostLauncher {
         HostLauncher { shares_tmp: hosts.iter().filter(|host| host.node).count() == 1, ..HostLauncher::default() }
+    }
+
+    /// Starts all later processes in a container.
+    pub fn set_container(&mut self, container: Container) {
+        self.container = Some(container);
     }
 
     /// Starts a process in the caller's network namespace, and returns it with the local end of its control channel.
@@ -104,16 +112,8 @@ impl HostLauncher {
             self.mounts(spec).map_err(|e| DeployError::kernel(format!("create a private /tmp for {host}"), e))?;
 
         let program = program_of(spec);
-        let mut command = Command::new(program);
-        command.envs(path_with_servers().map(|path| ("PATH", path)));
-        command.args(&spec.args).envs(spec.env.iter().cloned()).stdin(Stdio::null()).stdout(log).stderr(errors);
-        command.envs(line_buffering::variables(spec).map_err(|e| DeployError::kernel("set up line buffering", e))?);
-        if spec.program.is_none() {
-            command.arg0(program_name());
-        }
-        if let Some(directory) = &spec.working_dir {
-            command.current_dir(directory);
-        }
+        let mut command = self.command(spec)?;
+        command.args(&spec.args).stdin(Stdio::null()).stdout(log).stderr(errors);
         let host_name = host.as_bytes().to_vec();
         let theirs_raw = theirs.as_ref().map(AsRawFd::as_raw_fd);
         let enter_host = move || {
@@ -137,9 +137,28 @@ impl HostLauncher {
         Ok((child, ours))
     }
 
+    /// The program, the environment and the directory of a process.
+    fn command(&self, spec: &ProcessSpec) -> Result<Command, DeployError> {
+        let program = spec.program.as_deref().filter(|_| self.container.is_none());
+        let mut command = Command::new(program.unwrap_or(THIS_PROGRAM.as_ref()));
+        if program.is_none() {
+            command.arg0(program_name());
+        }
+        if let Some(container) = &self.container {
+            container.configure(&mut command, spec).map_err(|e| DeployError::kernel("prepare a container", e))?;
+            return Ok(command);
+        }
+        let buffering = line_buffering::variables(spec).map_err(|e| DeployError::kernel("set up line buffering", e))?;
+        command.envs(path_with_servers().map(|path| ("PATH", path))).envs(spec.env.iter().cloned()).envs(buffering);
+        if let Some(directory) = &spec.working_dir {
+            command.current_dir(directory);
+        }
+        Ok(command)
+    }
+
     /// Built-in targets do not use `/tmp`, and the programs of a container image have their own.
     fn mounts(&self, spec: &ProcessSpec) -> io::Result<Option<Mounts>> {
-        if self.shares_tmp {
+        if self.shares_tmp || self.container.is_some() {
             return Ok(None);
         }
         let mut tmp = self.tmp.lock();

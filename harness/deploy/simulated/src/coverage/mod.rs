@@ -20,7 +20,8 @@ use std::rc::Rc;
 
 use duress_blocks::BREAKPOINT;
 use duress_program_sim_api::{BlockBurst, BlockCoverage};
-use duress_supervisor::{Call, Context, Errno, Nanos, Outcome, Pid, Rule, Subsystem, Tid};
+use duress_subsystems::syscalls::Containers;
+use duress_supervisor::{Call, Context, Errno, Host, Nanos, Outcome, Pid, Rule, Subsystem, Tid};
 
 use self::store::{Image, Store};
 use crate::loaded_files::CODE;
@@ -46,6 +47,7 @@ struct Mapped {
 pub(crate) struct Coverage {
     store: Rc<Store>,
     origin: Origin,
+    containers: Containers,
     /// The covered processes.
     processes: BTreeMap<Pid, Vec<Mapped>>,
     /// The blocks at which a thread of this run has faulted.
@@ -55,9 +57,9 @@ pub(crate) struct Coverage {
 }
 
 impl Coverage {
-    pub(crate) fn new(directory: File, origin: Origin) -> Coverage {
+    pub(crate) fn new(directory: File, origin: Origin, containers: Containers) -> Coverage {
         let (processes, faulted, bursts) = Default::default();
-        Coverage { store: Rc::new(Store::new(directory)), origin, processes, faulted, bursts }
+        Coverage { store: Rc::new(Store::new(directory)), origin, containers, processes, faulted, bursts }
     }
 
     /// The results of this subsystem and its clones.
@@ -69,9 +71,9 @@ impl Coverage {
     }
 
     /// The image of the file behind a link in `/proc`, if it is selected, and the file's path.
-    fn image(&self, link: &str, is_selected: fn(&Path) -> bool) -> Option<(Rc<Image>, String)> {
+    fn image(&self, host: Host, link: &str, is_selected: fn(&Path) -> bool) -> Option<(Rc<Image>, String)> {
         let path = fs::read_link(link).ok().filter(|path| is_selected(path))?;
-        Some((self.store.image(link.as_ref()).ok()??, path.to_str()?.to_owned()))
+        Some((self.store.image(&self.containers.readable(host, link.as_ref())?).ok()??, path.to_str()?.to_owned()))
     }
 
     fn arm(&mut self, cx: &mut Context, tid: Tid, image: Rc<Image>, path: &str) {
@@ -139,7 +141,8 @@ impl Subsystem for Coverage {
         let [_, _, protection, _, fd, offset] = call.args;
         if protection as u32 == CODE
             && self.processes.contains_key(&call.pid)
-            && let Some((image, path)) = self.image(&format!("/proc/{}/fd/{}", call.tid, fd as i32), selection::library)
+            && let Some((image, path)) =
+                self.image(call.host, &format!("/proc/{}/fd/{}", call.tid, fd as i32), selection::library)
             && image.pages.start == offset
         {
             let result = cx.execute_call(call);
@@ -153,7 +156,7 @@ impl Subsystem for Coverage {
         self.processes.remove(&pid);
         if self.origin.is_node(cx.host(pid)) && selection::process(pid) {
             self.processes.insert(pid, Vec::new());
-            if let Some((image, path)) = self.image(&format!("/proc/{pid}/exe"), selection::is_readable) {
+            if let Some((image, path)) = self.image(cx.host(pid), &format!("/proc/{pid}/exe"), selection::is_readable) {
                 self.arm(cx, pid, image, &path);
             }
         }

@@ -19,6 +19,7 @@ use duress_logs::Line;
 use duress_program_sim_api::{CoreDump, RAW_TRACE_FILE, SimulationOptions, TIMELINE_FILE, TraceMask};
 use duress_subsystems::disk::{CHANGING_CALLS, disk_change};
 use duress_subsystems::network::Network;
+use duress_subsystems::syscalls::Containers;
 use duress_supervisor::{Access, Call, Context, Errno, Host, Nanos, Outcome, Pid, Rule, Subsystem, Tid, control};
 
 pub(crate) use self::gdb::GdbServer;
@@ -39,6 +40,7 @@ pub(crate) fn mark_origin(hosts: Vec<String>) -> io::Result<()> {
 type CoreDumps = Rc<RefCell<Vec<CoreDump>>>;
 
 pub(crate) struct Debugger {
+    containers: Containers,
     options: SimulationOptions,
     directory: PathBuf,
     /// Time 0 of the history. It is late by the few microseconds that the controller takes to report it.
@@ -62,6 +64,7 @@ impl Debugger {
         mask: Option<TraceMask>,
         directory: &Path,
         network: &mut Network,
+        containers: Containers,
     ) -> (Debugger, CoreDumps) {
         let (trace, cores) = (Rc::new(RefCell::new(Trace::new(mask))), CoreDumps::default());
         let timeline = Rc::<RefCell<Timeline>>::default();
@@ -74,6 +77,7 @@ impl Debugger {
             network.add_tap(Box::new(move |packet| timeline.borrow_mut().packet(packet)));
         }
         let debugger = Debugger {
+            containers,
             options: options.clone(),
             directory: directory.to_owned(),
             origin: None,
@@ -137,7 +141,9 @@ impl Debugger {
                 let file = folder.join(format!("core.{pid}"));
                 cx.stop_threads(pid);
                 core_dump::write(pid, &cx.threads(pid), &self.directory.join(&file))?;
-                self.cores.borrow_mut().push(CoreDump { file, executable: executable(pid)? });
+                self.cores
+                    .borrow_mut()
+                    .push(CoreDump { file, executable: self.containers.locate(host, &executable(pid)?) });
             }
         }
         Ok(())

@@ -17,14 +17,15 @@ const SYSTEM_PATH: [&str; 6] = ["/usr/local/sbin", "/usr/local/bin", "/usr/sbin"
 const LAUNCHERS: [&str; 4] = ["sh", "find", "sync", "unshare"];
 /// The variables that the controller reads.
 const HARNESS_VARIABLES: [&str; 2] = ["DURESS_LOG", "DURESS_TEST_SABOTAGE"];
+/// Hides `rdrand` and `rdseed` from OpenSSL and its forks, also on CPUs that cannot trap `cpuid`.
+pub(crate) const HIDDEN_RDRAND: (&str, &str) = ("OPENSSL_ia32cap", "~0x4000000000000000:~0x40000");
 const DEFAULTS: [(&str, &str); 5] = [
     ("HOME", HOME),
     ("LANG", "C.UTF-8"),
     ("TZ", "UTC"),
     // Cached bytecode would make the second run differ from the first.
     ("PYTHONDONTWRITEBYTECODE", "1"),
-    // Hides `rdrand` and `rdseed` from OpenSSL and its forks, also on CPUs that cannot trap `cpuid`.
-    ("OPENSSL_ia32cap", "~0x4000000000000000:~0x40000"),
+    HIDDEN_RDRAND,
 ];
 
 /// Builds the environment for a scenario. `inherited` looks up a variable of the user.

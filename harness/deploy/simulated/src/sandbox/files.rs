@@ -11,10 +11,12 @@ use duress_program_sim_api::{RelocatedFile, RelocatedScenario};
 use nix::errno::Errno;
 use nix::unistd::{Whence, lseek};
 
-use super::root::{self, BASE, EXECUTABLE, sorted_entries, staged};
+use super::root::{self, BASE, EXECUTABLE, IMAGE_CACHE, sorted_entries, staged};
 
 /// The mount point of the project's original directory.
 const ORIGINAL: &str = "/duress/original";
+/// The bound on the copy of one bind mount. The `compose` target applies its own, lower limit afterwards.
+const MAX_MOUNT_BYTES: u64 = 128 << 20;
 
 /// The absolute paths in a scenario and in its text files.
 pub(super) fn named_paths(scenario: &RelocatedScenario) -> BTreeSet<PathBuf> {
@@ -47,6 +49,29 @@ pub(super) fn stage(scenario: &RelocatedScenario) -> io::Result<()> {
     Ok(())
 }
 
+/// Copies the sources of bind mounts, without the directory of runs that holds `run`.
+pub(super) fn stage_mounts(scenario: &RelocatedScenario, run: &Path) -> io::Result<()> {
+    for (path, original) in &scenario.mounts {
+        let (Ok(original), path, mut bytes) = (original.canonicalize(), staged(path), 0) else { continue };
+        let mut is_wanted = |entry: &Path| {
+            bytes += entry.symlink_metadata()?.len().max(4096);
+            match bytes > MAX_MOUNT_BYTES {
+                true => Err(io::Error::other(format!(
+                    "{} is too large to mount; put it into the image",
+                    original.display()
+                ))),
+                false => Ok(!run.starts_with(entry) && !entry.ends_with("duress-runs")),
+            }
+        };
+        if original.is_dir() {
+            fs::create_dir_all(&path).and_then(|()| copy_tree(&original, &path, &mut is_wanted))?;
+        } else if is_wanted(&original)? {
+            path.parent().map_or(Ok(()), fs::create_dir_all).and_then(|()| copy_sparse(&original, &path))?;
+        }
+    }
+    Ok(())
+}
+
 /// The original directory that contains all others.
 fn project(scenario: &RelocatedScenario) -> Option<&PathBuf> {
     scenario.directories.values().next()
@@ -68,6 +93,8 @@ pub(super) fn on_machine(scenario: &RelocatedScenario, path: &Path) -> Option<Pa
         std::env::current_exe().ok()
     } else if let Ok(relative) = path.strip_prefix(ORIGINAL) {
         Some(project(scenario)?.join(relative))
+    } else if let Ok(relative) = path.strip_prefix(IMAGE_CACHE) {
+        Some(duress_containers::cache_directory().ok()?.join(relative))
     } else if path.starts_with(BASE) {
         scenario.files.get(path).map(|file| file.original.clone())
     } else {
@@ -76,13 +103,19 @@ pub(super) fn on_machine(scenario: &RelocatedScenario, path: &Path) -> Option<Pa
 }
 
 /// Copies a tree without its pipes and sockets. Existing files are kept, and symbolic links are not followed.
-pub(super) fn copy_tree(source: &Path, target: &Path) -> io::Result<()> {
+pub(super) fn copy_tree(
+    source: &Path,
+    target: &Path,
+    is_wanted: &mut dyn FnMut(&Path) -> io::Result<bool>,
+) -> io::Result<()> {
     let mut pending = vec![(source.to_owned(), target.to_owned())];
     while let Some((source, target)) = pending.pop() {
         for entry in fs::read_dir(source)? {
             let entry = entry?;
             let (kind, copy) = (entry.file_type()?, target.join(entry.file_name()));
-            if kind.is_dir() {
+            if !is_wanted(&entry.path())? {
+                continue;
+            } else if kind.is_dir() {
                 fs::create_dir_all(&copy)?;
                 pending.push((entry.path(), copy));
             } else if copy.symlink_metadata().is_ok() {

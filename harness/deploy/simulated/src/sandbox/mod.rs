@@ -18,6 +18,7 @@ use std::path::Path;
 use std::process::ExitStatus;
 use std::time::Duration;
 
+use duress_containers::{PinnedImage, RunImages, UnpackedImage, cache_directory};
 use duress_deploy_api::{Error, SandboxHandle};
 use duress_local::PidFd;
 use duress_program_sim_api::{GDB_SOCKET, PROGRESS_FILE, RECORD_FILE, RelocatedScenario, SimulationRecord};
@@ -30,7 +31,8 @@ use nix::sys::wait::{WaitStatus, waitpid};
 use nix::unistd::{ForkResult, Pid, dup2_stderr, dup2_stdin, dup2_stdout, fork};
 use parking_lot::Mutex;
 
-pub(crate) use root::BASE;
+pub(crate) use environment::HIDDEN_RDRAND;
+pub(crate) use root::{BASE, IMAGE_CACHE};
 pub use root::{EXECUTABLE, RUN_DIRECTORY};
 
 /// The exit code for a harness or infrastructure failure.
@@ -86,6 +88,8 @@ pub struct Sandbox {
     environment: Vec<(OsString, OsString)>,
     /// The user's mask, which applies to the results.
     umask: Mode,
+    /// The images of the nodes.
+    pub(crate) images: RunImages,
     /// The number of CPUs that each host reports.
     pub(crate) cpus: u32,
     /// The directory of the hunt's coverage, to which the simulation may have no path.
@@ -111,12 +115,35 @@ impl Sandbox {
         files::stage(&scenario)?;
         root::finish()?;
         let environment = environment.into_iter().map(|(name, value)| (name.into(), value.into())).collect();
-        Ok(Sandbox { scenario, environment, umask, cpus: 1, coverage: None, real_directory: None, progress: None })
+        Ok(Sandbox {
+            scenario,
+            environment,
+            umask,
+            images: RunImages::default(),
+            cpus: 1,
+            coverage: None,
+            real_directory: None,
+            progress: None,
+        })
     }
 
     /// The environment variables of the first program.
     pub fn environment(&self) -> Vec<(OsString, OsString)> {
         self.environment.clone()
+    }
+
+    /// Adds the images of the run in `directory`, and the files that its containers mount.
+    pub(crate) fn add_containers(&mut self, directory: &Path) -> io::Result<()> {
+        self.images = RunImages::read(directory)?;
+        if self.images.0.is_empty() {
+            return Ok(());
+        }
+        root::bind(&cache_directory()?, IMAGE_CACHE.as_ref())?;
+        // A name may hold a path of this machine, on which the run must not depend.
+        let mut nameless = self.images.clone();
+        nameless.0.values_mut().for_each(|pinned| pinned.image.clear());
+        self.add_input(RunImages::FILE, &serde_json::to_vec(&nameless)?)?;
+        files::stage_mounts(&self.scenario, &directory.canonicalize()?)
     }
 
     /// Writes a file to the [`RUN_DIRECTORY`].
@@ -152,7 +179,7 @@ impl Sandbox {
         let _ = fs::remove_file(directory.join(GDB_SOCKET));
         let _ = fs::remove_file(directory.join(PROGRESS_FILE));
         umask(self.umask);
-        files::copy_tree(&root::staged(RUN_DIRECTORY), directory)?;
+        files::copy_tree(&root::staged(RUN_DIRECTORY), directory, &mut |_| Ok(true))?;
         fs::write(directory.join(RECORD_FILE), serde_json::to_string_pretty(&self.record(code)?)? + "\n")?;
         Ok(code)
     }
@@ -174,6 +201,13 @@ impl Sandbox {
         let on_machine = |path: &Path| files::on_machine(&self.scenario, path);
         let used = record.files.values().chain(self.scenario.files.keys());
         record.files = used.filter_map(|path| Some((path.display().to_string(), on_machine(path)?))).collect();
+        for PinnedImage { image, digest } in self.images.0.values() {
+            record
+                .files
+                .insert(format!("the image {image}"), UnpackedImage::in_cache(&cache_directory()?, digest).config());
+        }
+        let mounted = self.scenario.mounts.values().filter(|path| path.is_file());
+        record.files.extend(mounted.map(|path| (path.display().to_string(), path.clone())));
         for core in &mut record.cores {
             core.executable = on_machine(&core.executable).unwrap_or_else(|| core.executable.clone());
         }

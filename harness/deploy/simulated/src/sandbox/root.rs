@@ -17,6 +17,8 @@ pub(crate) const BASE: &str = "/duress";
 /// This executable, as simulated programs see it.
 pub const EXECUTABLE: &str = "/duress/bin/duress";
 pub(super) const HOME: &str = "/duress/home";
+/// The cache of container images, in a run that has any.
+pub(crate) const IMAGE_CACHE: &str = "/duress/cache";
 
 /// The mount point of the root until it is entered. It belongs to the sandbox's own `/proc`, so it hides no user's file.
 const STAGING: &str = "/proc/sys";

@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use duress_checker_api::{Report, Run, text};
+use duress_containers::RunImages;
 use duress_core::history::Time;
 use duress_fault::TimedFault;
 use duress_hunt::{
@@ -211,7 +212,8 @@ impl ProgramExecutor<'_> {
             checkout.to_str().and(file.to_str()).is_some().then_some((checkout, file))
         });
         let (signature, simulation) = (record.signature.clone(), run.and_then(RunFingerprint::read));
-        let header = ReproHeader { envelope, signature, simulation };
+        let images = run.and_then(|run| RunImages::read(run.path()).ok()).unwrap_or_default();
+        let header = ReproHeader { envelope, signature, simulation, images };
         let remarks: String = record.remarks.iter().map(|line| format!("# {line}\n")).collect();
         format!("{}\n{remarks}{}{}", header.envelope, shrunk.scenario.to_yaml(), header.trailer())
     }

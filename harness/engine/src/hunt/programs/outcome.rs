@@ -9,7 +9,7 @@ use duress_checker_api::{Checker, Class, Decision};
 use duress_core::history::{Event, EventKind, Outcome, Stage};
 use duress_fault::Kind;
 use duress_health::crashes::UnexpectedExits;
-use duress_health::{antithesis, log_patterns};
+use duress_health::{antithesis, commands, log_patterns};
 use duress_hunt::guided::Recipe;
 use duress_hunt::{Anomaly, FailedCheck, KeptRun, Origin, RunResult, Undecided};
 use duress_scenario::Scenario;
@@ -169,7 +169,9 @@ pub(super) fn failed_checks(decision: &Decision) -> Vec<FailedCheck> {
     let mut failed = Vec::new();
     for violation in &decision.violations {
         let check = FailedCheck::from(violation);
-        if [log_patterns::NAME, antithesis::NAME, UnexpectedExits.name()].contains(&check.checker.as_str()) {
+        if [log_patterns::NAME, antithesis::NAME, commands::NAME, UnexpectedExits.name()]
+            .contains(&check.checker.as_str())
+        {
             let summaries = [&check.summary].into_iter().chain(&decision.results.reports[violation.report].explanation);
             failed.extend(violation.signatures().zip(summaries).map(|(signature, summary)| FailedCheck {
                 signatures: vec![signature.into()],

@@ -1,6 +1,7 @@
 //! Deterministic system calls for simulated programs: time, randomness, system information, file metadata and
 //! blocking I/O. Sockets and data directories have modules of their own.
 
+mod containers;
 mod cpuid;
 mod entropy;
 mod files;
@@ -18,6 +19,7 @@ use std::rc::Rc;
 
 use duress_supervisor::{Context, Host, Subsystem};
 
+pub use containers::Containers;
 pub use files::follow_writes;
 pub use io::Io;
 pub(crate) use io::descriptor::{Descriptor, WOULD_BLOCK, socket_timeout, wait_for_file};
@@ -41,7 +43,7 @@ impl std::fmt::Debug for dyn SocketTables {
 
 /// The subsystems for time, randomness, system information and file metadata. They observe reads and writes, so they
 /// must come before [`Io`] and any other subsystem that completes calls on files.
-pub fn subsystems(sockets: Rc<dyn SocketTables>) -> Vec<Box<dyn Subsystem>> {
+pub fn subsystems(sockets: Rc<dyn SocketTables>, containers: Containers) -> Vec<Box<dyn Subsystem>> {
     let clocks = Rc::new(time::clocks::ClockTable::default());
     let processes = Rc::new(processes::Processes::default());
     vec![
@@ -50,6 +52,6 @@ pub fn subsystems(sockets: Rc<dyn SocketTables>) -> Vec<Box<dyn Subsystem>> {
         Box::new(cpuid::Cpuid::default()),
         Box::new(entropy::Entropy),
         Box::new(system::System::new(clocks.clone(), processes.clone())),
-        Box::new(files::Files::new(clocks, processes, sockets)),
+        Box::new(files::Files::new(clocks, processes, sockets, containers)),
     ]
 }

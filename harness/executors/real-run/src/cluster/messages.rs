@@ -194,6 +194,7 @@ async fn receive_messages(cluster: &Arc<Cluster>, node: usize, incarnation: u64,
                 cluster.handle_ready(node, incarnation);
                 cluster.ready[node].send_replace(incarnation);
             }
+            Ok(Some(NodeMessage::StopSignal(signal))) => cluster.nodes[node].lock().stop.signal = signal,
             Ok(Some(NodeMessage::Healthy)) => cluster.nodes[node].lock().was_healthy = true,
             Ok(Some(NodeMessage::NotReady(reason))) => {
                 if incarnation == 1 {

@@ -35,7 +35,7 @@ use std::net::Ipv4Addr;
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use duress_core::history::{EventKind, Host, NodeReport, Sample};
@@ -81,7 +81,7 @@ pub(crate) struct Cluster {
     /// Present if names resolve through DNS.
     pub(crate) dns: Option<Arc<Mutex<Resolvers>>>,
     disturbances: Mutex<prerequisites::Disturbances>,
-    directory: PathBuf,
+    pub(crate) directory: PathBuf,
     /// The addresses of the nodes, followed by those of the client hosts.
     addresses: Mutex<Vec<Ipv4Addr>>,
     nodes: Vec<Mutex<Node>>,
@@ -132,6 +132,8 @@ struct Node {
     exits: u64,
     /// The monitor that reports for the node, if that is a process.
     monitor: Option<Arc<dyn Process>>,
+    /// The test commands that run on the node. They pause and end with it.
+    commands: Vec<Weak<dyn Process>>,
     control: Option<Sender>,
     /// How to stop the node gracefully.
     stop: GracefulStop,
@@ -194,6 +196,8 @@ impl Node {
         self.setup = SetupState::Pending;
         // Dropping the last handle stops the monitor.
         self.monitor = None;
+        // Their owners notice a failure, because they wait for them.
+        self.commands.drain(..).filter_map(|command| command.upgrade()).for_each(|command| _ = command.kill());
         self.process.take()
     }
 }
@@ -318,7 +322,12 @@ impl Cluster {
     /// Stops or continues a host's process, and returns when the kernel shows it.
     pub(crate) fn set_paused(&self, host: &str, paused: bool) -> Result<(), RunError> {
         if let Some(node) = self.node_index(host) {
-            self.nodes[node].lock().paused = paused;
+            let mut state = self.nodes[node].lock();
+            state.paused = paused;
+            for command in state.commands.iter().filter_map(Weak::upgrade) {
+                // The command may have just ended.
+                let _ = if paused { command.pause() } else { command.resume() };
+            }
         }
         self.with_process(host, |process| match (process, paused) {
             (Some(process), true) => process.pause().map_err(RunError::from),

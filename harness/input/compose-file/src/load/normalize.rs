@@ -74,6 +74,11 @@ fn service(service: &mut Node, path: &str, directories: Directories<'_>) -> Resu
                 node.items_mut().iter_mut().filter_map(|hook| hook.get_mut("environment")).for_each(list_to_map)
             }
             "dns" | "dns_search" | "tmpfs" => text_to_list(node),
+            "image" => {
+                if let Some(name) = node.as_text() {
+                    node.value = Value::string(crate::image::with_path(name, |path| directories.resolve(path)));
+                }
+            }
             "extra_hosts" => extra_hosts(node),
             "extends" => {
                 text_to_map(node, "service");

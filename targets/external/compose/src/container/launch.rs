@@ -5,17 +5,18 @@ use std::convert::Infallible;
 use std::io::{self, Write};
 use std::os::fd::AsFd;
 use std::os::unix::process::CommandExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 use std::{fs, thread};
 
+use duress_logs::assertions::TEMPLATES;
 use nix::fcntl::{FcntlArg, FdFlag, fcntl};
 use serde::{Deserialize, Serialize};
 
 use super::user::{self, Identity};
-use super::{Marker, Mounted, POLL_INTERVAL, Routes, failed, mounts};
-use crate::model::{Healthcheck, Process};
+use super::{Marker, Mounted, POLL_INTERVAL, Routes, failed, mounts, sdk};
+use crate::model::{Healthcheck, Process, signal};
 
 /// The delay before a restart by the service's `restart` policy.
 const RESTART_DELAY: Duration = Duration::from_millis(500);
@@ -37,8 +38,10 @@ pub(crate) struct Launch {
     pub(crate) mounts: Vec<Mounted>,
     pub(crate) process: Process,
     pub(crate) healthcheck: Healthcheck,
-    /// Whether another service waits for this one to be healthy. Only then is the image's own health check used.
+    /// Whether another service waits for this one to be healthy.
     pub(crate) health_required: bool,
+    /// Whether the image's own health check and stop signal apply. By default they do unless an engine runs the image.
+    pub(crate) image_defaults: Option<bool>,
 }
 
 /// The purpose of a start.
@@ -62,6 +65,12 @@ pub(super) struct Context {
     pub(super) environment: Vec<(String, Option<String>)>,
     /// The health check, if any, and its timeout.
     pub(super) health: Option<(Vec<String>, Duration)>,
+    /// The stop signal of the image, if that applies.
+    pub(super) stop_signal: Option<i32>,
+    /// Whether the kernel enforces the service's user, as it does under an engine.
+    pub(super) has_real_users: bool,
+    /// Whether the service has test templates, so that it is no job.
+    pub(super) has_templates: bool,
 }
 
 /// The configuration of an image, as the engine's API has it.
@@ -71,10 +80,13 @@ struct Image {
     entrypoint: Option<Vec<String>>,
     cmd: Option<Vec<String>>,
     env: Option<Vec<String>>,
-    user: String,
-    working_dir: String,
+    user: Option<String>,
+    working_dir: Option<String>,
     volumes: Option<BTreeMap<PathBuf, serde_json::Value>>,
     healthcheck: Option<ImageHealthcheck>,
+    stop_signal: Option<String>,
+    /// `local` or `sim`, if Duress has unpacked the image itself.
+    duress_backend: Option<String>,
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -118,19 +130,33 @@ impl Launch {
         }
     }
 
-    fn execute(self, image: Image) -> io::Result<Infallible> {
+    fn execute(mut self, image: Image) -> io::Result<Infallible> {
         let health = self.health(&image)?;
         let words = arguments(&self.process, &image);
         let (program, args) = words.split_first().ok_or(io::Error::other("neither service nor image has a command"))?;
-        self.configure_host()?;
-        let working_dir = self.process.working_dir.clone().unwrap_or(image.working_dir);
+        self.configure_host(&image)?;
+        let stop_signal =
+            image.stop_signal.as_deref().filter(|name| self.uses_defaults(&image) && !name.is_empty()).and_then(
+                |name| {
+                    signal(name).map(|signal| signal as i32).or_else(|| {
+                        log(&format!("the image's stop signal {name:?} is not supported, so `shutdown` sends SIGTERM"));
+                        None
+                    })
+                },
+            );
+        let has_real_users = image.duress_backend.is_none();
+        if has_real_users {
+            sdk::open_output_directory()?;
+        }
+        sdk::provide(&self.node, self.incarnation, &mut self.mounts, &mut self.process.environment)?;
+        let working_dir = self.process.working_dir.clone().or(image.working_dir).unwrap_or_default();
         let working_dir = if working_dir.starts_with('/') { working_dir } else { format!("/{working_dir}") };
         let image_volumes = image.volumes.unwrap_or_default().into_keys();
         mounts::apply(self.mounts, image_volumes, &self.disk, working_dir.as_ref(), self.process.read_only)?;
 
-        let user = self.process.user.unwrap_or(image.user);
+        let user = self.process.user.or(image.user).unwrap_or_default();
         let identity = Identity::lookup(&user, &self.process.groups)?;
-        let mut environment = vec![("HOSTNAME".to_owned(), Some(self.hostname))];
+        let mut environment = vec![("HOSTNAME".to_owned(), Some(self.hostname)), ("DURESS_IMAGE".into(), None)];
         if !image.env.iter().flatten().any(|variable| variable.starts_with("HOME=")) {
             environment.push(("HOME".into(), Some(identity.home.clone())));
         }
@@ -144,25 +170,33 @@ impl Launch {
             command.stdin(reader.try_clone()?);
         }
 
-        let context = Context { pid: std::process::id(), user, working_dir, environment, health };
+        let (pid, has_templates) = (std::process::id(), Path::new(TEMPLATES).is_dir());
+        let context =
+            Context { pid, user, working_dir, environment, health, stop_signal, has_real_users, has_templates };
         Marker::Context(self.incarnation).write(&self.node, &serde_json::to_vec(&context)?)?;
         user::restrict(&self.process.dropped_capabilities, self.process.no_new_privileges)?;
         identity.assume()?;
         Err(failed(format!("run {program}"))(command.exec()))
     }
 
-    fn configure_host(&self) -> io::Result<()> {
+    fn uses_defaults(&self, image: &Image) -> bool {
+        self.image_defaults.unwrap_or(image.duress_backend.is_some())
+    }
+
+    fn configure_host(&self, image: &Image) -> io::Result<()> {
         nix::unistd::sethostname(&self.hostname).map_err(failed(format!("set the host name {}", self.hostname)))?;
         self.routes.apply().map_err(failed("assign the static addresses"))?;
         let domain = self.domain.clone().map(|domain| ("kernel.domainname".to_owned(), domain));
-        for (name, value) in self.process.sysctls.iter().chain(&domain) {
+        // The user has been warned that the simulated kernel has no settings.
+        let sysctls = self.process.sysctls.iter().filter(|_| image.duress_backend.as_deref() != Some("sim"));
+        for (name, value) in sysctls.chain(&domain) {
             fs::write(format!("/proc/sys/{}", name.replace('.', "/")), value).map_err(failed(format!("set {name}")))?;
         }
         Ok(())
     }
 
     fn health(&self, image: &Image) -> io::Result<Option<(Vec<String>, Duration)>> {
-        let inherited = image.healthcheck.as_ref().filter(|_| self.health_required);
+        let inherited = image.healthcheck.as_ref().filter(|_| self.health_required || self.uses_defaults(image));
         let test = self.healthcheck.test.clone().or_else(|| Healthcheck::command(&inherited?.test));
         let timeout = inherited.map(|check| Duration::from_nanos(check.timeout)).filter(|timeout| !timeout.is_zero());
         match test.filter(|test| !test.is_empty()) {

@@ -6,6 +6,7 @@
 mod launch;
 mod mounts;
 mod routes;
+mod sdk;
 mod step;
 mod user;
 mod watch;
@@ -17,10 +18,10 @@ use std::{fs, io};
 pub(crate) use launch::{Launch, Stage};
 pub(crate) use mounts::{Backing, Mounted, VolumeSeed, add_host_names, disk_name};
 pub(crate) use routes::Routes;
-pub(crate) use step::ServiceStep;
+pub(crate) use step::{ServiceStep, Task};
 pub(crate) use watch::{Readiness, ReadinessWatch};
 
-/// The volume that the container back end mounts into all containers of a run.
+/// The volume that the backend mounts into all containers of a run.
 pub(crate) const SHARED: &str = "/.duress/shared";
 /// How often markers and ports are polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(25);

@@ -1,14 +1,16 @@
-//! Runs the step of an action or a final check in a service, like `docker compose exec`.
+//! Runs the step of an action, a final check or a test command in a service, like `docker compose exec`.
 
+use std::io::Write;
 use std::os::unix::net::UnixStream;
 use std::{fs, io};
 
-use duress_process::StepRunner;
+use duress_core::plugin::admin::{StepResult, StepStatus};
+use duress_process::{StepRunner, json_frame};
 use serde::{Deserialize, Serialize};
 
 use super::launch::Context;
 use super::watch::{enter_namespaces, run_as_service};
-use super::{Marker, failed};
+use super::{Marker, add_host_names, failed, sdk};
 use crate::model::Hook;
 
 /// One step for one incarnation of a node.
@@ -16,16 +18,45 @@ use crate::model::Hook;
 pub(crate) struct ServiceStep {
     pub(crate) node: String,
     pub(crate) incarnation: u32,
-    pub(crate) runner: StepRunner,
+    pub(crate) task: Task,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) enum Task {
+    InService(StepRunner),
+    /// A command on a client host, with these lines for its `/etc/hosts`.
+    OnClient(StepRunner, String),
+    ListTemplates,
 }
 
 impl ServiceStep {
-    pub(crate) fn run(self, control: UnixStream) -> io::Result<()> {
-        let marker = Marker::Context(self.incarnation).path(&self.node);
-        self.runner.run(control, &|command| {
-            let context: Context = serde_json::from_slice(&fs::read(&marker).map_err(failed("find the service"))?)?;
-            enter_namespaces(&context).map_err(failed("enter the running service"))?;
-            run_as_service(command, &context, &Hook::default())
-        })
+    pub(crate) fn run(self, mut control: UnixStream) -> io::Result<()> {
+        let enter = || {
+            let marker =
+                fs::read(Marker::Context(self.incarnation).path(&self.node)).map_err(failed("find the service"))?;
+            let context: Context = serde_json::from_slice(&marker)?;
+            enter_namespaces(&context).map_err(failed("enter the running service")).map(|()| context)
+        };
+        match self.task {
+            Task::InService(runner) => runner.run(control, &|command| {
+                let context = enter()?;
+                if context.has_real_users {
+                    sdk::open_output_directory()?;
+                }
+                run_as_service(command, &context, &Hook::default())
+            }),
+            Task::OnClient(runner, names) => runner.run(control, &|_| add_host_names(&names)),
+            Task::ListTemplates => {
+                // A job may have completed, and its container can run no command.
+                let result = match enter().map_or(Ok(Vec::new()), |_| sdk::list_templates()) {
+                    Ok(files) => StepResult {
+                        value: files.join("\n"),
+                        ..StepResult::new(StepStatus::Succeeded, "listed the templates")
+                    },
+                    Err(error) => StepResult::new(StepStatus::Failed, error.to_string()),
+                };
+                control.write_all(&json_frame(&result)?)
+            }
+        }
     }
 }

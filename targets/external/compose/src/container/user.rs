@@ -1,11 +1,10 @@
 //! The user, groups and privileges that a service runs with.
 
-use std::ffi::CString;
-use std::io;
+use std::{fs, io};
 
 use nix::errno::Errno;
 use nix::libc;
-use nix::unistd::{Gid, Group, Uid, User, getgrouplist, setgid, setgroups, setuid};
+use nix::unistd::{Gid, Uid, setgid, setgroups, setuid};
 
 use super::failed;
 
@@ -21,24 +20,21 @@ impl Identity {
     /// Looks up `USER[:GROUP]`, by name or number; an empty text means root. `extra_groups` are added to the user's own.
     pub(super) fn lookup(text: &str, extra_groups: &[String]) -> io::Result<Identity> {
         let (name, group) = text.split_once(':').unwrap_or((text, ""));
-        let (uid, user) = match if name.is_empty() { Ok(0) } else { name.parse() } {
-            // A number needs no entry, nor even an /etc/passwd.
-            Ok(number) => (Uid::from_raw(number), User::from_uid(Uid::from_raw(number)).unwrap_or(None)),
-            Err(_) => {
-                let user = User::from_name(name).ok().flatten().ok_or_else(|| missing("user", name))?;
-                (user.uid, Some(user))
-            }
-        };
-        let gid = if group.is_empty() { user.as_ref().map_or(Gid::from_raw(0), |user| user.gid) } else { gid(group)? };
-        let mut groups = match &user {
-            Some(user) => getgrouplist(&CString::new(user.name.as_str())?, gid)?,
-            None => vec![gid],
-        };
-        for group in extra_groups {
-            groups.push(self::gid(group)?);
+        // The C library would load the image's name service modules, which belong to another C library.
+        let [passwd, all_groups] = ["/etc/passwd", "/etc/group"]
+            .map(|file| String::from_utf8_lossy(&fs::read(file).unwrap_or_default()).into_owned());
+        let (uid, user) = find(&passwd, "user", if name.is_empty() { "0" } else { name })?;
+        let gid_of = |name: &str| find(&all_groups, "group", name).map(|(gid, _)| Gid::from_raw(gid));
+        let gid = gid_of(if group.is_empty() { user.get(3).unwrap_or(&"0") } else { group })?;
+        let has_member =
+            |entry: &Vec<&str>| entry.get(3).is_some_and(|all| all.split(',').any(|one| user.first() == Some(&one)));
+        let mut groups = vec![gid];
+        for name in
+            entries(&all_groups).filter(has_member).map(|entry| entry[2]).chain(extra_groups.iter().map(String::as_str))
+        {
+            groups.extend(Some(gid_of(name)?).filter(|gid| !groups.contains(gid)));
         }
-        let home = user.map_or("/".into(), |user| user.dir.to_string_lossy().into_owned());
-        Ok(Identity { uid, gid, groups, home })
+        Ok(Identity { uid: Uid::from_raw(uid), gid, groups, home: user.get(5).unwrap_or(&"/").to_string() })
     }
 
     /// Switches this process to the user.
@@ -52,13 +48,17 @@ impl Identity {
     }
 }
 
-fn gid(name: &str) -> io::Result<Gid> {
-    let named = || Group::from_name(name).ok().flatten().map(|group| group.gid).ok_or_else(|| missing("group", name));
-    name.parse().map(Gid::from_raw).or_else(|_| named())
+/// The fields of each line of passwd(5) or group(5). The first is a name, and the third its number.
+fn entries(file: &str) -> impl Iterator<Item = Vec<&str>> {
+    file.lines().map(|line| line.split(':').collect::<Vec<_>>()).filter(|fields| fields.len() > 2)
 }
 
-fn missing(kind: &str, name: &str) -> io::Error {
-    io::Error::other(format!("the image has no {kind} {name}"))
+/// The number and the entry for a name. A number needs no entry.
+fn find<'a>(file: &'a str, kind: &str, name: &str) -> io::Result<(u32, Vec<&'a str>)> {
+    let number = name.parse().ok();
+    let entry = entries(file).find(|entry| entry[if number.is_some() { 2 } else { 0 }] == name).unwrap_or_default();
+    let number = number.or_else(|| entry.get(2)?.parse().ok());
+    Ok((number.ok_or_else(|| io::Error::other(format!("the image has no {kind} {name}")))?, entry))
 }
 
 /// Removes capabilities from the bounding set, so that the next program to be executed lacks them.

@@ -42,6 +42,8 @@ pub(crate) struct ReadinessWatch {
     /// The node's log.
     pub(crate) log: PathBuf,
     pub(crate) post_start: Vec<Hook>,
+    /// Whether the service overrides the stop signal of its image.
+    pub(crate) has_stop_signal: bool,
     pub(crate) readiness: Readiness,
     /// The configuration of the node monitor, which takes over once the service is ready.
     pub(crate) monitor: serde_json::Value,
@@ -68,6 +70,9 @@ impl ReadinessWatch {
             thread::sleep(POLL_INTERVAL);
         }
         let context: Context = serde_json::from_slice(&fs::read(started.path(&self.node))?)?;
+        if let Some(signal) = context.stop_signal.filter(|_| !self.has_stop_signal) {
+            control.write_all(&json_frame(&MonitorNotice::StopSignal(signal))?)?;
+        }
         let mut log = OpenOptions::new().append(true).create(true).open(&self.log)?;
         if context.health.is_some() || !self.post_start.is_empty() {
             // Only this thread enters the service's namespaces.
@@ -78,7 +83,7 @@ impl ReadinessWatch {
         match &self.readiness {
             _ if context.health.is_some() => {}
             Readiness::AnyPort(ports) => self.retry(&mut log, POLL_INTERVAL, || self.connect(ports))?,
-            Readiness::Settled(grace) if !Marker::Ready.is_set(&self.node) => {
+            Readiness::Settled(grace) if !Marker::Ready.is_set(&self.node) && !context.has_templates => {
                 while began.elapsed() < *grace && listening().is_empty() {
                     thread::sleep(POLL_INTERVAL);
                 }

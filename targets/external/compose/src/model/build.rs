@@ -8,9 +8,7 @@ use duress_compose_file::yaml::Result;
 
 /// Checks an image reference, so that the engine cannot mistake it for a flag.
 pub(super) fn image_name(text: &str) -> Option<String> {
-    let allowed = |c: char| c.is_ascii_alphanumeric() || "._-/:@[]".contains(c);
-    (!text.starts_with('-') && !text.ends_with(':') && !text.is_empty() && text.chars().all(allowed))
-        .then(|| text.into())
+    duress_compose_file::image::is_valid(text).then(|| text.into())
 }
 
 /// The name of an image that is built without one.

@@ -10,7 +10,7 @@ mod service;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(crate) use mounts::{Mount, Source};
-pub(crate) use service::{Condition, Healthcheck, Hook, Process, Restart, Service};
+pub(crate) use service::{Condition, Healthcheck, Hook, Process, Restart, Service, signal};
 
 use duress_compose_file::field::Field;
 use duress_compose_file::load::UNSET_VARIABLES;

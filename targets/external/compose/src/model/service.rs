@@ -350,7 +350,7 @@ fn restart(text: &str) -> Option<Restart> {
     }
 }
 
-fn signal(text: &str) -> Option<Signal> {
+pub(crate) fn signal(text: &str) -> Option<Signal> {
     match text.parse::<i32>() {
         Ok(number) => Signal::try_from(number).ok(),
         Err(_) => Signal::from_str(&format!("SIG{}", text.to_uppercase().trim_start_matches("SIG"))).ok(),

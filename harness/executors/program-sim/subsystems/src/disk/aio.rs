@@ -116,7 +116,7 @@ impl Aio {
     /// Reschedules the requests for a disk. A stall ends when its fault is healed.
     pub(super) fn faults_changed(&mut self, mount: &Mount) {
         for ((mut due, order), mut pending) in take(&mut self.pending) {
-            if pending.request.file.0 == mount.device {
+            if mount.devices().any(|device| device == pending.request.file.0) {
                 due = pending.healthy.saturating_add(mount.added_latency(&mut pending.latency));
             }
             self.pending.insert((due, order), pending);

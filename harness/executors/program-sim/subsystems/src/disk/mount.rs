@@ -25,6 +25,11 @@ pub(super) struct Mount {
 }
 
 impl Mount {
+    /// The `st_dev` of its own files, and that of the container whose writable layer it holds.
+    pub(super) fn devices(&self) -> impl Iterator<Item = u64> {
+        [self.device].into_iter().chain(self.outside.layer)
+    }
+
     pub(super) fn is_slow(&self) -> bool {
         !self.slow.is_zero() || !self.delays.is_empty()
     }
@@ -46,5 +51,5 @@ impl Mount {
 }
 
 pub(super) fn mount_of(mounts: &Mounts, device: u64) -> Option<&Mount> {
-    mounts.values().find(|mount| mount.device == device)
+    mounts.values().find(|mount| mount.devices().any(|own| own == device))
 }

@@ -49,6 +49,10 @@ impl DiskSubsystem {
         }
         let file = identity::of_argument(cx, call, 0).ok()?;
         let mount = mount_of(&self.mounts, file.id.0).filter(|_| matches!(file.kind, libc::S_IFREG | libc::S_IFDIR))?;
+        // overlayfs gives the files of an image inode numbers with high bits. Reading them does not use the disk.
+        if file.id.1 > u32::MAX.into() && READS.contains(&call.number) {
+            return None;
+        }
         Some((mount, (call.number != libc::SYS_syncfs).then_some(file.id.1)))
     }
 
@@ -131,6 +135,11 @@ impl DiskSubsystem {
         self.aio.forget(cx, pid).into_iter().chain(parked).collect()
     }
 
+    fn publish_slow_devices(&self, cx: &mut Context) {
+        let slow = self.mounts.values().filter(|mount| mount.is_slow());
+        cx.kernel_mut().storage.set_slow_devices(slow.flat_map(Mount::devices));
+    }
+
     fn serve(&mut self, cx: &mut Context, (host, operation): Request) -> Reply {
         match (self.mounts.get_mut(&host), &operation) {
             (None, Operation::Mount(directory)) => {
@@ -168,8 +177,7 @@ impl DiskSubsystem {
                 self.slowed.keys().for_each(|tid| cx.wake(*tid));
                 self.aio.faults_changed(mount);
                 let reply = mount.worker.apply(operation);
-                let slow = self.mounts.values().filter(|mount| mount.is_slow());
-                cx.kernel_mut().storage.set_slow_devices(slow.map(|mount| mount.device));
+                self.publish_slow_devices(cx);
                 reply
             }
             (Some(mount), _) => mount.worker.apply(operation),
@@ -246,7 +254,15 @@ impl Subsystem for DiskSubsystem {
         }
     }
 
-    fn before_call(&mut self, _: &mut Context, call: &Call) {
+    fn before_call(&mut self, cx: &mut Context, call: &Call) {
+        if call.number == libc::SYS_pivot_root
+            && let Some(device) = duress_containers::entered_device(call.tid)
+        {
+            // The kernel may have reused the number of another container that is restarting.
+            self.mounts.values_mut().for_each(|mount| _ = mount.outside.layer.take_if(|old| *old == device));
+            self.mounts.entry(call.host).and_modify(|mount| mount.outside.layer = Some(device));
+            self.publish_slow_devices(cx);
+        }
         if let Some(Mount { outside, .. }) = self.mounts.get_mut(&call.host) {
             outside.observe(call.tid, call.number, call.args);
         }

@@ -1,10 +1,11 @@
-//! Answers the queries of rtnetlink(7) and sock_diag(7). Nothing changes, so subscribers get no notifications.
+//! Answers the queries of rtnetlink(7) and sock_diag(7). A host can add single addresses, and routes to them, as
+//! Compose's `ipv4_address` needs. Subscribers get no notifications.
 
 use std::net::{Ipv4Addr, Ipv6Addr};
 
 use super::address::octets;
 use super::interfaces::{Interface, QUEUE_LENGTH, mask};
-use super::model::Protocol;
+use super::model::{Model, Protocol};
 use super::tables::Row;
 
 const HEADER: usize = 16;
@@ -22,13 +23,18 @@ pub(super) fn address(port: u32) -> Vec<u8> {
 
 /// The datagrams that answer the requests of the socket with `port`. `answer` gets the type and the body of each
 /// request, and whether it asks for all objects.
-pub(super) fn serve(mut requests: &[u8], port: u32, answer: impl Fn(u16, &[u8], bool) -> Replies) -> Vec<Vec<u8>> {
+pub(super) fn serve(
+    mut requests: &[u8],
+    port: u32,
+    mut answer: impl FnMut(u16, &[u8], bool) -> Replies,
+) -> Vec<Vec<u8>> {
     let mut datagrams = Vec::new();
     while let Some(header) = requests.first_chunk::<HEADER>() {
         let length = u32::from_ne_bytes([header[0], header[1], header[2], header[3]]) as usize;
         let Some(body) = requests.get(HEADER..length) else { break };
         let [kind, flags] = [4, 6].map(|at| u16::from_ne_bytes([header[at], header[at + 1]]));
-        let is_dump = i32::from(flags) & libc::NLM_F_DUMP != 0;
+        // The same bits mean `NLM_F_REPLACE` and `NLM_F_EXCL` in a request that creates something.
+        let is_dump = i32::from(flags) & libc::NLM_F_DUMP != 0 && i32::from(flags) & libc::NLM_F_CREATE == 0;
         let message = |flags: i32, (kind, body): (u16, Vec<u8>)| {
             let length = ((HEADER + body.len()) as u32).to_ne_bytes();
             [
@@ -61,12 +67,28 @@ pub(super) fn serve(mut requests: &[u8], port: u32, answer: impl Fn(u16, &[u8], 
     datagrams
 }
 
-/// Answers a routing request on the host with the address `own`.
-pub(super) fn route(own: Ipv4Addr, kind: u16, body: &[u8], is_dump: bool) -> Replies {
+/// Answers a routing request on a host.
+pub(super) fn route(model: &mut Model, host: usize, kind: u16, body: &[u8], is_dump: bool) -> Replies {
+    let (own, wire) = (model.wire.address(host), &mut model.wire);
+    let is_single = body.starts_with(&[libc::AF_INET as u8, 32]);
+    let ip = |header: usize, name| {
+        Some(Ipv4Addr::from(<[u8; 4]>::try_from(find_attribute(body.get(header..)?, name)?).ok()?))
+    };
     let interfaces @ [loopback, ethernet] = Interface::all(own);
     let has_family = |family: i32| body.first().is_none_or(|wanted| [0, family].contains(&(*wanted).into()));
     let all = |kind: u16, bodies: Vec<Vec<u8>>| Ok(bodies.into_iter().map(|body| (kind, body)).collect());
     match (kind, is_dump) {
+        (libc::RTM_NEWADDR, _) if is_single => {
+            let added = (host, ip(8, libc::IFA_LOCAL).ok_or(libc::EINVAL)?);
+            wire.added_addresses.retain(|known| *known != added);
+            wire.added_addresses.push(added);
+            Ok(Vec::new())
+        }
+        (libc::RTM_NEWROUTE, _) if is_single => {
+            let (destination, gateway) = ip(12, libc::RTA_DST).zip(ip(12, libc::RTA_GATEWAY)).ok_or(libc::EPERM)?;
+            wire.added_routes.insert((host, destination.into()), (gateway, ip(12, libc::RTA_PREFSRC)));
+            Ok(Vec::new())
+        }
         (libc::RTM_GETLINK, true) => all(libc::RTM_NEWLINK, interfaces.map(link).into()),
         (libc::RTM_GETLINK, false) => {
             let by_index = interfaces.into_iter().find(|one| body.get(4..8) == Some(&one.index.to_ne_bytes()));
@@ -74,7 +96,12 @@ pub(super) fn route(own: Ipv4Addr, kind: u16, body: &[u8], is_dump: bool) -> Rep
             all(libc::RTM_NEWLINK, vec![link(found.ok_or(libc::ENODEV)?)])
         }
         (libc::RTM_GETADDR, true) => {
-            let ipv4 = interfaces.map(ipv4_address).into_iter().filter(|_| has_family(libc::AF_INET));
+            let added = wire.added(host).map(|ip| ipv4_address(Interface { ip, ..ethernet }, 32));
+            let ipv4 = interfaces
+                .map(|one| ipv4_address(one, one.prefix()))
+                .into_iter()
+                .chain(added)
+                .filter(|_| has_family(libc::AF_INET));
             all(libc::RTM_NEWADDR, ipv4.chain(has_family(libc::AF_INET6).then(|| ipv6_address(loopback))).collect())
         }
         (libc::RTM_GETROUTE, true) => {
@@ -82,13 +109,10 @@ pub(super) fn route(own: Ipv4Addr, kind: u16, body: &[u8], is_dump: bool) -> Rep
             all(libc::RTM_NEWROUTE, routes.map(|(subnet, prefix)| route_entry(ethernet, subnet, prefix)).collect())
         }
         (libc::RTM_GETROUTE, false) => {
-            let destination = body.get(12..).and_then(|attributes| find_attribute(attributes, libc::RTA_DST));
-            let to = destination
-                .and_then(|bytes| <[u8; 4]>::try_from(bytes).ok())
-                .map(Ipv4Addr::from)
-                .ok_or(libc::ENETUNREACH)?;
+            let to = ip(12, libc::RTA_DST).ok_or(libc::ENETUNREACH)?;
+            let next = wire.added_routes.get(&(host, to.into())).map_or(to, |route| route.0);
             let interface =
-                interfaces.into_iter().find(|one| one.routes().any(|(subnet, prefix)| to & mask(prefix) == subnet));
+                interfaces.into_iter().find(|one| one.routes().any(|(subnet, prefix)| next & mask(prefix) == subnet));
             all(libc::RTM_NEWROUTE, vec![route_entry(interface.ok_or(libc::ENETUNREACH)?, to, 32)])
         }
         _ if kind > MAX_ROUTE_TYPE => Err(libc::EOPNOTSUPP),
@@ -140,14 +164,17 @@ fn link(interface: Interface) -> Vec<u8> {
 }
 
 /// An `ifaddrmsg` with its attributes.
-fn ipv4_address(interface: Interface) -> Vec<u8> {
+fn ipv4_address(interface: Interface, prefix: u8) -> Vec<u8> {
     let scope = if interface.is_loopback() { libc::RT_SCOPE_HOST } else { libc::RT_SCOPE_UNIVERSE };
     [
-        [[libc::AF_INET as u8, interface.prefix(), libc::IFA_F_PERMANENT as u8, scope], interface.index.to_ne_bytes()]
-            .concat(),
+        [[libc::AF_INET as u8, prefix, libc::IFA_F_PERMANENT as u8, scope], interface.index.to_ne_bytes()].concat(),
         attribute(libc::IFA_ADDRESS, &interface.ip.octets()),
         attribute(libc::IFA_LOCAL, &interface.ip.octets()),
-        interface.broadcast().map(|ip| attribute(libc::IFA_BROADCAST, &ip.octets())).unwrap_or_default(),
+        interface
+            .broadcast()
+            .filter(|_| prefix < 32)
+            .map(|ip| attribute(libc::IFA_BROADCAST, &ip.octets()))
+            .unwrap_or_default(),
         attribute(libc::IFA_LABEL, &[interface.name.as_bytes(), &[0]].concat()),
     ]
     .concat()

@@ -69,7 +69,7 @@ impl SocketCall<'_> {
     fn answer_netlink(&mut self, protocol: i32, port: u32, requests: &[u8]) -> CallResult<()> {
         let host = self.call.host as usize;
         let replies = netlink::serve(requests, port, |kind, body, is_dump| match protocol {
-            libc::NETLINK_ROUTE => netlink::route(self.bridge.model.wire.address(host), kind, body, is_dump),
+            libc::NETLINK_ROUTE => netlink::route(&mut self.bridge.model, host, kind, body, is_dump),
             _ => netlink::diagnose(&self.bridge.rows(host), kind, body, is_dump),
         });
         Ok(replies.into_iter().try_for_each(|reply| self.bridge.model.queue_reply(self.id, reply))?)

@@ -144,7 +144,7 @@ impl Model {
             ip => (self.wire.route(host, ip).filter(is_allowed).ok_or(Errno::ENETUNREACH)?, ip.is_loopback()),
         };
         let to = Endpoint { host: next_host, address };
-        let ip = bound.unwrap_or(if is_loopback { loopback } else { self.wire.address(host).into() });
+        let ip = bound.unwrap_or(if is_loopback { loopback } else { self.wire.source(host, address.ip()).into() });
         if ip.is_ipv4() != address.is_ipv4() || source.is_some_and(|ip| !self.wire.owns(host, ip)) {
             return Err(Errno::ENETUNREACH);
         }

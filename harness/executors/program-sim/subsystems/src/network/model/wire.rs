@@ -97,6 +97,10 @@ pub(crate) struct Wire {
     reset: BTreeSet<SocketId>,
     /// By host.
     reply_losses: BTreeMap<usize, ReplyLoss>,
+    /// The addresses that hosts have added to their interfaces, in order.
+    pub(crate) added_addresses: Vec<(usize, Ipv4Addr)>,
+    /// The added routes, by host and destination: the gateway, and the preferred source.
+    pub(crate) added_routes: BTreeMap<(usize, IpAddr), (Ipv4Addr, Option<Ipv4Addr>)>,
     /// Packets that arrived or were dropped, until the caller takes them.
     pub(crate) trace: Vec<Packet>,
 }
@@ -111,6 +115,8 @@ impl Wire {
             in_flight: BTreeMap::new(),
             bytes_in_flight: 0,
             queued: 0,
+            added_addresses: Vec::new(),
+            added_routes: BTreeMap::new(),
             reset: BTreeSet::new(),
             reply_losses: BTreeMap::new(),
             trace: Vec::new(),
@@ -123,6 +129,8 @@ impl Wire {
         Wire {
             hosts,
             links,
+            added_addresses: self.added_addresses.clone(),
+            added_routes: self.added_routes.clone(),
             in_flight: BTreeMap::new(),
             bytes_in_flight: 0,
             reset: BTreeSet::new(),
@@ -187,14 +195,24 @@ impl Wire {
     }
 
     pub(super) fn owns(&self, host: usize, address: IpAddr) -> bool {
-        address.is_loopback() || address == self.address(host)
+        address.is_loopback() || address == self.address(host) || self.added(host).any(|added| added == address)
+    }
+
+    pub(crate) fn added(&self, host: usize) -> impl Iterator<Item = Ipv4Addr> {
+        self.added_addresses.iter().filter(move |(owner, _)| *owner == host).map(|(_, address)| *address)
+    }
+
+    /// The address from which an unbound socket of `host` sends.
+    pub(super) fn source(&self, host: usize, destination: IpAddr) -> Ipv4Addr {
+        let preferred = self.added_routes.get(&(host, destination)).and_then(|(_, source)| *source);
+        preferred.or_else(|| self.added(host).find(|own| *own == destination)).unwrap_or(self.address(host))
     }
 
     /// The host that has, or once had, an address as seen from the host `from`.
     pub(super) fn route(&self, from: usize, address: IpAddr) -> Option<usize> {
         let [a, b, _, host] = match address {
-            _ if address.is_loopback() => return Some(from),
-            IpAddr::V4(address) => address.octets(),
+            _ if address.is_loopback() || self.added(from).any(|own| own == address) => return Some(from),
+            IpAddr::V4(direct) => self.added_routes.get(&(from, address)).map_or(direct, |route| route.0).octets(),
             IpAddr::V6(_) => return None,
         };
         Some(usize::from(host)).filter(|host| [a, b] == PREFIX && *host < self.hosts.len())

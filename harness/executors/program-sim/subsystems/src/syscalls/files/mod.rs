@@ -26,6 +26,7 @@ use self::kernel_files::KernelFiles;
 use self::kernel_tree::Node;
 use self::modification::{ATTRIBUTE_CALLS, NAME_CALLS};
 use self::path::PathArgument;
+use crate::syscalls::containers::Containers;
 use crate::syscalls::processes::Processes;
 use crate::syscalls::results::checked;
 use crate::syscalls::time::clocks::ClockTable;
@@ -54,15 +55,21 @@ const OTHERS: &[i64] =
 pub(crate) struct Files {
     clocks: Rc<ClockTable>,
     processes: Rc<Processes>,
+    containers: Containers,
     inodes: Inodes,
     listings: Listings,
     kernel_files: KernelFiles,
 }
 
 impl Files {
-    pub(crate) fn new(clocks: Rc<ClockTable>, processes: Rc<Processes>, sockets: Rc<dyn SocketTables>) -> Files {
+    pub(crate) fn new(
+        clocks: Rc<ClockTable>,
+        processes: Rc<Processes>,
+        sockets: Rc<dyn SocketTables>,
+        containers: Containers,
+    ) -> Files {
         let (listings, kernel_files) = Default::default();
-        Files { clocks, processes, inodes: Inodes::new(sockets), listings, kernel_files }
+        Files { clocks, processes, containers, inodes: Inodes::new(sockets), listings, kernel_files }
     }
 
     fn now(&self, cx: &Context, call: &Call) -> Timestamp {
@@ -112,7 +119,8 @@ impl Files {
             _ => {
                 let node = self.resolve(cx, call, &path, follows(stat::arguments(call).0))?;
                 let owner = self.processes.get(call.pid).owner;
-                stat::stat(cx, call, &mut self.inodes, (&path, node), owner).map(|()| Outcome::Return(0))
+                stat::stat(cx, call, &mut self.inodes, (&path, node), owner, &self.containers)
+                    .map(|()| Outcome::Return(0))
             }
         }
     }
@@ -234,6 +242,11 @@ impl Files {
             && let (Ok(root), Some(point)) = (path.identify(cx, 0), path.absolute(cx))
         {
             self.inodes.add_mount(call.tid, root.id.0, point.to_string_lossy().into());
+            if self.containers.contains(call.host) && cx.read_string(call.tid, kind)? == b"overlay" {
+                // The working directory is the writable layer.
+                let layer = identity::of_path(libc::AT_FDCWD, format!("/proc/{}/cwd", call.tid).as_ref(), 0)?;
+                self.inodes.add_container_root(call.host, root.id.0, layer.id.0);
+            }
         }
         Ok(())
     }

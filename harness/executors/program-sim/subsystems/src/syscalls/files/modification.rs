@@ -4,7 +4,6 @@ use duress_supervisor::{Call, Context, Errno, Outcome};
 use libc::{AT_SYMLINK_NOFOLLOW, FALLOC_FL_KEEP_SIZE, FALLOC_FL_PUNCH_HOLE, FALLOC_FL_ZERO_RANGE};
 
 use super::inodes::{Inodes, Timestamp};
-use super::mounts::FileSystem;
 use super::path::PathArgument;
 use crate::syscalls::identity::{self, FileId};
 use crate::syscalls::iocb::Iocb;
@@ -150,7 +149,7 @@ pub(super) fn allocate(cx: &mut Context, call: &Call, inodes: &mut Inodes, now: 
     let range = offset..offset.saturating_add(length);
     let is_emulated = mode & !(FALLOC_FL_KEEP_SIZE | FALLOC_FL_ZERO_RANGE) == 0
         && file.kind == libc::S_IFREG
-        && inodes.device(file.id.0).1 == FileSystem::Memory;
+        && inodes.writes_to_memory(file.id.0);
     if !is_emulated || length == 0 || range.end > i64::MAX as u64 {
         checked(cx.execute_call(call))?;
         if mode == PUNCH {

@@ -9,6 +9,7 @@ use super::inodes::Inodes;
 use super::kernel_tree::{self, Node};
 use super::mounts::FileSystem;
 use super::path::{self, PathArgument};
+use crate::syscalls::containers::Containers;
 use crate::syscalls::identity::{self, Stat, Statx};
 use crate::syscalls::machine::{BLOCK_SIZE, DISK_BLOCKS, FREE_DISK_BLOCKS};
 use crate::syscalls::results::checked;
@@ -36,6 +37,7 @@ pub(super) fn stat(
     inodes: &mut Inodes,
     (path, node): (&PathArgument, Node),
     owner: [u32; 2],
+    containers: &Containers,
 ) -> Result<(), Errno> {
     let (flags, output) = arguments(call);
     let (real, kernel_path) = match node {
@@ -52,10 +54,11 @@ pub(super) fn stat(
         Node::Real(path) => (execute(cx, call, output)?, Some(path.into())),
         Node::Ordinary => (execute(cx, call, output)?, None),
     };
-    let file = match inodes.is_proc(real.device) {
+    let mut file = match inodes.is_proc(real.device) {
         true => in_proc(real, inodes, kernel_path.or_else(|| path.absolute(cx)).unwrap_or_default().as_ref(), owner),
         false => rewrite(real, inodes, &path.name, owner),
     };
+    containers.complete(call, &real, &mut file);
     if call.number != libc::SYS_statx {
         return cx.put(call.tid, output, &file);
     }

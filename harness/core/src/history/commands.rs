@@ -1,0 +1,154 @@
+//! The facts that a run records about the test commands of its workload.
+
+use smol_str::SmolStr;
+
+use crate::history::{Event, EventKind, Fact, Host, Time, Value};
+
+/// When a test command runs. The kinds are those of Antithesis's test templates.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum CommandKind {
+    /// Once, before any fault or other command.
+    First,
+    /// Repeatedly, beside other parallel drivers.
+    Parallel,
+    /// Repeatedly, while no other driver runs.
+    Serial,
+    /// Once, as the only driver of its run.
+    Singleton,
+    /// Repeatedly, beside any driver.
+    Anytime,
+    /// After healing. Other commands may have been killed.
+    Eventually,
+    /// After healing, if every other command has run to its end.
+    Finally,
+}
+
+impl CommandKind {
+    /// Each kind with its name and the prefix of its files in a test template, in the order of the variants.
+    const SPELLINGS: [(CommandKind, &str, &str); 7] = [
+        (CommandKind::First, "first", "first_"),
+        (CommandKind::Parallel, "parallel", "parallel_driver_"),
+        (CommandKind::Serial, "serial", "serial_driver_"),
+        (CommandKind::Singleton, "singleton", "singleton_driver_"),
+        (CommandKind::Anytime, "anytime", "anytime_"),
+        (CommandKind::Eventually, "eventually", "eventually_"),
+        (CommandKind::Finally, "finally", "finally_"),
+    ];
+
+    /// The name in scenarios and histories.
+    pub const fn name(self) -> &'static str {
+        Self::SPELLINGS[self as usize].1
+    }
+
+    /// The kind with this [name](Self::name).
+    pub fn named(name: &str) -> Option<CommandKind> {
+        Self::SPELLINGS.into_iter().find(|spelling| spelling.1 == name).map(|(kind, ..)| kind)
+    }
+
+    /// The kind of a file in a test template, if the file is a command.
+    pub fn of_file(name: &str) -> Option<CommandKind> {
+        Self::SPELLINGS.into_iter().find(|(.., prefix)| name.starts_with(prefix)).map(|(kind, ..)| kind)
+    }
+
+    /// Whether such commands run after healing.
+    pub fn is_final(self) -> bool {
+        matches!(self, CommandKind::Eventually | CommandKind::Finally)
+    }
+
+    /// Whether such commands run under faults.
+    pub fn meets_faults(self) -> bool {
+        self != CommandKind::First && !self.is_final()
+    }
+}
+
+/// The state of a test command.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum CommandStatus {
+    /// The run has chosen the command.
+    Planned,
+    /// It exited with status 0.
+    Succeeded,
+    /// It exited with another status, or crashed.
+    Failed,
+    /// It ended with its node, or made way for a final command.
+    Killed,
+    /// It could not be started, exceeded its time limit, or its result was lost.
+    Unfinished,
+}
+
+impl CommandStatus {
+    /// The name in histories.
+    pub fn name(self) -> &'static str {
+        match self {
+            CommandStatus::Planned => "planned",
+            CommandStatus::Succeeded => "succeeded",
+            CommandStatus::Failed => "failed",
+            CommandStatus::Killed => "killed",
+            CommandStatus::Unfinished => "unfinished",
+        }
+    }
+
+    fn named(name: &str) -> Option<CommandStatus> {
+        use CommandStatus::{Failed, Killed, Planned, Succeeded, Unfinished};
+        [Planned, Succeeded, Failed, Killed, Unfinished].into_iter().find(|status| status.name() == name)
+    }
+}
+
+/// The choice of a test command, or the end of one of its executions.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct CommandRecord {
+    /// The node or client host.
+    pub host: Host,
+    /// The name in the scenario, or `TEMPLATE/FILE`.
+    pub name: SmolStr,
+    /// When the command runs.
+    pub kind: CommandKind,
+    /// Its state.
+    pub status: CommandStatus,
+    /// The start of the execution.
+    pub started: Time,
+    /// For people: the exit status and the last output, unless the command succeeded.
+    pub description: SmolStr,
+}
+
+impl CommandRecord {
+    const FACT: &str = "test-command";
+
+    /// The record that a run has chosen a command.
+    pub fn planned(host: Host, name: SmolStr, kind: CommandKind) -> CommandRecord {
+        CommandRecord { host, name, kind, status: CommandStatus::Planned, started: Time(0), description: "".into() }
+    }
+
+    /// The record as it is stored in a history.
+    pub fn to_fact(&self) -> Fact {
+        let fields = [
+            ("name", Value::Text(self.name.clone())),
+            ("kind", Value::Text(self.kind.name().into())),
+            ("status", Value::Text(self.status.name().into())),
+            ("started", Value::Int(self.started.0.try_into().unwrap_or(i64::MAX))),
+            ("description", Value::Text(self.description.clone())),
+        ];
+        Fact { node: self.host.clone(), what: Self::FACT.into(), value: Value::record(fields) }
+    }
+
+    /// All records of a history, each with its time.
+    pub fn all(events: &[Event]) -> Vec<(Time, CommandRecord)> {
+        let read = |event: &Event| {
+            let EventKind::Fact(Fact { node, what, value }) = &event.kind else { return None };
+            let text = |name| value.get(name).filter(|_| what == Self::FACT)?.as_text();
+            let record = CommandRecord {
+                name: text("name")?.clone(),
+                host: node.clone(),
+                kind: CommandKind::named(text("kind")?)?,
+                status: CommandStatus::named(text("status")?)?,
+                started: Time(value.get("started")?.as_u64()?),
+                description: text("description")?.clone(),
+            };
+            Some((event.time, record))
+        };
+        events.iter().filter_map(read).collect()
+    }
+}

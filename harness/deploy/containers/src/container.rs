@@ -1,0 +1,125 @@
+//! The controller's side of a host that runs in an image.
+
+use std::collections::BTreeMap;
+use std::ffi::OsStr;
+use std::fs::{self, File, Permissions};
+use std::io;
+use std::os::unix::fs::{PermissionsExt, symlink};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use duress_deploy_api::ProcessSpec;
+use duress_disk::{LAYER, LAYER_FILES, LAYER_WORK};
+use nix::mount::{MntFlags, umount2};
+use serde_json::Value;
+
+use crate::entry::{ENTRY_VARIABLE, Entry, IMAGE_VARIABLE, STATE, bind, mount_tmpfs};
+use crate::image::{PinnedImage, RunImages, UnpackedImage};
+
+/// Docker's default.
+const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+const DEVICES: [&str; 6] = ["full", "null", "random", "tty", "urandom", "zero"];
+const DEVICE_LINKS: [(&str, &str); 4] = [("fd", ""), ("stdin", "/0"), ("stdout", "/1"), ("stderr", "/2")];
+
+/// The properties of a backend that concern its containers.
+#[derive(Clone, Copy, Debug)]
+pub struct Runtime<'a> {
+    /// The backend's name.
+    pub backend: &'static str,
+    /// The cache of images, as the controller sees it.
+    pub cache: &'a Path,
+    /// Variables that every process needs on this backend.
+    pub environment: &'a [(&'a str, &'a str)],
+}
+
+/// A host whose processes run in an image.
+#[derive(Debug)]
+pub struct Container {
+    /// The settings that all of its processes share.
+    entry: Entry,
+}
+
+impl Container {
+    /// Prepares the containers of the run in `directory`, by host. This must precede the mounting of the nodes' disks.
+    pub fn create_all(
+        directory: &Path,
+        images: &RunImages,
+        runtime: Runtime<'_>,
+    ) -> io::Result<BTreeMap<String, Container>> {
+        create_shared_files()?;
+        let create = |(host, pinned): (&String, &PinnedImage)| {
+            let image = UnpackedImage::in_cache(runtime.cache, &pinned.digest);
+            Ok((host.clone(), Container::create(&std::path::absolute(directory)?, host, image, runtime)?))
+        };
+        images.0.iter().map(create).collect()
+    }
+
+    fn create(directory: &Path, host: &str, image: UnpackedImage, runtime: Runtime<'_>) -> io::Result<Container> {
+        let (state, folder) = (Path::new(STATE).join("hosts").join(host), directory.join("nodes").join(host));
+        for parent in ["nodes", "actions"] {
+            let below_root: PathBuf = directory.join(parent).join(host).iter().skip(1).collect();
+            fs::create_dir_all(state.join("mount-points").join(below_root))?;
+        }
+        fs::create_dir(state.join("root"))?;
+        let layer = folder.join("data").join(LAYER);
+        [LAYER_FILES, LAYER_WORK].into_iter().try_for_each(|name| fs::create_dir_all(layer.join(name)))?;
+        fs::set_permissions(layer.join(LAYER_FILES), Permissions::from_mode(0o755))?;
+
+        let file: Value = serde_json::from_slice(&fs::read(image.config())?)?;
+        let mut config = file["config"].as_object().cloned().unwrap_or_default();
+        config.remove("Labels");
+        config.insert("DuressBackend".into(), runtime.backend.into());
+        let config = Value::from(config);
+        let own = config["Env"].as_array().into_iter().flatten().filter_map(|pair| pair.as_str()?.split_once('='));
+        let defaults = [("PATH", PATH), ("HOME", "/root"), ("HOSTNAME", host)];
+        let all = defaults.into_iter().chain(runtime.environment.iter().copied()).chain(own);
+        let mut environment: Vec<(String, String)> = all.map(|(name, value)| (name.into(), value.into())).collect();
+        environment.push((IMAGE_VARIABLE.into(), config.to_string()));
+        let (logs, working_dir, program) = Default::default();
+        Ok(Container { entry: Entry { state, image, folder, logs, environment, working_dir, program } })
+    }
+
+    /// The container's image.
+    pub fn image(&self) -> &UnpackedImage {
+        &self.entry.image
+    }
+
+    /// Makes `command`, which starts this program, [enter](crate::enter) the container and do the work of `spec`.
+    pub fn configure(&self, command: &mut Command, spec: &ProcessSpec) -> io::Result<()> {
+        if spec.data_dir.is_some() {
+            self.restart()?;
+        }
+        let text = |text: &OsStr| text.to_string_lossy().into_owned();
+        let mut entry = self.entry.clone();
+        entry.environment.extend(spec.env.iter().map(|(name, value)| (text(name), text(value))));
+        entry.logs = spec.log.parent().unwrap_or(&entry.folder).into();
+        (entry.working_dir, entry.program) = (spec.working_dir.clone(), spec.program.clone());
+        // The image's variables, such as `LD_PRELOAD`, must not apply to this program's own start.
+        command.env_clear().env(ENTRY_VARIABLE, serde_json::to_string(&entry)?).current_dir("/");
+        Ok(())
+    }
+
+    /// Prepares a new incarnation. A fault may have changed the layer, which overlayfs allows only between two mounts.
+    fn restart(&self) -> io::Result<()> {
+        // The root is not mounted before the first start.
+        let _ = umount2(&self.entry.state.join("root"), MntFlags::MNT_DETACH);
+        let memory = self.entry.state.join("shm");
+        if memory.exists() { fs::remove_dir_all(memory) } else { Ok(()) }
+    }
+}
+
+/// Creates `/dev` and the volume that all containers share.
+fn create_shared_files() -> io::Result<()> {
+    let (state, devices) = (Path::new(STATE), Path::new(STATE).join("dev"));
+    fs::create_dir_all(state)?;
+    mount_tmpfs(state)?;
+    fs::create_dir(state.join("shared"))?;
+    fs::create_dir_all(devices.join("shm"))?;
+    for name in DEVICES.into_iter().filter(|name| Path::new("/dev").join(name).exists()) {
+        File::create_new(devices.join(name))?;
+        bind(&Path::new("/dev").join(name), &devices.join(name))?;
+    }
+    DEVICE_LINKS
+        .into_iter()
+        .try_for_each(|(name, number)| symlink(format!("/proc/self/fd{number}"), devices.join(name)))
+}

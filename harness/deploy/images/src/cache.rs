@@ -1,0 +1,242 @@
+//! The cache of layers and images.
+//!
+//! Each entry is built under a lock of its own and a temporary name, and is then renamed. An interrupted process thus
+//! leaves nothing that another would use. Every user of the cache holds a shared lock, which keeps it from being emptied.
+
+use std::fs::{self, File, Permissions, TryLockError};
+use std::io::{self, Write};
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
+use std::path::{Path, PathBuf};
+
+use duress_containers::{Digest, UnpackedImage};
+use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
+
+use crate::engine::Engine;
+use crate::layer::{self, Size};
+use crate::name::{ImageName, reference};
+use crate::source::{Blob, Config, Source, parse};
+use crate::stream::{Hashed, MAX_IMAGE_BYTES, decompressed, digest};
+use crate::tree::Tree;
+use crate::{files, registry};
+
+/// The directories of a cache. `names` has the ID of each image that was pulled or taken from an engine.
+const PARTS: [&str; 4] = ["names", "images", "layers", "temporary"];
+const LOCK_FILE: &str = "duress.lock";
+
+/// When a registry is asked for an image.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum PullPolicy {
+    /// If neither an engine nor the cache has it.
+    #[default]
+    Missing,
+    Always,
+    Never,
+}
+
+/// A cache that is in use.
+#[derive(Debug)]
+pub struct Cache {
+    directory: PathBuf,
+    _lock: File,
+}
+
+impl Cache {
+    /// Opens or creates the cache in `directory`.
+    pub fn open(directory: &Path) -> io::Result<Cache> {
+        fs::create_dir_all(directory)?;
+        // Emptying the cache must not remove a user's files.
+        if PARTS.iter().any(|part| directory.join(part).exists()) && !directory.join(LOCK_FILE).exists() {
+            return Err(io::Error::other("the directory has other contents"));
+        }
+        let lock = File::create(directory.join(LOCK_FILE))?;
+        lock.lock_shared()?;
+        for part in PARTS {
+            fs::create_dir_all(directory.join(part))?;
+            // Images may be private, and may have set-user-ID programs.
+            fs::set_permissions(directory.join(part), Permissions::from_mode(0o700))?;
+        }
+        Ok(Cache { directory: directory.into(), _lock: lock })
+    }
+
+    /// Empties the cache in `directory`, unless `dry_run` is set. Returns the size of its files.
+    ///
+    /// # Errors
+    /// `WouldBlock` if another process uses the cache.
+    pub fn clear(directory: &Path, dry_run: bool) -> io::Result<u64> {
+        let Ok(lock) = File::open(directory.join(LOCK_FILE)) else { return Ok(0) };
+        lock.try_lock().map_err(|error| match error {
+            TryLockError::WouldBlock => io::Error::new(io::ErrorKind::WouldBlock, "a run is using it"),
+            TryLockError::Error(error) => error,
+        })?;
+        let list =
+            |directory: PathBuf| fs::read_dir(directory).into_iter().flatten().flatten().map(|entry| entry.path());
+        let bytes = list(directory.join("layers")).flat_map(list).flat_map(fs::metadata).map(|file| file.len()).sum();
+        for part in PARTS.iter().map(|part| directory.join(part)).filter(|part| !dry_run && part.exists()) {
+            // A half-removed image must not keep its name.
+            let doomed = directory.join("duress.removed");
+            remove(&doomed).and_then(|()| fs::rename(part, &doomed)).and_then(|()| remove(&doomed))?;
+        }
+        Ok(bytes)
+    }
+
+    /// The directory of an image.
+    pub fn image(&self, id: &Digest) -> UnpackedImage {
+        UnpackedImage::in_cache(&self.directory, id)
+    }
+
+    /// Brings an image into the cache, and returns its ID. With `build`, the arguments of `docker build`, it is built first.
+    pub fn provide(&self, image: &str, build: &[String], pull: PullPolicy) -> io::Result<Digest> {
+        let name = match ImageName::parse(image) {
+            ImageName::File(..) if !build.is_empty() => {
+                return Err(io::Error::other("an image in a file cannot be built"));
+            }
+            ImageName::File(path, name) => return self.add(image, &files::open(path, name)?),
+            ImageName::Reference(name) => reference(name)?,
+        };
+        let engines = match pull {
+            _ if !build.is_empty() => vec![Engine::build_with_any(image, build)?],
+            PullPolicy::Always => Vec::new(),
+            _ => Engine::candidates(),
+        };
+        let id = match engines.iter().find_map(|engine| Some((engine, engine.find(image)?))) {
+            Some((engine, key)) => self.known(&key).map_or_else(|| self.export(image, engine, &key), Ok)?,
+            None if !build.is_empty() => return Err(io::Error::other("the build left no image in the engine's store")),
+            None => match (self.known(&name.whole()), pull) {
+                (Some(id), PullPolicy::Missing | PullPolicy::Never) => return Ok(id),
+                (_, PullPolicy::Never) => {
+                    return Err(io::Error::other("it is missing, and its pull policy is `never`"));
+                }
+                _ => self.add(image, &registry::open(name.clone())?)?,
+            },
+        };
+        self.remember(&name.whole(), id)
+    }
+
+    fn export(&self, image: &str, engine: &Engine, key: &str) -> io::Result<Digest> {
+        let temporary = tempfile::tempdir_in(self.directory.join("temporary"))?;
+        let archive = temporary.path().join("image.tar");
+        engine.save(key, &archive)?;
+        let source = files::open(&archive, None)?;
+        // The open file now vanishes with this process.
+        drop(temporary);
+        self.remember(key, self.add(image, &source)?)
+    }
+
+    fn name_file(&self, name: &str) -> PathBuf {
+        self.directory.join("names").join(digest(name.as_bytes()).hex())
+    }
+
+    /// The image that a name last stood for, if the cache has its layers.
+    fn known(&self, name: &str) -> Option<Digest> {
+        let id = Digest::try_from(fs::read_to_string(self.name_file(name)).ok()?).ok()?;
+        self.assemble(&fs::read(self.image(&id).config()).ok()?, |_, _, _| Err(io::ErrorKind::NotFound.into())).ok()
+    }
+
+    fn remember(&self, name: &str, id: Digest) -> io::Result<Digest> {
+        let mut file = tempfile::NamedTempFile::new_in(self.directory.join("temporary"))?;
+        write!(file, "{id}")?;
+        file.persist(self.name_file(name))?;
+        Ok(id)
+    }
+
+    fn add(&self, name: &str, source: &Source) -> io::Result<Digest> {
+        let mut is_announced = false;
+        self.assemble(&source.config, |number, directory, size| {
+            if !std::mem::replace(&mut is_announced, true) {
+                let _ = writeln!(io::stderr(), "unpacking the image {name}");
+            }
+            let (blob, expected) = &source.layers[number];
+            let (stored, length) = source.store.open(blob)?;
+            let bar = progress_bar(format!("layer {} of {}", number + 1, source.layers.len()), length);
+            let mut stored = Hashed::new(bar.wrap_read(stored), MAX_IMAGE_BYTES);
+            let mut content = Hashed::new(decompressed(&mut stored)?, MAX_IMAGE_BYTES);
+            let unpacked = layer::unpack(&mut content, directory, size).and_then(|()| content.verify(expected));
+            // A damaged blob also explains an error of the decoder.
+            match blob {
+                Blob::Digest(expected) => stored.verify(expected).and(unpacked),
+                Blob::Path(_) => unpacked,
+            }
+        })
+    }
+
+    /// Creates the image with this configuration, unless it exists. `unpack` fills the directory of a missing layer.
+    fn assemble(
+        &self,
+        config: &[u8],
+        mut unpack: impl FnMut(usize, &Path, Size) -> io::Result<()>,
+    ) -> io::Result<Digest> {
+        let id = digest(config);
+        create_once(&self.image(&id).0, has_current_index, |directory| {
+            let (mut tree, mut size) = (Tree::new(), Size::default());
+            for (number, layer) in parse::<Config>("the configuration", config)?.rootfs.diff_ids.iter().enumerate() {
+                let path = self.directory.join("layers").join(layer.hex());
+                let applied =
+                    create_once(&path, Path::exists, |directory| unpack(number, directory, size)).and_then(|()| {
+                        let entries = layer::entries(&path)?;
+                        entries.iter().try_for_each(|entry| size.add(entry))?;
+                        tree.apply(&path, &entries)
+                    });
+                // The tar reader quotes the layer's bytes in its errors.
+                applied.map_err(|error| {
+                    io::Error::other(format!("layer {}: {error}", number + 1).replace(char::is_control, " "))
+                })?;
+            }
+            let image = UnpackedImage(directory.into());
+            tree.write(&image)?;
+            fs::write(image.config(), config)?;
+            fs::write(directory.join("stamp"), stamp(&image)?)
+        })?;
+        Ok(id)
+    }
+}
+
+/// Changes when a cache is copied, as CI services do. The index then has the wrong inode numbers.
+fn stamp(image: &UnpackedImage) -> io::Result<String> {
+    image.root().metadata().map(|root| format!("{} {:?}", root.ino(), root.created().ok()))
+}
+
+fn has_current_index(directory: &Path) -> bool {
+    let stored = fs::read_to_string(directory.join("stamp"));
+    stored.is_ok_and(|stored| stamp(&UnpackedImage(directory.into())).is_ok_and(|current| current == stored))
+}
+
+/// Creates the directory `path` with `fill`, unless it `is_usable`.
+fn create_once(
+    path: &Path,
+    is_usable: fn(&Path) -> bool,
+    fill: impl FnOnce(&Path) -> io::Result<()>,
+) -> io::Result<()> {
+    let (lock, partial) = (File::create(path.with_extension("lock"))?, path.with_extension("partial"));
+    lock.lock()?;
+    if is_usable(path) {
+        return Ok(());
+    }
+    remove(&partial)?;
+    fs::create_dir(&partial)?;
+    let created = fill(&partial).and_then(|()| remove(path)).and_then(|()| fs::rename(&partial, path));
+    created.and(remove(&partial))
+}
+
+/// Removes a directory if it exists, even if parts of it are read-only.
+fn remove(directory: &Path) -> io::Result<()> {
+    if !directory.exists() {
+        return Ok(());
+    }
+    let mut pending = vec![directory.to_owned()];
+    while let Some(directory) = pending.pop() {
+        fs::set_permissions(&directory, Permissions::from_mode(0o700))?;
+        for entry in fs::read_dir(directory)? {
+            let entry = entry?;
+            pending.extend(entry.file_type()?.is_dir().then(|| entry.path()));
+        }
+    }
+    fs::remove_dir_all(directory)
+}
+
+/// A bar on standard error, if that is a terminal.
+fn progress_bar(message: String, length: Option<u64>) -> ProgressBar {
+    let style =
+        ProgressStyle::with_template("  {msg} {wide_bar} {bytes} of {total_bytes}").expect("the template is valid");
+    let bar = length.map_or_else(ProgressBar::no_length, ProgressBar::new);
+    bar.with_style(style).with_message(message).with_finish(ProgressFinish::AndClear)
+}

@@ -1,0 +1,86 @@
+//! Turns a Compose file that is given in place of a scenario into one.
+
+use std::io::{self, Write};
+use std::path::Path;
+
+use duress_containers::RunImages;
+use duress_deploy_api::HostImage;
+use duress_logs::assertions::TEMPLATES;
+use duress_scenario::{Options, Scenario};
+use serde_json::json;
+use serde_yaml::Value;
+
+use super::{images, plan};
+use crate::scenario::usage;
+use crate::{Engine, Failure, files};
+
+/// The scenario that runs the test templates of a Compose file under the default faults. `None` for any other file.
+///
+/// # Errors
+/// If the project has no templates. A scenario to fill in is then written next to it.
+pub fn scenario_for_compose_file(engine: &Engine, file: &Path, options: &Options) -> Result<Option<Scenario>, Failure> {
+    // A pipe can be read only once.
+    let text = if file.is_file() { String::from_utf8_lossy(&files::read(file)?).into_owned() } else { String::new() };
+    let has_key = |key: &str| {
+        text.lines().any(|line| line.strip_prefix(key).is_some_and(|rest| rest.trim_start().starts_with(':')))
+    };
+    if has_key("target") || !(has_key("services") || has_key("include")) {
+        return Ok(None);
+    }
+    let target = format!(
+        "target:\n  kind: compose\n  file: {}\n",
+        json!(file.file_name().unwrap_or_default().to_string_lossy())
+    );
+    let (name, overrides) = (file.with_extension("duress.yaml"), options.overrides().map_err(usage)?);
+    let parse = |faults: &str| {
+        let yaml = format!("name: compose\n{target}workload: templates\n{faults}");
+        Scenario::parse(&yaml, &name.to_string_lossy(), &overrides, &engine.definitions()).map_err(usage)
+    };
+    let scenario = parse("")?;
+    let pinned = images::resolve(engine, &scenario, &RunImages::default())?.0;
+    let project: Value = duress_yaml::from_str(scenario.target.options().text("file")).unwrap_or_default();
+    let has_templates = |node: &HostImage| {
+        let in_image = images::root(&pinned[node.host.as_str()])
+            .is_some_and(|root| root.join(&TEMPLATES[1..]).symlink_metadata().is_ok());
+        let volumes = node.names.iter().filter_map(|name| project["services"][name]["volumes"].as_sequence()).flatten();
+        in_image
+            || volumes.filter_map(|volume| volume["target"].as_str()).any(|path| path.starts_with("/opt/antithesis"))
+    };
+    let (clients, servers): (Vec<_>, Vec<_>) =
+        plan::placement(engine, &scenario)?.images.into_iter().partition(has_templates);
+    if clients.is_empty() {
+        return Err(write_outline(engine, &name, &target, &scenario));
+    } else if servers.is_empty() || scenario.fault_kinds().is_empty() {
+        return Ok(Some(scenario));
+    }
+    // A crash of a test's own container only ends the test.
+    let servers: Vec<_> = servers.into_iter().map(|node| node.host).collect();
+    let all = (servers.len() > 1).then(|| servers.clone());
+    let victims = json!(servers.into_iter().map(|server| vec![server]).chain(all).collect::<Vec<_>>());
+    parse(&format!("faults: {{kill: {victims}, pause: {victims}, hosts: {victims}}}\n")).map(Some)
+}
+
+/// Writes a scenario to fill in, unless the file exists, and says what to do next.
+fn write_outline(engine: &Engine, file: &Path, target: &str, scenario: &Scenario) -> Failure {
+    let nodes = scenario.node_names();
+    let outline = format!(
+        "# Fill in `command`, or declare the service's operations under `target.client`; see `duress explain compose`.\n\
+         {target}workload:\n  kind: commands\n  run:\n    test:\n      \
+         command: []    # a program that uses the services, and exits with 0 unless it finds a bug\n      \
+         # on: {}    # runs it in a container, and not on this machine; the nodes are {}\n    \
+         # check: {{when: finally, command: []}}    # runs after all faults are healed\n  \
+         # may_fail: [test]    # if the program does not retry while a service is down\n\
+         faults: [partition, kill, pause]\nduration: 30s\n",
+        nodes[0],
+        nodes.join(", ")
+    );
+    let state = match std::fs::File::create_new(file).and_then(|mut new| new.write_all(outline.as_bytes())) {
+        Ok(()) => "is a new scenario",
+        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => "already exists",
+        Err(error) => return Failure::infrastructure(&format!("cannot write {}", file.display()), error),
+    };
+    let (name, command) = (file.display(), engine.frontend().command_line("run", file));
+    Failure::Usage(format!(
+        "no container has test templates in {TEMPLATES}. {name} {state}: fill in its workload, and use `{command}`"
+    ))
+}

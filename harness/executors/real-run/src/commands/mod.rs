@@ -1,0 +1,232 @@
+//! Runs the workload's test commands, and records each execution as an operation and as a fact for its checker.
+
+mod schedule;
+mod templates;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use duress_core::history::commands::{CommandKind, CommandRecord, CommandStatus};
+use duress_core::history::{EventKind, Function, Op, Outcome, Value};
+use duress_core::plugin::admin::{Step, StepStatus};
+use duress_core::seed::Seed;
+use duress_lifecycle::Done;
+use parking_lot::Mutex;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep};
+
+use self::schedule::Schedule;
+use crate::clients::Clients;
+use crate::cluster::Cluster;
+use crate::error::LogTail;
+use crate::{CommandPlan, CommandSource, Progress, RunError, TestCommand, tasks};
+
+/// The test commands of one run.
+pub(crate) struct Commands {
+    plan: CommandPlan,
+    all: Vec<TestCommand>,
+    cluster: Arc<Cluster>,
+    clients: Arc<Clients>,
+    progress: Progress,
+    seed: Seed,
+    results: Mutex<Results>,
+}
+
+#[derive(Default)]
+struct Results {
+    executions: usize,
+    /// The commands that have succeeded at least once.
+    succeeded: BTreeSet<usize>,
+    /// Whether an execution did not run to its end, which rules out the `finally` commands.
+    has_incomplete: bool,
+}
+
+impl Commands {
+    /// Finds the commands of a cluster that is ready, and runs the first ones.
+    pub(crate) async fn set_up(
+        plan: CommandPlan,
+        clients: Arc<Clients>,
+        progress: Progress,
+        seed: Seed,
+    ) -> Result<Commands, RunError> {
+        let (cluster, seed) = (clients.cluster.clone(), seed.derive("commands"));
+        let all = match &plan.source {
+            CommandSource::Listed(listed) => listed.clone(),
+            CommandSource::Templates { name, awaits_setup, required } => {
+                if *awaits_setup {
+                    tokio::select! {
+                        biased;
+                        reported = templates::wait_for_setup(&cluster) => reported?,
+                        failed = cluster.failed_start() => return Err(failed),
+                    }
+                }
+                let found = templates::discover(&cluster).await?;
+                templates::choose(found, name.as_deref(), required, seed).map_err(RunError::Commands)?
+            }
+        };
+        let commands = Commands { plan, all, cluster, clients, progress, seed, results: Mutex::default() };
+        for first in commands.of_kind(|kind| kind == CommandKind::First) {
+            // A failure without any fault or load is a mistake in the test's setup.
+            let CommandRecord { name, host, status, description, .. } = commands.execute_alone(first).await;
+            if status != CommandStatus::Succeeded {
+                return Err(RunError::Commands(format!("the first command {name} failed on {host}: {description}")));
+            }
+        }
+        Ok(commands)
+    }
+
+    fn of_kind(&self, is_wanted: impl Fn(CommandKind) -> bool) -> Vec<usize> {
+        (0..self.all.len()).filter(|command| is_wanted(self.all[*command].kind)).collect()
+    }
+
+    /// Runs drivers until `halt` is set, and then waits for them or kills them.
+    pub(crate) async fn drive(self: Arc<Self>, mut halt: watch::Receiver<bool>) {
+        let kinds: Vec<CommandKind> = self.all.iter().map(|command| command.kind).collect();
+        let mut schedule = Schedule::new(&kinds, self.plan.concurrency, self.seed.derive("schedule"));
+        schedule.commands().for_each(|command| self.record(&self.planned(command)));
+        let (mut running, end) = (JoinSet::new(), watch::Sender::new(None));
+        for turn in 0.. {
+            std::iter::from_fn(|| running.try_join_next()).flatten().for_each(|command| schedule.finish(command));
+            if let Some(command) = schedule.start(turn, |command| !self.available_nodes(command).is_empty()) {
+                let (commands, mut end) = (self.clone(), end.subscribe());
+                running.spawn(tasks::boxed(async move {
+                    let ended = async { end.wait_for(Option::is_some).await.ok().and_then(|status| *status) };
+                    commands.execute(command, async { ended.await.unwrap_or(CommandStatus::Killed) }).await;
+                    command
+                }));
+            }
+            let pause = self.plan.interval.mul_f64(2.0 * self.seed.derive("pause").decide(&[turn]).unit());
+            if tokio::time::timeout(pause, halt.wait_for(|halt| *halt)).await.is_ok() {
+                break;
+            }
+        }
+        // A template's `eventually_` command kills the others. Each gets its chance to succeed before that.
+        let kills =
+            self.has_templates() && self.final_commands().iter().any(|last| kinds[*last] == CommandKind::Eventually);
+        let may_kill = || kills && schedule.commands().all(|command| self.results.lock().succeeded.contains(&command));
+        let drained = async { while !may_kill() && running.join_next().await.is_some() {} };
+        let is_in_time = tokio::time::timeout(self.cluster.scaled(self.plan.timeout), drained).await.is_ok();
+        end.send_replace(Some(if is_in_time { CommandStatus::Killed } else { CommandStatus::Unfinished }));
+        running.join_all().await;
+    }
+
+    fn has_templates(&self) -> bool {
+        matches!(self.plan.source, CommandSource::Templates { .. })
+    }
+
+    fn is_ruled_out(&self, command: usize) -> bool {
+        self.all[command].kind == CommandKind::Finally && self.results.lock().has_incomplete
+    }
+
+    /// A template's final commands may destroy the state, so a run has only one.
+    fn final_commands(&self) -> Vec<usize> {
+        let all = self.of_kind(CommandKind::is_final);
+        let rank = |command: &usize| {
+            (self.is_ruled_out(*command), self.seed.derive("final").decide(&[*command as u64]).bits())
+        };
+        if self.has_templates() { Vec::from_iter(all.into_iter().min_by_key(rank)) } else { all }
+    }
+
+    /// Runs the final commands on the healed cluster.
+    pub(crate) async fn finish(&self) {
+        for command in self.final_commands() {
+            let mut record = self.planned(command);
+            if self.is_ruled_out(command) {
+                (record.status, record.description) =
+                    (CommandStatus::Unfinished, "an earlier command did not run to its end.".into());
+            }
+            self.record(&record);
+            if record.status == CommandStatus::Planned {
+                self.execute_alone(command).await;
+            }
+        }
+    }
+
+    fn planned(&self, command: usize) -> CommandRecord {
+        let TestCommand { name, kind, nodes, .. } = &self.all[command];
+        CommandRecord::planned(self.cluster.node_names[nodes[0]].clone(), name.clone(), *kind)
+    }
+
+    fn record(&self, record: &CommandRecord) {
+        self.cluster.recorder.record(EventKind::Fact(record.to_fact()));
+    }
+
+    fn available_nodes(&self, command: usize) -> Vec<usize> {
+        let TestCommand { step, nodes, .. } = &self.all[command];
+        let is_available = |node: &usize| match step {
+            Step::ClientTest(_) => self.cluster.is_member(*node),
+            _ => self.cluster.accepts_commands(*node),
+        };
+        nodes.iter().copied().filter(is_available).collect()
+    }
+
+    async fn execute_alone(&self, command: usize) -> CommandRecord {
+        let late = async {
+            sleep(self.cluster.scaled(self.plan.timeout)).await;
+            CommandStatus::Unfinished
+        };
+        self.execute(command, late).await
+    }
+
+    /// Executes a command once. If `interruption` comes first, the command is killed and gets that status.
+    async fn execute(&self, command: usize, interruption: impl Future<Output = CommandStatus>) -> CommandRecord {
+        let (TestCommand { name, kind, step, nodes }, cluster) = (&self.all[command], &self.cluster);
+        let number = {
+            let executions = &mut self.results.lock().executions;
+            *executions += 1;
+            *executions
+        };
+        let node = *self
+            .seed
+            .derive("node")
+            .decide(&[number as u64])
+            .pick(&self.available_nodes(command))
+            .unwrap_or(&nodes[0]);
+        let mut session = self.clients.sessions().open(number, node);
+        session.assign(node);
+        let mut record = self.planned(command);
+        record.host = match step {
+            Step::ClientTest(_) => cluster.client_names[session.client].clone(),
+            _ => cluster.node_names[node].clone(),
+        };
+        let (op, began) = (Op::on(Function::other(kind.name()), name.clone(), Value::Nil), Instant::now());
+        let invocation = session.invocation(op.clone(), &cluster.client_names, &cluster.node_names);
+        record.started = cluster.recorder.record(EventKind::Invoke(invocation));
+        let log = format!("actions/{}/test-{number}.log", record.host);
+        let (status, ending) = tokio::select! {
+            biased;
+            result = tasks::boxed(cluster.run_test(step.clone(), node, &record.host, &log)) => match result {
+                None => (CommandStatus::Killed, "its node stopped".into()),
+                Some(result) if result.is_success() => (CommandStatus::Succeeded, result.description),
+                Some(result) if result.status == StepStatus::Failed => (CommandStatus::Failed, result.description),
+                Some(result) => (CommandStatus::Unfinished, result.description),
+            },
+            status = interruption => (status, format!("it was still running after {:.1?}", began.elapsed())),
+        };
+        record.status = status;
+        let outcome = match status {
+            CommandStatus::Succeeded => Outcome::Ok,
+            CommandStatus::Failed => Outcome::Fail,
+            _ => Outcome::Info,
+        };
+        let error = (outcome != Outcome::Ok).then(|| status.name().into());
+        if error.is_some() {
+            let last = LogTail::read(&cluster.directory.join(&log))
+                .last_line()
+                .map(|line| format!(". {log} ends with: {line}"));
+            record.description = format!("{ending}{}", last.as_deref().unwrap_or(".")).into();
+        }
+        let done = Done { outcome, result: Value::Nil, error, node: Some(node), term: None };
+        cluster.recorder.record(EventKind::Complete(session.complete(op, done, false, &cluster.node_names)));
+        self.record(&record);
+        self.progress.operation(outcome, began.elapsed());
+        if kind.meets_faults() {
+            cluster.scheduler.operation();
+        }
+        let mut results = self.results.lock();
+        results.succeeded.extend((outcome == Outcome::Ok).then_some(command));
+        results.has_incomplete |= outcome == Outcome::Info;
+        record
+    }
+}

@@ -1,0 +1,51 @@
+//! The test commands that a run is to execute.
+
+use std::time::Duration;
+
+use duress_core::history::commands::CommandKind;
+use duress_core::plugin::admin::Step;
+use smol_str::SmolStr;
+
+/// A workload of test commands.
+#[derive(Clone, Debug)]
+pub struct CommandPlan {
+    /// Where the commands come from.
+    pub source: CommandSource,
+    /// The most drivers that run at once.
+    pub concurrency: usize,
+    /// The mean time between two starts.
+    pub interval: Duration,
+    /// The time limit of a command. For one that runs under faults, it begins when the main phase ends.
+    pub timeout: Duration,
+    /// Whether the target has a client. Without one, a node counts as serving once it is ready.
+    pub has_client: bool,
+}
+
+/// The origin of test commands.
+#[derive(Clone, Debug)]
+pub enum CommandSource {
+    /// The scenario. A run executes all first and final commands, in order.
+    Listed(Vec<TestCommand>),
+    /// The Antithesis test templates on the nodes. A run uses one template, with one first and one final command.
+    Templates {
+        /// The template. By default the seed chooses one.
+        name: Option<SmolStr>,
+        /// Whether some node must report `setup_complete` first.
+        awaits_setup: bool,
+        /// The commands that the scenario refers to, which must exist.
+        required: Vec<SmolStr>,
+    },
+}
+
+/// One test command.
+#[derive(Clone, Debug)]
+pub struct TestCommand {
+    /// The name in the history.
+    pub name: SmolStr,
+    /// When the command runs.
+    pub kind: CommandKind,
+    /// The step that executes it.
+    pub step: Step,
+    /// The nodes of which each execution runs on one, or refers to one if it runs on a client host.
+    pub nodes: Vec<usize>,
+}

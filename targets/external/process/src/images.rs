@@ -1,0 +1,33 @@
+//! The container images of an `exec` target's groups.
+
+use std::path::Path;
+
+use duress_adapter::NodeImage;
+use duress_clients::settings::SettingResult;
+use duress_compose_file::image;
+use duress_core::plugin::{Group, OptionError, Opts};
+
+use crate::plan;
+
+/// The image of each node that has one. The path of a file starts at `here`.
+pub(crate) fn of_nodes(options: &Opts) -> SettingResult<Vec<NodeImage>> {
+    let servers = (Group::servers(options.integer("nodes") as u16), options);
+    let others = plan::groups(options)?.into_iter().zip(options.groups("groups").iter().map(|(_, own)| own));
+    let mut images = Vec::new();
+    for (group, own) in [servers].into_iter().chain(others) {
+        let Some(name) = own.maybe_text("image") else { continue };
+        let name =
+            image::with_path(name, |path| Path::new(options.text("here")).join(path.trim_start_matches("{here}/")));
+        if !image::is_valid(&name) {
+            let path = if group.serves { "image".into() } else { format!("groups.{}.image", group.name) };
+            return Err(OptionError::at(path, format!("{name:?} is not the name of an image")));
+        }
+        images.extend(group.names().map(|node| NodeImage {
+            node,
+            image: name.clone(),
+            build: Vec::new(),
+            names: Vec::new(),
+        }));
+    }
+    Ok(images)
+}

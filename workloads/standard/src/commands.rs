@@ -1,0 +1,148 @@
+//! The user's own test commands: those that a scenario lists, and Antithesis test templates.
+//!
+//! Only the options are declared here. The controller schedules the commands, because workloads do no I/O.
+
+use std::time::Duration;
+
+use duress_checker_api::Checker;
+use duress_core::history::Completion;
+use duress_core::history::commands::CommandKind;
+use duress_core::plugin::{Opt, OptionError, Opts, TargetFacts};
+use duress_core::seed::Seed;
+use duress_workload_api::{Generator, Next, Slot, Workload, WorkloadSize};
+
+/// The workloads of this module.
+pub static WORKLOADS: &[&dyn Workload] = &[&CommandWorkload::Listed, &CommandWorkload::Templates];
+
+const KINDS: &[(&str, &str)] = &[
+    (CommandKind::Parallel.name(), "repeatedly, beside other parallel drivers"),
+    (CommandKind::Serial.name(), "repeatedly, while no other driver runs"),
+    (CommandKind::Singleton.name(), "once, as the only driver of its run"),
+    (CommandKind::Anytime.name(), "repeatedly, beside any driver"),
+    (CommandKind::First.name(), "once, before any fault or other command"),
+    (CommandKind::Eventually.name(), "after healing"),
+    (CommandKind::Finally.name(), "after healing, unless a fault has killed a command"),
+];
+
+static COMMAND: &[Opt] = &[
+    Opt::words("command", "The program and its arguments. Any exit status but 0 is a violation."),
+    Opt::choice("when", KINDS, "When the command runs."),
+    Opt::phrase("on", "The node or group on which the command runs. The default is the client hosts."),
+];
+
+const CONCURRENCY: Opt = Opt::integer("concurrency", 1..=1_000, 4, "The most drivers that run at once.");
+const INTERVAL: Opt = Opt::millis("interval", 1..=600_000, 500, "The mean time between the starts of two commands.");
+const MAY_FAIL: Opt = Opt::words("may_fail", "The drivers and `anytime` commands whose failures a fault excuses.");
+const WITHIN: Opt =
+    Opt::millis("within", 100..=86_400_000, 300_000, "How long a command may run, not counting the time under faults.");
+
+static LISTED: &[Opt] =
+    &[Opt::groups("run", COMMAND, "The commands, by name."), CONCURRENCY, INTERVAL, MAY_FAIL, WITHIN];
+static TEMPLATES: &[Opt] = &[
+    Opt::phrase("template", "The template to run. By default the seed chooses one."),
+    Opt::flag("setup_complete", true, "Whether the commands wait for a container to report `setup_complete`."),
+    CONCURRENCY,
+    INTERVAL,
+    MAY_FAIL,
+    WITHIN,
+];
+
+#[derive(Clone, Copy, PartialEq)]
+enum CommandWorkload {
+    Listed,
+    Templates,
+}
+
+/// The kind of an entry of the option `run`.
+#[doc(hidden)]
+pub fn kind(command: &Opts) -> CommandKind {
+    CommandKind::named(command.choice("when")).expect("the choices are the kinds")
+}
+
+/// The indices of the nodes that the option `on` names.
+#[doc(hidden)]
+pub fn nodes_named(facts: &TargetFacts, name: &str) -> Vec<usize> {
+    let nodes = facts.groups.iter().flat_map(|group| group.names().map(move |node| (group, node)));
+    nodes.enumerate().filter(|(_, (group, node))| node == name || group.name == name).map(|(index, _)| index).collect()
+}
+
+fn check_listed(options: &Opts, facts: &TargetFacts) -> Result<(), OptionError> {
+    let commands = options.groups("run");
+    for (name, command) in commands {
+        if command.words("command").is_empty() {
+            return Err(OptionError::at(format!("run.{name}"), format!("workload.run.{name} needs `command`")));
+        }
+        if let Some(on) = command.maybe_text("on").filter(|on| nodes_named(facts, on).is_empty()) {
+            let problem = OptionError::at(format!("run.{name}.on"), format!("there is no node or group {on:?}"));
+            return Err(problem.suggest(format!("the nodes are {}", facts.names().join(", "))));
+        }
+    }
+    let drivers: Vec<_> =
+        commands.iter().filter(|(_, one)| kind(one).meets_faults()).map(|(name, _)| name.clone()).collect();
+    if drivers.is_empty() {
+        let problem = OptionError::new(&["run"], "the workload has no command that runs under faults");
+        return Err(problem.suggest("write it like `run: {orders: {command: [pytest, \"{here}/tests\"]}}`"));
+    }
+    options.words("may_fail").iter().find(|name| !drivers.contains(name)).map_or(Ok(()), |name| {
+        let problem = OptionError::new(&["may_fail"], format!("{name:?} is not a command that runs under faults"));
+        Err(problem.suggest(format!("those are {}", drivers.join(", "))))
+    })
+}
+
+impl duress_core::plugin::Workload for CommandWorkload {
+    fn name(&self) -> &'static str {
+        match self {
+            CommandWorkload::Listed => "commands",
+            CommandWorkload::Templates => "templates",
+        }
+    }
+
+    fn about(&self) -> &'static str {
+        match self {
+            CommandWorkload::Listed => "your own test programs, under faults and after healing",
+            CommandWorkload::Templates => "the Antithesis test templates in a Compose project",
+        }
+    }
+
+    fn options(&self) -> &'static [Opt] {
+        match self {
+            CommandWorkload::Listed => LISTED,
+            CommandWorkload::Templates => TEMPLATES,
+        }
+    }
+
+    fn check(&self, options: &Opts, target: &str, facts: &TargetFacts) -> Result<(), OptionError> {
+        let needed = match (self, target) {
+            (CommandWorkload::Listed, "exec" | "compose") => return check_listed(options, facts),
+            (CommandWorkload::Templates, "compose") => return Ok(()),
+            (CommandWorkload::Listed, _) => "an exec or compose",
+            (CommandWorkload::Templates, _) => "a compose",
+        };
+        Err(OptionError::new(&["kind"], format!("the {} workload needs {needed} target", self.name())))
+    }
+
+    fn functions(&self, _options: &Opts) -> Vec<&'static str> {
+        Vec::new()
+    }
+}
+
+impl Workload for CommandWorkload {
+    fn generator(&self, _options: &Opts, _size: &WorkloadSize, _seed: Seed) -> Box<dyn Generator> {
+        Box::new(NoOperations)
+    }
+
+    /// The engine adds the `commands` checker, whatever checkers the scenario lists.
+    fn judges(&self, _options: &Opts) -> Vec<Box<dyn Checker>> {
+        Vec::new()
+    }
+}
+
+struct NoOperations;
+
+impl Generator for NoOperations {
+    fn next(&mut self, _slot: Slot, _now: Duration) -> Next {
+        Next::Done
+    }
+
+    fn completed(&mut self, _slot: Slot, _completion: &Completion, _now: Duration) {}
+}
