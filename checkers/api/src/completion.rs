@@ -1,5 +1,8 @@
 //! Checks that a run reached its end, and that the target served again before that.
 
+use std::cell::LazyCell;
+
+use duress_core::history::commands::{CommandKind, CommandRecord};
 use duress_core::history::{Outcome, Phase};
 
 use crate::checker::{Checker, Settings};
@@ -54,9 +57,13 @@ fn recovery_failure(run: &RunView<'_>) -> Option<String> {
     let Some((.., last)) = run.phases.iter().find(|(phase, ..)| *phase == Phase::Final) else {
         return Some("some nodes did not recover".into());
     };
-    let finals = run.invoked_before(last + 1)..run.operation_count();
-    let all_failed = !finals.is_empty() && finals.clone().all(|at| run.operation(at).outcome != Outcome::Ok);
-    all_failed.then(|| format!("none of {} succeeded", text::count(finals.len(), "final operation")))
+    // Test commands have their own checker. One that fails or hangs does not show that the service is down.
+    let has_commands = LazyCell::new(|| !CommandRecord::all(run.events).is_empty());
+    let finals = (run.invoked_before(last + 1)..run.operation_count())
+        .map(|at| run.operation(at))
+        .filter(|one| !(CommandKind::named(one.op.name()).is_some() && *has_commands));
+    let failed = finals.map(|one| (one.outcome != Outcome::Ok).then_some(1)).sum::<Option<usize>>()?;
+    (failed > 0).then(|| format!("none of {} succeeded", text::count(failed, "final operation")))
 }
 
 /// Returns an `unknown` report if the run ended early or the target did not recover after healing. Returns `None`

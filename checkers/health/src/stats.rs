@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use duress_checker_api::evidence::Evidence;
 use duress_checker_api::{Checker, Class, Examination, Obligation, Report, Run, RunView, Settings, Table, text};
+use duress_core::history::commands::{CommandKind, CommandRecord};
 use duress_core::history::fault_names::standard_description;
 use duress_core::history::{EventKind, Host, Outcome, Phase, Time};
 use smol_str::{SmolStr, format_smolstr};
@@ -71,6 +72,9 @@ impl Checker for Stats {
         let load = Load::new(run, main);
         let availability = Availability::new(run, &load, main);
         let recoveries = recoveries(run);
+        // A test command may take minutes and hide any number of failed requests, so it does not measure the service.
+        let has_only_commands = !CommandRecord::all(run.events).is_empty()
+            && run.operations().all(|one| one.op.is_probe() || CommandKind::named(one.op.name()).is_some());
 
         // Probes and final reads do not count towards the minimum.
         let (invoked, succeeded) = (totals.invoked_in_main, totals.succeeded_in_main);
@@ -88,7 +92,9 @@ impl Checker for Stats {
             };
             format!("{problem}; a verdict needs at least {needed}.")
         });
-        let mut report = {
+        let mut report = if has_only_commands {
+            Examination::valid(self.name(), format!("{ok} of {} succeeded.", text::count(total, "command")))
+        } else {
             // Maelstrom defines availability differently, and has its own checker for it.
             let share = availability
                 .overall
@@ -114,6 +120,9 @@ impl Checker for Stats {
         }
         report.cover("operations counted", total, total);
         report.set_metric("duration_s", run.end.seconds());
+        if has_only_commands {
+            return report.with(Evidence::new(min_ok(), shortfall).with_class(Class::Inconclusive));
+        }
         report.set_metric("throughput_per_s", throughput);
         report.set_metric("longest_outage_ms", longest_gap(&load, main).1.as_secs_f64() * 1e3);
         if let Some(messages) = messages {

@@ -11,7 +11,7 @@ use clap::Args;
 use duress_artifacts::hunt::{ci_report, coverage, store_pages};
 use duress_checker_api::{Class, Verdict, text};
 use duress_engine::hunt::{FinishedHunt, Hunt, HuntEvent, HuntRequest, Resume, Search};
-use duress_engine::scenario::{duration, resolve};
+use duress_engine::scenario::duration;
 use duress_engine::{Failure, program};
 use duress_hunt::statistics::grouped;
 use duress_report::terminal;
@@ -155,7 +155,7 @@ pub(crate) fn hunt(args: &HuntArgs) -> Result<ExitCode, Failure> {
     crate::report_files::begin(&args.reports, None);
     let scenario_args = &args.scenario_args;
     let (file, as_json) = (scenario_args.scenario.as_deref(), scenario_args.json);
-    let scenario = resolve(engine(), file, &scenario_args.options(args.duration.as_deref()))?;
+    let scenario = crate::options::resolve(file, &scenario_args.options(args.duration.as_deref()))?;
     let request = args.request(&scenario)?;
     if let Some(shard) = args.shard.shard {
         return shard::hunt(args, &scenario, request, shard);

@@ -1,8 +1,10 @@
 //! Converts scenario arguments to a scenario, and back to a command line.
 
+use std::path::Path;
+
 use duress_engine::{Failure, program, real};
 use duress_report::text::{shell_path, shell_word};
-use duress_scenario::Scenario;
+use duress_scenario::{Options, Scenario};
 
 use crate::args::{RunArgs, ScenarioArgs};
 use crate::frontend::engine;
@@ -16,10 +18,14 @@ pub(crate) fn scenario(args: &ScenarioArgs, time: Option<&str>) -> Result<Scenar
 
 /// Like [`scenario`], but draws no seed if the arguments and the file have none.
 pub(crate) fn unseeded_scenario(args: &ScenarioArgs, time: Option<&str>) -> Result<Scenario, Failure> {
-    let (file, options) = (args.scenario.as_deref(), args.options(time));
-    match file.map(|file| real::scenario_for_compose_file(engine(), file, &options)).transpose()?.flatten() {
+    resolve(args.scenario.as_deref(), &args.options(time))
+}
+
+/// The scenario in a file, which may also be a Compose file with test templates.
+pub(crate) fn resolve(file: Option<&Path>, options: &Options) -> Result<Scenario, Failure> {
+    match file.map(|file| real::scenario_for_compose_file(engine(), file, options)).transpose()?.flatten() {
         Some(scenario) => Ok(scenario),
-        None => duress_engine::scenario::resolve(engine(), file, &options),
+        None => duress_engine::scenario::resolve(engine(), file, options),
     }
 }
 

@@ -122,7 +122,7 @@ impl duress_core::plugin::Workload for CommandWorkload {
     }
 
     fn functions(&self, _options: &Opts) -> Vec<&'static str> {
-        Vec::new()
+        KINDS.iter().map(|(name, _)| *name).collect()
     }
 }
 

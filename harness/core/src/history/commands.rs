@@ -125,11 +125,11 @@ impl CommandRecord {
     /// The record as it is stored in a history.
     pub fn to_fact(&self) -> Fact {
         let fields = [
-            ("name", Value::Text(self.name.clone())),
-            ("kind", Value::Text(self.kind.name().into())),
-            ("status", Value::Text(self.status.name().into())),
-            ("started", Value::Int(self.started.0.try_into().unwrap_or(i64::MAX))),
             ("description", Value::Text(self.description.clone())),
+            ("kind", Value::Text(self.kind.name().into())),
+            ("name", Value::Text(self.name.clone())),
+            ("started", Value::Int(self.started.0.try_into().unwrap_or(i64::MAX))),
+            ("status", Value::Text(self.status.name().into())),
         ];
         Fact { node: self.host.clone(), what: Self::FACT.into(), value: Value::record(fields) }
     }

@@ -14,7 +14,7 @@ const MAX_LAYERS: usize = 256;
 const MAX_NESTING: usize = 4;
 
 /// The architecture of this machine, as images spell it.
-const ARCHITECTURE: &str = if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" };
+pub(crate) const ARCHITECTURE: &str = if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" };
 
 /// A stored layer or document.
 #[derive(Clone, Debug)]

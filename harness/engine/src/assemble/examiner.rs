@@ -83,7 +83,8 @@ fn updates(engine: &Engine, scenario: &Scenario) -> Vec<Updates> {
         return vec![updates_among(scenario, scripted)];
     }
     let parts = scenario.workload.parts().into_iter().zip(scenario.workload.scopes());
-    let updates = parts.map(|(part, mut scope)| {
+    // Test commands have obligations of their own.
+    let updates = parts.filter(|(part, _)| !part.runs_commands()).map(|(part, mut scope)| {
         // Keys only tell workloads apart. Steps may use any key.
         if !scenario.workload.is_combined() {
             scope.keys = KeySpace::Any;

@@ -5,8 +5,9 @@ use std::path::Path;
 
 use duress_containers::RunImages;
 use duress_deploy_api::HostImage;
+use duress_fault::Grudge;
 use duress_logs::assertions::TEMPLATES;
-use duress_scenario::{Options, Scenario};
+use duress_scenario::{Faults, Options, Scenario};
 use serde_json::json;
 use serde_yaml::Value;
 
@@ -33,10 +34,10 @@ pub fn scenario_for_compose_file(engine: &Engine, file: &Path, options: &Options
     );
     let (name, overrides) = (file.with_extension("duress.yaml"), options.overrides().map_err(usage)?);
     let parse = |faults: &str| {
-        let yaml = format!("name: compose\n{target}workload: templates\n{faults}");
+        let yaml = format!("name: compose\n{target}workload: templates\nclients: 1\nfaults: {faults}\n");
         Scenario::parse(&yaml, &name.to_string_lossy(), &overrides, &engine.definitions()).map_err(usage)
     };
-    let scenario = parse("")?;
+    let scenario = parse("default")?;
     let pinned = images::resolve(engine, &scenario, &RunImages::default())?.0;
     let project: Value = duress_yaml::from_str(scenario.target.options().text("file")).unwrap_or_default();
     let has_templates = |node: &HostImage| {
@@ -50,14 +51,19 @@ pub fn scenario_for_compose_file(engine: &Engine, file: &Path, options: &Options
         plan::placement(engine, &scenario)?.images.into_iter().partition(has_templates);
     if clients.is_empty() {
         return Err(write_outline(engine, &name, &target, &scenario));
-    } else if servers.is_empty() || scenario.fault_kinds().is_empty() {
-        return Ok(Some(scenario));
     }
+    let Faults::Planned(default) = &scenario.faults else { return Ok(Some(scenario)) };
+    // The commands run in containers, so the client host has no traffic to cut.
+    let grudges: Vec<_> =
+        default.grudges.iter().filter(|one| **one != Grudge::ClientFromNode).map(Grudge::name).collect();
+    let mut faults = if grudges.is_empty() { json!({"kinds": ["kill", "pause"]}) } else { json!({"grudges": grudges}) };
     // A crash of a test's own container only ends the test.
     let servers: Vec<_> = servers.into_iter().map(|node| node.host).collect();
-    let all = (servers.len() > 1).then(|| servers.clone());
-    let victims = json!(servers.into_iter().map(|server| vec![server]).chain(all).collect::<Vec<_>>());
-    parse(&format!("faults: {{kill: {victims}, pause: {victims}, hosts: {victims}}}\n")).map(Some)
+    let victims: Vec<_> = servers.chunks(1).chain((servers.len() > 1).then_some(&servers[..])).collect();
+    for key in ["kill", "pause", "hosts"].into_iter().filter(|_| !victims.is_empty()) {
+        faults[key] = json!(victims);
+    }
+    parse(&faults.to_string()).map(Some)
 }
 
 /// Writes a scenario to fill in, unless the file exists, and says what to do next.

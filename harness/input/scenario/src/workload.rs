@@ -323,7 +323,9 @@ impl Workload {
             .and_then(|()| plugin.check(&options, target.kind(), target.facts()))
             .map_err(|problem| plugin_options::located(problem, &fields, plugin.options()))?;
         let is_unsupported = |function: &&str| !target.facts().open && !target.facts().serves(function);
-        if let Some(function) = plugin.functions(&options).into_iter().find(is_unsupported) {
+        if let Some(function) =
+            plugin.functions(&options).into_iter().find(is_unsupported).filter(|_| !is_for_commands(name, &options))
+        {
             let kind = target.kind();
             let problem = fields.problem(
                 "kind",

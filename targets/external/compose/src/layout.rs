@@ -98,8 +98,11 @@ impl ComposeLayout {
         let mut groups: Vec<(Group, Vec<Node>)> = vec![(Group { option: None, ..Group::servers(0) }, Vec::new())];
         for at in serving.iter().copied().chain((0..services.len()).filter(|at| !serving.contains(at))) {
             let (service, serves) = (&services[at], serving.contains(&at));
-            let prefix =
-                SmolStr::from(if serves && has_client { SERVER_PREFIX.into() } else { group_name(&service.name) });
+            let prefix = SmolStr::from(if serves && has_client {
+                SERVER_PREFIX.into()
+            } else {
+                group_name(&service.name, if has_client { 12 } else { 32 })
+            });
             let known = groups.iter().position(|(group, _)| group.prefix == prefix).unwrap_or_else(|| {
                 let group = Group { name: prefix.clone(), prefix: prefix.clone(), count: 0, serves, option: None };
                 groups.push((group, Vec::new()));
@@ -178,8 +181,8 @@ fn named(options: &Opts, option: &str, services: &[Service]) -> SettingResult<Ve
 }
 
 /// The group of a service that clients don't use: the letters of its name, so that `proxy1` and `proxy2` form one group.
-fn group_name(service: &str) -> String {
-    let letters: String = service.chars().filter(char::is_ascii_alphabetic).take(12).collect();
+fn group_name(service: &str, max_letters: usize) -> String {
+    let letters: String = service.chars().filter(char::is_ascii_alphabetic).take(max_letters).collect();
     let name = letters.to_ascii_lowercase();
     // One-letter prefixes are taken by serving nodes and client hosts.
     if name.len() < 2 { format!("service{name}") } else { name }

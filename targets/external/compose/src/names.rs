@@ -37,6 +37,19 @@ pub(crate) fn hostname(layout: &ComposeLayout, node: usize) -> String {
     })
 }
 
+/// A warning if a node has the name of another service than its own, as when services are numbered from 0.
+pub(crate) fn warnings(layout: &ComposeLayout) -> Vec<String> {
+    let pairs =
+        layout.nodes.iter().enumerate().map(|(at, node)| (node.name.as_str(), layout.service(at).name.as_str()));
+    let is_misleading =
+        |(node, own): &(&str, &str)| node != own && layout.project.services.iter().any(|other| other.name == *node);
+    let pairs: Vec<_> = pairs.filter(is_misleading).map(|(node, own)| format!("{node} is the service {own}")).collect();
+    Vec::from_iter(
+        (!pairs.is_empty())
+            .then(|| format!("nodes are numbered from 1, so in faults and reports {}", pairs.join(", "))),
+    )
+}
+
 /// The names that Docker's DNS would resolve to a node, without their network.
 fn declared(layout: &ComposeLayout, node: usize) -> Vec<String> {
     let (service, replica) = (layout.service(node), layout.nodes[node].replica);

@@ -200,7 +200,8 @@ impl ProgramAdapter for Compose {
     fn warnings(&self, options: &Opts) -> Vec<String> {
         // An invalid project is reported by `images`.
         let Ok(layout) = ComposeLayout::runnable(options) else { return Vec::new() };
-        [layout.project.report.warnings(), storage::warnings(&layout), Exec.warnings(options)].concat()
+        [layout.project.report.warnings(), storage::warnings(&layout), names::warnings(&layout), Exec.warnings(options)]
+            .concat()
     }
 
     fn backend_warnings(&self, options: &Opts, backend: &str) -> Vec<String> {

@@ -2,6 +2,7 @@
 
 mod aiming;
 mod applications;
+mod commands;
 mod conformance;
 mod coverage;
 mod crashes;
@@ -11,6 +12,7 @@ mod failures;
 mod findings;
 mod gdb;
 mod hunts;
+mod images;
 mod invariants;
 mod isolation;
 mod logs;
@@ -21,3 +23,4 @@ mod sandbox;
 mod search;
 mod self_tests;
 mod storage;
+mod templates;

@@ -1,6 +1,7 @@
 //! Code shared by the end-to-end tests.
 
 mod command;
+mod images;
 mod plugins;
 mod procfs;
 mod results;
@@ -14,6 +15,7 @@ pub(crate) use command::{
     NO_DOCKER, Running, TIMEOUT, binary, binary_path, duress, finish, kill, printed, reap, root, start, transcript,
     words,
 };
+pub(crate) use images::minimal_root;
 pub(crate) use plugins::with_plugins;
 pub(crate) use procfs::{family, machine, marked, started};
 pub(crate) use results::{assert_verdict, report, stored_history, stored_results};

@@ -5,6 +5,7 @@ use serde_json::json;
 
 fn main() {
     antithesis_init();
+    println!("{}", antithesis_sdk::random::get_random());
     let is_first_start = std::fs::File::create_new("sidecar-started").is_ok();
     assert_always!(!is_first_start, "rust: the first start fails", &json!({"start": 1}));
     assert_sometimes!(!is_first_start, "rust: restarted", &json!({}));

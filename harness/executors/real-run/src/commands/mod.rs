@@ -96,8 +96,8 @@ impl Commands {
                     command
                 }));
             }
-            let pause = self.plan.interval.mul_f64(2.0 * self.seed.derive("pause").decide(&[turn]).unit());
-            if tokio::time::timeout(pause, halt.wait_for(|halt| *halt)).await.is_ok() {
+            if tokio::time::timeout(schedule.pause(turn, self.plan.interval), halt.wait_for(|halt| *halt)).await.is_ok()
+            {
                 break;
             }
         }
@@ -107,7 +107,7 @@ impl Commands {
         let may_kill = || kills && schedule.commands().all(|command| self.results.lock().succeeded.contains(&command));
         let drained = async { while !may_kill() && running.join_next().await.is_some() {} };
         let is_in_time = tokio::time::timeout(self.cluster.scaled(self.plan.timeout), drained).await.is_ok();
-        end.send_replace(Some(if is_in_time { CommandStatus::Killed } else { CommandStatus::Unfinished }));
+        end.send_replace(Some(if is_in_time || kills { CommandStatus::Killed } else { CommandStatus::Unfinished }));
         running.join_all().await;
     }
 

@@ -1,5 +1,7 @@
 //! Decides which test command starts next. The rules are those of Antithesis's reference for test commands.
 
+use std::time::Duration;
+
 use duress_core::history::commands::CommandKind::{self, Anytime, Parallel, Serial, Singleton};
 use duress_core::seed::Seed;
 
@@ -54,6 +56,12 @@ impl Schedule {
         let entry = &mut self.entries[next];
         (entry.starts, entry.running) = (entry.starts + 1, entry.running + 1);
         Some(entry.command)
+    }
+
+    /// The time until the next turn. Half of the turns follow at once, so that even the shortest commands overlap.
+    pub(super) fn pause(&self, turn: u64, mean: Duration) -> Duration {
+        let draw = self.seed.derive("pause").decide(&[turn]).unit();
+        mean.mul_f64(8.0 * (draw - 0.5).max(0.0))
     }
 
     pub(super) fn finish(&mut self, command: usize) {

@@ -23,7 +23,7 @@ pub type Fact = (String, String);
 
 /// Whether a table is part of the default summary, and has its own section in the HTML report.
 pub(crate) fn is_featured(table: &Table) -> bool {
-    matches!(table.title.as_str(), ACTION_TABLE | ERROR_TABLE | "Outages" | "Measurements")
+    matches!(table.title.as_str(), ACTION_TABLE | ERROR_TABLE | "Outages" | "Measurements" | "Test commands")
 }
 
 /// Renders the summary of a run. `caveat` qualifies the verdict.

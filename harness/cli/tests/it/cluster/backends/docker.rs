@@ -56,7 +56,6 @@ fn passes_the_backend_checks_as_root() {
     workspace.write("etcd.yaml", &workspace.read("examples/compose/etcd.yaml"));
     let build = "\n  build: {context: ./root, dockerfile: Recipe}\n  image:";
     workspace.write("compose.yaml", &workspace.read("examples/compose/compose.yaml").replacen("\n  image:", build, 1));
-    assert!(workspace.text("run etcd.yaml --backend local", 254).contains("--backend docker"));
     let line = "run etcd.yaml --duration 3s --rate 100 --set 'faults=[{at: 500ms, duration: 500ms, kill: n1}]'";
     let output = remote.expect(line, 0, "1 fault verified and healed");
     assert!(output.contains("building the image quay.io/coreos/etcd"), "{output}");

@@ -2,6 +2,7 @@
 
 mod compose;
 mod docker;
+mod images;
 mod qemu;
 mod ssh;
 
@@ -12,7 +13,7 @@ use std::time::Duration;
 
 use nix::sys::signal::Signal;
 
-use crate::support::{Workspace, kill, transcript};
+use crate::support::{Workspace, kill, minimal_root, transcript};
 
 /// One fault of each family, on a timeline of 16 steps. An emulated machine can take half a second per operation, so the
 /// timeouts are long and the load is low. The power loss comes last, because booting is slow.
@@ -96,22 +97,4 @@ impl Remote {
         assert!(output.starts_with(&supported), "{output}");
         assert!(code == Some(2) && output.contains("4 of 4 faults not verified"), "{code:?} {output}");
     }
-}
-
-/// Fills `folder` with a minimal root file system: these programs from `/usr/bin`, and their libraries.
-fn minimal_root(folder: &Path, programs: &[&str]) {
-    let mut files: Vec<String> = programs.iter().map(|program| format!("/usr/bin/{program}")).collect();
-    let needs = Command::new("ldd").args(&files).output().unwrap();
-    let needs = String::from_utf8_lossy(&needs.stdout).into_owned();
-    files.extend(
-        needs.split_whitespace().filter(|word| word.starts_with('/') && !word.ends_with(':')).map(str::to_owned),
-    );
-    files.sort();
-    files.dedup();
-    for file in files {
-        let to = folder.join(&file[1..]);
-        fs::create_dir_all(to.parent().unwrap()).unwrap();
-        fs::copy(&file, to).unwrap();
-    }
-    ["etc", "tmp", "proc", "sys", "dev", "run"].iter().for_each(|name| fs::create_dir_all(folder.join(name)).unwrap());
 }

@@ -1,0 +1,163 @@
+//! Images without an engine, against the real tools: Docker, Buildah, skopeo and a registry.
+
+use std::net::{TcpListener, TcpStream};
+use std::process::Command;
+use std::time::Duration;
+
+use duress_testkit::requires;
+use serde_json::{Value, json};
+
+use super::docker::Engine;
+use super::server;
+use crate::support::{Workspace, eventually, root, share_machine, transcript};
+
+const SCENARIO: &str = "
+target: {kind: compose, file: compose.yaml, jobs: [user, root], within: 5m}
+workload: {kind: commands, run: {status: {command: [sh, -c, 'exit 3'], on: idle, when: singleton}}}
+duration: 1s
+";
+
+/// `DURESS_TEST_SEQUENCES` raises the number of generated sequences of calls.
+#[requires("userns", "fuse", "root", "x86_64", "dockerd", "docker", "skopeo", "gosu", "musl-gcc", "static-libc")]
+#[test]
+fn a_process_sees_the_same_as_under_docker_as_root() {
+    let (_machine, workspace, folder) = (share_machine(), Workspace::new(), tempfile::tempdir().unwrap());
+    let engine = Engine::start(folder.path());
+    workspace.install_in_root("sh chmod chown env find grep id ln mkdir mv rm setpriv sleep sort");
+    let docker = format!("docker --host {}", engine.socket);
+    workspace.shell(&format!(
+        "cp {}/harness/cli/tests/programs/images/* .; cp /usr/sbin/gosu root/usr/bin; cp /lib/ld-musl-* root/lib
+         musl-gcc users.c -o root/usr/bin/users-musl; cc -static users.c -o root/usr/bin/users-static
+         {docker} build --network none --tag probe .; {docker} save --output saved.tar probe; gzip -1k saved.tar
+         skopeo copy --dest-compress-format zstd docker-archive:saved.tar oci:zstd:v1
+         skopeo copy docker-archive:saved.tar oci:gzip",
+        root().display()
+    ));
+    let sequences = format!("SEQUENCES={}", std::env::var("DURESS_TEST_SEQUENCES").unwrap_or("50".into()));
+    let expected = ["", &format!("--user root --env {sequences}")]
+        .map(|flags| workspace.shell(&format!("{docker} run --rm --network none {flags} probe")));
+    assert!(
+        expected[1].contains("uid=999(app) gid=998(app)") && expected[1].lines().count() > 2_000,
+        "{}",
+        expected[1]
+    );
+    workspace.write("s.yaml", SCENARIO);
+    // A disk fault puts the layers and the volumes on FUSE.
+    let on_fuse = "[{at: 900ms, duration: 10ms, power-loss: user1}]";
+    for (backend, image, faults) in [
+        ("local", "probe", "none"),
+        ("local", "docker-archive:saved.tar.gz:probe", on_fuse),
+        ("sim", "oci:zstd:v1", "none"),
+        ("sim", "oci:gzip", on_fuse),
+        ("docker", "oci:gzip", "none"),
+    ] {
+        let idle = json!({"image": image, "entrypoint": "sleep infinity", "restart": "always"});
+        let root = json!({"image": image, "user": "root", "environment": [sequences], "pull_policy": "never"});
+        let services = json!({"root": root, "user": {"image": image, "pull_policy": "never"}, "idle": idle});
+        workspace.write("compose.yaml", &json!({"services": services}).to_string());
+        let mut command = workspace.command(&format!("run s.yaml --backend {backend} --set 'faults={faults}'"));
+        command.env("DOCKER_HOST", &engine.socket).env_remove("DURESS_ENGINE");
+        let (code, output) = transcript(command);
+        assert!(code == Some(1) && output.contains("exit status: 3"), "{backend} {image}: {output}");
+        for (node, expected) in ["user1", "root1"].iter().zip(&expected) {
+            let log = workspace.read(&format!("duress-runs/s/latest/nodes/{node}/log"));
+            // Duress's own notes can fall between two writes of one line.
+            let log: String = log.split_inclusive('\n').filter_map(|line| line.split("duress: ").next()).collect();
+            let mut lines = log.lines().filter(|line| !line.starts_with("chown: "));
+            expected.lines().for_each(|line| assert_eq!(lines.next(), Some(line), "{backend} {image} {node}"));
+        }
+        workspace.text("cleanup --images", 0);
+    }
+}
+
+/// A scenario whose one node runs in `image`, which has no shell.
+fn scenario(image: &str) -> String {
+    let target = json!({"kind": "exec", "nodes": 1, "image": image, "command": ["sleep", "infinity"]});
+    let run = json!({"read": {"command": ["cat", "/version"], "on": "n1", "when": "singleton"}});
+    format!("{{target: {target}, workload: {{kind: commands, run: {run}}}, duration: 1s, faults: none}}")
+}
+
+#[requires("userns", "docker-registry", "skopeo", "htpasswd", "openssl")]
+#[test]
+fn images_are_pulled_with_and_without_a_login() {
+    let (_machine, workspace) = (share_machine(), Workspace::new());
+    workspace.install_in_root("cat sleep");
+    workspace.write("root/version", "pulled");
+    workspace.save_image(json!({}));
+    workspace.shell(
+        "htpasswd -Bbc passwords user secret; key='-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes'
+         openssl req -x509 $key -subj /CN=authority -keyout ca.key -out ca.crt
+         openssl req -x509 $key -subj /CN=registry -keyout tls.key -out tls.crt -CA ca.crt -CAkey ca.key \
+             -addext subjectAltName=IP:127.0.0.1 -addext basicConstraints=CA:FALSE",
+    );
+    let run = |expected: i32| {
+        let mut command = workspace.command("run s.yaml");
+        command
+            .envs([("HOME", workspace.path("")), ("DOCKER_CONFIG", workspace.path("login"))])
+            .env("DURESS_ENGINE", "false");
+        let (code, output) = transcript(command);
+        assert_eq!(code, Some(expected), "{output}");
+        output
+    };
+    for is_private in [false, true] {
+        let address = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+        let mut config = json!({"version": "0.1", "storage": {"inmemory": {}}, "http": {"addr": address}});
+        if is_private {
+            config["auth"] = json!({"htpasswd": {"realm": "test", "path": "passwords"}});
+            config["http"]["tls"] = json!({"certificate": "tls.crt", "key": "tls.key"});
+        }
+        workspace.write("registry.yml", &config.to_string());
+        let mut registry = Command::new("docker-registry");
+        let registry =
+            server(registry.args(["serve", "registry.yml"]).current_dir(workspace.path("")), &workspace.path("log"));
+        eventually(Duration::from_secs(60), || TcpStream::connect(address).is_ok(), |up| *up);
+        workspace.shell(&format!("HOME=$PWD skopeo copy --dest-tls-verify=false --dest-creds user:secret docker-archive:image.tar docker://{address}/app:1"));
+        workspace.write("s.yaml", &scenario(&format!("{address}/app:1")));
+        if is_private {
+            workspace.shell(&format!("install -D ca.crt .config/containers/certs.d/{address}/ca.crt"));
+            assert!(run(254).contains(&format!("docker login {address}")));
+            workspace.shell(&format!(
+                "skopeo login --tls-verify=false --authfile login/config.json -u user -p secret {address}"
+            ));
+        }
+        assert!(run(0).contains("unpacking the image"));
+        drop(registry);
+        assert!(!run(0).contains("unpacking the image"), "the cache has it");
+        assert_eq!(workspace.read("duress-runs/s/latest/actions/n1/test-1.log"), "pulled");
+        workspace.text("cleanup --images", 0);
+        assert!(run(254).contains(&format!("cannot connect to {address}")));
+    }
+}
+
+#[requires("userns", "root", "buildah")]
+#[test]
+fn buildah_builds_a_service_and_repeats_its_digest_as_root() {
+    let (_machine, workspace) = (share_machine(), Workspace::new());
+    workspace.install_in_root("sh sleep");
+    let here = workspace.path("").display().to_string();
+    workspace.write(
+        "storage.conf",
+        &format!("[storage]\ndriver = 'vfs'\ngraphroot = '{here}/store'\nrunroot = '{here}/run'\n"),
+    );
+    let dockerfile = "FROM scratch\nCOPY . /\nSTOPSIGNAL SIGUSR1\nHEALTHCHECK CMD [ -e /dev/shm/up ] && :>/checked\n\
+                      CMD trap 'echo got USR1; exit' USR1; :>/dev/shm/up; sleep infinity & wait\n";
+    workspace.write(
+        "compose.yaml",
+        &json!({"services": {"app": {"build": {"context": "root", "dockerfile_inline": dockerfile}}}}).to_string(),
+    );
+    workspace.write(
+        "s.yaml",
+        "target: {kind: compose, file: compose.yaml}\nduration: 1s\nfaults: [{at: 100ms, duration: 100ms, shutdown: app1}]\n\
+         workload: {kind: commands, run: {wait: {command: [sleep, '2']}, health: {command: [sh, -c, ': </checked'], on: app, when: first}}}",
+    );
+    let run = |engine: &str, expected: i32| {
+        let mut command = workspace.command("run s.yaml");
+        command.env("DURESS_ENGINE", engine).env("CONTAINERS_STORAGE_CONF", workspace.path("storage.conf"));
+        let (code, output) = transcript(command);
+        assert_eq!(code, Some(expected), "{output}");
+        (output, serde_json::from_str::<Value>(&workspace.read("duress-runs/s/latest/images.json")).ok())
+    };
+    assert!(run("false", 254).0.contains("docker save --output image.tar"));
+    assert_eq!(run("buildah", 0).1.unwrap(), run("buildah", 0).1.unwrap());
+    assert_eq!(workspace.read("duress-runs/s/latest/nodes/app1/log"), "got USR1\n");
+}

@@ -1,0 +1,19 @@
+#!/bin/sh
+# Prints the view of a container's first process. As root, it also does what database entrypoints do.
+printf '<%s>' "$@" "$(id)" "$PWD" "$(umask)"
+env | grep -v '^DURESS_CONTROLLER=\|^ANTITHESIS_\|^OPENSSL_ia32cap=\|^HOSTNAME=' | sort
+# The test's workspace under /tmp leads to the mount point of the run's directory.
+list() {
+    find "$@" -path '/tmp/.tmp*' -prune -o -type d -printf '%p %m %U:%G\n' -o -printf '%p %y %m %U:%G %n %s %l\n' | sort
+}
+echo more >>file
+echo new >/data/new
+list /data /srv/kept /tmp /dev/null
+[ "$(id -u)" = 0 ] || exit 0
+list /srv
+find /data ! -user app -exec chown app '{}' +
+rm -r /srv/replaced && mkdir /srv/replaced && mv /srv/soft /srv/moved
+gosu app sh -c 'id; mkdir /tmp/own; chown 0 /tmp/own; echo $?'
+setpriv --reuid app --regid app --clear-groups sh -c 'id; mkdir /data/own'
+list /data /srv /tmp
+cd /tmp && users-musl "$SEQUENCES" && cd /data && users-static "$SEQUENCES"
