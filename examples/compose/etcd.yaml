@@ -1,7 +1,7 @@
 # Tests the etcd cluster of an unmodified Compose file.
 # Expected: valid.
 #
-#   duress run examples/compose/etcd.yaml --backend docker
+#   duress run examples/compose/etcd.yaml --backend docker    # or local, or sim
 #
 # Each service is a node: n1 is the first service that publishes a port. Network faults apply between services,
 # and disk faults apply to their volumes.

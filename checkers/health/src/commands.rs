@@ -121,6 +121,7 @@ impl Checker for TestCommands {
             .with(self.drivers(&all))
             .with(Evidence::new(Obligation::FinalCommands, unfinished))
             .with_signatures(signatures)
+            .at(failures.last().map(|(ended, _)| *ended))
     }
 }
 

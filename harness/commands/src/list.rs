@@ -21,6 +21,8 @@ const READ_BACK: (&str, &str) = ("read-back", "every written key was read again 
 const LOG_PATTERNS: (&str, &str) = ("log-patterns", "no node's log reports a crash or corruption");
 /// The checker of the assertions that programs report.
 const ANTITHESIS: (&str, &str) = ("antithesis", "no assertion of an Antithesis SDK fails");
+/// The checker of the `commands` and `templates` workloads.
+const COMMANDS: (&str, &str) = ("commands", "the workload's test commands exit with status 0");
 
 /// The name and one-line description of every checker.
 fn checkers() -> impl Iterator<Item = (&'static str, &'static str)> {
@@ -28,6 +30,7 @@ fn checkers() -> impl Iterator<Item = (&'static str, &'static str)> {
         READ_BACK,
         LOG_PATTERNS,
         ANTITHESIS,
+        COMMANDS,
     ])
 }
 
