@@ -44,7 +44,7 @@ impl Executions<'_> {
                 Some(format!("The command {name} has no result on {}: {}", record.host, record.description))
             }
             None if self.succeeded + self.failures.len() > 0 => None,
-            None if attempts == 0 => Some(format!("The command {name} did not run.")),
+            None if attempts == 0 => Some(format!("The command {name} never ran to its end.")),
             None => Some(format!("The command {name} never succeeded in {}.", text::count(attempts, "attempt"))),
         }
     }

@@ -2,12 +2,14 @@
 //!
 //! It is global because clap's value parsers and defaults need the plugin names and take no arguments.
 
+use std::io::Read;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
 use duress_engine::program_sim::TraceMask;
 use duress_engine::{Engine, Failure, Frontend, Interrupt, Interruption, Registry, exit, program, signals};
 use duress_report::text::shell_path;
+use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 
 use crate::console;
 
@@ -40,6 +42,13 @@ struct Terminal;
 impl Frontend for Terminal {
     fn warn(&self, message: &str) {
         eprintln!("{message}");
+    }
+
+    fn show_progress<'r>(&self, label: &str, length: Option<u64>, bytes: Box<dyn Read + 'r>) -> Box<dyn Read + 'r> {
+        let style =
+            ProgressStyle::with_template("  {msg} {wide_bar} {bytes} of {total_bytes}").expect("the template is valid");
+        let bar = length.map_or_else(ProgressBar::no_length, ProgressBar::new).with_style(style);
+        Box::new(bar.with_message(label.to_owned()).with_finish(ProgressFinish::AndClear).wrap_read(bytes))
     }
 
     fn directory_created(&self, directory: &Path) {

@@ -1,5 +1,6 @@
 //! Callbacks from the engine to its caller.
 
+use std::io::Read;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -18,6 +19,11 @@ pub trait Frontend: Send + Sync {
     /// Reports that the real run in `directory` has started. The command line forwards signals to `run`.
     fn run_started(&self, _directory: &Path, _run: Arc<dyn Interrupt>) -> Result<(), Failure> {
         Ok(())
+    }
+
+    /// Wraps a long read of `length` bytes, such as that of an image's layer, to show its progress.
+    fn show_progress<'r>(&self, _label: &str, _length: Option<u64>, bytes: Box<dyn Read + 'r>) -> Box<dyn Read + 'r> {
+        bytes
     }
 
     /// Masks the credentials of a scenario, given as YAML. Without a mask, findings quote no logs of real runs.

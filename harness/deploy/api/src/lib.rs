@@ -27,6 +27,8 @@ mod deployment;
 pub mod disks;
 mod error;
 mod hosts;
+#[doc(hidden)]
+pub mod image_name;
 pub mod links;
 mod process;
 #[doc(hidden)]

@@ -4,12 +4,11 @@
 //! leaves nothing that another would use. Every user of the cache holds a shared lock, which keeps it from being emptied.
 
 use std::fs::{self, File, Permissions, TryLockError};
-use std::io::{self, Write};
+use std::io::{self, Read, Write};
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use duress_containers::{Digest, UnpackedImage};
-use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 
 use crate::engine::Engine;
 use crate::layer::{self, Size};
@@ -32,6 +31,9 @@ pub enum PullPolicy {
     Always,
     Never,
 }
+
+/// Wraps the bytes of a layer, to show their progress. It also gets a label, and their number if that is known.
+pub type Progress<'p> = &'p dyn for<'r> Fn(&str, Option<u64>, Box<dyn Read + 'r>) -> Box<dyn Read + 'r>;
 
 /// A cache that is in use.
 #[derive(Debug)]
@@ -85,12 +87,18 @@ impl Cache {
     }
 
     /// Brings an image into the cache, and returns its ID. With `build`, the arguments of `docker build`, it is built first.
-    pub fn provide(&self, image: &str, build: &[String], pull: PullPolicy) -> io::Result<Digest> {
+    pub fn provide(
+        &self,
+        image: &str,
+        build: &[String],
+        pull: PullPolicy,
+        progress: Progress<'_>,
+    ) -> io::Result<Digest> {
         let name = match ImageName::parse(image) {
             ImageName::File(..) if !build.is_empty() => {
                 return Err(io::Error::other("an image in a file cannot be built"));
             }
-            ImageName::File(path, name) => return self.add(image, &files::open(path, name)?),
+            ImageName::File(path, name) => return self.add(image, &files::open(path, name)?, progress),
             ImageName::Reference(name) => reference(name)?,
         };
         let engines = match pull {
@@ -99,27 +107,27 @@ impl Cache {
             _ => Engine::candidates(),
         };
         let id = match engines.iter().find_map(|engine| Some((engine, engine.find(image)?))) {
-            Some((engine, key)) => self.known(&key).map_or_else(|| self.export(image, engine, &key), Ok)?,
+            Some((engine, key)) => self.known(&key).map_or_else(|| self.export(image, engine, &key, progress), Ok)?,
             None if !build.is_empty() => return Err(io::Error::other("the build left no image in the engine's store")),
             None => match (self.known(&name.whole()), pull) {
                 (Some(id), PullPolicy::Missing | PullPolicy::Never) => return Ok(id),
                 (_, PullPolicy::Never) => {
                     return Err(io::Error::other("it is missing, and its pull policy is `never`"));
                 }
-                _ => self.add(image, &registry::open(name.clone())?)?,
+                _ => self.add(image, &registry::open(name.clone())?, progress)?,
             },
         };
         self.remember(&name.whole(), id)
     }
 
-    fn export(&self, image: &str, engine: &Engine, key: &str) -> io::Result<Digest> {
+    fn export(&self, image: &str, engine: &Engine, key: &str, progress: Progress<'_>) -> io::Result<Digest> {
         let temporary = tempfile::tempdir_in(self.directory.join("temporary"))?;
         let archive = temporary.path().join("image.tar");
         engine.save(key, &archive)?;
         let source = files::open(&archive, None)?;
         // The open file now vanishes with this process.
         drop(temporary);
-        self.remember(key, self.add(image, &source)?)
+        self.remember(key, self.add(image, &source, progress)?)
     }
 
     fn name_file(&self, name: &str) -> PathBuf {
@@ -139,7 +147,7 @@ impl Cache {
         Ok(id)
     }
 
-    fn add(&self, name: &str, source: &Source) -> io::Result<Digest> {
+    fn add(&self, name: &str, source: &Source, progress: Progress<'_>) -> io::Result<Digest> {
         let mut is_announced = false;
         self.assemble(&source.config, |number, directory, size| {
             if !std::mem::replace(&mut is_announced, true) {
@@ -147,8 +155,8 @@ impl Cache {
             }
             let (blob, expected) = &source.layers[number];
             let (stored, length) = source.store.open(blob)?;
-            let bar = progress_bar(format!("layer {} of {}", number + 1, source.layers.len()), length);
-            let mut stored = Hashed::new(bar.wrap_read(stored), MAX_IMAGE_BYTES);
+            let label = format!("layer {} of {}", number + 1, source.layers.len());
+            let mut stored = Hashed::new(progress(&label, length, stored), MAX_IMAGE_BYTES);
             let mut content = Hashed::new(decompressed(&mut stored)?, MAX_IMAGE_BYTES);
             let unpacked = layer::unpack(&mut content, directory, size).and_then(|()| content.verify(expected));
             // A damaged blob also explains an error of the decoder.
@@ -231,12 +239,4 @@ fn remove(directory: &Path) -> io::Result<()> {
         }
     }
     fs::remove_dir_all(directory)
-}
-
-/// A bar on standard error, if that is a terminal.
-fn progress_bar(message: String, length: Option<u64>) -> ProgressBar {
-    let style =
-        ProgressStyle::with_template("  {msg} {wide_bar} {bytes} of {total_bytes}").expect("the template is valid");
-    let bar = length.map_or_else(ProgressBar::no_length, ProgressBar::new);
-    bar.with_style(style).with_message(message).with_finish(ProgressFinish::AndClear)
 }

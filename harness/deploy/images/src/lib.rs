@@ -16,6 +16,6 @@ mod stream;
 mod tests;
 mod tree;
 
-pub use cache::{Cache, PullPolicy};
+pub use cache::{Cache, Progress, PullPolicy};
 pub use engine::{build, name_in_engine};
 pub use name::ImageName;

@@ -3,7 +3,7 @@
 use std::io;
 use std::path::Path;
 
-use duress_compose_file::image::in_file;
+use duress_deploy_api::image_name::in_file;
 use oci_client::Reference;
 
 /// The place of an image. A file may hold several, among which a name selects.

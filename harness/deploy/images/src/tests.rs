@@ -64,7 +64,8 @@ impl Fixture {
 
     fn provide(&self) -> io::Result<UnpackedImage> {
         let cache = Cache::open(&self.path("cache"))?;
-        Ok(cache.image(&cache.provide(&format!("oci:{}", self.path("layout").display()), &[], PullPolicy::Never)?))
+        let name = format!("oci:{}", self.path("layout").display());
+        Ok(cache.image(&cache.provide(&name, &[], PullPolicy::Never, &|_, _, bytes| bytes)?))
     }
 }
 

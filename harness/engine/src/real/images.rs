@@ -30,7 +30,7 @@ fn unpacks_images(backend: &dyn Backend) -> bool {
 }
 
 impl Resolved {
-    fn digest(&mut self, name: &str, options: &str, build: &[String]) -> io::Result<Digest> {
+    fn digest(&mut self, engine: &Engine, name: &str, options: &str, build: &[String]) -> io::Result<Digest> {
         if let Some(known) = self.digests.get(name) {
             return Ok(known.clone());
         }
@@ -45,7 +45,9 @@ impl Resolved {
             Some("never") => PullPolicy::Never,
             _ => PullPolicy::Missing,
         };
-        cache.provide(name, build, pull).inspect(|digest| _ = self.digests.insert(name.into(), digest.clone()))
+        let provided = cache
+            .provide(name, build, pull, &|label, length, bytes| engine.frontend().show_progress(label, length, bytes));
+        provided.inspect(|digest| _ = self.digests.insert(name.into(), digest.clone()))
     }
 }
 
@@ -56,7 +58,7 @@ pub(super) fn resolve(engine: &Engine, scenario: &Scenario, recorded: &RunImages
     images.sort_by_key(|image| image.build.is_empty());
     let pin = |HostImage { host, image, build, .. }| {
         let (name, options) = str::split_once(&image, '#').unwrap_or((&image, ""));
-        let digest = lock(&RESOLVED).digest(name, options, &build).map_err(|error| {
+        let digest = lock(&RESOLVED).digest(engine, name, options, &build).map_err(|error| {
             let wanted = recorded.0.get(host.as_str()).map(|old| format!(", recorded as {}", old.digest));
             Failure::Infrastructure(format!("cannot get the image {name}{}: {error}", wanted.unwrap_or_default()))
         })?;

@@ -1,7 +1,6 @@
 //! Loads a Compose project into one located document, for the `compose` target and for `validate`.
 
 pub mod field;
-pub mod image;
 pub mod load;
 pub mod shell_words;
 pub mod yaml;

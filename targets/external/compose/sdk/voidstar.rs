@@ -3,6 +3,7 @@
 //! Without it, most SDKs truncate one output file in every process, and seed their numbers from the system.
 //! `src/container/sdk.rs` creates the files that it uses.
 #![no_std]
+#![expect(unsafe_code, reason = "the library has a C interface")]
 
 use core::ffi::{CStr, c_char, c_int};
 use core::sync::atomic::Ordering::Relaxed;
@@ -55,6 +56,7 @@ pub unsafe extern "C" fn fuzz_json_data(json: *const u8, length: usize) {
     }
 }
 
+/// The next number of this process's stream.
 #[unsafe(no_mangle)]
 pub extern "C" fn fuzz_get_random() -> u64 {
     if PROCESS.load(Relaxed) != getpid() {
@@ -74,11 +76,13 @@ pub extern "C" fn fuzz_get_random() -> u64 {
     mix(STATE.fetch_add(GAMMA, Relaxed))
 }
 
+/// Does nothing, because records are not buffered.
 #[unsafe(no_mangle)]
 pub extern "C" fn fuzz_flush() {}
 
 // Instrumented programs call these. The simulator measures coverage itself.
 
+/// Returns the number of a module's first edge.
 #[unsafe(no_mangle)]
 pub extern "C" fn init_coverage_module(_edges: usize, _symbols: *const c_char) -> usize {
     0
@@ -90,8 +94,10 @@ pub extern "C" fn notify_coverage(_edge: usize) -> bool {
     false
 }
 
+/// LLVM's hook for a module.
 #[unsafe(no_mangle)]
 pub extern "C" fn __sanitizer_cov_trace_pc_guard_init(_start: *mut u32, _end: *mut u32) {}
 
+/// LLVM's hook for an edge.
 #[unsafe(no_mangle)]
 pub extern "C" fn __sanitizer_cov_trace_pc_guard(_guard: *mut u32) {}

@@ -74,7 +74,7 @@ impl ComposeLayout {
         } else if serving.is_empty() {
             serving.extend(
                 (0..services.len())
-                    .filter(|at| !(has_client && services[*at].network.published.is_empty()) && !jobs.contains(at)),
+                    .filter(|at| !(jobs.contains(at) || has_client && services[*at].network.published.is_empty())),
             );
         }
         serving.retain(|at| services[*at].replicas > 0);

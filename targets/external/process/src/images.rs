@@ -4,8 +4,8 @@ use std::path::Path;
 
 use duress_adapter::NodeImage;
 use duress_clients::settings::SettingResult;
-use duress_compose_file::image;
 use duress_core::plugin::{Group, OptionError, Opts};
+use duress_deploy_api::image_name;
 
 use crate::plan;
 
@@ -16,9 +16,10 @@ pub(crate) fn of_nodes(options: &Opts) -> SettingResult<Vec<NodeImage>> {
     let mut images = Vec::new();
     for (group, own) in [servers].into_iter().chain(others) {
         let Some(name) = own.maybe_text("image") else { continue };
-        let name =
-            image::with_path(name, |path| Path::new(options.text("here")).join(path.trim_start_matches("{here}/")));
-        if !image::is_valid(&name) {
+        let name = image_name::with_path(name, |path| {
+            Path::new(options.text("here")).join(path.trim_start_matches("{here}/"))
+        });
+        if !image_name::is_valid(&name) {
             let path = if group.serves { "image".into() } else { format!("groups.{}.image", group.name) };
             return Err(OptionError::at(path, format!("{name:?} is not the name of an image")));
         }

@@ -76,7 +76,8 @@ fn service(service: &mut Node, path: &str, directories: Directories<'_>) -> Resu
             "dns" | "dns_search" | "tmpfs" => text_to_list(node),
             "image" => {
                 if let Some(name) = node.as_text() {
-                    node.value = Value::string(crate::image::with_path(name, |path| directories.resolve(path)));
+                    node.value =
+                        Value::string(duress_deploy_api::image_name::with_path(name, |path| directories.resolve(path)));
                 }
             }
             "extra_hosts" => extra_hosts(node),

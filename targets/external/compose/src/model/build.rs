@@ -8,7 +8,7 @@ use duress_compose_file::yaml::Result;
 
 /// Checks an image reference, so that the engine cannot mistake it for a flag.
 pub(super) fn image_name(text: &str) -> Option<String> {
-    duress_compose_file::image::is_valid(text).then(|| text.into())
+    duress_deploy_api::image_name::is_valid(text).then(|| text.into())
 }
 
 /// The name of an image that is built without one.

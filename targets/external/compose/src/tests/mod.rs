@@ -43,6 +43,17 @@ impl Fixture {
         self
     }
 
+    fn with_client(mut self) -> Fixture {
+        let duress_core::plugin::OptionKind::Group(client) =
+            COMPOSE_OPTIONS.iter().find(|option| option.name == "client").unwrap().kind
+        else {
+            panic!("`client` is a group of options")
+        };
+        let redis = Value::Pairs(vec![("read".into(), "GET {key}".into())]);
+        self.options.set("client", Value::Group(Opts::with(client, &[("redis", redis)]))).unwrap();
+        self
+    }
+
     fn variable(mut self, name: &str, value: &str) -> Fixture {
         self.environment.insert(name.into(), value.into());
         self

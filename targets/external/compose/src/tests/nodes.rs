@@ -30,25 +30,31 @@ fn serving_nodes_come_first_and_each_has_its_own_port() {
         };
         layout.nodes.iter().enumerate().map(node).collect::<Vec<_>>().join(" ")
     };
-    assert_eq!(nodes(Fixture::from_text(file)), "n1=b:80 n2=b:80 n3=c:7002 lb1=lb-1:0 lb2=lb-2:0 servicea1=a:0");
-    let selected = Fixture::from_text(file).option("asks", &["a", "b"]);
+    assert_eq!(
+        nodes(Fixture::from_text(file)),
+        "lb1=lb-1:0 lb2=lb-2:0 servicea1=a:81 serviceb1=b:80 serviceb2=b:80 servicec1=c:7002"
+    );
+    assert_eq!(
+        nodes(Fixture::from_text(file).with_client()),
+        "n1=b:80 n2=b:80 n3=c:7002 lb1=lb-1:0 lb2=lb-2:0 servicea1=a:0"
+    );
+    let selected = Fixture::from_text(file).with_client().option("asks", &["a", "b"]);
     assert_eq!(nodes(selected), "n1=a:81 n2=b:81 n3=b:81 lb1=lb-1:0 lb2=lb-2:0 servicec1=c:0");
     assert_eq!(Fixture::from_text(file).option("asks", &["d"]).error(), "there is no service \"d\"");
-    assert!(Fixture::from_text("services: {a: {image: x}}").error().starts_with("no running service publishes a port"));
+    assert!(
+        Fixture::from_text("services: {a: {image: x}}")
+            .with_client()
+            .error()
+            .starts_with("no running service publishes a port")
+    );
 }
 
 #[test]
 fn clients_use_the_port_of_each_service() {
-    let options =
-        Fixture::from_text("services: {a: {image: x, ports: [7001]}, b: {image: x, ports: [7002]}}").resolved();
-    let mut options = options.unwrap();
-    let duress_core::plugin::OptionKind::Group(client) =
-        COMPOSE_OPTIONS.iter().find(|option| option.name == "client").unwrap().kind
-    else {
-        panic!("`client` is a group of options")
-    };
-    let redis = Value::Pairs(vec![("read".into(), "GET {key}".into())]);
-    options.set("client", Value::Group(Opts::with(client, &[("redis", redis)]))).unwrap();
+    let options = Fixture::from_text("services: {a: {image: x, ports: [7001]}, b: {image: x, ports: [7002]}}")
+        .with_client()
+        .resolved()
+        .unwrap();
     let nodes = [("n1".into(), Ipv4Addr::LOCALHOST), ("n2".into(), Ipv4Addr::LOCALHOST)];
     let host = Compose.clients(&options, &duress_adapter::HostAddresses { nodes: &nodes, clients: &[] }).unwrap();
     assert_eq!(host["clients"]["protocol"]["Redis"]["node_ports"], serde_json::json!([7001, 7002]));
@@ -65,7 +71,7 @@ fn distinguishes_jobs_from_servers() {
   proxy: {image: x, expose: [2]}
   worker: {image: x, restart: unless-stopped}",
     );
-    let layout = fixture.option("jobs", &["seed"]).layout();
+    let layout = fixture.with_client().option("jobs", &["seed"]).layout();
     let lifetimes: Vec<_> = layout.nodes.iter().map(|node| node.lifetime).collect();
     use Lifetime::{Job, Server, Unknown};
     assert_eq!(lifetimes, [Server, Job, Job, Unknown, Server, Server]);
