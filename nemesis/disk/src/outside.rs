@@ -188,6 +188,11 @@ impl OutsideFiles {
             }
             files.insert(name.into(), WrittenFile { version: version(handle, name), ..WrittenFile::default() });
         }
+        // A file that was removed counts as new, like the lock file of a server that its entrypoint starts twice.
+        if access.writes() && path_in(handle, name).symlink_metadata().is_err() {
+            let file = files.get_mut(name)?;
+            (file.version, file.first_change) = (None, None);
+        }
         let file = files.get_mut(name).filter(|file| file.is_inherited)?;
         let status = status(handle, name).filter(|_| !access.replaces());
         file.is_inherited = status.is_some();

@@ -32,12 +32,13 @@ pub fn scenario_for_compose_file(engine: &Engine, file: &Path, options: &Options
         "target:\n  kind: compose\n  file: {}\n",
         json!(file.file_name().unwrap_or_default().to_string_lossy())
     );
-    let (name, overrides) = (file.with_extension("duress.yaml"), options.overrides().map_err(usage)?);
-    let parse = |faults: &str| {
+    let name = file.with_extension("duress.yaml");
+    let parse = |faults: &str, options: &Options| {
+        let overrides = options.overrides().map_err(usage)?;
         let yaml = format!("name: compose\n{target}workload: templates\nclients: 1\nfaults: {faults}\n");
         Scenario::parse(&yaml, &name.to_string_lossy(), &overrides, &engine.definitions()).map_err(usage)
     };
-    let scenario = parse("default")?;
+    let scenario = parse("default", options)?;
     let pinned = images::resolve(engine, &scenario, &RunImages::default())?.0;
     let project: Value = duress_yaml::from_str(scenario.target.options().text("file")).unwrap_or_default();
     let has_templates = |node: &HostImage| {
@@ -57,13 +58,16 @@ pub fn scenario_for_compose_file(engine: &Engine, file: &Path, options: &Options
     let grudges: Vec<_> =
         default.grudges.iter().filter(|one| **one != Grudge::ClientFromNode).map(Grudge::name).collect();
     let mut faults = if grudges.is_empty() { json!({"kinds": ["kill", "pause"]}) } else { json!({"grudges": grudges}) };
+    if options.faults.as_ref().is_some_and(|kinds| kinds.trim() != "default") {
+        faults["kinds"] = default.kinds.iter().map(|kind| kind.name()).collect();
+    }
     // A crash of a test's own container only ends the test.
     let servers: Vec<_> = servers.into_iter().map(|node| node.host).collect();
     let victims: Vec<_> = servers.chunks(1).chain((servers.len() > 1).then_some(&servers[..])).collect();
     for key in ["kill", "pause", "hosts"].into_iter().filter(|_| !victims.is_empty()) {
         faults[key] = json!(victims);
     }
-    parse(&faults.to_string()).map(Some)
+    parse(&faults.to_string(), &Options { faults: None, ..options.clone() }).map(Some)
 }
 
 /// Writes a scenario to fill in, unless the file exists, and says what to do next.

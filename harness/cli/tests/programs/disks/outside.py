@@ -9,8 +9,9 @@ import time
 
 journal = os.open("journal", os.O_WRONLY | os.O_CREAT)
 os.chdir(sys.argv[1])
-os.makedirs("keys", exist_ok=True)
-for name in ["appended", "replaced", "lock", *(f"keys/{key}" for key in sorted(os.listdir("keys"))[-1:])]:
+for name in "keys", "run":
+    os.makedirs(name, exist_ok=True)
+for name in ["appended", "replaced", "lock", "run/lock", *(f"keys/{key}" for key in sorted(os.listdir("keys"))[-1:])]:
     with contextlib.suppress(FileNotFoundError):
         os.read(os.open(name, os.O_RDONLY), 9)
 
@@ -25,6 +26,10 @@ mapped = create("mapped", os.O_APPEND)
 memory = mmap.mmap(mapped, os.write(mapped, b"x"))
 print("started", flush=True)
 for number in itertools.count(1000):
+    if number in (1000, 1008):
+        with contextlib.suppress(FileNotFoundError):
+            os.remove("run/lock")
+        os.write(create("run/lock"), b"written by each of two servers")
     new, key = create("new"), create(f"keys/{number}")
     for file in journal, appended, log, scratch, mapped, new, key:
         os.write(file, b"x" * (number - 999))
