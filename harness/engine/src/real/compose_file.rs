@@ -22,8 +22,12 @@ use crate::{Engine, Failure, files};
 pub fn scenario_for_compose_file(engine: &Engine, file: &Path, options: &Options) -> Result<Option<Scenario>, Failure> {
     // A pipe can be read only once.
     let text = if file.is_file() { String::from_utf8_lossy(&files::read(file)?).into_owned() } else { String::new() };
-    let has_key = |key: &str| {
-        text.lines().any(|line| line.strip_prefix(key).is_some_and(|rest| rest.trim_start().starts_with(':')))
+    let text = text.trim_start_matches('\u{feff}');
+    let document = duress_yaml::from_str::<Value>(text);
+    let has_key = |key: &str| match &document {
+        Ok(document) => document.get(key).is_some(),
+        // The reader of the right format should report the error.
+        Err(_) => text.lines().any(|line| line.strip_prefix(key).is_some_and(|rest| rest.starts_with(':'))),
     };
     if has_key("target") || !(has_key("services") || has_key("include")) {
         return Ok(None);

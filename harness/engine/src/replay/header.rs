@@ -4,6 +4,7 @@
 
 use std::path::Path;
 
+#[cfg(feature = "run")]
 use duress_containers::RunImages;
 use duress_hunt::{Envelope, ReproKind};
 use serde_yaml::Value;
@@ -25,6 +26,7 @@ pub struct ReproHeader {
     /// The fingerprint of the failing run, if it was simulated.
     pub simulation: Option<RunFingerprint>,
     /// The container images of the failing run.
+    #[cfg(feature = "run")]
     pub images: RunImages,
 }
 
@@ -46,8 +48,13 @@ impl ReproHeader {
             comment(SIGNATURE_PREFIX).and_then(|json| serde_json::from_slice(json).ok()).unwrap_or_default();
         // A damaged fingerprint still selects the simulator, and matches no run.
         let simulation = comment(TRAILER_PREFIX).map(|json| serde_json::from_slice(json).unwrap_or_default());
-        let images = comment(IMAGES_PREFIX).and_then(|json| serde_json::from_slice(json).ok()).unwrap_or_default();
-        Some(ReproHeader { envelope, signature, simulation, images })
+        Some(ReproHeader {
+            envelope,
+            signature,
+            simulation,
+            #[cfg(feature = "run")]
+            images: comment(IMAGES_PREFIX).and_then(|json| serde_json::from_slice(json).ok()).unwrap_or_default(),
+        })
     }
 
     /// The repro's scenario for the checkout at `current`, if that is another one and has the scenario's file too. Each
@@ -87,6 +94,9 @@ impl ReproHeader {
     pub fn trailer(&self) -> String {
         let json = self.simulation.as_ref().and_then(|fingerprint| serde_json::to_string(fingerprint).ok());
         let signature = serde_json::to_string(&self.signature).ok().filter(|_| !self.signature.is_empty());
+        #[cfg(not(feature = "run"))]
+        let images = None;
+        #[cfg(feature = "run")]
         let images = serde_json::to_string(&self.images).ok().filter(|_| !self.images.0.is_empty());
         let comments = [(SIGNATURE_PREFIX, signature), (IMAGES_PREFIX, images), (TRAILER_PREFIX, json)];
         comments.into_iter().filter_map(|(prefix, json)| Some(format!("{prefix}{}\n", json?))).collect()

@@ -149,7 +149,10 @@ fn a_project_that_cannot_be_tested_gets_advice() {
     refuses("--set workload.may_fail=[anytime_2]", "the drivers are a/anytime_1");
     refuses("--set target.within=500ms", "no container reported `setup_complete`");
 
-    workspace.write("compose.yaml", "services:\n  web: {image: 'docker-archive:image.tar', command: sleep infinity}");
+    workspace.write(
+        "compose.yaml",
+        "\u{feff}{services: {web: {image: 'docker-archive:image.tar', command: sleep infinity}}}",
+    );
     refuses("", "compose.duress.yaml is a new scenario");
     workspace.write("compose.duress.yaml", &workspace.read("compose.duress.yaml").replacen("[]", "[sleep, '2']", 1));
     refuses("", "compose.duress.yaml already exists");
