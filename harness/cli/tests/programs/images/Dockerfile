@@ -1,7 +1,7 @@
 # An image with whiteouts, an opaque directory, links, owners and every setting that a run must honour.
 FROM scratch
 COPY root /
-ENV PATH=/usr/bin GREETING="two words"
+ENV PATH=/usr/bin:/usr/sbin GREETING="two words"
 RUN printf 'root:x:0:0::/root:/bin/sh\napp:x:999:998::/srv:/bin/sh\n' >/etc/passwd && \
     printf 'root:x:0:\napp:x:998:\nextra:x:70:app\n' >/etc/group && chmod 1777 /tmp && \
     mkdir -p /srv/replaced /srv/gone/deep /srv/kept /data && echo old >/srv/replaced/old && echo old >/srv/deleted && \

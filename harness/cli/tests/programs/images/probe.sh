@@ -2,9 +2,9 @@
 # Prints the view of a container's first process. As root, it also does what database entrypoints do.
 printf '<%s>' "$@" "$(id)" "$PWD" "$(umask)"
 env | grep -v '^DURESS_CONTROLLER=\|^ANTITHESIS_\|^OPENSSL_ia32cap=\|^HOSTNAME=' | sort
-# The test's workspace under /tmp leads to the mount point of the run's directory.
+# The run's directory is under /tmp.
 list() {
-    find "$@" -path '/tmp/.tmp*' -prune -o -type d -printf '%p %m %U:%G\n' -o -printf '%p %y %m %U:%G %n %s %l\n' | sort
+    find "$@" -regex '/tmp/\(.tmp\|duress\).*' -prune -o -type d -printf '%p %m %U:%G\n' -o -printf '%p %y %m %U:%G %n %s %l\n' | sort
 }
 echo more >>file
 echo new >/data/new

@@ -19,7 +19,8 @@ const MAX_FILES: usize = 1_000;
 
 /// Lets a service of any user create its file of assertions.
 pub(super) fn open_output_directory() -> io::Result<()> {
-    let folder = env::var_os(VARIABLE).map(|file| PathBuf::from(file).with_file_name(""));
+    let file = env::var_os(VARIABLE).map(PathBuf::from);
+    let folder = file.as_deref().and_then(Path::parent).filter(|folder| folder.is_dir());
     folder.map_or(Ok(()), |folder| fs::set_permissions(folder, Permissions::from_mode(0o777)))
 }
 
@@ -48,6 +49,11 @@ pub(super) fn provide(
     for (target, subpath) in [(DIRECTORY, ""), ("/usr/lib/libvoidstar.so", "libvoidstar.so")] {
         let backing = Backing::Directory { path: path.clone(), subpath: subpath.into(), seed: VolumeSeed::Empty };
         mounts.push(Mounted { target: target.into(), read_only: false, backing });
+    }
+    // Under an engine, the run directory is in the container's `/tmp`, which a service may cover or make read-only.
+    if let Some(run) = own.ancestors().nth(3).filter(|run| run.parent() == Some(&env::temp_dir())) {
+        let backing = Backing::Directory { path: run.into(), subpath: "".into(), seed: VolumeSeed::Empty };
+        mounts.push(Mounted { target: run.into(), read_only: false, backing });
     }
     // A project may set the variable for runs outside Antithesis, which would hide its assertions.
     environment.retain(|(name, _)| name != VARIABLE);

@@ -35,16 +35,16 @@ impl ServiceStep {
             let marker =
                 fs::read(Marker::Context(self.incarnation).path(&self.node)).map_err(failed("find the service"))?;
             let context: Context = serde_json::from_slice(&marker)?;
+            // The service's mounts may hide the directory, or make it read-only.
+            if context.has_real_users {
+                sdk::open_output_directory()?;
+            }
             enter_namespaces(&context).map_err(failed("enter the running service")).map(|()| context)
         };
         match self.task {
-            Task::InService(runner) => runner.run(control, &|command| {
-                let context = enter()?;
-                if context.has_real_users {
-                    sdk::open_output_directory()?;
-                }
-                run_as_service(command, &context, &Hook::default())
-            }),
+            Task::InService(runner) => {
+                runner.run(control, &|command| run_as_service(command, &enter()?, &Hook::default()))
+            }
             Task::OnClient(runner, names) => runner.run(control, &|_| add_host_names(&names)),
             Task::ListTemplates => {
                 // A job may have completed, and its container can run no command.

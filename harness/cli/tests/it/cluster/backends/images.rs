@@ -45,11 +45,11 @@ fn a_process_sees_the_same_as_under_docker_as_root() {
     // A disk fault puts the layers and the volumes on FUSE.
     let on_fuse = "[{at: 900ms, duration: 10ms, power-loss: user1}]";
     for (backend, image, faults) in [
+        ("docker", "oci:gzip", "none"),
         ("local", "probe", "none"),
         ("local", "docker-archive:saved.tar.gz:probe", on_fuse),
         ("sim", "oci:zstd:v1", "none"),
         ("sim", "oci:gzip", on_fuse),
-        ("docker", "oci:gzip", "none"),
     ] {
         let idle = json!({"image": image, "entrypoint": "sleep infinity", "restart": "always"});
         let root = json!({"image": image, "user": "root", "environment": [sequences], "pull_policy": "never"});
@@ -67,6 +67,34 @@ fn a_process_sees_the_same_as_under_docker_as_root() {
             expected.lines().for_each(|line| assert_eq!(lines.next(), Some(line), "{backend} {image} {node}"));
         }
         workspace.text("cleanup --images", 0);
+    }
+}
+
+#[requires("userns", "root", "dockerd", "docker")]
+#[test]
+fn templates_report_from_a_read_only_container_with_its_own_tmp_as_root() {
+    let (_machine, workspace, folder) = (share_machine(), Workspace::new(), tempfile::tempdir().unwrap());
+    let engine = Engine::start(folder.path());
+    workspace.install_in_root("sh sleep");
+    workspace.shell(&format!(
+        "install -Dt root/opt/antithesis/test/v1/a {}/examples/templates/tickets/helper_start.sh",
+        root().display()
+    ));
+    workspace.write_program(
+        "root/opt/antithesis/test/v1/a/singleton_driver_1",
+        "#!/bin/sh\necho {} >$ANTITHESIS_SDK_LOCAL_OUTPUT\n",
+    );
+    workspace.save_image(json!({"Cmd": ["/opt/antithesis/test/v1/a/helper_start.sh"]}));
+    workspace.write(
+        "compose.yaml",
+        "services: {app: {image: 'docker-archive:image.tar', user: '9', read_only: true, tmpfs: /tmp}}",
+    );
+    for backend in ["docker", "local"] {
+        let mut command =
+            workspace.command(&format!("run compose.yaml --backend {backend} --duration 1s --faults none"));
+        command.env("DOCKER_HOST", &engine.socket).env_remove("DURESS_ENGINE");
+        let (code, output) = transcript(command);
+        assert_eq!(code, Some(0), "{backend}: {output}");
     }
 }
 
