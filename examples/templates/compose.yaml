@@ -7,7 +7,7 @@
 services:
   redis:
     image: ${REDIS_IMAGE:-redis:7}
-    command: redis-server --appendonly ${APPENDONLY:-no} --protected-mode no
+    command: redis-server --appendonly ${APPENDONLY:-no} --appendfsync always --protected-mode no
     healthcheck: {test: redis-cli -e ping}
   client:
     image: ${REDIS_IMAGE:-redis:7}
