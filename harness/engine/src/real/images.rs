@@ -19,7 +19,7 @@ struct Resolved {
     /// Stays open, so that no other process empties the cache.
     cache: Option<Cache>,
     digests: BTreeMap<String, Digest>,
-    /// Whether a run has used them. The next scenario that is checked then resolves its images anew.
+    /// Whether a run has used them. The next scenario that is checked then resolves its images again.
     is_used: bool,
 }
 

@@ -48,7 +48,11 @@ impl ServiceStep {
             Task::OnClient(runner, names) => runner.run(control, &|_| add_host_names(&names)),
             Task::ListTemplates => {
                 // A job may have completed, and its container can run no command.
-                let result = match enter().map_or(Ok(Vec::new()), |_| sdk::list_templates()) {
+                let listed = match enter() {
+                    Err(_) if Marker::Completed.is_set(&self.node) => Ok(Vec::new()),
+                    entered => entered.and_then(|_| sdk::list_templates()),
+                };
+                let result = match listed {
                     Ok(files) => StepResult {
                         value: files.join("\n"),
                         ..StepResult::new(StepStatus::Succeeded, "listed the templates")
