@@ -226,6 +226,10 @@ int main(int argc, char **argv) {
     CASE("counting-spin") { start(set_flag, NULL); while (!flag) counter++; }
     // The registers repeat, and only memory shows the progress.
     CASE("computation") __asm__ volatile("1: lock incq %0; testq $1 << 24, %0; jz 1b" : "+m"(counter) : : "cc");
+    // In a process with one thread, the malloc of glibc jumps over such a prefix.
+    CASE("optional-lock")
+        __asm__ volatile("1: cmpq $-1, %0; je 2f; lock; 2: incq %0; movq %0, %%rax; testq $1 << 26, %%rax; jz 1b"
+                         : "+m"(counter) : : "rax", "cc");
     CASE("deadlock") idle(NULL);
     CASE("unsupported") syscall(SYS_tuxcall);
     else return 2;

@@ -81,7 +81,9 @@ fn each_kind_of_call_site_is_patched() {
 #[test]
 fn long_computation_leaves_no_trace() {
     let program = compile();
-    assert_eq!(simulate("computation", Config::new(&program)), simulate("nothing", Config::new(&program)));
+    for case in ["computation", "optional-lock"] {
+        assert_eq!(simulate(case, Config::new(&program)), simulate("nothing", Config::new(&program)), "{case}");
+    }
 }
 
 #[requires("ptrace")]

@@ -50,11 +50,16 @@ enum Branch {
     Indirect,
 }
 
+/// The length of an instruction's prefixes.
+fn prefix_bytes(code: &[u8]) -> usize {
+    let is_prefix =
+        |byte: &&u8| matches!(byte, 0x26 | 0x2e | 0x36 | 0x3e | 0x40..=0x4f | 0x64..=0x67 | 0xf0 | 0xf2 | 0xf3);
+    code.iter().take_while(is_prefix).count()
+}
+
 impl Branch {
     fn decode(address: u64, code: &[u8]) -> Branch {
-        let is_prefix =
-            |byte: &&u8| matches!(byte, 0x26 | 0x2e | 0x36 | 0x3e | 0x40..=0x4f | 0x64..=0x67 | 0xf2 | 0xf3);
-        let prefixes = code.iter().take_while(is_prefix).count();
+        let prefixes = prefix_bytes(code);
         let conditional = |length: usize, offset: i32| {
             let next = address + (prefixes + length) as u64;
             Branch::Conditional([next, next.wrapping_add_signed(offset.into())])
@@ -137,18 +142,21 @@ impl Walk {
         Ok(())
     }
 
-    /// The addresses at which the thread can leave the body, if all of them are known.
+    /// The addresses at which the thread can leave the body, if all of them are known and can take a breakpoint.
     fn exits(&self, cx: &Context) -> Option<BTreeSet<u64>> {
-        let mut successors = BTreeSet::new();
+        let (mut successors, mut behind_prefixes) = (BTreeSet::new(), BTreeSet::new());
         for &address in &self.body {
-            match Branch::decode(address, &cx.get::<[u8; MAX_INSTRUCTION_BYTES as usize]>(self.tid, address).ok()?) {
+            let code = cx.get::<[u8; MAX_INSTRUCTION_BYTES as usize]>(self.tid, address).ok()?;
+            behind_prefixes.extend(address + 1..=address + prefix_bytes(&code) as u64);
+            match Branch::decode(address, &code) {
                 Branch::None => {}
                 Branch::Conditional(targets) => successors.extend(targets),
                 Branch::Return => successors.extend(&self.returns),
                 Branch::Indirect => return None,
             }
         }
-        Some(&successors - &self.body)
+        // glibc branches past a `lock` prefix. A breakpoint there would make the whole instruction an illegal one.
+        Some(&successors - &self.body).filter(|exits| exits.is_disjoint(&behind_prefixes))
     }
 
     fn run_to(&mut self, cx: &mut Context, exits: &BTreeSet<u64>) -> Result<(), Progress> {
