@@ -8,6 +8,7 @@ list() {
 }
 echo more >>file
 echo new >/data/new
+grep -o ' /data ' /proc/mounts /proc/self/mountinfo | sort -u
 list /data /srv/kept /tmp /dev/null
 [ "$(id -u)" = 0 ] || exit 0
 list /srv

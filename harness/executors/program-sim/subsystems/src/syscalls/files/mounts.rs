@@ -2,8 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
+use std::path::Path;
 
 use duress_supervisor::Tid;
+
+/// A mount point that only the container of a node has.
+const CONTAINER_MOUNT: &str = "/.duress/logs";
+/// The mounts of a container below these directories belong to the harness or to the real machine.
+const NOT_VOLUMES: [&str; 5] = ["/.duress", "/dev", "/duress", "/proc", "/sys"];
 
 /// The type of a file system.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -52,6 +58,10 @@ pub(super) struct Mount {
 
 /// The visible mounts in a thread's namespace, by mount point. `own` has the mount points of the programs themselves.
 pub(super) fn visible(tid: Tid, own: &BTreeSet<String>) -> BTreeMap<String, Mount> {
+    let table = fs::read(format!("/proc/{tid}/mountinfo")).unwrap_or_default();
+    let table = String::from_utf8_lossy(&table);
+    let is_container = table.lines().any(|line| line.split(' ').nth(4) == Some(CONTAINER_MOUNT));
+    let is_volume = |point: &str| is_container && !NOT_VOLUMES.iter().any(|above| Path::new(point).starts_with(above));
     let mount = |line: &str| {
         let (fields, rest) = line.split_once(" - ")?;
         let [_, _, device, _, point, options, ..] = fields.split(' ').collect::<Vec<_>>()[..] else { return None };
@@ -60,8 +70,9 @@ pub(super) fn visible(tid: Tid, own: &BTreeSet<String>) -> BTreeMap<String, Moun
             ("/proc" | "/proc/sys", _) => FileSystem::Proc,
             ("/sys", _) => FileSystem::Sys,
             ("/dev/shm" | "/duress/home" | "/duress/run" | "/tmp", "tmpfs") => FileSystem::Memory,
-            (_, "tmpfs") if own.contains(point) => FileSystem::Memory,
+            (_, "tmpfs") if own.contains(point) || is_volume(point) => FileSystem::Memory,
             (_, "fuse.duress") => FileSystem::Fuse,
+            _ if is_volume(point) => FileSystem::Root,
             _ => return None,
         };
         let (major, minor) = device.split_once(':')?;
@@ -69,7 +80,6 @@ pub(super) fn visible(tid: Tid, own: &BTreeSet<String>) -> BTreeMap<String, Moun
         let access = if options.starts_with("ro") { "ro" } else { "rw" };
         Some((point.to_owned(), Mount { device, file_system, access }))
     };
-    let table = fs::read(format!("/proc/{tid}/mountinfo")).unwrap_or_default();
     // A later mount covers an earlier one.
-    String::from_utf8_lossy(&table).lines().filter_map(mount).collect()
+    table.lines().filter_map(mount).collect()
 }
