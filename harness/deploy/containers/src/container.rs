@@ -11,7 +11,7 @@ use std::process::Command;
 use duress_deploy_api::ProcessSpec;
 use duress_disk::{LAYER, LAYER_FILES, LAYER_WORK};
 use nix::mount::{MntFlags, umount2};
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 use crate::entry::{ENTRY_VARIABLE, Entry, IMAGE_VARIABLE, STATE, bind, mount_tmpfs};
 use crate::image::{PinnedImage, RunImages, UnpackedImage};
@@ -66,8 +66,7 @@ impl Container {
         fs::set_permissions(layer.join(LAYER_FILES), Permissions::from_mode(0o755))?;
 
         let file: Value = serde_json::from_slice(&fs::read(image.config())?)?;
-        let mut config = file["config"].as_object().cloned().unwrap_or_default();
-        config.remove("Labels");
+        let mut config = settings(&file);
         config.insert("DuressBackend".into(), runtime.backend.into());
         let config = Value::from(config);
         let own = config["Env"].as_array().into_iter().flatten().filter_map(|pair| pair.as_str()?.split_once('='));
@@ -122,4 +121,23 @@ fn create_shared_files() -> io::Result<()> {
     DEVICE_LINKS
         .into_iter()
         .try_for_each(|(name, number)| symlink(format!("/proc/self/fd{number}"), devices.join(name)))
+}
+
+/// The settings in an image's configuration that a container uses.
+fn settings(file: &Value) -> Map<String, Value> {
+    let names = ["Cmd", "Entrypoint", "Env", "Healthcheck", "StopSignal", "User", "Volumes", "WorkingDir"];
+    let mut config = fields(fields(file, &["config"]).get("config").unwrap_or(&Value::Null), &names);
+    if let Some(check) = config.get_mut("Healthcheck") {
+        *check = fields(check, &["Test", "Timeout"]).into();
+    }
+    config
+}
+
+/// Selects fields as the engines do, which ignore nulls and the case of names. Nix images rely on that.
+fn fields(object: &Value, names: &[&str]) -> Map<String, Value> {
+    let field = |(key, value): (&String, &Value)| {
+        let name = names.iter().find(|name| name.eq_ignore_ascii_case(key) && !value.is_null())?;
+        Some((name.to_string(), value.clone()))
+    };
+    object.as_object().into_iter().flatten().filter_map(field).collect()
 }
