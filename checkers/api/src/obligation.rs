@@ -110,7 +110,10 @@ impl Obligation {
                 "Raise `duration`, or change the fault's time, trigger or hosts so that it can run.".into()
             }
             Obligation::FaultsVerified => "Read each fault's evidence with -v, and remove the cause.".into(),
-            Obligation::FaultsExercised => "Raise the workload's `rate` or the faults' `duration`.".into(),
+            Obligation::FaultsExercised => {
+                "Raise the workload's `rate` or the faults' `duration`, or lower the `interval` of test commands."
+                    .into()
+            }
             Obligation::MembersCovered => {
                 "Schedule the fault for a time when its hosts are up, or name only those that are.".into()
             }

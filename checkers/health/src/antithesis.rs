@@ -187,8 +187,8 @@ impl Assertions {
         if self.states.len() < MAX_MARKS || self.states.contains_key(&id) {
             let state = match () {
                 () if has_failed => State::Failed,
-                () if is_reached || !must_hit => State::Passed,
-                () if hit => State::NeverTrue,
+                () if hit && !is_reached => State::NeverTrue,
+                () if is_reached || !must_hit && record["assert_type"] != "sometimes" => State::Passed,
                 () => State::NeverReached,
             };
             let kind = record["display_type"].as_str().or(record["assert_type"].as_str())?;

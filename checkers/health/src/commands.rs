@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use duress_checker_api::evidence::Evidence;
 use duress_checker_api::{Checker, Examination, FaultSpan, Obligation, Reads, Report, Run, Settings, Table, text};
-use duress_core::history::Time;
-use duress_core::history::commands::{CommandRecord, CommandStatus};
+use duress_core::history::commands::{CommandRecord, CommandStatus, QUIET_PERIOD, SKIPPED_PROGRAM};
+use duress_core::history::{EventKind, Time};
 use smol_str::SmolStr;
 
 /// The name of the checker.
@@ -115,6 +115,7 @@ impl Checker for TestCommands {
         };
         report.explanation = descriptions.collect();
         report.tables.push(table(&all));
+        caveats(run).into_iter().for_each(|caveat| report.add_caveat(caveat));
         let unfinished = all.iter().filter(|(_, one)| one.is_final).find_map(|(name, one)| one.shortfall(name));
         let signatures: Vec<String> = failures.iter().map(|(_, record)| record.name.to_string()).collect();
         report
@@ -123,6 +124,20 @@ impl Checker for TestCommands {
             .with_signatures(signatures)
             .at(failures.last().map(|(ended, _)| *ended))
     }
+}
+
+/// The ways in which the run has tested less than its templates and its faults suggest.
+fn caveats(run: &Run<'_>) -> Vec<String> {
+    let values = |name: &'static str| {
+        run.events.iter().filter_map(move |event| match &event.kind {
+            EventKind::Fact(fact) if fact.what == name => Some(&fact.value),
+            _ => None,
+        })
+    };
+    let periods = values(QUIET_PERIOD).count();
+    let quiet = format!("The templates stopped the faults for {}.", text::count(periods, "quiet period"));
+    let skipped = values(SKIPPED_PROGRAM).filter_map(|value| Some(value.as_text()?.replace(char::is_control, " ")));
+    skipped.chain((periods > 0).then_some(quiet)).collect()
 }
 
 fn summary(all: &BTreeMap<&str, Executions<'_>>) -> String {

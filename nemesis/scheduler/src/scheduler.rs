@@ -1,6 +1,7 @@
 //! The state machine of scheduled faults, from trigger to heal.
 
 mod membership;
+mod quiet;
 mod triggers;
 mod unscheduled;
 
@@ -39,6 +40,8 @@ pub struct FaultScheduler {
     phase: Phase,
     membership: Membership,
     unscheduled: Unscheduled,
+    /// The end of the latest quiet period.
+    quiet_until: Option<u64>,
 }
 
 /// The progress of the run.
@@ -193,6 +196,7 @@ impl FaultScheduler {
             heal_first: *heal_first,
             active_faults: Vec::new(),
             held: None,
+            quiet_until: None,
             phase: Phase::Starting,
             membership: Membership::new(config),
         }
@@ -222,7 +226,7 @@ impl FaultScheduler {
         if !matches!(state, ScheduleState::Waiting | ScheduleState::Open) {
             return None;
         }
-        let at = since.saturating_add(nanos(timed.at));
+        let at = since.max(self.quiet_until.unwrap_or_default()).saturating_add(nanos(timed.at));
         *state = ScheduleState::Due { at, until: at.saturating_add(nanos(timed.lasts.max(MIN_TARGET_WAIT))) };
         // After the main phase, only record that the trigger fired.
         (self.phase != Phase::Ended)
@@ -258,6 +262,9 @@ impl FaultScheduler {
     pub fn choose(&mut self, number: u64, snapshot: &ClusterSnapshot, now: u64) -> Vec<FaultCommand> {
         let Some((index, until)) = self.pending(number) else { return Vec::new() };
         assert!(self.fault(number).is_none(), "fault {number} is both pending and active");
+        if let Some(at) = self.postponed_until(index, now) {
+            return vec![FaultCommand::Wait { at, timer: FaultTimer::Inject { number } }];
+        }
         let hosts = self.nodes.iter().chain(&self.clients);
         let held = hosts.filter(|host| self.active_faults.iter().any(|active| active.holds_down(host)));
         let down: BTreeSet<Host> = held.cloned().collect();
@@ -426,6 +433,15 @@ impl FaultScheduler {
         verified.filter_map(|active| Some((active.due?, active.number))).min()
     }
 
+    /// The first fault that is due after the time `after`, with its due time.
+    pub fn next_injection(&self, after: u64) -> Option<(u64, &TimedFault)> {
+        let due = self.planned.iter().filter_map(|planned| match planned.state {
+            ScheduleState::Due { at, .. } if at > after => Some((at, &planned.timed)),
+            _ => None,
+        });
+        due.min_by_key(|(at, _)| *at)
+    }
+
     /// The fault with this number, if it is at this step.
     fn at(&mut self, number: u64, step: Step) -> Option<&mut ActiveFault> {
         self.active_faults.iter_mut().find(|active| active.number == number && active.step == step)
@@ -540,6 +556,9 @@ impl FaultScheduler {
                 (ScheduleState::Due { at, .. }, ..) if *at < now => {
                     "the nemesis was busy until the main phase ended".into()
                 }
+                (ScheduleState::Due { .. }, ..) if self.quiet_until.is_some() => {
+                    "quiet periods postponed it beyond the main phase; raise `duration`".into()
+                }
                 (ScheduleState::Due { .. }, Some(_), _) => "the main phase ended before the fault was due".into(),
                 (ScheduleState::Due { .. }, None, None) => {
                     commands.extend(self.never_due(index));
@@ -554,7 +573,7 @@ impl FaultScheduler {
         }
         self.triggers = TriggerWatcher::default();
         // A membership change or an upgrade in progress could never finish with nodes held back.
-        let hold = hold && self.exclusive_fault().is_none();
+        let hold = hold && self.exclusive_fault().is_none() && self.quiet_until.is_none_or(|end| end <= now);
         let members = self.members();
         let first = self.heal_first.filter(|_| hold).map(|first| self.membership.quorum(first, members.len()));
         let held = first.and_then(|first| QuorumSplit::draw(&members, &self.clients, first, self.seed.derive("heal")));

@@ -4,6 +4,11 @@ use smol_str::SmolStr;
 
 use crate::history::{Event, EventKind, Fact, Host, Time, Value};
 
+/// The name of the fact that a period without faults has begun at a node's request. Its value is in milliseconds.
+pub const QUIET_PERIOD: &str = "quiet-period";
+/// The name of the fact that a program in a node's templates does not run. Its value is a sentence for people.
+pub const SKIPPED_PROGRAM: &str = "skipped-program";
+
 /// When a test command runs. The kinds are those of Antithesis's test templates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]

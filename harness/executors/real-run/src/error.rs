@@ -35,7 +35,7 @@ pub enum RunError {
         source: std::io::Error,
     },
     /// A node did not come up.
-    #[error("{node} was not ready within {} s; its log is {}{end}", within.as_secs(), log.display())]
+    #[error("{node} was not ready within {} s; its log is {}{end}", within.as_secs_f32(), log.display())]
     NotReady {
         node: Host,
         /// The timeout that expired.
@@ -77,7 +77,7 @@ pub enum RunError {
     #[error(
         "no operation succeeded within {} s of deployment, before any fault{}; the client log is {}{end}{note}\n\
          If the client cannot write to a key such as `probe-0`, set `target.client.probe`.",
-        within.as_secs(),
+        within.as_secs_f32(),
         last.as_ref().map(|last| format!("; the last error was `{last}`")).unwrap_or_default(),
         log.display()
     )]
@@ -101,11 +101,13 @@ impl RunError {
     /// The problem without paths and commands, if the cluster was deployed but never served.
     pub fn not_formed(&self) -> Option<String> {
         Some(match self {
-            RunError::NotReady { node, within, .. } => format!("{node} was not ready within {} s", within.as_secs()),
+            RunError::NotReady { node, within, .. } => {
+                format!("{node} was not ready within {} s", within.as_secs_f32())
+            }
             RunError::Ended { node, .. } => format!("{node} exited before it was ready"),
             RunError::Setup { node, .. } => format!("the setup of {node} failed"),
             RunError::NeverServed { within, .. } => {
-                format!("no operation succeeded within {} s of deployment, before any fault", within.as_secs())
+                format!("no operation succeeded within {} s of deployment, before any fault", within.as_secs_f32())
             }
             _ => return None,
         })

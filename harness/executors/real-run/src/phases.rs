@@ -24,7 +24,7 @@ use crate::probes::RequiredReplies::{All, Any};
 use crate::probes::wait_until_serving;
 use crate::read_back::{read_back, wait_for_replicas};
 use crate::tasks;
-use crate::{ControlChannel, Progress, RealRunSummary, RunError, RunPlan, StopSignal};
+use crate::{CommandPlan, ControlChannel, Progress, RealRunSummary, RunError, RunPlan, StopSignal};
 
 /// How long actions and membership changes may continue after the stop signal.
 const STOP_GRACE: Duration = Duration::from_secs(2);
@@ -80,7 +80,10 @@ impl Driver<'_> {
         mut self,
         wakeups: mpsc::UnboundedReceiver<FaultTimer>,
     ) -> Result<RealRunSummary, RunError> {
-        let timer_task = tasks::spawn(self.nemesis.clone().handle_timers(wakeups));
+        let mut nemesis_tasks = vec![tasks::spawn(self.nemesis.clone().handle_timers(wakeups))];
+        if self.plan.commands.as_ref().is_some_and(CommandPlan::has_templates) {
+            nemesis_tasks.push(tasks::spawn(self.nemesis.clone().grant_quiet_periods()));
+        }
         let booted = match self.boot_under_faults().await? {
             Milestone::Serving => self.set_up_commands().await?,
             other => other,
@@ -88,7 +91,7 @@ impl Driver<'_> {
         let mut next = self.advance(booted);
         if let Task::Finish(_) = next.task {
             self.nemesis.cancel_tasks().await;
-            self.nemesis.end(timer_task).await;
+            self.nemesis.end(&nemesis_tasks).await;
             self.cluster.stop()?;
             self.cluster.site.down()?;
             return Ok(RealRunSummary { interrupted: true, ..self.summary });
@@ -105,7 +108,7 @@ impl Driver<'_> {
             }
             self.record(next.phase);
         };
-        self.nemesis.end(timer_task).await;
+        self.nemesis.end(&nemesis_tasks).await;
         tasks::boxed(self.nemesis.check_outside_state()).await?;
         samples.abort();
         self.progress.phase(Phase::End);

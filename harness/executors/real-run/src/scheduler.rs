@@ -3,7 +3,7 @@
 //! Commands that record an event or set a timer are executed here, from any thread. The [nemesis](crate::nemesis)
 //! executes the rest.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -29,6 +29,8 @@ pub(crate) struct SchedulerHandle {
     wakeups: mpsc::UnboundedSender<FaultTimer>,
     /// The evidence of each fault, kept for interactive requests.
     evidence: Mutex<Vec<Evidence>>,
+    /// The faults whose start is in the history.
+    recorded: Mutex<BTreeSet<u64>>,
     /// Present if the schedule has faults that must strike at the moment of an event.
     urgent: Option<Arc<UrgentTimers>>,
 }
@@ -58,6 +60,7 @@ impl SchedulerHandle {
             alarms: Alarms::start(),
             wakeups,
             evidence: Mutex::default(),
+            recorded: Mutex::default(),
         }
     }
 
@@ -65,6 +68,11 @@ impl SchedulerHandle {
     pub(crate) fn evidence(&self, fault: u64, stage: Stage) -> Option<Evidence> {
         let all = self.evidence.lock();
         all.iter().find(|one| one.fault == fault && one.stage == stage).cloned()
+    }
+
+    /// Whether a fault may already have effects, although its start is not in the history yet.
+    pub(crate) fn is_injecting(&self) -> bool {
+        self.lock().active_faults().iter().any(|fault| !self.recorded.lock().contains(&fault.number))
     }
 
     /// Locks the scheduler. The holder must not wait or lock a node.
@@ -175,6 +183,7 @@ impl SchedulerHandle {
         match command {
             FaultCommand::Fault(event) => {
                 self.recorder.record(EventKind::Fault(event.clone()));
+                self.recorded.lock().insert(event.fault);
             }
             FaultCommand::Details(fact) => {
                 self.recorder.record(EventKind::Fact(fact.clone()));

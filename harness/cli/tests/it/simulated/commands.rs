@@ -47,6 +47,17 @@ fn exit_statuses_decide_the_verdict() {
     }
 }
 
+#[requires("userns", "redis-server")]
+#[test]
+fn a_fault_strikes_during_a_short_driver() {
+    let workspace = Workspace::new();
+    write_scenario(&workspace, json!({"kind": "commands", "run": {"a": {"command": ["sleep", "0.02"], "on": "n1"}}}));
+    for seed in 1..=5 {
+        workspace.json(&format!("run s.yaml --backend sim --seed {seed} --no-report"), 0);
+        assert!(workspace.read("duress-runs/s/latest/history.jsonl").contains(r#""status":"killed""#), "seed {seed}");
+    }
+}
+
 fn write_scenario(workspace: &Workspace, workload: Value) {
     let server = ["redis-server", "--protected-mode", "no", "--appendonly", "yes"];
     let target = json!({"kind": "exec", "nodes": 1, "port": 6379, "command": server});

@@ -134,6 +134,61 @@ fn the_sdk_loses_no_assertion_and_its_numbers_follow_the_seed() {
 
 #[requires("userns")]
 #[test]
+fn a_quiet_period_heals_the_active_fault_and_postpones_the_next() {
+    let workspace = project();
+    // The second container is alive while it fills this file.
+    workspace.write_program("two/a/helper_beat", "#!/bin/sh\nwhile sleep 0.1; do echo >/shared/beat; done\n");
+    let compose =
+        workspace.read("compose.yaml").replace("two: {", "two: {command: /opt/antithesis/test/v1/a/helper_beat, ");
+    workspace.write("compose.yaml", &compose);
+    workspace.write_program(
+        "one/a/singleton_driver_1",
+        r#"#!/bin/sh -ex
+        beats() { :>/shared/beat; sleep 1; [ -s /shared/beat ]; }
+        while beats; do :; done
+        for wrong in '' 1s 1.2.3 '1 2'; do "$ANTITHESIS_STOP_FAULTS" $wrong && exit 1; done
+        "$ANTITHESIS_STOP_FAULTS" 4.5
+        "$ANTITHESIS_STOP_FAULTS" 0
+        beats; beats; beats; beats"#,
+    );
+    workspace.write(
+        "s.yaml",
+        "target: {kind: compose, file: compose.yaml}\nworkload: templates\n\
+         faults: [{at: 100ms, duration: 5s, kill: two1}, {at: 4s, duration: 2s, pause: two1}]",
+    );
+    let output = workspace.text("run s.yaml --backend sim --seed 1 --duration 15s", 0);
+    assert!(output.contains("2 quiet periods"), "{output}");
+    let output = workspace.json("run s.yaml --backend sim --seed 1 --duration 7s", 2)["unmet"].to_string();
+    assert!(output.contains("quiet periods postponed it"), "{output}");
+}
+
+#[requires("userns")]
+#[test]
+fn the_report_names_the_programs_that_do_not_run() {
+    let workspace = project();
+    let compose = workspace.read("compose.yaml").replace("two: {", "two: {command: sleep 0, ");
+    workspace.write("compose.yaml", &compose);
+    let files = [
+        ("one/a/anytime_1", false),
+        ("two/a/anytime_1", false),
+        ("two/a/anytime_2", true),
+        ("one/a/paralel_driver_1", true),
+        ("one/a/eventually_1", false),
+        ("one/a/finally_1", true),
+    ];
+    files.iter().for_each(|(file, _)| workspace.write_program(file, COMMAND));
+    workspace.write(
+        "s.yaml",
+        "target: {kind: compose, file: compose.yaml}\nworkload: templates\nfaults: [{at: 100ms, duration: 100ms, kill: one1}]",
+    );
+    let output = workspace.text("run s.yaml --backend sim --seed 1 --duration 5s", 0);
+    for (file, is_skipped) in files {
+        assert_eq!(output.contains(&format!("{} did not run", &file[4..])), is_skipped, "{file}: {output}");
+    }
+}
+
+#[requires("userns")]
+#[test]
 fn a_project_that_cannot_be_tested_gets_advice() {
     let workspace = project();
     let refuses = |options: &str, message: &str| {

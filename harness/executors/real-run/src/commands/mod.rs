@@ -1,10 +1,12 @@
 //! Runs the workload's test commands, and records each execution as an operation and as a fact for its checker.
 
+mod drivers;
 mod schedule;
 mod templates;
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use duress_core::history::commands::{CommandKind, CommandRecord, CommandStatus};
 use duress_core::history::{EventKind, Function, Op, Outcome, Value};
@@ -12,15 +14,16 @@ use duress_core::plugin::admin::{Step, StepStatus};
 use duress_core::seed::Seed;
 use duress_lifecycle::Done;
 use parking_lot::Mutex;
-use tokio::sync::watch;
-use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
-use self::schedule::Schedule;
 use crate::clients::Clients;
 use crate::cluster::Cluster;
 use crate::error::LogTail;
 use crate::{CommandPlan, CommandSource, Progress, RunError, TestCommand, tasks};
+
+const INJECTION_POLL_INTERVAL: Duration = Duration::from_millis(1);
+/// An injection never ends if the harness fails during it.
+const INJECTION_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The test commands of one run.
 pub(crate) struct Commands {
@@ -36,8 +39,8 @@ pub(crate) struct Commands {
 #[derive(Default)]
 struct Results {
     executions: usize,
-    /// The commands that have succeeded at least once.
-    succeeded: BTreeSet<usize>,
+    /// The commands that have succeeded at least once, each with the duration of its latest success.
+    succeeded: BTreeMap<usize, Duration>,
     /// Whether an execution did not run to its end, which rules out the `finally` commands.
     has_incomplete: bool,
 }
@@ -80,41 +83,6 @@ impl Commands {
         (0..self.all.len()).filter(|command| is_wanted(self.all[*command].kind)).collect()
     }
 
-    /// Runs drivers until `halt` is set, and then waits for them or kills them.
-    pub(crate) async fn drive(self: Arc<Self>, mut halt: watch::Receiver<bool>) {
-        let kinds: Vec<CommandKind> = self.all.iter().map(|command| command.kind).collect();
-        let mut schedule = Schedule::new(&kinds, self.plan.concurrency, self.seed.derive("schedule"));
-        schedule.commands().for_each(|command| self.record(&self.planned(command)));
-        let (mut running, end) = (JoinSet::new(), watch::Sender::new(None));
-        for turn in 0.. {
-            std::iter::from_fn(|| running.try_join_next()).flatten().for_each(|command| schedule.finish(command));
-            if let Some(command) = schedule.start(turn, |command| !self.available_nodes(command).is_empty()) {
-                let (commands, mut end) = (self.clone(), end.subscribe());
-                running.spawn(tasks::boxed(async move {
-                    let ended = async { end.wait_for(Option::is_some).await.ok().and_then(|status| *status) };
-                    commands.execute(command, async { ended.await.unwrap_or(CommandStatus::Killed) }).await;
-                    command
-                }));
-            }
-            if tokio::time::timeout(schedule.pause(turn, self.plan.interval), halt.wait_for(|halt| *halt)).await.is_ok()
-            {
-                break;
-            }
-        }
-        // A template's `eventually_` command kills the others. Each gets its chance to succeed before that.
-        let kills =
-            self.has_templates() && self.final_commands().iter().any(|last| kinds[*last] == CommandKind::Eventually);
-        let may_kill = || kills && schedule.commands().all(|command| self.results.lock().succeeded.contains(&command));
-        let drained = async { while !may_kill() && running.join_next().await.is_some() {} };
-        let is_in_time = tokio::time::timeout(self.cluster.scaled(self.plan.timeout), drained).await.is_ok();
-        end.send_replace(Some(if is_in_time || kills { CommandStatus::Killed } else { CommandStatus::Unfinished }));
-        running.join_all().await;
-    }
-
-    fn has_templates(&self) -> bool {
-        matches!(self.plan.source, CommandSource::Templates { .. })
-    }
-
     fn is_ruled_out(&self, command: usize) -> bool {
         self.all[command].kind == CommandKind::Finally && self.results.lock().has_incomplete
     }
@@ -125,12 +93,17 @@ impl Commands {
         let rank = |command: &usize| {
             (self.is_ruled_out(*command), self.seed.derive("final").decide(&[*command as u64]).bits())
         };
-        if self.has_templates() { Vec::from_iter(all.into_iter().min_by_key(rank)) } else { all }
+        if self.plan.has_templates() { Vec::from_iter(all.into_iter().min_by_key(rank)) } else { all }
     }
 
     /// Runs the final commands on the healed cluster.
     pub(crate) async fn finish(&self) {
-        for command in self.final_commands() {
+        let chosen = self.final_commands();
+        for command in (0..self.all.len()).filter(|command| self.is_ruled_out(*command) && !chosen.contains(command)) {
+            let TestCommand { name, nodes, .. } = &self.all[command];
+            templates::record_skipped(&self.cluster, nodes[0], name, "an earlier command did not run to its end");
+        }
+        for command in chosen {
             let mut record = self.planned(command);
             if self.is_ruled_out(command) {
                 (record.status, record.description) =
@@ -167,6 +140,14 @@ impl Commands {
             CommandStatus::Unfinished
         };
         self.execute(command, late).await
+    }
+
+    /// A fault can end a command before the fault itself is recorded. The history must have the cause first.
+    async fn wait_for_injection(&self) {
+        let deadline = Instant::now() + INJECTION_TIMEOUT;
+        while self.cluster.scheduler.is_injecting() && Instant::now() < deadline {
+            sleep(INJECTION_POLL_INTERVAL).await;
+        }
     }
 
     /// Executes a command once. If `interruption` comes first, the command is killed and gets that status.
@@ -212,6 +193,7 @@ impl Commands {
         };
         let error = (outcome != Outcome::Ok).then(|| status.name().into());
         if error.is_some() {
+            self.wait_for_injection().await;
             let last = LogTail::read(&cluster.directory.join(&log))
                 .last_line()
                 .map(|line| format!(". {log} ends with: {line}"));
@@ -225,7 +207,7 @@ impl Commands {
             cluster.scheduler.operation();
         }
         let mut results = self.results.lock();
-        results.succeeded.extend((outcome == Outcome::Ok).then_some(command));
+        results.succeeded.extend((outcome == Outcome::Ok).then(|| (command, began.elapsed())));
         results.has_incomplete |= outcome == Outcome::Info;
         record
     }

@@ -58,6 +58,12 @@ impl Schedule {
         Some(entry.command)
     }
 
+    /// Starts a parallel or serial driver out of turn, if the rules allow it and no other driver is waiting.
+    pub(super) fn repeat(&mut self, command: usize) -> bool {
+        let at = self.entries.iter().position(|entry| entry.command == command && self.has_room_for(entry.kind));
+        at.filter(|_| self.waiting.is_none()).map(|at| self.entries[at].running += 1).is_some()
+    }
+
     /// The time until the next turn. Half of the turns follow at once, so that even the shortest commands overlap.
     pub(super) fn pause(&self, turn: u64, mean: Duration) -> Duration {
         let draw = self.seed.derive("pause").decide(&[turn]).unit();

@@ -6,8 +6,9 @@ use std::io::Read;
 use std::sync::Arc;
 use std::time::Duration;
 
-use duress_core::history::commands::CommandKind;
-use duress_core::plugin::admin::Step;
+use duress_core::history::commands::{CommandKind, SKIPPED_PROGRAM};
+use duress_core::history::{EventKind, Fact};
+use duress_core::plugin::admin::{Step, StepStatus};
 use duress_core::seed::Seed;
 use duress_logs::assertions::{TEMPLATES, Writer};
 use serde_json::Value;
@@ -15,7 +16,7 @@ use smol_str::SmolStr;
 use tokio::time::{Instant, sleep};
 
 use crate::cluster::Cluster;
-use crate::{NOTICES, RunError, TestCommand};
+use crate::{RunError, TestCommand};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const LIST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -51,22 +52,34 @@ fn has_reported_setup(cluster: &Cluster, node: usize) -> bool {
 
 /// The commands of all templates. Directories of one name in several containers form one template.
 pub(super) async fn discover(cluster: &Arc<Cluster>) -> Result<Vec<TestCommand>, RunError> {
-    let mut files = BTreeMap::<SmolStr, Vec<usize>>::new();
+    // For each file, the first container that has it, and all that can run it.
+    let mut files = BTreeMap::<SmolStr, (usize, Vec<usize>)>::new();
     for (node, name) in cluster.node_names.iter().enumerate() {
         let listing = cluster.run_step(&cluster.step_request(Step::ListTemplates, node, LIST_TIMEOUT)).await;
-        if !listing.is_success() {
+        let has_completed = listing.status == StepStatus::Unmatched;
+        if !listing.is_success() && !has_completed {
             return Err(RunError::Commands(format!("cannot use the templates of {name}: {}", listing.description)));
         }
-        listing.value.lines().for_each(|file| files.entry(file.into()).or_default().push(node));
-    }
-    let command = |(name, nodes): (SmolStr, Vec<usize>)| {
-        let kind = CommandKind::of_file(file_of(&name));
-        if kind.is_none() {
-            tracing::warn!(target: NOTICES, "{name} does not run, because it has none of the prefixes of a test command");
+        for file in listing.value.lines() {
+            files.entry(file.into()).or_insert((node, Vec::new())).1.extend((!has_completed).then_some(node));
         }
-        Some(TestCommand { kind: kind?, step: Step::Template(name.clone()), name, nodes })
+    }
+    let command = |(name, (first, nodes)): (SmolStr, (usize, Vec<usize>))| {
+        let reason = match CommandKind::of_file(file_of(&name)) {
+            None => "it has none of the prefixes of a test command",
+            Some(_) if nodes.is_empty() => "its container has completed",
+            Some(kind) => return Some(TestCommand { kind, step: Step::Template(name.clone()), name, nodes }),
+        };
+        record_skipped(cluster, first, &name, reason);
+        None
     };
     Ok(files.into_iter().filter_map(command).collect())
+}
+
+/// Notes for the report that a program does not run, although the seed has not left it out.
+pub(super) fn record_skipped(cluster: &Cluster, node: usize, name: &str, reason: &str) {
+    let (node, text) = (cluster.node_names[node].clone(), format!("{name} did not run, because {reason}."));
+    cluster.recorder.record(EventKind::Fact(Fact { node, what: SKIPPED_PROGRAM.into(), value: text.as_str().into() }));
 }
 
 fn template_of(name: &str) -> &str {

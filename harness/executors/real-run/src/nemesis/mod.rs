@@ -9,6 +9,7 @@ mod deadline;
 pub(crate) mod disks;
 mod links;
 mod processes;
+mod quiet_periods;
 mod requests;
 mod silence;
 mod stall;
@@ -188,11 +189,11 @@ impl Nemesis {
         state.error.take().map_or(Ok(()), Err)
     }
 
-    /// Stops handling the fault scheduler's timers.
-    pub(crate) async fn end(&self, timer_task: JoinHandle<()>) {
+    /// Stops the tasks that handle timers and requests.
+    pub(crate) async fn end(&self, tasks: &[JoinHandle<()>]) {
         // Don't abort in the middle of a command.
         let _force = self.state.lock().await;
-        timer_task.abort();
+        tasks.iter().for_each(JoinHandle::abort);
     }
 
     /// Passes an event to the fault scheduler and executes the resulting commands. A failed command does not stop the

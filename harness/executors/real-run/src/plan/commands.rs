@@ -21,6 +21,12 @@ pub struct CommandPlan {
     pub has_client: bool,
 }
 
+impl CommandPlan {
+    pub(crate) fn has_templates(&self) -> bool {
+        matches!(self.source, CommandSource::Templates { .. })
+    }
+}
+
 /// The origin of test commands.
 #[derive(Clone, Debug)]
 pub enum CommandSource {

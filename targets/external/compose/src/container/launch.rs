@@ -15,7 +15,7 @@ use nix::fcntl::{FcntlArg, FdFlag, fcntl};
 use serde::{Deserialize, Serialize};
 
 use super::user::{self, Identity};
-use super::{Marker, Mounted, POLL_INTERVAL, Routes, failed, mounts, sdk};
+use super::{Marker, Mounted, POLL_INTERVAL, Routes, failed, mounts, output, sdk};
 use crate::model::{Healthcheck, Process, signal};
 
 /// The delay before a restart by the service's `restart` policy.
@@ -61,6 +61,8 @@ pub(crate) enum Stage {
 pub(super) struct Context {
     pub(super) pid: u32,
     pub(super) user: String,
+    /// The groups of `group_add`.
+    pub(super) groups: Vec<String>,
     pub(super) working_dir: String,
     pub(super) environment: Vec<(String, Option<String>)>,
     /// The health check, if any, and its timeout.
@@ -146,7 +148,8 @@ impl Launch {
             );
         let has_real_users = image.duress_backend.is_none();
         if has_real_users {
-            sdk::open_output_directory()?;
+            output::open_directory()?;
+            self.mounts.extend(output::mount());
         }
         sdk::provide(&self.node, self.incarnation, &mut self.mounts, &mut self.process.environment)?;
         let working_dir = self.process.working_dir.clone().or(image.working_dir).unwrap_or_default();
@@ -162,6 +165,7 @@ impl Launch {
         }
         environment.extend(self.process.environment);
         let mut command = Command::new(program);
+        output::redirect(&mut command);
         set_environment(command.args(args).current_dir(&working_dir), &environment);
         // The write end is inherited and never written to, so reading blocks forever.
         let stdin = self.process.stdin_open.then(io::pipe).transpose()?;
@@ -171,8 +175,13 @@ impl Launch {
         }
 
         let (pid, has_templates) = (std::process::id(), Path::new(TEMPLATES).is_dir());
+        if has_templates {
+            // Only a run of the templates reports their errors.
+            Marker::Templates.write(&self.node, sdk::list_templates().unwrap_or_default().join("\n").as_bytes())?;
+        }
+        let groups = self.process.groups;
         let context =
-            Context { pid, user, working_dir, environment, health, stop_signal, has_real_users, has_templates };
+            Context { pid, user, groups, working_dir, environment, health, stop_signal, has_real_users, has_templates };
         Marker::Context(self.incarnation).write(&self.node, &serde_json::to_vec(&context)?)?;
         user::restrict(&self.process.dropped_capabilities, self.process.no_new_privileges)?;
         identity.assume()?;

@@ -5,6 +5,7 @@
 
 mod launch;
 mod mounts;
+mod output;
 mod routes;
 mod sdk;
 mod step;
@@ -35,6 +36,8 @@ enum Marker {
     Listened,
     /// It has exited with status 0.
     Completed,
+    /// Holds the files of its test templates, which cannot be listed once it has completed.
+    Templates,
     /// Holds the [`launch::Context`] of the start with this number.
     Context(u32),
 }

@@ -7,22 +7,15 @@ use std::{env, io};
 
 use duress_core::history::commands::CommandKind;
 use duress_core::seed::Seed;
-use duress_logs::assertions::{SEED_VARIABLE, TEMPLATES, VARIABLE};
+use duress_logs::assertions::{QUIET_REQUESTS, SEED_VARIABLE, STOP_FAULTS, TEMPLATES, VARIABLE};
 
-use super::{Backing, Mounted, SHARED, VolumeSeed};
+use super::{Backing, Mounted, SHARED, VolumeSeed, output};
 
 /// See `sdk/voidstar.rs`, which knows the files of [`DIRECTORY`].
 const LIBRARY: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/libvoidstar.so"));
 const DIRECTORY: &str = "/.duress/antithesis";
 /// The limit on the entries of each directory of templates.
 const MAX_FILES: usize = 1_000;
-
-/// Lets a service of any user create its file of assertions.
-pub(super) fn open_output_directory() -> io::Result<()> {
-    let file = env::var_os(VARIABLE).map(PathBuf::from);
-    let folder = file.as_deref().and_then(Path::parent).filter(|folder| folder.is_dir());
-    folder.map_or(Ok(()), |folder| fs::set_permissions(folder, Permissions::from_mode(0o777)))
-}
 
 /// In a run of test templates, adds the mounts and variables for one incarnation of a node.
 pub(super) fn provide(
@@ -40,24 +33,24 @@ pub(super) fn provide(
     fs::create_dir(&path).and_then(|()| fs::set_permissions(&path, Permissions::from_mode(0o777)))?;
     publish(&path.join("libvoidstar.so"), LIBRARY)?;
     publish(&path.join("streams"), &Seed(seed).decide(&[incarnation.into()]).bits().to_le_bytes())?;
+    publish(&path.join("stop-faults"), include_bytes!("../../sdk/stop-faults.sh"))?;
+    let library = own.with_extension("library.log");
     // An empty file would mean that a buffer was lost.
-    let output = own.with_extension("library.log");
-    publish(&output, b"{}\n")?;
-    symlink(output, path.join("library.jsonl"))?;
+    publish(&library, b"{}\n")?;
     // Some scripts truncate their file, and some write it only if it is missing.
-    symlink(own.with_file_name(format!("antithesis@command.scripts.{incarnation}.log")), path.join("sdk.jsonl"))?;
+    let scripts = own.with_file_name(format!("antithesis@command.scripts.{incarnation}.log"));
+    let requests = own.with_file_name(QUIET_REQUESTS);
+    for (file, name) in [(library, "library.jsonl"), (scripts, "sdk.jsonl"), (requests, "quiet.jsonl")] {
+        symlink(output::path_in_service(&file), path.join(name))?;
+    }
     for (target, subpath) in [(DIRECTORY, ""), ("/usr/lib/libvoidstar.so", "libvoidstar.so")] {
         let backing = Backing::Directory { path: path.clone(), subpath: subpath.into(), seed: VolumeSeed::Empty };
         mounts.push(Mounted { target: target.into(), read_only: false, backing });
     }
-    // Under an engine, the run directory is in the container's `/tmp`, which a service may cover or make read-only.
-    if let Some(run) = own.ancestors().nth(3).filter(|run| run.parent() == Some(&env::temp_dir())) {
-        let backing = Backing::Directory { path: run.into(), subpath: "".into(), seed: VolumeSeed::Empty };
-        mounts.push(Mounted { target: run.into(), read_only: false, backing });
-    }
     // A project may set the variable for runs outside Antithesis, which would hide its assertions.
     environment.retain(|(name, _)| name != VARIABLE);
     environment.extend([("ANTITHESIS_OUTPUT_DIR".into(), Some(DIRECTORY.into())), (SEED_VARIABLE.into(), None)]);
+    environment.push(("ANTITHESIS_STOP_FAULTS".into(), Path::new("/bin/sh").exists().then(|| STOP_FAULTS.into())));
     Ok(())
 }
 

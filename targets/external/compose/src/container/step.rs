@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::launch::Context;
 use super::watch::{enter_namespaces, run_as_service};
-use super::{Marker, add_host_names, failed, sdk};
+use super::{Marker, add_host_names, failed, output, sdk};
 use crate::model::Hook;
 
 /// One step for one incarnation of a node.
@@ -26,6 +26,7 @@ pub(crate) enum Task {
     InService(StepRunner),
     /// A command on a client host, with these lines for its `/etc/hosts`.
     OnClient(StepRunner, String),
+    /// The status is `Unmatched` if the service has completed, so that none of the files can run.
     ListTemplates,
 }
 
@@ -37,7 +38,7 @@ impl ServiceStep {
             let context: Context = serde_json::from_slice(&marker)?;
             // The service's mounts may hide the directory, or make it read-only.
             if context.has_real_users {
-                sdk::open_output_directory()?;
+                output::open_directory()?;
             }
             enter_namespaces(&context).map_err(failed("enter the running service")).map(|()| context)
         };
@@ -47,15 +48,14 @@ impl ServiceStep {
             }
             Task::OnClient(runner, names) => runner.run(control, &|_| add_host_names(&names)),
             Task::ListTemplates => {
-                // A job may have completed, and its container can run no command.
-                let listed = match enter() {
-                    Err(_) if Marker::Completed.is_set(&self.node) => Ok(Vec::new()),
-                    entered => entered.and_then(|_| sdk::list_templates()),
-                };
-                let result = match listed {
+                let result = match enter().and_then(|_| sdk::list_templates()) {
                     Ok(files) => StepResult {
                         value: files.join("\n"),
                         ..StepResult::new(StepStatus::Succeeded, "listed the templates")
+                    },
+                    Err(_) if Marker::Completed.is_set(&self.node) => StepResult {
+                        value: fs::read_to_string(Marker::Templates.path(&self.node)).unwrap_or_default(),
+                        ..StepResult::new(StepStatus::Unmatched, "the service has completed")
                     },
                     Err(error) => StepResult::new(StepStatus::Failed, error.to_string()),
                 };

@@ -1,5 +1,7 @@
 //! The user, groups and privileges that a service runs with.
 
+use std::os::unix::process::CommandExt;
+use std::process::Command;
 use std::{fs, io};
 
 use nix::errno::Errno;
@@ -10,8 +12,8 @@ use super::failed;
 
 /// A user of the image.
 pub(super) struct Identity {
-    pub(super) uid: Uid,
-    pub(super) gid: Gid,
+    uid: Uid,
+    gid: Gid,
     groups: Vec<Gid>,
     pub(super) home: String,
 }
@@ -39,12 +41,23 @@ impl Identity {
 
     /// Switches this process to the user.
     pub(super) fn assume(&self) -> io::Result<()> {
+        self.set_ids().map_err(failed(format!("become {}:{}", self.uid, self.gid)))
+    }
+
+    /// Makes a command run as the user.
+    #[expect(unsafe_code, reason = "`Command` has no stable way to set supplementary groups")]
+    pub(super) fn assign_to(self, command: &mut Command) {
+        // SAFETY: the closure makes only system calls, and allocates nothing.
+        unsafe { command.pre_exec(move || Ok(self.set_ids()?)) };
+    }
+
+    fn set_ids(&self) -> nix::Result<()> {
         match setgroups(&self.groups) {
             // A user namespace with a single ID forbids the call, and has no other groups to give up.
             Err(Errno::EPERM) if self.groups == [Gid::current()] => {}
-            result => result.map_err(failed("set the supplementary groups"))?,
+            result => result?,
         }
-        setgid(self.gid).and_then(|()| setuid(self.uid)).map_err(failed(format!("become {}:{}", self.uid, self.gid)))
+        setgid(self.gid).and_then(|()| setuid(self.uid))
     }
 }
 

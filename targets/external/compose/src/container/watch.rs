@@ -22,7 +22,7 @@ use serde::{Deserialize, Serialize};
 
 use super::launch::{Context, set_environment};
 use super::user::Identity;
-use super::{Marker, POLL_INTERVAL};
+use super::{Marker, POLL_INTERVAL, output};
 use crate::model::Hook;
 use duress_compose_file::yaml::shorten;
 
@@ -158,9 +158,9 @@ pub(super) fn enter_namespaces(context: &Context) -> io::Result<()> {
 
 /// Gives a command the service's user, directory and environment, unless `hook` has its own.
 pub(super) fn run_as_service(command: &mut Command, context: &Context, hook: &Hook) -> io::Result<()> {
-    let identity = Identity::lookup(hook.user.as_ref().unwrap_or(&context.user), &[])?;
+    Identity::lookup(hook.user.as_ref().unwrap_or(&context.user), &context.groups)?.assign_to(command);
     command.current_dir(hook.working_dir.as_ref().unwrap_or(&context.working_dir));
-    command.uid(identity.uid.as_raw()).gid(identity.gid.as_raw());
+    output::redirect(command);
     set_environment(command, &context.environment);
     set_environment(command, &hook.environment);
     Ok(())

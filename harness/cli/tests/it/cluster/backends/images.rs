@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::docker::Engine;
 use super::server;
-use crate::support::{Workspace, eventually, root, share_machine, transcript};
+use crate::support::{Workspace, eventually, report, root, share_machine, stored_results, transcript};
 
 const SCENARIO: &str = "
 target: {kind: compose, file: compose.yaml, jobs: [user, root], within: 5m}
@@ -72,29 +72,44 @@ fn a_process_sees_the_same_as_under_docker_as_root() {
 
 #[requires("userns", "root", "dockerd", "docker")]
 #[test]
-fn templates_report_from_a_read_only_container_with_its_own_tmp_as_root() {
+fn assertions_leave_a_read_only_container_with_its_own_tmp_as_root() {
     let (_machine, workspace, folder) = (share_machine(), Workspace::new(), tempfile::tempdir().unwrap());
     let engine = Engine::start(folder.path());
-    workspace.install_in_root("sh sleep");
+    workspace.install_in_root("sh id sleep");
     workspace.shell(&format!(
         "install -Dt root/opt/antithesis/test/v1/a {}/examples/templates/tickets/helper_start.sh",
         root().display()
     ));
+    let failure = json!({"id": "%s", "must_hit": true, "assert_type": "always", "hit": true, "condition": false});
+    let failure = json!({"antithesis_assert": failure});
+    workspace.write_program(
+        "root/fail",
+        &format!("#!/bin/sh\nprintf '{failure}\\n' \"$1\" >$ANTITHESIS_SDK_LOCAL_OUTPUT\n"),
+    );
     workspace.write_program(
         "root/opt/antithesis/test/v1/a/singleton_driver_1",
-        "#!/bin/sh\necho {} >$ANTITHESIS_SDK_LOCAL_OUTPUT\n",
+        "#!/bin/sh -e\n${ANTITHESIS_STOP_FAULTS:-:} 1\n/fail \"command of $(id -G)\"\n",
     );
-    workspace.save_image(json!({"Cmd": ["/opt/antithesis/test/v1/a/helper_start.sh"]}));
+    let start = "/fail service; [ $ANTITHESIS_OUTPUT_DIR ] && exec /opt/antithesis/test/v1/a/helper_start.sh; exec sleep infinity";
+    // Docker ignores the case of these names.
+    workspace.save_image(json!({"EntryPoint": ["sh", "-c"], "cmd": [start]}));
     workspace.write(
         "compose.yaml",
-        "services: {app: {image: 'docker-archive:image.tar', user: '9', read_only: true, tmpfs: /tmp}}",
+        "services: {app: {image: 'docker-archive:image.tar', user: '9:8', group_add: ['7'], read_only: true, tmpfs: /tmp}}",
     );
-    for backend in ["docker", "local"] {
-        let mut command =
-            workspace.command(&format!("run compose.yaml --backend {backend} --duration 1s --faults none"));
+    workspace.write(
+        "s.yaml",
+        "name: compose\ntarget: {kind: compose, file: compose.yaml}\n\
+         workload: {kind: commands, run: {a: {command: [/opt/antithesis/test/v1/a/singleton_driver_1], on: app}}}",
+    );
+    for (backend, file) in ["docker", "local"].into_iter().flat_map(|one| [(one, "s.yaml"), (one, "compose.yaml")]) {
+        let mut command = workspace.command(&format!("run {file} --backend {backend} --duration 1s --faults none"));
         command.env("DOCKER_HOST", &engine.socket).env_remove("DURESS_ENGINE");
-        let (code, output) = transcript(command);
-        assert_eq!(code, Some(0), "{backend}: {output}");
+        let (_, output) = transcript(command);
+        let results = stored_results(&workspace.latest("compose"));
+        let failed = ["command of 8 7", "service"].map(|id| [id, "always", "failed"]);
+        assert_eq!(report(&results, "antithesis")["tables"][0]["rows"], json!(failed), "{backend} {file}: {output}");
+        assert_eq!(output.contains("1 quiet period"), file == "compose.yaml", "{backend}: {output}");
     }
 }
 
