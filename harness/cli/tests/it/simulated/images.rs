@@ -103,6 +103,8 @@ fn a_compose_file_is_hunted_and_its_repro_names_a_changed_or_missing_image() {
     workspace.write(".env", "REDIS_IMAGE=docker-archive:image.tar\n");
     let found = workspace.json("hunt compose.yaml --backend sim --seed 1 --seeds 10 --duration 5s --jobs 1", 1);
     let repro = found["findings"][0]["repro"].as_str().unwrap_or_else(|| panic!("{found:#}"));
+    let aims_at = |file| found.to_string().contains(&format!("{file}` at site"));
+    assert_eq!(["", ".ready", ".log"].map(aims_at), [true, false, false], "{found:#}");
     workspace.text(&format!("bundle {repro} --output bug.zip"), 0);
     let replays =
         |code| [repro, "bug.zip"].map(|file| workspace.text(&format!("replay {file} --allow-programs"), code));

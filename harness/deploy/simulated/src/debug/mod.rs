@@ -125,7 +125,9 @@ impl Debugger {
     }
 
     fn record_disk_call(&self, time: Nanos, host: Host, call: (DiskCall, u8), file: &FileName) {
-        if let Some(host) = (host as usize).checked_sub(1).and_then(|index| self.hosts.get(index)) {
+        if let Some(host) = (host as usize).checked_sub(1).and_then(|index| self.hosts.get(index))
+            && !file.as_bytes().is_empty()
+        {
             self.timeline.borrow_mut().disk_call(time, host, call, file);
         }
     }

@@ -29,9 +29,10 @@ shared! {
 }
 
 impl FileName {
-    /// The name in a path.
+    /// The name in a path. It is empty for the harness's own files in a container, at which no fault is aimed.
     pub fn of(path: &[u8]) -> FileName {
-        let name = path.rsplit(|byte| *byte == b'/').next().unwrap_or_default();
+        let is_own = path.first_chunk() == Some(b"/.duress/");
+        let name = path.rsplit(|byte| *byte == b'/').next().filter(|_| !is_own).unwrap_or_default();
         let (length, mut bytes) = (name.len().min(MAX_NAME_BYTES), [0; MAX_NAME_BYTES]);
         bytes[..length].copy_from_slice(&name[..length]);
         FileName { length: length as u8, bytes }

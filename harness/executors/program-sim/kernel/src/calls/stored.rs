@@ -45,7 +45,8 @@ impl Kernel {
             return Outcome::Next;
         }
         let Ok(Some(Buffers { length, .. })) = Buffers::of(machine, call) else { return Outcome::Next };
-        if is_write && self.storage.records_syncs && !file.is_named {
+        // Writes to standard output and standard error fire no trap.
+        if is_write && self.storage.records_syncs && !file.is_named && !matches!(call.args[0] as i32, 1 | 2) {
             self.files[id].stored = Just(Stored { is_named: true, ..file });
             self.storage.record(call, file.inode, AccessKind::Name(name_of(machine, call)));
         }
