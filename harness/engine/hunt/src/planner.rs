@@ -38,7 +38,7 @@ pub struct SearchOptions {
     pub runs: Option<u64>,
     /// The wall-clock time after which no more runs start.
     pub time: Option<Duration>,
-    /// The moment from which `time` counts.
+    /// The moment from which `time` and the reported duration count.
     pub began: Instant,
     /// The number of threads.
     pub jobs: usize,

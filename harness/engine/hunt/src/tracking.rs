@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use duress_checker_api::{Class, Verdict};
 use duress_machine_sim::Coverage;
@@ -55,7 +55,6 @@ pub(crate) struct Tracker<'a> {
     options: &'a SearchOptions,
     format: &'a CaseFormat<'a>,
     progress: &'a HuntProgress,
-    began: Instant,
     /// Without this attempt's coverage and time.
     pub(crate) totals: Totals,
     /// Without the examples and the corpus.
@@ -93,7 +92,6 @@ impl<'a> Tracker<'a> {
             options,
             format,
             progress,
-            began: Instant::now(),
             examples: cursor.examples(&totals.findings, format)?,
             totals,
             cursor: cursor.position(),
@@ -216,7 +214,7 @@ impl<'a> Tracker<'a> {
     }
 
     fn sample(&mut self, features: usize, is_last: bool) {
-        let after = self.began.elapsed();
+        let after = self.options.began.elapsed();
         self.totals.features = self.totals.features.max(features);
         if !is_last && self.samples.last().is_some_and(|last| after < last.after + self.sample_interval) {
             return;
@@ -237,7 +235,7 @@ impl<'a> Tracker<'a> {
     /// The complete totals so far, and the most promising cases.
     pub(crate) fn snapshot(&self, corpus: &Corpus) -> (Totals, Vec<Arc<Recipe>>) {
         let (mut totals, rarest) = (self.totals.clone(), corpus.rarest(MAX_EXPORTED));
-        totals.elapsed += self.began.elapsed();
+        totals.elapsed += self.options.began.elapsed();
         add_counts(&mut totals.coverage, self.coverage.counts().iter().map(|(one, count)| (key(one), *count)));
         totals.cursor = Some(self.cursor.with(&self.examples, &rarest, self.format));
         (totals, rarest.into_iter().map(|(recipe, _)| recipe).collect())

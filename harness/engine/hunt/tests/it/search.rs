@@ -172,6 +172,14 @@ fn the_scenario_runs_as_written_first_and_then_in_a_steady_share() {
 }
 
 #[test]
+fn the_reported_duration_includes_the_work_before_the_search() {
+    let before = Duration::from_secs(5);
+    let began = Instant::now().checked_sub(before).unwrap();
+    let totals = Table::new(|_, _| "valid").search(&SearchOptions { began, ..options(1, 1, false) });
+    assert!(totals.elapsed >= before, "{:?}", totals.elapsed);
+}
+
+#[test]
 fn regressions_run_first_and_several_times_unless_runs_are_exact() {
     let flaky: Behaviour = |run, earlier| if (run.seed(), earlier) == (77, 2) { "lost" } else { "valid" };
     let options = SearchOptions { regressions: vec![Origin::Seed(55), Origin::Written(77)], ..options(10, 1, false) };
