@@ -69,6 +69,18 @@ fn each_kind_of_assertion_is_a_violation_a_mark_or_both() {
 }
 
 #[test]
+fn a_sometimes_assertion_passes_only_if_it_was_true() {
+    for must_hit in [true, false] {
+        for (hit, holds, result) in
+            [(false, false, "never reached"), (true, false, "never true"), (true, true, "passed")]
+        {
+            let report = read(&record("a", "sometimes", [hit, must_hit, holds])).examination().into_report();
+            assert_eq!(report.tables[0].rows, [["a", "sometimes", result]], "must_hit: {must_hit}");
+        }
+    }
+}
+
+#[test]
 fn a_damaged_file_is_never_valid_and_hides_no_failure() {
     let [passed, failed] = [true, false].map(|condition| record("a", "always", [true, true, condition]));
     let cgo = record("Go application under test compiled with CGO enabled", "always", [true, true, false]);

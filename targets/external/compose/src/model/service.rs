@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::str::FromStr;
 use std::time::Duration;
 
+use duress_logs::assertions;
 use nix::sys::signal::Signal;
 use serde::{Deserialize, Serialize};
 
@@ -150,7 +151,14 @@ impl Service {
             "user" => process.user = field.optional_text()?.filter(|user| !user.is_empty()),
             "group_add" => process.groups = field.texts()?,
             "working_dir" => process.working_dir = field.optional_text()?.filter(|path| !path.is_empty()),
-            "environment" => process.environment = environment(field)?,
+            "environment" => {
+                process.environment = environment(field)?;
+                let output = process.environment.iter().rfind(|(name, _)| name == assertions::VARIABLE);
+                if output.is_some_and(|(_, path)| path.as_deref() != Some("/dev/null")) {
+                    let effect = "is overridden, so assertions are checked only in runs of test templates";
+                    report.differs(&self.name, &format!("{} {effect}", assertions::VARIABLE));
+                }
+            }
             "read_only" => process.read_only = field.flag_or(false)?,
             "stdin_open" => process.stdin_open |= field.flag_or(false)?,
             "tty" if field.flag_or(false)? => {

@@ -182,3 +182,17 @@ secrets: {key: {environment: KEY}}";
         Fixture::from_text("services: {a: {image: x, ports: [1], volumes: [{type: bind, source: no, target: /a}]}}");
     assert!(Compose.images(&missing.resolved().unwrap()).unwrap_err().starts_with("services.a: cannot mount"));
 }
+
+#[test]
+fn a_service_that_redirects_its_assertions_gets_a_warning() {
+    let fixture = Fixture::from_text(
+        "services:
+  a: {image: x, ports: [1], environment: {ANTITHESIS_SDK_LOCAL_OUTPUT: /tmp/sdk.json}}
+  b: {image: x, environment: {ANTITHESIS_SDK_LOCAL_OUTPUT: /dev/null}}
+  c: {image: x, environment: {OTHER: /tmp/sdk.json}}",
+    );
+    assert_eq!(
+        Compose.warnings(&fixture.resolved().unwrap()),
+        ["ANTITHESIS_SDK_LOCAL_OUTPUT is overridden, so assertions are checked only in runs of test templates: a"]
+    );
+}
