@@ -1,4 +1,5 @@
 # GitHub Actions: copy this file to .github/workflows/duress.yml, and set the paths of your two suites.
+# OWNER/duress is a placeholder for your own tagged copy of Duress; see `duress explain ci`.
 name: duress
 on:
   push: {branches: [main]}
@@ -20,9 +21,11 @@ jobs:
       - uses: actions/checkout@v6
       # Hunts save their failing seeds only if this directory exists.
       - run: mkdir -p duress-seeds
-      - uses: OWNER/duress@v0.2.0
+      - uses: OWNER/duress@v0.2.1
         id: duress
         with:
+          # Remove this input if your copy has a release to download.
+          from-source: true
           # The suite sets the length of each hunt. The time limit is only an upper bound.
           suite: ${{ github.event_name == 'schedule' && 'examples/ci/nightly.yaml' || 'examples/ci/suite.yaml' }}
           time-limit: ${{ github.event_name == 'schedule' && '120m' || '15m' }}

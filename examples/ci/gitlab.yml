@@ -1,9 +1,11 @@
 # GitLab CI: include this file in .gitlab-ci.yml, and override its variables there.
-# Simulations run anywhere. Real processes need a runner that allows user namespaces; check with `duress doctor`.
+# OWNER/duress is a placeholder for your own tagged copy of Duress; see `duress explain ci`.
+# Simulated state machines need no privileges. Real processes need a runner that allows user namespaces, and simulated
+# programs also need x86-64, ptrace and seccomp. Disk faults in either need /dev/fuse. Check with `duress doctor`.
 variables:
   # These are defaults for the whole pipeline, because a job's own variables would override yours.
   DURESS_REPOSITORY: https://github.com/OWNER/duress
-  DURESS_VERSION: "0.2.0"
+  DURESS_VERSION: "0.2.1"
   DURESS_SUITE: examples/ci/suite.yaml
   DURESS_TIME_LIMIT: 15m
   # For scheduled pipelines, such as examples/ci/nightly.yaml. If it is empty, they run DURESS_SUITE.
@@ -11,7 +13,7 @@ variables:
   DURESS_NIGHTLY_TIME_LIMIT: 120m
 
 duress:
-  # Only the fallback to a source build needs Rust. Any image with curl can run a release.
+  # The job builds Duress, unless your copy has a release to download. In that case, any image with curl will do.
   image: rust:1.95
   parallel: 2
   timeout: 3h
