@@ -1,4 +1,4 @@
-//! Sets the binary's library search path, and records the commit for `duress --version` and repro files.
+//! Sets the binary's linker options, and records the commit for `duress --version` and repro files.
 //!
 //! The commit is read from git's files, so git need not be installed. `DURESS_COMMIT` supplies it in a source archive.
 //! A new commit rebuilds only this crate.
@@ -12,6 +12,11 @@ fn main() {
     // rpath.
     if !std::env::var("CARGO_CFG_TARGET_FEATURE").is_ok_and(|features| features.contains("crt-static")) {
         println!("cargo::rustc-link-arg-bins=-Wl,-rpath,$ORIGIN");
+        // Unoptimized code has half a million relocations. At a fixed address, the linker resolves them once, instead of
+        // the loader in every node, client and monitor.
+        if std::env::var("OPT_LEVEL").as_deref() == Ok("0") {
+            println!("cargo::rustc-link-arg-bins=-no-pie");
+        }
     }
     commit();
 }

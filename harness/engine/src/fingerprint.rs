@@ -3,6 +3,7 @@
 //! A stored result is resumed, reused or merged with another only if their [`Inputs`] are the same. They hold no path of
 //! this machine, so identical files in two checkouts have the same inputs.
 
+pub(crate) mod binary;
 mod programs;
 #[cfg(test)]
 mod tests;
@@ -33,7 +34,7 @@ impl Inputs {
     /// The inputs of every command: its name and this binary.
     pub fn new(command: &str) -> Result<Inputs, Failure> {
         // The version does not change when a user edits a target that is built into the binary.
-        let binary = std::env::current_exe().and_then(|path| hash_file(&path));
+        let binary = std::env::current_exe().and_then(|path| binary::hash(&path));
         let binary = binary.map_err(|e| Failure::infrastructure("cannot read the current executable", e))?;
         let inputs = Inputs::default().with("the command", command).with("the Duress version", program::version());
         Ok(inputs.with("the hash of the binary", hex(binary)))

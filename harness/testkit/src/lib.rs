@@ -7,8 +7,18 @@
 use std::collections::BTreeMap;
 use std::process::ExitCode;
 
+use clap::Parser;
 pub use duress_testkit_macros::requires;
-use libtest_mimic::{Arguments, Conclusion, Failed, Trial};
+use libtest_mimic::{Conclusion, Failed, Trial};
+
+/// The command line of libtest, which accepts more filters than libtest-mimic's one.
+#[derive(Parser)]
+struct CommandLine {
+    #[command(flatten)]
+    arguments: libtest_mimic::Arguments,
+    /// Also run the tests that match one of these
+    more_filters: Vec<String>,
+}
 
 /// One test.
 pub struct Case {
@@ -34,7 +44,7 @@ impl Case {
 /// Runs the tests that the command line selects. The process must have only its main thread. `usable` does the shared
 /// set-up, and returns the missing requirement on failure.
 pub fn run(tests: &[(&'static str, fn())], usable: impl FnOnce() -> Result<(), String>) -> ExitCode {
-    let arguments = Arguments::from_args();
+    let arguments = CommandLine::parse();
     // Also probe for `--list`, which is how nextest learns that a test is ignored.
     let lacking = usable().err();
     let case = |(name, test): &(&'static str, fn())| {
@@ -50,7 +60,7 @@ pub fn run(tests: &[(&'static str, fn())], usable: impl FnOnce() -> Result<(), S
 
 /// Like [`run`], with a separate requirement per test.
 pub fn run_cases(cases: Vec<Case>) -> ExitCode {
-    conclude(Arguments::from_args(), required(), cases).exit_code()
+    conclude(CommandLine::parse(), required(), cases).exit_code()
 }
 
 /// Whether a missing requirement fails the test.
@@ -58,7 +68,13 @@ fn required() -> bool {
     std::env::var_os("CI").is_some()
 }
 
-fn conclude(mut arguments: Arguments, required: bool, cases: Vec<Case>) -> Conclusion {
+fn conclude(command_line: CommandLine, required: bool, mut cases: Vec<Case>) -> Conclusion {
+    let CommandLine { mut arguments, more_filters: mut filters } = command_line;
+    if !filters.is_empty() {
+        filters.extend(arguments.filter.take());
+        let matches = |name: &str, filter: &str| if arguments.exact { name == filter } else { name.contains(filter) };
+        cases.retain(|case| filters.iter().any(|filter| matches(&case.name, filter)));
+    }
     arguments.test_threads = Some(1);
     let mut lacking: BTreeMap<String, usize> = BTreeMap::new();
     let mut trials = Vec::new();
@@ -94,7 +110,7 @@ mod tests {
 
     fn counts(required: bool, filter: &[&str]) -> [u64; 4] {
         // Keep the expected failures out of the suite's output.
-        let arguments = Arguments::from_iter(["test", "--logfile", "/dev/null"].iter().chain(filter));
+        let arguments = CommandLine::parse_from(["test", "--logfile", "/dev/null"].iter().chain(filter));
         let ended = conclude(arguments, required, cases());
         [ended.num_passed, ended.num_failed, ended.num_ignored, ended.num_filtered_out]
     }
@@ -110,6 +126,7 @@ mod tests {
         assert_eq!(counts(false, &["passes"]), [1, 0, 1, 2]);
         assert_eq!(counts(false, &["passes", "--exact"]), [1, 0, 0, 3]);
         assert_eq!(counts(false, &["--skip", "passes"]), [0, 2, 0, 2]);
+        assert_eq!(counts(false, &["fails", "elsewhere"])[..3], [0, 1, 1]);
         assert_eq!(counts(false, &["nothing"]), [0, 0, 0, 4]);
     }
 
@@ -119,6 +136,6 @@ mod tests {
         let case = Case::new("here", move || {
             if std::thread::current().id() == here { Ok(()) } else { Err("on another thread".to_owned()) }
         });
-        assert!(!conclude(Arguments::from_iter(["test"]), true, vec![case]).has_failed());
+        assert!(!conclude(CommandLine::parse_from(["test"]), true, vec![case]).has_failed());
     }
 }

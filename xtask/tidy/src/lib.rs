@@ -5,6 +5,7 @@
 
 mod cycles;
 mod dependencies;
+mod features;
 mod layout;
 mod manual;
 mod modules;

@@ -30,6 +30,11 @@ fn settings(request: &HuntRequest) -> String {
     format!("duress {}\n--backend {backend}\n--also {}\n", env!("CARGO_PKG_VERSION"), also.join(","))
 }
 
+/// The lines of [`settings`] after the version. A hunt without [`INPUTS`] can be resumed by any later version.
+fn flags(settings: &str) -> Vec<&str> {
+    settings.lines().skip(1).collect()
+}
+
 fn inputs(scenario: &Scenario) -> Result<Inputs, Failure> {
     let inputs = Inputs::new("hunt")?.with_programs(scenario, None);
     #[cfg(feature = "run")]
@@ -67,8 +72,9 @@ pub(super) fn reopen(engine: &Engine, scenario: &mut Scenario, request: &HuntReq
     if stored.to_yaml() != scenario.to_yaml() {
         return Err(refuse("the scenario or the seed differs from the latest hunt"));
     }
-    if files::read(&directory.path().join(SETTINGS))? != settings(request).as_bytes() {
-        return Err(refuse("--backend, --also or the version of Duress differs from the latest hunt"));
+    let stored_settings = files::read(&directory.path().join(SETTINGS))?;
+    if flags(&String::from_utf8_lossy(&stored_settings)) != flags(&settings(request)) {
+        return Err(refuse("--backend or --also differs from the latest hunt"));
     }
     let Some(earlier) = read_json::<Versioned<Inputs>>(&directory.path().join(INPUTS))? else {
         engine.warn("warning: the earlier runs have no record of their programs, so a change to those goes unnoticed");

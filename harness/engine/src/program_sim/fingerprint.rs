@@ -6,7 +6,7 @@ use duress_checker_api::text;
 use duress_program_sim_api::SimulationRecord;
 use serde::{Deserialize, Serialize};
 
-use crate::fingerprint::hash_file;
+use crate::fingerprint::{binary, hash_file};
 use crate::{Failure, RunDir, files, program};
 
 /// The number of CPU features or files that one difference names.
@@ -48,10 +48,15 @@ impl RunFingerprint {
             let mut fields = cpuinfo.lines().filter_map(|line| line.split_once(':'));
             fields.find(|(key, _)| key.trim() == name).map_or("", |(_, value)| value.trim()).to_owned()
         };
-        // Files that the run itself created may be gone. They are not inputs.
-        let hashed = record.files.iter().filter_map(|(path, source)| {
-            Some(HashedFile { path: path.clone(), xxh3: format!("{:032x}", hash_file(source).ok()?) })
-        });
+        let duress = std::env::current_exe().unwrap_or_default();
+        let mut hashed = Vec::new();
+        for (path, source) in &record.files {
+            let hash = if *source == duress { binary::hash(source) } else { hash_file(source) };
+            // Files that the run itself created may be gone. They are not inputs.
+            if let Ok(hash) = hash {
+                hashed.push(HashedFile { path: path.clone(), xxh3: format!("{hash:032x}") });
+            }
+        }
         let fingerprint = RunFingerprint {
             trace_hash: record.trace_hash.clone(),
             message_hash: record.message_hash.clone(),
@@ -59,7 +64,7 @@ impl RunFingerprint {
             kernel: read("/proc/sys/kernel/osrelease").trim().into(),
             cpu: field("model name"),
             cpu_features: field("flags"),
-            files: hashed.collect(),
+            files: hashed,
         };
         files::write_json(&directory.path().join(RunFingerprint::FILE), &fingerprint)
     }

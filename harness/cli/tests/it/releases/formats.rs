@@ -3,6 +3,8 @@
 mod dd0e02f;
 #[path = "formats/33621d4.rs"]
 mod r33621d4;
+#[path = "formats/3f3f482.rs"]
+mod r3f3f482;
 
 use duress_testkit::requires;
 
@@ -13,23 +15,29 @@ use crate::support::{finish, printed};
 /// The expected exit code, the working directory within the sample, and the command.
 type Row = (i32, &'static str, &'static str);
 
-const HUNTS_WITH_INPUTS: [&str; 4] = [
-    "machine-hunt-state/stale-hunt",
-    "program-hunt-state/volatile-hunt",
-    "real-hunt-state/volatile-hunt",
-    "guided-program-hunt-state/varied-hunt",
+/// The release and the folder of each stored hunt that has an `inputs.json`.
+const HUNTS_WITH_INPUTS: &[(&str, &str)] = &[
+    ("33621d4", "machine-hunt-state/stale-hunt"),
+    ("33621d4", "program-hunt-state/volatile-hunt"),
+    ("33621d4", "real-hunt-state/volatile-hunt"),
+    ("33621d4", "guided-program-hunt-state/varied-hunt"),
+    ("3f3f482", "machine-hunt-state/stale-hunt"),
+    ("3f3f482", "known-hunt-state/known-hunt"),
+    ("3f3f482", "image-hunt-state/templates-hunt"),
+    ("3f3f482", "guided-program-hunt-state/varied-hunt"),
 ];
 
 /// Runs every row, and reports all that fail.
 fn check(release: &str, rows: &[Row]) {
     let sample = Sample::of(release);
     // The file has the hash of the release's binary, so any other binary would refuse to read the checkpoint.
-    for hunt in HUNTS_WITH_INPUTS.iter().filter(|_| release == "33621d4") {
+    for (_, hunt) in HUNTS_WITH_INPUTS.iter().filter(|(writer, _)| *writer == release) {
         std::fs::remove_file(sample.path(&format!("{hunt}/latest/inputs.json"))).unwrap();
     }
     let problem = |&(code, directory, line): &Row| {
         let mut command = sample.command(line);
         command.current_dir(sample.path(directory)).env("DURESS_SECRET_LOGIN", "anything");
+        command.env("APP_PASSWORD", "made-up-password").env("DURESS_IMAGE_CACHE", sample.path("image-cache"));
         let output = finish(command);
         let text = printed(&output);
         let is_hunt = line.starts_with("hunt ");
@@ -52,6 +60,7 @@ fn check(release: &str, rows: &[Row]) {
 fn stored_files_open() {
     check("dd0e02f", dd0e02f::FILES);
     check("33621d4", r33621d4::FILES);
+    check("3f3f482", r3f3f482::FILES);
 }
 
 #[requires("userns", "redis-server")]
@@ -66,6 +75,7 @@ fn stored_files_run_on_real_processes() {
 fn stored_files_run_as_simulated_programs() {
     check("dd0e02f", dd0e02f::SIMULATED_PROGRAMS);
     check("33621d4", r33621d4::SIMULATED_PROGRAMS);
+    check("3f3f482", r3f3f482::SIMULATED_PROGRAMS);
 }
 
 #[test]

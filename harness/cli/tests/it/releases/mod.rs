@@ -94,7 +94,9 @@ fn copy(from: &Path, to: &Path) {
         match std::fs::read_link(entry.path()) {
             Ok(link) => std::os::unix::fs::symlink(link, target).unwrap(),
             Err(_) if entry.path().is_dir() => copy(&entry.path(), &target),
-            Err(_) => std::fs::write(target, std::fs::read(entry.path()).unwrap()).unwrap(),
+            Err(_) => {
+                std::fs::copy(entry.path(), target).unwrap();
+            }
         }
     }
 }
