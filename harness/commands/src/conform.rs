@@ -63,7 +63,8 @@ pub(crate) fn conform(args: &ConformArgs) -> Result<ExitCode, Failure> {
             results.push(json::ScriptRow {
                 script: file.to_string_lossy().into_owned(),
                 as_expected: problems.is_empty(),
-                wrong: problems,
+                wrong: problems.iter().map(|problem| problem.description.clone()).collect(),
+                mismatches: problems,
                 worlds: backends.iter().map(ToString::to_string).collect(),
                 runs: runs.iter().map(ToString::to_string).collect(),
             });
@@ -74,7 +75,9 @@ pub(crate) fn conform(args: &ConformArgs) -> Result<ExitCode, Failure> {
             false => {
                 failed += 1;
                 println!("{}: FAILED", file.display());
-                problems.iter().for_each(|line| println!("  {line}"));
+                for problem in &problems {
+                    println!("  {}", problem.description);
+                }
                 executed.iter().for_each(|run| println!("  {}: {}", run.backend, run.directory.display()));
             }
         }

@@ -12,12 +12,12 @@ use duress_engine::signals::Signals;
 use duress_engine::{Failure, RunDir};
 use duress_real_run::{ControlRequest, Progress};
 use indicatif::{ProgressBar, ProgressStyle};
-use tracing_subscriber::filter::Targets;
 use tracing_subscriber::fmt::writer::MakeWriterExt;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 
 use crate::frontend::engine;
+use crate::log_filter;
 
 #[derive(Debug, Args)]
 pub(crate) struct ControllerArgs {
@@ -102,9 +102,7 @@ pub(crate) fn run_controller(args: &ControllerArgs) -> Result<ExitCode, Failure>
 fn log_to(directory: &RunDir, shows_notices: bool) -> Result<(), Failure> {
     let file = std::fs::File::options().create(true).append(true).open(directory.log());
     let file = file.map_err(|e| Failure::infrastructure("cannot open duress.log", e))?;
-    // `DURESS_LOG=debug`, or `duress_real_run=trace,info`.
-    let requested = std::env::var("DURESS_LOG").ok().and_then(|text| text.parse::<Targets>().ok());
-    let filter = requested.unwrap_or_else(|| Targets::new().with_default(tracing::Level::INFO));
+    let filter = log_filter::current();
     let lines = tracing_subscriber::fmt::layer().with_writer(std::sync::Mutex::new(file)).with_ansi(false);
     let notices = std::io::stderr.with_filter(|event| event.target() == duress_real_run::NOTICES);
     let notices =

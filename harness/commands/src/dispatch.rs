@@ -8,8 +8,8 @@ use duress_fault::Kind;
 use crate::cli::{Colour, Command};
 use crate::{
     bundle, campaign, check, classify, cleanup, cli, clock, cluster, compare, conform, console, controller, convert,
-    diagram, doctor, explain, frontend, generate, hunt, init, internal, list, maelstrom, merge, model, replay,
-    report_files, run, schedule, serve, suite, validate,
+    diagram, doctor, explain, frontend, generate, hunt, init, internal, list, log_filter, maelstrom, merge, model,
+    replay, report_files, run, schedule, serve, suite, validate,
 };
 
 /// Runs the command line of this process with the plugins in `registry`, and returns the exit code.
@@ -41,6 +41,9 @@ pub fn main(registry: Registry, pages: &'static [(&'static str, &'static str)], 
     };
     let colour = (cli.color != Colour::Auto).then_some(cli.color == Colour::Always);
     console::configure(colour, cli.verbose, cli.command.prints_prose());
+    if cli.command.prints_prose() || matches!(cli.command, Command::Up(_) | Command::Suite(_)) {
+        log_filter::warn_about_mistakes();
+    }
     let result = match &cli.command {
         Command::Run(args) => run::run(args),
         Command::Hunt(args) => args.shard.deferred(hunt::hunt(args)),

@@ -13,6 +13,7 @@ mod backends;
 mod cli;
 mod dispatch;
 mod frontend;
+mod log_filter;
 mod options;
 mod report_files;
 mod reports;

@@ -9,7 +9,7 @@ use std::process::{Command, Output, Stdio};
 
 use serde_json::Value;
 
-use crate::support::{binary_path, duress, finish, root};
+use crate::support::{Workspace, binary_path, duress, finish, root};
 
 fn lossy_text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
@@ -19,6 +19,24 @@ fn lossy_text(bytes: &[u8]) -> String {
 fn to_full_disk(args: &[&str]) -> Output {
     let full = File::options().write(true).open("/dev/full").unwrap();
     duress(args).stdout(full).stderr(Stdio::piped()).output().unwrap()
+}
+
+#[test]
+fn a_mistake_in_the_log_filter_gets_a_warning() {
+    for (filter, warns) in
+        [("debug", false), ("info,duress_network=debug", false), ("dbug", true), ("duress=loud", true)]
+    {
+        let here = Workspace::new();
+        let output = here.command("run s.yaml --backend sim").env("DURESS_LOG", filter).output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+        assert_eq!(lossy_text(&output.stderr).contains("warning: DURESS_LOG"), warns, "{filter}");
+    }
+}
+
+#[test]
+fn only_an_unoptimized_hunt_recommends_a_release_build() {
+    let output = Workspace::new().text("hunt s.yaml --runs 1 --no-report", 0);
+    assert_eq!(output.contains("cargo run --release"), binary_path().ends_with("/debug/duress"), "{output}");
 }
 
 #[test]

@@ -5,6 +5,7 @@ use duress_checker_api::evidence::Violation;
 use duress_checker_api::{Results, Unmet, Verdict};
 use duress_suite::EntryResult;
 use duress_suite::bisect::TestedCommit;
+use duress_suite::conformance::Mismatch;
 use serde::Serialize;
 
 use super::simulation::SimulationRow;
@@ -83,6 +84,8 @@ pub(crate) struct ScriptRow {
     pub(crate) as_expected: bool,
     /// The expectations that failed.
     pub(crate) wrong: Vec<String>,
+    /// The kind and backend of each entry of `wrong`.
+    pub(crate) mismatches: Vec<Mismatch>,
     pub(crate) worlds: Vec<String>,
     /// The run directories.
     pub(crate) runs: Vec<String>,

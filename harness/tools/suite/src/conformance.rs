@@ -10,6 +10,7 @@ use duress_deploy_api::Backend;
 use duress_engine::script::{Script, ScriptLine, describe_completion};
 use duress_engine::{Engine, Failure, RunDir, RunResults, SIM, assemble, check, files, real, simulation};
 use duress_hunt::Case;
+use serde::Serialize;
 
 /// The result of a script on one backend or in the simulator.
 pub struct ScriptRun {
@@ -22,6 +23,36 @@ pub struct ScriptRun {
     failed_checkers: Vec<String>,
     /// Descriptions of the faults that could not be verified.
     unverified: Vec<String>,
+}
+
+/// An expectation of a script that was not met.
+#[derive(Serialize)]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
+#[non_exhaustive]
+pub struct Mismatch {
+    pub kind: MismatchKind,
+    /// The backend or `sim`. Null for a difference between the two.
+    pub backend: Option<&'static str>,
+    #[serde(skip)]
+    pub description: String,
+}
+
+/// The way in which a run deviated from its script.
+#[derive(Serialize)]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum MismatchKind {
+    /// An operation timed out.
+    Timeout,
+    /// An operation had another unexpected result, or none.
+    Result,
+    /// The two runs have different results for an operation.
+    BackendsDiffer,
+    /// The checkers that reported a violation are not the expected ones.
+    Checkers,
+    /// A fault could not be verified.
+    UnverifiedFault,
 }
 
 fn directory(engine: &Engine, file: &Path, script: &Script, out: &Path, backend: &str) -> Result<RunDir, Failure> {
@@ -125,54 +156,65 @@ fn unverified(events: &[Event]) -> Vec<String> {
         .collect()
 }
 
-/// Describes each unmet expectation, and each line with a single expected result on which the two runs differ.
-pub fn mismatches(script: &Script, runs: &[ScriptRun]) -> Vec<String> {
+/// Each unmet expectation, and each line with a single expected result on which the two runs differ, in the order of
+/// the script.
+pub fn mismatches(script: &Script, runs: &[ScriptRun]) -> Vec<Mismatch> {
     let mut mismatches = Vec::new();
-    let ended = |completion: &Option<Completion>| {
-        completion.as_ref().map_or_else(|| "never completed".into(), describe_completion)
-    };
     for (at, line) in script.lines.iter().enumerate() {
         for run in runs {
-            let ending = &run.completions[at];
-            if !ending.as_ref().is_some_and(|ending| line.expects(ending)) {
-                mismatches.push(format!("{}   actual result on {}: {}", line.text, run.backend, ended(ending)));
-            }
+            mismatches.extend(unexpected_result(line, run.completions[at].as_ref(), run.backend));
         }
         if let [one, other] = runs
             && let (Some(one), Some(other)) = (&one.completions[at], &other.completions[at])
             && line.is_certain()
             && !is_equivalent(one, other)
         {
-            mismatches.push(format!(
-                "{}   backends differ: {} versus {}",
-                line.text,
-                describe_completion(one),
-                describe_completion(other)
-            ));
+            let (one, other) = (describe_completion(one), describe_completion(other));
+            let description = format!("{}   backends differ: {one} versus {other}", line.text);
+            mismatches.push(Mismatch { kind: MismatchKind::BackendsDiffer, backend: None, description });
         }
     }
     for run in runs {
-        // A trailing `?`, as in `split-brain?`, marks a violation as optional.
-        let is_optional =
-            |name: &String| script.expected_violations.iter().any(|one| one.strip_suffix('?') == Some(name));
-        let mut expected: Vec<String> =
-            script.expected_violations.iter().filter(|name| !name.ends_with('?')).cloned().collect();
-        let mut failed_checkers: Vec<String> =
-            run.failed_checkers.iter().filter(|name| !is_optional(name)).cloned().collect();
-        expected.sort();
-        failed_checkers.sort();
-        if expected != failed_checkers {
-            let named = |names: &[String]| if names.is_empty() { "none".to_owned() } else { names.join(", ") };
-            mismatches.push(format!(
-                "{}: failed checkers: {}; expected: {}",
-                run.backend,
-                named(&failed_checkers),
-                named(&expected)
-            ));
+        mismatches.extend(unexpected_violations(script, run));
+        for fault in &run.unverified {
+            let description = format!("{}: {fault}", run.backend);
+            mismatches.push(Mismatch { kind: MismatchKind::UnverifiedFault, backend: Some(run.backend), description });
         }
-        mismatches.extend(run.unverified.iter().map(|description| format!("{}: {description}", run.backend)));
     }
     mismatches
+}
+
+fn unexpected_result(line: &ScriptLine, completion: Option<&Completion>, backend: &'static str) -> Option<Mismatch> {
+    let (kind, actual) = match completion {
+        Some(completion) if line.expects(completion) => return None,
+        Some(completion) if completion.error.as_deref() == Some("timeout") => {
+            (MismatchKind::Timeout, describe_completion(completion))
+        }
+        Some(completion) => (MismatchKind::Result, describe_completion(completion)),
+        None => (MismatchKind::Result, "never completed".to_owned()),
+    };
+    let description = format!("{}   actual result on {backend}: {actual}", line.text);
+    Some(Mismatch { kind, backend: Some(backend), description })
+}
+
+fn unexpected_violations(script: &Script, run: &ScriptRun) -> Option<Mismatch> {
+    let mut failed = run.failed_checkers.clone();
+    let mut expected = Vec::new();
+    for name in &script.expected_violations {
+        // A trailing `?`, as in `split-brain?`, marks a violation as optional.
+        match name.strip_suffix('?') {
+            Some(optional) => failed.retain(|checker| checker != optional),
+            None => expected.push(name.clone()),
+        }
+    }
+    expected.sort();
+    failed.sort();
+    if expected == failed {
+        return None;
+    }
+    let listed = |names: &[String]| if names.is_empty() { "none".to_owned() } else { names.join(", ") };
+    let description = format!("{}: failed checkers: {}; expected: {}", run.backend, listed(&failed), listed(&expected));
+    Some(Mismatch { kind: MismatchKind::Checkers, backend: Some(run.backend), description })
 }
 
 /// Whether two completions have the same outcome and result. The replying node and the error are ignored: they come
