@@ -6,7 +6,8 @@ use std::process::Command;
 use clap::ValueEnum;
 
 use crate::command::{cargo, collect_errors, execute, target_directory, tool};
-use crate::{scripts, test};
+use crate::scripts;
+use crate::test::{self, Selection};
 
 #[derive(Clone, Copy, ValueEnum)]
 pub(crate) enum Step {
@@ -24,25 +25,27 @@ pub(crate) enum Step {
     Examples,
     /// Run all tests of the workspace
     Test,
+    /// Run only the tests that `cargo xtask test` leaves out
+    LongTests,
 }
+
+const DEFAULT_STEPS: &[Step] =
+    &[Step::Fmt, Step::Scripts, Step::Clippy, Step::Doc, Step::Features, Step::Examples, Step::Test];
 
 /// Not a workspace member, because its build needs `protoc`.
 const RAFT_EXAMPLE: &str = "examples/raft-rs";
 
 /// Runs the given steps, or all steps if there is none.
 pub(crate) fn run(root: &Path, steps: &[Step]) -> Result<(), String> {
-    let steps = if steps.is_empty() { Step::value_variants() } else { steps };
-    let (tests, others): (Vec<Step>, Vec<Step>) = steps.iter().partition(|step| matches!(step, Step::Test));
-    if tests.is_empty() || others.is_empty() {
-        collect_errors(steps.iter().map(|step| run_step(root, *step)))
-    } else {
-        run_with_tests(root, &others)
-    }
+    let steps = if steps.is_empty() { DEFAULT_STEPS } else { steps };
+    let (tests, others): (Vec<Step>, Vec<Step>) =
+        steps.iter().partition(|step| matches!(step, Step::Test | Step::LongTests));
+    if tests.is_empty() || others.is_empty() { run_steps(root, steps) } else { run_with_tests(root, &tests, &others) }
 }
 
 /// Tests with real clusters mostly wait, so the other steps run next to them, at the lowest priority.
-fn run_with_tests(root: &Path, others: &[Step]) -> Result<(), String> {
-    execute(&mut test::cargo_tests(root, &["test", "--no-run", "--quiet"]))?;
+fn run_with_tests(root: &Path, tests: &[Step], others: &[Step]) -> Result<(), String> {
+    test::build(root)?;
     let names = others.iter().filter_map(Step::to_possible_value).map(|step| step.get_name().to_owned());
     let mut background = tool(root, "nice", &["-n", "19"]);
     // The build may have replaced the file of this executable.
@@ -50,8 +53,12 @@ fn run_with_tests(root: &Path, others: &[Step]) -> Result<(), String> {
     background.env("CARGO_MANIFEST_DIR", root.join("xtask"));
     std::thread::scope(|scope| {
         let others = scope.spawn(move || execute(&mut background));
-        collect_errors([test::run(root, &[]), others.join().unwrap_or_else(|_| Err("a check panicked".into()))])
+        collect_errors([run_steps(root, tests), others.join().unwrap_or_else(|_| Err("a check panicked".into()))])
     })
+}
+
+fn run_steps(root: &Path, steps: &[Step]) -> Result<(), String> {
+    collect_errors(steps.iter().map(|step| run_step(root, *step)))
 }
 
 fn run_step(root: &Path, step: Step) -> Result<(), String> {
@@ -74,8 +81,12 @@ fn run_step(root: &Path, step: Step) -> Result<(), String> {
             execute(&mut command("clippy -p duress-clients --quiet -- -D warnings")),
         ]),
         Step::Examples => {
-            execute(command("test --quiet").current_dir(example).env("CARGO_TARGET_DIR", target_directory(root)))
+            let mut test = command("test --quiet");
+            test.current_dir(example).env("CARGO_TARGET_DIR", target_directory(root));
+            // As in this workspace's profile, to shorten a cold build.
+            execute(test.env("CARGO_PROFILE_DEV_DEBUG", "false").env("CARGO_INCREMENTAL", "0"))
         }
-        Step::Test => test::run(root, &[]),
+        Step::Test => test::run(root, &Selection::All),
+        Step::LongTests => test::run(root, &Selection::Long),
     }
 }

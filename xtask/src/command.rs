@@ -32,7 +32,13 @@ pub(crate) fn tool(directory: &Path, program: &str, arguments: &[&str]) -> Comma
 
 /// Prints a command and runs it.
 pub(crate) fn execute(command: &mut Command) -> Result<(), String> {
-    let arguments: Vec<_> = command.get_args().map(|argument| argument.to_string_lossy()).collect();
+    // The list of long tests would fill the screen.
+    const MAX_PRINTED_ARGUMENTS: usize = 12;
+    let mut arguments: Vec<_> = command.get_args().map(|argument| argument.to_string_lossy()).collect();
+    if arguments.len() > MAX_PRINTED_ARGUMENTS {
+        arguments.truncate(MAX_PRINTED_ARGUMENTS);
+        arguments.push("...".into());
+    }
     let program = Path::new(command.get_program()).file_name().unwrap_or_default().display();
     let line = format!("{program} {}", arguments.join(" "));
     println!("$ {line}");
@@ -54,7 +60,8 @@ pub(crate) fn capture(command: &mut Command) -> Result<String, String> {
     let program = command.get_program().display().to_string();
     let output = command.output().map_err(|error| format!("cannot run `{program}`: {error}"))?;
     if !output.status.success() {
-        return Err(format!("`{program}` failed: {}\n{}", output.status, String::from_utf8_lossy(&output.stderr)));
+        let printed = [output.stdout, output.stderr].concat();
+        return Err(format!("`{program}` failed: {}\n{}", output.status, String::from_utf8_lossy(&printed)));
     }
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }

@@ -16,12 +16,12 @@ const GENERATORS: &[(&str, &str)] =
 
 pub(crate) fn run(root: &Path, check: bool) -> Result<(), String> {
     // One thread, because some tests write to the same page.
-    // One filter per command, because the main-thread harness accepts only one.
-    GENERATORS.iter().try_for_each(|(_, module)| {
-        let mut command = cargo_tests(root, &["test", "--quiet", "--tests"]);
-        command.args(["--", "--test-threads=1"]).arg(format!("{module}::"));
-        execute(if check { command.env_remove(WRITE) } else { command.env(WRITE, "1") })
-    })
+    let mut command = cargo_tests(root, &["test", "--quiet", "--tests"]);
+    command.args(["--", "--test-threads=1"]);
+    for (_, module) in GENERATORS {
+        command.arg(format!("{module}::"));
+    }
+    execute(if check { command.env_remove(WRITE) } else { command.env(WRITE, "1") })
 }
 
 #[cfg(test)]

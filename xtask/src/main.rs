@@ -18,6 +18,7 @@ use std::process::ExitCode;
 use clap::{Parser, Subcommand};
 
 use new::Kind;
+use test::Selection;
 
 /// The tasks of this repository.
 #[derive(Parser)]
@@ -29,9 +30,19 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Task {
-    /// Run the test suite, including real clusters
+    /// Run the quick test suite, which includes real clusters
     Test {
-        /// Run only the tests whose names contain one of these
+        /// Run the long tests instead
+        #[arg(long, group = "selection")]
+        long: bool,
+        /// Run the quick suite and the long tests
+        #[arg(long, group = "selection")]
+        all: bool,
+        /// Only build the tests
+        #[arg(long, group = "selection")]
+        no_run: bool,
+        /// Run the quick and long tests whose names contain one of these
+        #[arg(group = "selection")]
         filters: Vec<String>,
     },
     /// Print the Debian packages that the tests need and this machine lacks
@@ -70,7 +81,11 @@ enum Task {
 fn main() -> ExitCode {
     let root = command::root();
     let done = match Arguments::parse().task {
-        Task::Test { filters } => test::run(&root, &filters),
+        Task::Test { no_run: true, .. } => test::build(&root),
+        Task::Test { long: true, .. } => test::run(&root, &Selection::Long),
+        Task::Test { all: true, .. } => test::run(&root, &Selection::All),
+        Task::Test { filters, .. } if filters.is_empty() => test::run(&root, &Selection::Quick),
+        Task::Test { filters, .. } => test::run(&root, &Selection::Named(filters)),
         Task::MissingPackages => {
             println!("{}", test::missing_packages());
             Ok(())

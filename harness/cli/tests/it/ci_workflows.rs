@@ -19,7 +19,9 @@ fn actionlint_accepts_the_github_workflows() {
     }
     here.write("action.yml", &read("action.yml"));
     here.write(".github/workflows/example.yml", &example);
-    here.write(".github/workflows/release.yml", &read(".github/workflows/release.yml"));
+    for workflow in [".github/workflows/ci.yml", ".github/workflows/release.yml"] {
+        here.write(workflow, &read(workflow));
+    }
     let mut command = Command::new("actionlint");
     command.current_dir(here.path(""));
     let output = finish(command);
