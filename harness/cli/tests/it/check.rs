@@ -3,7 +3,7 @@
 use std::io::Write;
 use std::process::{Output, Stdio};
 
-use crate::support::{binary, root};
+use crate::support::{RetryCause, binary, retry, root};
 
 fn run_with_input(args: &[&str], input: &[u8]) -> Output {
     let mut child =
@@ -208,9 +208,10 @@ fn long_histories_have_consistent_results() {
 fn a_long_history_is_unknown_when_the_budget_is_spent() {
     let made = run_with_input(&["generate", "--ops", "20000", "--clients", "30", "--values", "5", "--seed", "1"], b"");
     // On a busy machine, the grace period can end before the search has reported its progress.
-    crate::support::retry("a search reports its progress", 10, |_| {
+    retry("a search reports its progress", 10, |_| {
         let checked = run_with_input(&["check", "-", "--budget-time", "0s"], &made.stdout);
         assert_eq!(checked.status.code(), Some(2), "{}", out(&checked));
-        out(&checked).contains("The search ran out of time: valid up to operation ").then_some(())
+        let has_progress = out(&checked).contains("The search ran out of time: valid up to operation ");
+        if has_progress { Ok(()) } else { Err(RetryCause::NoProgressReported) }
     });
 }

@@ -44,6 +44,7 @@ fn clock_faults_break_the_examples_that_trust_clocks() {
         ("quorum-wall-clock.yaml --duration 2s --set faults.0.at=300ms --set faults.0.duration=1s", "linearizable"),
         ("lock-clock-drift.yaml --duration 5s --set faults.0.at=0s", "mutual-exclusion"),
     ] {
-        real(&format!("examples/{example} --seed 1")).invalid(checker);
+        // An operation must fall into the interval in which two nodes disagree about the time.
+        real(&format!("examples/{example} --seed 1")).racy().invalid(checker);
     }
 }

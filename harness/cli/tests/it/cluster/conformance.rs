@@ -1,12 +1,12 @@
 //! The same scripts run in the simulator and on real processes. A difference means that one of the two is wrong.
 
-use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
 use duress_testkit::requires;
+use serde_json::{Value, json};
 
-use crate::support::{duress, finish, retry, root, share_machine};
+use crate::support::{RetryCause, Workspace, duress, finish, retry, root, share_machine};
 
 /// The number of concurrent clusters, which are mostly idle.
 const CONCURRENCY: usize = 3;
@@ -20,48 +20,72 @@ fn scripts() -> Vec<PathBuf> {
     files
 }
 
-/// Runs scripts, and returns the output of each that fails.
-fn play(files: Vec<PathBuf>, backend: &str) -> BTreeMap<PathBuf, String> {
-    let out = tempfile::tempdir().unwrap();
-    let queue = Mutex::new(files);
-    let failures = Mutex::new(BTreeMap::new());
-    std::thread::scope(|scope| {
-        for _ in 0..CONCURRENCY {
-            scope.spawn(|| {
-                loop {
-                    let Some(file) = queue.lock().unwrap().pop() else { return };
-                    let (out, file) = (out.path().to_str().unwrap(), file.to_str().unwrap());
-                    let command = duress(&["conform", "--backend", backend, "--runs-dir", out, file]);
-                    let output = finish(command);
-                    if !output.status.success() {
-                        let text = String::from_utf8_lossy(&output.stdout).into_owned();
-                        failures.lock().unwrap().insert(file.into(), text + &String::from_utf8_lossy(&output.stderr));
-                    }
-                }
-            });
+/// Runs a script, and returns its row of the JSON output.
+fn play(file: &Path, backend: &str) -> Value {
+    let (code, output) = Workspace::new().run(&format!("conform --json --backend {backend} '{}'", file.display()));
+    let row = &output["scripts"][0];
+    assert_eq!(code, i32::from(row["as_expected"] != true), "{}: {output:#}", file.display());
+    row.clone()
+}
+
+/// Whether the first deviation is a timeout on real processes. That leaves later results open, but excuses nothing in
+/// the simulator, no violation and no unverified fault.
+fn starts_with_real_timeout(row: &Value) -> bool {
+    let mismatches = row["mismatches"].as_array().unwrap();
+    for mismatch in mismatches {
+        if mismatch["backend"] == "sim" || mismatch["kind"] == "checkers" || mismatch["kind"] == "unverified-fault" {
+            return false;
         }
+    }
+    mismatches.first().is_some_and(|first| first["kind"] == "timeout")
+}
+
+fn assert_passes_on_both_backends(file: &Path) {
+    retry(&format!("duress conform {}", file.display()), 2, |_| {
+        let row = play(file, "both");
+        if starts_with_real_timeout(&row) {
+            eprintln!("{row:#}");
+            return Err(RetryCause::OperationTimedOut);
+        }
+        assert_eq!(row["as_expected"], true, "{row:#}");
+        Ok(())
     });
-    failures.into_inner().unwrap()
 }
 
 #[test]
 fn scripts_pass_in_the_simulator() {
-    let failures = play(scripts(), "sim");
-    assert!(failures.is_empty(), "{}", String::from_iter(failures.into_values()));
+    for file in scripts() {
+        let row = play(&file, "sim");
+        assert_eq!(row["as_expected"], true, "{row:#}");
+    }
 }
 
 #[requires("userns")]
 #[test]
 fn scripts_pass_on_real_processes() {
     let _machine = share_machine();
-    // Among many clusters, an operation can miss its timeout. A script that fails therefore runs again, with fewer others.
-    let mut files = scripts();
-    retry("all conformance scripts pass on real processes", 2, |_| {
-        let failures = play(std::mem::take(&mut files), "both");
-        failures.values().for_each(|output| eprintln!("{output}"));
-        files.extend(failures.into_keys());
-        files.is_empty().then_some(())
+    let queue = Mutex::new(scripts());
+    let next = || queue.lock().unwrap().pop();
+    std::thread::scope(|scope| {
+        for _ in 0..CONCURRENCY {
+            scope.spawn(|| {
+                while let Some(file) = next() {
+                    assert_passes_on_both_backends(&file);
+                }
+            });
+        }
     });
+}
+
+#[test]
+fn mismatches_have_a_kind_and_a_backend() {
+    let here = Workspace::new();
+    let scenario = "target: {kind: paxos, nodes: 3}\nfaults: [{at: 1s, duration: 8s, pause: all}]";
+    let lines = "0ms c1.n1 write x 1 -> fail\n2s c1.n1 write x 2 -> ok\nfinally linearizable";
+    here.write("wrong.script", &format!("{scenario}\n---\n{lines}\n"));
+    let output = here.json("conform --backend sim wrong.script", 1);
+    let expected = ["result", "timeout", "checkers"].map(|kind| json!({"kind": kind, "backend": "sim"}));
+    assert_eq!(output["scripts"][0]["mismatches"], json!(expected));
 }
 
 #[test]

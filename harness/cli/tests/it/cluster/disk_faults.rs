@@ -33,7 +33,8 @@ fn paxos_keeps_every_acknowledged_write_through_power_losses() {
 #[requires("userns", "fuse")]
 #[test]
 fn ignored_syncs_lose_acknowledged_writes() {
-    real("examples/sync-lies.yaml --rate 1000 --duration 4s").invalid("linearizable");
+    // A lost write must be read before it is overwritten.
+    real("examples/sync-lies.yaml --rate 1000 --duration 4s").racy().invalid("linearizable");
 }
 
 /// Linux marks pages as clean when their sync fails. A node that reads them back from the cache and relies on

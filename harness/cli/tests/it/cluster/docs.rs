@@ -3,6 +3,9 @@
 //! A command is a line that starts with `$ ` in a plain or `console` block. Text after two spaces is a comment.
 //! The command must exit with 0, unless its comment contains `exits with N`. Commands that take minutes have the
 //! comment `# slow`, and those for a server that CI lacks have `# needs …`. Only their flags are checked.
+//! The lines below a command are an [`excerpt`] of its output.
+
+mod excerpt;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -11,7 +14,7 @@ use std::time::Instant;
 
 use duress_testkit::requires;
 
-use crate::support::{NO_DOCKER, Workspace, binary_path, printed, retry, root, share_machine};
+use crate::support::{NO_DOCKER, Workspace, binary_path, printed, root, share_machine};
 
 /// Commands that build or test the project, which this test does not run.
 const BUILD: &[&str] = &["cargo ", ".ci/run", "duress suite suite.yaml --bisect"];
@@ -74,11 +77,6 @@ fn pages() -> Vec<PathBuf> {
     pages
 }
 
-/// The prefix of a line before its first number, since counts vary between real runs.
-fn stable(line: &str) -> &str {
-    line[..line.find(|c: char| c.is_ascii_digit()).unwrap_or(line.len())].split("...").next().unwrap_or_default().trim()
-}
-
 /// Splits a documented line into the command to run and its expected exit code.
 fn parse(line: &str) -> (String, i32) {
     let (command, comment) = line.split_once("  ").unwrap_or((line, ""));
@@ -115,18 +113,12 @@ fn check_page(page: &str) {
     let mut failures = Vec::new();
     for DocumentedCommand { command, output: lines } in commands {
         let (command, code) = parse(&command);
-        let output = match code {
-            // Real runs and time-limited searches can miss a violation.
-            1 => retry(&format!("a violation in `{command}` ({page})"), 3, |_| {
-                Some(shell(&command)).filter(|output| !output.status.success())
-            }),
-            _ => shell(&command),
-        };
+        let output = shell(&command);
         let text = printed(&output);
         if output.status.code() != Some(code) {
             failures.push(format!("`{command}` should exit with {code}, but ended with {}:\n{text}", output.status));
-        } else if let Some(missing) = lines.iter().map(|line| stable(line)).find(|line| !text.contains(line)) {
-            failures.push(format!("`{command}` did not print {missing:?}:\n{text}"));
+        } else if let Some(missing) = excerpt::missing_lines(&lines, &text) {
+            failures.push(format!("`{command}` did not print:\n{}\n\nIt printed:\n{text}", missing.join("\n")));
         }
     }
     assert!(failures.is_empty(), "{page}:\n{}", failures.join("\n"));

@@ -94,7 +94,8 @@ fn a_paused_primary_that_is_fenced_need_not_resume() {
 #[test]
 fn a_paused_holder_writes_past_its_lease_unless_it_is_fenced() {
     let example = "examples/lock-pause.yaml --duration 3s --set 'faults=[{at: 300ms, duration: 2s, pause: holder}]'";
-    real(example).invalid("mutual-exclusion");
+    // The pause must arrive before the holder has sent its last write.
+    real(example).racy().invalid("mutual-exclusion");
     real(example).set("workload.fencing=true").valid("mutual-exclusion");
 }
 

@@ -13,7 +13,7 @@ use nix::sys::signal::Signal;
 use serde_json::Value;
 
 use crate::support::{
-    Workspace, binary_path, eventually, finish, kill, marked, retry, root, share_machine, stored_history, transcript,
+    RetryCause, Workspace, binary_path, eventually, finish, kill, marked, retry, root, share_machine, stored_history,
 };
 
 /// The `look` object of `duress status`.
@@ -170,10 +170,14 @@ fn reports_a_violation_from_before_a_cluster_failed() {
         operator.text("fault add partition 'n1 | n2'", 0);
         // On a busy machine a client may turn to the other node; then the next value is tried.
         let writes = retry("a stale read across a partition", 20, |writes| {
-            let value = writes.to_string();
-            let (put, _) = transcript(operator.command(&format!("kv put x {value} --node n1")));
-            let (get, read) = transcript(operator.command("kv get x --node n2"));
-            (put == Some(0) && get == Some(0) && !read.starts_with(&value)).then_some(writes as usize)
+            let (put_code, put) = operator.run(&format!("kv put x {writes} --node n1 --json"));
+            let (get_code, get) = operator.run("kv get x --node n2 --json");
+            if put["completion"]["by"] != "n1" || get["completion"]["by"] != "n2" {
+                return Err(RetryCause::NodeNotReached);
+            }
+            assert_eq!((put_code, get_code), (0, 0), "{put} {get}");
+            assert_ne!(get["completion"]["result"], put["completion"]["value"]);
+            Ok(writes as usize)
         });
         // The history is written a moment later.
         let history = operator.path("duress-runs/quorum-register/latest/history.jsonl");

@@ -26,7 +26,8 @@ fn etcd_watches_continue_after_a_reset_and_a_deletion() {
 #[test]
 fn redis_subscribers_lose_messages_only_when_they_reconnect() {
     real("examples/systems/redis-pubsub.yaml --duration 1s --faults none").valid("watch");
-    real("examples/systems/redis-pubsub.yaml --seed 1").invalid("watch");
+    // A message must be published before a subscriber has reconnected.
+    real("examples/systems/redis-pubsub.yaml --seed 1").racy().invalid("watch");
 }
 
 /// Debian's etcd has <https://github.com/etcd-io/etcd/issues/18089>, which needs all three operations.

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::SHORT;
-use crate::support::{Workspace, printed};
+use crate::support::{Workspace, printed, violated_properties};
 
 const GUIDED: &str = "--search guided --seed 1 --shrink 0s --no-report";
 
@@ -43,6 +43,7 @@ fn a_deep_bug_is_found_without_hints_on_any_number_of_threads() {
     let [one, two] = [1, 2].map(hunt);
     let summary =
         |hunt: &Value| json!([hunt["runs"], hunt["events"], hunt["features"], hunt["findings"][0]["trace_hash"]]);
+    assert_eq!(violated_properties(&one), "convergence");
     assert_eq!(summary(&one), summary(&two));
     let by_seed =
         format!("hunt --bug commit-index-regresses --seed {} --runs 1 --shrink 0s {SHORT}", one["findings"][0]["seed"]);
@@ -57,7 +58,8 @@ fn a_deep_bug_is_found_without_hints_on_any_number_of_threads() {
 #[test]
 fn a_bug_behind_a_long_timer_is_found() {
     let options = "--set target.reads=lease --set target.lease=1s --set target.election_timeout=200ms --runs 1500";
-    Workspace::new().json(&format!("hunt --bug candidate-ignores-own-grant {options} {GUIDED} {SHORT}"), 1);
+    let hunt = Workspace::new().json(&format!("hunt --bug candidate-ignores-own-grant {options} {GUIDED} {SHORT}"), 1);
+    assert_eq!(violated_properties(&hunt), "linearizable split-brain");
 }
 
 #[test]

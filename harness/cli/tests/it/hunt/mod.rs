@@ -92,6 +92,7 @@ fn a_replay_repeats_traces_and_reports_a_changed_hash() {
 fn shrinks_a_bug_that_needs_a_snapshot() {
     let results =
         found("examples/bugs/paxos-power-cuts.yaml --bug acceptor-forgets-after-snapshot --seed 10000000 --runs 50");
+    assert_eq!(properties(&results), ["split-brain"]);
     let findings = results["findings"].as_array().unwrap();
     assert!(findings.iter().any(|finding| finding["operations"].as_u64().unwrap() <= 15), "{results:#}");
 }
@@ -105,6 +106,7 @@ fn findings_of_locks_are_short() {
         ("lease-renewed-after-expiry", 10_000_000),
     ] {
         let results = found(&format!("examples/bugs/vote-locks.yaml --bug {bug} --seed {seed} --runs 50"));
+        assert_eq!(properties(&results), ["mutual-exclusion"], "{bug}");
         assert!(results["findings"][0]["operations"].as_u64().unwrap() <= 8, "{results:#}");
     }
 }

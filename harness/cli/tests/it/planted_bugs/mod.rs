@@ -16,6 +16,8 @@ use duress_kv::bugs::{Bug, Mode};
 use cases::{ROWS, SAFE, scenarios};
 use hunt::hunt;
 
+use crate::support::violated_properties;
+
 #[test]
 fn every_bug_of_every_mode_has_a_row() {
     let rows: Vec<(Bug, Mode)> = ROWS.iter().map(|row| (row.bug, row.mode)).collect();
@@ -28,12 +30,16 @@ fn every_bug_of_every_mode_has_a_row() {
 /// Starts at the first measured seed, so the result is deterministic.
 #[test]
 fn every_bug_is_found() {
+    let mut unexpected = Vec::new();
     for row in ROWS {
         let Some(seeds) = row.seeds else { continue };
         let results = hunt(row.scenario, Some(row.bug), measure::APART, seeds, &["--shrink", "0s"]);
-        let findings = results["findings"].as_array().map_or(0, Vec::len);
-        assert!(findings > 0, "{} in {seeds} seeds of {}: not found", row.bug, row.scenario);
+        let found = violated_properties(&results);
+        if found != row.findings {
+            unexpected.push(format!("{:?} in {}: found `{found}`, not `{}`", row.bug, row.scenario, row.findings));
+        }
     }
+    assert!(unexpected.is_empty(), "{}", unexpected.join("\n"));
 }
 
 #[test]

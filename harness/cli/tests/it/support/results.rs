@@ -1,5 +1,6 @@
 //! Reads the structured results of a run.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
@@ -16,6 +17,13 @@ pub(crate) fn stored_results(run: &Path) -> Value {
 pub(crate) fn stored_history(run: &Path) -> Vec<Value> {
     let text = fs::read_to_string(run.join("history.jsonl")).unwrap_or_default();
     text.split_inclusive('\n').filter(|line| line.ends_with('\n')).map(|line| line.parse().unwrap()).collect()
+}
+
+/// The properties of a hunt's findings, sorted and separated by spaces.
+pub(crate) fn violated_properties(hunt: &Value) -> String {
+    let findings = hunt["findings"].as_array().unwrap();
+    let properties: BTreeSet<&str> = findings.iter().map(|finding| finding["property"].as_str().unwrap()).collect();
+    Vec::from_iter(properties).join(" ")
 }
 
 /// The report of one checker in a `results` object.

@@ -7,18 +7,20 @@ use serde_json::Value;
 
 use super::command::{duress, finish, printed, words};
 use super::results::{assert_verdict, report, stored_history, stored_results};
+use super::retry::{RetryCause, retry};
 use super::scheduling::share_machine;
-use super::wait::retry;
 
-/// On a busy machine, a real run can miss the race that its scenario provokes.
+/// The default limit for a run on real processes.
 const MAX_ATTEMPTS: u32 = 3;
 
 /// A `duress run` that has not started yet.
 #[must_use]
 pub(crate) struct TestRun {
     args: Vec<String>,
-    /// An expected violation, or a run with enough operations, must come within this many runs.
+    /// A run without a [`RetryCause`] must come within this many runs.
     max_attempts: u32,
+    /// Whether the expected violation depends on a race, so that a valid run is repeated.
+    is_racy: bool,
     /// Whether `duress check` may start the scenario's checker programs.
     allows_programs: bool,
     /// The directory in which the run is stored.
@@ -32,6 +34,7 @@ pub(crate) fn real(line: &str) -> TestRun {
     TestRun {
         args: words(line).into_iter().map(String::from).collect(),
         max_attempts: MAX_ATTEMPTS,
+        is_racy: false,
         allows_programs: false,
         scratch: std::env::temp_dir(),
     }
@@ -52,6 +55,11 @@ impl TestRun {
         TestRun { max_attempts, ..self }
     }
 
+    /// Declares that the scenario cannot force its violation. Say at the call which race decides.
+    pub(crate) fn racy(self) -> TestRun {
+        TestRun { is_racy: true, ..self }
+    }
+
     pub(crate) fn in_memory(self) -> TestRun {
         TestRun { scratch: "/dev/shm".into(), ..self }
     }
@@ -62,22 +70,32 @@ impl TestRun {
 
     #[track_caller]
     pub(crate) fn valid(self, checker: &str) -> FinishedRun {
-        // On a busy machine, a short run can end before enough operations have succeeded. Any other verdict stands.
-        let goal = format!("enough operations in `duress run {}`", self.args.join(" "));
-        let attempt = |_| Some(self.execute()).filter(|run| !run.is_starved());
-        retry(&goal, self.max_attempts, attempt).expect(0, checker, "valid")
+        self.repeat().expect(0, checker, "valid")
     }
 
     #[track_caller]
     pub(crate) fn invalid(self, checker: &str) -> FinishedRun {
-        let goal = format!("a violation of {checker} in `duress run {}`", self.args.join(" "));
-        let attempt = |_| Some(self.execute()).filter(|run| run.verdict(checker) == "invalid");
-        retry(&goal, self.max_attempts, attempt).expect(1, checker, "invalid")
+        self.repeat().expect(1, checker, "invalid")
     }
 
     #[track_caller]
     pub(crate) fn unknown(self, checker: &str) -> FinishedRun {
         self.execute().expect(2, checker, "unknown")
+    }
+
+    #[track_caller]
+    fn repeat(&self) -> FinishedRun {
+        retry(&format!("duress run {}", self.args.join(" ")), self.max_attempts, |_| self.attempt())
+    }
+
+    /// Runs once, and returns the run unless there is a cause to repeat it.
+    pub(crate) fn attempt(&self) -> Result<FinishedRun, RetryCause> {
+        let run = self.execute();
+        match run.code {
+            Some(0) if self.is_racy => Err(RetryCause::RaceMissed),
+            Some(2) if run.verdict("stats") == "unknown" => Err(RetryCause::TooFewOperations),
+            _ => Ok(run),
+        }
     }
 
     /// Runs once, and verifies that `duress check` gives the stored run the same exit code.
@@ -113,10 +131,6 @@ impl FinishedRun {
         let headline = format!("{}:", verdict.to_uppercase());
         assert!(self.output.lines().any(|line| line.starts_with(&headline)), "no line starts with {headline}");
         self.and(checker, verdict)
-    }
-
-    fn is_starved(&self) -> bool {
-        self.code == Some(2) && self.verdict("stats") == "unknown"
     }
 
     pub(crate) fn verdict(&self, checker: &str) -> &Value {

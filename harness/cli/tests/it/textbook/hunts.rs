@@ -6,7 +6,7 @@ use duress::{HuntOptions, Verdict};
 use duress_core::plugin::{Opts, Value};
 
 use super::EXAMPLES;
-use crate::support::{binary, root, with_plugins};
+use crate::support::{Workspace, binary, root, violated_properties, with_plugins};
 
 /// Runs a command of the binary, and returns its exit code and its output.
 pub(super) fn run(arguments: &str) -> (Option<i32>, String) {
@@ -108,47 +108,52 @@ fn rules_and_hunts_agree_at_the_bounds() {
     }
 }
 
-/// Each row has a target, its bug, and a seed with which a hunt finds the bug quickly.
+/// Each row has a target, its bug, a seed with which a hunt finds the bug quickly, and the violated properties.
 #[rustfmt::skip]
-const BUGS: [(&str, &str, u64); 29] = [
-    ("ricart-agrawala", "restart-ignores-lease", 1),
-    ("maekawa", "compaction-drops-vote", 5000),
-    ("synod", "compaction-drops-accepted-value", 2000),
-    ("ben-or", "compaction-drops-decision", 2000),
-    ("paxos-commit", "restart-forgets-locks", 1),
-    ("two-phase-commit", "compaction-drops-commit", 7000),
-    ("election", "restart-forgets-last-term", 1),
-    ("election", "compaction-drops-term", 4000),
-    ("broadcast", "restart-forgets-duplicates", 1000),
-    ("broadcast", "catch-up-repeats-entry", 1),
-    ("calls", "compaction-drops-replies", 3000),
-    ("calls", "replay-caches-first-reply", 1),
-    ("chord", "predecessor-never-expires", 2000),
-    ("directory", "release-not-logged", 7000),
-    ("swim", "restart-stays-failed", 1),
-    ("pubsub", "restart-resends-only-last-event", 1),
-    ("file-sharing", "recovery-drops-out-of-order-keys", 1000),
-    ("swarm", "seed-forgets-download", 1000),
-    ("hash-ring", "only-primary-repairs", 1),
-    ("dynamo", "new-disk-reuses-clock", 1000),
-    ("mapreduce", "lost-map-output-taken-as-empty", 1),
-    ("mapreduce", "last-commit-not-logged", 1),
-    ("escrow", "restart-refunds-open-contracts", 1),
-    ("proof-of-stake", "checkpoint-omits-own-block", 1000),
-    ("logical-clocks", "restart-resets-clock", 1),
-    ("snapshot", "compaction-drops-recordings", 1),
-    ("file-transfer", "retransmission-not-logged", 1),
-    ("file-transfer", "recovery-stops-at-gap", 1),
-    ("erasure", "rebuild-copies-first-shard", 3000),
+const BUGS: [(&str, &str, u64, &str); 29] = [
+    ("ricart-agrawala", "restart-ignores-lease", 1, "mutual-exclusion"),
+    ("maekawa", "compaction-drops-vote", 5000, "mutual-exclusion"),
+    ("synod", "compaction-drops-accepted-value", 2000, "consensus"),
+    ("ben-or", "compaction-drops-decision", 2000, "consensus"),
+    ("paxos-commit", "restart-forgets-locks", 1, "bank-overdraft"),
+    ("two-phase-commit", "compaction-drops-commit", 7000, "bank-bounds bank-overdraft"),
+    ("election", "restart-forgets-last-term", 1, "unique-ids"),
+    ("election", "compaction-drops-term", 4000, "split-brain unique-ids"),
+    ("broadcast", "restart-forgets-duplicates", 1000, "append-log"),
+    ("broadcast", "catch-up-repeats-entry", 1, "append-log convergence"),
+    ("calls", "compaction-drops-replies", 3000, "counter"),
+    ("calls", "replay-caches-first-reply", 1, "counter"),
+    ("chord", "predecessor-never-expires", 2000, "ownership"),
+    ("directory", "release-not-logged", 7000, "linearizable"),
+    ("swim", "restart-stays-failed", 1, "detection"),
+    ("pubsub", "restart-resends-only-last-event", 1, "delivery"),
+    ("file-sharing", "recovery-drops-out-of-order-keys", 1000, "durability"),
+    ("swarm", "seed-forgets-download", 1000, "convergence download"),
+    ("hash-ring", "only-primary-repairs", 1, "durability"),
+    ("dynamo", "new-disk-reuses-clock", 1000, "collections"),
+    ("mapreduce", "lost-map-output-taken-as-empty", 1, "job-output"),
+    ("mapreduce", "last-commit-not-logged", 1, "job-output"),
+    ("escrow", "restart-refunds-open-contracts", 1, "escrow"),
+    ("proof-of-stake", "checkpoint-omits-own-block", 1000, "ledger"),
+    ("logical-clocks", "restart-resets-clock", 1, "happens-before"),
+    ("snapshot", "compaction-drops-recordings", 1, "conservation"),
+    ("file-transfer", "retransmission-not-logged", 1, "durability"),
+    ("file-transfer", "recovery-stops-at-gap", 1, "durability"),
+    ("erasure", "rebuild-copies-first-shard", 3000, "durability"),
 ];
 
 #[test]
 fn default_hunts_find_the_planted_bugs() {
     let targets = duress_bundled_systems::TARGETS.iter().chain(duress_bundled_algorithms::TARGETS);
     assert_eq!(targets.map(|adapter| adapter.target().bugs().len()).sum::<usize>(), BUGS.len());
-    for (target, bug, seed) in BUGS {
+    let mut unexpected = Vec::new();
+    for (target, bug, seed, expected) in BUGS {
         let limits = "--duration 8s --runs 3000 --jobs 1 --time-limit 10m --shrink 1ms --no-report";
-        let (code, output) = run(&format!("hunt --target {target} --bug {bug} --seed {seed} {limits}"));
-        assert_eq!(code, Some(1), "{target} {bug}: {output}");
+        let hunt = Workspace::new().json(&format!("hunt --target {target} --bug {bug} --seed {seed} {limits}"), 1);
+        let found = violated_properties(&hunt);
+        if found != expected {
+            unexpected.push(format!("{bug} in {target}: found `{found}`, not `{expected}`"));
+        }
     }
+    assert!(unexpected.is_empty(), "{}", unexpected.join("\n"));
 }

@@ -10,8 +10,8 @@ use duress_target_api::NodeId;
 use duress_target_api::client::RetryPolicy;
 
 use crate::cluster::{
-    Call, Clock, Cluster, RandomFaults, Replies, Service, Settings, Workload, check_registers, mixed_workload,
-    reading_workload, retrying_policy,
+    Call, Clock, Cluster, Kind, RandomFaults, Replies, Service, Settings, Violation, Workload, check_registers,
+    mixed_workload, reading_workload, retrying_policy,
 };
 
 /// The lease that clients of the lock load ask for.
@@ -84,7 +84,7 @@ impl<M: Service> BugScenario<M> {
     }
 
     /// Runs the scenario and returns the violation, if any.
-    pub(crate) fn run(self) -> Option<String> {
+    pub(crate) fn run(self) -> Option<Violation> {
         let BugScenario { storm, load, policy, .. } = self;
         let mut cluster = self.started();
         cluster.storm(storm);
@@ -95,20 +95,22 @@ impl<M: Service> BugScenario<M> {
     }
 }
 
-/// Returns the cluster's safety violation, if any.
-pub(crate) fn find_violation<M: Service>(cluster: &Cluster<M>, load: Load) -> Option<String> {
-    if !cluster.violations.is_empty() {
-        return Some(cluster.violations.join("; "));
+/// Returns the cluster's first safety violation, if any.
+pub(crate) fn find_violation<M: Service>(cluster: &Cluster<M>, load: Load) -> Option<Violation> {
+    if let Some(first) = cluster.violations.first() {
+        return Some(first.clone());
     }
     match load {
-        Load::Registers => check_registers(&cluster.history),
+        Load::Registers => {
+            check_registers(&cluster.history).map_err(|text| Violation::new(Kind::NotLinearizable, text))
+        }
         Load::Locks => check_locks(&cluster.history),
     }
     .err()
 }
 
 /// Heals repeatedly until every node accepts a write and the cluster is stable.
-fn recover<M: Service>(cluster: &mut Cluster<M>, policy: RetryPolicy) -> Result<(), String> {
+fn recover<M: Service>(cluster: &mut Cluster<M>, policy: RetryPolicy) -> Result<(), Violation> {
     cluster.settings = Settings::reliable(cluster.settings.seed, cluster.settings.nodes);
     let limit = cluster.now + RECOVERY_TIMEOUT;
     let terms = |cluster: &Cluster<M>| -> Vec<Option<u64>> {
@@ -127,10 +129,9 @@ fn recover<M: Service>(cluster: &mut Cluster<M>, policy: RetryPolicy) -> Result<
             return Ok(());
         }
     }
-    Err(format!(
-        "not available and idle {RECOVERY_TIMEOUT:?} after the heal: {:?}",
-        cluster.node_ids().into_iter().map(|node| cluster.status(node)).collect::<Vec<_>>()
-    ))
+    let states: Vec<_> = cluster.node_ids().into_iter().map(|node| cluster.status(node)).collect();
+    let description = format!("not available and idle {RECOVERY_TIMEOUT:?} after the heal: {states:?}");
+    Err(Violation::new(Kind::NoRecovery, description))
 }
 
 /// Whether all nodes have the same applied state. Always true in a leaderless system.
@@ -165,7 +166,7 @@ fn lock_workload(seed: u64, client: u64, replies: Replies) -> Workload {
 }
 
 /// Checks that tokens increase and that no two clients' leases overlap, measuring each lease from its request.
-fn check_locks(history: &[Call]) -> Result<(), String> {
+fn check_locks(history: &[Call]) -> Result<(), Violation> {
     let mut holds: Vec<(ClientId, Duration, Duration)> = Vec::new();
     let mut grants: Vec<(Token, Duration, Duration)> = Vec::new();
     // Each client's holds since its last release.
@@ -195,12 +196,14 @@ fn check_locks(history: &[Call]) -> Result<(), String> {
     for (i, (client, from, until)) in holds.iter().enumerate() {
         let overlap = holds[i + 1..].iter().take_while(|next| next.1 < *until).find(|next| next.0 != *client);
         if let Some(next) = overlap {
-            return Err(format!("{client:?} held the lock from {from:?} to {until:?}, and so did {next:?}"));
+            let description = format!("{client:?} held the lock from {from:?} to {until:?}, and so did {next:?}");
+            return Err(Violation::new(Kind::TwoHolders, description));
         }
     }
     for (token, invoked, _) in &grants {
         if let Some(earlier) = grants.iter().find(|(t, _, at)| at < invoked && t >= token) {
-            return Err(format!("{token:?} was granted after {earlier:?}"));
+            let description = format!("{token:?} was granted after {earlier:?}");
+            return Err(Violation::new(Kind::StaleToken, description));
         }
     }
     Ok(())

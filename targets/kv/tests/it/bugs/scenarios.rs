@@ -12,9 +12,9 @@ use duress_target_api::NodeId;
 use duress_target_api::client::RetryPolicy;
 
 use super::runner::{BugScenario, Load, find_violation, millis};
-use crate::cluster::{RandomFaults, Settings, retrying_policy};
+use crate::cluster::{RandomFaults, Settings, Violation, retrying_policy};
 
-type MaybeViolation = Option<String>;
+type MaybeViolation = Option<Violation>;
 
 fn all_faults() -> RandomFaults {
     RandomFaults { partitions: true, crashes: true, pauses: true, every: millis(150), until: millis(3000) }

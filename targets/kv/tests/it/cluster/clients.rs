@@ -10,7 +10,7 @@ use duress_kv::api::{ClientId, Op, Reply, Request, Response};
 use duress_target_api::client::{self, Action, Outcome, RetryPolicy};
 use duress_target_api::{Input, NodeId, RequestId};
 
-use super::{Cluster, Event, Service};
+use super::{Cluster, Event, Kind, Service, Violation};
 
 /// Maps the number of calls so far to the next operation. `None` stops the client.
 pub(crate) type Workload = Box<dyn FnMut(u64) -> Option<Op>>;
@@ -238,7 +238,8 @@ impl<M: Service> Cluster<M> {
 
     pub(super) fn respond(&mut self, node: NodeId, id: RequestId, response: Response) {
         let Some((client, attempt, recipient)) = self.waiting.remove(&id) else {
-            self.violations.push(format!("{node} sent a duplicate or unsolicited response to {id:?}"));
+            let description = format!("{node} sent a duplicate or unsolicited response to {id:?}");
+            self.violations.push(Violation::new(Kind::UnsolicitedResponse, description));
             return;
         };
         assert_eq!(recipient, node, "{node} responded to a request sent to {recipient}");

@@ -10,6 +10,7 @@ mod clients;
 mod linearizable;
 mod nemesis;
 mod node;
+mod violation;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -23,6 +24,7 @@ pub(crate) use linearizable::{check_registers, stale_read};
 pub(crate) use nemesis::RandomFaults;
 pub(crate) use node::Clock;
 use node::Node;
+pub(crate) use violation::{Kind, Violation};
 
 /// A machine of the bundled service.
 pub(crate) trait Service: Machine<Timer: Ord, Request = Request, Response = Response> {}
@@ -98,8 +100,8 @@ pub(crate) struct Cluster<M: Service> {
     waiting: BTreeMap<RequestId, (usize, u64, NodeId)>,
     /// Every call, in the order of invocation.
     pub history: Vec<Call>,
-    /// Descriptions of protocol-independent safety violations.
-    pub violations: Vec<String>,
+    /// Protocol-independent safety violations.
+    pub violations: Vec<Violation>,
     /// All observations, with their time and node.
     pub observations: Vec<(Duration, NodeId, Observation)>,
     leaders: BTreeMap<u64, (NodeId, u64)>,
@@ -356,7 +358,8 @@ impl<M: Service> Cluster<M> {
         if status.role.leads() {
             let first = *self.leaders.entry(status.term).or_insert((node, incarnation));
             if first != (node, incarnation) {
-                self.violations.push(format!("{} and {node} both lead in term {}", first.0, status.term));
+                let description = format!("{} and {node} both lead in term {}", first.0, status.term);
+                self.violations.push(Violation::new(Kind::TwoLeaders, description));
             }
         }
         if status.commit_index > 0 {
@@ -366,7 +369,8 @@ impl<M: Service> Cluster<M> {
 
     fn check_digest(&mut self, node: NodeId, index: u64, digest: u64) {
         if *self.digests.entry(index).or_insert(digest) != digest {
-            self.violations.push(format!("{node}'s digest at index {index} differs from another node's"));
+            let description = format!("{node}'s digest at index {index} differs from another node's");
+            self.violations.push(Violation::new(Kind::Divergence, description));
         }
     }
 
@@ -410,7 +414,8 @@ impl<M: Service> Cluster<M> {
         assert_ne!(from, to, "{from} sends to itself: {message:?}");
         self.messages += 1;
         if let Some(problem) = self.message_check.and_then(|message_check| message_check(self, from, &message)) {
-            self.violations.push(format!("{from} to {to}: {problem}"));
+            let description = format!("{from} to {to}: {problem}");
+            self.violations.push(Violation::new(Kind::IllegalMessage, description));
         }
         if self.cuts.contains(&(from, to)) || self.decide(&[4]).chance(self.settings.loss) {
             return;

@@ -3,7 +3,7 @@
 use duress_testkit::requires;
 
 use crate::cluster::overlapping_faults::valid;
-use crate::support::{duress, finish, reserve_machine, retry};
+use crate::support::{RetryCause, duress, finish, reserve_machine, retry};
 
 /// A metric from the evidence of a fault's start or end.
 fn metric(history: &str, fault: u64, stage: &str, name: &str) -> f64 {
@@ -47,7 +47,7 @@ fn an_injected_out_of_memory_crash_is_expected_and_healed() {
         let died =
             ["n1", "n2", "n3"].map(|node| metric(&history, 1, "end", &format!("deaths_{node}"))).iter().sum::<f64>();
         assert!(!history.contains("unexpectedly"), "an unscheduled end is on record");
-        (died > 0.0).then_some(())
+        if died > 0.0 { Ok(()) } else { Err(RetryCause::MemoryLimitNotReached) }
     });
 }
 
