@@ -3,7 +3,7 @@
 #   cp "$(command -v duress)" .
 #   docker build --file examples/campaigns/Dockerfile --tag REGISTRY/duress:TAG .
 #
-# Release binaries are static. A binary from `cargo install` needs a base image with a C library at least as new as the
+# Binaries from `cargo xtask dist` are static. A binary from `cargo install` needs a base image with a C library at least as new as the
 # build machine's.
 FROM debian:bookworm-slim
 
