@@ -33,7 +33,7 @@ pub(crate) fn tool(directory: &Path, program: &str, arguments: &[&str]) -> Comma
 /// Prints a command and runs it.
 pub(crate) fn execute(command: &mut Command) -> Result<(), String> {
     // The list of long tests would fill the screen.
-    const MAX_PRINTED_ARGUMENTS: usize = 12;
+    const MAX_PRINTED_ARGUMENTS: usize = 9;
     let mut arguments: Vec<_> = command.get_args().map(|argument| argument.to_string_lossy()).collect();
     if arguments.len() > MAX_PRINTED_ARGUMENTS {
         arguments.truncate(MAX_PRINTED_ARGUMENTS);

@@ -195,9 +195,6 @@ fn run(
     live::show_one_panic();
     let hunt = Hunt::new(engine(), scenario, request, &notify)?;
     interrupter.get_or_init(|| hunt.interrupter());
-    if cfg!(unoptimized) && !args.scenario_args.json {
-        eprintln!("note: this build is unoptimized. For faster hunts, use `cargo run --release`.");
-    }
     progress.announce(&hunt);
     let hunt = hunt.run()?;
     if !args.reports.no_report {

@@ -58,6 +58,9 @@ impl<'a> Progress<'a> {
             if is_adaptive { " as CPU load allows" } else { "" },
             limits.into_iter().flatten().collect::<Vec<_>>().join(" or ")
         );
+        if cfg!(unoptimized) {
+            println!("This build is unoptimized. For faster hunts, use `cargo run --release`.");
+        }
         hunt.directory().inspect(|directory| console::print_path("Run directory", directory.path()));
         if !matches!(resume, Resume::No) {
             println!("Resuming after {}", text::count(hunt.earlier_runs() as usize, "run"));

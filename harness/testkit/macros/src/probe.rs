@@ -110,6 +110,8 @@ pub(crate) fn is_met(requirement: &str) -> bool {
         "fuse" => can_open("/dev/fuse"),
         "ptrace" => can_trace(),
         "x86_64" => cfg!(target_arch = "x86_64"),
+        // A minimal Debian has the interpreter without its standard modules.
+        "perl" => Command::new("perl").args(["-MTime::HiRes", "-e1"]).output().is_ok_and(|perl| perl.status.success()),
         // The compiler prints the bare name of a file that it cannot find.
         "static-libc" => {
             Command::new("cc").arg("-print-file-name=libc.a").output().is_ok_and(|cc| cc.stdout.starts_with(b"/"))

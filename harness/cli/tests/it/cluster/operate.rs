@@ -1,5 +1,6 @@
 //! The commands that operate long-running clusters.
 
+mod contexts;
 mod drills;
 mod membership;
 
