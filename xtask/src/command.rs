@@ -32,11 +32,13 @@ pub(crate) fn tool(directory: &Path, program: &str, arguments: &[&str]) -> Comma
 
 /// Prints a command and runs it.
 pub(crate) fn execute(command: &mut Command) -> Result<(), String> {
-    // The list of long tests would fill the screen.
-    const MAX_PRINTED_ARGUMENTS: usize = 9;
+    const MAX_PRINTED_ARGUMENTS: usize = 20;
     let mut arguments: Vec<_> = command.get_args().map(|argument| argument.to_string_lossy()).collect();
-    if arguments.len() > MAX_PRINTED_ARGUMENTS {
-        arguments.truncate(MAX_PRINTED_ARGUMENTS);
+    // The list of long tests, which follows `--`, would fill the screen.
+    if arguments.len() > MAX_PRINTED_ARGUMENTS
+        && let Some(separator) = arguments.iter().position(|argument| argument == "--")
+    {
+        arguments.truncate(separator + 1);
         arguments.push("...".into());
     }
     let program = Path::new(command.get_program()).file_name().unwrap_or_default().display();
