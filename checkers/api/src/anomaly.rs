@@ -20,6 +20,15 @@ pub enum AnomalyKind {
 }
 
 impl AnomalyKind {
+    /// A [named](Self::Named) kind.
+    pub const fn named(name: &'static str) -> AnomalyKind {
+        AnomalyKind::Named(SmolStr::new_static(name))
+    }
+
+    /// No order of an object's updates explains its final state, as when one was lost or repeated.
+    #[doc(hidden)]
+    pub const WRONG_STATE: AnomalyKind = AnomalyKind::named("wrong_state");
+
     /// The [signature](crate::evidence::Violation::signature) of a violation of this kind.
     pub(crate) fn signature(&self) -> String {
         match self {

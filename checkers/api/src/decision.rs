@@ -3,8 +3,9 @@
 use serde::{Deserialize, Serialize};
 
 use crate::anomaly::AnomalyRecord;
-use crate::evidence::{Evidence, Examination, Violation};
+use crate::evidence::{CausalLink, Evidence, Examination, Violation};
 use crate::obligation::Obligation;
+use crate::recovery;
 use crate::report::{Class, Report, Results, Verdict};
 
 /// The verdict on one run, with its reasons. `results.json` stores this.
@@ -17,6 +18,9 @@ pub struct Decision {
     pub results: Results,
     /// One violation for each invalid report. Invariant: empty unless the verdict is invalid.
     pub violations: Vec<Violation>,
+    /// The anomalies that follow from others.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub links: Vec<CausalLink>,
     /// The unmet obligations, each once. Invariant: empty if the verdict is valid.
     pub unmet: Vec<Unmet>,
     /// The anomalies of the run's transactions.
@@ -68,6 +72,7 @@ pub fn decide(obligations: &[Obligation], examinations: Vec<Examination>) -> Dec
     let empty = Decision {
         results: Results::from_reports(Vec::new()),
         violations: Vec::new(),
+        links: Vec::new(),
         unmet: Vec::new(),
         anomalies: Vec::new(),
         caveats: Vec::new(),
@@ -81,13 +86,15 @@ impl Decision {
     pub fn with(mut self, examination: Examination) -> Decision {
         let mut examination = examination.with_edits();
         if let Some(signature) = examination.evidence.iter().find_map(|evidence| evidence.simulated_outage.clone()) {
+            self.links.extend(recovery::link_to_loss((&examination.checker, &signature), &self.violations));
             examination.verdict = Verdict::Invalid;
             examination = examination.with_signature(signature);
         }
         let mut reports = self.results.reports;
         self.violations.extend(examination.violation(reports.len()));
         self.is_out_of_time |= examination.is_out_of_time();
-        let Examination { report, evidence, findings, is_silent, .. } = examination;
+        let Examination { report, evidence, findings, is_silent, links, .. } = examination;
+        self.links.extend(links);
         let mut shortfalls: Vec<Unmet> = evidence.into_iter().filter_map(shortfall).collect();
         if shortfalls.is_empty() && report.verdict == Verdict::Unknown {
             shortfalls.push(undecided(&report, findings.limit.is_some()));
@@ -102,6 +109,27 @@ impl Decision {
         if !is_silent || report.verdict != Verdict::Valid {
             reports.push(report);
         }
+        Decision { results: Results::from_reports(reports), ..self }
+    }
+
+    /// Blames the set-up or the machine for the violations of some checkers, and for an outage. `reason` says why.
+    #[doc(hidden)]
+    pub fn blame_infrastructure(mut self, checkers: &[&str], reason: &str) -> Decision {
+        let mut reports = self.results.reports;
+        for report in &mut reports {
+            let is_blamed = match report.verdict {
+                Verdict::Invalid => checkers.contains(&report.checker.as_str()),
+                Verdict::Unknown => report.class == Some(Class::Unavailable),
+                Verdict::Valid => false,
+            };
+            if is_blamed {
+                (report.verdict, report.class) = (Verdict::Unknown, Some(Class::Infrastructure));
+                report.summary = format!("{reason} {}", report.summary);
+                self.unmet.push(undecided(report, false));
+            }
+        }
+        self.unmet.retain(|unmet| unmet.class != Class::Unavailable);
+        self.violations.retain(|violation| reports[violation.report].verdict == Verdict::Invalid);
         Decision { results: Results::from_reports(reports), ..self }
     }
 }
@@ -130,16 +158,18 @@ struct StoredDecision {
     #[serde(flatten)]
     results: Results,
     violations: Vec<Violation>,
+    #[serde(default)]
+    links: Vec<CausalLink>,
     unmet: Vec<Unmet>,
     anomalies: Option<Vec<AnomalyRecord>>,
     caveats: Option<Vec<String>>,
 }
 
 impl From<StoredDecision> for Decision {
-    fn from(StoredDecision { results, violations, unmet, anomalies, caveats }: StoredDecision) -> Decision {
+    fn from(StoredDecision { results, violations, links, unmet, anomalies, caveats }: StoredDecision) -> Decision {
         match anomalies.zip(caveats) {
             Some((anomalies, caveats)) => {
-                Decision { results, violations, unmet, anomalies, caveats, is_out_of_time: false }
+                Decision { results, violations, links, unmet, anomalies, caveats, is_out_of_time: false }
             }
             None => Decision { violations, unmet, ..results.into() },
         }

@@ -2,6 +2,8 @@
 
 mod examination;
 
+use std::collections::BTreeMap;
+
 use duress_core::history::Time;
 use serde::{Deserialize, Serialize};
 
@@ -55,16 +57,19 @@ impl Evidence {
 pub struct Violation {
     /// The checker's name.
     pub checker: String,
-    /// The most severe kind of anomaly, free of node names, times and counts, so that every run with the same bug has
+    /// The main kind of anomaly, free of node names, times and counts, so that every run with the same bug has
     /// the same one. Empty if the checker draws no distinction.
     pub signature: String,
-    /// The signatures of the run's less severe anomalies.
+    /// The signatures of the run's other anomalies.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub other_signatures: Vec<String>,
     /// The cause.
     pub class: Class,
     /// The violation in one sentence.
     pub summary: String,
+    /// A sentence for each signature, if there are several and the checker describes them.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty", default)]
+    pub summaries: BTreeMap<String, String>,
     /// The time at which the violation was complete, if that is known: nanoseconds since the start of the run.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     #[cfg_attr(feature = "schemars", schemars(with = "Option<u64>"))]
@@ -74,8 +79,28 @@ pub struct Violation {
 }
 
 impl Violation {
-    /// All signatures, the most severe first.
+    /// All signatures, the main one first.
     pub fn signatures(&self) -> impl Iterator<Item = &str> {
         std::iter::once(&self.signature).chain(&self.other_signatures).map(String::as_str)
+    }
+}
+
+/// Two anomalies of a run that belong to one incident, each as its checker and its signature.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct CausalLink {
+    /// The anomaly that names the incident.
+    pub cause: (String, String),
+    /// The anomaly that only follows from it.
+    pub consequence: (String, String),
+}
+
+impl CausalLink {
+    /// The link between two anomalies.
+    pub fn new(cause: (&str, &str), consequence: (&str, &str)) -> CausalLink {
+        CausalLink {
+            cause: (cause.0.into(), cause.1.into()),
+            consequence: (consequence.0.into(), consequence.1.into()),
+        }
     }
 }

@@ -32,6 +32,8 @@ mod obligation;
 pub mod operation;
 pub mod packed;
 mod read_back;
+#[doc(hidden)]
+pub mod recovery;
 mod register_op;
 mod report;
 mod run;

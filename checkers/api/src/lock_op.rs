@@ -1,6 +1,6 @@
 //! Operations on leased locks and their encoding in histories.
 
-use duress_core::history::{Function, Op, Value};
+use duress_core::history::{Function, Op, Process, Value};
 
 /// An operation on a leased lock or on the resource that it protects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -70,6 +70,12 @@ impl LockOp {
             }
             _ => None,
         }
+    }
+
+    /// The token of the grant that a successful `acquire` returned to `process`. A lock without fencing tokens returns
+    /// `true`, and the number of the process then identifies the holder.
+    pub fn granted_token(result: &Value, process: Process) -> Option<u64> {
+        if *result == Value::Bool(true) { Some(process.0) } else { result.as_u64() }
     }
 
     /// The released name of [`Self::from_op`].

@@ -89,6 +89,8 @@ pub enum Obligation {
     Drivers,
     /// The test commands that follow the healing run to their ends.
     FinalCommands,
+    /// The target finishes its acknowledged work while the final reads wait for it.
+    Drained,
 }
 
 impl Obligation {
@@ -98,6 +100,7 @@ impl Obligation {
         match self {
             Obligation::Complete => "Run the scenario again, and let it finish.".into(),
             Obligation::Recovery => "Read the nodes' logs. If the target is only slow, raise `limits.recovery`.".into(),
+            Obligation::Drained => "Raise `limits.recovery`, or lower the workload's `rate` or `duration`.".into(),
             Obligation::Generator => "Fix the program under `workload.generator`.".into(),
             Obligation::Updates { .. } => {
                 "Correct the client's update commands, or leave the target time without faults.".into()
@@ -169,6 +172,7 @@ impl fmt::Display for Obligation {
         match self {
             Obligation::Complete => f.write_str("the run completes"),
             Obligation::Recovery => f.write_str("the target recovers"),
+            Obligation::Drained => f.write_str("the backlog drains"),
             Obligation::Generator => f.write_str("the generator finishes"),
             Obligation::Updates { workload } => write!(f, "an update of the {workload} workload succeeds"),
             Obligation::Operation { workload, function } => {

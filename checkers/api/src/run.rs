@@ -37,7 +37,12 @@ pub struct FaultSpan {
 impl FaultSpan {
     /// Whether the fault was active at any time in `from..=to`.
     pub fn overlaps(&self, from: Time, to: Time) -> bool {
-        self.start.is_some_and(|start| start <= to) && self.end.is_none_or(|end| end >= from)
+        self.start <= Some(to) && self.end.is_none_or(|end| end >= from) && self.is_injected()
+    }
+
+    /// Whether the fault began. One that had to be abandoned also has a start and an end.
+    pub fn is_injected(&self) -> bool {
+        self.start.is_some() && !self.evidence.iter().any(|one| one.measured.contains_key(Evidence::NOT_INJECTED))
     }
 }
 

@@ -16,7 +16,7 @@ use duress_logs::assertions::Writer;
 use regex_lite::{Captures, Regex};
 use serde_json::{Deserializer, Value};
 
-use crate::log_patterns::printable;
+use crate::quoting::printable;
 
 /// The name of the checker.
 pub const NAME: &str = "antithesis";

@@ -54,7 +54,7 @@ impl TestCommands {
     fn is_excused(&self, (ended, record): &(Time, CommandRecord), faults: &[FaultSpan]) -> bool {
         let explains = |fault: &FaultSpan| {
             let is_recent = |end| record.started <= end || text::between(end, record.started) <= self.recovery;
-            fault.start.is_some_and(|start| start <= *ended) && fault.end.is_none_or(is_recent)
+            fault.is_injected() && fault.start <= Some(*ended) && fault.end.is_none_or(is_recent)
         };
         let is_listed = |name: &SmolStr| record.name == *name || record.name.rsplit('/').next() == Some(name);
         record.kind.meets_faults() && self.may_fail.iter().any(is_listed) && faults.iter().any(explains)

@@ -2,21 +2,26 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
+use std::ops::Range;
 use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
 
 use duress_checker_api::{Checker, Class, Examination, FaultSpan, Reads, Report, Run, Settings, text};
+use duress_core::history::exits::CrashLog;
 use duress_core::history::fault_details::{Ending, FaultDetails, NodeExit, StackFrame};
 use duress_core::history::observed::SidecarExit;
-use duress_core::history::{EventKind, Phase, Time};
+use duress_core::history::{EventKind, Host, Phase, Time, TypedFact};
 
-use crate::log_patterns::printable;
+use crate::excused_exits;
+use crate::quoting::printable;
 
 /// Checks that no node or sidecar exited unexpectedly. The executor decides which exits a fault explains, and records
 /// the others.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct UnexpectedExits;
 
+/// The name of the checker.
+pub const NAME: &str = "node-ends";
 /// The fault kind under which the unexpected exit of a node is recorded.
 const EXIT: &str = "exit";
 /// The name of the fact that a process exited during the first operations of the workload, which precede the main phase.
@@ -108,6 +113,35 @@ pub(crate) fn signature(details: &[FaultDetails], fault: &FaultSpan) -> String {
     format!("{ending}{error}{separator}{}", functions.join(" < "))
 }
 
+/// An unexpected exit of a node, with the part of the log that its process wrote.
+#[derive(Debug)]
+pub(crate) struct LoggedCrash {
+    pub(crate) node: Host,
+    /// Empty if the history does not record it.
+    pub(crate) log: Range<u64>,
+    pub(crate) signature: String,
+}
+
+/// The unexpected exits of nodes, in order.
+pub(crate) fn logged(run: &Run<'_>) -> Vec<LoggedCrash> {
+    let (details, logs, mut crashes) = (FaultDetails::all(run.events), CrashLog::all(run.events), Vec::new());
+    for fault in run.faults.iter().filter(|fault| fault.kind == EXIT) {
+        let log = logs.iter().find(|(_, one)| one.fault == fault.fault).map_or(0..0, |(_, one)| one.log.clone());
+        let node = fault.hosts.first().cloned().unwrap_or_default();
+        crashes.push(LoggedCrash { node, log, signature: signature(&details, fault) });
+    }
+    crashes
+}
+
+/// The signature of a crash that a node kept repeating after all faults were healed.
+pub fn repeating(run: &Run<'_>) -> Option<String> {
+    let healed = run.phase_start(Phase::Recovery)?;
+    let mut exits = exits(run);
+    let last = exits.pop()?;
+    let has_recurred = exits.iter().any(|earlier| earlier.signature == last.signature);
+    (last.time >= healed && has_recurred).then_some(last.signature)
+}
+
 fn describe(SidecarExit { node, name, status, .. }: &SidecarExit) -> String {
     let cause = match status {
         129..=192 => format!("was killed by signal {}", status - 128),
@@ -118,7 +152,7 @@ fn describe(SidecarExit { node, name, status, .. }: &SidecarExit) -> String {
 
 impl Checker for UnexpectedExits {
     fn name(&self) -> &'static str {
-        "node-ends"
+        NAME
     }
 
     fn about(&self) -> &'static str {
@@ -164,6 +198,9 @@ impl Checker for UnexpectedExits {
         // The first lines are parallel to the other signatures.
         report.explanation = distinct.iter().chain(&repeated).skip(1).map(ToString::to_string).collect();
         report.explanation.extend(distinct.iter().flat_map(|exit| exit.backtrace_lines()));
+        for sentence in excused_exits::sentences(run.events) {
+            report.add_caveat(sentence);
+        }
         let signatures = distinct.iter().map(|exit| exit.signature.clone()).collect();
         report.with_input(self.name()).with_signatures(signatures).at(exits.first().map(|first| first.time))
     }

@@ -60,7 +60,7 @@ impl Checker for FaultsVerified {
 
     fn examine_view(&self, run: &RunView<'_>, _: &Settings) -> Examination {
         // Without a plan, no single fault is known to be required.
-        examine(run, &BTreeMap::new(), &[], true)
+        examine(run, &BTreeMap::new(), &[], true, true)
     }
 }
 
@@ -72,6 +72,8 @@ pub struct PlannedFaults {
     pub schedule: Box<dyn Fn(Seed) -> Vec<&'static str> + Send + Sync>,
     /// Whether the seed draws the faults, which are otherwise scripted.
     pub is_random: bool,
+    /// Whether the workload has operations that could overlap a fault.
+    pub has_operations: bool,
 }
 
 impl Checker for PlannedFaults {
@@ -106,11 +108,18 @@ impl Checker for PlannedFaults {
             &self.minimum,
             &(self.schedule)(Seed(run.header.as_ref().map_or(0, |header| header.seed))),
             self.is_random,
+            self.has_operations,
         )
     }
 }
 
-fn examine(run: &RunView<'_>, minimum: &BTreeMap<&str, usize>, schedule: &[&str], is_random: bool) -> Examination {
+fn examine(
+    run: &RunView<'_>,
+    minimum: &BTreeMap<&str, usize>,
+    schedule: &[&str],
+    is_random: bool,
+    has_operations: bool,
+) -> Examination {
     let is_uncounted = |fault: &&FaultSpan| {
         is_idle(fault) && (is_random && is_idle_by_chance(run, fault) || verification_problem(fault).is_none())
     };
@@ -158,7 +167,7 @@ fn examine(run: &RunView<'_>, minimum: &BTreeMap<&str, usize>, schedule: &[&str]
         1 => first.clone(),
         _ => format!("{} of {faults} not verified: {first}", problems.len()),
     });
-    let unexercised = (exercised == 0 && run.faults.iter().any(is_injected))
+    let unexercised = (has_operations && exercised == 0 && run.faults.iter().any(FaultSpan::is_injected))
         .then(|| "The workload was never exercised under a fault: no operation overlapped an active fault.".into());
     let evidence = [
         Evidence::new(Obligation::FaultsVerified, unverified),
@@ -177,7 +186,7 @@ fn injections(run: &RunView<'_>, minimum: &BTreeMap<&str, usize>, schedule: &[&s
     let mut totals: BTreeMap<&str, usize> = minimum.keys().map(|kind| (*kind, 0)).collect();
     planned.iter().for_each(|kind| *totals.entry(kind).or_default() += 1);
     let evidence = |(kind, total): (&str, usize)| {
-        let injected = scheduled().filter(|fault| fault.kind == kind && is_injected(fault)).count();
+        let injected = scheduled().filter(|fault| fault.kind == kind && fault.is_injected()).count();
         // A seed may draw no fault of some kind, but a plan that draws none at all tests nothing.
         let is_owed = total > 0 || planned.is_empty();
         let shortfall = minimum.get(kind).is_some_and(|minimum| is_owed && injected < *minimum).then(|| match total {
@@ -199,10 +208,6 @@ fn is_scheduled(fault: &FaultSpan) -> bool {
 /// The fault's first evidence with this metric.
 fn marked<'f>(fault: &'f FaultSpan, metric: &str) -> Option<&'f history::Evidence> {
     fault.evidence.iter().find(|evidence| evidence.measured.contains_key(metric))
-}
-
-fn is_injected(fault: &FaultSpan) -> bool {
-    fault.start.is_some() && marked(fault, history::Evidence::NOT_INJECTED).is_none()
 }
 
 /// Whether a fault met nothing, and has no other problem.
@@ -296,7 +301,8 @@ fn exercised(run: &RunView<'_>) -> usize {
         fault.end.filter(|_| !lasts).unwrap_or(run.end)
     };
     // Faults may overlap: count on the union of their spans.
-    let mut spans: Vec<_> = run.faults.iter().filter_map(|f| Some((f.start?, end(f)))).collect();
+    let mut spans: Vec<_> =
+        run.faults.iter().filter(|f| f.is_injected()).filter_map(|f| Some((f.start?, end(f)))).collect();
     spans.sort();
     let mut union: Vec<(_, _)> = Vec::new();
     for (start, end) in spans {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use duress_checker_api::evidence::Evidence;
-use duress_checker_api::{Checker, Examination, Obligation, Reads, Report, Run, Settings, text};
+use duress_checker_api::{AnomalyKind, Checker, Examination, Obligation, Reads, Report, Run, Settings, text};
 use duress_core::history::admin::FinalCheckResult;
 use smol_str::SmolStr;
 
@@ -54,9 +54,12 @@ impl Checker for FinalChecks {
             (outcome, format!("The final check {name} {description}.").replace(char::is_control, " "), obligation)
         });
         let mut outcomes: Vec<(Outcome, String, Obligation)> = evaluated.collect();
+        let failed = self.names.iter().zip(&outcomes).filter(|(_, (outcome, ..))| *outcome == Outcome::Failed);
+        let kinds: Vec<_> =
+            failed.map(|(name, (_, summary, _))| (AnomalyKind::Named(name.clone()), summary.clone())).collect();
         outcomes.sort_by_key(|(outcome, ..)| *outcome);
         let mut report = match outcomes.first() {
-            Some((Outcome::Failed, summary, _)) => Examination::invalid(NAME, summary),
+            Some((Outcome::Failed, summary, _)) => Examination::invalid(NAME, summary).with_kinds(kinds),
             Some((_, summary, _)) => Examination::valid(NAME, summary),
             None => Examination::valid(NAME, "The target declares no final checks."),
         };

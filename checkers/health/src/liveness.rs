@@ -6,13 +6,15 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use duress_checker_api::{Class, Examination, FaultSpan, Results, Run, text};
+use duress_checker_api::{Class, Examination, FaultSpan, Results, Run, recovery, text};
 use duress_core::history::fault_details::FaultDetails;
 use duress_core::history::{Event, EventKind, Host, Operation, Outcome, Phase, Stage, Time, takes_down};
 
 use crate::crashes;
-use crate::log_patterns::printable;
+use crate::quoting::printable;
 
+/// This signature takes precedence over those of the closing self-test, because users have it in `known_findings`.
+const FINAL_OPERATIONS_FAIL: &str = "final operations fail";
 /// The name of the report on a node that [repeats](repetition) an error.
 pub const QUIESCENCE: &str = "quiescence";
 /// The name of the fact with the line that an idle, healed node kept logging.
@@ -48,16 +50,20 @@ fn is_exit(fault: &FaultSpan) -> bool {
 
 /// The time at which the last injected fault was healed. `None` if there was none, or one is still active.
 fn healed_at(run: &Run<'_>) -> Option<Time> {
-    let injected = run.faults.iter().filter(|fault| fault.start.is_some() && !is_exit(fault));
+    let injected = run.faults.iter().filter(|fault| fault.is_injected() && !is_exit(fault));
     injected.map(|fault| fault.end).collect::<Option<Vec<Time>>>()?.into_iter().max()
 }
 
 /// Diagnoses a complete run whose cluster did not recover. `last_crash` gives the signature of the last crash in a node's
 /// log.
 pub fn outage(run: &Run<'_>, last_crash: &dyn Fn(&Host) -> Option<String>) -> Diagnosis {
+    if let Some(recovery::Outage { signature, summary }) = recovery::outage(run.events) {
+        let signature = if has_only_failed_final_operations(run) { FINAL_OPERATIONS_FAIL } else { signature };
+        return Diagnosis { signature: signature.into(), summary };
+    }
     if run.phase_start(Phase::Final).is_some() {
         let summary = "All faults were healed and every node responds, but no final operation succeeded.";
-        return Diagnosis { signature: "final operations fail".into(), summary: summary.into() };
+        return Diagnosis { signature: FINAL_OPERATIONS_FAIL.into(), summary: summary.into() };
     }
     let probes = last_probes(run);
     let stuck: Vec<&Host> = probes.iter().filter(|(_, probe)| probe.outcome != Outcome::Ok).map(|(n, _)| *n).collect();
@@ -94,6 +100,12 @@ pub fn outage(run: &Run<'_>, last_crash: &dyn Fn(&Host) -> Option<String>) -> Di
     let nodes = if stuck.is_empty() { "some nodes".into() } else { text::list(&stuck, 5) };
     let summary = format!("{healed}, but {nodes} did not serve within `limits.recovery`: {detail}.{error}");
     Diagnosis { signature, summary }
+}
+
+fn has_only_failed_final_operations(run: &Run<'_>) -> bool {
+    let start = run.phase_start(Phase::Final).unwrap_or(run.end);
+    let mut finals = run.operations.iter().filter(|one| !one.op.is_probe() && one.invoked.time() >= start).peekable();
+    finals.peek().is_some() && finals.all(|one| one.outcome != Outcome::Ok)
 }
 
 /// The last probe of each node after the workload. The end of the run cuts some off, so a completed one is preferred.

@@ -4,12 +4,10 @@
 //! whole duration of a request whose latency is *ordinary*: typical of the run without faults, or of its operation at
 //! that time. Any other served request was blocked, and shows service only at the moment of its reply.
 
-use duress_checker_api::RunView;
 use duress_checker_api::groups::Groups;
+use duress_checker_api::{RunView, recovery};
 use duress_core::history::{Function, Host, OperationRef, Outcome, Time};
 
-/// Errors with which a working service declines a request.
-const DECLINED: [&str; 6] = ["cas-mismatch", "lock-held", "not-holder", "not-done", "conflict", "empty"];
 /// A latency is ordinary up to this multiple of the 90th percentile without faults, or of the latencies around it.
 const SPREAD: u64 = 3;
 /// This many successive requests of one operation, served with similar latencies, show a slow service.
@@ -18,7 +16,7 @@ const STREAK: usize = 3;
 /// Whether a working service answered the request with a refusal.
 #[inline]
 pub(crate) fn is_declined(operation: OperationRef<'_>) -> bool {
-    operation.outcome == Outcome::Fail && operation.error_name().is_some_and(|name| DECLINED.contains(&name))
+    operation.outcome == Outcome::Fail && operation.error_name().is_some_and(recovery::is_refusal)
 }
 
 /// A client request of the main phase. Times are in nanoseconds.
@@ -32,7 +30,7 @@ pub(crate) struct Request<'r> {
     pub(crate) ordinary: bool,
     pub(crate) node: Option<&'r Host>,
     /// The number of its function, in order of appearance.
-    function: u32,
+    pub(crate) function: u32,
 }
 
 impl Request<'_> {
@@ -56,11 +54,14 @@ pub(crate) struct Load<'r> {
     pub(crate) requests: Vec<Request<'r>>,
     /// In order. Each has at least one request.
     pub(crate) gaps: Vec<Gap>,
+    /// The name of each function, by its number.
+    pub(crate) functions: Vec<&'r str>,
 }
 
 impl<'r> Load<'r> {
     pub(crate) fn new(run: &'r RunView<'_>, (start, end): (Time, Time)) -> Load<'r> {
         let (mut requests, mut functions) = (Vec::with_capacity(run.operation_count()), Groups::default());
+        let mut names = Vec::new();
         for at in 0..run.operation_count() {
             let o = run.operation(at);
             // An `access` uses the resource that a lock protects, and never reaches the target.
@@ -76,14 +77,14 @@ impl<'r> Load<'r> {
                 served: answered && completed.is_some(),
                 ordinary: answered,
                 node: o.node,
-                function: functions.index(Some(o.op.f), || ()) as u32,
+                function: functions.index(Some(o.op.f), || names.push(o.op.f.name())) as u32,
             });
         }
         // The timestamps of imported histories need not be monotonic.
         requests.sort_by_key(|request| request.invoked);
         let limit = fault_free_latency(run, &requests).saturating_mul(SPREAD);
         mark_ordinary(&mut requests, limit);
-        Load { gaps: gaps(&requests), requests }
+        Load { gaps: gaps(&requests), requests, functions: names }
     }
 }
 

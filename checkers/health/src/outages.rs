@@ -55,7 +55,7 @@ fn resolution(requests: &[Request<'_>], index: usize) -> u64 {
 }
 
 /// The stalls that are long enough to be outages, in order.
-fn stalls(Load { requests, gaps }: &Load<'_>) -> Vec<Stall> {
+fn stalls(Load { requests, gaps, .. }: &Load<'_>) -> Vec<Stall> {
     let mut stalls = Vec::new();
     for &Gap { requests: (mut next, end), resumed } in gaps {
         let until = resumed.map_or(u64::MAX, |(at, _)| at);

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use duress_checker_api::evidence::Evidence;
-use duress_checker_api::{Checker, Class, Examination, Obligation, Report, Run, RunView, Settings, text};
+use duress_checker_api::{AnomalyKind, Checker, Class, Examination, Obligation, Report, Run, RunView, Settings, text};
 use duress_core::plugin::{Opt, Opts};
 
 use crate::stats;
@@ -85,9 +85,15 @@ impl Checker for ServiceLevel {
         let sentences =
             checks.iter().filter_map(|(measured, limit)| Some(format!("{}; {limit}.", measured.as_ref()?.0)));
         let summary = sentences.collect::<Vec<_>>().join(" ");
+        let mut exceeded = Vec::new();
+        for (obligation, (measured, limit)) in self.obligations().into_iter().zip(&checks) {
+            if let (Obligation::Limit { name }, Some((measured, false))) = (obligation, measured) {
+                exceeded.push((AnomalyKind::Named(name.into()), format!("{measured}; {limit}.")));
+            }
+        }
         // The cause of an early end, such as a lost host, may have distorted the metrics.
-        let mut report = if run.complete && checks.iter().flat_map(|(measured, _)| measured).any(|(_, met)| !met) {
-            Examination::invalid(self.name(), &summary).with_class(Class::Unavailable)
+        let mut report = if run.complete && !exceeded.is_empty() {
+            Examination::invalid(self.name(), &summary).with_class(Class::Unavailable).with_kinds(exceeded)
         } else {
             Examination::valid(self.name(), if checks.is_empty() { "No limits are set." } else { &summary })
         };

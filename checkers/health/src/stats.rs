@@ -22,6 +22,7 @@ use crate::measurements;
 pub use crate::measurements::MEASUREMENTS;
 use crate::outages::Outages;
 pub use crate::outages::{OUTAGES, RELIABILITY};
+use crate::partial_outages;
 use crate::totals::{FunctionStats, PERCENTILES, Totals};
 
 /// The fact that a node reports when it decides. Its value is the number of rounds.
@@ -124,7 +125,8 @@ impl Checker for Stats {
             return report.with(Evidence::new(min_ok(), shortfall).with_class(Class::Inconclusive));
         }
         report.set_metric("throughput_per_s", throughput);
-        report.set_metric("longest_outage_ms", longest_gap(&load, main).1.as_secs_f64() * 1e3);
+        let (_, longest_outage) = longest_gap(&load, main);
+        report.set_metric("longest_outage_ms", longest_outage.as_secs_f64() * 1e3);
         if let Some(messages) = messages {
             report.set_metric("messages_per_operation", messages);
         }
@@ -152,6 +154,7 @@ impl Checker for Stats {
         tables.extend(outages.reliability_table(figures));
         tables.extend(recovery_table(&recoveries, figures));
         tables.extend(measurements::table(run, figures));
+        partial_outages::report(&load, longest_outage, &mut report);
         for never in recoveries.iter().filter(|recovery| recovery.duration.is_none()) {
             report.explanation.push(format!("No operation succeeded after {} ({}).", never.after, never.at));
         }

@@ -7,7 +7,7 @@
 
 use std::collections::{HashMap, HashSet};
 
-use duress_checker_api::{Deadline, Run, Settings, text};
+use duress_checker_api::{AnomalyKind, Deadline, Run, Settings, text};
 use duress_core::history::{Function, Outcome, Value};
 
 use crate::describe::{describe_op, list_values, of_key};
@@ -67,6 +67,7 @@ fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupported
             if !unexpected.is_empty() {
                 let (ids, description) = (list_values(&unexpected), describe_op(operation));
                 findings.add_violation(
+                    AnomalyKind::Unexpected,
                     format!("No operation wrote {ids}{}, which {description} returned.", of_key(key)),
                     vec![at],
                 );
@@ -89,7 +90,12 @@ fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupported
                     of_key(key),
                     list_values(&missing)
                 );
-                findings.add_explained_violation(message, lines, vec![early, late, at]);
+                findings.add_explained_violation(
+                    AnomalyKind::named("out_of_order"),
+                    message,
+                    lines,
+                    vec![early, late, at],
+                );
             }
         }
     }

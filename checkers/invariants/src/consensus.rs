@@ -6,7 +6,7 @@
 
 use std::collections::HashMap;
 
-use duress_checker_api::{Run, Settings, text};
+use duress_checker_api::{AnomalyKind, Run, Settings, text};
 use duress_core::history::{Outcome, Value};
 
 use crate::describe::{abbreviate, describe_op, of_key};
@@ -44,6 +44,7 @@ fn check(history: &Run<'_>, _: &Settings) -> Result<Findings, UnsupportedInput> 
             match proposed.get(value) {
                 _ if value.is_nil() => {}
                 None => findings.add_violation(
+                    AnomalyKind::Unexpected,
                     format!("{} returned a value that was never proposed.", describe_op(operation)),
                     vec![at],
                 ),
@@ -54,7 +55,7 @@ fn check(history: &Run<'_>, _: &Settings) -> Result<Findings, UnsupportedInput> 
                         describe_op(operation),
                         describe_op(&history.operations[by])
                     );
-                    findings.add_violation(message, vec![at, by]);
+                    findings.add_violation(AnomalyKind::Unexpected, message, vec![at, by]);
                 }
                 Some(_) => {}
             }
@@ -74,7 +75,7 @@ fn check(history: &Run<'_>, _: &Settings) -> Result<Findings, UnsupportedInput> 
                         name(value),
                         describe_op(operation)
                     );
-                    findings.add_violation(message, vec![by, at]);
+                    findings.add_violation(AnomalyKind::named("disagreement"), message, vec![by, at]);
                 }
             }
         }

@@ -2,7 +2,7 @@
 //!
 //! Follows Maelstrom's `echo`: the reply to `echo x` is `x`, bare or in an `:echo` field. Linear time.
 
-use duress_checker_api::{Run, Settings, text};
+use duress_checker_api::{AnomalyKind, Run, Settings, text};
 use duress_core::history::{Outcome, Value};
 
 use crate::describe::describe_op;
@@ -29,7 +29,11 @@ fn check(history: &Run<'_>, _: &Settings) -> Result<Findings, UnsupportedInput> 
         let reply = body(result);
         if reply != body(&operation.op.value) {
             let problem = if reply.is_nil() { "is empty" } else { "does not match its request" };
-            findings.add_violation(format!("An echo reply {problem}: {}.", describe_op(operation)), vec![at]);
+            findings.add_violation(
+                AnomalyKind::named("wrong_reply"),
+                format!("An echo reply {problem}: {}.", describe_op(operation)),
+                vec![at],
+            );
         }
     }
     if answered == 0 {

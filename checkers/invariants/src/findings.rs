@@ -10,6 +10,7 @@ const MAX_LISTED: usize = 5;
 
 /// A violation.
 pub(crate) struct InvariantViolation {
+    pub(crate) kind: AnomalyKind,
     /// A one-sentence summary.
     pub(crate) summary: String,
     pub(crate) lines: Vec<String>,
@@ -40,13 +41,19 @@ pub(crate) struct Findings {
 
 impl Findings {
     /// Adds a violation.
-    pub(crate) fn add_violation(&mut self, summary: impl Into<String>, core: Vec<usize>) {
-        self.add_explained_violation(summary, Vec::new(), core);
+    pub(crate) fn add_violation(&mut self, kind: AnomalyKind, summary: impl Into<String>, core: Vec<usize>) {
+        self.add_explained_violation(kind, summary, Vec::new(), core);
     }
 
     /// Adds a violation with an explanation.
-    pub(crate) fn add_explained_violation(&mut self, summary: impl Into<String>, lines: Vec<String>, core: Vec<usize>) {
-        self.violations.push(InvariantViolation { summary: summary.into(), lines, core });
+    pub(crate) fn add_explained_violation(
+        &mut self,
+        kind: AnomalyKind,
+        summary: impl Into<String>,
+        lines: Vec<String>,
+        core: Vec<usize>,
+    ) {
+        self.violations.push(InvariantViolation { kind, summary: summary.into(), lines, core });
     }
 
     /// Whether the report would show another violation, so that its explanation is worth building.
@@ -132,6 +139,11 @@ impl Findings {
             report.cover(label, examined, total);
         }
         report.tables = self.tables;
-        report
+        let mut violations = self.violations;
+        // Only the standard kinds have an order of severity.
+        if violations.iter().all(|one| !matches!(one.kind, AnomalyKind::Named(_))) {
+            violations.sort_by_key(|one| one.kind.clone());
+        }
+        report.with_kinds(violations.into_iter().map(|one| (one.kind, one.summary)))
     }
 }

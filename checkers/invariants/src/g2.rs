@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use duress_checker_api::{Run, Settings, text};
+use duress_checker_api::{AnomalyKind, Run, Settings, text};
 use duress_core::history::{Outcome, Value};
 
 use crate::describe::describe_op;
@@ -39,6 +39,7 @@ fn check(history: &Run<'_>, _: &Settings) -> Result<Findings, UnsupportedInput> 
             let (a, b) = (describe_op(&history.operations[first]), describe_op(&history.operations[second]));
             let n = text::count(inserts.len(), "insert");
             findings.add_violation(
+                AnomalyKind::named("g2"),
                 format!("{n} of key {key} succeeded, and neither saw the other: {a} and {b}."),
                 vec![first, second],
             );

@@ -1,7 +1,7 @@
 //! Adapts a checking function to the checker trait.
 
 use duress_checker_api::unclear::{Property, check_supported};
-use duress_checker_api::{Checker, Examination, Initial, Reads, Report, Run, Settings, Verdict, excerpt};
+use duress_checker_api::{Checker, Examination, Initial, Reads, Report, Run, Settings, Verdict, excerpt, recovery};
 use duress_core::history::{Operation, Phase};
 
 use crate::findings::Findings;
@@ -55,6 +55,9 @@ const SUPPORT_GIVEN_INITIAL: [&str; 14] = [
     "writes-follow-reads",
 ];
 
+/// The checkers for which an update may take effect at any time before the last read.
+const AWAIT_FINAL_STATE: [&str; 5] = ["exactly-once-queue", "pn-counter", "set-final", "set-full", "total-queue"];
+
 impl Checker for InvariantChecker {
     fn name(&self) -> &'static str {
         self.name
@@ -90,7 +93,10 @@ impl Checker for InvariantChecker {
             let unsure = history.with_indeterminate_prefix();
             match (self.check)(unsure.as_ref().unwrap_or(history), settings) {
                 Ok(findings) => {
-                    let report = findings.report(self.name);
+                    let mut report = findings.report(self.name);
+                    if AWAIT_FINAL_STATE.contains(&self.name) {
+                        report = recovery::allow_for_backlog(report, history.events);
+                    }
                     // Operations missing from an excerpt cannot change a bank's total or shrink a set.
                     let needs_full_history = match self.name {
                         "bank" | "bank-overdraft" => false,

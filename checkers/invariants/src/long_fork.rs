@@ -8,7 +8,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use duress_checker_api::{Initial, Run, Settings, text};
+use duress_checker_api::{AnomalyKind, Initial, Run, Settings, text};
 use duress_core::history::{Function, Operation, Outcome, Value};
 
 use crate::describe::{describe_op, of_key};
@@ -96,6 +96,7 @@ fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupported
             if let Some((register, value)) = unexpected {
                 let description = describe_op(&history.operations[*at]);
                 findings.add_violation(
+                    AnomalyKind::Unexpected,
                     format!("No operation wrote {value} to {register}{}, which {description} returned.", of_key(key)),
                     vec![*at],
                 );
@@ -149,6 +150,7 @@ fn forks(
             let adds = [only, other].into_iter().filter_map(|key| Some(writes.get(*key)?.0));
             let core = [*first, *second].into_iter().chain(adds).collect();
             findings.add_explained_violation(
+                AnomalyKind::named("long_fork"),
                 format!("A long fork{}: two reads saw {only} and {other} in opposite orders.", of_key(key)),
                 lines,
                 core,

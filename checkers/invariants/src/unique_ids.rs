@@ -6,7 +6,7 @@
 
 use std::collections::HashMap;
 
-use duress_checker_api::{Run, Settings, text};
+use duress_checker_api::{AnomalyKind, Run, Settings, text};
 use duress_core::history::{Function, Outcome, Value};
 
 use crate::describe::describe_op;
@@ -37,7 +37,7 @@ fn check(history: &Run<'_>, _: &Settings) -> Result<Findings, UnsupportedInput> 
             let (first, again) = (*first, describe_op(operation));
             let message =
                 format!("ID {id} was generated twice: {} and {again}.", describe_op(&history.operations[first]));
-            findings.add_violation(message, vec![first, at]);
+            findings.add_violation(AnomalyKind::Duplicated, message, vec![first, at]);
         } else {
             issued.insert((operation.op.key.as_ref(), id), at);
         }

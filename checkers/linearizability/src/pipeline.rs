@@ -6,10 +6,15 @@
 
 use std::time::Duration;
 
-use duress_checker_api::{Class, DeadEnd, Deadline, Examination, Limit, Settings, Verdict, coverage, text};
+use duress_checker_api::{
+    AnomalyKind, Class, DeadEnd, Deadline, Examination, Limit, Settings, Verdict, coverage, text,
+};
 use rayon::prelude::*;
 
 use crate::search::Outcome;
+
+/// The kind of a violation about which nothing more is known.
+pub(crate) const NO_ORDER: AnomalyKind = AnomalyKind::named("no_order");
 
 /// The number of invalid partitions that get a counterexample. The others are only named.
 const MAX_EXPLAINED: usize = 3;
@@ -283,7 +288,7 @@ fn violation(
         _ => format!("{} of {} not linearizable: {}", invalid.len(), text::count(count, noun), first.sentence),
     };
     let confirmed = first.has_order == Some(false);
-    let mut report = Examination::invalid(checker, summary);
+    let mut report = Examination::invalid(checker, summary).with_kind(NO_ORDER);
     for (at, one) in found.into_iter().enumerate() {
         match at {
             0 => (report.core, report.orders) = (one.operations, one.orders),

@@ -4,6 +4,7 @@ mod durability;
 mod examiner;
 mod program_checker;
 mod program_generator;
+pub(crate) mod self_tests;
 mod tracker;
 mod user_program;
 mod workload_checkers;

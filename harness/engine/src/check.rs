@@ -1,5 +1,7 @@
 //! Checks a run directory. `duress run` and `duress check` share this code.
 
+mod blame;
+mod incidents;
 #[cfg(feature = "check")]
 mod recheck;
 
@@ -16,6 +18,8 @@ use duress_core::history::packed::PackedRun;
 pub use duress_hunt::budget_of;
 use duress_scenario::Scenario;
 
+#[doc(hidden)]
+pub use self::incidents::{failed_checks, known_finding_warnings};
 #[cfg(feature = "check")]
 pub use self::recheck::{CheckedRun, check_run, check_trusted_run, find_run};
 use crate::assemble::{self, Scope};
@@ -54,6 +58,13 @@ impl RunResults {
     /// The facts other than routine timings, such as unplanned exits and early stops.
     pub fn notable_facts(&self) -> &[(String, String)] {
         self.facts.get(ROUTINE_FACTS..).unwrap_or_default()
+    }
+
+    /// Appends a sentence for each kind of exit or forced stop that was no violation.
+    #[doc(hidden)]
+    pub fn with_excused_exits(&self, summary: String) -> String {
+        let excused = self.view().map(|run| duress_health::excused_exits::sentences(run.events));
+        [vec![summary], excused.unwrap_or_default()].concat().join(" ")
     }
 
     /// The history in the form that checkers take. `None` if it is malformed.
@@ -136,7 +147,7 @@ fn check_in_scope(
         FileCheck::new(program_sim::CHECKER, Examination::silent(program_sim::CHECKER).with(evidence))
     }));
     let examiner = files.into_iter().fold(examiner, |examiner, check| examiner.with(Box::new(check)));
-    let decision = examiner.decide_view(&run, settings);
+    let decision = blame::assign(examiner.decide_view(&run, settings), &run);
     drop(run);
     Ok(RunResults::new(decision, facts(directory), history))
 }

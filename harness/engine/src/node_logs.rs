@@ -191,6 +191,7 @@ fn search(directory: &RunDir, scenario: &Scenario, run: &Run<'_>, time: Duration
     };
     search.expect_crashes(duress_core::history::admin::ProvokedCrash::all(run.events));
     search.locate_faults(duress_core::history::admin::LogPosition::all(run.events));
+    search.follow_processes(run);
     for log in &logs {
         let contents = open(&log.path);
         let size = contents.as_ref().map_or(0, io::Take::limit);

@@ -172,6 +172,10 @@ impl Generator for StepGenerator {
         next
     }
 
+    fn next_for_self_test(&mut self, slot: Slot, now: Duration) -> Next {
+        self.workload.next_for_self_test(slot, now)
+    }
+
     fn route(&self, slot: Slot) -> Option<(usize, usize)> {
         self.is_scripted(slot).then_some(self.route)
     }

@@ -340,7 +340,7 @@ impl HostFault {
 
     /// Whether the fault applies only to nodes, not to client hosts.
     pub fn nodes_only(&self) -> bool {
-        !matches!(self, HostFault::Stop | HostFault::Suspend | HostFault::Clock { .. })
+        !matches!(self, HostFault::Kill | HostFault::Stop | HostFault::Suspend | HostFault::Clock { .. })
     }
 
     /// Whether the fault needs a fault-injecting file system.

@@ -13,7 +13,7 @@ use std::fmt;
 use std::time::Duration;
 
 use duress_checker_api::LockOp;
-use duress_core::history::{Op, Outcome, Value, reply_fields};
+use duress_core::history::{Function, Op, Outcome, Process, Value, reply_fields};
 use smol_str::SmolStr;
 
 /// The maximum number of leases per client host. The lease that expires first is evicted.
@@ -176,6 +176,19 @@ impl ClientMachine for Leases {
 }
 
 impl Leases {
+    /// Like [`learn`](ClientMachine::learn), and also for a grant without a token, which belongs to `process`.
+    #[doc(hidden)]
+    pub fn learn_as(&mut self, process: Process, op: &Op, outcome: Outcome, result: &Value, sent: Duration) {
+        if op.f != Function::Acquire {
+            return self.learn(op, outcome, result, sent);
+        }
+        let mut result = result.clone();
+        reply_fields::detach(&mut result);
+        if let Some(token) = LockOp::granted_token(&result, process) {
+            self.learn(op, outcome, &token.into(), sent);
+        }
+    }
+
     fn set_expiry(&mut self, lock: &SmolStr, token: u64, expiry: Duration) {
         self.expiries.insert((lock.clone(), token), expiry);
         if self.expiries.len() > MAX_LEASES

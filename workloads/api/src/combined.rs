@@ -41,6 +41,10 @@ impl Generator for CombinedGenerator {
         self.owner(slot).map_or(Next::Done, |(generator, slot)| generator.next(slot, now))
     }
 
+    fn next_for_self_test(&mut self, slot: Slot, now: Duration) -> Next {
+        self.owner(slot).map_or(Next::Done, |(generator, slot)| generator.next_for_self_test(slot, now))
+    }
+
     fn reply_fields(&mut self, slot: Slot, fields: &Value) {
         if let Some((generator, slot)) = self.owner(slot) {
             generator.reply_fields(slot, fields);

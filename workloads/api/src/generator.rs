@@ -44,6 +44,12 @@ pub trait Generator: Send {
     /// The next action of `slot`. `now` is the time since the start of the main phase.
     fn next(&mut self, slot: Slot, now: Duration) -> Next;
 
+    /// Like [`next`](Generator::next), for the self-test that follows the final operations. Limits on the rate, the count
+    /// and the time do not apply to it, so a generator that wraps another one should forward this call.
+    fn next_for_self_test(&mut self, slot: Slot, now: Duration) -> Next {
+        self.next(slot, now)
+    }
+
     /// The indices of the client host and the node for the operation that `slot` has just received, if the generator
     /// chooses them. Only the outermost generator of a run is consulted.
     #[doc(hidden)]
@@ -84,6 +90,10 @@ pub trait Generator: Send {
 impl<G: Generator + ?Sized> Generator for Box<G> {
     fn next(&mut self, slot: Slot, now: Duration) -> Next {
         (**self).next(slot, now)
+    }
+
+    fn next_for_self_test(&mut self, slot: Slot, now: Duration) -> Next {
+        (**self).next_for_self_test(slot, now)
     }
 
     fn route(&self, slot: Slot) -> Option<(usize, usize)> {

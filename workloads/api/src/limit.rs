@@ -10,6 +10,10 @@ use crate::{FinalOp, Generator, Next, Slot};
 /// The methods of [`Generator`] that no limit affects.
 macro_rules! forward_to_inner {
     () => {
+        fn next_for_self_test(&mut self, slot: Slot, now: Duration) -> Next {
+            self.inner.next_for_self_test(slot, now)
+        }
+
         fn completed(&mut self, slot: Slot, completion: &Completion, now: Duration) {
             self.inner.completed(slot, completion, now);
         }

@@ -11,7 +11,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use duress_checker_api::{Checker, Class, Examination, FaultSpan, Reads, Report, Run, Settings};
+use duress_checker_api::{AnomalyKind, Checker, Class, Examination, FaultSpan, Reads, Report, Run, Settings};
 use duress_core::history::{Outcome, Time, kills, takes_down};
 
 use crate::SUSPECTS;
@@ -120,7 +120,9 @@ impl Checker for Detection {
             (None, _) => Examination::valid(self.name(), format!("No live node was suspected; {counts}.")),
             (Some(first), _) => {
                 let all = format!("{} of live nodes; {counts}. {first}", suspicions(mistakes.len()));
-                Examination::invalid(self.name(), all)
+                let mistake = mistakes.first().map(|one| (AnomalyKind::named("false_suspicion"), one.clone()));
+                let miss = misses.first().map(|one| (AnomalyKind::named("missed_failure"), one.clone()));
+                Examination::invalid(self.name(), all).with_kinds(mistake.into_iter().chain(miss))
             }
         };
         report.cover("replies checked", answers, answers);

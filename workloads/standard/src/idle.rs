@@ -1,4 +1,4 @@
-//! No operations at all: Maelstrom's `--rate 0`, which lets nodes run on their own, for example to elect a leader.
+//! No operations at all. The nodes run on their own, as schedulers do, or as Maelstrom's do with `--rate 0`.
 
 use std::time::Duration;
 
@@ -19,17 +19,17 @@ impl duress_core::plugin::Workload for IdleWorkload {
     }
 
     fn about(&self) -> &'static str {
-        "no operations; only monitors the messages and processes of Maelstrom nodes"
+        "no operations; checks only the exits, logs and invariants of your programs"
     }
 
     fn options(&self) -> &'static [Opt] {
         OPTIONS
     }
 
-    /// Every target supports zero operations. Without this check, `idle` could become a target's default workload.
+    /// Only programs have exits, logs and invariants to check.
     fn check(&self, _options: &Opts, target: &str, _facts: &TargetFacts) -> Result<(), OptionError> {
         match target {
-            "maelstrom" => Ok(()),
+            "maelstrom" | "exec" | "compose" => Ok(()),
             _ => {
                 Err(OptionError::new(&["kind"], format!("the idle workload has nothing to check on a {target} target")))
             }

@@ -251,7 +251,8 @@ impl Generator for Lock {
         // Timing the lease from the invocation is conservative.
         let renew_at = client.invoked.saturating_add(self.options.lease / 2);
         let request = LockOp::from_op(&completion.op);
-        client.state = match (request, completion.outcome, completion.result.as_u64(), completion.op.key_text()) {
+        let token = LockOp::granted_token(&completion.result, completion.process);
+        client.state = match (request, completion.outcome, token, completion.op.key_text()) {
             (Some(LockOp::Acquire { .. }), Outcome::Ok, Some(token), Some(lock)) => State::Holding {
                 lock: lock.clone(),
                 token,

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use duress_checker_api::Run;
+use duress_checker_api::{AnomalyKind, Run};
 use duress_core::history::admin::non_members;
 use duress_core::plugin::{Opt, Opts};
 
@@ -47,7 +47,11 @@ pub(crate) fn check(run: &Run<'_>, options: &Opts, mut findings: Findings) -> Re
     let description = format!("The busiest node, {node}, has {load:.2} times the mean number of replicas");
     findings.metrics.push(("max_load", load));
     if load > limit {
-        findings.violation(format!("{description}; the limit is {limit}."), &copies[..1]);
+        findings.violation(
+            AnomalyKind::named("imbalance"),
+            format!("{description}; the limit is {limit}."),
+            &copies[..1],
+        );
     }
     findings.conclude(format!("{description}."))
 }

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use duress_checker_api::Run;
 use duress_checker_api::text::count;
+use duress_checker_api::{AnomalyKind, Run};
 use duress_core::history::{Outcome, Value};
 use duress_core::plugin::{self, Opt, Shrink};
 use duress_workload_api::{FinalOp, ModelWorkload};
@@ -88,6 +88,7 @@ fn check(run: &Run<'_>, has_fresh_reads: bool, inspects: bool) -> Result<Finding
             elements.iter().filter(|element| !inserts.contains_key(element) && reported.insert((key, **element)))
         {
             findings.violation(
+                AnomalyKind::Unexpected,
                 format!("Collection {key} contains {element} on {node}, which was never inserted."),
                 &[read],
             );
@@ -104,7 +105,8 @@ fn check(run: &Run<'_>, has_fresh_reads: bool, inspects: bool) -> Result<Finding
                 _ => format!("A stale read of collection {key} via {node}"),
             };
             let missing = count(missing.len(), "acknowledged element");
-            findings.violation(format!("{subject} lacks {missing}, such as {element}."), &[**insert, read]);
+            let kind = if read.is_final { AnomalyKind::Lost } else { AnomalyKind::Stale };
+            findings.violation(kind, format!("{subject} lacks {missing}, such as {element}."), &[**insert, read]);
         }
         read_back.extend(read.is_final.then_some(key));
         if read.is_final && read.operation.op.name() == "inspect" {
@@ -112,7 +114,7 @@ fn check(run: &Run<'_>, has_fresh_reads: bool, inspects: bool) -> Result<Finding
             if *expected != elements {
                 let description =
                     format!("The replicas of collection {key} on {} and {node} did not converge.", first.node());
-                findings.violation(description, &[*first, read]);
+                findings.violation(AnomalyKind::named("diverged"), description, &[*first, read]);
             }
         }
     }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use duress_checker_api::Run;
+use duress_checker_api::{AnomalyKind, Run};
 use duress_core::history::{Time, Value};
 use duress_core::plugin::{Opt, Opts};
 
@@ -72,7 +72,11 @@ fn check_reciprocity(run: &Run<'_>, _: &Opts) -> Result<Findings, Unreadable> {
     if findings.gap().is_none() {
         findings.metrics.push(("free-rider-share", share));
         if share > MAX_FREE_RIDER_SHARE {
-            findings.violation(format!("Free riding pays: free {comparison}"), &riding[riding.len() - 1..]);
+            findings.violation(
+                AnomalyKind::named("free_riding"),
+                format!("Free riding pays: free {comparison}"),
+                &riding[riding.len() - 1..],
+            );
         }
     }
     findings.conclude(format!("Free {comparison}"))
@@ -86,10 +90,13 @@ fn check(run: &Run<'_>, _: &Opts) -> Result<Findings, Unreadable> {
         if let Some((number, _)) =
             (0..).zip(pieces).find(|(number, piece)| !piece.is_nil() && piece.as_int() != Some(*number))
         {
-            findings.violation(format!("Piece {number} is corrupt on {node}."), &[read]);
+            findings.violation(AnomalyKind::named("corrupt"), format!("Piece {number} is corrupt on {node}."), &[read]);
         } else if missing > 0 && read.is_final {
-            findings
-                .violation(format!("{node} never finished: it lacks {missing} of {} pieces.", pieces.len()), &[read]);
+            findings.violation(
+                AnomalyKind::named("unfinished"),
+                format!("{node} never finished: it lacks {missing} of {} pieces.", pieces.len()),
+                &[read],
+            );
         }
     }
     findings.cover_nodes(run, "download");

@@ -3,8 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use duress_checker_api::Run;
 use duress_checker_api::text::count;
+use duress_checker_api::{AnomalyKind, Run};
 use duress_core::history::{Outcome, Value};
 use duress_core::plugin::{Opt, Opts};
 
@@ -52,6 +52,7 @@ fn check(run: &Run<'_>, _: &Opts) -> Result<Findings, Unreadable> {
         for id in read.integers(read.result().get("events"))?.into_iter().filter(|id| seen.insert(*id)) {
             let Some(event) = events.get(&id).filter(|event| matches(subscription, **event)) else {
                 findings.violation(
+                    AnomalyKind::Unexpected,
                     format!("{node} got event {id}, which is not a published event that it wants."),
                     &[read],
                 );
@@ -63,14 +64,18 @@ fn check(run: &Run<'_>, _: &Opts) -> Result<Findings, Unreadable> {
             {
                 let description =
                     format!("{node} got event {later_id} before event {id}, against the order of their publisher.");
-                findings.violation(description, &[*event, later, read]);
+                findings.violation(AnomalyKind::named("out_of_order"), description, &[*event, later, read]);
             }
         }
         let is_due = |event: Entry<'_>| event.operation.outcome == Outcome::Ok && matches(subscription, event);
         let missed: Vec<_> = events.iter().filter(|(id, event)| is_due(**event) && !seen.contains(*id)).collect();
         if let (Some((id, event)), true) = (missed.first(), read.is_final) {
             let missed = count(missed.len(), "matching event");
-            findings.violation(format!("{node} never got {missed}, such as {id}."), &[**event, read]);
+            findings.violation(
+                AnomalyKind::Lost,
+                format!("{node} never got {missed}, such as {id}."),
+                &[**event, read],
+            );
         }
         deliveries += seen.len();
     }

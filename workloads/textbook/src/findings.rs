@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use duress_checker_api::{Class, Examination, Run, text};
+use duress_checker_api::{AnomalyKind, Class, Examination, Run, text};
 use duress_core::history::admin::non_members;
 use duress_core::history::{Operation, Outcome, Phase, Value};
 
@@ -87,6 +87,8 @@ pub(crate) fn member_count(run: &Run<'_>) -> usize {
 pub(crate) struct Findings {
     /// Each violation as a sentence, with the operations that show it.
     violations: Vec<(String, Vec<usize>)>,
+    /// Parallel to `violations`.
+    kinds: Vec<AnomalyKind>,
     /// For each kind of item, the number examined and the total.
     coverage: Vec<(&'static str, usize, usize)>,
     pub(crate) metrics: Vec<(&'static str, f64)>,
@@ -94,7 +96,8 @@ pub(crate) struct Findings {
 }
 
 impl Findings {
-    pub(crate) fn violation(&mut self, description: String, operations: &[Entry<'_>]) {
+    pub(crate) fn violation(&mut self, kind: AnomalyKind, description: String, operations: &[Entry<'_>]) {
+        self.kinds.push(kind);
         self.violations.push((description, operations.iter().map(|entry| entry.index).collect()));
     }
 
@@ -142,6 +145,8 @@ impl Findings {
                 Examination::invalid(checker, format!("{} violations. {first}", self.violations.len()))
             }
         };
+        report =
+            report.with_kinds(self.kinds.into_iter().zip(self.violations.iter().map(|(summary, _)| summary.clone())));
         self.coverage.iter().for_each(|(label, examined, total)| report.cover(label, *examined, *total));
         self.metrics.iter().for_each(|(name, value)| report.set_metric(*name, *value));
         report.set_metric("violations", self.violations.len() as f64);

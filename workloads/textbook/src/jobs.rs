@@ -4,8 +4,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use duress_checker_api::Run;
 use duress_checker_api::text::count;
+use duress_checker_api::{AnomalyKind, Run};
 use duress_core::history::{Op, Value};
 use duress_core::plugin::{Opt, Opts};
 
@@ -80,6 +80,7 @@ fn check(run: &Run<'_>, _: &Opts) -> Result<Findings, Unreadable> {
         if let Some(line) = wrong.filter(|_| reported.insert(id)) {
             let (found, wanted) = (count(copies(lines, line), "time"), copies(expected, line));
             findings.violation(
+                AnomalyKind::named("wrong_result"),
                 format!("The output of job {id} has the line {line} {found} instead of {wanted}."),
                 &[*job, read],
             );

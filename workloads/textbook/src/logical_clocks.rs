@@ -5,8 +5,8 @@
 
 use std::collections::BTreeMap;
 
-use duress_checker_api::Run;
 use duress_checker_api::text::count;
+use duress_checker_api::{AnomalyKind, Run};
 use duress_core::history::Value;
 use duress_core::plugin::{Opt, Opts};
 
@@ -117,7 +117,7 @@ fn check(run: &Run<'_>, _: &Opts) -> Result<Findings, Unreadable> {
             logs.name(a),
             logs.name(b)
         );
-        findings.violation(description, &[logs.reads[a.0], logs.reads[b.0]]);
+        findings.violation(AnomalyKind::named("wrong_timestamps"), description, &[logs.reads[a.0], logs.reads[b.0]]);
     };
     let (total, mut checked) = (logs.events.iter().map(Vec::len).sum(), 0);
     let pasts = if logs.is_vector { logs.causal_pasts() } else { Vec::new() };

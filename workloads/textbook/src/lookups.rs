@@ -8,7 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use duress_checker_api::text::count;
-use duress_checker_api::{FaultSpan, Run};
+use duress_checker_api::{AnomalyKind, FaultSpan, Run};
 use duress_core::history::admin::MEMBER;
 use duress_core::history::{EventKind, Fact, Phase, Time, Value, takes_down};
 use duress_core::plugin::{Opt, Opts};
@@ -95,8 +95,11 @@ fn check_lookups<'a>(
         let mut clockwise = ring.range((key, "")..).chain(ring.range(..(key, ""))).map(|(_, node)| *node);
         if let Some(owner) = clockwise.find(|node| !is_gone(node)).filter(|owner| *owner != answer) {
             let state = if is_gone(answer) { ", which was down" } else { "" };
-            findings
-                .violation(format!("The lookup of {key} returned {answer}{state}; the owner was {owner}."), &[lookup]);
+            findings.violation(
+                AnomalyKind::named("wrong_owner"),
+                format!("The lookup of {key} returned {answer}{state}; the owner was {owner}."),
+                &[lookup],
+            );
         }
         checked += 1;
     }
@@ -122,7 +125,7 @@ fn check(run: &Run<'_>, options: &Opts) -> Result<Findings, Unreadable> {
             let description = format!(
                 "Keys have two owners or none: the range of {node} ends at {last}, and that of {other} starts at {first}."
             );
-            findings.violation(description, &[*claim, *next]);
+            findings.violation(AnomalyKind::named("broken_ring"), description, &[*claim, *next]);
         }
     }
     let ids = ring.iter().map(|(id, claim)| (claim.node(), *id)).collect();

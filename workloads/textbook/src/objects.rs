@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use duress_checker_api::Run;
 use duress_checker_api::text::count;
+use duress_checker_api::{AnomalyKind, Run};
 use duress_core::history::Value;
 use duress_core::plugin::{self, Opt};
 use duress_workload_api::ModelWorkload;
@@ -65,11 +65,16 @@ fn check(run: &Run<'_>, counts_copies: bool) -> Result<Findings, Unreadable> {
         read_back.extend(fetch.is_final.then_some(key));
         let (stored, node) = (&store.operation.op.value, fetch.node());
         if fetch.result() != stored && reported.insert(key) {
-            let description = match fetch.result() {
-                Value::Nil => format!("Object {key} was acknowledged, but {node} did not find it."),
-                other => format!("Object {key} is corrupt: {stored} was stored, but {node} returned {other}."),
+            let (kind, description) = match fetch.result() {
+                Value::Nil => {
+                    (AnomalyKind::Lost, format!("Object {key} was acknowledged, but {node} did not find it."))
+                }
+                other => (
+                    AnomalyKind::named("corrupt"),
+                    format!("Object {key} is corrupt: {stored} was stored, but {node} returned {other}."),
+                ),
             };
-            findings.violation(description, &[*store, fetch]);
+            findings.violation(kind, description, &[*store, fetch]);
         }
     }
     let copies = match counts_copies.then(|| redundancy::check(run, &stores, &mut findings)).transpose()? {

@@ -3,8 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use duress_checker_api::Run;
 use duress_checker_api::text::count;
+use duress_checker_api::{AnomalyKind, Run};
 use duress_core::history::{EventKind, Value};
 use duress_core::plugin::{self, Opt, Opts};
 
@@ -49,8 +49,11 @@ fn check_finality(run: &Run<'_>, findings: &mut Findings) {
             let (first, node) = *blocks.entry(height).or_insert((block, &report.node));
             if first != block && reported.insert(height) {
                 let nodes = if *node == report.node { node.to_string() } else { format!("{node} and {}", report.node) };
-                findings
-                    .violation(format!("Two histories: {nodes} finalized different blocks at height {height}."), &[]);
+                findings.violation(
+                    AnomalyKind::named("fork"),
+                    format!("Two histories: {nodes} finalized different blocks at height {height}."),
+                    &[],
+                );
             }
         }
     }
@@ -74,11 +77,18 @@ fn check_stakes(run: &Run<'_>, findings: &mut Findings) -> Result<usize, Unreada
     for read in finals {
         let (slashed, node) = (names(read, "slashed")?, read.node());
         for name in slashed.iter().filter(|name| honest.contains(*name) && reported.insert(**name)) {
-            findings.violation(format!("{name} followed the rules, but has lost its stake on {node}."), &[read]);
+            findings.violation(
+                AnomalyKind::named("wrongly_slashed"),
+                format!("{name} followed the rules, but has lost its stake on {node}."),
+                &[read],
+            );
         }
         for (name, poll) in accused.iter().filter(|(name, _)| !slashed.contains(name) && reported.insert(**name)) {
-            findings
-                .violation(format!("{name} cast conflicting votes, but keeps its stake on {node}."), &[*poll, read]);
+            findings.violation(
+                AnomalyKind::named("not_slashed"),
+                format!("{name} cast conflicting votes, but keeps its stake on {node}."),
+                &[*poll, read],
+            );
         }
     }
     Ok(accused.len())
@@ -98,6 +108,7 @@ fn check(run: &Run<'_>, options: &Opts) -> Result<Findings, Unreadable> {
         if other != payee && reported.insert(coin) {
             let (a, b) = (first.node(), payment.node());
             findings.violation(
+                AnomalyKind::named("double_spend"),
                 format!("Double spend: {a} confirmed coin {coin} for payee {other}, and {b} for {payee}."),
                 &[first, payment],
             );
@@ -116,7 +127,7 @@ fn check(run: &Run<'_>, options: &Opts) -> Result<Findings, Unreadable> {
                     "Reversed payment: coin {coin} was confirmed for payee {payee}, but {now} on {}.",
                     read.node()
                 );
-                findings.violation(description, &[*payment, read]);
+                findings.violation(AnomalyKind::named("reversed"), description, &[*payment, read]);
             }
         }
     }

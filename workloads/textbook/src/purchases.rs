@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use duress_checker_api::Run;
 use duress_checker_api::text::count;
+use duress_checker_api::{AnomalyKind, Run};
 use duress_core::history::Value;
 use duress_core::plugin::{Opt, Opts};
 
@@ -30,7 +30,11 @@ fn check(run: &Run<'_>, _: &Opts) -> Result<Findings, Unreadable> {
         for outcome in ["paid", "refunded"] {
             for contract in read.integers(read.result().get(outcome))? {
                 if let Some(other) = settled.insert((contract, outcome), *read) {
-                    findings.violation(format!("Purchase {contract} was {outcome} twice."), &[other, *read]);
+                    findings.violation(
+                        AnomalyKind::Duplicated,
+                        format!("Purchase {contract} was {outcome} twice."),
+                        &[other, *read],
+                    );
                 }
             }
         }
@@ -39,7 +43,7 @@ fn check(run: &Run<'_>, _: &Opts) -> Result<Findings, Unreadable> {
         if let Some(refunded) = settled.get(&(*contract, "refunded")) {
             let description =
                 format!("Purchase {contract} was paid by {} and refunded by {}.", paid.node(), refunded.node());
-            findings.violation(description, &[*paid, *refunded]);
+            findings.violation(AnomalyKind::named("paid_and_refunded"), description, &[*paid, *refunded]);
         }
     }
     let has_all_ledgers = run.header.as_ref().is_some_and(|header| header.nodes.len() == reads.len());
@@ -47,6 +51,7 @@ fn check(run: &Run<'_>, _: &Opts) -> Result<Findings, Unreadable> {
         let (contract, outcome) = (purchase.key()?, purchase.require(purchase.result().as_text())?);
         if !settled.contains_key(&(contract, outcome.as_str())) {
             findings.violation(
+                AnomalyKind::Lost,
                 format!("Purchase {contract} was reported as {outcome}, but no ledger says so."),
                 &[purchase],
             );

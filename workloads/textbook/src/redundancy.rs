@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use duress_checker_api::Run;
 use duress_checker_api::text::count;
+use duress_checker_api::{AnomalyKind, Run};
 use duress_core::history::admin::non_members;
 
 use crate::findings::{Entry, Findings, Unreadable, invoked, succeeded};
@@ -44,7 +44,7 @@ pub(crate) fn check(
     if let Some((key, copies)) = lacking.first() {
         let (objects, nodes) = (count(lacking.len(), "object"), count(**copies, "node"));
         let description = format!("Not repaired: {objects}, such as {key}, which is on {nodes} instead of {wanted}.");
-        findings.violation(description, &[stores[*key]]);
+        findings.violation(AnomalyKind::named("too_few_copies"), description, &[stores[*key]]);
     }
     Ok(true)
 }

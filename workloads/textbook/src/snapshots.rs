@@ -1,7 +1,7 @@
 //! The `snapshots` workload moves money between accounts that start with 100 each, and takes global snapshots.
 
-use duress_checker_api::Run;
 use duress_checker_api::text::count;
+use duress_checker_api::{AnomalyKind, Run};
 use duress_core::history::Value;
 use duress_core::plugin::Opt;
 use duress_workload_api::{FinalOp, ModelWorkload};
@@ -49,7 +49,7 @@ fn check(run: &Run<'_>) -> Result<Findings, Unreadable> {
         if held + moving != expected {
             let description =
                 format!("A snapshot has {held} in accounts and {moving} in transit, but the total is {expected}.");
-            findings.violation(description, &[snapshot]);
+            findings.violation(AnomalyKind::named("inconsistent_cut"), description, &[snapshot]);
         }
     }
     findings.cover("snapshots added up", snapshots.len(), snapshots.len());

@@ -6,8 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use duress_checker_api::Run;
 use duress_checker_api::text::{count, span};
+use duress_checker_api::{AnomalyKind, Run};
 use duress_core::history::Value;
 use duress_core::plugin::{Opt, Opts};
 
@@ -57,6 +57,7 @@ fn check(run: &Run<'_>, options: &Opts) -> Result<Findings, Unreadable> {
         if let Some((excess, other)) = behind.into_iter().chain(ahead).find(|(excess, _)| *excess > 0) {
             let (excess, a, b) = (span(Duration::from_nanos(excess as u64)), other.node(), entry.node());
             findings.violation(
+                AnomalyKind::named("clock_error"),
                 format!("Readings of {a} and {b} differ by {excess} more than their error bounds allow."),
                 &[other, entry],
             );

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use duress_checker_api::Run;
 use duress_checker_api::text::count;
+use duress_checker_api::{AnomalyKind, Run};
 use duress_core::plugin::{Opt, Opts};
 
 use crate::definition::{Definition, op, rate};
@@ -28,13 +28,21 @@ fn check(run: &Run<'_>, _: &Opts) -> Result<Findings, Unreadable> {
     for read in succeeded(run, "updates") {
         let (node, known) = (read.node(), BTreeSet::from_iter(read.integers(Some(read.result()))?));
         if let Some(update) = known.difference(&submitted).next() {
-            findings.violation(format!("{node} has update {update}, which was never submitted."), &[read]);
+            findings.violation(
+                AnomalyKind::Unexpected,
+                format!("{node} has update {update}, which was never submitted."),
+                &[read],
+            );
         }
         let missed: Vec<_> =
             acknowledged.iter().filter(|one| one.argument().is_ok_and(|update| !known.contains(&update))).collect();
         if let (Some(first), true) = (missed.first(), read.is_final) {
             let (missed, update) = (count(missed.len(), "update"), first.argument()?);
-            findings.violation(format!("{node} never learned {missed}, such as {update}."), &[**first, read]);
+            findings.violation(
+                AnomalyKind::Lost,
+                format!("{node} never learned {missed}, such as {update}."),
+                &[**first, read],
+            );
         }
     }
     findings.cover("acknowledged updates checked", acknowledged.len(), acknowledged.len());

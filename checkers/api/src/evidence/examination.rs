@@ -10,7 +10,7 @@ use std::ops::{Deref, DerefMut};
 
 use duress_core::history::Time;
 
-use super::{Evidence, Violation};
+use super::{CausalLink, Evidence, Violation};
 use crate::anomaly::{AnomalyKind, AnomalyRecord};
 use crate::budget::Limit;
 use crate::coverage::{Coverage, OPERATIONS};
@@ -27,6 +27,9 @@ pub struct Examination {
     pub(crate) findings: Findings,
     /// The signatures that the checker states. Without any, they are the kinds of the anomalies that it counted.
     signatures: Vec<String>,
+    /// A sentence for some of the signatures.
+    summaries: BTreeMap<String, String>,
+    pub(crate) links: Vec<CausalLink>,
     time: Option<Time>,
     /// Whether results leave the report out while it is valid.
     pub(crate) is_silent: bool,
@@ -64,8 +67,18 @@ impl DerefMut for Examination {
 
 impl Examination {
     fn with_findings(report: Report, findings: Findings) -> Examination {
-        let (evidence, signatures) = (Vec::new(), Vec::new());
-        Examination { report, evidence, findings, signatures, time: None, is_silent: false, is_edited: false }
+        let (evidence, signatures, summaries, links) = Default::default();
+        Examination {
+            report,
+            evidence,
+            findings,
+            signatures,
+            summaries,
+            links,
+            time: None,
+            is_silent: false,
+            is_edited: false,
+        }
     }
 
     /// An examination that found no violation.
@@ -157,6 +170,55 @@ impl Examination {
     /// States the signatures of several distinct failures, the most severe first.
     pub fn with_signatures(self, signatures: Vec<String>) -> Examination {
         Examination { signatures, ..self }
+    }
+
+    /// States the kind of the violation, which gives its signature.
+    pub fn with_kind(self, kind: AnomalyKind) -> Examination {
+        self.with_signature(kind.signature())
+    }
+
+    /// States the kind of every anomaly that makes the run invalid, each with a sentence. The first is the main one. A
+    /// kind that is left out here can hide behind a known finding.
+    pub fn with_kinds(mut self, anomalies: impl IntoIterator<Item = (AnomalyKind, String)>) -> Examination {
+        (self.signatures, self.summaries) = Default::default();
+        for (kind, summary) in anomalies {
+            let signature = kind.signature();
+            if !self.signatures.contains(&signature) {
+                self.signatures.push(signature.clone());
+                self.summaries.insert(signature, summary);
+            }
+        }
+        self
+    }
+
+    /// States that two anomalies of the run are one incident.
+    pub fn with_link(mut self, link: CausalLink) -> Examination {
+        if !self.links.contains(&link) {
+            self.links.push(link);
+        }
+        self
+    }
+
+    /// Withdraws the anomalies of some kinds. If no other remains, the verdict is unknown, with this summary.
+    pub(crate) fn without_kinds(self, kinds: &[AnomalyKind], summary: String) -> Examination {
+        let mut signatures = self.all_signatures();
+        signatures.retain(|signature| kinds.iter().all(|kind| kind.signature() != *signature));
+        if !signatures.is_empty() {
+            return self.with_signatures(signatures);
+        }
+        let evidence = self.evidence.clone();
+        Examination { evidence, ..self.withheld(summary) }.with_explanation(Vec::new())
+    }
+
+    /// The stated signatures, or else those of the counted anomalies, or else the empty one.
+    fn all_signatures(&self) -> Vec<String> {
+        if !self.signatures.is_empty() {
+            self.signatures.clone()
+        } else if self.findings.counts.is_empty() {
+            vec![String::new()]
+        } else {
+            self.findings.counts.keys().map(AnomalyKind::signature).collect()
+        }
     }
 
     /// States the [time](Violation::time) of the violation. The default is the end of the last operation in the core.
@@ -289,15 +351,12 @@ impl Examination {
         self.report
     }
 
-    /// The violation, if the verdict is invalid. Without stated signatures, its last one is empty, which any violation
-    /// of the checker shows.
+    /// The violation, if the verdict is invalid.
     pub(crate) fn violation(&self, index: usize) -> Option<Violation> {
         let report = Some(&self.report).filter(|report| report.verdict == Verdict::Invalid)?;
-        let mut signatures = match &self.signatures[..] {
-            [] => self.findings.counts.keys().map(AnomalyKind::signature).chain([String::new()]).collect(),
-            stated => stated.to_vec(),
-        };
+        let mut signatures = self.all_signatures();
         Some(Violation {
+            summaries: if signatures.len() > 1 { self.summaries.clone() } else { BTreeMap::new() },
             checker: report.checker.to_string(),
             signature: signatures.remove(0),
             other_signatures: signatures,

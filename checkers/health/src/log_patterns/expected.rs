@@ -96,7 +96,7 @@ impl<'a> Causes<'a> {
         let nearby = [found.context.line, found.context.after, found.context.before];
         let is_named = |error: &Regex| nearby.iter().any(|text| error.is_match(text));
         let mut causes =
-            self.0.iter().filter(|cause| found.severity == Severity::Abort && cause.log.contains(&found.offset()));
+            self.0.iter().filter(|cause| found.severity <= Severity::Abort && cause.log.contains(&found.offset()));
         causes.find(|cause| cause.error.is_none_or(is_named)).map(|cause| cause.kind)
     }
 }

@@ -5,6 +5,7 @@
 
 mod context;
 mod expected;
+mod incarnations;
 mod python;
 mod scan;
 mod signatures;
@@ -14,13 +15,15 @@ use std::io::{self, Read};
 use std::time::Duration;
 
 use duress_checker_api::evidence::{Evidence, Examination};
-use duress_checker_api::{Deadline, FaultSpan, Limit, Obligation, Report, text};
+use duress_checker_api::{Deadline, FaultSpan, Limit, Obligation, Report, Run, text};
 use duress_core::history::admin::{LogPosition, ProvokedCrash};
 use regex_lite::Regex;
 
 use self::expected::Causes;
+use self::incarnations::Incarnations;
 use self::scan::{Match, Progress};
 use self::site::Site;
+use crate::quoting::printable;
 
 /// The name of the checker.
 pub const NAME: &str = "log-patterns";
@@ -31,8 +34,6 @@ const MAX_QUOTED: usize = 10;
 const MAX_IDENTIFIED: usize = 200;
 /// How much of the end of a log has the crash with which its node last exited, in bytes.
 const LAST_CRASH_BYTES: usize = 32 << 10;
-/// A quoted line is cut after this many characters.
-const MAX_WIDTH: usize = 200;
 
 /// One log to search.
 #[derive(Debug)]
@@ -55,6 +56,7 @@ pub struct Search<'a> {
     faults: &'a [FaultSpan],
     provoked: Vec<ProvokedCrash>,
     positions: Vec<LogPosition>,
+    incarnations: Incarnations,
     deadline: Deadline,
     tally: Tally,
 }
@@ -76,6 +78,7 @@ impl<'a> Search<'a> {
             faults,
             provoked: Vec::new(),
             positions: Vec::new(),
+            incarnations: Incarnations::default(),
             deadline: Deadline::after(time),
             tally: Tally::default(),
         })
@@ -91,9 +94,14 @@ impl<'a> Search<'a> {
         self.positions = positions;
     }
 
+    /// Relates failures to the starts and the exits of the run's nodes.
+    pub fn follow_processes(&mut self, run: &Run<'_>) {
+        self.incarnations = Incarnations::of(run);
+    }
+
     /// Searches one log from its first byte to its last.
     pub fn search(&mut self, log: Log<'_, impl Read>) {
-        let Search { added, ignored, faults, provoked, positions, deadline, tally } = self;
+        let Search { added, ignored, faults, provoked, positions, incarnations, deadline, tally } = self;
         // The logs of sidecars have no recorded positions.
         let causes = Causes::on(log.node, faults, if log.name == log.node { positions } else { &[] });
         let (mut progress, mut failures) = (Progress::default(), 0);
@@ -108,13 +116,15 @@ impl<'a> Search<'a> {
                 tally.expected.push(|| format!("Expected under the action {}: {}", crash.action, quoted()));
             } else if let Some(fault) = causes.explain(&found) {
                 tally.expected.push(|| format!("Expected under {fault}: {}", quoted()));
+            } else if incarnations.is_excused(log.name, &found) {
+                tally.expected.push(|| format!("Expected under the restart policy: {}", quoted()));
+            } else if incarnations.is_handled(log.name, &found) {
+                tally.expected.push(|| format!("Handled, because the program went on to serve: {}", quoted()));
             } else {
                 failures += 1;
-                let site = match found.is_added {
-                    _ if failures > MAX_IDENTIFIED => None,
-                    true => Some(Site::of_line(line)),
-                    false => Some(Site::of(&found.context)).filter(|site| failures == 1 || site.is_located()),
-                };
+                incarnations.note_failure(log.name, &found);
+                let site = (failures <= MAX_IDENTIFIED).then(|| found.site());
+                let site = site.filter(|site| found.is_added || failures == 1 || site.is_located());
                 tally.fail(site, quoted);
             }
         };
@@ -143,7 +153,8 @@ impl<'a> Search<'a> {
 
     /// The [report](Self::report), with the signature of the first match and the evidence for [`Obligation::Logs`].
     pub fn examination(self) -> Examination {
-        self.tally.examination()
+        let links = self.incarnations.links(&self.tally.signatures);
+        links.into_iter().fold(self.tally.examination(), Examination::with_link)
     }
 }
 
@@ -152,7 +163,8 @@ impl<'a> Search<'a> {
 fn is_ignored(found: &Match<'_>, pattern: &Regex) -> bool {
     let own = found.line.forms().chain([found.context.line, found.context.message()]);
     let spans_lines = |text: String| pattern.find_iter(&text).any(|hit| hit.as_str().trim().contains('\n'));
-    own.filter(|text| !text.is_empty()).any(|text| pattern.is_match(text))
+    // An empty match, as of `(reset)?`, occurs in every line.
+    own.flat_map(|text| pattern.find_iter(text)).any(|hit| !hit.is_empty())
         || found.record.multiline_text().is_some_and(spans_lines)
 }
 
@@ -180,11 +192,6 @@ impl Quotes {
 /// A log line with its location.
 fn quote(log: &str, number: usize, line: &str) -> String {
     format!("{log}, line {number}: {}", printable(line))
-}
-
-/// The start of a line. Control characters are replaced, because the text ends up in terminals.
-pub(crate) fn printable(line: &str) -> String {
-    line.trim().chars().take(MAX_WIDTH).map(|c| if c.is_control() { ' ' } else { c }).collect()
 }
 
 /// The findings of a search so far.

@@ -11,6 +11,7 @@ use regex_lite::Regex;
 
 use super::context::Context;
 use super::signatures::{SIGNATURES, Severity};
+use super::site::Site;
 
 /// How many bytes on each side of a match are available as its context. Longer lines are cut there.
 const MARGIN: usize = 8 << 10;
@@ -31,6 +32,10 @@ pub(super) struct Match<'a> {
 }
 
 impl Match<'_> {
+    pub(super) fn site(&self) -> Site {
+        if self.is_added { Site::of_line(self.context.line) } else { Site::of(&self.context) }
+    }
+
     /// The position of the line's last byte. A killed incarnation may have written its first ones.
     pub(super) fn offset(&self) -> u64 {
         self.line.end.saturating_sub(1)

@@ -14,6 +14,8 @@ use super::python::{Exception, HANDLER, SWALLOWED, TRACEBACK};
 /// Whether an injected fault can explain a crash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Severity {
+    /// Like an abort, but a program that handles the error and carries on may print the same.
+    Unclear,
     /// The program stopped on purpose. That is a reasonable response to a failing disk or to exhausted resources.
     Abort,
     /// A programming error, such as a bad memory access. No fault excuses it.
@@ -170,6 +172,9 @@ fn is_disconnect(text: &str) -> bool {
             r"|Connect call failed|Connection timed out|Transport endpoint is not connected|i/o timeout",
             r"|(Socket|SocketTimeout|Connect|NoRouteToHost|ClosedChannel|Interrupted)Exception",
             r"|[Cc]onnection (reset|refused)|[Bb]roken pipe|ECONNRESET|ECONNREFUSED|EPIPE|ETIMEDOUT|EHOSTUNREACH",
+            // A peer that goes away under TLS.
+            r"|SSL(EOF|ZeroReturn)Error|UNEXPECTED_EOF_WHILE_READING|Remote host terminated the handshake",
+            r"|socket disconnected before secure TLS|without sending TLS close_notify",
             // The drivers of PostgreSQL, MySQL and Redis, while their server is down or starts.
             r"|the database system is (starting up|shutting down|in recovery mode|not yet accepting connections)",
             r"|server closed the connection unexpectedly|terminating connection|Connection terminated|ConnectionTimeout",
@@ -262,8 +267,7 @@ fn python_traceback(context: &Context<'_>) -> Option<Severity> {
         Some(frame) if !frame.contains("<module>") => Some(Severity::Abort),
         // The process was killed right after the heading, so the exception may have been a handled one.
         None if context.message().is_empty() => None,
-        // Optional modules are imported at the top level. A node that dies of a missing one is reported by `node-ends`.
-        _ => abort_unless(["ImportError", "ModuleNotFoundError"].contains(&name) || is_logged(context)),
+        _ => (!is_logged(context)).then_some(Severity::Unclear),
     }
 }
 

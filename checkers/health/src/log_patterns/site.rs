@@ -14,6 +14,7 @@ const MAX_STACK_LINES: usize = 40;
 const MAX_PART: usize = 80;
 
 /// The identity of a failure.
+#[derive(Debug)]
 pub(super) struct Site {
     /// The message without the parts that vary between runs.
     message: String,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use duress_checker_api::{Checker, Class, Examination, Reads, Report, Run, Settings, text};
+use duress_checker_api::{AnomalyKind, Checker, Class, Examination, Reads, Report, Run, Settings, text};
 use duress_core::history::{Operation, Outcome, Phase, Value};
 
 use super::requests;
@@ -72,7 +72,9 @@ impl Checker for Availability {
             (false, _) => {
                 Examination::unknown(self.name(), Class::Inconclusive, format!("The run is incomplete. {summary}"))
             }
-            (true, true) => Examination::invalid(self.name(), summary).with_class(Class::Unavailable),
+            (true, true) => Examination::invalid(self.name(), summary)
+                .with_kind(AnomalyKind::named("too_few_successes"))
+                .with_class(Class::Unavailable),
             (true, false) => Examination::valid(self.name(), summary),
         };
         report.set_metric("ok_fraction", fraction);

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use duress_checker_api::{Checker, Class, Examination, Reads, Report, Run, Settings, text};
+use duress_checker_api::{AnomalyKind, Checker, Class, Examination, Reads, Report, Run, Settings, text};
 use duress_core::history::{Fact, Outcome};
 
 use super::{facts, requests};
@@ -70,8 +70,14 @@ impl Checker for Protocol {
             "The harness dropped {} that no fault explains, because its queues were full. Lower the rate.",
             text::count(dropped as usize, "message")
         );
+        let kinds = violations.iter().enumerate().map(|(at, violation)| {
+            let kind = if at < bad_lines { "malformed_message" } else { "malformed_reply" };
+            (AnomalyKind::named(kind), format!("Protocol violation by {violation}."))
+        });
         let mut report = match violations.first() {
-            Some(first) => Examination::invalid(self.name(), format!("Protocol violation by {first}.")),
+            Some(first) => {
+                Examination::invalid(self.name(), format!("Protocol violation by {first}.")).with_kinds(kinds)
+            }
             None if !overdue.is_empty() => {
                 Examination::unknown(self.name(), Class::Unavailable, format!("{}.", overdue[0]))
             }

@@ -16,7 +16,7 @@ mod nil_balances;
 use std::collections::{BTreeMap, BTreeSet};
 
 use duress_checker_api::initial::is_same;
-use duress_checker_api::{Run, Settings, text};
+use duress_checker_api::{AnomalyKind, Run, Settings, text};
 use duress_core::history::{Function, Outcome, Value};
 
 use self::amounts::Unit;
@@ -157,7 +157,7 @@ fn check_account(
             "No combination of transfers explains the balance of account {account} between {baseline} and {}.",
             describe_op(&history.operations[*at])
         );
-        findings.add_violation(message, other.into_iter().chain([*at]).collect());
+        findings.add_violation(AnomalyKind::named("wrong_balance"), message, other.into_iter().chain([*at]).collect());
         return;
     }
 }
@@ -274,11 +274,13 @@ fn check_key(
                 "the initial state".into()
             };
             findings.add_violation(
+                AnomalyKind::named("wrong_accounts"),
                 format!("A read{key_suffix} returned different accounts than {than}: {description}."),
                 vec![*at, reads[known].0],
             );
         } else if totals[number] != right && given.is_some() {
             findings.add_violation(
+                AnomalyKind::named("wrong_total"),
                 format!(
                     "The total{key_suffix} is {} in {description}, but was initially {}.",
                     unit.show(totals[number]),
@@ -290,11 +292,12 @@ fn check_key(
             let (sum, right, majority) =
                 (unit.show(totals[number]), unit.show(right), describe_majority(history, reads, expected));
             let message = format!("The total{key_suffix} is {sum} in {description}, but {right} in {majority}.");
-            findings.add_violation(message, vec![*at, reads[expected].0]);
+            findings.add_violation(AnomalyKind::named("wrong_total"), message, vec![*at, reads[expected].0]);
         }
         let negative = balances.iter().find(|(_, balance)| **balance < 0);
         if let (false, Some((account, balance))) = (overdraft, negative) {
             findings.add_violation(
+                AnomalyKind::named("negative_balance"),
                 format!(
                     "Account {account}{key_suffix} has a negative balance of {} in {description}.",
                     unit.show(*balance)

@@ -5,7 +5,7 @@
 
 use std::collections::{HashMap, HashSet};
 
-use duress_checker_api::Run;
+use duress_checker_api::{AnomalyKind, Run};
 use duress_core::history::{Function, Operation, Value};
 
 use crate::describe::{describe_op, of_key};
@@ -49,7 +49,11 @@ pub(super) fn check(history: &Run<'_>, findings: &mut Findings) -> HashSet<usize
             let witness = created.get(&(key, account.clone())).filter(|(ended, _)| *ended < read.invoked.index);
             if (history.foreign || witness.is_some()) && violating.insert(at) {
                 let message = format!("Account {account}{} has no balance in {}.", of_key(key), describe_op(read));
-                findings.add_violation(message, witness.map(|(_, witness)| *witness).into_iter().chain([at]).collect());
+                findings.add_violation(
+                    AnomalyKind::named("wrong_accounts"),
+                    message,
+                    witness.map(|(_, witness)| *witness).into_iter().chain([at]).collect(),
+                );
             }
         }
     }

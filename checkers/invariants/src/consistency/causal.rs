@@ -12,7 +12,7 @@
 //! `causal` checks all registers together, as in the definition; `causal-per-key` checks each separately, for targets
 //! with that weaker guarantee. A read of `nil` means unset only under `--nil-read unset`. O(operations × sessions).
 
-use duress_checker_api::{Deadline, Limit, Run, Settings};
+use duress_checker_api::{AnomalyKind, Deadline, Limit, Run, Settings};
 
 use super::order::Order;
 use super::versions::RegisterHistory;
@@ -60,7 +60,7 @@ fn check_versions(versions: &RegisterHistory<'_>, settings: &Settings, deadline:
     if let Err(cycle) = order.compute_clocks() {
         let message = "The causal order has a cycle.";
         let (lines, core) = order.explain(cycle, true);
-        findings.add_explained_violation(message, lines, core);
+        findings.add_explained_violation(AnomalyKind::named("causal_cycle"), message, lines, core);
         return;
     }
     if findings.out_of_time(deadline) {
@@ -117,5 +117,5 @@ fn report_stale_read(order: &Order<'_, '_>, read: usize, between: usize, finding
         Some(_) => format!("A read{key} returned a value that was overwritten in its causal past: {description}."),
         None => format!("A read{key} returned the initial state despite a write in its causal past: {description}."),
     };
-    findings.add_explained_violation(message, lines, core);
+    findings.add_explained_violation(AnomalyKind::Stale, message, lines, core);
 }

@@ -5,7 +5,7 @@
 //! value, and each read returns the last write. A read of nil is a lost write unless the history's convention discards
 //! it. `:link` is ignored. Linear time.
 
-use duress_checker_api::{Run, Settings};
+use duress_checker_api::{AnomalyKind, Run, Settings};
 use duress_core::history::{Function, NilRead, Outcome, Value};
 
 use crate::describe::{describe_op, of_key};
@@ -49,7 +49,7 @@ fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupported
                 (true, _) if value.is_nil() => {
                     let message =
                         format!("A read{} returned nil instead of {current}: {}.", of_key(key), describe_op(operation));
-                    findings.add_violation(message, core());
+                    findings.add_violation(AnomalyKind::named("wrong_read"), message, core());
                 }
                 (true, Some(read)) => {
                     reads += 1;
@@ -59,7 +59,7 @@ fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupported
                             of_key(key),
                             describe_op(operation)
                         );
-                        findings.add_violation(message, core());
+                        findings.add_violation(AnomalyKind::named("wrong_read"), message, core());
                     }
                 }
                 (false, Some(written)) if Some(written) == current.checked_add(1) => {
@@ -72,7 +72,7 @@ fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupported
                         i128::from(current) + 1,
                         describe_op(operation)
                     );
-                    findings.add_violation(message, core());
+                    findings.add_violation(AnomalyKind::named("out_of_order"), message, core());
                 }
                 (_, None) => return Err(UnsupportedInput::new(operation, format!("{value} is not an integer"))),
             }

@@ -10,7 +10,7 @@
 //! Complexity of Verifying Memory Coherence and Consistency*, TPDS 2005. The general problem is NP-complete (Gibbons
 //! and Korach, *Testing Shared Memories*, SIAM J. Comput. 1997), so the verdict is unknown if the budget runs out.
 
-use duress_checker_api::{Deadline, Limit, Run, Settings};
+use duress_checker_api::{AnomalyKind, Deadline, Limit, Run, Settings};
 
 use super::order::{EdgeReason, Order};
 use super::search::{self, OrderSearchResult};
@@ -68,7 +68,7 @@ fn check_versions(
                 "No order of the operations{key_suffix} is consistent with both process order and the values read."
             );
             let (lines, core) = order.explain(cycle, true);
-            findings.add_explained_violation(message, lines, core);
+            findings.add_explained_violation(AnomalyKind::named("no_order"), message, lines, core);
         }
         Saturated::TimedOut => findings.give_up(Limit::Time, &format!("the implied order{key_suffix} is incomplete")),
         Saturated::Done => match search::order(&order, deadline, memory) {
@@ -78,7 +78,7 @@ fn check_versions(
                     "No order of the operations{key_suffix} is consistent with both process order and the values read."
                 );
                 let lines = vec!["The search was exhaustive, but found no small counterexample.".into()];
-                findings.add_explained_violation(message, lines, Vec::new());
+                findings.add_explained_violation(AnomalyKind::named("no_order"), message, lines, Vec::new());
             }
             OrderSearchResult::Limit { limit, placed } => {
                 findings

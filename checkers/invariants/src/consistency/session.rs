@@ -17,7 +17,7 @@
 
 use std::collections::{HashMap, VecDeque};
 
-use duress_checker_api::{Run, Settings};
+use duress_checker_api::{AnomalyKind, Run, Settings};
 
 use self::SessionGuarantee::{MonotonicReads, MonotonicWrites, ReadYourWrites, WritesFollowReads};
 use super::versions::RegisterHistory;
@@ -94,11 +94,11 @@ fn check(
         }
     }
     for (register, steps, kind) in cycles {
-        let name = match kind {
-            ReadYourWrites => "did not read its own write",
-            MonotonicReads => "read a newer version and then an older version",
-            MonotonicWrites => "had a write ordered before its earlier write",
-            WritesFollowReads => "had a write ordered before its earlier read",
+        let (guarantee, name) = match kind {
+            ReadYourWrites => ("read_your_writes", "did not read its own write"),
+            MonotonicReads => ("monotonic_reads", "read a newer version and then an older version"),
+            MonotonicWrites => ("monotonic_writes", "had a write ordered before its earlier write"),
+            WritesFollowReads => ("writes_follow_reads", "had a write ordered before its earlier read"),
         };
         let mut lines = vec!["No version order satisfies all of these:".to_string()];
         lines.extend(
@@ -108,7 +108,12 @@ fn check(
         let core = steps.iter().flatten().map(|at| register.operation(*at));
         let sources = steps.iter().flatten().filter_map(|at| Some(register.operation(register.accesses[*at].source?)));
         let core = core.chain(sources).collect();
-        findings.add_explained_violation(format!("Process {process} {name}{}.", of_key(register.keys[0])), lines, core);
+        findings.add_explained_violation(
+            AnomalyKind::named(guarantee),
+            format!("Process {process} {name}{}.", of_key(register.keys[0])),
+            lines,
+            core,
+        );
     }
     Ok(versions.finish(findings, "consistent with the session guarantees"))
 }

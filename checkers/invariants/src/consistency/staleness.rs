@@ -18,7 +18,7 @@
 
 use std::collections::BTreeMap;
 
-use duress_checker_api::{Run, Settings, Table, text};
+use duress_checker_api::{AnomalyKind, Run, Settings, Table, text};
 
 use super::versions::RegisterHistory;
 use crate::describe::{self, of_key};
@@ -112,6 +112,7 @@ fn report_future_reads(versions: &RegisterHistory<'_>, findings: &mut Findings) 
                 (of_key(versions.keys[access.key]), versions.describe(at), versions.describe(source));
             let core = vec![access.operation, versions.operation(source)];
             findings.add_violation(
+                AnomalyKind::Unexpected,
                 format!("A read{key} completed before the write of its value began: {description}, and {wrote}."),
                 core,
             );

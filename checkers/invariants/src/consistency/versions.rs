@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 
 use duress_checker_api::operation::{observed_value, written_value};
 use duress_checker_api::values::{NIL, ValueInterner};
-use duress_checker_api::{Initial, Run, text};
+use duress_checker_api::{AnomalyKind, Initial, Run, text};
 use duress_core::history::{Function, KnownEffect, Operation, Outcome, Value};
 
 use crate::describe::{describe_op, of_key};
@@ -179,7 +179,7 @@ impl<'h> RegisterHistory<'h> {
                 true => format!("A read{key} returned the value of a failed write: {description}."),
                 false => format!("A read{key} returned a value that was never written: {description}."),
             };
-            findings.add_violation(message, vec![*at]);
+            findings.add_violation(AnomalyKind::Unexpected, message, vec![*at]);
         }
     }
 

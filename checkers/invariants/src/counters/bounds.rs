@@ -5,7 +5,7 @@
 //! positive and possible negative amounts; the upper bound is symmetric. O(n log n).
 
 use duress_checker_api::operation::validate_add_result;
-use duress_checker_api::{Initial, Run, Settings, text};
+use duress_checker_api::{AnomalyKind, Initial, Run, Settings, text};
 use duress_core::history::{Function, Operation, Outcome, Value};
 
 use crate::describe::{describe_op, of_key};
@@ -132,8 +132,10 @@ fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupported
             let (low, high) = (low + initial, high + initial);
             if i128::from(count) < low || i128::from(count) > high {
                 let which = if i128::from(count) < low { "too low" } else { "too high" };
+                let kind = AnomalyKind::Named(which.replace(' ', "_").into());
                 let description = describe_op(operation);
                 findings.add_violation(
+                    kind,
                     format!("A read{} is {which}: {description}; expected {low} to {high}.", of_key(key)),
                     vec![at],
                 );

@@ -9,7 +9,7 @@
 use std::collections::BTreeMap;
 
 use duress_checker_api::operation::validate_add_result;
-use duress_checker_api::{Deadline, Limit, Run, Settings, text};
+use duress_checker_api::{AnomalyKind, Deadline, Limit, Run, Settings, text};
 use duress_core::history::{Function, Outcome, Phase, Process, Value};
 
 use super::subset_sum::{Amounts, Effort};
@@ -118,7 +118,7 @@ fn check_reads(history: &Run<'_>, counters: &mut [Counter<'_>], mut effort: Effo
                     if findings.shows_more() {
                         message = format!("{message}; {}.", counter.describe_sums(read, effort));
                     }
-                    findings.add_violation(message, vec![read.operation]);
+                    findings.add_violation(AnomalyKind::WRONG_STATE, message, vec![read.operation]);
                 }
                 None if first_undecided.is_none() => {
                     let adds = text::count(read.visible, "indeterminate add");

@@ -15,7 +15,7 @@ mod read_back;
 
 use std::collections::BTreeMap;
 
-use duress_checker_api::{Run, Settings, text};
+use duress_checker_api::{AnomalyKind, Run, Settings, text};
 
 use self::logs::Logs;
 use crate::findings::Findings;
@@ -76,9 +76,12 @@ fn check(history: &Run<'_>, _: &Settings) -> Result<Findings, UnsupportedInput> 
     for ((severity, name), Anomaly { count, example, core }) in anomalies.0 {
         *findings.metrics.entry(name).or_default() += count as f64;
         match severity {
-            Severity::Invalid => {
-                findings.add_explained_violation(example, vec![format!("{name}: {count} in total")], core)
-            }
+            Severity::Invalid => findings.add_explained_violation(
+                AnomalyKind::named(name),
+                example,
+                vec![format!("{name}: {count} in total")],
+                core,
+            ),
             Severity::Unknown => findings.unknown_reasons.push(format!("{example} ({name}: {count} in total)")),
             Severity::Allowed => {
                 findings

@@ -1,6 +1,6 @@
 //! The `mutex-fair` checker: a lock is granted in the order of the requests.
 
-use duress_checker_api::{Run, Settings, text};
+use duress_checker_api::{AnomalyKind, Run, Settings, text};
 use duress_core::history::Outcome;
 
 use super::holders::{acquires, holdings, report_conflicts, report_unmatched};
@@ -56,6 +56,7 @@ fn mutex_fair(history: &Run<'_>, _: &Settings) -> Result<Findings, UnsupportedIn
             let lines = vec![format!("for example by {}", describe_op(op_at(by)))];
             let (times, description) = (text::count(n, "time"), describe_op(op_at(at)));
             findings.add_explained_violation(
+                AnomalyKind::named("bypassed"),
                 format!("A request{} was bypassed {times}: {description}.", of_key(key)),
                 lines,
                 vec![at, by],

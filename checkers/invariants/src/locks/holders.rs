@@ -20,7 +20,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use duress_checker_api::{Run, operation};
+use duress_checker_api::{AnomalyKind, Run, operation};
 use duress_core::history::{Function, Operation, Outcome, Value};
 
 use crate::describe::{describe_op, of_key};
@@ -157,6 +157,7 @@ pub(super) fn report_unmatched(history: &Run<'_>, key: Option<&Value>, unmatched
     for at in unmatched {
         let description = describe_op(&history.operations[*at]);
         findings.add_violation(
+            AnomalyKind::named("foreign_release"),
             format!("A release{} succeeded for a process that was not a holder: {description}.", of_key(key)),
             vec![*at],
         );
@@ -235,7 +236,7 @@ pub(super) fn report_conflicts(
             "Processes {p} and {q} held the lock{} at the same time, at least one of them exclusively.",
             of_key(key)
         );
-        findings.add_explained_violation(message, lines, core);
+        findings.add_explained_violation(AnomalyKind::named("too_many_holders"), message, lines, core);
     }
     found.len()
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use duress_checker_api::{Checker, Examination, Reads, Report, Run, Settings, text};
+use duress_checker_api::{AnomalyKind, Checker, Examination, Reads, Report, Run, Settings, text};
 use duress_core::plugin::{Opt, Opts};
 
 use super::holders::{endpoints, holders, holdings, report_unmatched};
@@ -78,7 +78,7 @@ fn semaphore(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsuppo
                 let shown = holding.iter().copied().take_while(|_| findings.shows_more());
                 let (lines, core) = holders(history, &holdings, shown);
                 let message = format!("{sum} permits{} were held at once, but the limit is {limit}.", of_key(key));
-                findings.add_explained_violation(message, lines, core);
+                findings.add_explained_violation(AnomalyKind::named("too_many_holders"), message, lines, core);
             }
             peak = peak.max(sum);
         }

@@ -102,6 +102,11 @@ impl Ledger {
         reads.into_values().collect()
     }
 
+    /// The number of acknowledged updates that the final reads do not show yet, summed over the nodes.
+    pub fn backlog(&self) -> u64 {
+        self.findings().map(|one| one.miss.distance).fold(0, u64::saturating_add)
+    }
+
     /// The number of objects with updates and a final read.
     pub(super) fn compared(&self) -> usize {
         self.read_objects().count()

@@ -12,7 +12,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use duress_checker_api::evidence::Evidence;
-use duress_checker_api::{Checker, Class, Examination, Obligation, Report, Run, RunView, Settings, text};
+use duress_checker_api::{
+    AnomalyKind, Checker, Class, Examination, Obligation, Report, Run, RunView, Settings, recovery, text,
+};
 use duress_core::history::Phase;
 use duress_core::plugin::{Opt, Opts, WorkloadScope};
 
@@ -167,8 +169,12 @@ impl LostWrites {
             return Some(report);
         }
         report.core = first.miss.updates.first().copied().into_iter().chain([first.read.operation]).collect();
-        let signature = if first.is_intact_elsewhere { "stale" } else { "lost" };
-        Some(report.with_signature(signature.into()))
+        let mut examples: Vec<&Finding<'_>> = alike;
+        examples.dedup_by_key(|one| one.is_intact_elsewhere);
+        let kinds = examples.into_iter().map(|one| {
+            (if one.is_intact_elsewhere { AnomalyKind::Stale } else { AnomalyKind::Lost }, describe(run, one))
+        });
+        Some(recovery::allow_for_backlog(report.with_kinds(kinds), run.events))
     }
 }
 

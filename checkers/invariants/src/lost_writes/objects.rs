@@ -29,17 +29,24 @@ pub(super) struct Miss {
     pub(super) cause: Cause,
     /// The operations whose updates are missing, in ascending order. Empty if they cannot be told apart.
     pub(super) updates: Vec<usize>,
+    /// How far the read is behind: the number of missing updates, or the distance from the nearest possible sum.
+    pub(super) distance: u64,
 }
 
 impl Miss {
     fn of(cause: Cause, updates: impl Iterator<Item = usize>) -> Option<Miss> {
         let mut updates: Vec<usize> = updates.collect();
         updates.sort_unstable();
-        (!updates.is_empty()).then_some(Miss { cause, updates })
+        (!updates.is_empty()).then_some(Miss { cause, distance: updates.len() as u64, updates })
     }
 
     fn unattributed(cause: Cause) -> Option<Miss> {
-        Some(Miss { cause, updates: Vec::new() })
+        Some(Miss { cause, updates: Vec::new(), distance: 1 })
+    }
+
+    fn outside(cause: Cause, sum: i128, (low, high): (i128, i128)) -> Option<Miss> {
+        let distance = sum.abs_diff(low).min(sum.abs_diff(high));
+        Some(Miss { cause, updates: Vec::new(), distance: distance.try_into().unwrap_or(u64::MAX) })
     }
 }
 
@@ -134,7 +141,7 @@ impl Object {
                 None => Miss::unattributed(Cause::Unreadable),
                 // Without decrements, a count that is too high has lost nothing.
                 Some(count) if count < sum.range.0 || (count > sum.range.1 && sum.has_decrease) => {
-                    Miss::unattributed(Cause::Missing)
+                    Miss::outside(Cause::Missing, count, sum.range)
                 }
                 Some(_) => None,
             },
@@ -145,7 +152,8 @@ impl Object {
                     return None;
                 }
                 let is_certain = context.has_overdraft && sum.initial.is_some();
-                Miss::unattributed(if is_certain { Cause::Missing } else { Cause::MaybeDeclined })
+                let cause = if is_certain { Cause::Missing } else { Cause::MaybeDeclined };
+                Miss::outside(cause, balance, (low + sum.range.0, high + sum.range.1))
             }
             Object::Queue { enqueued, dequeued, indeterminate_dequeues } => {
                 let missing = enqueued.iter().filter(|(element, _)| !dequeued.contains(element));

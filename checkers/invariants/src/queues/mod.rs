@@ -200,7 +200,7 @@ fn check_key<'h>(
             tried if tried == unexpected.len() => "although the enqueue failed",
             _ => "without a successful enqueue",
         };
-        findings.add_explained_violation(format!("{n}{key_suffix} dequeued {reason}."), lines, vec![*out]);
+        findings.add_explained_violation(Unexpected, format!("{n}{key_suffix} dequeued {reason}."), lines, vec![*out]);
     }
     if let (true, Some((out, value))) = (once, duplicated.first()) {
         let n = text::count(duplicated.len(), "element");
@@ -209,7 +209,12 @@ fn check_key<'h>(
             format!("{value} was dequeued again by {}", describe_op(at(*out))),
         ];
         let core = elements[*value].removals.iter().chain(&elements[*value].attempted).copied().collect();
-        findings.add_explained_violation(format!("{n}{key_suffix} dequeued more often than enqueued."), lines, core);
+        findings.add_explained_violation(
+            Duplicated,
+            format!("{n}{key_suffix} dequeued more often than enqueued."),
+            lines,
+            core,
+        );
     }
     if let (Some((add, value)), Some(empty)) = (lost.first(), found_empty) {
         let put_in = if *add == INITIAL { "the initial state".into() } else { describe_op(at(*add)) };
@@ -218,7 +223,7 @@ fn check_key<'h>(
         if lost.len() > indeterminate && !indeterminate_drain {
             let lines = vec![format!("lost: {}", values(&lost)), format!("{value} came from {put_in}; {by}")];
             let core = [*add, empty].into_iter().filter(|at| *at != INITIAL).collect();
-            findings.add_explained_violation(format!("{n}{key_suffix} lost."), lines, core);
+            findings.add_explained_violation(Lost, format!("{n}{key_suffix} lost."), lines, core);
         } else {
             let doubt = format!("{n}{key_suffix} missing, possibly removed by indeterminate dequeues; {by}.");
             findings.unknown_reasons.push(doubt);

@@ -11,7 +11,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use duress_checker_api::{AnomalyKind, Checker, Class, Examination, Reads, Report, Run, Settings, Table, text};
+use duress_checker_api::{
+    AnomalyKind, Checker, Class, Examination, Reads, Report, Run, Settings, Table, recovery, text,
+};
 use duress_core::history::{Function, Host, Operation, Outcome, Phase, Value};
 use duress_core::plugin::{Opt, Opts};
 
@@ -174,6 +176,7 @@ impl Checker for Set {
         report.count(AnomalyKind::Lost, lost.len());
         report.count(AnomalyKind::Stale, stale_count);
         report.count(AnomalyKind::Unexpected, unexpected.len());
+        let mut report = recovery::allow_for_backlog(report, run.events);
         report.tables.push(Table {
             title: "Final reads".into(),
             columns: vec!["node".into(), "elements".into(), "stale".into()],

@@ -99,7 +99,12 @@ fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupported
             let n = text::count(gone.len(), "element");
             let message =
                 format!("{n}{} present initially but missing from the last read, {}.", of_key(key), describe_op(read));
-            findings.add_explained_violation(message, vec![format!("lost: {}", list_values(&gone))], vec![last]);
+            findings.add_explained_violation(
+                AnomalyKind::Lost,
+                message,
+                vec![format!("lost: {}", list_values(&gone))],
+                vec![last],
+            );
         }
         lost_in_all += lost.len() + gone.len();
         unexpected_in_all += unexpected.len();
@@ -112,6 +117,7 @@ fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupported
             ];
             let core = lost.iter().map(|(at, _)| *at).take(1).chain([last]).collect();
             findings.add_explained_violation(
+                AnomalyKind::Lost,
                 format!("{n}{} missing from the last read, {}.", of_key(key), describe_op(read)),
                 lines,
                 core,
@@ -123,6 +129,7 @@ fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupported
             let reason = unexpected_reason(unexpected.len(), tried);
             let message = format!("The last read{}, {}, returned {n} {reason}.", of_key(key), describe_op(read));
             findings.add_explained_violation(
+                AnomalyKind::Unexpected,
                 message,
                 vec![format!("unexpected: {}", list_values(&unexpected))],
                 vec![last],

@@ -179,6 +179,7 @@ fn check_key<'h>(
         let n = text::count(twice.len(), "time");
         let read = describe_op(&history.operations[*at]);
         findings.add_violation(
+            Duplicated,
             format!("A read returned a duplicate element{} ({n}): {element} in {read}.", of_key(key)),
             vec![*at],
         );
@@ -221,7 +222,7 @@ fn check_key<'h>(
         ];
         let (n, key_suffix) = (text::count(lost.len(), "element"), of_key(key));
         let core = elements[*value].added.into_iter().chain(*by).chain([*absent]).collect();
-        findings.add_explained_violation(format!("{n}{key_suffix} lost."), lines, core);
+        findings.add_explained_violation(Lost, format!("{n}{key_suffix} lost."), lines, core);
     }
     Ok(())
 }
@@ -268,6 +269,7 @@ fn report_unexpected(
     let tried = values.iter().filter(|value| failed.contains(*value)).count();
     let n = text::count(unexpected.len(), "element");
     findings.add_explained_violation(
+        Unexpected,
         format!("{n}{} read {}.", of_key(key), unexpected_reason(unexpected.len(), tried)),
         vec![
             format!("unexpected: {}", list_values(&values)),

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use duress_checker_api::AnomalyKind;
 use duress_core::history::{Host, Time};
 
 use super::SplitBrainFindings;
@@ -42,5 +43,5 @@ pub(super) fn diverged(shard: &Shard<'_>, findings: &mut SplitBrainFindings) {
         let last = diverged.last().map_or(*index, |(index, _)| index);
         lines.push(format!("Further indices with different digests: {}, up to index {last}.", diverged.len() - 1));
     }
-    findings.violation(Some(second.0), summary, lines);
+    findings.violation(AnomalyKind::named("diverged_logs"), Some(second.0), summary, lines);
 }

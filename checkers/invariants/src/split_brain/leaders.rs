@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use duress_checker_api::{RunView, text};
+use duress_checker_api::{AnomalyKind, RunView, text};
 use duress_core::history::{Host, OperationRef, Time};
 
 use super::SplitBrainFindings;
@@ -60,7 +60,12 @@ fn check_same_term(shard: &Shard<'_>, firsts: &[TermAck<'_>], findings: &mut Spl
     }
     let names = text::list(&names, 9);
     let time = nodes.values().map(|(at, _)| *at).max();
-    findings.violation(time, format!("Two leaders in one term: {names} were both leader in term {term}."), lines);
+    findings.violation(
+        AnomalyKind::named("two_leaders"),
+        time,
+        format!("Two leaders in one term: {names} were both leader in term {term}."),
+        lines,
+    );
 }
 
 /// A node's replies in one term after another node took over.
@@ -88,7 +93,12 @@ fn check_deposed_writes(shard: &Shard<'_>, terms: &Terms<'_>, findings: &mut Spl
     }
     if stale_leaders.len() > MAX_LISTED {
         let more = text::count(stale_leaders.len() - MAX_LISTED, "other deposed leader");
-        findings.violation(None, format!("Writes were also acknowledged by {more}."), Vec::new());
+        findings.violation(
+            AnomalyKind::named("deposed_leader_writes"),
+            None,
+            format!("Writes were also acknowledged by {more}."),
+            Vec::new(),
+        );
     }
 }
 
@@ -139,11 +149,16 @@ fn check_deposed_reads(shard: &Shard<'_>, terms: &Terms<'_>, findings: &mut Spli
             ),
         ];
         lines.extend(text::faults(&run.without_operations(), takeover.at, last.at));
-        findings.violation(Some(first.at), summary, lines);
+        findings.violation(AnomalyKind::named("deposed_leader_reads"), Some(first.at), summary, lines);
     }
     if stale_leaders.len() > MAX_LISTED {
         let more = text::count(stale_leaders.len() - MAX_LISTED, "other deposed leader");
-        findings.violation(None, format!("Reads were also served by {more}."), Vec::new());
+        findings.violation(
+            AnomalyKind::named("deposed_leader_reads"),
+            None,
+            format!("Reads were also served by {more}."),
+            Vec::new(),
+        );
     }
 }
 
@@ -232,5 +247,10 @@ fn report_deposed(
     lines.push(format!("new leader at {}: {}.", takeover.at, ack(&takeover)));
     lines.push(format!("old leader at {}: {}.", first.at, ack(first)));
     lines.extend(text::faults(&run.without_operations(), takeover.at, last.at));
-    findings.violation_with_core(vec![takeover.operation, first.operation], summary, lines);
+    findings.violation_with_core(
+        AnomalyKind::named("deposed_leader_writes"),
+        vec![takeover.operation, first.operation],
+        summary,
+        lines,
+    );
 }

@@ -9,7 +9,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use duress_checker_api::groups::Groups;
-use duress_checker_api::{RegisterOp, RunView, text};
+use duress_checker_api::{AnomalyKind, RegisterOp, RunView, text};
 use duress_core::history::{Function, OperationRef, Outcome, Phase, Value};
 
 use super::{SplitBrainFindings, acknowledged};
@@ -61,6 +61,7 @@ pub(super) fn check(run: &RunView<'_>, findings: &mut SplitBrainFindings) -> usi
     let writes = text::count(lost.len(), "acknowledged write");
     let are = if lost.len() == 1 { "is" } else { "are" };
     findings.violation_with_core(
+        AnomalyKind::Lost,
         lost.iter().take(MAX_LISTED).flat_map(|lost| [lost.write, lost.read]).collect(),
         format!("{writes} of {all} {are} missing from the final reads (acknowledged {}).", period(from, to)),
         lines,

@@ -25,7 +25,7 @@ mod terms;
 
 use std::collections::BTreeMap;
 
-use duress_checker_api::{Checker, Class, Examination, Report, Run, RunView, Settings, Verdict, text};
+use duress_checker_api::{AnomalyKind, Checker, Class, Examination, Report, Run, RunView, Settings, Verdict, text};
 use duress_core::history::{EventKind, Function, Host, NodeReport, OpRef, OperationRef, Outcome, Time, Value, kills};
 
 pub use self::custom::CustomSplitBrain;
@@ -101,6 +101,7 @@ impl SplitBrain {
                 Examination::valid(self.name(), format!("{leaders}{loss}"))
             }
         };
+        report = report.with_kinds(findings.violations.iter().map(|one| (one.kind.clone(), one.summary.clone())));
         report.core = findings.violations.first().map(|first| first.core.clone()).unwrap_or_default();
         for violation in findings.violations {
             // Do not repeat the summary.
@@ -148,6 +149,7 @@ struct SplitBrainFindings {
 }
 
 struct SplitBrainViolation {
+    kind: AnomalyKind,
     summary: String,
     lines: Vec<String>,
     /// The operations that show it.
@@ -162,15 +164,15 @@ impl SplitBrainFindings {
     }
 
     /// Adds a violation that was complete at `time`, and has no operations to show.
-    fn violation(&mut self, time: Option<Time>, summary: String, lines: Vec<String>) {
-        self.violations.push(SplitBrainViolation { summary, lines, core: Vec::new(), time });
+    fn violation(&mut self, kind: AnomalyKind, time: Option<Time>, summary: String, lines: Vec<String>) {
+        self.violations.push(SplitBrainViolation { kind, summary, lines, core: Vec::new(), time });
     }
 
     /// Adds a violation with the operations of its counterexample.
-    fn violation_with_core(&mut self, mut core: Vec<usize>, summary: String, lines: Vec<String>) {
+    fn violation_with_core(&mut self, kind: AnomalyKind, mut core: Vec<usize>, summary: String, lines: Vec<String>) {
         core.sort_unstable();
         core.dedup();
-        self.violations.push(SplitBrainViolation { summary, lines, core, time: None });
+        self.violations.push(SplitBrainViolation { kind, summary, lines, core, time: None });
     }
 }
 

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use duress_checker_api::stored_keys::{self, Key};
-use duress_checker_api::{RunView, text};
+use duress_checker_api::{AnomalyKind, RunView, text};
 use duress_core::history::observed::ROLE_POLLS;
 use duress_core::history::{EventKind, Host, OperationRef, Time};
 
@@ -104,7 +104,12 @@ pub(super) fn check(shard: &Shard<'_>, findings: &mut SplitBrainFindings) {
     if shard.name.is_none() {
         lines.push("If these nodes are meant to lead at the same time, declare `target.role.shards`.".into());
     }
-    findings.violation_with_core(writes.map(|write| write.operation).into(), format!("Two leaders: {summary}"), lines);
+    findings.violation_with_core(
+        AnomalyKind::named("two_leaders"),
+        writes.map(|write| write.operation).into(),
+        format!("Two leaders: {summary}"),
+        lines,
+    );
 }
 
 /// The first conflict among `writes`, which are in the order of their invocations.

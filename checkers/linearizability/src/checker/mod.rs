@@ -8,11 +8,15 @@ mod partitions;
 mod search;
 pub(crate) mod shrink;
 
+use std::time::Duration;
+
 use duress_checker_api::initial::INITIAL;
 use duress_checker_api::unclear::{Property, check_supported};
 use duress_checker_api::{
-    Checker, Deadline, Examination, Initial, Reads, Report, Run, RunView, Settings, examine_expanded, nil_reads,
+    AnomalyKind, Budget, Checker, Deadline, Examination, Initial, Reads, Report, Run, RunView, Settings, Verdict,
+    examine_expanded, nil_reads, stored_keys,
 };
+use duress_core::history::{Function, OperationRef, Phase};
 use duress_core::plugin::{Opt, Opts};
 
 use self::calls::Partition;
@@ -20,6 +24,9 @@ use self::calls::TypedCalls;
 use self::decode::read;
 use crate::initial::with_initial;
 use crate::object::Object;
+
+/// The time for telling the kind of a violation. Without its reads, a history can be much harder to search.
+const MAX_CLASSIFICATION_TIME: Duration = Duration::from_secs(2);
 
 /// Checks the linearizability of an object's histories.
 pub(crate) struct Linearizable<O>(pub O);
@@ -83,6 +90,23 @@ impl<O: Object> Linearizable<O> {
     /// Checks a history without probes, unless an operation is unsupported.
     fn check_decoded(&self, history: &RunView<'_>, settings: &Settings) -> Examination {
         let deadline = Deadline::after(settings.budget.time);
+        let report = self.search(history, settings);
+        if report.verdict != Verdict::Invalid || history.phase_start(Phase::Final).is_none() {
+            return report;
+        }
+        // If the violation needs no read before the final phase, it has damaged the stored state.
+        let (updates, _) =
+            history.filter(|one| !only_reads(one) || history.phase_at(one.invoked.index as usize) >= Phase::Final);
+        let budget = Budget { time: deadline.remaining().min(MAX_CLASSIFICATION_TIME), ..settings.budget };
+        match self.search(&updates, &Settings { budget, certify: false, ..settings.clone() }).verdict {
+            Verdict::Invalid => report.with_kind(AnomalyKind::WRONG_STATE),
+            Verdict::Valid => report.with_kind(AnomalyKind::named("wrong_read")),
+            Verdict::Unknown => report,
+        }
+    }
+
+    fn search(&self, history: &RunView<'_>, settings: &Settings) -> Examination {
+        let deadline = Deadline::after(settings.budget.time);
         let read = match read(&self.0, history, &settings.initial) {
             Ok(read) => read,
             Err((location, reason)) => return Examination::unsupported(self.0.name(), &location, &reason),
@@ -94,5 +118,12 @@ impl<O: Object> Linearizable<O> {
         let mut report = partitions::check(self.0.name(), history, &parts, read.inner_reads, deadline, settings);
         report.set_metric("without_information", read.uninformative as f64);
         report
+    }
+}
+
+fn only_reads(OperationRef { op, .. }: OperationRef<'_>) -> bool {
+    match op.f {
+        Function::Txn => stored_keys::written_ref(op).next().is_none(),
+        function => function.is_read() || function.name() == "contains",
     }
 }

@@ -4,6 +4,7 @@
 //! and faults.
 
 mod certify;
+mod classify;
 pub(crate) mod dispatch;
 mod explain;
 mod history;
@@ -86,6 +87,10 @@ impl Checker for Linearizable {
                 let summary = text::unsupported("registers", n, &run.operation(first).cloned());
                 report = Examination::unknown(self.name(), Class::Inconclusive, summary);
             }
+        }
+        if report.verdict == Verdict::Invalid {
+            let histories = invalid.iter().map(|partition| partitions.history(*partition));
+            report = classify::add_kinds(report, run, histories, deadline, settings.budget.memory_bytes);
         }
         nil_reads::account_view(run, &mut report);
         report.cover(coverage::OPERATIONS, totals.checked(), totals.completed + mistyped + unsupported.0);

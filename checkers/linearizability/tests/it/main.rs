@@ -7,3 +7,4 @@ mod long_histories;
 mod models;
 mod online_memory;
 mod search;
+mod signatures;

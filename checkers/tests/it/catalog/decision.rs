@@ -90,7 +90,7 @@ fn signatures_ignore_nodes_times_and_counts() {
     for (metric, count) in [("unexpected", 0.0), ("anomalies_g_single", 1.0), ("lost", 2.0), ("registers", 3.0)] {
         report.set_metric(metric, count);
     }
-    assert_eq!(signatures(decide(&[], vec![Examination::new(report)])), ["lost", "g-single", ""]);
+    assert_eq!(signatures(decide(&[], vec![Examination::new(report)])), ["lost", "g-single"]);
 }
 
 #[test]
@@ -113,7 +113,7 @@ fn metrics_and_prose_decide_nothing_for_a_typed_examination() {
     let mut unknown = Examination::unknown("search", Class::Inconclusive, "");
     unknown.set_metric(Report::GIVEN_UP, 1.0);
     let decision = decide(&[], vec![invalid, unknown]);
-    assert_eq!(decision.violations[0].signatures().collect::<Vec<_>>(), ["stale", ""]);
+    assert_eq!(decision.violations[0].signatures().collect::<Vec<_>>(), ["stale"]);
     assert_eq!((decision.violations[0].time, decision.caveats.len()), (None, 0));
     assert_eq!(unmet(&decision), [Obligation::Verdict { checker: "search".into() }]);
 

@@ -66,6 +66,8 @@ const HARMLESS: &[&str] = &[
     "Traceback (most recent call last):\n  File \"a.py\", line 2, in <module>\n    serve()\nKeyboardInterrupt",
     "Traceback (most recent call last):\n  File \"threading.py\", line 1045, in _bootstrap_inner\n\
      http.client.IncompleteRead: IncompleteRead(0 bytes read, 2 more expected)",
+    "Traceback (most recent call last):\n  File \"threading.py\", line 1045, in _bootstrap_inner\n\
+     ssl.SSLEOFError: EOF occurred in violation of protocol (_ssl.c:2396)",
     "Exception occurred during processing of request from ('10.0.0.2', 4000)\nTraceback (most recent call last):",
     "Traceback (most recent call last):\n---\nTraceback (most recent call last):\n  \
      File \"socketserver.py\", line 691, in process_request_thread\nValueError: invalid literal",
@@ -176,6 +178,7 @@ fn a_scenario_adds_and_ignores_patterns() {
     let text = "hash mismatch at 7\r\npanic: known\nTraceback (most recent call last):\nKeyError: 'x'\n";
     let count = |add, ignore| ["failures", "ignored"].map(|name| search(text, &[], add, ignore).figures[name]);
     assert_eq!(count(&[], &[]), [2.0, 0.0]);
+    assert_eq!(count(&[], &["(known)?"]), [1.0, 1.0]);
     assert_eq!(count(&[r"^hash mismatch at \d+$", "known"], &[]), [3.0, 0.0]);
     assert_eq!(count(&["mismatch"], &["at 7", "^panic: known", "KeyError"]), [0.0, 3.0]);
 }

@@ -52,8 +52,15 @@ fn fault_totals_come_from_the_plan() {
     ];
     for (minimum, expected) in cases {
         let schedule = Box::new(|_| vec!["crash", "pause", "crash"]);
-        let decision =
-            examine(PlannedFaults { minimum: minimum.iter().copied().collect(), schedule, is_random: false }, &events);
+        let decision = examine(
+            PlannedFaults {
+                has_operations: true,
+                minimum: minimum.iter().copied().collect(),
+                schedule,
+                is_random: false,
+            },
+            &events,
+        );
         assert_eq!(unmet(&decision), expected);
         assert_eq!(decision.results.reports[0].coverage()[0].to_string(), "1 of 3 faults injected");
     }

@@ -6,10 +6,14 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
+use duress_checker_api::Run;
+use duress_checker_fixtures::parse;
+use duress_core::history::TypedFact;
+use duress_core::history::exits::StartupLog;
 use duress_health::log_patterns::{Log, Search};
 use duress_testkit::requires;
 
-use self::Expected::{At, Finding, Nothing};
+use self::Expected::{At, Finding, Nothing, NothingAtStart};
 
 /// The expected findings in the log of one case.
 #[derive(Clone, Copy, Debug)]
@@ -20,6 +24,8 @@ enum Expected {
     Finding(&'static str),
     /// No failure, although the log reports an error with this text.
     Nothing(&'static str),
+    /// The same, provided that the program goes on to serve. Its log alone looks like that of a crash.
+    NothingAtStart(&'static str),
 }
 
 const DEFECT: Expected = At("The defect.");
@@ -64,12 +70,17 @@ impl Program {
         for (style, (case, expected)) in styles.iter().flat_map(|style| cases.iter().map(move |case| (style, case))) {
             let (_, log) = self.run(&format!("{command} {style} {case}"));
             let mut search = Search::new(&[], &[], &[], Duration::from_secs(60)).unwrap();
+            if matches!(expected, NothingAtStart(_)) {
+                let mut events = parse("phase main : 0");
+                events[0].kind = StartupLog { name: "n1".into(), bytes: log.len() as u64 }.about(&"n1".into());
+                search.follow_processes(&Run::new(&events, false).unwrap());
+            }
             search.search(Log { node: "n1", name: "n1", size: log.len() as u64, contents: Ok(log.as_bytes()) });
             let found = search.signatures();
             let is_right = match (*expected, &found[..]) {
                 (At(comment), [one]) => one.ends_with(&format!(" at {}:{}", self.file, line(comment))),
                 (Finding(text), [one]) => one.contains(text),
-                (Nothing(text), []) => log.contains(text),
+                (Nothing(text) | NothingAtStart(text), []) => log.contains(text),
                 _ => false,
             };
             mismatches.extend((!is_right).then(|| format!("{style} {case}: {found:?}, not {expected:?}, in:\n{log}")));
@@ -93,7 +104,7 @@ fn python() {
         ("handled", Nothing("KeyError")),
         ("handled-in-task", Nothing("KeyError")),
         ("handled-at-top-level", Nothing("KeyError")),
-        ("optional-import", Nothing("ModuleNotFoundError")),
+        ("optional-import", NothingAtStart("ModuleNotFoundError")),
         ("peer-timeout", Nothing("URLError")),
     ];
     let styles = ["plain", "json", "structlog-json", "structlog-pairs"];

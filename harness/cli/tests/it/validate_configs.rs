@@ -223,3 +223,10 @@ fn unrelated_services_get_their_own_verdicts_and_one_diff() {
         assert_eq!(code, expected, "{options}: {result:#}");
     }
 }
+
+#[test]
+fn services_that_were_not_examined_are_named() {
+    let project = "services: {queue: {image: 'redis:7'}, broker: {image: 'rabbitmq:4'}, web: {build: .}}";
+    let (_, result) = validate_json(&directory(&[("compose.yaml", project)]), "compose.yaml");
+    assert_eq!(result["unexamined_services"], json!(["broker", "web"]), "{result:#}");
+}

@@ -6,6 +6,7 @@ Usage: application.py [MISBEHAVIOUR]
 import json
 import sys
 import threading
+import time
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from urllib.parse import parse_qsl
 
@@ -78,6 +79,8 @@ class Handler(BaseHTTPRequestHandler):
     def do_GET(self):
         path, _, query = self.path.partition("?")
         query = {name: int(value) for name, value in parse_qsl(query)}
+        if MODE == "slow-pages":
+            time.sleep(0.4)
         with lock:
             items, following = page(query.get("start", PAGE * (query.get("page", 1) - 1)))
             url = following and f"https://shop.test{path}?start={following}"

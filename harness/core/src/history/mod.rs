@@ -9,6 +9,8 @@ pub mod admin;
 pub mod commands;
 pub mod conventions;
 mod event;
+#[doc(hidden)]
+pub mod exits;
 pub mod fault_details;
 pub mod fault_names;
 mod format;
@@ -20,10 +22,13 @@ mod op;
 mod operation;
 pub mod packed;
 mod pairing;
+#[doc(hidden)]
+pub mod recovery;
 pub mod registers;
 pub mod reply_fields;
 pub mod syntax;
 pub mod transactions;
+mod typed_fact;
 mod value;
 
 pub use event::{
@@ -35,6 +40,8 @@ pub use imported::{ConvertedEvents, ImportMetadata, ImportNote, Imported, Nemesi
 pub use op::{Function, Op, OpRef, PROBE_KEY_PREFIX, Process};
 pub use operation::{Conventions, FailureSemantics, KnownEffect, Moment, NilRead, Operation, OperationRef};
 pub use pairing::{Malformed, operations};
+#[doc(hidden)]
+pub use typed_fact::TypedFact;
 pub use value::Value;
 
 /// The name of a host: a node (`n1`) or a client host (`c1`).

@@ -191,3 +191,27 @@ pub enum StartCondition {
     /// It is ready and set up. A job is ready once it has completed.
     Ready,
 }
+
+/// When a node that exits on its own is started again, as in Docker's option `--restart`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum RestartPolicy {
+    /// Never.
+    No,
+    /// After an error, and at most this often if there is a limit.
+    OnFailure(Option<u32>),
+    /// After any exit.
+    Always,
+}
+
+impl RestartPolicy {
+    /// Reads `no`, `always`, `unless-stopped`, `on-failure` or `on-failure:N`.
+    pub fn parse(text: &str) -> Option<RestartPolicy> {
+        Some(match text {
+            "no" => RestartPolicy::No,
+            "always" | "unless-stopped" => RestartPolicy::Always,
+            "on-failure" | "on-failure:0" => RestartPolicy::OnFailure(None),
+            _ => RestartPolicy::OnFailure(Some(text.strip_prefix("on-failure:")?.parse().ok()?)),
+        })
+    }
+}

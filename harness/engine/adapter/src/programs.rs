@@ -11,7 +11,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use duress_core::history::{Fact, Host, NodeReport};
-use duress_core::plugin::admin::{ActionPlan, FinalCheckPlan, MembershipPlan, NodeState, Prerequisite, StepRequest};
+use duress_core::plugin::admin::{
+    ActionPlan, FinalCheckPlan, MembershipPlan, NodeState, Prerequisite, RestartPolicy, StepRequest,
+};
 use duress_core::plugin::{Opts, WorkloadScope};
 use serde::{Deserialize, Serialize};
 
@@ -162,6 +164,16 @@ pub trait ProgramAdapter: Send + Sync {
     /// The nodes for which the first start of `nodes[node]` waits. There must be no cycle.
     fn prerequisites(&self, _options: &Opts, _nodes: &[Host], _node: usize) -> Vec<Prerequisite> {
         Vec::new()
+    }
+
+    /// The restart policy that a node declares. Its [`Program`] must not be contained.
+    fn restart_policy(&self, _options: &Opts, _node: &Host) -> Option<RestartPolicy> {
+        None
+    }
+
+    /// How much longer than the client's timeout a read may take, because it follows pages.
+    fn paging_time(&self) -> Duration {
+        Duration::ZERO
     }
 
     /// The time to live of DNS answers, if the nodes find each other through DNS. Only then can their addresses change.

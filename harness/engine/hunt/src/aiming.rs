@@ -59,7 +59,7 @@ pub struct Frame {
 pub struct ScriptWriter {
     moves: Moves,
     /// Whether a fault may strike before the main phase. Commands that prepare a cluster cannot be repeated.
-    may_disturb_startup: bool,
+    pub may_disturb_startup: bool,
 }
 
 impl ScriptWriter {

@@ -60,7 +60,7 @@ impl Case {
             chance: RandomizedMessages::All,
             numbering: Numbering::Counted,
             disk: defaults.disk,
-            clocks: defaults.clocks,
+            clocks: synchronized(defaults.clocks, scenario),
             wall_clocks: None,
             startup: defaults.startup,
             fence_delay: defaults.fence_delay,
@@ -146,6 +146,18 @@ impl Case {
     pub(crate) fn bare_scenario(&self) -> Scenario {
         Scenario { faults: Faults::None, ..self.scenario.clone() }
     }
+}
+
+/// Lowers the natural drift of a long run, for a target that assumes synchronized clocks. They would otherwise drift
+/// apart without bound, which is a fault that the scenario has not asked for.
+fn synchronized(clocks: Clocks, scenario: &Scenario) -> Clocks {
+    /// The default clocks stay within the bundled service's default tolerance for this long.
+    const MAX_DRIFT_TIME: Duration = Duration::from_secs(70);
+    if scenario.time <= MAX_DRIFT_TIME || tolerated_offset(&scenario.target).is_none() {
+        return clocks;
+    }
+    let drift_ppm = f64::from(clocks.drift_ppm) * MAX_DRIFT_TIME.div_duration_f64(scenario.time);
+    Clocks { drift_ppm: drift_ppm as u32, ..clocks }
 }
 
 /// A new duration for a fault, of at least 1 ms. A fault without a duration keeps none, because a duration would make a
@@ -286,6 +298,12 @@ impl Generator for FilteredGenerator<'_> {
             executed.gap = Gap { until: now, ok: completion.outcome == Outcome::Ok };
         }
         self.inner.completed(slot, completion, now);
+    }
+
+    fn next_for_self_test(&mut self, slot: Slot, now: Duration) -> Next {
+        // The self-test cannot be shrunk, so its operations are not logged.
+        self.executed = None;
+        self.inner.next_for_self_test(slot, now)
     }
 
     fn route(&self, slot: Slot) -> Option<(usize, usize)> {

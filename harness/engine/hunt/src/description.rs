@@ -57,9 +57,17 @@ impl Totals {
         labelled(lines)
     }
 
+    /// One sentence for each kind of exit or forced stop that was no violation.
+    pub fn excused_sentences(&self) -> impl Iterator<Item = String> {
+        // The clauses may come from a shard's file.
+        let clauses = self.excused_exits.iter().map(|(clause, times)| (clause.replace(char::is_control, " "), *times));
+        clauses.map(|(clause, times)| format!("{clause} ({}).", text::count(times as usize, "time")))
+    }
+
     /// The limits of the verdict: how the runs differ from the scenario, and which obligations some did not meet.
     pub fn caveats(&self) -> Vec<(String, String)> {
         let mut lines: Vec<_> = self.known.lines().map(|line| ("Known finding", line)).collect();
+        lines.extend(self.excused_sentences().map(|sentence| ("Excused", sentence)));
         if let Some(starved) = self.processes.as_ref().map(|counts| counts.starved).filter(|runs| *runs > 0) {
             let runs = format!("{} of {}", grouped(starved), text::count(self.clean() as usize, "valid run"));
             let text =

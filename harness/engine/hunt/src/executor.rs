@@ -276,6 +276,8 @@ pub struct Measurements {
     pub facts: BTreeMap<SmolStr, u64>,
     /// The number of times that each mark was reached.
     pub marks: BTreeMap<SmolStr, u64>,
+    /// The number of exits and forced stops that were no violation, by process and reason.
+    pub excused_exits: BTreeMap<SmolStr, u64>,
     /// The number of faults of each kind that were injected into processes.
     pub faults: BTreeMap<SmolStr, u64>,
     /// The numbers of reached and of known basic blocks, in this and all earlier runs of programs.

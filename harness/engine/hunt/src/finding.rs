@@ -1,10 +1,11 @@
 //! The findings of a hunt on any executor, as reports show them and as result files store them.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use duress_checker_api::evidence::Violation;
+use duress_checker_api::evidence::{CausalLink, Violation};
 use duress_checker_api::{Class, Decision, Verdict, text};
 use duress_core::history::fault_details::StackFrame;
 use serde::{Deserialize, Serialize};
@@ -43,17 +44,38 @@ pub struct FailedCheck {
     pub class: Class,
     /// The violation in one sentence.
     pub summary: String,
+    /// A sentence for each signature, if the checker gives several.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub summaries: BTreeMap<String, String>,
+    /// The checks that failed only because of this one. They have no consequences of their own.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub consequences: Vec<FailedCheck>,
+}
+
+/// A violation that follows from a finding, such as the exit and the outage after a failed assertion.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[non_exhaustive]
+pub struct Consequence {
+    /// The violated property.
+    pub property: String,
+    /// The kind of failure.
+    pub signature: String,
+    /// The violation in one sentence.
+    pub summary: String,
+}
+
+impl From<&FailedCheck> for Consequence {
+    fn from(check: &FailedCheck) -> Consequence {
+        let Anomaly { checker: property, signature } = check.anomaly();
+        Consequence { property, signature, summary: check.summary.clone() }
+    }
 }
 
 impl From<&Violation> for FailedCheck {
     fn from(violation: &Violation) -> FailedCheck {
-        let (checker, summary) = (violation.checker.clone(), violation.summary.clone());
-        FailedCheck {
-            checker,
-            signatures: violation.signatures().map(String::from).collect(),
-            class: violation.class,
-            summary,
-        }
+        let signatures = violation.signatures().map(String::from).collect();
+        let check = FailedCheck::new(violation.checker.clone(), signatures, violation.class, violation.summary.clone());
+        FailedCheck { summaries: violation.summaries.clone(), ..check }
     }
 }
 
@@ -100,6 +122,45 @@ impl fmt::Display for Undecided {
 }
 
 impl FailedCheck {
+    /// A check without consequences.
+    pub fn new(checker: String, signatures: Vec<String>, class: Class, summary: String) -> FailedCheck {
+        FailedCheck { checker, signatures, class, summary, summaries: BTreeMap::new(), consequences: Vec::new() }
+    }
+
+    /// Moves each check that follows from another into the consequences of that one's incident.
+    pub fn group(mut checks: Vec<FailedCheck>, links: &[CausalLink]) -> Vec<FailedCheck> {
+        for CausalLink { cause, consequence, .. } in links {
+            let from = checks.iter().position(|check| check.has(consequence));
+            let to = checks.iter().position(|check| check.incident().any(|part| part.has(cause)));
+            let Some((from, to)) = from.zip(to).filter(|(from, to)| from != to) else { continue };
+            let mut moved = checks[from].clone();
+            let further = std::mem::take(&mut moved.consequences);
+            checks[to].consequences.extend([moved].into_iter().chain(further));
+            checks.remove(from);
+        }
+        checks
+    }
+
+    fn has(&self, (checker, signature): &(String, String)) -> bool {
+        self.checker == *checker && self.signatures.contains(signature)
+    }
+
+    /// The check and its consequences.
+    pub fn incident(&self) -> impl Iterator<Item = &FailedCheck> {
+        [self].into_iter().chain(&self.consequences)
+    }
+
+    /// The check or its consequence that reproduces an anomaly. An earlier release may have stored a repro for either.
+    pub fn showing(&self, anomaly: &Anomaly) -> Option<&FailedCheck> {
+        self.incident().find(|check| check.shows(anomaly))
+    }
+
+    /// The sentence about one of the check's anomalies.
+    pub fn summary_of(&self, anomaly: &Anomaly) -> &str {
+        let is_main = self.signatures.first() == Some(&anomaly.signature);
+        self.summaries.get(&anomaly.signature).filter(|_| !is_main).unwrap_or(&self.summary)
+    }
+
     /// The anomaly under which the run is grouped.
     pub fn anomaly(&self) -> Anomaly {
         Anomaly { checker: self.checker.clone(), signature: self.signatures.first().cloned().unwrap_or_default() }
@@ -169,6 +230,9 @@ pub struct FindingRecord {
     /// The faults, role changes, log lines and messages that led to a violation in processes, in the order of time.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub excerpt: Vec<String>,
+    /// The violations that followed from this one.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub consequences: Vec<Consequence>,
     /// The details that only the hunt that made the finding has.
     #[serde(skip)]
     pub local: LocalDetails,
@@ -245,6 +309,7 @@ impl FindingRecord {
             remarks: Vec::new(),
             schedule: Vec::new(),
             excerpt: Vec::new(),
+            consequences: Vec::new(),
             local: LocalDetails::default(),
         }
     }
@@ -278,7 +343,8 @@ impl FindingRecord {
     /// Edits the text that describes the run. The signature and the repro stay as they are.
     pub fn rewrite(&mut self, edit: impl Fn(&str) -> String) {
         let lines = [&mut self.explanation, &mut self.counterexample, &mut self.excerpt].into_iter().flatten();
-        lines.chain([&mut self.summary]).for_each(|line| *line = edit(line));
+        let summaries = self.consequences.iter_mut().map(|one| &mut one.summary);
+        lines.chain(summaries).chain([&mut self.summary]).for_each(|line| *line = edit(line));
     }
 
     /// Sentences about the frequency, the shrinking and the reruns. `runs` is the hunt's total.
@@ -293,6 +359,7 @@ impl FindingRecord {
             let sizes = [(self.faults, "fault"), (self.nodes.into(), "node"), (self.operations, "operation")];
             remarks.push(format!("The repro has {}.", sizes.map(|(n, noun)| text::count(n, noun)).join(", ")));
         }
+        remarks.extend(self.consequences.iter().map(|one| format!("Consequence ({}): {}", one.property, one.summary)));
         remarks
     }
 

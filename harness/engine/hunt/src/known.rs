@@ -37,23 +37,36 @@ fn name(known: &KnownFinding) -> String {
 /// that has any other signature stays, so that a known finding cannot hide a new one.
 pub fn remove_known(known: &[KnownFinding], failed: &mut Vec<FailedCheck>) -> BTreeSet<String> {
     let mut names = BTreeSet::new();
-    failed.retain_mut(|FailedCheck { checker, signatures, .. }| {
-        let mut is_new = |signature: &str| {
-            let matches = |one: &&KnownFinding| {
-                one.property == *checker && one.signature.as_ref().is_none_or(|listed| is_instance(signature, listed))
-            };
-            let entries: Vec<String> = known.iter().filter(matches).map(name).collect();
-            let is_new = entries.is_empty();
-            names.extend(entries);
-            is_new
-        };
-        if signatures.is_empty() {
-            return is_new("");
+    failed.retain_mut(|check| {
+        // A consequence goes with its cause. Accepting it alone does not accept the cause.
+        for consequence in &check.consequences {
+            names.extend(entries(known, &consequence.checker, &consequence.anomaly().signature));
         }
-        signatures.retain(|signature| is_new(signature));
-        !signatures.is_empty()
+        let main = check.anomaly().signature;
+        if check.signatures.is_empty() {
+            check.signatures.push(String::new());
+        }
+        check.signatures.retain(|signature| {
+            let matching = entries(known, &check.checker, signature);
+            let is_new = matching.is_empty();
+            names.extend(matching);
+            is_new
+        });
+        let Some(first) = check.signatures.first() else { return false };
+        if *first != main {
+            check.summary = check.summaries.get(first).unwrap_or(&check.summary).clone();
+        }
+        true
     });
     names
+}
+
+/// The names of the entries that match an anomaly.
+fn entries(known: &[KnownFinding], checker: &str, signature: &str) -> Vec<String> {
+    let matches = |one: &&KnownFinding| {
+        one.property == checker && one.signature.as_ref().is_none_or(|listed| is_instance(signature, listed))
+    };
+    known.iter().filter(matches).map(name).collect()
 }
 
 impl KnownTotals {

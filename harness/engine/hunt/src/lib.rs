@@ -60,7 +60,7 @@ pub use executor::{
     Capabilities, Control, Example, Executor, GRACE, HuntProgress, KeptRun, Measurements, Origin, Purpose, RunResult,
     Task, Variation, Worker,
 };
-pub use finding::{Anomaly, CaseSize, FailedCheck, FindingRecord, LocalDetails, Undecided};
+pub use finding::{Anomaly, CaseSize, Consequence, FailedCheck, FindingRecord, LocalDetails, Undecided};
 pub use known::{KnownRuns, KnownTotals, remove_known};
 pub use machines::Machines;
 pub use nearby::{NearbySearch, Neighbour, Recurrence, search_nearby};

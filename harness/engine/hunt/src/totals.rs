@@ -52,6 +52,9 @@ pub struct Totals {
     pub facts: BTreeMap<SmolStr, u64>,
     /// The number of times that each mark was reached; for programs, the number of runs.
     pub marks: BTreeMap<SmolStr, u64>,
+    /// The number of exits and forced stops that were no violation, by process and reason.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub excused_exits: BTreeMap<SmolStr, u64>,
     /// Whether a guided search derived some runs from others.
     pub guided: bool,
     /// The count of each situation, keyed by `fault/role/state`.
@@ -352,6 +355,7 @@ impl Totals {
         self.known.add(other.known);
         add_counts(&mut self.facts, other.facts);
         add_counts(&mut self.marks, other.marks);
+        add_counts(&mut self.excused_exits, other.excused_exits);
         add_counts(&mut self.coverage, other.coverage);
         add_counts(&mut self.unchecked_invariants, other.unchecked_invariants);
         if let Some(other) = &other.independent {
@@ -399,6 +403,7 @@ impl Totals {
         self.add_work(measured.operations, measured.events, measured.simulated);
         add_counts(&mut self.facts, std::mem::take(&mut measured.facts));
         add_counts(&mut self.marks, std::mem::take(&mut measured.marks));
+        add_counts(&mut self.excused_exits, std::mem::take(&mut measured.excused_exits));
         if let Some(counts) = &mut self.processes {
             counts.infrastructure += u64::from(is_broken);
             counts.aborted += u64::from(run.is_aborted);

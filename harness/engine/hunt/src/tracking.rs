@@ -255,5 +255,6 @@ fn fold_into(runs: &mut Vec<RunResult>, additional: RunResult) {
         *runs = vec![additional];
     } else if let Some(first) = runs.first_mut() {
         first.known.extend(additional.known);
+        add_counts(&mut first.measured.excused_exits, additional.measured.excused_exits);
     }
 }

@@ -4,7 +4,9 @@ use std::fmt;
 use std::time::Duration;
 
 use duress_checker_api::evidence::Evidence;
-use duress_checker_api::{Budget, Class, Decision, Examination, Examiner, Report, Run, Span, decide, text};
+use duress_checker_api::{
+    AnomalyKind, Budget, Class, Decision, Examination, Examiner, Report, Run, Span, decide, recovery, text,
+};
 use duress_machine_sim::{SimOutcome, SimRun};
 use duress_scenario::Scenario;
 use smol_str::SmolStr;
@@ -96,7 +98,7 @@ pub struct Violation {
 pub struct RunCheck {
     /// The violations, starting with those of the checkers, in order.
     pub violations: Vec<Violation>,
-    /// The same violations, with their signatures.
+    /// The same violations as incidents, with their signatures.
     pub failed: Vec<FailedCheck>,
     /// The reason why the verdict is unknown, if it is.
     pub unknown: Option<Undecided>,
@@ -114,7 +116,12 @@ impl RunCheck {
 
     /// The violation that shows this anomaly.
     pub fn into_violation(self, anomaly: &Anomaly) -> Option<Violation> {
-        self.violations.into_iter().zip(self.failed).find(|(_, check)| check.shows(anomaly)).map(|(found, _)| found)
+        let check = self.failed.iter().find_map(|check| check.showing(anomaly))?;
+        let found = self
+            .violations
+            .into_iter()
+            .find(|one| one.property.name() == check.checker && one.summary == check.summary)?;
+        Some(Violation { summary: check.summary_of(anomaly).into(), ..found })
     }
 
     fn from_decision(decision: &Decision, spans: &[Span]) -> RunCheck {
@@ -130,7 +137,7 @@ impl RunCheck {
                 .iter()
                 .map(|one| violation(&decision.results.reports[one.report]))
                 .collect(),
-            failed: decision.violations.iter().map(FailedCheck::from).collect(),
+            failed: FailedCheck::group(decision.violations.iter().map(FailedCheck::from).collect(), &decision.links),
             unknown: Undecided::of(decision),
             has_unmet: !decision.unmet.is_empty(),
             harness_failure: None,
@@ -151,7 +158,7 @@ pub fn check_run(run: &SimRun, examiner: &Examiner, budget: &Budget) -> RunCheck
             (Some(decide()).filter(|first| !first.is_out_of_time).unwrap_or_else(decide), history.spans)
         }
     };
-    let decision = examine_ending(&run.ended).into_iter().fold(decision, Decision::with);
+    let decision = examine_ending(run).into_iter().fold(decision, Decision::with);
     let mut checked = RunCheck::from_decision(&decision, &spans);
     // The unmet obligations of these runs only follow from their ending.
     match &run.ended {
@@ -166,17 +173,19 @@ pub fn check_run(run: &SimRun, examiner: &Examiner, budget: &Budget) -> RunCheck
     checked
 }
 
-/// The failure of the target with which a simulation ended, if any. No checker can see it in the history.
-fn examine_ending(ended: &SimOutcome) -> Option<Examination> {
-    let outage = |summary: String| {
-        Examination::silent(Property::Unavailable.name()).with(Evidence::simulated_outage(String::new(), summary))
+/// The failure of the target with which a simulation ended, if any.
+fn examine_ending(run: &SimRun) -> Option<Examination> {
+    let outage = |signature: &str, summary: String| {
+        Examination::silent(Property::Unavailable.name()).with(Evidence::simulated_outage(signature.into(), summary))
     };
-    Some(match ended {
+    Some(match &run.ended {
         SimOutcome::Complete { converged: false, .. } => {
             let summary = "All faults were healed and every node responds, but the logs did not converge.";
-            Examination::invalid(Property::Convergence.name(), summary)
+            Examination::invalid(Property::Convergence.name(), summary).with_kind(AnomalyKind::named("diverged_logs"))
         }
-        SimOutcome::NeverServed => outage("No client received a response, although no fault had been injected.".into()),
+        SimOutcome::NeverServed => {
+            outage("never served", "No client received a response, although no fault had been injected.".into())
+        }
         SimOutcome::Unavailable { away, stuck } => {
             let names: Vec<&str> = stuck.iter().map(|(host, _)| host.as_str()).collect();
             let healed = match away.is_empty() {
@@ -184,12 +193,17 @@ fn examine_ending(ended: &SimOutcome) -> Option<Examination> {
                 false => format!("A quorum was healed (all nodes except {})", away.join(", ")),
             };
             let reasons = stuck.iter().map(|(host, reason)| format!("{host}: {reason}"));
-            outage(format!("{healed}, but {} did not recover.", names.join(", "))).with_explanation(reasons.collect())
+            outage("nodes do not serve", format!("{healed}, but {} did not recover.", names.join(", ")))
+                .with_explanation(reasons.collect())
         }
         SimOutcome::Panicked { node: Some(node), message } => {
             Examination::invalid(Property::Panic.name(), format!("{node} panicked: {message}"))
                 .with_signature(text::without_numbers(message))
         }
-        SimOutcome::Complete { .. } | SimOutcome::Panicked { .. } | SimOutcome::OutOfEvents => return None,
+        SimOutcome::Complete { .. } => {
+            let recovery::Outage { signature, summary } = recovery::outage(&run.events)?;
+            outage(signature, summary)
+        }
+        SimOutcome::Panicked { .. } | SimOutcome::OutOfEvents => return None,
     })
 }

@@ -93,13 +93,22 @@ fn inferred(part: &Workload, chosen: &[&CheckerConfig]) -> Option<DataType> {
     }
 }
 
+/// Whether the scenario allows a workload's reads to miss acknowledged writes for good.
+pub(super) fn may_lose_writes(scenario: &Scenario, part: &Workload) -> bool {
+    let applies = |one: &&CheckerConfig| configures(one) && one.workload.is_none_or(|name| name == part.kind());
+    match scenario.checkers.iter().flatten().find(applies) {
+        Some(checker) => checker.options.flag(lost_writes::ALLOW.name),
+        // Maelstrom defines the verdicts of its workloads, and its totally available transactions may lose writes.
+        None => scenario.target.kind() == "maelstrom",
+    }
+}
+
 /// How a workload's writes are followed, and whether `lost-writes` reports on them. Otherwise its own checkers do.
 fn tracking(scenario: &Scenario, part: &Workload) -> Option<(Tracking, bool)> {
     let applies = |one: &&CheckerConfig| !one.is_program() && one.workload.is_none_or(|name| name == part.kind());
     let chosen: Vec<&CheckerConfig> = scenario.checkers.iter().flatten().filter(applies).collect();
     let options = chosen.iter().find(|one| configures(one)).map(|one| &one.options);
-    // Maelstrom defines the verdicts of its workloads, and its totally available transactions may lose writes.
-    if options.map_or(scenario.target.kind() == "maelstrom", |options| options.flag(lost_writes::ALLOW.name)) {
+    if may_lose_writes(scenario, part) {
         return None;
     }
     let (data, default) = standard(part).or_else(|| Some((inferred(part, &chosen)?, Freshness::None)))?;

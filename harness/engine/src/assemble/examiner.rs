@@ -122,6 +122,7 @@ fn planned_faults(scenario: &Scenario) -> PlannedFaults {
     let (faults, time) = (scenario.faults.clone(), scenario.time);
     PlannedFaults {
         minimum,
+        has_operations: !scenario.workload.is_idle(),
         is_random: matches!(faults, Faults::Planned(_)),
         schedule: Box::new(move |seed| {
             faults.schedule(seed, time).faults().iter().map(|timed| timed.fault.kind().name()).collect()

@@ -210,6 +210,11 @@ impl Generator for ProgramGenerator {
         self.0.get_mut().attempt(|session| session.next(slot, now)).unwrap_or(Next::Done)
     }
 
+    /// The request for the final operations is the last one of the protocol.
+    fn next_for_self_test(&mut self, _slot: Slot, _now: Duration) -> Next {
+        Next::Done
+    }
+
     fn reply_fields(&mut self, _slot: Slot, fields: &Value) {
         self.0.get_mut().fields = Some(fields.clone());
     }

@@ -15,8 +15,8 @@ pub(super) struct Tracker {
     is_final: bool,
     /// The node of each final request for the pending jobs that is in progress.
     requests: BTreeMap<Process, Host>,
-    /// For each node and key, the last such request unless its reply was empty.
-    unfinished: BTreeMap<(Host, Option<Value>), Op>,
+    /// For each node and key, the last such request unless its reply was empty, and the number of jobs in it.
+    unfinished: BTreeMap<(Host, Option<Value>), (Op, usize)>,
 }
 
 impl Tracker {
@@ -48,18 +48,27 @@ impl WriteTracker for Tracker {
                 let place = (node, completion.op.key.clone());
                 match (completion.outcome, completion.result.as_elements().unwrap_or_default()) {
                     (Outcome::Ok, []) => self.unfinished.remove(&place),
-                    _ => self.unfinished.insert(place, completion.op.clone()),
+                    (Outcome::Ok, jobs) => self.unfinished.insert(place, (completion.op.clone(), jobs.len())),
+                    _ => {
+                        let known = self.unfinished.get(&place).map_or(0, |(_, jobs)| *jobs);
+                        self.unfinished.insert(place, (completion.op.clone(), known))
+                    }
                 };
             }
             _ => self.ledger.record(event),
         }
     }
 
+    /// A job that has not run yet is both missing and pending.
+    fn backlog(&self) -> u64 {
+        self.ledger.backlog().max(self.unfinished.values().map(|(_, jobs)| *jobs as u64).sum())
+    }
+
     fn stale_reads(&self) -> Vec<(Host, Op)> {
         // A read follows each list of pending jobs anyway.
         let mut reads = self.ledger.stale_reads();
         reads.retain(|(node, op)| !self.unfinished.contains_key(&(node.clone(), op.key.clone())));
-        reads.extend(self.unfinished.iter().map(|((node, _), op)| (node.clone(), op.clone())));
+        reads.extend(self.unfinished.iter().map(|((node, _), (op, _))| (node.clone(), op.clone())));
         reads
     }
 }

@@ -83,6 +83,9 @@ impl<'a> Hunt<'a> {
             None => (options.choose_search(executor.can_guide())?, options.seeds),
         };
         executor.check_machine()?;
+        for warning in crate::check::known_finding_warnings(engine, &scenario) {
+            engine.warn(&warning);
+        }
         // A seed means another run in each simulator and on real processes, so each has its own file.
         let suffix = request.backend.as_deref().map_or("", |backend| if backend == SIM { ".sim" } else { ".real" });
         let open =

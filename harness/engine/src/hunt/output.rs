@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use duress_checker_api::{Class, Verdict};
-use duress_hunt::{CaseSize, Divergence, FindingRecord, KnownRuns, Totals};
+use duress_hunt::{CaseSize, Consequence, Divergence, FindingRecord, KnownRuns, Totals};
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 
@@ -31,6 +31,9 @@ pub struct HuntOutput {
     pub features: Option<usize>,
     /// The number of times that each mark was reached; for programs, the number of runs.
     pub marks: BTreeMap<SmolStr, u64>,
+    /// The number of exits and forced stops that were no violation, by process and reason.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub excused_exits: BTreeMap<SmolStr, u64>,
     pub runs: u64,
     pub clean: u64,
     pub failed: u64,
@@ -208,6 +211,9 @@ pub struct FindingRow {
     pub signature: String,
     pub class: Class,
     pub summary: String,
+    /// The violations that followed from this one.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub consequences: Vec<ConsequenceRow>,
     pub explanation: Vec<String>,
     /// The counterexample, step by step.
     pub story: Vec<String>,
@@ -306,6 +312,7 @@ impl FinishedHunt {
             search: if totals.guided { Search::Guided } else { Search::Random }.to_string(),
             features: totals.guided.then_some(totals.features),
             marks: totals.marks.clone(),
+            excused_exits: totals.excused_exits.clone(),
             runs: totals.runs,
             clean: totals.clean(),
             failed: totals.failed,
@@ -386,6 +393,7 @@ impl From<&FindingRecord> for FindingRow {
             signature: record.signature.clone(),
             class: record.class,
             summary: record.summary.clone(),
+            consequences: record.consequences.iter().cloned().map(ConsequenceRow::from).collect(),
             explanation: record.explanation.clone(),
             story: record.counterexample.clone(),
             excerpt: record.excerpt.clone(),
@@ -414,5 +422,21 @@ impl From<&Finding> for FindingRow {
     fn from(finding: &Finding) -> FindingRow {
         let (repro, history) = (text(&finding.path), text(&finding.history_path));
         FindingRow { repro, history, ..FindingRow::from(&finding.record("")) }
+    }
+}
+
+/// A violation that follows from a finding, such as the exit and the outage after a failed assertion.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
+#[non_exhaustive]
+pub struct ConsequenceRow {
+    pub property: String,
+    pub signature: String,
+    pub summary: String,
+}
+
+impl From<Consequence> for ConsequenceRow {
+    fn from(Consequence { property, signature, summary, .. }: Consequence) -> ConsequenceRow {
+        ConsequenceRow { property, signature, summary }
     }
 }

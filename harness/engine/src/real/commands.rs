@@ -38,6 +38,6 @@ pub(super) fn plan(scenario: &Scenario) -> Result<Option<CommandPlan>, Failure> 
         concurrency: part.concurrency().into(),
         interval: options.duration("interval"),
         timeout: options.duration("within"),
-        has_client: scenario.target.options().group("client").is_some(),
+        may_fail: options.words("may_fail").into(),
     }))
 }

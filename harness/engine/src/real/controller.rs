@@ -26,6 +26,7 @@ impl Controller {
         if directory.script().exists() {
             assembled.generator = script::read(engine, &directory.script())?.generator();
             keep_generator_unused(&mut assembled.plan);
+            assembled.plan.closing_tests.clear();
             // The script decides when the run ends.
             assembled.plan.config.min_time = Duration::ZERO;
         }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use duress_adapter::{HostAddresses, MonitorNotice, MonitorReport, NodePlacement, Program, ProgramAdapter};
 use duress_core::history::{Function, Host, Op, Process};
 use duress_core::plugin::admin::{
-    ActionPlan, FinalCheckPlan, MembershipPlan, NodeState, Prerequisite, Step, StepRequest, StepResult,
+    ActionPlan, FinalCheckPlan, MembershipPlan, NodeState, Prerequisite, RestartPolicy, Step, StepRequest, StepResult,
 };
 use duress_core::plugin::{Opts, WorkloadScope};
 use duress_core::seed::Seed;
@@ -142,6 +142,14 @@ impl Target for ExternalTarget {
 
     fn prerequisites(&self, node: usize) -> Vec<Prerequisite> {
         self.adapter.prerequisites(&self.options, &self.names, node)
+    }
+
+    fn restart_policy(&self, node: usize) -> Option<RestartPolicy> {
+        self.adapter.restart_policy(&self.options, &self.names[node])
+    }
+
+    fn paging_time(&self) -> Duration {
+        self.adapter.paging_time()
     }
 
     fn dns_ttl(&self) -> Option<Duration> {

@@ -7,6 +7,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
 use duress_checker_api::{Class, Verdict};
+use duress_core::history::TypedFact;
+use duress_core::history::recovery::LowDiskSpace;
 use duress_deploy_api::{Backend, SandboxHandle};
 use duress_health::maelstrom::has_uninitialized_node;
 use duress_scenario::Scenario;
@@ -148,7 +150,7 @@ impl Launch<'_> {
             checked =
                 checked.map_err(|e| Failure::Interrupted(format!("the run was interrupted and has no verdict: {e}")));
         }
-        let failure = (!status.success() && !interrupted).then(|| {
+        let mut failure = (!status.success() && !interrupted).then(|| {
             // On a full disk the log is empty, and the controller has printed the error itself.
             let log = directory.log();
             let hint = match std::fs::metadata(&log).is_ok_and(|log| log.len() > 0) {
@@ -157,6 +159,12 @@ impl Launch<'_> {
             };
             Failure::Infrastructure(format!("the run failed (the controller ended with {status}); {hint}"))
         });
+        if let Ok(checked) = &checked
+            && checked.results.class == Some(Class::Infrastructure)
+            && checked.run().is_some_and(|run| !LowDiskSpace::all(run.events).is_empty())
+        {
+            failure.get_or_insert(Failure::Infrastructure("the disk of the run directory is nearly full".into()));
+        }
         Ok(Execution { checked, failure, confirmation })
     }
 

@@ -43,9 +43,12 @@ pub(super) fn assemble(engine: &Engine, scenario: &Scenario, directory: &Path) -
     if scenario.workload.ops().is_none() {
         course.min_time = course.time;
     }
+    let options = scenario.target.options();
     let plan = RunPlan {
         config: course,
         self_tests: super::self_tests::plan(engine, scenario)?,
+        closing_tests: crate::assemble::self_tests::closing(scenario),
+        has_client: !options.has("client") || options.group("client").is_some(),
         commands: super::commands::plan(scenario)?,
         directory: directory.to_path_buf(),
         ready_timeout: scenario.target.facts().ready,

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use duress_real_run::{RegisterTest, SelfTest, TestedObject, UpdateTest};
+use duress_real_run::{RegisterTest, SelfTest, UpdateTest};
 use duress_scenario::{Scenario, Workload};
-use duress_standard_workloads::jobs;
 
+use crate::assemble::self_tests::{is_deferred, tested_object};
 use crate::{Engine, Failure};
 
 /// How long after `settle` the first job may run. A wrong scenario would otherwise take all of `limits.recovery` to fail.
@@ -33,33 +33,20 @@ fn on_own_key(scenario: &Scenario, part: &Workload) -> Option<SelfTest> {
             SelfTest::Register(RegisterTest { cas, delete, any_key })
         }
         // A single client never contends, so its lock may be re-entrant.
-        "lock" if options.has("lease") && part.concurrency() > 1 => SelfTest::Lock(options.duration("lease")),
+        "lock" if options.has("lease") && part.concurrency() > 1 => {
+            SelfTest::Lock(options.duration("lease"), part.fencing())
+        }
         "lease" if options.has("attach") => SelfTest::Lease(options.duration("lease"), options.flag("attach")),
         _ => return None,
     })
 }
 
 fn first_update(scenario: &Scenario, part: &Workload, slot: usize) -> Option<SelfTest> {
-    let has = |function| part.plugin.functions(&part.options).contains(&function);
-    let is_deferred = jobs::WORKLOADS.iter().any(|workload| workload.name() == part.kind()) && has("add");
-    let object = match part.kind() {
-        // Steps say when each operation runs.
-        _ if !scenario.steps.is_empty() => return None,
-        _ if is_deferred && has(jobs::PENDING) => TestedObject::ListWithPending,
-        _ if is_deferred => TestedObject::List,
-        "set" | "broadcast" | "append-log" => TestedObject::List,
-        "set-removes" => TestedObject::Members,
-        "counter" | "pn-counter" => TestedObject::Counter,
-        "bank" => TestedObject::Accounts(part.options.integer("accounts")),
-        "queue" => TestedObject::Queue,
-        "list-append" | "rw-register" | "write-skew" | "multi-register" => TestedObject::Transactions,
-        "unique-ids" => TestedObject::Ids,
-        "watch" => TestedObject::Feed(slot + usize::from(part.concurrency()) - 1),
-        "echo" => TestedObject::Echo,
-        "consensus" => TestedObject::Decision,
-        "kafka" => TestedObject::Log,
-        _ => return None,
-    };
+    // Steps say when each operation runs.
+    if !scenario.steps.is_empty() {
+        return None;
+    }
+    let (object, is_deferred) = (tested_object(part, slot)?, is_deferred(part));
     let delay = if is_deferred { scenario.limits.recovery.min(MAX_JOB_DELAY) } else { scenario.limits.recovery };
     Some(SelfTest::FirstUpdate(UpdateTest {
         slot,

@@ -7,6 +7,7 @@
 //! - [`Sessions`] assigns process numbers, client hosts and nodes. A [`Session`] is one sequential client.
 //! - [`ReadBack`] schedules the final operations, and [`FinalRead`] retries and continues one of them.
 //! - [`Repeats`] schedules the final reads again while they miss acknowledged writes.
+//! - [`ClosingTest`] then shows that each kind of operation works again.
 //! - [`Profile`] lists the decisions in which the two drivers differ.
 //!
 //! [`duress_scheduler`] plays the same role for faults.
@@ -14,11 +15,13 @@
 mod profile;
 mod read_back;
 mod repeats;
+mod self_test;
 mod session;
 mod stages;
 
 pub use profile::Profile;
 pub use read_back::{CONVERGENCE_POLL_INTERVAL, FinalRead, ReadBack, ReadStep, is_repeatable, logs_agree};
 pub use repeats::{Repeats, TrackerFactory, WriteTracker};
+pub use self_test::{ClosingTest, Request, TestedObject, TestedWorkload, WorkingOperations, stored_elements};
 pub use session::{Done, MIN_SLOT_WAIT, Session, Sessions, lock_holder};
 pub use stages::{Ending, Lifecycle, Milestone, Stage, Task, Transition, header};

@@ -4,6 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use duress_core::history::recovery::Backlog;
 use duress_core::history::{EventKind, Host, Op};
 use duress_scheduler::RunConfig;
 use duress_workload_api::FinalOp;
@@ -12,6 +13,8 @@ use duress_workload_api::FinalOp;
 const MIN_PAUSE: Duration = Duration::from_millis(100);
 /// The maximum number of reads in a round. One read that stays stale is enough for a violation.
 const MAX_READS: usize = 500;
+/// While the reads make progress, they are repeated for up to this many times `limits.recovery`.
+const MAX_RECOVERIES: u32 = 10;
 
 /// Compares final reads with acknowledged writes.
 pub trait WriteTracker: Send {
@@ -20,6 +23,9 @@ pub trait WriteTracker: Send {
 
     /// The final reads that do not show all acknowledged writes, each with its node.
     fn stale_reads(&self) -> Vec<(Host, Op)>;
+
+    /// How many updates those reads lack.
+    fn backlog(&self) -> u64;
 }
 
 /// Creates an empty [`WriteTracker`].
@@ -32,17 +38,36 @@ impl fmt::Debug for TrackerFactory {
     }
 }
 
-/// The rounds of repeated reads. The last one starts when `limits.recovery` has passed since the first final read.
+/// The rounds of repeated reads. The last one starts when `limits.recovery` has passed without progress.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Repeats {
     began: Duration,
-    is_over: bool,
+    /// The start of the latest round.
+    round_began: Duration,
+    /// The backlog after the first round, and the smallest one since.
+    backlog: Option<(u64, u64)>,
+    /// When the backlog last reached a new low.
+    progressed: Duration,
+    has_stale_reads: bool,
+    /// Whether the rounds have reached their bound while they made progress.
+    is_draining: bool,
 }
 
 impl Repeats {
     /// The schedule for final reads that begin at `now`.
     pub fn new(now: Duration) -> Repeats {
-        Repeats { began: now, is_over: false }
+        Repeats { began: now, round_began: now, progressed: now, ..Repeats::default() }
+    }
+
+    /// Whether the last reads have shown all acknowledged writes.
+    pub fn is_current(&self) -> bool {
+        !self.has_stale_reads
+    }
+
+    /// The work that was still draining when the rounds ended. The driver records it.
+    pub fn backlog(&self) -> Option<Backlog> {
+        let (initial, remaining) = self.backlog.filter(|_| self.is_draining)?;
+        Some(Backlog { initial, remaining, waited_ms: (self.round_began - self.began).as_millis() as u64 })
     }
 
     /// The pause before the next round and its reads, once the previous reads have ended. `None` ends the read-back.
@@ -52,14 +77,27 @@ impl Repeats {
         config: &RunConfig,
         now: Duration,
     ) -> Option<(Duration, Vec<FinalOp>)> {
-        if self.is_over {
-            return None;
-        }
         let index = |(name, op)| Some(FinalOp { node: config.nodes.iter().position(|node| *node == name)?, op });
         let reads: Vec<FinalOp> = tracker.stale_reads().into_iter().filter_map(index).take(MAX_READS).collect();
-        let waited = now.saturating_sub(self.began);
-        let (pause, remaining) = (waited.max(MIN_PAUSE), config.recovery.saturating_sub(waited));
-        self.is_over = pause >= remaining;
-        (!reads.is_empty()).then_some((pause.min(remaining), reads))
+        self.has_stale_reads = !reads.is_empty();
+        if reads.is_empty() {
+            return None;
+        }
+        let backlog = tracker.backlog();
+        let (_, least) = self.backlog.get_or_insert((backlog, backlog));
+        if backlog < *least {
+            (*least, self.progressed) = (backlog, now);
+        }
+        let deadline = self.progressed + config.recovery;
+        if self.round_began >= deadline {
+            return None;
+        }
+        if self.round_began >= self.began + config.recovery * MAX_RECOVERIES {
+            self.is_draining = true;
+            return None;
+        }
+        let pause = now.saturating_sub(self.began).max(MIN_PAUSE).min(deadline.saturating_sub(now));
+        self.round_began = now + pause;
+        Some((pause, reads))
     }
 }

@@ -34,6 +34,11 @@ impl Done {
         let error = Some(SmolStr::new_static("client-silent"));
         Done { outcome: Outcome::Info, result: Value::Nil, error, node: None, term: None }
     }
+
+    /// The result of a call whose client host was killed. The operation may still take effect.
+    pub fn client_killed() -> Done {
+        Done { error: Some(SmolStr::new_static("client-killed")), ..Done::client_timeout() }
+    }
 }
 
 /// A client that performs one operation at a time: a workload slot, a probe or a final read.

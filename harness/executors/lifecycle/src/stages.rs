@@ -34,7 +34,7 @@ pub enum Stage {
     Recovery = 5,
     /// The replicas catch up with each other.
     Converging = 6,
-    /// The workload's final operations run.
+    /// The workload's final operations run, and then its closing self-test.
     ReadBack = 7,
 }
 
@@ -89,7 +89,7 @@ pub enum Task {
         /// The time after which to report [`Milestone::TimedOut`].
         timeout: Duration,
     },
-    /// Run [`Lifecycle::read_back`]. Ends with [`Milestone::ReadBackOver`].
+    /// Run [`Lifecycle::read_back`] and the [`ClosingTest`](crate::ClosingTest). Ends with [`Milestone::ReadBackOver`].
     ReadBack,
     /// End the run. Unlike every other task, this one does not begin a new stage.
     Finish(Ending),

@@ -147,6 +147,17 @@ impl ActiveRun<'_> {
         }
     }
 
+    /// Kills a client host. It forgets its leases, and the outcome of its pending operations is unknown.
+    pub(crate) fn kill_client(&mut self, client: usize) {
+        self.s.hosts[client].stopped = true;
+        self.s.hosts[client].machine.reset();
+        for slot in 0..self.s.slots.len() {
+            if self.s.slots[slot].session.client == client {
+                self.finish(slot as u32, Done::client_killed());
+            }
+        }
+    }
+
     /// Resumes a client host and delivers its queued inputs.
     pub(crate) fn resume_client(&mut self, client: usize) {
         self.s.hosts[client].stopped = false;
@@ -344,8 +355,8 @@ impl ActiveRun<'_> {
         if let SlotPurpose::Membership { node } = state.purpose {
             return self.change_answered(node, done);
         }
-        let begun = Duration::from_nanos(pending.begun);
-        self.s.hosts[state.session.client].machine.learn(&pending.op, done.outcome, &done.result, begun);
+        let (begun, leases) = (Duration::from_nanos(pending.begun), &mut self.s.hosts[state.session.client].machine);
+        leases.learn_as(state.session.process, &pending.op, done.outcome, &done.result, begun);
         let completion = state.session.complete(pending.op, done, self.machines.sticky(), &self.plan.config.nodes);
         let (purpose, outcome) = (state.purpose, completion.outcome);
         if purpose != SlotPurpose::Workload {
@@ -356,19 +367,25 @@ impl ActiveRun<'_> {
         self.trace(kind::CLIENT, u64::from(slot) | 1 << 20);
         self.s.digest.word(outcome as u64);
         self.s.digest.contents(&completion.result);
-        if purpose == SlotPurpose::Workload {
-            let caller = Slot { index: slot as usize, process: completion.process };
-            self.generator.completed(caller, &completion, now);
-            self.s.busy_slots -= 1;
-            let commands = self.s.scheduler.operation(self.s.now);
-            self.execute_commands(commands);
+        match purpose {
+            SlotPurpose::Workload => {
+                let caller = Slot { index: slot as usize, process: completion.process };
+                self.generator.completed(caller, &completion, now);
+                self.s.working.record(caller.index, &self.s.slots[caller.index].session, &completion);
+                self.s.busy_slots -= 1;
+                let commands = self.s.scheduler.operation(self.s.now);
+                self.execute_commands(commands);
+            }
+            SlotPurpose::Final => self.s.working.record_final(&completion),
+            SlotPurpose::SelfTest => self.self_test_answered(&completion),
+            SlotPurpose::Probe { .. } | SlotPurpose::Membership { .. } => {}
         }
         self.record(EventKind::Complete(completion));
         match purpose {
             SlotPurpose::Workload => self.slot_free(slot),
             SlotPurpose::Probe { .. } => self.probe_ended(slot, outcome),
             SlotPurpose::Final => self.final_ended(outcome),
-            SlotPurpose::Membership { .. } => {}
+            SlotPurpose::SelfTest | SlotPurpose::Membership { .. } => {}
         }
     }
 

@@ -47,6 +47,8 @@ pub(crate) enum Event {
     Settled,
     /// The pause before a round of repeated final reads has ended.
     RepeatReads,
+    /// The pause before the next operation of the closing self-test has ended.
+    SelfTest,
 }
 
 /// An input to a node.

@@ -70,10 +70,11 @@ impl<'a> Execution<'a> {
                 loop {
                     run.perform_deferred();
                     run.s.activity.previous_event = run.s.now;
+                    let is_closing = run.s.closing.is_some();
                     if let Some(ended) = run.handle_next_event() {
                         return Some(ended);
                     }
-                    let flow = hook(&mut Controls(run));
+                    let flow = if is_closing { ControlFlow::Continue(()) } else { hook(&mut Controls(run)) };
                     run.s.activity.steps.clear();
                     if flow.is_break() {
                         return None;

@@ -44,6 +44,7 @@ mod phases;
 mod plan;
 mod result;
 mod rewindable;
+mod self_test;
 mod service;
 mod simulator;
 mod slot;

@@ -233,8 +233,8 @@ impl ActiveRun<'_> {
         if !self.read_back.is_over() {
             return;
         }
-        let Some((pause, reads)) = self.next_round() else { return self.advance(Milestone::ReadBackOver) };
-        self.s.hash_before_repeats.get_or_insert(self.s.digest.value());
+        let Some((pause, reads)) = self.next_round() else { return self.start_self_test() };
+        self.s.final_hash.get_or_insert(self.s.digest.value());
         self.read_back = self.lifecycle.read_back(reads, self.now());
         self.after(nanos(pause), Event::RepeatReads);
     }

@@ -54,6 +54,11 @@ impl Generator for RewindableGenerator<'_> {
         self.inner.next(slot, now)
     }
 
+    /// No point is saved after the main phase.
+    fn next_for_self_test(&mut self, slot: Slot, now: Duration) -> Next {
+        self.inner.next_for_self_test(slot, now)
+    }
+
     fn route(&self, slot: Slot) -> Option<(usize, usize)> {
         self.inner.route(slot)
     }

@@ -4,7 +4,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
 use duress_core::history::{self, EventKind};
-use duress_lifecycle::{Lifecycle, Milestone, Profile, ReadBack, Sessions, TrackerFactory, header};
+use duress_lifecycle::{Lifecycle, Milestone, Profile, ReadBack, Sessions, TestedWorkload, TrackerFactory, header};
 use duress_workload_api::Generator;
 
 use crate::clock::EPOCH;
@@ -38,6 +38,12 @@ impl Simulator {
     #[doc(hidden)]
     pub fn track_writes(&mut self, tracker: Option<TrackerFactory>) {
         self.state.write_tracker = tracker;
+    }
+
+    /// Makes later runs end with the self-test of these workloads.
+    #[doc(hidden)]
+    pub fn test_workloads(&mut self, workloads: Vec<TestedWorkload>) {
+        self.state.tested = workloads.into();
     }
 
     /// Simulates one run. `generator` provides the operations of the main phase and the final reads.
@@ -206,7 +212,7 @@ impl<'a> ActiveRun<'a> {
         SimRun {
             numbers,
             events: std::mem::take(&mut state.history),
-            trace_hash: state.hash_before_repeats.unwrap_or(state.digest.value()),
+            trace_hash: state.final_hash.unwrap_or(state.digest.value()),
             ended,
             stats: state.stats,
             coverage: std::mem::take(&mut state.coverage),
@@ -215,6 +221,7 @@ impl<'a> ActiveRun<'a> {
 
     /// Ends the run after a panic. A machine's panic is recorded as an unexpected exit of its node.
     fn panicked(&mut self, message: &str) -> SimOutcome {
+        self.s.closing = None;
         let node = self.s.stepping.take();
         if let Some(node) = node {
             self.record_exit(node, &format!("panicked: {message}"));
@@ -255,6 +262,7 @@ impl<'a> ActiveRun<'a> {
             Event::Deadline { stage } => self.timed_out(stage),
             Event::Converge => self.check_converged(),
             Event::RepeatReads => self.start_final_reads(),
+            Event::SelfTest => self.continue_self_test(),
             Event::Settled => self.advance(Milestone::Converged),
         }
     }

@@ -16,6 +16,8 @@ pub(crate) enum SlotPurpose {
     Probe { answered: bool },
     /// Performs a final read.
     Final,
+    /// Performs the closing self-test.
+    SelfTest,
     /// Requests the membership changes of a node. Its operations are not recorded.
     Membership { node: u16 },
 }

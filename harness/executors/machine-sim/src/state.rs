@@ -6,7 +6,9 @@ use std::sync::Arc;
 
 use duress_core::history::{Event as HistoryEvent, EventKind, Host, Time};
 use duress_core::seed::{Decision, Seed};
-use duress_lifecycle::{Lifecycle, ReadBack, Repeats, Sessions, TrackerFactory};
+use duress_lifecycle::{
+    ClosingTest, Lifecycle, ReadBack, Repeats, Sessions, TestedWorkload, TrackerFactory, WorkingOperations,
+};
 use duress_scheduler::FaultScheduler;
 use duress_target_api::{NodeId, Status};
 use duress_workload_api::Generator;
@@ -79,12 +81,16 @@ pub(crate) struct State {
     pub(crate) affected_before: BTreeMap<u64, u64>,
     pub(crate) history: Vec<HistoryEvent>,
     pub(crate) digest: Digest,
-    /// The hash of the trace up to the first repeated final read, which is the run's hash if there is one. The repeats
+    /// The hash of the trace up to the end of the first final reads, which is the run's hash. Repeats and the self-test
     /// follow from that trace, and leaving them out keeps the hash independent of the scenario's checkers.
-    pub(crate) hash_before_repeats: Option<u64>,
+    pub(crate) final_hash: Option<u64>,
     /// Chooses the final reads to repeat. It outlasts a reset.
     pub(crate) write_tracker: Option<TrackerFactory>,
     pub(crate) repeats: Repeats,
+    /// The workloads that end with a self-test. They outlast a reset.
+    pub(crate) tested: Arc<[TestedWorkload]>,
+    pub(crate) working: WorkingOperations,
+    pub(crate) closing: Option<Closing>,
     pub(crate) activity: Activity,
     pub(crate) stats: Stats,
     pub(crate) coverage: Coverage,
@@ -132,8 +138,11 @@ impl Default for State {
             extended_until: 0,
             busy_slots: 0,
             slots_left: 0,
-            hash_before_repeats: None,
+            final_hash: None,
             write_tracker: None,
+            tested: Arc::default(),
+            working: WorkingOperations::default(),
+            closing: None,
             repeats: Repeats::default(),
             converged: true,
             next_request: 0,
@@ -186,7 +195,9 @@ impl State {
         self.affected_before.clear();
         self.history.clear();
         self.digest = Digest::default();
-        self.hash_before_repeats = None;
+        self.final_hash = None;
+        self.working = WorkingOperations::new(self.tested.clone());
+        self.closing = None;
         self.activity.reset();
         self.stats = Stats::default();
         self.coverage = Coverage::default();
@@ -241,6 +252,9 @@ impl ActiveRun<'_> {
     }
 
     pub(crate) fn record(&mut self, kind: EventKind) {
+        if self.s.closing.is_some() {
+            return;
+        }
         if let Some(tracker) = &mut self.tracker {
             tracker.record(&kind);
         }
@@ -272,4 +286,13 @@ impl ActiveRun<'_> {
         }
         self.machines.status(NodeId(node as u16), state.clock.read(self.s.now))
     }
+}
+
+/// The closing self-test in progress.
+#[derive(Clone, Debug)]
+pub(crate) struct Closing {
+    pub(crate) test: ClosingTest,
+    /// The time and the statistics of the run at the start of the test.
+    pub(crate) began: u64,
+    pub(crate) stats: Stats,
 }

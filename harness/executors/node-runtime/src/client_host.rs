@@ -13,7 +13,7 @@ use std::net::SocketAddr;
 use std::os::unix::net::UnixStream;
 use std::sync::Arc;
 
-use duress_core::history::Op;
+use duress_core::history::{Op, Process};
 use duress_target_api::client::{self as machine, RetryPolicy};
 use duress_target_api::{CallCompletion, NodeId, Reply, RequestOrigin};
 use duress_workload_api::client::{ClientAction, ClientMachine, Leases, ResourceWrite};
@@ -336,7 +336,7 @@ impl ClientHostState {
             ClientAction::Ask => {
                 let outcome = CallOutcome::from(self.client.invoke(origin, op, first).await);
                 let CallCompletion { outcome: ended, result, .. } = outcome.clone().into();
-                self.machine.lock().learn(op, ended, &result, sent);
+                self.machine.lock().learn_as(Process(origin.client), op, ended, &result, sent);
                 self.send(Completion::Called { call, outcome }).await;
             }
             ClientAction::Work(work) => {

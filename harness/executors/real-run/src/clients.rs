@@ -1,12 +1,12 @@
 //! Client slots, which take operations from the generator, send them to client hosts and record their outcomes.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use duress_core::history::{Completion, EventKind, Fact, Function, Op, Value, reply_fields};
-use duress_lifecycle::{Done, MIN_SLOT_WAIT, Session, Sessions, WriteTracker, lock_holder};
+use duress_lifecycle::{Done, MIN_SLOT_WAIT, Session, Sessions, WorkingOperations, WriteTracker, lock_holder};
 use duress_workload_api::client::{Resource, ResourceWrite};
 use duress_workload_api::{GENERATOR_FAILED, Generator, Next, Slot};
 use parking_lot::{Mutex, MutexGuard};
@@ -24,7 +24,7 @@ pub(crate) struct Clients {
     pub(crate) cluster: Arc<Cluster>,
     recorder: Recorder,
     progress: Progress,
-    calls: Mutex<HashMap<u64, PendingCall>>,
+    calls: Mutex<BTreeMap<u64, PendingCall>>,
     next_call: AtomicU64,
     sessions: Mutex<Sessions>,
     resource: Mutex<Resource>,
@@ -38,6 +38,8 @@ pub(crate) struct Clients {
     call_timeout: Duration,
     /// Whether the target has a client. A workload of test commands needs none.
     pub(crate) can_probe: bool,
+    /// The kinds of operation that the closing self-test repeats.
+    pub(crate) working: Mutex<WorkingOperations>,
 }
 
 struct PendingCall {
@@ -61,7 +63,8 @@ impl Clients {
             manual_keys: Mutex::default(),
             write_tracker: plan.write_tracker.as_ref().map(|factory| Mutex::new(factory.0())),
             call_timeout: plan.config.operation_timeout,
-            can_probe: plan.commands.as_ref().is_none_or(|commands| commands.has_client),
+            can_probe: plan.has_client,
+            working: Mutex::new(WorkingOperations::new(plan.closing_tests.clone().into())),
         })
     }
 
@@ -128,6 +131,7 @@ impl Clients {
     }
 
     async fn call_with_fields(&self, session: &mut Session, op: Op) -> (Completion, Option<Value>) {
+        self.cluster.wait_for_client_host(session.client).await;
         let call = self.next_call.fetch_add(1, Ordering::Relaxed);
         let (done, end) = oneshot::channel();
         session.begin();
@@ -136,7 +140,9 @@ impl Clients {
             .lock()
             .insert(call, PendingCall { op: op.clone(), since: Instant::now(), client: session.client, done });
         self.cluster.send_to_client(session.client, frame);
-        let mut done = match tokio::time::timeout(self.call_timeout, end).await {
+        let is_read = op.f.is_read() || op.name() == "pending";
+        let timeout = self.call_timeout + if is_read { self.cluster.target.paging_time() } else { Duration::ZERO };
+        let mut done = match tokio::time::timeout(timeout, end).await {
             Ok(Ok(done)) => done,
             _ => Done::client_timeout(),
         };
@@ -169,6 +175,13 @@ impl Clients {
                 }
                 Err(e) => tracing::warn!("malformed message from a client host: {e}"),
             }
+        }
+    }
+
+    /// Ends the calls of a client host that was killed.
+    pub(crate) fn abandon_calls(&self, client: usize) {
+        for (_, call) in self.calls.lock().extract_if(.., |_, call| call.client == client) {
+            let _ = call.done.send(Done::client_killed());
         }
     }
 
@@ -217,6 +230,7 @@ pub(crate) async fn run_slot(
                 }
                 let (completion, fields) = clients.perform_with_fields(&mut session, op).await;
                 clients.cluster.scheduler.operation();
+                clients.working.lock().record(slot, &session, &completion);
                 let mut generator = generator.lock();
                 if let Some(fields) = &fields {
                     generator.reply_fields(caller, fields);

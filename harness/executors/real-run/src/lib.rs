@@ -41,8 +41,7 @@ pub use control::{ControlChannel, ControlRequest, FaultEvidence, FaultStatus, Li
 pub use duress_core::plugin::admin::{MembershipPlan, NodeState};
 pub use error::RunError;
 pub use plan::{
-    CommandPlan, CommandSource, RealRunSummary, RegisterTest, RunPlan, SelfTest, StopSignal, TestCommand, TestedObject,
-    UpdateTest,
+    CommandPlan, CommandSource, RealRunSummary, RegisterTest, RunPlan, SelfTest, StopSignal, TestCommand, UpdateTest,
 };
 pub use progress::{NOTICES, Progress, Snapshot};
 pub use recorder::{OnlineCheck, Recorder};

@@ -23,6 +23,7 @@ use crate::nemesis::Nemesis;
 use crate::probes::RequiredReplies::{All, Any};
 use crate::probes::wait_until_serving;
 use crate::read_back::{read_back, wait_for_replicas};
+use crate::self_test::closing;
 use crate::tasks;
 use crate::{CommandPlan, ControlChannel, Progress, RealRunSummary, RunError, RunPlan, StopSignal};
 
@@ -216,6 +217,8 @@ impl Driver<'_> {
                 what: "exit-in-self-test".into(),
                 value: Value::Nil,
             }));
+        } else {
+            cluster.record_startup_logs();
         }
         Ok(Milestone::Serving)
     }
@@ -245,7 +248,10 @@ impl Driver<'_> {
             }
             Task::Probe { mut nodes, timeout } => {
                 nodes.retain(|node| self.cluster.is_member(*node));
-                let probes = wait_until_serving(&self.clients, &nodes, timeout, All);
+                let probes = async {
+                    self.cluster.wait_for_delayed_starts().await;
+                    wait_until_serving(&self.clients, &nodes, timeout, All).await
+                };
                 let served = tokio::select! {
                     biased;
                     never = self.cluster.exclude_refusing_nodes() => match never {},
@@ -268,11 +274,15 @@ impl Driver<'_> {
             }
             Task::ReadBack => {
                 let reads = async {
-                    read_back(&self.lifecycle, self.began, &self.clients, &self.generator, &self.plan.config).await;
+                    let (clients, generator, config) = (&self.clients, &self.generator, &self.plan.config);
+                    let is_current = read_back(&self.lifecycle, self.began, clients, generator, config).await;
                     if let Some(commands) = &self.commands {
+                        tasks::boxed(commands.repeat_fallible_drivers(config.recovery)).await;
                         tasks::boxed(commands.finish()).await;
                     }
                     tasks::boxed(run_final_checks(&self.cluster)).await;
+                    tasks::boxed(closing::run(clients, generator, config, is_current, self.began)).await;
+                    tasks::boxed(self.cluster.wait_for_crash_loops()).await;
                     tasks::boxed(self.cluster.await_last_polls(self.plan.config.recovery)).await;
                 };
                 unless_stopped(&mut self.stop, reads).await.map(|()| Milestone::ReadBackOver)

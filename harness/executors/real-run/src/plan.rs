@@ -9,14 +9,14 @@ use std::time::Duration;
 use duress_core::history::Host;
 use duress_deploy_api::Placement;
 use duress_fault::{DiskModel, Fault, HostFault, TimedFault};
-use duress_lifecycle::TrackerFactory;
+use duress_lifecycle::{TestedWorkload, TrackerFactory};
 use duress_scheduler::RunConfig;
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 use tokio::sync::watch;
 
 pub use self::commands::{CommandPlan, CommandSource, TestCommand};
-pub use self::self_tests::{RegisterTest, SelfTest, TestedObject, UpdateTest};
+pub use self::self_tests::{RegisterTest, SelfTest, UpdateTest};
 use crate::capabilities::needs_disk;
 use crate::{ControlChannel, OnlineCheck};
 
@@ -26,6 +26,10 @@ pub struct RunPlan {
     pub config: RunConfig,
     /// The tests of the client that precede the workload.
     pub self_tests: Vec<SelfTest>,
+    /// The workloads that end with a self-test.
+    pub closing_tests: Vec<TestedWorkload>,
+    /// Whether the target has a client. Without one, a node serves once it is ready.
+    pub has_client: bool,
     /// The workload's test commands, if it has any.
     pub commands: Option<CommandPlan>,
     /// The run directory; it exists, and `history.jsonl` in it does not.

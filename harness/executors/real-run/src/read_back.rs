@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use duress_core::history::{EventKind, Function, Op, Outcome, Phase, Value};
+use duress_core::history::{EventKind, Function, Op, Outcome, Phase, TypedFact, Value};
 use duress_lifecycle::{
     CONVERGENCE_POLL_INTERVAL, FinalRead, Lifecycle, Profile, ReadBack, ReadStep, Repeats, is_repeatable, logs_agree,
 };
@@ -17,14 +17,14 @@ use crate::clients::{Clients, SharedGenerator};
 use crate::cluster::Cluster;
 
 /// Reads the keys that were written manually, performs the workload's final operations, and repeats the reads that
-/// miss acknowledged writes. `origin` is the lifecycle's time zero.
+/// miss acknowledged writes. `origin` is the lifecycle's time zero. Returns whether the last reads missed none.
 pub(crate) async fn read_back(
     lifecycle: &Lifecycle<'_>,
     origin: Instant,
     clients: &Arc<Clients>,
     generator: &SharedGenerator,
     config: &RunConfig,
-) {
+) -> bool {
     let nodes = config.serving_nodes;
     let manual = clients.manual_keys().into_iter().enumerate().flat_map(|(index, key)| {
         let op = Op::on(Function::Read, key, Value::Nil);
@@ -48,13 +48,17 @@ pub(crate) async fn read_back(
             break;
         }
     }
-    let Some(tracker) = &clients.write_tracker else { return };
+    let Some(tracker) = &clients.write_tracker else { return round.refused.is_empty() };
     let mut repeats = Repeats::new(began - origin + served_from);
     loop {
-        let Some((pause, reads)) = repeats.next_round(&**tracker.lock(), config, origin.elapsed()) else { return };
+        let Some((pause, reads)) = repeats.next_round(&**tracker.lock(), config, origin.elapsed()) else { break };
         sleep(pause).await;
         perform(reads).await;
     }
+    if let Some(backlog) = repeats.backlog() {
+        clients.cluster.recorder.record(backlog.about(&config.clients[0]));
+    }
+    round.refused.is_empty() && repeats.is_current()
 }
 
 /// The result of performing some final operations.
@@ -104,6 +108,7 @@ async fn read(
     let (mut op, mut has_success) = (first.op, false);
     loop {
         let completion = clients.perform(&mut session, op.clone()).await;
+        clients.working.lock().record_final(&completion);
         has_success |= completion.outcome == Outcome::Ok;
         let step = read.completed(&completion, &mut session, &mut **generator.lock());
         match step {

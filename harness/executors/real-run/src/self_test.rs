@@ -1,11 +1,11 @@
-//! Tests the client of a user's system before the workload starts.
+//! Tests the client of a user's system before the workload starts. [`closing`] tests every target again at the end.
 //!
 //! A client that misreads replies makes a healthy system look broken. One sequential pass over the declared
 //! operations, without faults or concurrency, exposes such a client. It also fails on a server that is wrong
 //! without any fault, and only the user can tell the two apart.
 
+pub(crate) mod closing;
 mod diagnosis;
-mod effects;
 mod first_update;
 mod leases;
 mod register;
@@ -23,7 +23,9 @@ impl SelfTest {
     pub(crate) async fn run(self, clients: &Arc<Clients>, generator: &SharedGenerator) -> Result<(), RunError> {
         match self {
             SelfTest::Register(test) => scratch::run(clients, |pass| boxed(test.sequence(pass))).await,
-            SelfTest::Lock(lease) => scratch::run(clients, |pass| boxed(leases::lock(pass, lease))).await,
+            SelfTest::Lock(lease, is_fenced) => {
+                scratch::run(clients, |pass| boxed(leases::lock(pass, lease, is_fenced))).await
+            }
             SelfTest::Lease(lease, attaches) => {
                 scratch::run(clients, |pass| boxed(leases::lease(pass, lease, attaches))).await
             }

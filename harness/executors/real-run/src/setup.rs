@@ -1,10 +1,12 @@
 //! The entry point of a run: creates the history, deploys the cluster and watches for harness failures.
 
+use std::path::PathBuf;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use duress_core::history::EventKind;
+use duress_core::history::recovery::LowDiskSpace;
+use duress_core::history::{EventKind, TypedFact};
 use duress_deploy_api::{Backend, DeployOptions, HostSpec};
 use duress_lifecycle::{Lifecycle, Profile, header};
 use duress_workload_api::Generator;
@@ -23,6 +25,9 @@ use crate::{Progress, RealRunSummary, Recorder, RunError, RunPlan, StopSignal, T
 /// How many replies of client hosts may wait for the controller. When the queue is full, the hosts' control
 /// channels are not read until it has room.
 const MAX_QUEUED_REPLIES: usize = 4096;
+/// With less free space, a program can fill the disk and delete its file again between two polls.
+const MIN_FREE_BYTES: u64 = 64 << 20;
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Executes a run. Must be called on a current-thread tokio runtime, in a process that the backend has
 /// [prepared](Backend::prepare).
@@ -97,6 +102,10 @@ async fn deploy_and_run(
     let (client_frames, frames) = mpsc::channel(MAX_QUEUED_REPLIES);
     let (waker, wakeups) = mpsc::unbounded_channel();
     let cluster = Cluster::start(site, target, recorder.clone(), plan, client_frames, waker, is_simulated(backend))?;
+    // The simulator sees each write that fails.
+    if !is_simulated(backend) {
+        tasks::spawn(watch_disk_space(recorder.clone(), plan.directory.clone()));
+    }
     let clients = Clients::new(cluster.clone(), progress.clone(), plan);
     tasks::spawn(clients.clone().listen(frames));
     let nemesis = Nemesis::new(cluster.clone(), clients.clone(), progress.clone(), plan, is_simulated(backend));
@@ -129,6 +138,21 @@ async fn wait_for_lost_host(cluster: &Cluster) -> RunError {
         if let Err(lost) = cluster.site.is_whole() {
             return lost.into();
         }
-        tokio::time::sleep(Duration::from_millis(50)).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Records the first moment at which the run's own disk is nearly full, so that the target is not blamed for it.
+async fn watch_disk_space(recorder: Recorder, directory: PathBuf) {
+    // Some file systems report no size.
+    while let Ok(disk) = nix::sys::statvfs::statvfs(&directory)
+        && disk.blocks() > 0
+    {
+        let free_bytes = disk.blocks_available().saturating_mul(disk.fragment_size());
+        if free_bytes < MIN_FREE_BYTES {
+            recorder.record(LowDiskSpace { free_bytes }.about(&"controller".into()));
+            return;
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }

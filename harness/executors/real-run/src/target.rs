@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use duress_core::history::{Fact, NodeReport, Op, Outcome, Process, Value};
 use duress_core::plugin::admin::{
-    ActionPlan, FinalCheckPlan, MembershipPlan, NodeState, Prerequisite, StepRequest, StepResult,
+    ActionPlan, FinalCheckPlan, MembershipPlan, NodeState, Prerequisite, RestartPolicy, StepRequest, StepResult,
 };
 use duress_core::seed::Seed;
 use duress_fault::HostFault;
@@ -217,6 +217,16 @@ pub trait Target: Send + Sync {
     /// The nodes for which a node's first start waits. There are no cycles.
     fn prerequisites(&self, _node: usize) -> Vec<Prerequisite> {
         Vec::new()
+    }
+
+    /// The restart policy that a node declares.
+    fn restart_policy(&self, _node: usize) -> Option<RestartPolicy> {
+        None
+    }
+
+    /// How much longer than other operations a read may take, because it follows pages.
+    fn paging_time(&self) -> Duration {
+        Duration::ZERO
     }
 
     /// The time to live of DNS answers, if names resolve through DNS.

@@ -347,6 +347,8 @@ impl Scenario {
         // One test command can be a whole suite.
         if workload.runs_commands() && !workload.is_combined() && !has_min_ok {
             limits.min_ok = 1;
+        } else if workload.is_idle() && !has_min_ok {
+            limits.min_ok = 0;
         }
         limits.known_findings = known_findings.as_ref().map_or(Ok(Vec::new()), KnownFinding::read_all)?;
         let seed = seed.and_then(Field::non_null).map(|field| field.integer(0..=u64::MAX)).transpose()?;

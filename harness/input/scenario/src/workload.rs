@@ -219,6 +219,12 @@ impl Workload {
         self.each().any(|part| is_for_commands(part.kind(), &part.options))
     }
 
+    /// Whether the workload sends nothing, and so needs no client.
+    #[doc(hidden)]
+    pub fn is_idle(&self) -> bool {
+        self.each().all(|part| part.kind() == IDLE)
+    }
+
     /// Takes one option from `other`, a workload of the same kind.
     pub fn copy_option(&mut self, other: &Workload, name: &'static str) {
         // The value is valid for this kind.
@@ -247,7 +253,7 @@ impl Workload {
         let served = || {
             let mut all =
                 plugins.workloads.iter().filter_map(|plugin| from_fields(*plugin, Fields::none("workload")).ok());
-            all.find(|workload| !workload.runs_commands())
+            all.find(|workload| !workload.runs_commands() && !workload.is_idle())
         };
         match (field, plugins.workloads.first()) {
             (Some(field), _) => {
@@ -310,7 +316,7 @@ impl Workload {
         if origin == Origin::Stored {
             return Ok(Workload { plugin, options, others: Vec::new() });
         }
-        if lacks_client(target) && !is_for_commands(name, &options) {
+        if lacks_client(target) && name != IDLE && !is_for_commands(name, &options) {
             return Err(fields.problem("kind", MISSING_CLIENT).suggest(CLIENT_EXAMPLE));
         }
         let is_set = |name: &&str| options.has(name) && *options.get(name) != Value::Nothing;
@@ -342,6 +348,7 @@ impl Workload {
     }
 }
 
+const IDLE: &str = "idle";
 pub(crate) const MISSING_CLIENT: &str = "the target needs `client`, which defines how operations are sent to the nodes";
 pub(crate) const CLIENT_EXAMPLE: &str = "write it like `client: {command: [python3, \"{here}/client.py\", \"{address}\"]}`, \
                                          or `client: {http: …}`; the workloads `commands` and `templates` need none";

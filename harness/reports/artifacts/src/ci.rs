@@ -26,7 +26,7 @@ pub fn summarize(
         line: target_line(file),
         file: relative_path(file),
         seed: scenario.seed,
-        summary: worst.map_or_else(String::new, |report| report.summary.clone()),
+        summary: checked.with_excused_exits(worst.map_or_else(String::new, |report| report.summary.clone())),
         checks: guarantees,
         counterexample: steps(checked),
         replay: rerun_command.to_owned(),

@@ -139,12 +139,17 @@ pub fn ci_report(hunt: &FinishedHunt) -> CiRun {
         record.local.path.clone().into_iter().chain(history)
     });
     let files = files.chain(hunt.directory.as_ref().and_then(html::stored_report));
+    let mut sentences = vec![checks[0].summary.clone()];
+    if let Some(first) = first.filter(|first| !first.local.options.is_empty()) {
+        sentences.push(format!("With {}.", first.local.options.join(", ")));
+    }
+    sentences.extend(totals.excused_sentences());
     CiRun {
         name: hunt.scenario.name.clone(),
         line: target_line(file),
         file: relative_path(file),
         seed: hunt.scenario.seed,
-        summary: checks[0].summary.clone(),
+        summary: sentences.join(" "),
         checks,
         counterexample: first.map(|first| first.counterexample.clone()).unwrap_or_default(),
         replay: first.map_or_else(|| rerun_command(hunt), |first| hunt.replay_command(first)),

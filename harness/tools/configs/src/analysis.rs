@@ -145,6 +145,8 @@ pub struct Analysis {
     pub(crate) own_host: Option<String>,
     /// The lines that the installed server can decide.
     pub(crate) unrecognized: Vec<Unrecognized>,
+    /// The other services of the input, about which no verdict says anything.
+    pub unexamined_services: Vec<String>,
     /// The names of the settings that the product is known to ignore.
     pub(crate) ignored: BTreeSet<String>,
     pub(crate) launch: Launch,
@@ -209,6 +211,7 @@ impl Analysis {
             startup: BTreeSet::new(),
             trusted: BTreeSet::new(),
             unrecognized: Vec::new(),
+            unexamined_services: Vec::new(),
             server_directives: Vec::new(),
             sentinel_directives: None,
             is_dynamic: false,

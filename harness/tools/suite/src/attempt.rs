@@ -1,5 +1,6 @@
 //! One attempt at an entry: a run or a hunt on a thread of its own, which the suite can stop.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::mpsc::{self, RecvTimeoutError};
@@ -86,6 +87,10 @@ pub(crate) fn attempt(
     // The first request ends a hunt or a cluster gracefully, and the second kills a cluster.
     let max_forwarded = if backend.is_some() { 2 } else { u32::from(entry.hunt.is_some()) };
     let frontend = Arc::new(EntryFrontend { suite: engine.clone(), name: entry.name.clone(), active: OnceLock::new() });
+    // A hunt warns by itself.
+    if entry.hunt.is_none() {
+        duress_engine::check::known_finding_warnings(engine, scenario).iter().for_each(|warning| engine.warn(warning));
+    }
     let (sender, receiver) = mpsc::channel();
     let execute = {
         let (engine, frontend) = (engine.clone().with_frontend(frontend.clone()), frontend.clone());
@@ -169,11 +174,14 @@ fn hunt(
     };
     let known = totals.known.lines().filter(|_| totals.known.has_occurred());
     let summary = known.fold(summary, |summary, line| format!("{summary}; known finding {line}"));
+    let summary = totals.excused_sentences().fold(summary, |summary, sentence| format!("{summary}; {sentence}"));
+    let properties = totals.findings.iter().map(|finding| &finding.property);
+    let consequences = totals.findings.iter().flat_map(|finding| &finding.consequences);
     Ok(Outcome {
         verdict: conclusion.verdict,
         class: conclusion.class,
         summary,
-        violated: totals.findings.iter().map(|finding| finding.property.clone()).collect(),
+        violated: distinct(properties.chain(consequences.map(|one| &one.property))),
         counterexample: first.map(|finding| finding.counterexample.clone()).unwrap_or_default(),
         rerun: first.map_or_else(|| rerun_command(&hunt), |finding| hunt.replay_command(finding)),
         report: hunt.directory.as_ref().and_then(html::stored_report),
@@ -185,7 +193,7 @@ fn hunt(
 impl Outcome {
     fn of_run(checked: &RunResults, directory: &RunDir, scenario: &Scenario, rerun: String) -> Outcome {
         let results = &checked.results;
-        let mut failed: Vec<FailedCheck> = checked.violations.iter().map(FailedCheck::from).collect();
+        let mut failed = duress_engine::check::failed_checks(checked);
         let known = Vec::from_iter(remove_known(&scenario.limits.known_findings, &mut failed));
         let with_verdict = |verdict| results.reports.iter().filter(move |report| report.verdict == verdict);
         let summary = with_verdict(results.verdict).next().map(|report| report.summary.clone()).unwrap_or_default();
@@ -202,11 +210,12 @@ impl Outcome {
                 }
             }
         };
+        let summary = checked.with_excused_exits(summary);
         Outcome {
             verdict,
             class,
             summary,
-            violated: failed.into_iter().map(|check| check.checker).collect(),
+            violated: distinct(failed.iter().flat_map(FailedCheck::incident).map(|check| &check.checker)),
             counterexample: counterexample::steps(checked),
             rerun,
             report: html::stored_report(directory),
@@ -214,4 +223,10 @@ impl Outcome {
             nondeterministic_seed: None,
         }
     }
+}
+
+/// Each name once, in order.
+fn distinct<'a>(names: impl Iterator<Item = &'a String>) -> Vec<String> {
+    let mut seen = BTreeSet::new();
+    names.filter(|name| seen.insert(*name)).cloned().collect()
 }

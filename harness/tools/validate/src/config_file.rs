@@ -140,6 +140,10 @@ impl<'a> ConfigAssessment<'a> {
             let more = if unexamined.len() > names.len() { ", and more (see --json)" } else { "" };
             lines.push(format!("Harmless unless reported above: {}{more}.", names.join(", ")));
         }
+        if !self.analysis.unexamined_services.is_empty() {
+            let names = self.analysis.unexamined_services.join(", ");
+            lines.push(format!("Services that were not examined: {}.", names.escape_debug()));
+        }
         lines.push(format!("Not visible in the input: {}.", self.analysis.external_overrides()));
         lines
     }
@@ -233,6 +237,7 @@ impl<'a> ConfigAssessment<'a> {
                 omitted_rules: Some(analysis.omitted_findings),
                 examined: Some(analysis.settings.values().filter(|one| one.examined).map(setting).collect()),
                 unexamined: Some(self.unexamined().into_iter().map(setting).collect()),
+                unexamined_services: analysis.unexamined_services.clone(),
                 assumption: self.assumption().map(String::from),
                 startup_checked: Some(
                     !analysis.startup.is_empty()

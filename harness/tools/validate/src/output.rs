@@ -73,6 +73,9 @@ pub struct ValidateDetails {
     /// The settings that no rule used.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unexamined: Option<Vec<SettingRow>>,
+    /// The services of the input about which the verdict says nothing.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unexamined_services: Vec<String>,
     /// With `--run`, the result for each guarantee.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tested: Option<Vec<TestedRow>>,

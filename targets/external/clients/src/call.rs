@@ -1,10 +1,12 @@
 //! One operation in progress on a connection of a built-in client.
 
 use std::fmt::Display;
+use std::sync::Arc;
 
 use duress_core::history::{Function, Op, Value};
 use duress_core::plugin::intern;
 use serde::{Deserialize, Serialize};
+use tokio::sync::Notify;
 
 use crate::failure::{Failure, Redirect, one_line};
 use crate::operations::{CUSTOM, OPERATIONS, OWN_OPERATIONS, split};
@@ -49,6 +51,8 @@ pub(crate) struct Call<'a, T> {
     pub(crate) transcript: Option<Vec<String>>,
     /// The extra fields of the reply, as a map, or nil.
     pub(crate) fields: Value,
+    /// A client notifies this when a page of a list has arrived, so that the next one gets a timeout of its own.
+    pub(crate) page_read: Arc<Notify>,
 }
 
 impl<'a> Call<'a, String> {
@@ -60,7 +64,16 @@ impl<'a> Call<'a, String> {
 
 impl<'a, T> Call<'a, T> {
     pub(crate) fn new(op: &'a Op, templates: &'a Templates<T>, workload: &'a str) -> Call<'a, T> {
-        Call { op, templates, workload, redirect: None, may_take_effect: false, transcript: None, fields: Value::Nil }
+        Call {
+            op,
+            templates,
+            workload,
+            redirect: None,
+            may_take_effect: false,
+            transcript: None,
+            fields: Value::Nil,
+            page_read: Arc::default(),
+        }
     }
 
     /// The template of this name in the call's workload.

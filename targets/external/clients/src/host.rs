@@ -109,11 +109,11 @@ impl ProtocolClient {
     async fn invoke(&self, origin: RequestOrigin, op: &Op, workload: &str, node: usize) -> ClientReply {
         match self {
             ProtocolClient::Programs(programs) => programs.invoke(origin, op, node).await,
-            ProtocolClient::Text(pool) => pool.invoke(op, workload, node).await,
+            ProtocolClient::Text(pool) => pool.invoke(origin.client, op, workload, node).await,
             #[cfg(feature = "http")]
-            ProtocolClient::Http(pool) => pool.invoke(op, workload, node).await,
+            ProtocolClient::Http(pool) => pool.invoke(origin.client, op, workload, node).await,
             #[cfg(feature = "mongodb")]
-            ProtocolClient::Mongodb(pool) => pool.invoke(op, workload, node).await,
+            ProtocolClient::Mongodb(pool) => pool.invoke(origin.client, op, workload, node).await,
         }
     }
 }

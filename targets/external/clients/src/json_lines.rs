@@ -10,7 +10,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use duress_core::history::syntax::{from_exact_json, unescape_wide_integers};
-use duress_core::history::{Host, Op, Outcome, Value};
+use duress_core::history::{Function, Host, Op, Outcome, Value};
 use duress_core::plugin::WorkloadScope;
 use duress_target_api::{NodeId, RequestOrigin};
 use parking_lot::Mutex;
@@ -195,6 +195,8 @@ impl ClientPrograms {
         };
         let is_user_defined = self.user_operations.iter().any(|name| name == op.name());
         let answer = match (outcome, value) {
+            // A lock need not have fencing tokens.
+            (Outcome::Ok, None) if op.f == Function::Acquire => ClientReply::ok(Value::Bool(true)),
             // An omitted value must not be mistaken for nil.
             (Outcome::Ok, None) if !op.is_write_only() && op.name() != "remove" && !is_user_defined => {
                 return Err(format!("the reply to {} has no `value`", one_line(op)));
@@ -258,7 +260,6 @@ impl ClientProgram {
 
 #[cfg(test)]
 mod tests {
-    use duress_core::history::Function;
     use duress_target_api::client::Disposition;
 
     use super::*;

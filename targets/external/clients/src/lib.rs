@@ -76,4 +76,5 @@ pub use redis::redis_command;
 #[cfg(not(feature = "redis"))]
 pub use server::redis_command;
 pub use server::{Server, redis_words};
+pub use sessions::MAX_PAGING_TIME;
 pub use unused::warnings;

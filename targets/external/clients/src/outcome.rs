@@ -100,8 +100,17 @@ impl Evidence {
 
     /// The outcome of `op`, which expects a result of this shape.
     pub(crate) fn classify(self, op: &Op, shape: ResultShape) -> Result<Success, Failure> {
+        let is_grant_without_token = op.f == Function::Acquire
+            && match &self.data {
+                Data::Undeclared => self.effect == Effect::Applied,
+                Data::Value(reply) | Data::Stored(reply) => *reply == Value::from("OK"),
+                _ => false,
+            };
         if shape == ResultShape::Nothing || op.f == Function::Acquire || self.effect == Effect::Unacknowledged {
             check_effect(op, self.effect)?;
+        }
+        if is_grant_without_token {
+            return Ok(Success(Value::Bool(true)));
         }
         result(op, shape, self.data).map(Success)
     }

@@ -75,13 +75,32 @@ pub(crate) fn words(statement: &str) -> Result<Vec<String>, String> {
     let (mut words, mut rest) = (Vec::new(), statement.trim_start());
     while let Some(first) = rest.chars().next() {
         let (word, after) = match first {
-            '"' | '\'' => rest[1..].split_once(first).ok_or_else(|| format!("{rest:?} has no closing quote"))?,
-            _ => rest.split_once(char::is_whitespace).unwrap_or((rest, "")),
+            '"' | '\'' => quoted(&rest[1..], first).ok_or_else(|| format!("{rest:?} has no closing quote"))?,
+            _ => {
+                let (word, after) = rest.split_once(char::is_whitespace).unwrap_or((rest, ""));
+                (word.to_owned(), after)
+            }
         };
-        words.push(word.to_owned());
+        words.push(word);
         rest = after.trim_start();
     }
     if words.is_empty() { Err("the command is empty".into()) } else { Ok(words) }
+}
+
+/// The text up to the closing `quote`, and the rest. As in `redis-cli`, a backslash escapes the quote. Other backslashes
+/// stay, and one before the last quote of a statement escapes nothing.
+fn quoted(mut text: &str, quote: char) -> Option<(String, &str)> {
+    let mut word = String::new();
+    loop {
+        let (part, after) = text.split_once(quote)?;
+        let backslashes = part.len() - part.trim_end_matches('\\').len();
+        if backslashes.is_multiple_of(2) || !after.contains(quote) {
+            return Some((word + part, after));
+        }
+        word.push_str(&part[..part.len() - 1]);
+        word.push(quote);
+        text = after;
+    }
 }
 
 /// The values of the placeholders for one node.

@@ -8,9 +8,10 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use duress_core::history::{Op, Value};
+use duress_core::history::{Function, Op, Value};
 use duress_node_runtime::tasks::BoxFuture;
 use parking_lot::Mutex;
+use tokio::sync::Notify;
 use tokio::time::{Instant, timeout};
 
 use crate::answer::ClientReply;
@@ -86,6 +87,9 @@ impl<S: Session> AnySession<S::Template> for S {
     }
 }
 
+/// The time limit for all pages of one list.
+pub const MAX_PAGING_TIME: Duration = Duration::from_secs(120);
+
 type Connection<T> = Box<dyn AnySession<T>>;
 
 fn connect<S: Session>(endpoint: Endpoint<'_>) -> BoxFuture<'_, io::Result<Connection<S::Template>>> {
@@ -120,20 +124,39 @@ impl<T> SessionPool<T> {
     }
 
     /// Executes an operation, starting at `node`. The answer names the node that handled it last.
-    pub(crate) async fn invoke(&self, op: &Op, workload: &str, node: usize) -> ClientReply {
-        let mut call = Call::new(op, &self.config.templates, workload);
+    pub(crate) async fn invoke(&self, process: u64, op: &Op, workload: &str, node: usize) -> ClientReply {
+        let claim = with_owner(op, process);
+        let mut call = Call::new(claim.as_ref().unwrap_or(op), &self.config.templates, workload);
         call.transcript = self.should_log(op).then(Vec::new);
         let mut answered_by = Some(node);
         let result = match Poll::from_op(op) {
             Some(poll) => self.watch(&mut call, poll, node, &mut answered_by).await,
-            None => timeout(self.timeout, self.follow_redirects(&mut call, node, &mut answered_by))
-                .await
-                .unwrap_or_else(|_| Err(Failure::indeterminate("timeout"))),
+            None => {
+                let page_read = call.page_read.clone();
+                tokio::select! {
+                    biased;
+                    result = self.follow_redirects(&mut call, node, &mut answered_by) => result,
+                    failure = self.overdue(&page_read) => Err(failure),
+                }
+            }
         };
         if let Some(transcript) = call.transcript.take().filter(|transcript| !transcript.is_empty()) {
             self.log(op, format!("{}\n  {}", super::failure::one_line(op), transcript.join("\n  ")));
         }
         completion(result, call.may_take_effect).answered_by(answered_by).with_fields(call.fields)
+    }
+
+    /// Waits until an operation, or one page of it, has taken too long.
+    async fn overdue(&self, page_read: &Notify) -> Failure {
+        let began = Instant::now();
+        while timeout(self.timeout, page_read.notified()).await.is_ok() {
+            if began.elapsed() > MAX_PAGING_TIME {
+                return Failure::indeterminate(format_args!(
+                    "incomplete: the pages took more than {MAX_PAGING_TIME:?}"
+                ));
+            }
+        }
+        Failure::indeterminate("timeout")
     }
 
     /// Whether there is a template for the operation.
@@ -265,4 +288,13 @@ impl<T> SessionPool<T> {
             pool.push(session);
         }
     }
+}
+
+/// An `acquire` whose `{token}` is the process. That names the holder of a lock without fencing tokens.
+fn with_owner(op: &Op, process: u64) -> Option<Op> {
+    if op.f != Function::Acquire || !matches!(&op.value, Value::Map(fields) if fields.len() == 1) {
+        return None;
+    }
+    let value = Value::record([("lease-ms", op.value.get("lease-ms")?.clone()), ("token", process.into())]);
+    Some(Op { value, ..op.clone() })
 }

@@ -198,7 +198,7 @@ impl<S: Session> Client<S> {
 
     /// Executes an operation in the notation of [`parse_op`], and checks its outcome with [`compare`].
     pub(crate) async fn attempt(&self, op: &str, expected: &str) -> Result<Reply, String> {
-        let reply = self.0.invoke(&parse_op(op), &self.1, 0).await.reply;
+        let reply = self.0.invoke(0, &parse_op(op), &self.1, 0).await.reply;
         if compare(&reply, expected) { Ok(reply) } else { Err(format!("{op}: expected {expected}, got {reply:?}")) }
     }
 
@@ -210,7 +210,7 @@ impl<S: Session> Client<S> {
 
     /// Runs the rows of these objects in the table that all clients share.
     pub(crate) async fn check_table(&self, objects: &[&str]) {
-        crate::test_table::check(objects, async |op| self.0.invoke(op, &self.1, 0).await.reply).await;
+        crate::test_table::check(objects, async |op| self.0.invoke(0, op, &self.1, 0).await.reply).await;
     }
 }
 

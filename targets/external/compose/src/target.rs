@@ -255,6 +255,10 @@ impl ProgramAdapter for Compose {
         Exec.tests_client(options)
     }
 
+    fn paging_time(&self) -> Duration {
+        Exec.paging_time()
+    }
+
     fn may_end(&self, options: &Opts) -> bool {
         Exec.may_end(options)
     }

@@ -1,6 +1,7 @@
 //! The options of an `exec` target. The public ones describe a target as a whole, and `compose` shares them.
 
 use duress_clients::CLIENT;
+use duress_core::plugin::admin::RestartPolicy;
 use duress_core::plugin::{Opt, Shrink};
 
 const HTTP: Opt = Opt::phrase("http", "An HTTP request in place of a command, as in `POST /path`. It must return 2xx.");
@@ -164,6 +165,14 @@ const AFTER: Opt = Opt::words(
     "after",
     "The groups or nodes that must be ready and set up before these nodes start. `nodes` means those that serve clients.",
 );
+const RESTART: Opt = Opt::text(
+    "restart",
+    "`no`, `always`, `unless-stopped`, `on-failure` or `on-failure:N`",
+    |text| RestartPolicy::parse(text).is_some(),
+    "no",
+    "The restart policy, as in Docker. Without one, a node is restarted only after a fault on a node in its `after`.",
+)
+.unset();
 const DNS: &[Opt] = &[Opt::millis("ttl", 0..=600_000, 5_000, "How long a host's resolver keeps an answer.")];
 const SHUTDOWN: Opt = Opt::group("stop", STOP, "How the `shutdown` fault stops a node.");
 
@@ -181,6 +190,7 @@ const GROUP: &[Opt] = &[
     PORT,
     READINESS,
     AFTER,
+    RESTART,
     SHUTDOWN,
 ];
 
@@ -253,6 +263,7 @@ pub(crate) static OPTIONS: &[Opt] = &[
     Opt::group("dns", DNS, "Resolves the nodes' names through DNS, and expands address placeholders to those names."),
     READINESS,
     AFTER,
+    RESTART,
     SHUTDOWN,
     Opt::list("setup", SETUP, "Commands that run in order once the nodes are ready."),
     ROLES,

@@ -12,7 +12,8 @@ use duress_adapter::{
 };
 use duress_core::history::Host;
 use duress_core::plugin::admin::{
-    ActionPlan, FinalCheckPlan, MembershipPlan, NodeState, Prerequisite, StartCondition, Step, StepRequest,
+    ActionPlan, FinalCheckPlan, MembershipPlan, NodeState, Prerequisite, RestartPolicy, StartCondition, Step,
+    StepRequest,
 };
 use duress_core::plugin::{Administration, Group, Opt, OptionError, Opts, Target, TargetFacts, WorkloadScope};
 
@@ -175,6 +176,15 @@ impl ProgramAdapter for Exec {
     fn prerequisites(&self, options: &Opts, nodes: &[Host], node: usize) -> Vec<Prerequisite> {
         let others = order::prerequisites(options, nodes, node).into_iter();
         others.map(|other| Prerequisite::new(other, StartCondition::Ready).excusing_exits()).collect()
+    }
+
+    fn restart_policy(&self, options: &Opts, node: &Host) -> Option<RestartPolicy> {
+        let own = admin::entry(options, "groups", duress_clients::placeholders::group(node)).unwrap_or(options);
+        RestartPolicy::parse(own.maybe_text("restart")?)
+    }
+
+    fn paging_time(&self) -> Duration {
+        duress_clients::MAX_PAGING_TIME
     }
 
     fn images(&self, options: &Opts) -> Result<Vec<NodeImage>, String> {

@@ -210,6 +210,15 @@ impl Generator for Weighted {
         declared.map_or(Next::Done, |declared| Next::Op(self.op(declared, key, slot.index, count)))
     }
 
+    /// Skips the numbers that the final operations have used.
+    fn next_for_self_test(&mut self, slot: Slot, now: Duration) -> Next {
+        let used = (self.nodes * self.operations.len() * self.keys.len()) as u64;
+        if let Some(count) = self.invoked.get_mut(slot.index) {
+            *count += used;
+        }
+        self.next(slot, now)
+    }
+
     fn completed(&mut self, _slot: Slot, _completion: &Completion, _now: Duration) {}
 
     /// Final operations continue the numbering of slot 0, so that `{unique}` stays unique.

@@ -11,7 +11,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use duress_checker_api::{
-    AnomalyKind, Checker, Class, Examination, Reads, Report, Run, Settings, examine_workload, operation, text,
+    AnomalyKind, Checker, Class, Examination, Reads, Report, Run, Settings, examine_workload, operation, recovery, text,
 };
 use duress_core::history::{Outcome, Time, Value};
 use duress_invariants::sets::pages;
@@ -264,6 +264,6 @@ impl Checker for JobsChecker {
                 Examination::unsupported(self.name(), &location, "it is not an `add`, or a read of a list")
             }
         });
-        examination.with_input(self.name())
+        recovery::allow_for_backlog(examination.with_input(self.name()), run.events)
     }
 }

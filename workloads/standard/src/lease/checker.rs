@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use duress_checker_api::{
-    Checker, Class, Examination, Reads, Report, Run, Settings, examine_workload, operation, text,
+    AnomalyKind, Checker, Class, Examination, Reads, Report, Run, Settings, examine_workload, operation, text,
 };
 use duress_core::history::{Moment, Operation, Outcome, Time};
 
@@ -111,7 +111,7 @@ fn report(run: &Run<'_>, Findings { leases, extended, reads, early }: Findings) 
         _ if reads.1 == 0 => inconclusive("No read found the key of a lease. Check the client's `grant` and `read`."),
         Some(first) => {
             let summary = format!("{} of {} expired early.", early.len(), text::count(leases, "lease"));
-            let mut report = Examination::invalid(NAME, summary);
+            let mut report = Examination::invalid(NAME, summary).with_kind(AnomalyKind::named("early_expiry"));
             report.core = first.operations.into();
             report.explanation = explain(run, first);
             report

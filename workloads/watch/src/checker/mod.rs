@@ -117,7 +117,10 @@ fn report(feeds: &[Feed<'_>], findings: &Findings) -> Examination {
             Anomaly::Unexpected => report.count(AnomalyKind::Unexpected, found.count),
             Anomaly::Duplicated => report.count(AnomalyKind::Duplicated, found.count),
             Anomaly::Lost => report.count(AnomalyKind::Lost, found.count),
-            Anomaly::Conflicting | Anomaly::Reordered => report.set_metric(kind.name(), found.count as f64),
+            Anomaly::Conflicting | Anomaly::Reordered => {
+                report.count(AnomalyKind::named(kind.name()), found.count);
+                report.set_metric(kind.name(), found.count as f64);
+            }
         }
     }
     if skipped > 0 {

@@ -16,7 +16,7 @@
 //! resource rejects an expired holder, so the overlap is only reported. Overlapping leases are still a violation unless
 //! clock faults of that time were [large enough](clock_error) to end the earlier lease.
 //!
-//! **Tokens**, in both modes, must be unique and increase in real-time order, and the resource must never accept a
+//! **Tokens**, if a lock has any, must be unique and increase in real-time order, and the resource must never accept a
 //! token older than one it has accepted (Martin Kleppmann, *How to do distributed locking*, 2016).
 //!
 //! The checker also reports how long requests waited for a free lock, and free locks that were never granted after
@@ -30,8 +30,8 @@ use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use duress_checker_api::{Checker, Class, Examination, LockOp, Reads, Report, Run, Settings, text};
-use duress_core::history::{Function, Outcome};
+use duress_checker_api::{AnomalyKind, Checker, Class, Examination, LockOp, Reads, Report, Run, Settings, text};
+use duress_core::history::{Function, Outcome, Value};
 use duress_core::plugin::{Opt, Opts};
 use smol_str::SmolStr;
 
@@ -91,6 +91,7 @@ impl Checker for MutualExclusion {
         let mut grants = 0;
         let mut longest_idle = Duration::ZERO;
         let mut ungranted = Vec::new();
+        let mut lacks_tokens = false;
         for (lock, operations) in &locks {
             grants += operations.iter().filter(|at| granted(run, **at).is_some()).count();
             let holdings = holdings(run, operations);
@@ -103,6 +104,10 @@ impl Checker for MutualExclusion {
                 ));
             }
             overlaps.extend(overlapping(holdings));
+            if operations.iter().any(|at| is_granted_without_token(run, *at)) {
+                lacks_tokens = true;
+                continue;
+            }
             tokens.extend(token_order(run, lock, operations));
             late.extend(late_accesses(run, lock, operations));
         }
@@ -121,11 +126,17 @@ impl Checker for MutualExclusion {
             !self.fencing
                 || (!self.regrants && overlap.lease_overlap() > MAX_CLOCK_SKEW && !overlap.is_explained(run, &clocks))
         };
-        violations.extend(overlaps.iter().find(is_violation).map(|overlap| overlap.summary(run)));
-        violations.extend(tokens.first().cloned());
-        violations.extend(late.first().cloned());
-        let mut report = if let Some(first) = violations.first() {
-            Examination::invalid(self.name(), first.clone())
+        let overlap = overlaps.iter().find(is_violation).map(|overlap| overlap.summary(run));
+        for (kind, summary) in
+            [("two_holders", overlap.as_ref()), ("token_order", tokens.first()), ("stale_token", late.first())]
+        {
+            violations.extend(summary.map(|summary| (AnomalyKind::named(kind), summary.clone())));
+        }
+        let mut report = if let Some((_, first)) = violations.first() {
+            Examination::invalid(self.name(), first.clone()).with_kinds(violations)
+        } else if self.fencing && lacks_tokens {
+            let summary = "`acquire` returns no fencing token; set `workload.fencing: false`.";
+            Examination::unknown(self.name(), Class::Inconclusive, summary)
         } else if let Some(first) = unsupported.first() {
             Examination::unknown(
                 self.name(),
@@ -199,9 +210,13 @@ fn locks<'r>(run: &'r Run<'_>) -> BTreeMap<&'r SmolStr, Vec<usize>> {
 fn granted(run: &Run<'_>, at: usize) -> Option<u64> {
     let operation = &run.operations[at];
     match (&operation.op.f, operation.outcome, &operation.result) {
-        (Function::Acquire, Outcome::Ok, Some(token)) => token.as_u64(),
+        (Function::Acquire, Outcome::Ok, Some(result)) => LockOp::granted_token(result, operation.process),
         _ => None,
     }
+}
+
+fn is_granted_without_token(run: &Run<'_>, at: usize) -> bool {
+    granted(run, at).is_some() && run.operations[at].result == Some(Value::Bool(true))
 }
 
 /// Two holdings that overlap; `later` began later.

@@ -71,9 +71,10 @@ fn failures_and_malformed_output_are_reported_and_wide_ids_stay_distinct() {
     assert_eq!(test.metric("maelstrom-protocol", "malformed_messages"), 1.0);
     assert!(test.metric("maelstrom-protocol", "malformed_replies") > 0.0);
     assert!(test.metric("availability", "ok_fraction") <= 0.25);
-    // The node got `init` and the workload, and no probes.
+    // The node got `init`, the workload and its closing self-test, and no probes. One request in four succeeds.
     let received = test.file("nodes/n1/messages.log").lines().count() as f64;
-    assert_eq!(received, 1.0 + test.metric("unique-ids", "attempted"));
+    let closing = received - 1.0 - test.metric("unique-ids", "attempted");
+    assert!((1.0..=4.0).contains(&closing), "{closing}");
 }
 
 /// A node that prints nothing may only be slow.

@@ -26,6 +26,7 @@ mod operate;
 mod overlapping_faults;
 mod real_hunts;
 mod reconfiguration;
+mod recovery;
 mod replay;
 mod services;
 mod silent_hosts;

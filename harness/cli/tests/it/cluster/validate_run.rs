@@ -96,3 +96,19 @@ fn a_standby_that_keeps_exiting_ends_the_run_with_its_reason() {
         "{output:#}"
     );
 }
+
+#[requires("userns", "redis-server")]
+#[test]
+fn a_former_primary_must_rejoin() {
+    let (_machine, workspace) = (share_machine(), Workspace::new());
+    let settings = "monitor m 10.0.0.1 6379 2\nsentinel auth-pass m x\nsentinel down-after-milliseconds m 1000";
+    workspace.write("sentinel.conf", &format!("sentinel {settings}\n"));
+    workspace.write("b.conf", "appendonly yes\nrequirepass x\nmasterauth x\nreplicaof 10.0.0.1 6379\n");
+    for (login, result) in [("masterauth x", "held"), ("", "unknown")] {
+        workspace.write("a.conf", &format!("appendonly yes\nrequirepass x\n{login}\n"));
+        let options = "--guarantee availability --rate 10 --no-report --json";
+        let (_, output) = workspace.run(&format!("validate --run a.conf b.conf sentinel.conf {options}"));
+        assert_eq!(results(&output), json!({"availability": result}), "{output:#}");
+        assert_eq!(output.to_string().contains("did not rejoin"), login.is_empty(), "{output:#}");
+    }
+}

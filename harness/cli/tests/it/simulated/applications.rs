@@ -74,6 +74,13 @@ fn all_pages_are_read_and_one_page_proves_no_loss() {
 
 #[requires("x86_64", "userns", "ptrace", "python3")]
 #[test]
+fn each_page_has_its_own_timeout() {
+    let here = service("slow-pages", &format!("{ADD}, read: {{request: GET /linked, value: body}}"), "kind: job-queue");
+    here.text(&format!("{RUN} --set target.client.timeout=600ms --duration 6s"), 0);
+}
+
+#[requires("x86_64", "userns", "ptrace", "python3")]
+#[test]
 fn an_operation_uses_the_values_of_its_earlier_replies() {
     let add = r#"add: {request: "POST /drafts/{draft}/confirm", before: [
         {request: POST /login, save: {bearer: /token}},

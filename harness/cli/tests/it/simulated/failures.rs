@@ -59,10 +59,9 @@ fn an_outage_is_named_after_its_cause_beside_other_violations() {
     );
     assert_eq!(replay_last_finding(&workspace, &leaderless)["counts"]["shown"], 1);
     let exit = "exit status 1: fatal segment is corrupt";
-    assert_eq!(
-        anomalies(&hunt(&workspace, "exits", 1)),
-        [format!("node-ends {exit}"), format!("unavailable crash loop: {exit}")]
-    );
+    let exits = hunt(&workspace, "exits", 1);
+    assert_eq!(anomalies(&exits), [format!("node-ends {exit}")]);
+    assert_eq!(exits["findings"][0]["consequences"][0]["signature"], format!("crash loop: {exit}"));
 }
 
 #[requires("userns")]

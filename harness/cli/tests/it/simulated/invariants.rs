@@ -56,7 +56,7 @@ fn every_line_counts_even_if_it_triggers_a_kill() {
     );
     let run = || workspace.json("run shell.yaml --backend sim", 1)["simulation"]["trace_hash"].clone();
     assert_eq!(run(), run());
-    assert_eq!(violations(&workspace), ["split-brain:", "invariant:same-commands", "terms:"]);
+    assert_eq!(violations(&workspace), ["split-brain:two-leaders", "invariant:same-commands", "terms:"]);
     let text = workspace.json(&format!("check {}", workspace.latest("shell").display()), 1).to_string();
     assert!(text.contains("(incarnation 1, log): applied 1 digest b"), "{text}");
 }

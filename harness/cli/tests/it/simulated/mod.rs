@@ -18,6 +18,8 @@ mod isolation;
 mod logs;
 mod machine;
 mod network;
+mod recovery;
+mod restarts;
 mod runtimes;
 mod sandbox;
 mod search;

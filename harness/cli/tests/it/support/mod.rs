@@ -2,6 +2,7 @@
 
 mod command;
 mod images;
+pub(crate) mod misbehaving;
 mod plugins;
 mod procfs;
 mod results;

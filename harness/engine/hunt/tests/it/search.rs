@@ -122,7 +122,7 @@ impl Worker for &Table {
             }
             anomaly => {
                 let (checker, signatures) = ("set".into(), vec![anomaly.into()]);
-                run.failed.push(FailedCheck { checker, signatures, class: Class::Bug, summary: String::new() });
+                run.failed.push(FailedCheck::new(checker, signatures, Class::Bug, String::new()));
             }
         }
         Ok(vec![run])

@@ -11,16 +11,17 @@ use duress_checker_api::text::without_numbers;
 use duress_checker_api::{Class, Verdict};
 use duress_health::antithesis::Assertions;
 use duress_health::liveness::is_reported;
-use duress_hunt::aiming::Knowledge;
+use duress_hunt::aiming::{Knowledge, ScriptWriter};
 use duress_hunt::{Anomaly, FailedCheck, Purpose, Undecided};
 use duress_scenario::{Faults, Scenario};
 
 use super::blocks::BlockDirectory;
 use super::features::RunFeatures;
-use super::outcome::{RunOutcome, failed_checks, has_verified_fault};
+use super::outcome::{RunOutcome, has_verified_fault};
 use super::pin::schedule;
 use super::trials::{IsOverdue, Runner};
 use super::{assumptions, liveness};
+use crate::check::failed_checks;
 use crate::program_sim::{SimulationOptions, SimulationRecord};
 use crate::real::pool::lock;
 use crate::real::{Batch, BatchRun, Confirmation};
@@ -46,11 +47,13 @@ pub(super) struct ClusterRunner<'a> {
     pub(super) misconfigured: Mutex<Option<Failure>>,
     /// Whether faults are aimed at events.
     is_aiming: bool,
+    /// Whether that includes the first start. If not, its events are no gap that a longer hunt could close.
+    aims_at_startup: bool,
     pub(super) knowledge: Mutex<Knowledge>,
 }
 
 impl<'a> ClusterRunner<'a> {
-    pub(super) fn new(engine: &'a Engine, batch: Batch<'a>, hunt: &RunDir, is_aiming: bool) -> Self {
+    pub(super) fn new(engine: &'a Engine, batch: Batch<'a>, hunt: &RunDir, writer: Option<&ScriptWriter>) -> Self {
         ClusterRunner {
             engine,
             blocks: batch.is_simulated().then(|| BlockDirectory::open(hunt.path())).flatten(),
@@ -60,7 +63,8 @@ impl<'a> ClusterRunner<'a> {
             seen: Mutex::default(),
             has_worked: false.into(),
             misconfigured: Mutex::default(),
-            is_aiming,
+            is_aiming: writer.is_some(),
+            aims_at_startup: writer.is_some_and(|writer| writer.may_disturb_startup),
             knowledge: Mutex::default(),
         }
     }
@@ -124,7 +128,11 @@ impl<'a> ClusterRunner<'a> {
         let blocks = run.simulation.as_ref().and_then(|record| record.blocks.as_ref());
         let bursts = blocks.map_or(&[][..], |blocks| &blocks.bursts);
         let features = checked.map(|checked| {
-            let (mut features, course) = RunFeatures::new(scenario, checked.events(), bursts, run.directory.as_ref());
+            let (mut features, mut course) =
+                RunFeatures::new(scenario, checked.events(), bursts, run.directory.as_ref());
+            if !self.aims_at_startup {
+                course.startup.clear();
+            }
             if self.is_aiming {
                 features.aimed = lock(&self.knowledge).learn(&schedule(scenario), scenario.time, &course);
             }

@@ -339,7 +339,7 @@ impl HuntExecutor for ProgramExecutor<'_> {
             || (self.swarm.is_simulated && self.can_guide() && !self.swarm.has_requested_faults);
         let batch = batch.varying(invents_faults.then(|| self.swarm.written.faults.clone()));
         self.opened =
-            Some((directory.clone(), ClusterRunner::new(self.engine, batch, directory, self.swarm.writer.is_some())));
+            Some((directory.clone(), ClusterRunner::new(self.engine, batch, directory, self.swarm.writer.as_ref())));
         Ok(self.recorded())
     }
 

@@ -168,6 +168,7 @@ impl ProgramExecutor<'_> {
         let mut record = FindingRecord {
             repeatable: reruns.reproduced > 0 && (hash.is_none() || reruns.exact == reruns.total),
             shrunk_completely: shrunk.complete,
+            consequences: failed.consequences.iter().map(Into::into).collect(),
             needs_repro: example.origin.recipe().is_some() || self.request.nearby.is_some(),
             remarks: self.remarks(&example.origin, (original, first), shrunk, reruns),
             schedule: schedule(&shrunk.scenario).iter().map(describe_fault).collect(),
@@ -175,7 +176,7 @@ impl ProgramExecutor<'_> {
                 &example.anomaly,
                 original.seed.unwrap_or_default(),
                 failed.class,
-                failed.summary.clone(),
+                failed.summary_of(&example.anomaly).into(),
             )
         };
         let explain = |run: &Run<'_>, report: &Report, _| {

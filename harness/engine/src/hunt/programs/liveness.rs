@@ -1,12 +1,12 @@
 //! Collects the evidence that a simulated cluster failed to recover through its own fault.
 
-use duress_checker_api::evidence::Evidence;
+use duress_checker_api::evidence::{CausalLink, Evidence};
 use duress_checker_api::text::{between, without_numbers};
 use duress_checker_api::{Examination, Obligation, Run};
 use duress_core::history::{Event, EventKind, Host, Outcome, Phase};
 use duress_fault::Kind;
 use duress_health::liveness::{self, Diagnosis};
-use duress_health::log_patterns;
+use duress_health::{crashes, log_patterns};
 use duress_hunt::Property;
 use duress_scenario::Scenario;
 
@@ -23,8 +23,17 @@ pub(super) fn examine(
 ) -> Option<Examination> {
     let (directory, checked) = (run.directory.as_ref()?, run.outcome.as_ref().ok()?);
     // A target that never served may only be misconfigured, unless a fault in its start-up makes the difference.
-    let has_served = history.operations.iter().any(|operation| operation.outcome == Outcome::Ok);
-    Some(()).filter(|()| has_served || (has_startup_fault(history) && serves(control())))?;
+    let has_served = history.operations.iter().any(|operation| operation.outcome == Outcome::Ok)
+        || (scenario.workload.is_idle() && !has_startup_fault(history));
+    if !has_served {
+        if !has_startup_fault(history) {
+            return None;
+        }
+        let without_faults = control();
+        if !serves(without_faults) {
+            return None;
+        }
+    }
     let Diagnosis { signature, summary, .. } = if let Some(record) = run.simulation.as_ref()
         && record.aborted.is_some()
     {
@@ -45,7 +54,11 @@ pub(super) fn examine(
         let heavy_work = || liveness::heavy_work(history).filter(|_| works_less(control(), history));
         repetition.map(|(diagnosis, _)| diagnosis).or_else(heavy_work)?
     };
-    Some(Examination::silent(Property::Unavailable.name()).with(Evidence::simulated_outage(signature, summary)))
+    let mut outage = Examination::silent(Property::Unavailable.name());
+    if let Some(crash) = crashes::repeating(history) {
+        outage = outage.with_link(CausalLink::new((crashes::NAME, &crash), (Property::Unavailable.name(), &signature)));
+    }
+    Some(outage.with(Evidence::simulated_outage(signature, summary)))
 }
 
 /// Whether a run reached its end without logging anything like `line`. Deletes the run.

@@ -40,7 +40,10 @@ pub(super) fn variant(repro: &Scenario, anomaly: &Anomaly, seed: u64, plugins: &
 
 /// Whether a run shows the repro's anomaly. If so, the run is grouped under it, even if it has a more severe one too.
 pub(super) fn recurs(anomaly: &Anomaly, run: &mut RunResult) -> bool {
-    let Some(check) = run.failed.iter_mut().find(|check| check.shows(anomaly)) else { return false };
+    let Some(check) = run.failed.iter_mut().find(|check| check.showing(anomaly).is_some()) else { return false };
+    if let Some(part) = check.showing(anomaly) {
+        *check = part.clone();
+    }
     check.signatures.sort_by_key(|signature| signature.is_empty() || *signature != anomaly.signature);
     true
 }

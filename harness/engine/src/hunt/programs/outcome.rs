@@ -5,18 +5,19 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use duress_checker_api::{Checker, Class, Decision};
+use duress_checker_api::{Class, Decision};
 use duress_core::history::{Event, EventKind, Outcome, Stage};
 use duress_fault::Kind;
-use duress_health::crashes::UnexpectedExits;
-use duress_health::{antithesis, commands, log_patterns};
+use duress_health::excused_exits;
 use duress_hunt::guided::Recipe;
 use duress_hunt::{Anomaly, FailedCheck, KeptRun, Origin, RunResult, Undecided};
 use duress_scenario::Scenario;
 use serde::{Deserialize, Serialize};
+use smol_str::SmolStr;
 
 use super::features::RunFeatures;
 use super::pin::{Injection, injections, pinned, schedule};
+use crate::check::failed_checks;
 use crate::program_sim::{BlockCoverage, SimulationRecord};
 
 /// A run is starved if fewer than one in this many operations succeed.
@@ -57,6 +58,9 @@ pub(super) struct RunOutcome {
     /// The Antithesis assertions that a run of the search declared as marks, and whether it reached each.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) assertions: BTreeMap<String, bool>,
+    /// The exits and forced stops that were no violation.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) excused_exits: BTreeMap<SmolStr, u64>,
 }
 
 impl RunOutcome {
@@ -70,6 +74,7 @@ impl RunOutcome {
             undecided: Undecided::of(decision),
             has_unmet: !decision.unmet.is_empty(),
             injections: injections(events),
+            excused_exits: excused_exits::count(events),
             operations,
             ..RunOutcome::default()
         }
@@ -116,6 +121,7 @@ impl RunOutcome {
         measured.operations = [ok, fail, info];
         measured.simulated = Duration::from_nanos(self.simulation.as_ref().map_or(0, |record| record.virtual_ns));
         measured.blocks = self.blocks().map(|blocks| (blocks.reached, blocks.known));
+        measured.excused_exits = self.excused_exits.clone();
         measured.aimed = self.features.aimed.clone();
         measured.marks = self.features.marks.iter().map(|mark| (mark.into(), 1)).collect();
         for (name, is_reached) in &self.assertions {
@@ -152,7 +158,7 @@ impl RunOutcome {
 
     /// The report that shows an anomaly.
     pub(super) fn showing(&self, anomaly: &Anomaly) -> Option<&FailedCheck> {
-        self.failed.iter().find(|check| check.shows(anomaly))
+        self.failed.iter().find_map(|check| check.showing(anomaly))
     }
 }
 
@@ -162,27 +168,6 @@ pub(super) fn has_verified_fault(events: &[Event]) -> bool {
         || events.iter().filter_map(|event| if let EventKind::Evidence(one) = &event.kind { Some(one) } else { None });
     let is_idle = |fault| evidence().any(|one| one.fault == fault && !one.proven && one.measured.contains_key("idle"));
     evidence().any(|one| one.proven && one.stage == Stage::Start && !is_idle(one.fault))
-}
-
-/// The violations of a run. Each distinct crash or assertion is a check of its own, so that none hides another.
-pub(super) fn failed_checks(decision: &Decision) -> Vec<FailedCheck> {
-    let mut failed = Vec::new();
-    for violation in &decision.violations {
-        let check = FailedCheck::from(violation);
-        if [log_patterns::NAME, antithesis::NAME, commands::NAME, UnexpectedExits.name()]
-            .contains(&check.checker.as_str())
-        {
-            let summaries = [&check.summary].into_iter().chain(&decision.results.reports[violation.report].explanation);
-            failed.extend(violation.signatures().zip(summaries).map(|(signature, summary)| FailedCheck {
-                signatures: vec![signature.into()],
-                summary: summary.clone(),
-                ..check.clone()
-            }));
-        } else {
-            failed.push(check);
-        }
-    }
-    failed
 }
 
 impl fmt::Display for RunOutcome {

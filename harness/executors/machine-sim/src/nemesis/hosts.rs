@@ -38,6 +38,10 @@ impl ActiveRun<'_> {
                     self.s.hosts[client].paused_by += 1;
                     self.stop_client(client);
                 }
+                HostFault::Kill => {
+                    self.s.hosts[client].paused_by += 1;
+                    self.kill_client(client);
+                }
                 HostFault::Slow(share) => {
                     self.s.hosts[client].slow.push(share);
                     self.after(0, Event::FaultTick { fault, host: host as u16 });
@@ -93,7 +97,7 @@ impl ActiveRun<'_> {
         if let Some(client) = host.checked_sub(nodes) {
             let state = &mut self.s.hosts[client];
             match effect {
-                HostFault::Stop => state.paused_by -= 1,
+                HostFault::Stop | HostFault::Kill => state.paused_by -= 1,
                 HostFault::Slow(share) => release(&mut state.slow, share),
                 _ => {}
             }

@@ -7,8 +7,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use duress_core::history::EventKind;
 use duress_core::history::admin::LogPosition;
+use duress_core::history::exits::{ExcusedExit, ExitReason, StartupLog};
+use duress_core::history::{EventKind, TypedFact};
 use duress_deploy_api::Exit;
 
 use super::{Cluster, Node};
@@ -105,7 +106,23 @@ pub(super) enum Excuse {
     Declared,
 }
 
+impl Excuse {
+    pub(super) fn reason(&self) -> ExitReason {
+        match self {
+            Excuse::Disk(_) => ExitReason::Disk,
+            Excuse::Hazard => ExitReason::Provoked,
+            Excuse::Declared => ExitReason::Declared,
+        }
+    }
+}
+
 impl Cluster {
+    /// Records that a node or its sidecar has ended without a violation, so that the summary can say so.
+    pub(super) fn record_excused(&self, node: usize, reason: ExitReason, sidecar: Option<&str>) {
+        let exit = ExcusedExit { reason, sidecar: sidecar.map(Into::into), log: None };
+        self.recorder.record(exit.about(&self.node_names[node]));
+    }
+
     /// The explanation of an exit that the harness did not request, if there is one.
     pub(super) fn excuse(&self, node: usize, state: &Node, kind: ExitKind) -> Option<Excuse> {
         let outside = (!self.is_member(node)).then_some(Hazard::Reconfiguration);
@@ -183,6 +200,25 @@ impl Cluster {
     /// The length of a node's log in bytes.
     pub(crate) fn log_length(&self, node: usize) -> u64 {
         std::fs::metadata(self.log(node)).map_or(0, |log| log.len())
+    }
+
+    /// Records how much the nodes and their sidecars have logged during a start without faults.
+    pub(crate) fn record_startup_logs(&self) {
+        if !self.disturbances.lock().is_empty() {
+            return;
+        }
+        for (node, host) in self.node_names.iter().enumerate() {
+            let mut logs = vec![StartupLog { name: host.clone(), bytes: self.log_length(node) }];
+            for entry in std::fs::read_dir(self.log(node).with_file_name("")).into_iter().flatten().flatten() {
+                if entry.path().extension() == Some("log".as_ref()) {
+                    let name = format!("{host}/{}", entry.file_name().display()).into();
+                    logs.push(StartupLog { name, bytes: entry.metadata().map_or(0, |file| file.len()) });
+                }
+            }
+            for log in logs.into_iter().filter(|log| log.bytes > 0) {
+                self.recorder.record(log.about(host));
+            }
+        }
     }
 
     /// Records how much a node had logged before `fault` was injected or, without one, when it had recovered.

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use duress_core::history::exits::ExitReason;
 use duress_core::history::fault_details::{Ending, NodeExit};
 use duress_deploy_api::{Exit, Process, ProcessState, Resource};
 use duress_logs::assertions::Writer;
@@ -61,9 +62,8 @@ impl Cluster {
         let node_state = self.node_state(node);
         let mut plan = self.target.incarnation(node, &self.addresses.lock(), &data, &node_state)?;
         self.observe_next_incarnation(node, &mut state, plan.observer.take(), plan.checks_output)?;
-        if std::mem::take(&mut state.is_start_delayed) {
-            super::prerequisites::delay(&mut plan);
-        }
+        state.restarts.prepare(&mut plan);
+        state.log_start = self.log_length(node);
         if plan.monitor.is_some() {
             plan = plan.reporting_as(&Writer::Node { incarnation: state.incarnation + 1, sidecar: None }, &directory);
         }
@@ -109,7 +109,7 @@ impl Cluster {
     }
 
     /// Applies the active clock faults to a new process, for backends that can't do so before it starts.
-    fn skew(&self, host: &str, process: &dyn Process) {
+    pub(super) fn skew(&self, host: &str, process: &dyn Process) {
         let skews = self.skews.active_on(host);
         if skews.is_empty() {
             return;
@@ -143,8 +143,8 @@ impl Cluster {
                     control.send(frame.clone());
                 }
             }
-            for client in &self.clients {
-                client.lock().control.send(moved.for_clients.clone());
+            for client in 0..self.clients.len() {
+                self.send_to_client(client, moved.for_clients.clone());
             }
         }
         Ok((old, new))
@@ -221,21 +221,32 @@ impl Cluster {
             state.stopping = Some(process.clone());
             (process, state.stop, held)
         };
-        let stopped = Self::shut_down(name, &*process, stop);
+        let stopped = self.shut_down(node, &*process, stop);
         let mut state = self.nodes[node].lock();
         state.stopping = None;
         let (outcome, exit) = stopped?;
         if let Some(exit) = exit.filter(|exit| self.crashed_while_stopping(node, &state, ExitKind::of(*exit))) {
             self.record_crash(
                 node,
+                &state,
                 NodeExit::from(Ending::CrashedWhileStopping(exit.0)).with_backtrace(process.backtrace()),
             );
+        } else if let Some(kind) = exit.map(ExitKind::of).filter(|kind| *kind != ExitKind::Orderly)
+            && let Some(excuse) = self.excuse(node, &state, kind)
+        {
+            self.record_excused(node, excuse.reason(), None);
         }
         Ok(outcome)
     }
 
     /// Returns a description of the outcome, and the exit status unless the process had to be killed.
-    fn shut_down(name: &str, process: &dyn Process, stop: GracefulStop) -> Result<(String, Option<Exit>), RunError> {
+    fn shut_down(
+        &self,
+        node: usize,
+        process: &dyn Process,
+        stop: GracefulStop,
+    ) -> Result<(String, Option<Exit>), RunError> {
+        let name = &self.node_names[node];
         if process.state() == ProcessState::Stopped {
             process.kill()?;
             return Ok((format!("{name} was paused and was killed"), None));
@@ -249,6 +260,7 @@ impl Cluster {
             }
             None => {
                 process.kill()?;
+                self.record_excused(node, ExitReason::ForcedStop, None);
                 format!("{name} did not exit within {:?} and was killed", stop.timeout)
             }
         };

@@ -2,6 +2,7 @@
 
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use duress_core::history::observed::{ROLE_POLLS, SidecarExit};
@@ -84,7 +85,7 @@ impl Cluster {
             .and_then(|s| s.process.clone());
         let name = &self.node_names[node];
         if let Some(exit) = process.and_then(|process| process.wait(Duration::ZERO).ok().flatten())
-            && (self.restarts_for_prerequisite(node, exit)
+            && (self.schedule_restart(node, exit)
                 || self.target.restarts(
                     node,
                     &data_directory(&self.directory, name),
@@ -136,7 +137,11 @@ impl Cluster {
         if !state.is_running(incarnation) {
             return;
         }
-        let expected = status == 0 || self.excuse(node, &state, ExitKind::of_code(status)).is_some();
+        let excuse = self.excuse(node, &state, ExitKind::of_code(status)).filter(|_| status != 0);
+        if let Some(excuse) = &excuse {
+            self.record_excused(node, excuse.reason(), Some(name));
+        }
+        let expected = status == 0 || excuse.is_some();
         let exit = SidecarExit { node: self.node_names[node].clone(), name: name.into(), status, expected };
         if !expected {
             *self.last_crashed.lock() = Some(exit.node.clone());
@@ -190,6 +195,9 @@ async fn receive_messages(cluster: &Arc<Cluster>, node: usize, incarnation: u64,
         };
         match cluster.target.node_message(node, &frame) {
             Ok(None) => {}
+            // These would be about operations that no checker knows. Observed values are only compared with each other.
+            Ok(Some(NodeMessage::Fact(_) | NodeMessage::Sent { .. }))
+                if cluster.is_closing.load(Ordering::SeqCst) && !cluster.nodes[node].lock().log.is_observed() => {}
             Ok(Some(NodeMessage::Ready)) => {
                 cluster.handle_ready(node, incarnation);
                 cluster.ready[node].send_replace(incarnation);

@@ -2,6 +2,8 @@
 //!
 //! - [`incarnations`]: starting and stopping nodes.
 //! - [`prerequisites`]: nodes that need others.
+//! - [`restarts`]: restart policies.
+//! - [`client_hosts`]: the processes of the client hosts.
 //! - [`unscheduled`]: fencing, unexpected exits and repair.
 //! - [`excuses`]: which faults explain an exit.
 //! - [`messages`]: messages from nodes.
@@ -14,6 +16,7 @@
 //!
 //! Lock order: `power`, then one node, then one of `addresses`, `members`, the skews and the fault scheduler.
 
+mod client_hosts;
 mod excuses;
 mod incarnations;
 mod last_polls;
@@ -26,6 +29,7 @@ mod monitors;
 mod prerequisites;
 mod private_tmp;
 mod quiet;
+mod restarts;
 mod steps;
 mod traps;
 mod unscheduled;
@@ -45,16 +49,14 @@ use duress_deploy_api::disks::{Disk, Model};
 use duress_deploy_api::{Deployment, DutyCycle, Process, ProcessId, ProcessSpec, ProcessState, Resource};
 use duress_fault::DiskModel;
 use duress_fault::HostFault;
-use duress_logs::assertions::Writer;
 use duress_scheduler::{FaultScheduler, FaultTimer};
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, watch};
 
 use crate::clock_skew::Skews;
 use crate::dns::{self, Resolvers};
-use crate::frames::{self, Sender};
+use crate::frames::Sender;
 use crate::scheduler::SchedulerHandle;
-use crate::tasks;
 use crate::{GracefulStop, ProcessPlan, Recorder, RunError, RunPlan, Tampered, Target};
 pub(crate) use excuses::{DataChange, Hazard};
 use members::Member;
@@ -80,12 +82,18 @@ pub(crate) struct Cluster {
     prerequisites: Vec<Vec<Prerequisite>>,
     /// Present if names resolve through DNS.
     pub(crate) dns: Option<Arc<Mutex<Resolvers>>>,
-    disturbances: Mutex<prerequisites::Disturbances>,
+    disturbances: Mutex<restarts::Disturbances>,
+    /// The value of `limits.recovery`.
+    recovery: Duration,
+    /// Whether the closing self-test has begun, whose operations the history does not show.
+    pub(crate) is_closing: AtomicBool,
     pub(crate) directory: PathBuf,
     /// The addresses of the nodes, followed by those of the client hosts.
     addresses: Mutex<Vec<Ipv4Addr>>,
     nodes: Vec<Mutex<Node>>,
-    clients: Vec<Mutex<ClientHost>>,
+    clients: Vec<client_hosts::ClientHost>,
+    /// Takes the replies of all client hosts.
+    client_frames: mpsc::Sender<Vec<u8>>,
     /// The nodes' disks; empty unless the run may inject disk faults.
     disks: Vec<Arc<dyn Disk>>,
     /// The reason why an interactive run has no disks.
@@ -126,8 +134,9 @@ struct Node {
     stopping: Option<Arc<dyn Process>>,
     /// The number of faults that keep the node from starting.
     holds: usize,
-    /// Whether the next incarnation waits a moment before it executes the program.
-    is_start_delayed: bool,
+    restarts: restarts::Restarts,
+    /// The length of the log when the current incarnation started.
+    log_start: u64,
     /// The number of incarnations that ended on their own.
     exits: u64,
     /// The monitor that reports for the node, if that is a process.
@@ -202,11 +211,6 @@ impl Node {
     }
 }
 
-struct ClientHost {
-    process: Arc<dyn Process>,
-    control: Sender,
-}
-
 /// Mounts a disk over the data directory of every node, or of none.
 fn mount_disks(site: &dyn Deployment, plan: &RunPlan) -> Result<Vec<Arc<dyn Disk>>, duress_deploy_api::Error> {
     let (disks, mut mounted) = (site.disks()?, Vec::new());
@@ -253,17 +257,6 @@ impl Cluster {
         if plan.disk_model() == DiskModel::Posix {
             disks.iter().try_for_each(|disk| disk.set_model(Model::Posix))?;
         }
-        let mut clients = Vec::new();
-        for name in &plan.config.clients {
-            skews.prepare(&*site, name);
-            let folder = plan.directory.join("clients").join(name.as_str());
-            let started = target.client_host(&addresses)?.reporting_as(&Writer::Client, &folder);
-            let process = spawn(&*site, name, &started, &folder.join("log"), None)?;
-            let control = control(name, &*process)?;
-            let (sender, receiver) = frames::open(control)?;
-            tasks::spawn(messages::forward(name.clone(), receiver, client_frames.clone()));
-            clients.push(Mutex::new(ClientHost { process, control: sender }));
-        }
         let fault_scheduler = FaultScheduler::new(&plan.config);
         let (traps, is_precise) =
             (fault_scheduler.initial_traps(), plan.config.schedule.iter().any(duress_scheduler::is_precise));
@@ -284,7 +277,10 @@ impl Cluster {
             members: Mutex::new(plan.config.nodes.iter().map(|_| Member::default()).collect()),
             addresses: Mutex::new(addresses),
             nodes: plan.config.nodes.iter().map(|_| Mutex::default()).collect(),
-            clients,
+            clients: plan.config.clients.iter().map(|_| watch::Sender::new(None)).collect(),
+            client_frames,
+            recovery: plan.config.recovery,
+            is_closing: false.into(),
             disks,
             mount_error,
             timeout_scale,
@@ -302,6 +298,7 @@ impl Cluster {
             awaits_traps: false.into(),
             healthy_work: OnceLock::new(),
         });
+        (0..cluster.clients.len()).try_for_each(|client| cluster.start_client_host(client))?;
         traps.into_iter().try_for_each(|trap| cluster.change_traps(trap))?;
         for node in plan.config.absent.iter().filter_map(|name| cluster.node_index(name)) {
             cluster.set_member_status(node, MemberStatus::Absent);
@@ -349,8 +346,7 @@ impl Cluster {
         if let Some(node) = self.node_index(host) {
             return self.nodes[node].lock().process.clone();
         }
-        let client = self.client_names.iter().position(|name| name == host)?;
-        Some(self.clients[client].lock().process.clone())
+        self.client_process(self.client_index(host)?)
     }
 
     /// The site's ID for a host's process, if it has one.
@@ -396,10 +392,7 @@ impl Cluster {
         if let Some(node) = self.node_index(host) {
             return f(self.nodes[node].lock().process.as_deref());
         }
-        match self.client_names.iter().position(|name| name == host) {
-            Some(client) => f(Some(&*self.clients[client].lock().process)),
-            None => f(None),
-        }
+        f(self.process(host).as_deref())
     }
 
     /// The index of a node.
@@ -407,16 +400,11 @@ impl Cluster {
         self.node_names.iter().position(|name| name == host)
     }
 
-    /// Sends a frame to a client host.
-    pub(crate) fn send_to_client(&self, client: usize, frame: Vec<u8>) {
-        self.clients[client].lock().control.send(frame);
-    }
-
     /// CPU time of the nodes that run, and of the client hosts.
     pub(crate) fn cpu_times(&self) -> (Duration, Duration) {
         let nodes =
             self.nodes.iter().filter_map(|node| node.lock().process.as_ref().map(|process| process.cpu_time())).sum();
-        let clients = self.clients.iter().map(|client| client.lock().process.cpu_time()).sum();
+        let clients = (0..self.clients.len()).filter_map(|client| Some(self.client_process(client)?.cpu_time())).sum();
         (nodes, clients)
     }
 
@@ -456,8 +444,8 @@ impl Cluster {
         for node in 0..self.nodes.len() {
             self.kill_node(node)?;
         }
-        for client in &self.clients {
-            client.lock().process.kill()?;
+        for client in 0..self.clients.len() {
+            self.kill_client_host(client)?;
         }
         self.unmount();
         Ok(())

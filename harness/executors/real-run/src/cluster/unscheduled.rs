@@ -4,12 +4,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use duress_core::history::TypedFact;
+use duress_core::history::exits::CrashLog;
 use duress_core::history::fault_details::{Ending, NodeExit};
 use duress_deploy_api::ProcessState;
 use duress_scheduler::{FenceDecision, OutageCause};
 
 use super::excuses::{Excuse, ExitKind};
-use super::{Cluster, DataChange};
+use super::{Cluster, DataChange, Node};
 use crate::RunError;
 use crate::tasks;
 
@@ -95,6 +97,9 @@ impl Cluster {
             let last_error = is_deliberate.then(|| self.last_error_line(node)).flatten();
             NodeExit::new(ending.clone(), last_error.map(Into::into)).with_backtrace(process.backtrace())
         };
+        if let Some(excuse) = &excuse {
+            self.record_excused(node, excuse.reason(), None);
+        }
         let departure = match excuse {
             Some(Excuse::Hazard) => {
                 state.deaths += 1;
@@ -110,19 +115,21 @@ impl Cluster {
                 let exit = explained();
                 OutageCause::Halt(format!("{name} {exit}; see nodes/{name}/log"), exit)
             }
-            None => return self.record_crash(node, explained()),
+            None => return self.record_crash(node, &state, explained()),
         };
         // The node's lock is still held, so other threads cannot see that it is down before the exit is recorded.
         self.scheduler.notify(|scheduler, now| scheduler.outage_started(node, departure, now));
     }
 
     /// Records an exit that nothing explains.
-    pub(super) fn record_crash(&self, node: usize, exit: NodeExit) {
+    pub(super) fn record_crash(&self, node: usize, state: &Node, exit: NodeExit) {
         let name = &self.node_names[node];
         *self.last_crashed.lock() = Some(name.clone());
         let description = format!("{name} unexpectedly {exit}; see nodes/{name}/log");
         self.scheduler
             .notify(|scheduler, now| scheduler.outage_started(node, OutageCause::Exit(description, exit), now));
+        let Some(fault) = self.scheduler.lock().outage(node) else { return };
+        self.recorder.record(CrashLog { fault, log: state.log_start..self.log_length(node) }.about(name));
     }
 
     /// Whether a node is down because its disk failed.

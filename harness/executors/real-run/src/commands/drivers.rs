@@ -8,7 +8,7 @@ use duress_core::plugin::admin::Step;
 use duress_fault::{Effect, HostFault};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::Commands;
 use super::schedule::Schedule;
@@ -16,6 +16,7 @@ use crate::tasks;
 
 /// Timers round up to a millisecond, and an aimed start must precede its fault.
 const MIN_LEAD: Duration = Duration::from_millis(2);
+const MIN_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// An additional execution of a short command, timed so that a fault strikes during it.
 struct AimedStart {
@@ -79,6 +80,26 @@ impl Commands {
         let is_in_time = timeout(self.cluster.scaled(self.plan.timeout), drained).await.is_ok();
         end.send_replace(Some(if is_in_time || kills { CommandStatus::Killed } else { CommandStatus::Unfinished }));
         running.join_all().await;
+    }
+
+    /// The closing self-test: a driver that may fail under faults must succeed again. The checker excuses its failures
+    /// only within `recovery` of the last fault.
+    pub(crate) async fn repeat_fallible_drivers(&self, recovery: Duration) {
+        let began = Instant::now();
+        for command in self.of_kind(|kind| matches!(kind, CommandKind::Parallel | CommandKind::Serial)) {
+            let name = &self.all[command].name;
+            let may_fail = self.plan.may_fail.iter().any(|own| own == name || name.rsplit('/').next() == Some(own));
+            if !may_fail || !self.results.lock().succeeded.contains_key(&command) {
+                continue;
+            }
+            loop {
+                let is_last = began.elapsed() > recovery;
+                if self.execute_alone(command).await.status != CommandStatus::Failed || is_last {
+                    break;
+                }
+                sleep((began.elapsed() / 4).max(MIN_RETRY_DELAY)).await;
+            }
+        }
     }
 
     /// Chooses a driver for the next fault after the time `after`. By chance alone, a driver that is much shorter than the

@@ -82,6 +82,8 @@ struct FaultState {
     /// The number of the fault that is being injected or healed.
     current: u64,
     faults: HashMap<u64, Arc<InjectedFault>>,
+    /// The outage that each node's interrupted repair was to end.
+    repairs: HashMap<usize, Option<u64>>,
     /// The first harness error.
     error: Option<RunError>,
 }
@@ -308,7 +310,13 @@ impl Nemesis {
                 Ok(commands)
             }
             FaultCommand::Start { node } => {
-                self.until_heal_or_strike(boxed(self.cluster.repair_node(node, self.cluster.ready_timeout))).await?;
+                // If the node has exited again during an interruption, that outage has a repair of its own, after a delay.
+                let outage = handle.lock().outage(node);
+                if *state.repairs.entry(node).or_insert(outage) == outage {
+                    let repair = self.cluster.repair_node(node, self.cluster.ready_timeout);
+                    self.until_heal_or_strike(boxed(repair)).await?;
+                }
+                state.repairs.remove(&node);
                 Ok(Vec::new())
             }
             FaultCommand::SetTrap { .. } | FaultCommand::ClearTrap { .. } => {

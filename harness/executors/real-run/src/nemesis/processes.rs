@@ -195,26 +195,39 @@ impl Nemesis {
         Ok(())
     }
 
-    /// Kills a node and keeps it down until every hold is [released](Self::release_hold).
+    /// Kills a host's process and keeps it down until every hold is [released](Self::release_hold).
     pub(super) async fn hold_down(
         &self,
         host: &Host,
         state: &mut ProcessFaultState,
         real: bool,
     ) -> Result<(), RunError> {
-        let node = self.node(host)?;
         *state.crashed.entry(host.clone()).or_default() += 1;
-        self.cluster.set_held(node, true);
         let cluster = self.cluster.clone();
+        if let Some(client) = cluster.client_index(host) {
+            if real {
+                blocking(move || cluster.kill_client_host(client)).await??;
+                self.clients.abandon_calls(client);
+            }
+            return Ok(());
+        }
+        let node = self.node(host)?;
+        cluster.set_held(node, true);
         if real {
             blocking(move || cluster.kill_node(node)).await??;
         }
         Ok(())
     }
 
-    /// Starts a node again, unless another fault holds it down.
+    /// Starts a host's process again, unless another fault holds it down.
     pub(super) fn release_hold(&self, host: &Host, state: &mut ProcessFaultState) -> Result<(), RunError> {
         release(&mut state.crashed, host);
+        if let Some(client) = self.cluster.client_index(host) {
+            if !state.crashed.contains_key(host) {
+                self.cluster.start_client_host(client)?;
+            }
+            return if state.is_paused(host) { self.cluster.set_paused(host, true) } else { Ok(()) };
+        }
         self.cluster.set_held(self.node(host)?, false);
         // A crash loop restarts the node at its next kill.
         if state.looping.contains_key(host) { Ok(()) } else { self.bring_up(host, state) }

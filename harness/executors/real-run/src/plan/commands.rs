@@ -17,8 +17,8 @@ pub struct CommandPlan {
     pub interval: Duration,
     /// The time limit of a command. For one that runs under faults, it begins when the main phase ends.
     pub timeout: Duration,
-    /// Whether the target has a client. Without one, a node counts as serving once it is ready.
-    pub has_client: bool,
+    /// The names of the drivers that may fail under faults.
+    pub may_fail: Vec<SmolStr>,
 }
 
 impl CommandPlan {

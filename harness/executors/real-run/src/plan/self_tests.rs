@@ -2,13 +2,15 @@
 
 use std::time::Duration;
 
+use duress_lifecycle::TestedObject;
+
 /// The self-test of one workload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SelfTest {
     /// Tries all operations of a register.
     Register(RegisterTest),
-    /// Contends for a lock with this lease.
-    Lock(Duration),
+    /// Contends for a lock with this lease. If the flag is set, a grant must have a fencing token.
+    Lock(Duration, bool),
     /// Reads the key of a lease with this time to live. If the flag is set, `attach` creates the key.
     Lease(Duration, bool),
     /// Performs the workload's first update, and reads its effect back.
@@ -39,33 +41,4 @@ pub struct UpdateTest {
     pub may_have_elements: bool,
     /// Whether any unsuccessful test ends the run. If not, the run continues after errors that may pass.
     pub must_succeed: bool,
-}
-
-/// The kind of object that a workload changes, which says how an update is read back.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum TestedObject {
-    /// `add` or `append`, and `read` of all elements.
-    List,
-    /// The same, and `pending` for a second list.
-    ListWithPending,
-    /// `add`, and `contains`.
-    Members,
-    /// `add` or `increment`, and `read` of the sum.
-    Counter,
-    /// `transfer`, and `read` of this many accounts.
-    Accounts(u64),
-    /// `enqueue` and `dequeue`.
-    Queue,
-    /// `txn`, on lists or registers.
-    Transactions,
-    /// `generate`.
-    Ids,
-    /// `echo`.
-    Echo,
-    /// `propose`.
-    Decision,
-    /// `send`, and `poll` from the start.
-    Log,
-    /// `watch`, and `write` from the slot with this index.
-    Feed(usize),
 }

@@ -9,13 +9,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use duress_core::history::{Completion, Function, Op, Outcome, Value};
-use duress_lifecycle::Session;
+use duress_lifecycle::{Session, TestedObject, stored_elements};
 use duress_workload_api::{Next, Slot};
 use tokio::time::{Instant, sleep};
 
-use super::{diagnosis, effects};
+use super::diagnosis;
 use crate::clients::{Clients, SharedGenerator};
-use crate::{RunError, TestedObject, UpdateTest};
+use crate::{RunError, UpdateTest};
 
 /// The most operations that are taken from the generator.
 const MAX_OPERATIONS: usize = 32;
@@ -79,7 +79,7 @@ impl<'a> Trial<'a> {
                 continue;
             };
             let before = if object.is_sum() { Some(self.read(&read).await) } else { None };
-            self.sent.extend(effects::elements(&op));
+            self.sent.extend(stored_elements(&op));
             let update = self.perform(op).await;
             if update.outcome == Outcome::Ok {
                 self.acknowledged.retain(|earlier| earlier.op.key == update.op.key);
@@ -193,6 +193,7 @@ impl<'a> Trial<'a> {
         let (mut session, slot, time) = (self.session, self.slot(), self.time);
         let task = tokio::spawn(async move {
             let completion = clients.perform(&mut session, op).await;
+            clients.working.lock().record(slot.index, &session, &completion);
             generator.lock().completed(slot, &completion, time);
             (session, completion)
         });

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use duress_core::history::{Function, Outcome, Value};
+use duress_checker_api::LockOp;
+use duress_core::history::{Function, Outcome, Process, Value};
 use tokio::time::{Instant, sleep};
 
 use super::scratch::{Pass, PassFailure};
@@ -13,9 +14,13 @@ const PAUSE: Duration = Duration::from_millis(50);
 const FIRST_LEASE_ID: u64 = 1 << 30;
 
 /// A held lock must be refused to a second process.
-pub(super) async fn lock(pass: &mut Pass<'_>, lease: Duration) -> Result<(), PassFailure> {
+pub(super) async fn lock(pass: &mut Pass<'_>, lease: Duration, is_fenced: bool) -> Result<(), PassFailure> {
     let (began, request) = (Instant::now(), Value::record([("lease-ms", (lease.as_millis() as u64).into())]));
-    let token = pass.require("acquire", request.clone()).await?;
+    let result = pass.require("acquire", request.clone()).await?;
+    if is_fenced && result == Value::Bool(true) {
+        return Err(PassFailure::Wrong("`acquire` returned no fencing token; set `workload.fencing: false`".into()));
+    }
+    let token = token_of(result, pass.session.process);
     sleep(PAUSE).await;
     let mut rival = pass.clients.sessions().unrecorded(pass.attempt + 1);
     rival.assign(pass.session.node);
@@ -26,7 +31,7 @@ pub(super) async fn lock(pass: &mut Pass<'_>, lease: Duration) -> Result<(), Pas
             return Err(PassFailure::Wrong("a lock that was held was granted again".into()));
         }
         // The client has waited for the first lease to end.
-        Outcome::Ok => second.result,
+        Outcome::Ok => token_of(second.result, second.process),
         _ => {
             pass.session = holder;
             token
@@ -34,6 +39,10 @@ pub(super) async fn lock(pass: &mut Pass<'_>, lease: Duration) -> Result<(), Pas
     };
     pass.perform(Function::named("release"), token).await;
     Ok(())
+}
+
+fn token_of(result: Value, process: Process) -> Value {
+    LockOp::granted_token(&result, process).map_or(result, Value::from)
 }
 
 /// The key of a lease must exist after the grant, and after a renewal.

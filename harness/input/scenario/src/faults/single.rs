@@ -391,7 +391,7 @@ fn nodes_only(kind: Kind) -> bool {
 
 fn nodes_only_error(kind: Kind, field: &Field<'_>) -> Problem {
     let problem = field.problem(format!("{kind:#} applies only to nodes, not to client hosts"));
-    problem.suggest("client hosts support pause and clock faults")
+    problem.suggest("client hosts support kill, pause and clock faults")
 }
 
 pub(crate) fn write_fault(fault: &Fault) -> Value {

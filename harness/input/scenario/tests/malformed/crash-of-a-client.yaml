@@ -1,3 +1,3 @@
 target: paxos
 faults:
-  - {at: 1s, lasts: 2s, crash: [c1]}
+  - {at: 1s, lasts: 2s, shutdown: [c1]}

@@ -174,9 +174,8 @@ fn membership(analysis: &mut Analysis, format: Format) {
     let name = analysis
         .get("name")
         .or((format == Format::Yaml || analysis.launch.arguments.is_some()).then(|| "default".into()));
-    // An environment file may leave the listener to its service's command line.
-    let is_whole = format == Format::Yaml || analysis.launch.arguments.is_some();
-    let listeners = listen.clone().or_else(|| urls::parse_list("http://localhost:2380").ok().filter(|_| is_whole));
+    // The command line of an environment file's service may set the listener, but only the user can vouch for that.
+    let listeners = listen.clone().or_else(|| urls::parse_list("http://localhost:2380").ok());
     if let Some((listeners, advertised)) = listeners.zip(advertised.as_ref()).filter(|_| members.len() > 1)
         && !advertised.iter().any(|url| listeners.iter().any(|listener| listener.may_serve(url)))
     {

@@ -99,6 +99,15 @@ impl Inventory<'_> {
             excerpt.parts.extend(parts.clone());
             analyses.push(excerpt.analyze(own(excerpt.files.first().map(|file| file.at())))?);
         }
+        let mut unexamined = Vec::new();
+        for (process, server) in self.processes.iter().zip(&servers) {
+            if server.as_ref().is_none_or(|server| !is_wanted(server.excerpt.product)) {
+                unexamined.push(process.name.to_string());
+            }
+        }
+        for analysis in &mut analyses {
+            analysis.unexamined_services.clone_from(&unexamined);
+        }
         Ok(analyses)
     }
 

@@ -20,7 +20,7 @@ mod zookeeper;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 pub use self::overrides::{Override, Reason};
 pub use self::programs::Programs;
@@ -230,4 +230,13 @@ fn scalar(text: &str) -> Option<Value> {
         "off" | "false" | "no" => Some(false.into()),
         other => other.parse::<i64>().ok().map(Value::from),
     }
+}
+
+/// The `final_checks` of a target whose members have all rejoined once `command` prints a line with `pattern` on each.
+/// Products whose members all accept writes need none, because the probes write through each member.
+fn rejoin_check(programs: &Programs, pattern: &str, command: &[&str]) -> Value {
+    // Starting a client is expensive in a simulation, so a failed attempt pauses.
+    let script = r#""$@" | grep -E "$0" || { sleep 2; exit 1; }"#;
+    let run = programs.command(&[&["sh", "-c", script, pattern], command].concat());
+    json!({"rejoined": {"run": run, "expect": "success", "within": "1m"}})
 }

@@ -8,7 +8,7 @@ use super::credentials::{CERTIFICATE, KEY, add_certificates};
 use super::overrides::{Affects, Overrides, Reason};
 use super::{
     DeployError, Deployment, Failover, Programs, assumption, copies, is_listed, node_count, node_files, node_names,
-    number, shared_hosts, unsupported, value,
+    number, rejoin_check, shared_hosts, unsupported, value,
 };
 use crate::accounting::are_passive_libraries;
 use crate::catalog::Kind;
@@ -91,6 +91,12 @@ pub(super) fn create_table(standbys: usize) -> String {
     )
 }
 
+/// The `final_checks` that require the primary to stream to this many standbys.
+pub(super) fn standbys_rejoin(programs: &Programs, bin: &str, standbys: usize) -> Value {
+    let sql = "SELECT count(DISTINCT client_addr) FROM pg_stat_replication WHERE state = 'streaming'";
+    rejoin_check(programs, &format!("^{standbys}$"), &[&format!("{bin}/psql"), "-XAtc", sql, &login("{nodes}")])
+}
+
 fn login(hosts: &str) -> String {
     format!("host={hosts} port=5432 user=duress dbname=postgres target_session_attrs=read-write connect_timeout=1")
 }
@@ -152,10 +158,14 @@ pub(super) fn deploy(
     // The sandbox has its own pg_hba.conf and primary_conninfo.
     let logins = (standbys > 0).then(|| "the standbys can log in to the primary under the names that it lists".into());
     let assumed: Vec<String> = assumption(None, copies(files.len(), nodes)).into_iter().chain(logins).collect();
+    let mut target = target(programs, &bin, &texts, nodes, tls)?;
+    if nodes > 1 {
+        target["final_checks"] = standbys_rejoin(programs, &bin, nodes - 1);
+    }
     Ok(Deployment {
         description: format!("{servers}. Clients use the primary; PostgreSQL alone does not replace a failed one."),
         program: format!("{bin}/postgres"),
-        target: target(programs, &bin, &texts, nodes, tls)?,
+        target,
         failover,
         minority: node_names(nodes).into_iter().skip(1).take((standbys / 2).max(1)).collect(),
         failover_window: Duration::from_secs(8),

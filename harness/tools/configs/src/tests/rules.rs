@@ -133,10 +133,17 @@ fn etcd_environment() {
         ("ETCD_DATA_DIR=/dev/shm/etcd-$USER", "durability:ETCD_DATA_DIR"),
         ("ETCD_DATA_DIR=${STATE}/etcd", "durability?:ETCD_DATA_DIR"),
         ("ETCD_DATA_DIR=/var/lib/etcd/$NAME", ""),
-        ("ETCD_INITIAL_ADVERTISE_PEER_URLS=http://b:1", ""),
-        ("ETCD_INITIAL_ADVERTISE_PEER_URLS=http://b:2", "rejected:ETCD_INITIAL_ADVERTISE_PEER_URLS"),
+        ("ETCD_INITIAL_ADVERTISE_PEER_URLS=http://b:1\nETCD_LISTEN_PEER_URLS=http://0.0.0.0:1", ""),
         (
-            "ETCD_INITIAL_ADVERTISE_PEER_URLS=http://z:1",
+            "ETCD_INITIAL_ADVERTISE_PEER_URLS=http://b:1",
+            "durability?:ETCD_INITIAL_ADVERTISE_PEER_URLS failover?:ETCD_INITIAL_ADVERTISE_PEER_URLS",
+        ),
+        (
+            "ETCD_INITIAL_ADVERTISE_PEER_URLS=http://b:2\nETCD_LISTEN_PEER_URLS=http://0.0.0.0:2",
+            "rejected:ETCD_INITIAL_ADVERTISE_PEER_URLS",
+        ),
+        (
+            "ETCD_INITIAL_ADVERTISE_PEER_URLS=http://z:1\nETCD_LISTEN_PEER_URLS=http://0.0.0.0:1",
             "durability?:ETCD_INITIAL_ADVERTISE_PEER_URLS failover?:ETCD_INITIAL_ADVERTISE_PEER_URLS",
         ),
         ("ECTD_INITIAL_CLUSTER_STATE=new", "warning:ECTD_INITIAL_CLUSTER_STATE"),

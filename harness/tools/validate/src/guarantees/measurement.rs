@@ -11,6 +11,8 @@ use super::experiment::Experiment;
 
 /// The checkers whose violations belong to a guarantee.
 pub(super) const GUARANTEE_CHECKERS: [&str; 2] = ["linearizable", "split-brain"];
+/// The checker that fails if a member does not rejoin. Like any other outage, that leaves the guarantees unknown.
+pub(super) const REJOIN_CHECKER: &str = "final-checks";
 
 /// The observations of one run.
 pub(super) struct Measurement {
@@ -68,7 +70,7 @@ impl Measurement {
         latencies.sort_unstable();
         let was_serving = acknowledged.first().is_some_and(|first| *first < first_fault);
         let mut others = results.reports.iter().filter(|report| !GUARANTEE_CHECKERS.contains(&&*report.checker));
-        let doubt = others.find(|report| report.verdict != Verdict::Valid).map(|report| report.summary.clone());
+        let doubt = others.find(|report| report.verdict != Verdict::Valid).map(describe_doubt);
         let report = |name: &str| results.reports.iter().find(|report| report.checker == name);
         let leaders = run.events.iter().filter_map(|event| match &event.kind {
             EventKind::Observation(observed) if observed.leads => Some(&observed.node),
@@ -92,6 +94,15 @@ impl Measurement {
             outage: kill.and_then(|kill| outage(&acknowledged, kill.start?.duration(), window)),
         }
     }
+}
+
+fn describe_doubt(report: &Report) -> String {
+    if report.checker == REJOIN_CHECKER && report.verdict == Verdict::Invalid {
+        return "A member did not rejoin after the fault. Check the settings with which a former primary replicates, such \
+                as `masterauth` or `use_pg_rewind`."
+            .into();
+    }
+    report.summary.clone()
 }
 
 /// The longest gap before an acknowledgement in the window. `None` if its second half has none: an early one may have

@@ -9,7 +9,7 @@ use duress_engine::{Engine, Failure, scenario};
 use duress_scenario::{Options, Scenario};
 
 use super::experiment::Experiment;
-use super::measurement::{GUARANTEE_CHECKERS, Measurement};
+use super::measurement::{GUARANTEE_CHECKERS, Measurement, REJOIN_CHECKER};
 use super::{Check, CheckResult, Counterexample, Status, TestResults, startup, verdict};
 use crate::{RealRun, RealRunner};
 
@@ -181,7 +181,8 @@ impl<'a> TestPlan<'a> {
             let run = earlier + index;
             evidence.measurements.push(Measurement::new(pending[index].0, run, history, results, window));
             let mut violations = results.reports.iter().filter(|report| report.verdict == Verdict::Invalid);
-            let other = violations.find(|report| !GUARANTEE_CHECKERS.contains(&&*report.checker));
+            let other = violations
+                .find(|report| report.checker != REJOIN_CHECKER && !GUARANTEE_CHECKERS.contains(&&*report.checker));
             evidence.other_violations.extend(other.map(|report| Counterexample { run, report: report.clone() }));
         })?;
         evidence.runs.extend(runs);

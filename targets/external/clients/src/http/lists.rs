@@ -1,7 +1,7 @@
 //! Reads a list that may have several pages.
 //!
 //! Pages are not one snapshot: an insertion between two requests can shift an element into both pages, or out of both.
-//! So a list of several pages is read until two passes agree.
+//! So a list of several pages is read until the next pass confirms it. That one may have further elements at its end.
 
 use duress_core::history::Value;
 use duress_core::history::syntax::from_exact_json;
@@ -42,8 +42,11 @@ impl Http {
                 break;
             }
             let first = self.exchange(call, template, saved, Some(&uri), true).await?;
-            let earlier = std::mem::replace(&mut pass, self.read_pages(call, saved, first).await?);
-            is_stable = earlier.elements == pass.elements;
+            let later = self.read_pages(call, saved, first).await?;
+            is_stable = later.elements.starts_with(&pass.elements);
+            if !is_stable {
+                pass = later;
+            }
         }
         if !is_stable {
             return Err(Failure::indeterminate("incomplete: the pages changed while they were read"));
@@ -67,6 +70,7 @@ impl Http {
         let template = call.template(call.op)?;
         let (mut elements, mut previous) = (Vec::new(), Value::Nil);
         for number in 1..=MAX_PAGES {
+            call.page_read.notify_one();
             let Reply { uri, head, body } = &reply;
             let is_missing = number > 1 && !head.status.is_success() && !template.pages.is_counted();
             if is_missing || head.status == StatusCode::PARTIAL_CONTENT {

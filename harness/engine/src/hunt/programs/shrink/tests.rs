@@ -30,7 +30,7 @@ struct FakeSimulator {
 impl FakeSimulator {
     fn outcome(&self, scenario: &Scenario) -> RunOutcome {
         let (checker, signatures) = ("fake".into(), vec![String::new()]);
-        let check = FailedCheck { checker, signatures, class: self.class, summary: String::new() };
+        let check = FailedCheck::new(checker, signatures, self.class, String::new());
         let operations = [(scenario.workload.rate().unwrap() * scenario.time.as_secs_f64()) as u32, 0, 0];
         RunOutcome { failed: Vec::from_iter((self.fails)(scenario).map(|_| check)), operations, ..Default::default() }
     }

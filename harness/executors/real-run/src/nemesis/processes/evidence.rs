@@ -9,7 +9,6 @@ use duress_fault::{HostFault, ResolvedFault};
 use tokio::time::Instant;
 
 use super::{HealedFault, ProcessFaultState, spare};
-use crate::RunError;
 use crate::nemesis::throttle;
 use crate::nemesis::{FaultFindings, InjectedFault, Nemesis, blocking};
 
@@ -116,11 +115,8 @@ impl Nemesis {
             return self.or_excused(host, self.measure_state(host, faults));
         }
         let began = Instant::now();
-        let ready = match self.cluster.node_index(host) {
-            Some(node) => self.cluster.wait_ready(node, self.cluster.ready_timeout).await,
-            None => Err(RunError::Harness(format!("{host} is not a node"))),
-        };
-        match ready {
+        let Some(node) = self.cluster.node_index(host) else { return self.measure_state(host, faults) };
+        match self.cluster.wait_ready(node, self.cluster.ready_timeout).await {
             Ok(()) => (format!("{host} is ready again after {} ms", began.elapsed().as_millis()), true),
             Err(e) => self.or_excused(host, (e.to_string(), false)),
         }

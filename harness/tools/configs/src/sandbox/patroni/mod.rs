@@ -140,6 +140,7 @@ pub(super) fn deploy(
             "ready": {"http": "/health", "within": "3m"},
             "role": {"http": "/patroni", "pointer": "/role", "shards": {"main": names.join(" ")}},
             "setup": setup,
+            "final_checks": postgresql::standbys_rejoin(programs, &bin, nodes - 1),
             "client": postgresql::client("{nodes}"),
         }),
         program,

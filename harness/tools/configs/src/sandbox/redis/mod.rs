@@ -14,7 +14,7 @@ use super::credentials::{Substitutes, add_certificates};
 use super::overrides::{Affects, Overrides, Reason};
 use super::{
     DeployError, Deployment, Failover, Programs, assumption, copies, minority, node_count, node_files, number,
-    shared_hosts, unsupported, value,
+    rejoin_check, shared_hosts, unsupported, value,
 };
 use crate::analysis::Directive;
 use crate::{Analysis, Product};
@@ -94,7 +94,13 @@ impl Builder<'_> {
     fn wait_for(&self, cli: &str, node: &str, (port, tls): (u16, bool), pattern: &str, seconds: u64) -> Value {
         let attempts = if self.restricts || self.uses_tls { seconds.min(100) } else { 1_000 }.to_string();
         let port = (port + u16::from(tls)).to_string();
-        let mut words = vec!["sh", "-c", WAIT, pattern, &attempts, cli, "-h", "{address}", "-p", &port];
+        let words = [vec!["sh", "-c", WAIT, pattern, &attempts], self.info_command(cli, &port, tls)].concat();
+        json!({"on": node, "within": "3m", "run": self.programs.command(&words)})
+    }
+
+    /// The command that prints the `INFO` of a server on the same node.
+    fn info_command<'w>(&self, cli: &'w str, port: &'w str, tls: bool) -> Vec<&'w str> {
+        let mut words = vec![cli, "-h", "{address}", "-p", port];
         if tls {
             words.extend(["--tls", "--insecure"]);
         }
@@ -102,7 +108,7 @@ impl Builder<'_> {
             words.extend(["--no-auth-warning", "--user", ACCOUNT, "--pass", ACCOUNT]);
         }
         words.push("info");
-        json!({"on": node, "within": "3m", "run": self.programs.command(&words)})
+        words
     }
 
     /// Writes the files, the certificates and the clients' login into the deployment.
@@ -241,6 +247,12 @@ pub(super) fn deploy(
     deployment.target["port"] = (SERVER_PORT + u16::from(tls)).into();
     if tls {
         deployment.target["client"]["tls"] = json!({"verify": false});
+    }
+    let replicas = builder.files.iter().filter(|(_, program, _)| *program == "redis").count() - 1;
+    if replicas > 0 {
+        let (cli, port) = (find(programs, "redis-cli", "valkey-cli")?, (SERVER_PORT + u16::from(tls)).to_string());
+        let linked = format!("^master_link_status:up|^connected_slaves:{replicas}");
+        deployment.target["final_checks"] = rejoin_check(programs, &linked, &builder.info_command(&cli, &port, tls));
     }
     builder.finish(&mut deployment, &originals)?;
     Ok(deployment)

@@ -2,7 +2,36 @@
 
 use duress_core::history::{Function, Op, Value};
 
-use crate::TestedObject;
+/// The kind of object that a workload changes, which says how an update is read back.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TestedObject {
+    /// `write` and `read`.
+    Register,
+    /// `add` or `append`, and `read` of all elements.
+    List,
+    /// The same, and `pending` for a second list.
+    ListWithPending,
+    /// `add`, and `contains`.
+    Members,
+    /// `add` or `increment`, and `read` of the sum.
+    Counter,
+    /// `transfer`, and `read` of this many accounts.
+    Accounts(u64),
+    /// `enqueue` and `dequeue`.
+    Queue,
+    /// `txn`, on lists or registers.
+    Transactions,
+    /// `generate`.
+    Ids,
+    /// `echo`.
+    Echo,
+    /// `propose`.
+    Decision,
+    /// `send`, and `poll` from the start.
+    Log,
+    /// `watch`, and `write` from the slot with this index.
+    Feed(usize),
+}
 
 /// The steps of a transaction that write, each as its key and its value.
 fn writes(transaction: &Op) -> impl Iterator<Item = (&Value, &Value)> {
@@ -13,7 +42,7 @@ fn writes(transaction: &Op) -> impl Iterator<Item = (&Value, &Value)> {
 }
 
 /// The elements that an update stores.
-pub(super) fn elements(update: &Op) -> Vec<Value> {
+pub fn stored_elements(update: &Op) -> Vec<Value> {
     match update.f {
         Function::Txn => writes(update).map(|(_, value)| value.clone()).collect(),
         _ => vec![update.value.clone()],
@@ -37,11 +66,12 @@ fn balance(balances: &Value, account: &Value) -> Option<f64> {
 
 impl TestedObject {
     /// The operation that shows the effect of `op`. `None` if `op` is not an update of this kind.
-    pub(super) fn read_back(self, op: &Op) -> Option<Op> {
+    pub fn read_back(self, op: &Op) -> Option<Op> {
         let on_key = |f, value| Op { f, key: op.key.clone(), value };
         Some(match (self, op.name()) {
             (TestedObject::List | TestedObject::ListWithPending, "add" | "append")
             | (TestedObject::Counter, "add" | "increment") => on_key(Function::Read, Value::Nil),
+            (TestedObject::Register, "write") if !op.value.is_nil() => on_key(Function::Read, Value::Nil),
             (TestedObject::Members, "add") => on_key(Function::named("contains"), op.value.clone()),
             (TestedObject::Accounts(accounts), "transfer") => {
                 on_key(Function::Read, (0..accounts).map(Value::from).collect::<Vec<_>>().into())
@@ -63,12 +93,12 @@ impl TestedObject {
     }
 
     /// Whether the effect is a difference from an earlier read.
-    pub(super) fn is_sum(self) -> bool {
+    pub fn is_sum(self) -> bool {
         matches!(self, TestedObject::Counter | TestedObject::Accounts(_))
     }
 
     /// Whether the read repeats the update, so that its result cannot lag.
-    pub(super) fn is_immediate(self) -> bool {
+    pub fn is_immediate(self) -> bool {
         matches!(self, TestedObject::Ids | TestedObject::Echo | TestedObject::Decision)
     }
 
@@ -79,7 +109,7 @@ impl TestedObject {
     }
 
     /// The elements in the result of the read, if it returns any.
-    pub(super) fn listed(self, result: &Value) -> &[Value] {
+    pub fn listed(self, result: &Value) -> &[Value] {
         match self {
             TestedObject::Queue if !result.is_nil() => std::slice::from_ref(result),
             TestedObject::List | TestedObject::ListWithPending | TestedObject::Transactions => {
@@ -90,7 +120,7 @@ impl TestedObject {
     }
 
     /// Whether the result of the read shows the update. `before` is the earlier read of a sum, or else the update's own result.
-    pub(super) fn shows(self, update: &Op, before: &Value, result: &Value) -> bool {
+    pub fn shows(self, update: &Op, before: &Value, result: &Value) -> bool {
         let content = self.content(result);
         let differs_by = |before: Option<f64>, after: Option<f64>, amount: Option<f64>| match (before, after, amount) {
             (Some(before), Some(after), Some(amount)) => Some((after - before - amount).abs() < 1e-3),
@@ -100,7 +130,7 @@ impl TestedObject {
             TestedObject::Members => *content == Value::Bool(true),
             TestedObject::Queue => !content.is_nil(),
             TestedObject::Ids => content != before,
-            TestedObject::Echo | TestedObject::Feed(_) => *content == update.value,
+            TestedObject::Register | TestedObject::Echo | TestedObject::Feed(_) => *content == update.value,
             TestedObject::Decision => *content == update.value || content.is_nil(),
             TestedObject::Log => {
                 let Value::Map(logs) = content else { return false };
@@ -118,7 +148,7 @@ impl TestedObject {
             }),
             TestedObject::List | TestedObject::ListWithPending | TestedObject::Transactions => {
                 let found = content.as_elements().unwrap_or(std::slice::from_ref(content));
-                elements(update).last().is_some_and(|element| found.contains(element))
+                stored_elements(update).last().is_some_and(|element| found.contains(element))
             }
         }
     }

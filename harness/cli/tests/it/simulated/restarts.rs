@@ -1,0 +1,103 @@
+//! Restart policies, and programs that report errors while they start.
+
+use duress_testkit::requires;
+use serde_json::{Value, json};
+
+use crate::support::{Workspace, stored_history, stored_results};
+
+const RUN: &str = "run case.yaml --backend sim --seed 1 --no-report";
+
+/// A scenario without a client, whose node runs a shell script. Its database is down from 1 s to 2 s.
+fn workspace(script: &str, restart: Option<&str>) -> Workspace {
+    let mut scenario = json!({
+        "target": {
+            "kind": "exec",
+            "nodes": 1,
+            "command": ["sh", "-c", script],
+            "ready": {"log": "^ready"},
+            "after": ["db"],
+            "groups": {"db": {"command": ["sleep", "1000"]}},
+        },
+        "workload": "idle",
+        "duration": "20s",
+        "limits": {"recovery": "30s"},
+        "faults": [{"at": "1s", "duration": "1s", "kill": "db"}],
+    });
+    if let Some(policy) = restart {
+        scenario["target"]["restart"] = policy.into();
+    }
+    let here = Workspace::new();
+    here.write("case.yaml", &serde_yaml::to_string(&scenario).unwrap());
+    here
+}
+
+/// A script that runs `ending` after some seconds of its first start, and then stays up.
+fn once(seconds: f64, ending: &str) -> String {
+    format!("echo ready; [ -e started ] && exec sleep 1000; : >started; sleep {seconds}; {ending}")
+}
+
+#[requires("x86_64", "userns", "ptrace", "python3")]
+#[test]
+fn an_exit_is_excused_as_the_policy_says() {
+    let (raises, asserts) = ("exec python3 -Sc 'raise OSError(1)'", "exec python3 -Sc 'assert 0'");
+    for (restart, seconds, ending, code) in [
+        (None, 3.0, "exit 1", 0),
+        (None, 15.0, "exit 1", 0),
+        (None, 0.7, "exit 0", 1),
+        (None, 3.0, raises, 1),
+        (Some("no"), 3.0, "exit 1", 1),
+        (Some("always"), 0.7, "exit 0", 0),
+        (Some("always"), 0.7, "exit 1", 1),
+        (Some("always"), 3.0, "kill -ABRT $$", 1),
+        (Some("always"), 3.0, asserts, 1),
+        (Some("on-failure"), 3.0, raises, 0),
+        (Some("on-failure"), 3.0, "exit 0", 1),
+    ] {
+        let here = workspace(&once(seconds, ending), restart);
+        assert_eq!(here.run(RUN).0, code, "{restart:?}, {ending} after {seconds} s");
+        let caveats = stored_results(&here.latest("case"))["caveats"].to_string();
+        assert!(code == 1 || caveats.contains("was restarted (1 time)"), "{caveats}");
+    }
+    assert!(workspace("true", Some("sometimes")).text(RUN, 255).contains("unless-stopped"));
+}
+
+#[requires("x86_64", "userns", "ptrace")]
+#[test]
+fn restarts_have_dockers_pacing_and_an_endless_loop_is_a_finding() {
+    let script = "echo ready; [ -e started ] || sleep 3; : >started; exit 1";
+    for (restart, delays) in [("always", 8), ("on-failure:3", 2)] {
+        let here = workspace(script, Some(restart));
+        here.text(RUN, 1);
+        here.assert_verdict("case", "node-ends", "invalid");
+        let history = stored_history(&here.latest("case"));
+        let excused =
+            history.iter().take_while(|event| event["kind"] != "exit").filter(|event| event["what"] == "excused-exit");
+        let times: Vec<f64> = excused.map(|event: &Value| event["time"].as_f64().unwrap() / 1e8).collect();
+        let tenths: Vec<u32> = times.windows(2).map(|pair| (pair[1] - pair[0]).round() as u32).collect();
+        assert_eq!(tenths, Vec::from_iter((0..delays).map(|restarts| 1 << restarts)), "{restart}");
+    }
+}
+
+#[requires("x86_64", "userns", "ptrace")]
+#[test]
+fn a_hunt_counts_the_exits_that_it_excused() {
+    let hunt =
+        workspace(&once(3.0, "exit 1"), None).json("hunt case.yaml --backend sim --seed 1 --runs 2 --no-report", 0);
+    assert_eq!(hunt["excused_exits"], json!({"n1 exited after a fault on db1 and was restarted": 2}));
+}
+
+#[requires("x86_64", "userns", "ptrace", "python3")]
+#[test]
+fn a_traceback_is_a_finding_only_after_the_first_start() {
+    let fails = "python3 -Sc 'import accelerator'";
+    for (script, code, verdict) in [
+        (format!("exec {fails}"), 254, "unknown"),
+        ("echo 'panic: no configuration'; exit 2".into(), 254, "unknown"),
+        (format!("{fails}; echo ready; sleep 3; {fails}; sleep 1000"), 0, "valid"),
+        (format!("echo ready; sleep 3; {fails}; sleep 1000"), 1, "invalid"),
+    ] {
+        let here = workspace(&script, None);
+        here.text(RUN, code);
+        here.assert_verdict("case", "log-patterns", verdict);
+    }
+}
