@@ -57,7 +57,7 @@ impl SimRunner {
         });
         let nodes = machines.fleet(target.options(), case.seed().derive("target").0, clients);
         self.simulator.track_writes(assemble::write_tracker(&case.scenario));
-        self.simulator.test_workloads(assemble::self_tests::closing(&case.scenario));
+        self.simulator.test_workloads(assemble::self_tests::closing(&self.engine, &case.scenario));
         (&mut self.simulator, nodes, case.plan(clients.policy.timeout))
     }
 

@@ -47,6 +47,12 @@ pub trait Workload: duress_core::plugin::Workload {
         functions
     }
 
+    /// Whether a healthy target never keeps refusing one of the workload's own functions. If so, such a refusal after all
+    /// faults are healed is an outage. Otherwise it gets a note, because it may be an answer such as "sold out".
+    fn is_refusal_an_outage(&self) -> bool {
+        false
+    }
+
     /// The workload's version for the model checker, if it has a meaningful one.
     fn small(&self) -> Option<ModelWorkload> {
         None

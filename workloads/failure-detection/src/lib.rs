@@ -51,6 +51,10 @@ impl Workload for Suspicions {
         Box::new(SuspectQueries)
     }
 
+    fn is_refusal_an_outage(&self) -> bool {
+        true
+    }
+
     fn judges(&self, options: &Opts) -> Vec<Box<dyn Checker>> {
         vec![Box::new(Detection { within: options.duration("within") })]
     }

@@ -183,6 +183,10 @@ impl Workload for Definition {
         checkers
     }
 
+    fn is_refusal_an_outage(&self) -> bool {
+        true
+    }
+
     fn small(&self) -> Option<ModelWorkload> {
         (self.model)(None)
     }

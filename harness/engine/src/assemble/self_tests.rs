@@ -5,6 +5,7 @@ use duress_scenario::{Scenario, Workload};
 use duress_standard_workloads::jobs;
 
 use super::durability;
+use crate::Engine;
 
 /// Whether a workload's updates take effect after their acknowledgement.
 pub(crate) fn is_deferred(part: &Workload) -> bool {
@@ -36,7 +37,7 @@ pub(crate) fn tested_object(part: &Workload, slot: usize) -> Option<TestedObject
 }
 
 /// The workloads as the closing self-test takes them.
-pub(crate) fn closing(scenario: &Scenario) -> Vec<TestedWorkload> {
+pub(crate) fn closing(engine: &Engine, scenario: &Scenario) -> Vec<TestedWorkload> {
     let target = scenario.target.options();
     let client = if target.has("client") { target.group("client") } else { None };
     let reads_back = client.is_none_or(|client| !client.has("self_test") || client.flag("self_test"));
@@ -51,10 +52,11 @@ pub(crate) fn closing(scenario: &Scenario) -> Vec<TestedWorkload> {
         // The final operations of a feed have read a fresh write, and one poll may return only the start of a log.
         let is_stored =
             |one: &TestedObject| !one.is_immediate() && !matches!(one, TestedObject::Feed(_) | TestedObject::Log);
+        let is_standard = object.is_some() || has_locks || (kind == "lease" && options.has("attach"));
         workloads.push(TestedWorkload {
             slots,
             scope,
-            is_standard: object.is_some() || has_locks || (kind == "lease" && options.has("attach")),
+            is_refusal_an_outage: is_standard || engine.workload(kind).is_some_and(|one| one.is_refusal_an_outage()),
             lease,
             object: object.filter(|one| reads_back && is_stored(one) && !durability::may_lose_writes(scenario, part)),
             settle: scenario.target.facts().settle,

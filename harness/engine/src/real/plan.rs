@@ -47,7 +47,7 @@ pub(super) fn assemble(engine: &Engine, scenario: &Scenario, directory: &Path) -
     let plan = RunPlan {
         config: course,
         self_tests: super::self_tests::plan(engine, scenario)?,
-        closing_tests: crate::assemble::self_tests::closing(scenario),
+        closing_tests: crate::assemble::self_tests::closing(engine, scenario),
         has_client: !options.has("client") || options.group("client").is_some(),
         commands: super::commands::plan(scenario)?,
         directory: directory.to_path_buf(),

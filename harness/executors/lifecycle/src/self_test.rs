@@ -40,8 +40,8 @@ pub struct TestedWorkload {
     pub slots: Range<usize>,
     /// Its operations.
     pub scope: WorkloadScope,
-    /// Whether its operations have their standard meaning. If not, a healthy target may refuse any of them.
-    pub is_standard: bool,
+    /// Whether a lasting definite failure is an outage. If not, a healthy target may refuse any of its operations.
+    pub is_refusal_an_outage: bool,
     /// If it takes locks, the longest lease.
     pub lease: Option<Duration>,
     /// The kind of object from which a fresh update is read back, if any is.

@@ -8,7 +8,7 @@ use crate::support::{Workspace, binary_path, stored_history};
 #[requires("userns", "python3")]
 #[test]
 fn a_misbehaving_server_gets_the_verdict_of_its_behaviour() {
-    check_draws("local", 27..31);
+    check_draws("local", 40..44);
 }
 
 #[requires("userns")]

@@ -9,7 +9,7 @@ use crate::support::{Workspace, report, stored_history, stored_results};
 #[requires("x86_64", "userns", "ptrace", "python3")]
 #[test]
 fn a_misbehaving_server_gets_the_verdict_of_its_behaviour() {
-    check_draws("sim", 0..27);
+    check_draws("sim", 0..40);
 }
 
 const RUN: &str = "run case.yaml --backend sim --seed 1 --no-report";

@@ -13,7 +13,8 @@ import os
 import sys
 import time
 
-from objects import Declined, Objects
+from objects import Declined
+from textbook import Textbook
 
 WORKLOAD, BEHAVIOUR, OPERATION = sys.argv[1:4]
 FROM, UNTIL = map(float, sys.argv[4:])
@@ -21,7 +22,7 @@ READS = ("read", "contains", "poll", "echo")
 # The seconds that each element of a list takes to become visible.
 WORK = {"drain-slowly": 0.1, "drain-too-slowly": 1}
 
-objects, lock, subscribers = Objects(WORKLOAD), _thread.allocate_lock(), []
+objects, lock, subscribers = Textbook(WORKLOAD), _thread.allocate_lock(), []
 
 
 class Refused(Exception):

@@ -59,7 +59,8 @@ fn is_variant(op: &Op) -> bool {
 
 /// Whether a healthy target refuses an operation if its state does not suit it.
 fn is_conditional(op: &Op) -> bool {
-    matches!(op.name(), "cas" | "transfer" | "dequeue" | "remove") || (op.f == Function::Add && op.key.is_some())
+    matches!(op.name(), "cas" | "transfer" | "remit" | "dequeue" | "remove")
+        || (op.f == Function::Add && op.key.is_some())
 }
 
 /// Whether the target has carried an operation out, or has found that its condition does not hold.
@@ -234,7 +235,8 @@ impl WorkingOperations {
     ) -> Option<usize> {
         let workload = self.workload_of(slot)?;
         let index = self.find(workload, &completion.op).filter(|index| self.kinds[*index].is_open())?;
-        let (kind, TestedWorkload { is_standard, lease, .. }) = (&mut self.kinds[index], &self.workloads[workload]);
+        let (kind, TestedWorkload { is_refusal_an_outage, lease, .. }) =
+            (&mut self.kinds[index], &self.workloads[workload]);
         if is_answered(completion) {
             kind.state = State::Works;
             return Some(index);
@@ -244,7 +246,7 @@ impl WorkingOperations {
         kind.late_failures += usize::from(waited > limits.recovery + lease.unwrap_or_default());
         let is_refused = completion.outcome == Outcome::Fail;
         // A store refuses to compact a revision twice.
-        if is_refused && (!is_standard || completion.op.name() == "compact") {
+        if is_refused && (!is_refusal_an_outage || completion.op.name() == "compact") {
             if kind.failures >= MAX_UNCLEAR_REFUSALS * limits.nodes {
                 kind.end(Symptom::Declined, waited, Some(completion));
             }

@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 
 use super::Behaviour::{self, *};
+use crate::support::root;
 
 #[derive(Debug)]
 pub(super) struct Workload {
@@ -14,6 +15,8 @@ pub(super) struct Workload {
     pub(super) operations: &'static [&'static str],
     pub(super) behaviours: &'static [Behaviour],
     pub(super) has_resp: bool,
+    /// Whether only a client program can send its operations.
+    needs_program: bool,
 }
 
 const OUTAGES: &[Behaviour] = &[Refuse, Hang, RecoverLate];
@@ -30,11 +33,15 @@ const fn both(
     operations: &'static [&'static str],
     behaviours: &'static [Behaviour],
 ) -> Workload {
-    Workload { name, options, operations, behaviours, has_resp: true }
+    Workload { name, options, operations, behaviours, has_resp: true, needs_program: false }
 }
 
 const fn only_http(workload: Workload) -> Workload {
     Workload { has_resp: false, ..workload }
+}
+
+const fn only_program(workload: Workload) -> Workload {
+    Workload { has_resp: false, needs_program: true, ..workload }
 }
 
 pub(super) static WORKLOADS: &[Workload] = &[
@@ -63,6 +70,19 @@ pub(super) static WORKLOADS: &[Workload] = &[
     only_http(both("list-append", "rate: 40", &["txn"], OUTAGES)),
     only_http(both("kafka", "rate: 40", &["send", "poll", "assign"], OUTAGES)),
     only_http(both("watch", "rate: 40", &["write"], OUTAGES)),
+    only_program(both("suspicions", "rate: 40, within: 100ms", &["suspects"], OUTAGES)),
+    only_program(both("lookups", "rate: 40", &["lookup"], OUTAGES)),
+    only_program(both("objects", "rate: 40, holdings: false", &["store", "fetch"], STORES)),
+    only_program(both("collections", "rate: 40, inspect: false, fresh_reads: false", &["insert", "list"], STORES)),
+    only_program(both("updates", "rate: 40", &["spread"], STORES)),
+    only_program(both("events", "rate: 40", &["publish"], STORES)),
+    only_program(both("download", "rate: 40", &["download"], OUTAGES)),
+    only_program(both("jobs", "rate: 40, documents: 1", &["submit", "output"], OUTAGES)),
+    only_program(both("payments", "rate: 40, stakes: false", &["pay"], OUTAGES)),
+    only_program(both("purchases", "rate: 40", &["purchase"], OUTAGES)),
+    only_program(both("time", "rate: 40", &["time"], OUTAGES)),
+    only_program(both("messages", "rate: 40", &["message"], OUTAGES)),
+    only_program(both("snapshots", "rate: 40", &["remit", "snapshot"], OUTAGES)),
     only_http(both("commands", "may_fail: [driver], interval: 100ms", &["generate"], &[Refuse])),
     only_http(both("idle", "", &[], &[])),
 ];
@@ -91,7 +111,11 @@ impl Workload {
             _ => {}
         }
         scenario["workload"] = workload;
-        if !matches!(self.name, "commands" | "idle") {
+        if self.needs_program {
+            let client = root().join("harness/cli/tests/programs/misbehaving/client.py");
+            scenario["target"]["client"] =
+                json!({"command": ["python3", "-SB", client, "{address}"], "probe": "connect"});
+        } else if !matches!(self.name, "commands" | "idle") {
             scenario["target"]["client"] =
                 json!({if uses_resp { "redis" } else { "http" }: templates, "timeout": "400ms"});
         }
