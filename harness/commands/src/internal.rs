@@ -11,6 +11,7 @@ use duress_adapter::ProgramAdapter;
 use duress_deploy_api::Network;
 use duress_engine::Failure;
 use duress_node_runtime::NodeConfig;
+use nix::fcntl::{FcntlArg, FdFlag, fcntl};
 use serde::de::DeserializeOwned;
 
 use crate::frontend::engine;
@@ -133,7 +134,8 @@ fn config<T: DeserializeOwned>(args: &InternalArgs) -> Result<T, Failure> {
 #[expect(unsafe_code, reason = "an inherited descriptor can only be taken over by its number")]
 fn control(args: &InternalArgs) -> Result<Option<UnixStream>, Failure> {
     let Some(number) = args.control_fd else { return Ok(None) };
-    nix::fcntl::fcntl(borrow(number)?, nix::fcntl::FcntlArg::F_GETFD)
+    // The user's programs must not inherit the channel. A script's `>&3` would corrupt it.
+    fcntl(borrow(number)?, FcntlArg::F_SETFD(FdFlag::FD_CLOEXEC))
         .map_err(|e| Failure::Usage(format!("--control-fd {number}: {e}")))?;
     // SAFETY: the descriptor is open (checked above), and the parent created it for this process alone. No other code
     // here knows its number, so this is its only owner.
@@ -146,6 +148,6 @@ fn borrow(number: i32) -> Result<std::os::fd::BorrowedFd<'static>, Failure> {
     if number < 3 {
         return Err(Failure::Usage(format!("--control-fd {number} is a standard stream")));
     }
-    // SAFETY: the number is not -1, and the borrow is used only to check whether the descriptor is open.
+    // SAFETY: the number is not -1, and the borrow is used only to set a flag, which fails unless the descriptor is open.
     Ok(unsafe { std::os::fd::BorrowedFd::borrow_raw(number) })
 }

@@ -237,6 +237,11 @@ impl Generator for Kafka {
         polls.flat_map(|op| (0..self.nodes).map(move |node| FinalOp { node, op: op.clone() })).collect()
     }
 
+    /// A final poll states its offsets.
+    fn is_repeatable(&self, op: &Op) -> bool {
+        op.name() == "poll"
+    }
+
     fn follow_up(&mut self, node: usize, completion: &Completion) -> Option<Op> {
         let requested = poll_entries(&completion.op.value).filter_map(|(key, next)| Some((key, next.as_int()?)));
         let mut offsets: Offsets = requested.collect();
@@ -246,7 +251,8 @@ impl Generator for Kafka {
             _ => stalls.failed += 1,
         }
         offsets.retain(|key, next| is_behind(&self.logs, *key, *next));
-        let gives_up = stalls.empty >= MAX_EMPTY_POLLS || stalls.failed >= MAX_FAILED_POLLS;
+        let keeps_failing = completion.outcome != Outcome::Ok && stalls.failed >= MAX_FAILED_POLLS;
+        let gives_up = stalls.empty >= MAX_EMPTY_POLLS || keeps_failing;
         (!offsets.is_empty() && !gives_up).then(|| poll(&offsets))
     }
 }

@@ -155,6 +155,11 @@ impl<T: ObjectKind> Generator for Keyed<T> {
         operations
     }
 
+    /// A final proposal only asks for the decision.
+    fn is_repeatable(&self, op: &Op) -> bool {
+        op.name() == "propose"
+    }
+
     fn follow_up(&mut self, _node: usize, completion: &Completion) -> Option<Op> {
         let repeat = self.kind.has_more(completion) && self.repeated < self.slots.iter().map(|slot| slot.begun).sum();
         self.repeated += u64::from(repeat);

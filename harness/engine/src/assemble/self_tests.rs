@@ -59,6 +59,9 @@ pub(crate) fn closing(engine: &Engine, scenario: &Scenario) -> Vec<TestedWorkloa
             is_refusal_an_outage: is_standard || engine.workload(kind).is_some_and(|one| one.is_refusal_an_outage()),
             lease,
             object: object.filter(|one| reads_back && is_stored(one) && !durability::may_lose_writes(scenario, part)),
+            tolerates_loss: is_deferred(part)
+                && options.has("guarantee")
+                && options.choice("guarantee") == "at-most-once",
             settle: scenario.target.facts().settle,
         });
     }

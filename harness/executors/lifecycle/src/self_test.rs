@@ -46,6 +46,8 @@ pub struct TestedWorkload {
     pub lease: Option<Duration>,
     /// The kind of object from which a fresh update is read back, if any is.
     pub object: Option<TestedObject>,
+    /// Whether its checker accepts the loss of any update. Only the test can then notice that all of them get lost.
+    pub tolerates_loss: bool,
     /// How much longer than `limits.recovery` an update may take to show.
     pub settle: Duration,
 }
@@ -95,7 +97,7 @@ pub struct ClosingTest {
 
 impl ClosingTest {
     /// A test that begins at `now`. `is_current` says that the final reads have shown all earlier updates. If they have
-    /// not, the checkers report that, and a fresh update would add nothing.
+    /// not, most checkers report that, and a fresh update would add nothing.
     pub fn new(
         mut working: WorkingOperations,
         is_current: bool,
@@ -105,7 +107,7 @@ impl ClosingTest {
     ) -> ClosingTest {
         working.add_locks();
         ClosingTest {
-            fresh: if is_current { working.fresh_updates(config.recovery) } else { Vec::new() },
+            fresh: working.fresh_updates(config.recovery, is_current),
             working,
             limits: Limits { began: now, recovery: config.recovery, nodes: config.serving_nodes },
             session: sessions.open(0, 0),

@@ -3,13 +3,35 @@
 use duress_testkit::requires;
 use serde_json::Value;
 
-use crate::support::misbehaving::check_draws;
+use crate::support::misbehaving::{Behaviour, check_behaviour, check_draws};
 use crate::support::{Workspace, report, stored_history, stored_results};
 
 #[requires("x86_64", "userns", "ptrace", "python3")]
 #[test]
 fn a_misbehaving_server_gets_the_verdict_of_its_behaviour() {
     check_draws("sim", 0..40);
+}
+
+#[requires("x86_64", "userns", "ptrace", "python3")]
+#[test]
+fn final_operations_wait_for_a_late_recovery() {
+    for (workload, operation) in [("consensus", "propose"), ("kafka", "poll"), ("watch", "write")] {
+        check_behaviour(workload, Behaviour::RecoverLate, operation);
+    }
+}
+
+#[requires("x86_64", "userns", "ptrace", "python3")]
+#[test]
+fn losing_every_update_is_one_finding_whatever_the_checkers() {
+    check_behaviour("broadcast", Behaviour::Lose, "add");
+    check_behaviour("at-most-once", Behaviour::Lose, "add");
+}
+
+/// When it cannot connect, the driver writes to a descriptor 3 that it has not opened.
+#[requires("x86_64", "userns", "ptrace", "python3")]
+#[test]
+fn a_command_cannot_write_to_the_control_channel() {
+    check_behaviour("commands", Behaviour::Healthy, "generate");
 }
 
 const RUN: &str = "run case.yaml --backend sim --seed 1 --no-report";

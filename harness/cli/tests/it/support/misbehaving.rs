@@ -19,7 +19,7 @@ const DURATION: f64 = 3.0;
 const RECOVERY: f64 = 2.0;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
-enum Behaviour {
+pub(crate) enum Behaviour {
     Healthy,
     /// Refuses one kind of operation for good.
     Refuse,
@@ -159,8 +159,8 @@ impl Draw {
 }
 
 /// Describes how `run` or `hunt` differs from the right result.
-fn compare(seed: u64, backend: &str) -> Result<(), String> {
-    let (draw, here) = (Draw::new(seed), Workspace::new());
+fn compare(draw: &Draw, seed: u64, backend: &str) -> Result<(), String> {
+    let here = Workspace::new();
     let (expected, scenario) = (draw.expected(), draw.scenario());
     let wrong = |command: &str, actual: String| {
         Err(format!("seed {seed}: {command} is not {expected:?}: {actual}\n{scenario}"))
@@ -208,10 +208,18 @@ pub(crate) fn check_draws(backend: &str, mut seeds: Range<u64>) {
     }
     let mut wrong = Vec::new();
     for seed in seeds {
-        if let Err(difference) = compare(seed, backend) {
+        if let Err(difference) = compare(&Draw::new(seed), seed, backend) {
             println!("{difference}");
             wrong.push(seed);
         }
     }
     assert!(wrong.is_empty(), "wrong verdicts with the seeds {wrong:?}");
+}
+
+/// Compares one chosen behaviour with its right result, in the simulator and with a kill.
+pub(crate) fn check_behaviour(workload: &str, behaviour: Behaviour, operation: &'static str) {
+    let faults = vec![json!({"at": "1800ms", "duration": "250ms", "kill": "n1"})];
+    let workload = WORKLOADS.iter().find(|one| one.name == workload).unwrap();
+    let draw = Draw { workload, operation, behaviour, faults, uses_resp: false, ..Draw::new(0) };
+    assert_eq!(compare(&draw, 0, "sim"), Ok(()));
 }

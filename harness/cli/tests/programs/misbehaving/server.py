@@ -22,7 +22,7 @@ READS = ("read", "contains", "poll", "echo")
 # The seconds that each element of a list takes to become visible.
 WORK = {"drain-slowly": 0.1, "drain-too-slowly": 1}
 
-objects, lock, subscribers = Textbook(WORKLOAD), _thread.allocate_lock(), []
+objects, lock, subscribers, dropped = Textbook(WORKLOAD), _thread.allocate_lock(), [], []
 
 
 class Refused(Exception):
@@ -34,7 +34,10 @@ def apply(now, name, key, value):
     is_affected = name == OPERATION and FROM <= now < UNTIL
     objects.now, objects.work = now, WORK.get(BEHAVIOUR, 0) if is_affected else 0
     if is_affected and BEHAVIOUR == "lose":
-        return None
+        dropped.append(value)
+        # A list that only lacks its end could be the first of several pages, so one later element stays.
+        if name != "add" or len(dropped) != 10:
+            return None
     result = getattr(objects, name)(key, value)
     if is_affected and BEHAVIOUR == "repeat":
         getattr(objects, "append" if name == "add" else name)(key, value)

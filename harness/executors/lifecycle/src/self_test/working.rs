@@ -203,10 +203,13 @@ impl WorkingOperations {
     }
 
     /// The read-backs of the workloads in which a suitable update has succeeded.
-    pub(super) fn fresh_updates(&self, recovery: Duration) -> Vec<FreshUpdates> {
+    pub(super) fn fresh_updates(&self, recovery: Duration, is_current: bool) -> Vec<FreshUpdates> {
         let mut all = Vec::new();
-        for (index, TestedWorkload { object, settle, .. }) in self.workloads.iter().enumerate() {
+        for (index, TestedWorkload { object, settle, tolerates_loss, .. }) in self.workloads.iter().enumerate() {
             let Some(object) = *object else { continue };
+            if !is_current && !tolerates_loss {
+                continue;
+            }
             let is_update = |kind: &&Kind| kind.workload == index && object.read_back(&kind.sample).is_some();
             if let Some(update) = self.kinds.iter().find(is_update) {
                 all.push(FreshUpdates::new(object, update.slot, *settle + recovery));
