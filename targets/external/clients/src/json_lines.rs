@@ -2,7 +2,8 @@
 //!
 //! Each process talks to one node and executes one operation at a time. A process is reused unless it times out or
 //! violates the protocol. It is then killed, so that a late reply cannot be attributed to another operation. Each
-//! subscriber of the watch workload has a process of its own, which can therefore keep a stream open.
+//! subscriber of the watch workload has a process of its own, which can therefore keep a stream open. So has the
+//! holder of a lock without a token, because lock libraries keep a handle in memory.
 
 use std::collections::HashMap;
 use std::os::fd::{AsFd, OwnedFd};
@@ -36,6 +37,8 @@ const STARTUP_GRACE: Duration = Duration::from_secs(3);
 const MAX_STARTUP_GRACE: Duration = Duration::from_secs(30);
 /// Maximum reply size in bytes, unless values are padded.
 const MAX_REPLY_BYTES: u64 = 16 << 20;
+/// A holder whose lease has expired may never release its lock, so only this many of the latest keep their processes.
+const MAX_HOLDERS_PER_LOCK: usize = 4;
 
 /// A request line.
 #[derive(Serialize)]
@@ -75,9 +78,21 @@ pub(crate) struct ClientPrograms {
     timeout: Duration,
     /// The idle process of each subscriber, and its node.
     subscribers: Mutex<HashMap<u64, (ClientProgram, usize)>>,
+    /// In the order of their latest operations.
+    holders: Mutex<Vec<Holder>>,
     /// The user-defined operations, whose replies need no `value`.
     user_operations: Vec<SmolStr>,
     max_reply_bytes: u64,
+}
+
+/// An idle process that has taken a lock without a token.
+#[derive(Debug)]
+struct Holder {
+    lock: Option<Value>,
+    /// The history's process that asked for the lock. Its number serves as the token.
+    owner: u64,
+    node: usize,
+    program: ClientProgram,
 }
 
 /// The client processes for one node.
@@ -104,6 +119,7 @@ impl ClientPrograms {
             names,
             timeout,
             subscribers: Mutex::default(),
+            holders: Mutex::default(),
             user_operations: Vec::new(),
             max_reply_bytes: MAX_REPLY_BYTES,
         }
@@ -119,14 +135,27 @@ impl ClientPrograms {
         self
     }
 
+    fn reserve(&self, holder: Holder) {
+        let mut holders = self.holders.lock();
+        let earlier: Vec<usize> = (0..holders.len()).filter(|at| holders[*at].lock == holder.lock).collect();
+        if earlier.len() == MAX_HOLDERS_PER_LOCK {
+            let Holder { node, program, .. } = holders.remove(earlier[0]);
+            self.nodes[node].idle.lock().push(program);
+        }
+        holders.push(holder);
+    }
+
     pub(crate) async fn invoke(&self, origin: RequestOrigin, op: &Op, node: usize) -> ClientReply {
+        let owner = lock_owner(op, origin.client);
+        let holder = self.holders.lock().extract_if(.., |one| Some(one.owner) == owner && one.lock == op.key).next();
+        let (node, was_holding) = (holder.as_ref().map_or(node, |holder| holder.node), holder.is_some());
         let Some(pool) = self.nodes.get(node) else { return ClientReply::failed("no-such-node") };
         let subscriber = Poll::from_op(op).map(|poll| poll.subscriber);
         let idle = match subscriber.map(|subscriber| self.subscribers.lock().remove(&subscriber)) {
             // The process may have buffered events, so its replacement must be visible to the checker.
             Some(Some((_, previous))) if previous != node => return ClientReply::unknown("client-reassigned"),
             Some(own) => own.map(|(program, _)| program),
-            None => pool.idle.lock().pop(),
+            None => holder.map(|holder| holder.program).or_else(|| pool.idle.lock().pop()),
         };
         let (new, began) = (idle.is_none(), Instant::now());
         let mut program = match idle.map_or_else(|| pool.start(), Ok) {
@@ -169,9 +198,17 @@ impl ClientPrograms {
         };
         match self.parse_reply(op, &answer) {
             Ok(answer) => {
-                match subscriber {
-                    Some(subscriber) => drop(self.subscribers.lock().insert(subscriber, (program, node))),
-                    None => pool.idle.lock().push(program),
+                let is_holding = match op.name() {
+                    "acquire" => answer.reply.result == Value::Bool(true),
+                    "renew" => was_holding,
+                    _ => false,
+                };
+                match (subscriber, owner) {
+                    (Some(subscriber), _) => drop(self.subscribers.lock().insert(subscriber, (program, node))),
+                    (_, Some(owner)) if is_holding => {
+                        self.reserve(Holder { lock: op.key.clone(), owner, node, program })
+                    }
+                    _ => pool.idle.lock().push(program),
                 }
                 answer
             }
@@ -258,6 +295,16 @@ impl ClientProgram {
     }
 }
 
+/// The process that asks or has asked for the lock of an operation, if the lock has no tokens.
+fn lock_owner(op: &Op, process: u64) -> Option<u64> {
+    match op.name() {
+        "acquire" => Some(process),
+        "renew" => op.value.get("token")?.as_u64(),
+        "release" => op.value.as_u64(),
+        _ => None,
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use duress_target_api::client::Disposition;
@@ -279,6 +326,30 @@ mod tests {
             }
             answers
         })
+    }
+
+    #[tokio::test]
+    async fn the_process_that_took_a_lock_without_a_token_serves_only_its_holder() {
+        // Like a library's handle, the variable is lost in another attempt to take the lock.
+        let script = r#"while read -r line; do
+            case $line in *acquire*:1}) held=ok;; *acquire*) held=fail;; esac
+            echo "{\"type\": \"${held:-fail}\"}"
+        done"#;
+        let command = vec!["sh".into(), "-c".into(), script.into()];
+        let programs = ClientPrograms::new(vec![(command, Vec::new())], vec!["n1".into()], Duration::from_secs(20));
+        let (lease, token) = (("lease-ms", Value::Int(1_000)), ("token", Value::Int(1)));
+        for (client, function, value, expected) in [
+            (1, Function::Acquire, Value::record([lease.clone()]), Disposition::Ok),
+            (2, Function::Acquire, Value::record([lease.clone()]), Disposition::Fail),
+            (1, Function::other("renew"), Value::record([lease.clone(), token]), Disposition::Ok),
+            (2, Function::Acquire, Value::record([lease]), Disposition::Fail),
+            (1, Function::Release, Value::Int(1), Disposition::Ok),
+        ] {
+            let answer =
+                programs.invoke(RequestOrigin { client, sequence: 1 }, &Op::on(function.clone(), "l0", value), 0).await;
+            assert_eq!(answer.reply.disposition, expected, "{function:?}");
+        }
+        assert!(programs.holders.lock().is_empty());
     }
 
     #[test]
