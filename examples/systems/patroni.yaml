@@ -33,6 +33,7 @@ target:
       read: SELECT list FROM lists WHERE key = {key}
       append: INSERT INTO lists VALUES ({key}, ARRAY[{value}]) ON CONFLICT (key) DO UPDATE SET list = lists.list || {value}
 
-workload: {kind: list-append, rate: 200}
+# Not strictly serializable: a primary that is cut off may serve stale reads until Patroni demotes it.
+workload: {kind: list-append, rate: 200, isolation: serializable}
 duration: 30s
 faults: [{at: 6s, duration: 15s, partition: {grudge: leader-alone, clients: split}}]
