@@ -42,6 +42,7 @@ jobs:
         uses: actions/upload-artifact@v7
         with:
           name: duress-${{ matrix.shard }}
+          # Run directories hold your secrets unmasked. If the artifacts are public, upload only **/report.html.
           # The upload would follow the links to the latest runs, and try to read the pipes of Maelstrom nodes.
           path: |
             duress-runs

@@ -53,6 +53,7 @@ duress:
   artifacts:
     when: always
     expire_in: 2 weeks
+    # Run directories hold your secrets unmasked. If the artifacts are public, keep only duress-runs/**/report.html.
     paths: [duress-runs, duress-seeds, junit.xml]
     reports: {junit: junit.xml}
   rules:

@@ -22,7 +22,7 @@ HTML report are stored in duress-runs/SCENARIO/TIMESTAMP/.";
 // The scenario to run: a file, options, or both.
 #[derive(Clone, Debug, Default, Args)]
 pub(crate) struct ScenarioArgs {
-    /// A scenario file; without one, the scenario is built from the options
+    /// A scenario file, or the file or directory of a Compose project; without one, the scenario is built from the options
     pub(crate) scenario: Option<PathBuf>,
     /// The system under test; see `list targets` [default: the first one listed]
     #[arg(long, value_name = "KIND")]

@@ -6,7 +6,6 @@ use std::io::Read;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
-use duress_engine::program_sim::TraceMask;
 use duress_engine::{Engine, Failure, Frontend, Interrupt, Interruption, Registry, exit, program, signals};
 use duress_report::text::shell_path;
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
@@ -67,10 +66,6 @@ impl Frontend for Terminal {
             )),
             Interruption::Killed | Interruption::Finished => {}
         })
-    }
-
-    fn credential_mask(&self, yaml: &str) -> Option<TraceMask> {
-        duress_bundle::credential_mask(yaml).ok()
     }
 
     fn command_line(&self, subcommand: &str, file: &Path) -> String {

@@ -6,8 +6,7 @@ use duress_simulated::Simulator;
 
 use crate::{Plugins, Targets};
 
-static SIMULATOR: Simulator =
-    Simulator { relocate: duress_bundle::relocate, credential_mask: duress_bundle::credential_mask };
+static SIMULATOR: Simulator = Simulator { relocate: duress_bundle::relocate };
 
 /// Runs the Duress command line for `targets`, with the arguments of this process.
 ///

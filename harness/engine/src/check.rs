@@ -2,6 +2,7 @@
 
 mod blame;
 mod incidents;
+mod masking;
 #[cfg(feature = "check")]
 mod recheck;
 
@@ -17,9 +18,13 @@ use duress_core::history::jsonl::{self, ReadError, StoredHistory};
 use duress_core::history::packed::PackedRun;
 pub use duress_hunt::budget_of;
 use duress_scenario::Scenario;
+use duress_secrets::Mask;
 
 #[doc(hidden)]
 pub use self::incidents::{failed_checks, known_finding_warnings};
+#[doc(hidden)]
+pub use self::masking::known_findings;
+pub(crate) use self::masking::masked;
 #[cfg(feature = "check")]
 pub use self::recheck::{CheckedRun, check_run, check_trusted_run, find_run};
 use crate::assemble::{self, Scope};
@@ -36,6 +41,9 @@ pub struct RunResults {
     pub history: PackedRun,
     /// Whether the run was interrupted.
     pub interrupted: bool,
+    /// Has been applied to the decision, but not to the history.
+    #[doc(hidden)]
+    pub mask: Mask,
     events: OnceLock<Vec<Event>>,
 }
 
@@ -51,8 +59,16 @@ impl std::ops::Deref for RunResults {
 const ROUTINE_FACTS: usize = 4;
 
 impl RunResults {
-    fn new(decision: Decision, facts: Vec<(String, String)>, history: PackedRun) -> RunResults {
-        RunResults { decision, facts, history, interrupted: false, events: OnceLock::new() }
+    fn new(directory: &RunDir, decision: Decision, facts: Vec<(String, String)>, history: PackedRun) -> RunResults {
+        let mask = directory.mask();
+        RunResults {
+            decision: masked(decision, &mask),
+            facts,
+            history,
+            interrupted: false,
+            mask,
+            events: OnceLock::new(),
+        }
     }
 
     /// The facts other than routine timings, such as unplanned exits and early stops.
@@ -121,7 +137,7 @@ fn check_in_scope(
 ) -> Result<RunResults, Failure> {
     let Some(history) = packed_history(directory, settings.budget.history_bytes())? else {
         let decision = decide(&[], vec![over_budget(&settings.budget)]);
-        return Ok(RunResults::new(decision, facts(directory), PackedRun::default()));
+        return Ok(RunResults::new(directory, decision, facts(directory), PackedRun::default()));
     };
     let (run, early_end) = (RunView::packed(&history), program_sim::early_end(directory));
     // A storm after healing is the target's own doing, so the history until then counts.
@@ -132,7 +148,7 @@ fn check_in_scope(
     if let Some(report) = early_end.clone().filter(|_| !run.as_ref().is_ok_and(is_storm)) {
         let evidence = Evidence::new(Obligation::Complete, Some(report.summary.clone()));
         let decision = decide(&[Obligation::Complete], vec![report.with(evidence)]);
-        return Ok(RunResults::new(decision, Vec::new(), history));
+        return Ok(RunResults::new(directory, decision, Vec::new(), history));
     }
     let run = run.map_err(|e| unreadable(directory, &e))?;
     let manual_run = directory.manual_log().exists().then_some(&run);
@@ -149,7 +165,7 @@ fn check_in_scope(
     let examiner = files.into_iter().fold(examiner, |examiner, check| examiner.with(Box::new(check)));
     let decision = blame::assign(examiner.decide_view(&run, settings), &run);
     drop(run);
-    Ok(RunResults::new(decision, facts(directory), history))
+    Ok(RunResults::new(directory, decision, facts(directory), history))
 }
 
 /// Reads all events of a run's history.
@@ -186,7 +202,12 @@ fn unreadable(directory: &RunDir, error: &dyn std::fmt::Display) -> Failure {
 /// A run with the results that it stored, without checking it again. `None` if it has no readable results.
 pub fn recorded(directory: &RunDir) -> Result<Option<RunResults>, Failure> {
     let Some(decision) = stored_decision(directory) else { return Ok(None) };
-    Ok(Some(RunResults::new(decision, facts(directory), packed_history(directory, usize::MAX)?.unwrap_or_default())))
+    Ok(Some(RunResults::new(
+        directory,
+        decision,
+        facts(directory),
+        packed_history(directory, usize::MAX)?.unwrap_or_default(),
+    )))
 }
 
 /// Writes `results.json`. A full disk or a read-only directory does not change the verdict, so failure is a warning.

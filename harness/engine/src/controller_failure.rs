@@ -16,18 +16,17 @@ pub struct ControllerFailure {
 }
 
 impl ControllerFailure {
-    /// The failure of a run, if its controller has left one.
+    /// The failure of a run, if its controller has left one. Credentials are masked.
     pub fn read(directory: &RunDir) -> Option<ControllerFailure> {
-        files::read_json(&directory.path().join(FILE))
+        let ControllerFailure { message, not_formed } = files::read_json(&directory.path().join(FILE))?;
+        let mask = directory.mask();
+        let not_formed = not_formed.map(|problem| mask.text(&problem).0);
+        Some(ControllerFailure { message: mask.text(&message).0, not_formed })
     }
 
     /// Stores an error. The controller also prints it, in case the disk is the cause.
     #[cfg(feature = "run")]
-    pub(crate) fn store(directory: &RunDir, error: &duress_real_run::RunError) {
-        let message = error.to_string().lines().next().unwrap_or_default().to_owned();
-        _ = files::write_json(
-            &directory.path().join(FILE),
-            &ControllerFailure { message, not_formed: error.not_formed() },
-        );
+    pub(crate) fn store(&self, directory: &RunDir) {
+        _ = files::write_json(&directory.path().join(FILE), self);
     }
 }

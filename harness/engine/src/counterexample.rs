@@ -9,7 +9,8 @@ use crate::RunResults;
 /// The steps of a run's counterexample. Empty unless the run is invalid.
 pub fn steps(checked: &RunResults) -> Vec<String> {
     let run = checked.view().filter(|_| checked.results.verdict == Verdict::Invalid);
-    run.map(|run| steps_from_reports(&run, &checked.results.reports)).unwrap_or_default()
+    let steps = run.map(|run| steps_from_reports(&run, &checked.results.reports)).unwrap_or_default();
+    steps.iter().map(|step| checked.mask.text(step).0).collect()
 }
 
 /// The first invalid report that names operations, or else the first invalid report.

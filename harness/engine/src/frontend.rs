@@ -4,8 +4,6 @@ use std::io::Read;
 use std::path::Path;
 use std::sync::Arc;
 
-use duress_program_sim_api::TraceMask;
-
 use crate::{Failure, Interrupt};
 
 /// The user interface of an [`Engine`](crate::Engine). By default, every notification is ignored.
@@ -24,11 +22,6 @@ pub trait Frontend: Send + Sync {
     /// Wraps a long read of `length` bytes, such as that of an image's layer, to show its progress.
     fn show_progress<'r>(&self, _label: &str, _length: Option<u64>, bytes: Box<dyn Read + 'r>) -> Box<dyn Read + 'r> {
         bytes
-    }
-
-    /// Masks the credentials of a scenario, given as YAML. Without a mask, findings quote no logs of real runs.
-    fn credential_mask(&self, _yaml: &str) -> Option<TraceMask> {
-        None
     }
 
     /// The shell command that applies a subcommand to a file, for hints in messages.

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use duress_scenario::Scenario;
+use duress_secrets::Mask;
 
 use crate::{Engine, Failure, SIM, files};
 
@@ -136,6 +137,14 @@ impl RunDir {
     /// The scenario as it was run, with every default.
     pub fn scenario(&self) -> PathBuf {
         self.path.join("scenario.yaml")
+    }
+
+    /// The mask for the credentials of the stored scenario. Without one, it changes nothing.
+    #[doc(hidden)]
+    pub fn mask(&self) -> Mask {
+        let file = self.scenario();
+        let yaml = if file.is_file() { files::read(&file).unwrap_or_default() } else { Vec::new() };
+        Mask::for_scenario(&String::from_utf8_lossy(&yaml))
     }
 
     /// The conformance script, if the run has one.

@@ -53,7 +53,7 @@ const RULES: &[Rule] = &[
             "nemesis/network",
         ],
         except: &[],
-        may_use: &[&["harness/input/yaml"]],
+        may_use: &[&["harness/input/secrets", "harness/input/yaml"]],
         forbidden: &[TERMINAL, MODEL_CHECKER],
     },
     Rule {

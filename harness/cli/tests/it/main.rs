@@ -34,3 +34,4 @@ mod support;
 mod textbook;
 mod validate;
 mod validate_configs;
+mod validate_projects;

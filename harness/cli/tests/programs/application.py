@@ -93,6 +93,8 @@ class Handler(BaseHTTPRequestHandler):
                     self.reply(200, items, {"Link": f'</linked>; rel="first", <{url}>; rel="next"'} if url else {})
                 case ["paged"]:
                     self.reply(200, {"results": items, "next": url, "cursor": following})
+                case ["circular"]:
+                    self.reply(200, {"results": items, "next": url or ("/circular" if query else None)})
                 case ["plain"]:
                     self.reply(200, items)
                 case ["accounts"]:

@@ -186,7 +186,10 @@ impl Cache {
                     });
                 // The tar reader quotes the layer's bytes in its errors.
                 applied.map_err(|error| {
-                    io::Error::other(format!("layer {}: {error}", number + 1).replace(char::is_control, " "))
+                    io::Error::new(
+                        error.kind(),
+                        format!("layer {}: {error}", number + 1).replace(char::is_control, " "),
+                    )
                 })?;
             }
             let image = UnpackedImage(directory.into());

@@ -1,5 +1,6 @@
 //! Images in files: an OCI layout, an archive of one, or the output of `docker save`.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};
@@ -11,9 +12,14 @@ use serde::Deserialize;
 
 use crate::name::is_same;
 use crate::source::{Blob, Source, Store, parse, runs_here};
-use crate::stream::{Hashed, MAX_IMAGE_BYTES, decompressed, digest, is_compressed, read_document, verify};
+use crate::stream::{
+    Hashed, MAX_HEADER_BYTES, MAX_IMAGE_BYTES, OVER_LIMIT, Rationed, decompressed, digest, is_compressed, over_limit,
+    read_document, verify,
+};
 
 const MAX_MEMBERS: usize = 100_000;
+/// The limit on the names of all members, which are held in memory.
+const MAX_NAME_BYTES: usize = 32 << 20;
 /// The annotations that name an image in a layout.
 const NAME_ANNOTATIONS: [&str; 2] = ["org.opencontainers.image.ref.name", "io.containerd.image.name"];
 
@@ -36,7 +42,8 @@ struct SavedImage {
 pub(crate) fn open(path: &Path, name: Option<&str>) -> io::Result<Source> {
     let files = if path.is_dir() { Files::Directory(path.into()) } else { Files::archive(open_regular(path)?)? };
     let document = |files: &Files, name: &str| read_document(files.open(&Blob::Path(name.into()))?.0);
-    if let Ok(json) = document(&files, "manifest.json") {
+    if files.open(&Blob::Path("manifest.json".into())).is_ok() {
+        let json = document(&files, "manifest.json")?;
         let names = |image: &SavedImage| image.repo_tags.clone().unwrap_or_default();
         let image = select(parse("manifest.json", &json)?, names, name)?;
         let config = document(&files, &image.config)?;
@@ -100,13 +107,22 @@ impl Files {
             io::copy(&mut content, &mut file).and_then(|_| file.rewind())?;
         }
         let (mut members, mut links) = (BTreeMap::new(), Vec::new());
-        for (count, entry) in tar::Archive::new(&file).entries_with_seek()?.enumerate() {
-            let entry = entry.map_err(|_| io::Error::other("the file is not a whole tar archive"))?;
+        let (allowance, mut name_bytes) = (Cell::new(MAX_HEADER_BYTES), 0);
+        let mut archive = tar::Archive::new(Rationed { input: &file, allowance: &allowance });
+        for (count, entry) in archive.entries_with_seek()?.enumerate() {
+            let entry = match entry {
+                Ok(entry) => entry,
+                Err(error) if error.kind() == OVER_LIMIT => return Err(error),
+                Err(_) => return Err(io::Error::other("the file is not a whole tar archive")),
+            };
+            allowance.set(MAX_HEADER_BYTES);
+            name_bytes += entry.path_bytes().len() + entry.link_name_bytes().unwrap_or_default().len();
+            if count == MAX_MEMBERS || name_bytes > MAX_NAME_BYTES {
+                let names = MAX_NAME_BYTES >> 20;
+                return Err(over_limit(format!("the archive has over {MAX_MEMBERS} members or {names} MiB of names")));
+            }
             let (path, start) = (normalized(&entry.path()?), entry.raw_file_position());
             match entry.link_name()? {
-                _ if count == MAX_MEMBERS => {
-                    return Err(io::Error::other(format!("the archive has over {count} members")));
-                }
                 // Docker stores a repeated layer as a link.
                 Some(target) => links.push((normalized(&path.with_file_name(&*target)), path)),
                 None => _ = members.insert(path, start..start.saturating_add(entry.size())),

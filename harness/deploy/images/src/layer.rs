@@ -10,14 +10,12 @@ use std::time::{Duration, SystemTime};
 use serde::{Deserialize, Serialize};
 use tar::EntryType;
 
-use crate::stream::MAX_IMAGE_BYTES;
+use crate::stream::{MAX_HEADER_BYTES, MAX_IMAGE_BYTES, Rationed, over_limit};
 
 /// The limit on the entries of one image's layers.
 const MAX_ENTRIES: u64 = 2_000_000;
 /// The limit on the total length of their names, which are held in memory.
 const MAX_NAME_BYTES: u64 = 512 << 20;
-/// The limit on the headers of one entry, including long names and extended attributes.
-const MAX_HEADER_BYTES: u64 = 1 << 20;
 const LIST_FILE: &str = "entries.json";
 
 /// An entry of a layer. Its paths are unchecked.
@@ -96,24 +94,9 @@ impl Size {
         if self.entries > MAX_ENTRIES || self.name_bytes > MAX_NAME_BYTES || self.bytes > MAX_IMAGE_BYTES {
             let (size, names) = (MAX_IMAGE_BYTES >> 30, MAX_NAME_BYTES >> 20);
             let limits = format!("{size} GiB, {MAX_ENTRIES} files and {names} MiB of names");
-            return Err(io::Error::other(format!("the image exceeds the limits of {limits}")));
+            return Err(over_limit(format!("the image exceeds the limits of {limits}")));
         }
         Ok(())
-    }
-}
-
-/// Fails once its allowance is used up. The tar reader would load a header of any size into memory.
-struct Rationed<'a> {
-    input: &'a mut dyn Read,
-    allowance: &'a Cell<u64>,
-}
-
-impl Read for Rationed<'_> {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let length = self.input.read(buffer)?;
-        let rest = self.allowance.get().checked_sub(length as u64);
-        self.allowance.set(rest.ok_or_else(|| io::Error::other("the header of an entry exceeds 1 MiB"))?);
-        Ok(length)
     }
 }
 

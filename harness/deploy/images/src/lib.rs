@@ -19,3 +19,4 @@ mod tree;
 pub use cache::{Cache, Progress, PullPolicy};
 pub use engine::{build, name_in_engine};
 pub use name::ImageName;
+pub use stream::OVER_LIMIT;

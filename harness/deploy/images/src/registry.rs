@@ -1,25 +1,38 @@
 //! Pulls from a registry, with the login that Docker or Podman has stored.
+//!
+//! `oci-client` authenticates. The other requests are made here, because it hides `Retry-After` and reads a manifest of any size.
 
+mod download;
+
+use std::cell::RefCell;
 use std::error::Error;
-use std::io::{self, Read};
+use std::io::{self, Read, Write};
 use std::path::Path;
 use std::time::Duration;
-use std::{env, fs};
+use std::{env, fs, thread};
 
 use docker_credential::DockerCredential;
 use duress_containers::Digest;
-use futures_util::StreamExt;
-use oci_client::client::{Certificate, CertificateEncoding, ClientConfig, ClientProtocol, SizedStream};
+use oci_client::client::{Certificate, CertificateEncoding, ClientConfig, ClientProtocol};
 use oci_client::errors::OciDistributionError;
 use oci_client::secrets::RegistryAuth;
-use oci_client::{Client, Reference, manifest};
+use oci_client::{Client, Reference, RegistryOperation, manifest};
+use reqwest::{Response, StatusCode, header};
 use tokio::runtime::Runtime;
 
+use self::download::Download;
 use crate::source::{Blob, Source, Store, parse};
+use crate::stream::{digest, read_document, verify};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(15);
-/// The limit on the request for a manifest, and on each pause in a download.
+/// The limit on the wait for a response, and on each pause in a download.
 const READ_TIMEOUT: Duration = Duration::from_secs(60);
+/// The attempts and the pauses between them are those of skopeo. A pause doubles unless the registry names one.
+const MAX_ATTEMPTS: u32 = 5;
+const FIRST_PAUSE: Duration = Duration::from_secs(2);
+const MAX_PAUSE: Duration = Duration::from_secs(60);
+/// How much of the body of an error is shown.
+const MAX_ERROR_BYTES: usize = 500;
 const MANIFEST_TYPES: [&str; 4] = [
     manifest::OCI_IMAGE_INDEX_MEDIA_TYPE,
     manifest::OCI_IMAGE_MEDIA_TYPE,
@@ -29,7 +42,12 @@ const MANIFEST_TYPES: [&str; 4] = [
 
 struct Registry {
     runtime: Runtime,
-    client: Client,
+    authenticator: Client,
+    http: reqwest::Client,
+    /// The URL of the image's repository.
+    repository: String,
+    /// The bearer token, if the registry uses any.
+    token: RefCell<Option<String>>,
     image: Reference,
     login: RegistryAuth,
 }
@@ -38,17 +56,19 @@ struct Registry {
 pub(crate) fn open(image: Reference) -> io::Result<Source> {
     // This fails if the process already has a provider.
     let _ = rustls::crypto::ring::default_provider().install_default();
-    let attempt = |protocol| {
-        let registry = Registry::new(image.clone(), protocol)?;
-        registry.pull_manifest(&image).map(|json| (registry, json))
-    };
     // As in Docker, only a registry on this machine may lack TLS.
     let host = image.registry().split(':').next().unwrap_or_default();
     let is_local = host == "localhost" || host.parse().is_ok_and(|address: std::net::Ipv4Addr| address.is_loopback());
-    let (registry, json) = match attempt(ClientProtocol::Https) {
-        Err(error) if is_local && error.kind() == io::ErrorKind::NotConnected => attempt(ClientProtocol::Http),
+    let registry = match Registry::connect(&image, ClientProtocol::Https) {
+        Err(error) if is_local && error.kind() == io::ErrorKind::NotConnected => {
+            Registry::connect(&image, ClientProtocol::Http)
+        }
         result => result,
     }?;
+    let json = registry.pull_manifest(image.digest().or(image.tag()).unwrap_or("latest"))?;
+    if let Some(pinned) = image.digest() {
+        verify(&digest(&json), &pinned.to_owned().try_into()?)?;
+    }
     Source::from_manifest(Box::new(registry), parse("the manifest", &json)?)
 }
 
@@ -81,7 +101,8 @@ fn authorities(registry: &str) -> Vec<Certificate> {
 }
 
 impl Registry {
-    fn new(image: Reference, protocol: ClientProtocol) -> io::Result<Registry> {
+    fn connect(image: &Reference, protocol: ClientProtocol) -> io::Result<Registry> {
+        let scheme = if protocol == ClientProtocol::Http { "http" } else { "https" };
         let config = ClientConfig {
             protocol,
             extra_root_certificates: authorities(image.registry()),
@@ -89,70 +110,128 @@ impl Registry {
             read_timeout: Some(READ_TIMEOUT),
             ..ClientConfig::default()
         };
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        Ok(Registry {
-            runtime,
-            client: config.try_into().map_err(io::Error::other)?,
+        let mut http = reqwest::Client::builder().connect_timeout(CONNECT_TIMEOUT).read_timeout(READ_TIMEOUT);
+        for authority in &config.extra_root_certificates {
+            http = http.tls_certs_merge([reqwest::Certificate::from_pem(&authority.data).map_err(io::Error::other)?]);
+        }
+        let registry = Registry {
+            runtime: tokio::runtime::Builder::new_current_thread().enable_all().build()?,
+            http: http.user_agent(config.user_agent).build().map_err(io::Error::other)?,
+            authenticator: config.try_into().map_err(io::Error::other)?,
+            repository: format!("{scheme}://{}/v2/{}", image.resolve_registry(), image.repository()),
+            token: RefCell::default(),
             login: login(image.registry()),
-            image,
-        })
+            image: image.clone(),
+        };
+        registry.authenticate()?;
+        Ok(registry)
     }
 
-    fn pull_manifest(&self, image: &Reference) -> io::Result<Vec<u8>> {
-        self.request(self.client.pull_manifest_raw(image, &self.login, &MANIFEST_TYPES)).map(|(json, _)| json.into())
+    fn wait<T>(&self, work: impl Future<Output = T>) -> io::Result<T> {
+        Ok(self.runtime.block_on(async { tokio::time::timeout(READ_TIMEOUT, work).await })?)
     }
 
-    fn request<T>(&self, request: impl Future<Output = Result<T, OciDistributionError>>) -> io::Result<T> {
+    fn authenticate(&self) -> io::Result<()> {
+        match self.wait(self.authenticator.auth(&self.image, &self.login, RegistryOperation::Pull))? {
+            Ok(token) => *self.token.borrow_mut() = token,
+            Err(OciDistributionError::AuthenticationFailure(_)) => return Err(self.refusal()),
+            Err(OciDistributionError::RequestError(error)) if error.is_connect() => {
+                let message = format!("cannot connect to {}: {}", self.image.registry(), root_cause(&error));
+                return Err(io::Error::new(io::ErrorKind::NotConnected, message));
+            }
+            Err(error) => return Err(io::Error::other(printable(error.to_string().as_bytes()))),
+        }
+        Ok(())
+    }
+
+    fn refusal(&self) -> io::Error {
         let registry = self.image.registry();
-        self.runtime.block_on(async { tokio::time::timeout(READ_TIMEOUT, request).await })?.map_err(|error| match error
-        {
-            OciDistributionError::UnauthorizedError { .. } | OciDistributionError::AuthenticationFailure(_) => {
-                let problem =
-                    if self.login == RegistryAuth::Anonymous { "needs a login" } else { "refuses the stored login" };
-                io::Error::other(format!("{registry} {problem}, or has no such image; run `docker login {registry}`"))
-            }
-            OciDistributionError::RequestError(error) if error.is_connect() => {
-                let cause = std::iter::successors(Some(&error as &dyn Error), |error| (*error).source()).last();
-                io::Error::new(
-                    io::ErrorKind::NotConnected,
-                    format!("cannot connect to {registry}: {}", cause.unwrap_or(&error)),
-                )
-            }
-            error => io::Error::other(format!("{:.500}", error.to_string().replace(char::is_control, " "))),
-        })
+        let problem = if self.login == RegistryAuth::Anonymous { "needs a login" } else { "refuses the stored login" };
+        io::Error::other(format!("{registry} {problem}, or has no such image; run `docker login {registry}`"))
     }
+
+    fn pull_manifest(&self, name: &str) -> io::Result<Vec<u8>> {
+        read_document(Download::start(self, format!("manifests/{name}"))?)
+    }
+
+    /// Requests a path of the repository from a byte offset on. Waits while the registry is busy or unreachable.
+    fn get(&self, path: &str, offset: u64) -> io::Result<Response> {
+        let (registry, mut attempt, mut has_new_token) = (self.image.registry(), 1, false);
+        loop {
+            let mut pause = FIRST_PAUSE * 2_u32.pow(attempt - 1);
+            let problem = match self.send(path, offset) {
+                Ok(response) if response.status().is_success() => return Ok(response),
+                Ok(response) if response.status() == StatusCode::UNAUTHORIZED => {
+                    if has_new_token {
+                        return Err(self.refusal());
+                    }
+                    // A token may expire during a long pull.
+                    self.authenticate()?;
+                    has_new_token = true;
+                    continue;
+                }
+                Ok(mut response) => {
+                    let status = response.status();
+                    let body = self.wait(response.chunk())?.unwrap_or_default().unwrap_or_default();
+                    let problem = format!("{registry} answers {status} {}", printable(&body));
+                    if !matches!(status.as_u16(), 408 | 429 | 500 | 502..=504) {
+                        return Err(io::Error::other(problem));
+                    }
+                    pause = retry_after(&response).unwrap_or(pause).min(MAX_PAUSE);
+                    problem
+                }
+                Err(error) => format!("{registry} does not answer: {}", root_cause(&error)),
+            };
+            if attempt == MAX_ATTEMPTS {
+                return Err(io::Error::other(format!("after {attempt} attempts, {problem}")));
+            }
+            let _ = writeln!(io::stderr(), "{}; trying again in {} s", problem.trim_end(), pause.as_secs());
+            thread::sleep(pause);
+            attempt += 1;
+        }
+    }
+
+    fn send(&self, path: &str, offset: u64) -> io::Result<Response> {
+        let mut request =
+            self.http.get(format!("{}/{path}", self.repository)).header(header::ACCEPT, MANIFEST_TYPES.join(", "));
+        if let Some(token) = &*self.token.borrow() {
+            request = request.bearer_auth(token);
+        } else if let RegistryAuth::Basic(user, password) = &self.login {
+            request = request.basic_auth(user, Some(password));
+        }
+        if offset > 0 {
+            request = request.header(header::RANGE, format!("bytes={offset}-"));
+        }
+        // The request creates its timers at once, which needs the runtime.
+        self.wait(async { request.send().await })?.map_err(io::Error::other)
+    }
+}
+
+/// The pause that a response asks for, if it gives one in seconds.
+fn retry_after(response: &Response) -> Option<Duration> {
+    response.headers().get(header::RETRY_AFTER)?.to_str().ok()?.parse().ok().map(Duration::from_secs)
+}
+
+fn root_cause(mut error: &dyn Error) -> String {
+    while let Some(cause) = error.source() {
+        error = cause;
+    }
+    error.to_string()
+}
+
+fn printable(text: &[u8]) -> String {
+    String::from_utf8_lossy(&text[..text.len().min(MAX_ERROR_BYTES)]).replace(char::is_control, " ")
 }
 
 impl Store for Registry {
     fn open(&self, blob: &Blob) -> io::Result<(Box<dyn Read + '_>, Option<u64>)> {
         let Blob::Digest(digest) = blob else { return Err(io::ErrorKind::Unsupported.into()) };
-        let body = self.request(self.client.pull_blob_stream(&self.image, digest.to_string().as_str()))?;
-        let length = body.content_length;
-        Ok((Box::new(Download { runtime: &self.runtime, body: Some(body), chunk: io::Cursor::default() }), length))
+        let download = Download::start(self, format!("blobs/{digest}"))?;
+        let length = download.length;
+        Ok((Box::new(download), length))
     }
 
     fn manifest(&self, digest: &Digest) -> io::Result<Vec<u8>> {
-        self.pull_manifest(&self.image.clone_with_digest(digest.to_string()))
-    }
-}
-
-/// Reads the body of a response.
-struct Download<'a> {
-    runtime: &'a Runtime,
-    /// `None` after its end.
-    body: Option<SizedStream>,
-    chunk: io::Cursor<Vec<u8>>,
-}
-
-impl Read for Download<'_> {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        while let Some(body) = self.body.as_mut().filter(|_| self.chunk.position() == self.chunk.get_ref().len() as u64)
-        {
-            match self.runtime.block_on(body.stream.next()) {
-                Some(chunk) => self.chunk = io::Cursor::new(chunk?.into()),
-                None => self.body = None,
-            }
-        }
-        self.chunk.read(buffer)
+        self.pull_manifest(&digest.to_string())
     }
 }

@@ -6,7 +6,7 @@ use duress_containers::Digest;
 use oci_client::manifest::{ImageIndexEntry, OciManifest};
 use serde::Deserialize;
 
-use crate::stream::{digest, read_document, verify};
+use crate::stream::{digest, over_limit, read_document, verify};
 
 /// Docker's own limit is 125.
 const MAX_LAYERS: usize = 256;
@@ -67,7 +67,7 @@ impl Source {
         } else if rootfs.diff_ids.len() != layers.len() {
             format!("the manifest has {} layers, and the configuration {}", layers.len(), rootfs.diff_ids.len())
         } else if layers.len() > MAX_LAYERS {
-            format!("it has more than {MAX_LAYERS} layers")
+            return Err(over_limit(format!("it has more than {MAX_LAYERS} layers")));
         } else {
             return Ok(Source { store, config, layers: layers.into_iter().zip(rootfs.diff_ids).collect() });
         };
@@ -95,7 +95,7 @@ impl Source {
                 }
             }
         }
-        Err(io::Error::other(format!("its indexes are nested more than {MAX_NESTING} deep")))
+        Err(over_limit(format!("its indexes are nested more than {MAX_NESTING} deep")))
     }
 
     pub(crate) fn id(&self) -> Digest {

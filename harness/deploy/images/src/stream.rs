@@ -1,6 +1,7 @@
 //! Decompresses, bounds and hashes the bytes of an image.
 
-use std::io::{self, BufRead, BufReader, Read};
+use std::cell::Cell;
+use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom};
 
 use duress_containers::Digest;
 use flate2::bufread::MultiGzDecoder;
@@ -12,7 +13,16 @@ use ruzstd::decoding::{BlockDecodingStrategy, FrameDecoder};
 pub(crate) const MAX_IMAGE_BYTES: u64 = 64 << 30;
 /// The limit on a manifest or a configuration, as in registries.
 const MAX_DOCUMENT_BYTES: u64 = 4 << 20;
+/// The limit on the headers of one entry in a tar file, including long names and extended attributes.
+pub(crate) const MAX_HEADER_BYTES: u64 = 1 << 20;
 const BUFFER_BYTES: usize = 256 << 10;
+
+/// The kind of the errors about an image that exceeds a limit. That is a fault of the input, and not of the machine.
+pub const OVER_LIMIT: io::ErrorKind = io::ErrorKind::FileTooLarge;
+
+pub(crate) fn over_limit(message: impl Into<String>) -> io::Error {
+    io::Error::new(OVER_LIMIT, message.into())
+}
 
 pub(crate) fn digest(bytes: &[u8]) -> Digest {
     let mut context = Context::new(&SHA256);
@@ -63,9 +73,30 @@ impl<R: Read> Read for Hashed<R> {
         self.context.update(&buffer[..length]);
         self.length += length as u64;
         match self.length > self.limit {
-            true => Err(io::Error::other(format!("the content exceeds the limit of {} MiB", self.limit >> 20))),
+            true => Err(over_limit(format!("the content exceeds the limit of {} MiB", self.limit >> 20))),
             false => Ok(length),
         }
+    }
+}
+
+/// Fails once its allowance is used up. The tar reader would load a header of any size into memory.
+pub(crate) struct Rationed<'a, R> {
+    pub(crate) input: R,
+    pub(crate) allowance: &'a Cell<u64>,
+}
+
+impl<R: Read> Read for Rationed<'_, R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let length = self.input.read(buffer)?;
+        let rest = self.allowance.get().checked_sub(length as u64);
+        self.allowance.set(rest.ok_or_else(|| over_limit("the header of an entry exceeds 1 MiB"))?);
+        Ok(length)
+    }
+}
+
+impl<R: Seek> Seek for Rationed<'_, R> {
+    fn seek(&mut self, position: SeekFrom) -> io::Result<u64> {
+        self.input.seek(position)
     }
 }
 

@@ -169,3 +169,15 @@ fn a_layer_is_unpacked_once_despite_leftovers_concurrent_users_and_a_copy() {
     assert!(Cache::clear(&fixture.path("old"), false).unwrap() > 0);
     assert_eq!(names(&fixture.path("old")), ["duress.lock"]);
 }
+
+#[test]
+fn oversized_input_is_refused_as_over_a_limit() {
+    let fixture = Fixture::new();
+    let long_header = layer(&[(GNULongName, "a", &"a".repeat(2 << 20)), (Regular, "a", "x")]);
+    fs::write(fixture.path("outer.tar"), &long_header).unwrap();
+    assert_eq!(crate::files::open(&fixture.path("outer.tar"), None).err().unwrap().kind(), crate::OVER_LIMIT);
+    for layers in [vec![long_header], vec![layer(&[]); 257]] {
+        fixture.write(&layers);
+        assert_eq!(fixture.provide().unwrap_err().kind(), crate::OVER_LIMIT);
+    }
+}

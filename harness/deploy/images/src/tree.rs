@@ -12,6 +12,7 @@ use duress_containers::{ImageFile, UnpackedImage};
 use nix::sys::stat::Mode;
 
 use crate::layer::{self, Attributes, Entry, Kind};
+use crate::stream::over_limit;
 
 const ROOT: usize = 0;
 const WHITEOUT: &[u8] = b".wh.";
@@ -44,7 +45,7 @@ fn split(path: &[u8]) -> io::Result<(Vec<&[u8]>, &[u8])> {
     let mut names = Vec::new();
     for name in path.split(|byte| *byte == b'/') {
         match name {
-            _ if path.len() > MAX_PATH_BYTES => return Err(io::Error::other("the path is too long")),
+            _ if path.len() > MAX_PATH_BYTES => return Err(over_limit("the path is too long")),
             b"" | b"." => {}
             b".." => _ = names.pop().ok_or_else(|| io::Error::other("the path leads out of the image"))?,
             name => names.push(name),
@@ -87,7 +88,7 @@ impl Tree {
                 (b"" | b".", _) => {}
                 (b"..", _) => _ = ancestors.pop(),
                 (_, None) if self.nodes.len() > MAX_NODES => {
-                    return Err(io::Error::other("the image has too many directories"));
+                    return Err(over_limit("the image has too many directories"));
                 }
                 (_, None) => ancestors.push(self.insert(at, &name, Content::Directory(BTreeMap::new()), IMPLIED)),
                 (_, Some(child)) => match &self.nodes[child].0 {
@@ -106,8 +107,8 @@ impl Tree {
 
     /// Applies the layer that is unpacked in `directory`.
     pub(crate) fn apply(&mut self, directory: &Path, entries: &[Entry]) -> io::Result<()> {
-        let locate = |entry: &Entry, error| {
-            io::Error::other(format!("{:.200}: {error}", entry.path.bytes().escape_ascii().to_string()))
+        let locate = |entry: &Entry, error: io::Error| {
+            io::Error::new(error.kind(), format!("{:.200}: {error}", entry.path.bytes().escape_ascii().to_string()))
         };
         // A whiteout hides only the layers below, wherever it stands in its own.
         for entry in entries {
@@ -146,7 +147,7 @@ impl Tree {
             (Kind::Directory, None) => insert(Content::Directory(BTreeMap::new())),
             (Kind::File(_), _) => insert(Content::File(file)),
             (Kind::Symlink(target), _) if target.bytes().len() > MAX_PATH_BYTES => {
-                return Err(io::Error::other("the link is too long"));
+                return Err(over_limit("the link is too long"));
             }
             (Kind::Symlink(target), _) => insert(Content::Symlink(target.bytes().into())),
             (Kind::Fifo, _) => insert(Content::Fifo),

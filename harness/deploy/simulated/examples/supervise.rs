@@ -9,6 +9,7 @@ use std::fs;
 use std::path::Path;
 
 use duress_program_sim_api::{RECORD_FILE, RelocatedScenario, STOPS_FILE, SimulationOptions, SimulationRecord};
+use duress_secrets::Mask;
 use duress_simulated::sandbox::{self, Sandbox};
 
 fn main() -> Result<(), Box<dyn Error>> {
@@ -27,7 +28,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         let sandbox = Sandbox::create(RelocatedScenario { yaml: command.join("\n"), ..RelocatedScenario::default() })?;
         let simulate =
             || duress_simulated::simulate(&sandbox, "/usr/bin/env", &os_strings(command), seed, &options, None);
-        std::process::exit(sandbox.run(directory, simulate)?);
+        std::process::exit(sandbox.run(directory, || Mask::for_scenario(""), simulate)?);
     }
     fs::create_dir_all(directory)?;
     for stale in [RECORD_FILE, STOPS_FILE].map(|name| directory.join(name)).iter().filter(|path| path.exists()) {

@@ -9,7 +9,8 @@ use std::path::{Path, PathBuf};
 use duress_deploy_api::{
     Backend, DeployOptions, Deployment, Error, FaultFamily, HostSpec, Placement, SandboxHandle, UnsupportedFamily,
 };
-use duress_program_sim_api::{OPTIONS_FILE, PROGRESS_FILE, RelocatedScenario, SimulationOptions, TraceMask};
+use duress_program_sim_api::{OPTIONS_FILE, PROGRESS_FILE, RelocatedScenario, SimulationOptions};
+use duress_secrets::Mask;
 use nix::sys::resource::{Resource, setrlimit};
 use serde::Deserialize;
 
@@ -32,8 +33,6 @@ pub type Relocate = fn(yaml: &str, root: &str) -> Result<RelocatedScenario, Stri
 pub struct Simulator {
     /// Must give a scenario and its copy from a bundle the same layout.
     pub relocate: Relocate,
-    /// Builds the mask for the trace of a scenario, given as YAML.
-    pub credential_mask: fn(yaml: &str) -> Result<TraceMask, String>,
 }
 
 impl Backend for Simulator {
@@ -104,7 +103,8 @@ impl Simulator {
         let options = read_if_present(&directory.join(OPTIONS_FILE))?;
         let options = options.map_or_else(|| Ok(SimulationOptions::default()), |json| serde_json::from_slice(&json))?;
         let original = fs::read_to_string(directory.join(SCENARIO_FILE))?;
-        let mask = options.trace.then(|| (self.credential_mask)(&original)).transpose().map_err(io::Error::other)?;
+        let mask = || Mask::for_scenario(&original);
+        let trace_mask = options.trace.then(mask);
         let scenario = (self.relocate)(&original, BASE).map_err(io::Error::other)?;
         let yaml = scenario.yaml.clone();
         let Settings { seed, target } = duress_yaml::from_str(&yaml).map_err(io::Error::other)?;
@@ -119,7 +119,7 @@ impl Simulator {
         if let Some(script) = read_if_present(&directory.join(SCRIPT_FILE))? {
             sandbox.add_input(SCRIPT_FILE, &script)?;
         }
-        sandbox.run(&directory, || simulation::simulate(&sandbox, EXECUTABLE, &args, seed, &options, mask))
+        sandbox.run(&directory, mask, || simulation::simulate(&sandbox, EXECUTABLE, &args, seed, &options, trace_mask))
     }
 }
 

@@ -8,7 +8,8 @@ use std::path::Path;
 use std::process::ExitStatus;
 
 use duress_deploy_api::Error;
-use duress_program_sim_api::{STOPS_FILE, SimulationOptions, SimulationRecord, TraceMask};
+use duress_program_sim_api::{STOPS_FILE, SimulationOptions, SimulationRecord};
+use duress_secrets::Mask;
 use duress_subsystems::disk::DiskSubsystem;
 use duress_subsystems::network::Network;
 use duress_subsystems::syscalls::Containers;
@@ -46,7 +47,7 @@ pub fn simulate(
     args: &[OsString],
     seed: u64,
     options: &SimulationOptions,
-    mask: Option<TraceMask>,
+    mask: Option<Mask>,
 ) -> io::Result<(i32, SimulationRecord)> {
     let directory = Path::new(RUN_DIRECTORY);
     let mut network = Network::new(seed);

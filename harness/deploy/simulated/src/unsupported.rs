@@ -4,7 +4,8 @@ use std::ffi::OsString;
 use std::io;
 
 use duress_deploy_api::{DeployOptions, Deployment, Error, HostSpec};
-use duress_program_sim_api::{SimulationOptions, SimulationRecord, TraceMask};
+use duress_program_sim_api::{SimulationOptions, SimulationRecord};
+use duress_secrets::Mask;
 
 use crate::sandbox::Sandbox;
 
@@ -33,7 +34,7 @@ pub fn simulate(
     _: &[OsString],
     _: u64,
     _: &SimulationOptions,
-    _: Option<TraceMask>,
+    _: Option<Mask>,
 ) -> io::Result<(i32, SimulationRecord)> {
     Err(io::Error::other(refusal()))
 }

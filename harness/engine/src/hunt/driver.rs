@@ -173,7 +173,7 @@ impl<'a> Hunt<'a> {
             tries: request.tries,
             stored: stored.unwrap_or_default(),
             // The search for a repro's own violation must not excuse it.
-            known: if request.nearby.is_some() { Vec::new() } else { self.scenario.limits.known_findings.clone() },
+            known: if request.nearby.is_some() { Vec::new() } else { crate::check::known_findings(&self.scenario) },
         };
         let files = Checkpoints { hunt: &self, corpus: Mutex::new(corpus), passed: 0.into() };
         let mut searched = duress_hunt::search(executor, &search, &format, earlier, &request.progress, &files)

@@ -1,8 +1,9 @@
-//! Turns a Compose file that is given in place of a scenario into one.
+//! Turns a Compose file or directory that is given in place of a scenario into one.
 
 use std::io::{self, Write};
 use std::path::Path;
 
+use duress_compose_file::load::{OMITTED_FILES, is_project};
 use duress_containers::RunImages;
 use duress_deploy_api::HostImage;
 use duress_fault::Grudge;
@@ -15,28 +16,20 @@ use super::{images, plan};
 use crate::scenario::usage;
 use crate::{Engine, Failure, files};
 
-/// The scenario that runs the test templates of a Compose file under the default faults. `None` for any other file.
+/// The scenario that runs the test templates of a Compose project under the default faults. `None` for any other file.
 ///
 /// # Errors
 /// If the project has no templates. A scenario to fill in is then written next to it.
 pub fn scenario_for_compose_file(engine: &Engine, file: &Path, options: &Options) -> Result<Option<Scenario>, Failure> {
-    // A pipe can be read only once.
-    let text = if file.is_file() { String::from_utf8_lossy(&files::read(file)?).into_owned() } else { String::new() };
-    let text = text.trim_start_matches('\u{feff}');
-    let document = duress_yaml::from_str::<Value>(text);
-    let has_key = |key: &str| match &document {
-        Ok(document) => document.get(key).is_some(),
-        // The reader of the right format should report the error.
-        Err(_) => text.lines().any(|line| line.strip_prefix(key).is_some_and(|rest| rest.starts_with(':'))),
-    };
-    if has_key("target") || !(has_key("services") || has_key("include")) {
+    if !is_compose_project(file)? {
         return Ok(None);
     }
-    let target = format!(
-        "target:\n  kind: compose\n  file: {}\n",
-        json!(file.file_name().unwrap_or_default().to_string_lossy())
-    );
-    let name = file.with_extension("duress.yaml");
+    let (relative, name) = if file.is_dir() {
+        (".".into(), file.join("compose.duress.yaml"))
+    } else {
+        (file.file_name().unwrap_or_default().to_string_lossy(), file.with_extension("duress.yaml"))
+    };
+    let target = format!("target:\n  kind: compose\n  file: {}\n", json!(relative));
     let parse = |faults: &str, options: &Options| {
         let overrides = options.overrides().map_err(usage)?;
         let yaml = format!("name: compose\n{target}workload: templates\nclients: 1\nfaults: {faults}\n");
@@ -55,7 +48,11 @@ pub fn scenario_for_compose_file(engine: &Engine, file: &Path, options: &Options
     let (clients, servers): (Vec<_>, Vec<_>) =
         plan::placement(engine, &scenario)?.images.into_iter().partition(has_templates);
     if clients.is_empty() {
-        return Err(write_outline(engine, &name, &target, &scenario));
+        let overrides = match project.get(OMITTED_FILES) {
+            Some(files) => format!("  overrides: {}    # `docker compose up` reads these too\n", json!(files)),
+            None => String::new(),
+        };
+        return Err(write_outline(engine, &name, &format!("{target}{overrides}"), &scenario));
     }
     let Faults::Planned(default) = &scenario.faults else { return Ok(Some(scenario)) };
     // The commands run in containers, so the client host has no traffic to cut.
@@ -72,6 +69,25 @@ pub fn scenario_for_compose_file(engine: &Engine, file: &Path, options: &Options
         faults[key] = json!(victims);
     }
     parse(&faults.to_string(), &Options { faults: None, ..options.clone() }).map(Some)
+}
+
+fn is_compose_project(path: &Path) -> Result<bool, Failure> {
+    if path.is_dir() {
+        // A stored run usually lies below a project, which Compose would find.
+        return Ok(!path.join("history.jsonl").exists() && !path.join("hunt.json").exists());
+    }
+    // A pipe can be read only once.
+    if !path.is_file() {
+        return Ok(false);
+    }
+    let text = String::from_utf8_lossy(&files::read(path)?).into_owned();
+    let text = text.trim_start_matches('\u{feff}');
+    let document = duress_yaml::from_str::<Value>(text);
+    Ok(is_project(|key| match &document {
+        Ok(document) => document.get(key).is_some(),
+        // The reader of the right format should report the error.
+        Err(_) => text.lines().any(|line| line.strip_prefix(key).is_some_and(|rest| rest.starts_with(':'))),
+    }))
 }
 
 /// Writes a scenario to fill in, unless the file exists, and says what to do next.

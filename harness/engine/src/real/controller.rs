@@ -9,7 +9,7 @@ use tokio::sync::{mpsc, watch};
 
 use super::plan::{self, RunInputs};
 use super::{LaunchOptions, online_checker};
-use crate::{Engine, Failure, RunDir, assemble, scenario, script};
+use crate::{ControllerFailure, Engine, Failure, RunDir, assemble, scenario, script};
 
 /// A real run that is ready to start.
 pub struct Controller {
@@ -66,16 +66,23 @@ impl Controller {
     ) -> Result<(), Failure> {
         let RunInputs { plan, target, generator } = self.assembled;
         let ended = duress_real_run::run(plan, backend, target, generator, progress, stop).await;
-        // A cluster in the background has no visible standard error, so the log must have the reason too.
-        let ended = ended.inspect_err(|e| tracing::error!("the run failed: {e}"));
-        let ended =
-            ended.inspect_err(|e| crate::ControllerFailure::store(&self.directory, e)).map_err(|e| match e {
-                RunError::SelfTest(_) | RunError::Commands(_) => Failure::Usage(e.to_string()),
-                e => Failure::infrastructure("the run failed", e),
-            })?;
+        let ended = ended.map_err(|error| record_failure(&self.directory, &error))?;
         let text = serde_json::to_string_pretty(&ended).map_err(std::io::Error::from);
         text.and_then(|text| std::fs::write(self.directory.run_summary(), text + "\n"))
             .map_err(|e| Failure::infrastructure("cannot write run.json", e))
+    }
+}
+
+/// Logs and stores the error of a run. It may quote logs and commands, so it is masked.
+fn record_failure(directory: &RunDir, error: &RunError) -> Failure {
+    let (message, _) = directory.mask().text(&error.to_string());
+    // A cluster in the background has no visible standard error, so the log must have the reason too.
+    tracing::error!("the run failed: {message}");
+    let not_formed = error.not_formed();
+    ControllerFailure { message: message.lines().next().unwrap_or_default().into(), not_formed }.store(directory);
+    match error {
+        RunError::SelfTest(_) | RunError::Commands(_) => Failure::Usage(message),
+        _ => Failure::infrastructure("the run failed", message),
     }
 }
 

@@ -7,7 +7,7 @@ use std::sync::Mutex;
 
 use duress_containers::{Digest, PinnedImage, RunImages, UnpackedImage, cache_directory};
 use duress_deploy_api::{Backend, HostImage};
-use duress_images::{Cache, PullPolicy};
+use duress_images::{Cache, OVER_LIMIT, PullPolicy};
 use duress_scenario::Scenario;
 
 use super::plan::placement;
@@ -60,7 +60,8 @@ pub(super) fn resolve(engine: &Engine, scenario: &Scenario, recorded: &RunImages
         let (name, options) = str::split_once(&image, '#').unwrap_or((&image, ""));
         let digest = lock(&RESOLVED).digest(engine, name, options, &build).map_err(|error| {
             let wanted = recorded.0.get(host.as_str()).map(|old| format!(", recorded as {}", old.digest));
-            Failure::Infrastructure(format!("cannot get the image {name}{}: {error}", wanted.unwrap_or_default()))
+            let message = format!("cannot get the image {name}{}: {error}", wanted.unwrap_or_default());
+            if error.kind() == OVER_LIMIT { Failure::Usage(message) } else { Failure::Infrastructure(message) }
         })?;
         Ok((host.to_string(), PinnedImage { image: name.into(), digest }))
     };

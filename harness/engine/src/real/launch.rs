@@ -123,7 +123,7 @@ impl Launch<'_> {
                 // `duress check` recognizes a run by its history.
                 _ = std::fs::File::create_new(directory.history());
             }
-            program_trace::merge(directory.path()).map_err(|e| Failure::infrastructure("cannot write the trace", e))?;
+            program_trace::merge(directory).map_err(|e| Failure::infrastructure("cannot write the trace", e))?;
         }
         if status.code() == Some(exit::USAGE.into()) {
             stops.finished();

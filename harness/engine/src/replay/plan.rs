@@ -7,6 +7,7 @@ use duress_containers::RunImages;
 use duress_deploy_api::Backend;
 use duress_hunt::{Envelope, Property, Repro, ReproKind};
 use duress_scenario::Scenario;
+use duress_secrets::Mask;
 
 use super::cluster::ClusterReplay;
 use super::programs::ProgramRepro;
@@ -130,7 +131,7 @@ impl ReplayPlanner<'_> {
         let property = Property::from_name(&header.checker);
         let mut plan = self.unchanged(backend, scenario, checker, property, header.simulation, &header.images)?;
         if let ReplayPlan::Programs(repro) = &mut plan {
-            repro.signature = header.signature;
+            repro.signature = Mask::for_scenario(&repro.scenario.to_yaml()).identifier(&header.signature);
         }
         Ok(plan)
     }

@@ -25,6 +25,17 @@ pub type Entry = duress_yaml::Entry<Origin>;
 pub struct Origin {
     file: Rc<File>,
     line: usize,
+    /// The variables that were substituted into the value.
+    pub(crate) variables: Rc<[Rc<Variable>]>,
+}
+
+/// A variable, as it was substituted into a value.
+#[derive(Debug)]
+pub struct Variable {
+    pub name: String,
+    pub value: String,
+    /// Its file and line. `None` if it comes from the process's environment or from a default.
+    pub definition: Option<(Rc<str>, usize)>,
 }
 
 #[derive(Debug)]
@@ -41,6 +52,11 @@ impl fmt::Display for Origin {
 }
 
 impl Origin {
+    /// The variables in the value, including those in the values of other variables.
+    pub fn variables(&self) -> &[Rc<Variable>] {
+        &self.variables
+    }
+
     pub fn file(&self) -> &str {
         &self.file.name
     }
@@ -61,7 +77,7 @@ impl Origin {
 pub fn parse(name: &str, text: &str) -> Result<Vec<Node>> {
     let misplaced_space = duress_yaml::misplaced_space(text, Dialect::Compose);
     let file = Rc::new(File { name: name.into(), misplaced_space });
-    let locate = |span: Span| Origin { file: file.clone(), line: span.start.line };
+    let locate = |span: Span| Origin { file: file.clone(), line: span.start.line, variables: Rc::default() };
     let invalid = |error: duress_yaml::Error| {
         format!("{}: invalid YAML: {}", locate(error.span), shorten(&error.to_string(), 300))
     };

@@ -40,6 +40,14 @@ impl<'a> Field<'a> {
         }
     }
 
+    /// A value such as `2s` or `5%`. It is a string with or without quotation marks, and JSON needs them.
+    fn with_unit(&self, expected: &str) -> Result<&'a str, Problem> {
+        match &self.node.value {
+            Value::Scalar { text, plain: false } => Ok(text),
+            _ => self.plain(expected),
+        }
+    }
+
     /// Returns `None` if the value is null.
     pub(crate) fn non_null(self) -> Option<Field<'a>> {
         if self.node.is_null() { None } else { Some(self) }
@@ -74,7 +82,7 @@ impl<'a> Field<'a> {
     /// A number from 0 to 100, with or without `%`.
     pub(crate) fn percent(&self) -> Result<f64, Problem> {
         let expected = "a percentage from 0% to 100%";
-        let text = self.plain(expected)?;
+        let text = self.with_unit(expected)?;
         let number = text.strip_suffix('%').unwrap_or(text).trim_end().parse().ok();
         number.filter(|number| (0.0..=100.0).contains(number)).ok_or_else(|| self.mismatch(expected))
     }
@@ -89,7 +97,7 @@ impl<'a> Field<'a> {
     pub(crate) fn duration(&self, bounds: RangeInclusive<Duration>) -> Result<Duration, Problem> {
         let (low, high) = (duration::format(*bounds.start()), duration::format(*bounds.end()));
         let expected = format!("a duration from {low} to {high}");
-        let text = self.plain(&expected)?;
+        let text = self.with_unit(&expected)?;
         match duration::parse(text) {
             Some(duration) if bounds.contains(&duration) => Ok(duration),
             Some(_) => Err(self.mismatch(&expected)),

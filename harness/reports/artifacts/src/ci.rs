@@ -29,7 +29,7 @@ pub fn summarize(
         summary: checked.with_excused_exits(worst.map_or_else(String::new, |report| report.summary.clone())),
         checks: guarantees,
         counterexample: steps(checked),
-        replay: rerun_command.to_owned(),
+        replay: checked.mask.identifier(rerun_command),
         attachments: page.is_file().then(|| page.display().to_string()).into_iter().collect(),
         seconds: checked.history.end().seconds(),
     }

@@ -14,6 +14,7 @@ use duress_report::html::{Finding, HtmlReport, counterexample_diagrams};
 use duress_report::text::{shell_path, shell_word};
 use duress_report::{logs, terminal};
 use duress_scenario::Scenario;
+use duress_secrets::Mask;
 
 use crate::counterexample::{steps_from_reports, window};
 use crate::{ci, messages};
@@ -84,7 +85,12 @@ pub fn render_report(
         scenario: scenario.to_yaml(),
         ..HtmlReport::default()
     };
-    page.html()
+    render(&page)
+}
+
+/// Renders a page, without the credentials of the scenario that it shows.
+pub fn render(page: &HtmlReport<'_>) -> String {
+    Mask::for_scenario(&page.scenario).html(&page.html(), None).0
 }
 
 /// The HTML and CI reports of a run's stored results. Nothing is checked again, and nothing is written.
@@ -125,7 +131,7 @@ pub fn html_finding(engine: &Engine, finding: &hunt::Finding, runs: u64) -> Find
 
 /// Renders an HTML report into a run's directory.
 pub fn store(engine: &Engine, page: &HtmlReport<'_>, directory: &RunDir) {
-    store_html(engine, &page.html(), directory);
+    store_html(engine, &render(page), directory);
 }
 
 /// Replaces a report without following links, because a resumed hunt's directory may come from elsewhere.

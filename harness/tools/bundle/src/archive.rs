@@ -5,6 +5,8 @@ use std::io;
 use std::io::{BufRead, BufReader, Read, Seek, SeekFrom, Write};
 
 use duress_engine::{RunDir, program};
+use duress_secrets::Mask;
+use duress_secrets::PortableScenario;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use xxhash_rust::xxh3::Xxh3;
@@ -12,9 +14,7 @@ use zip::write::SimpleFileOptions;
 use zip::{CompressionMethod, ZipWriter};
 
 use crate::collect::{Part, PartSource};
-use crate::mask::Mask;
 use crate::open::{MANIFEST, PLAIN_FORMAT, PORTABLE_FORMAT, hex};
-use crate::portable::PortableScenario;
 
 /// Everything that goes into one bundle.
 pub(crate) struct Contents {

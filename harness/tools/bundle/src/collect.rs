@@ -6,6 +6,8 @@ use std::io::{BufReader, Read};
 use std::path::{Path, PathBuf};
 
 use duress_checker_api::Verdict;
+use duress_core::history::Time;
+use duress_core::history::commands::{CommandRecord, CommandStatus};
 use duress_engine::program_sim::{RECORD_FILE, RunFingerprint};
 use duress_engine::real::RunImages;
 use duress_engine::replay::ReproHeader;
@@ -19,6 +21,8 @@ use serde::Deserialize;
 const MAX_FILE_BYTES: u64 = 1 << 30;
 /// The same limit for each node's log.
 const MAX_LOG_BYTES: u64 = 16 << 20;
+/// The limit on the logs of test commands.
+const MAX_COMMAND_LOGS: usize = 200;
 
 /// The results of a shard or a merge.
 const SUMMARY: &str = "summary.json";
@@ -199,6 +203,9 @@ fn whole_directory(
     for source in node_logs::assertion_files(directory) {
         add(source.path.clone(), directory.path().join(source.path), MAX_LOG_BYTES);
     }
+    for name in command_logs(directory) {
+        add(name.clone(), directory.path().join(name), MAX_LOG_BYTES);
+    }
     let mut repro = None;
     for (name, path) in repros {
         repro = repro.or(Some(read_repro(engine, &path)?));
@@ -237,6 +244,31 @@ fn whole_directory(
     });
     let simulated = directory.is_simulated() && engine.target_of(&scenario)?.machines().is_some();
     Ok(Gathered { scenario, parts, repro, violation, simulated })
+}
+
+/// The names of the logs of the test commands that did not succeed, the latest first.
+fn command_logs(directory: &RunDir) -> Vec<String> {
+    if !directory.path().join("actions").is_dir() {
+        return Vec::new();
+    }
+    // The history itself is packed even if it is unreadable.
+    let Ok(history) = check::history(directory) else { return Vec::new() };
+    let mut executions: Vec<CommandRecord> =
+        CommandRecord::all(&history.events).into_iter().map(|(_, one)| one).collect();
+    // Executions are numbered in the order of their starts. A command that never started has the time 0.
+    executions.retain(|execution| execution.started > Time(0));
+    executions.sort_by_key(|execution| execution.started);
+    let mut names = Vec::new();
+    for (index, execution) in executions.iter().enumerate().rev() {
+        if execution.status != CommandStatus::Succeeded {
+            names.push(format!("actions/{}/test-{}.log", execution.host, index + 1));
+        }
+    }
+    // A report quotes either the first failure or one after the last fault.
+    if names.len() > MAX_COMMAND_LOGS {
+        names.drain(MAX_COMMAND_LOGS / 2..names.len() - MAX_COMMAND_LOGS / 2);
+    }
+    names
 }
 
 /// The history that a hunt stored beside the repro of a finding that is not repeatable. Links are not followed.

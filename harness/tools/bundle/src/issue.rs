@@ -9,12 +9,12 @@ use duress_hunt::{Repro, budget_of, check_run, counterexample};
 use duress_invariants::observed::{INVARIANTS, rules};
 use duress_report::text::{markdown, shell_path, shell_word};
 use duress_scenario::Scenario;
+use duress_secrets::Mask;
+use duress_secrets::PortableScenario;
 use serde_yaml::Value;
 
 use crate::collect::{Part, Violation};
-use crate::mask::Mask;
 use crate::open::MANIFEST;
-use crate::portable::PortableScenario;
 
 /// Maximum number of lines shown of a checker's explanation.
 const MAX_LINES: usize = 30;

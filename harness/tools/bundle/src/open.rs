@@ -9,12 +9,11 @@ use duress_checker_api::{Results, Verdict};
 use duress_engine::Failure;
 use duress_engine::program_sim::RunFingerprint;
 use duress_engine::real::RunImages;
+use duress_secrets::files::FOLDER;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 use zip::ZipArchive;
-
-use crate::files::FOLDER;
 
 /// The format of a bundle whose scenario runs as it is.
 pub(crate) const PLAIN_FORMAT: u64 = 1;

@@ -9,13 +9,13 @@ use duress_engine::program_sim::RunFingerprint;
 use duress_engine::real::RunImages;
 use duress_engine::{Engine, Failure, RunDir, scenario};
 use duress_scenario::Scenario;
+use duress_secrets::PortableScenario;
+use duress_secrets::secrets::Secrets;
+use duress_secrets::{HostDetails, Mask};
 
 use crate::archive::{BundleEntry, Contents};
 use crate::collect::{Gathered, Part, PartSource, gather};
 use crate::issue::Issue;
-use crate::mask::{HostDetails, Mask};
-use crate::portable::PortableScenario;
-use crate::secrets::Secrets;
 
 /// A run, a hunt or a finding that is about to be bundled.
 pub struct BundleSource {
@@ -46,8 +46,7 @@ impl BundleSource {
         let portable = portable.map_err(|e| Failure::infrastructure("cannot mask the scenario", e))?;
         let no_secrets = Secrets::default();
         let secrets = portable.as_ref().map_or(&no_secrets, |portable| &portable.secrets);
-        let mask = Mask::new(secrets, &HostDetails::current())
-            .map_err(|e| Failure::infrastructure("cannot mask the run", e))?;
+        let mask = Mask::for_bundle(&scenario.to_yaml(), secrets, &HostDetails::current());
         if secrets.iter().next().is_some() && parts.extract_if(.., |part| part.name == RunDir::CAPTURE).count() > 0 {
             engine.warn(&format!(
                 "warning: {} is left out, because credentials in captured frames cannot be masked",

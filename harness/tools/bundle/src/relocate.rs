@@ -7,11 +7,10 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use duress_program_sim_api::{RelocatedFile, RelocatedScenario};
+use duress_secrets::files::{FOLDER, Files, ROOT_TOKEN, Reach};
+use duress_secrets::portable::program_directories;
+use duress_secrets::secrets::{self, splice};
 use serde_yaml::Value;
-
-use crate::files::{FOLDER, Files, ROOT_TOKEN};
-use crate::portable::program_directories;
-use crate::secrets::{self, splice};
 
 /// Stands for the name of an image.
 const PINNED: &str = "pinned";
@@ -30,13 +29,13 @@ pub fn relocate(yaml: &str, root: &str) -> Result<RelocatedScenario, String> {
     // The paths in a Compose project are those of its containers, apart from the sources of mounts.
     let project = (scenario["target"]["kind"] == "compose").then(|| std::mem::take(&mut scenario["target"]["file"]));
     let mut texts = Vec::new();
-    secrets::visit(&mut scenario, &mut |text, _| texts.push(text.clone()));
-    let files = Files::collect(&texts, Path::new(here), true);
+    secrets::visit_strings(&mut scenario, &mut |text| texts.push(text.clone()));
+    let files = Files::collect(&texts, Path::new(here), Reach::Everything);
     let rewrite = |text: &str| {
         let edits = files.edits(text).into_iter().map(|(range, path)| (range, path.replace(ROOT_TOKEN, root)));
         splice(text, edits.collect()).0
     };
-    secrets::visit(&mut scenario, &mut |text, _| *text = rewrite(text));
+    secrets::visit_strings(&mut scenario, &mut |text| *text = rewrite(text));
     let new_here = format!("{root}/{}", files.here_name());
     scenario["target"]["here"] = new_here.as_str().into();
     for directory in program_directories(&mut scenario).filter(|directory| directory.as_str() == Some(here)) {

@@ -6,14 +6,16 @@ use std::io::Write;
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Component, Path, PathBuf};
 
+use duress_deploy_api::image_name;
 use duress_engine::{Engine, Failure, scenario};
 use duress_scenario::Scenario;
+use duress_secrets::files::{FOLDER, MAX_BYTES, MAX_FILES, ROOT_TOKEN};
+use duress_secrets::portable::program_directories;
+use duress_secrets::secrets;
+use duress_secrets::secrets::{splice, token};
+use serde_yaml::{Mapping, Value};
 
-use crate::files::{FOLDER, MAX_BYTES, MAX_FILES, ROOT_TOKEN};
 use crate::open::Archive;
-use crate::portable::program_directories;
-use crate::secrets;
-use crate::secrets::{splice, token};
 
 /// The folder of a store into which bundles are unpacked. The files stay, because the replayed runs refer to them.
 const UNPACKED: &str = ".bundles";
@@ -92,7 +94,7 @@ pub(crate) fn unpack(
             "the bundle's credentials are masked; set these environment variables: {missing}. ISSUE.md says where each is used"
         )));
     }
-    let mut scenario: serde_yaml::Value =
+    let mut scenario: Value =
         duress_yaml::from_slice(yaml).map_err(|error| archive.invalid(&format!("scenario.yaml: {error}")))?;
     let files = read_files(archive)?;
 
@@ -116,20 +118,51 @@ pub(crate) fn unpack(
         write_new(&root.join(name), text.as_ref().map_or(&bytes, |text| text.as_bytes()), is_executable)
             .map_err(failed)?;
     }
-    secrets::visit(&mut scenario, &mut |text, _| *text = fill(text));
+    secrets::visit_strings(&mut scenario, &mut |text| *text = fill(text));
     if let Some(here) = scenario.get_mut("target").and_then(|target| target.get_mut("here")) {
         let name = here
             .as_str()
             .filter(|name| is_inside(name))
             .ok_or_else(|| archive.invalid(&"`here` is outside the bundle"))?;
         std::fs::create_dir_all(root.join(name)).map_err(failed)?;
-        let unpacked = serde_yaml::Value::from(format!("{root_text}/{name}"));
+        let unpacked = Value::from(format!("{root_text}/{name}"));
         let packed = std::mem::replace(here, unpacked.clone());
         for directory in program_directories(&mut scenario).filter(|directory| **directory == packed) {
             directory.clone_from(&unpacked);
         }
     }
+    if let Some(target) = scenario.get_mut("target") {
+        find_images(target);
+    }
     serde_yaml::to_string(&scenario).map_err(|error| archive.invalid(&error))
+}
+
+/// Points the names of images in files to the recipient's checkout. A bundle has only their digests.
+fn find_images(settings: &mut Value) {
+    for (key, value) in settings.as_mapping_mut().into_iter().flatten() {
+        match (key.as_str(), value) {
+            (Some("image"), Value::String(name)) => *name = image_name::with_path(name, in_checkout),
+            (Some("groups"), Value::Mapping(members)) => members.values_mut().for_each(find_images),
+            (Some("file"), Value::String(text)) => {
+                let Ok(mut project @ Value::Mapping(_)) = duress_yaml::from_str::<Value>(text) else { continue };
+                let services = project.get_mut("services").and_then(Value::as_mapping_mut);
+                services.into_iter().flat_map(Mapping::values_mut).for_each(find_images);
+                *text = serde_yaml::to_string(&project).unwrap_or_default();
+            }
+            _ => {}
+        }
+    }
+}
+
+/// The sender's path if it exists, or else the longest end of it that exists in the current directory.
+fn in_checkout(path: &str) -> PathBuf {
+    let mut rest = Path::new(path).components();
+    while !rest.as_path().exists() {
+        if rest.next().is_none() {
+            return path.into();
+        }
+    }
+    std::path::absolute(rest).unwrap_or_else(|_| path.into())
 }
 
 /// Whether `name` is a relative path that stays inside the bundle's folder of files.

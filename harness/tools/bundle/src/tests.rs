@@ -7,6 +7,8 @@ use std::io::{Read, Write};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
+use duress_secrets::PortableScenario;
+use duress_secrets::{HostDetails, Mask};
 use serde_json::json;
 use serde_yaml::Value;
 use zip::write::SimpleFileOptions;
@@ -14,9 +16,7 @@ use zip::{ZipArchive, ZipWriter};
 
 use crate::archive::Contents;
 use crate::collect::{Part, PartSource};
-use crate::mask::{HostDetails, Mask};
 use crate::open::Archive;
-use crate::portable::PortableScenario;
 use crate::restore;
 
 /// A project folder, and the bundle of a run in it.
@@ -44,7 +44,7 @@ impl Fixture {
     fn pack(&self, scenario: &str, records: &[(&str, &str)]) -> BTreeMap<String, String> {
         let portable = PortableScenario::new(&scenario.replace("ROOT", self.root.to_str().unwrap()), true).unwrap();
         let machine = HostDetails { name: "read".into(), home: "/home/ada".into(), ..HostDetails::default() };
-        let mask = Mask::new(&portable.secrets, &machine).unwrap();
+        let mask = Mask::for_bundle("", &portable.secrets, &machine);
         let records = [("scenario.yaml", "")].iter().chain(records);
         let parts =
             records.map(|(name, text)| Part { name: (*name).into(), from: PartSource::Text((*text).into()) }).collect();
@@ -263,10 +263,10 @@ fn the_manifest_has_standard_checksums_and_an_edited_file_is_refused() {
 fn a_trace_masks_credentials_in_binary_payloads() {
     let fixture = Fixture::new(&[("db.conf", "masterauth hidden5\n")]);
     let scenario = "target: {here: ROOT, command: [db, '{here}/db.conf'], client: {login: AUTH hidden1}}";
-    let mask = crate::credential_mask(&scenario.replace("ROOT", fixture.root.to_str().unwrap())).unwrap();
+    let mask = Mask::for_scenario(&scenario.replace("ROOT", fixture.root.to_str().unwrap()));
     let expected = b"$7\r\n__MASKED_DURESS_SECRET_LOGIN__\r\n\xff\0__MASKED_DURESS_SECRET_MASTERAUTH__\0";
     assert_eq!(
-        mask(b"$7\r\nhidden1\r\n\xff\0hidden5\0").escape_ascii().to_string(),
+        mask.bytes(b"$7\r\nhidden1\r\n\xff\0hidden5\0").escape_ascii().to_string(),
         expected.escape_ascii().to_string()
     );
 }

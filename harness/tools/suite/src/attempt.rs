@@ -194,7 +194,7 @@ impl Outcome {
     fn of_run(checked: &RunResults, directory: &RunDir, scenario: &Scenario, rerun: String) -> Outcome {
         let results = &checked.results;
         let mut failed = duress_engine::check::failed_checks(checked);
-        let known = Vec::from_iter(remove_known(&scenario.limits.known_findings, &mut failed));
+        let known = Vec::from_iter(remove_known(&duress_engine::check::known_findings(scenario), &mut failed));
         let with_verdict = |verdict| results.reports.iter().filter(move |report| report.verdict == verdict);
         let summary = with_verdict(results.verdict).next().map(|report| report.summary.clone()).unwrap_or_default();
         let (verdict, class, summary) = match failed.first() {

@@ -99,7 +99,7 @@ fn hunt(engine: &Engine, directory: &RunDir, results: &Path) -> Result<String, F
         scenario: scenario.to_yaml(),
         ..HtmlReport::default()
     };
-    Ok(page.html())
+    Ok(html::render(&page))
 }
 
 fn merged(name: &str, file: &Path) -> Result<String, Failure> {

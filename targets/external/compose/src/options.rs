@@ -8,7 +8,7 @@ use duress_process::options::{
 
 /// All options of the `compose` target, including those shared with `exec`.
 pub(crate) static COMPOSE_OPTIONS: &[Opt] = &[
-    Opt::file("file", "The Compose file."),
+    Opt::file("file", "The Compose file, or a directory in which the files are found as Compose finds them."),
     Opt::words("overrides", "Further Compose files that are merged into `file`, like repeated `docker compose -f`."),
     Opt::words("env_files", "Files of variables to interpolate. The default is `.env` next to `file`."),
     Opt::words("profiles", "The Compose profiles to activate. The default is `COMPOSE_PROFILES`."),

@@ -5,14 +5,14 @@ use std::path::Path;
 use duress_core::plugin::{OptionError, Opts, Value};
 
 use crate::model::Project;
-use duress_compose_file::load::{self, Input, Request, Variables};
+use duress_compose_file::load::{self, Environment, Input, Request};
 use duress_compose_file::yaml::{self, Node};
 
 /// Loads the project that `options` name. `base` is the scenario's directory.
 ///
 /// Invalid keys of a file are refused here, where their lines are known. Those of an inline project are refused only
 /// when a run starts, because a stored run holds its project inline and must stay readable.
-pub(crate) fn resolve(options: &mut Opts, base: &Path, environment: Variables) -> Result<(), OptionError> {
+pub(crate) fn resolve(options: &mut Opts, base: &Path, environment: Environment) -> Result<(), OptionError> {
     let Some(file) = options.maybe_text("file").map(ToString::to_string) else { return options.resolve_paths(base) };
     // `settle` would otherwise read the file, without remembering its directory.
     options.set("file", Value::Nothing)?;
@@ -20,12 +20,16 @@ pub(crate) fn resolve(options: &mut Opts, base: &Path, environment: Variables) -
     let path = |path: &str| std::path::absolute(base.join(path)).unwrap_or_else(|_| base.join(path));
     let words = |name| options.words(name).iter().map(ToString::to_string);
     let inline = file.contains('\n');
-    let (main, directory) = match inline {
-        true => (Input::Inline(file), options.text("here").as_str().into()),
-        false => (Input::Path(path(&file)), path(&file).parent().unwrap_or(base).to_owned()),
+    let (main, directory) = if inline {
+        (Some(Input::Inline(file)), options.text("here").as_str().into())
+    } else if path(&file).is_dir() {
+        (None, path(&file))
+    } else {
+        (Some(Input::Path(path(&file))), path(&file).parent().unwrap_or(base).to_owned())
     };
-    let request = Request {
-        files: std::iter::once(main).chain(words("overrides").map(|file| Input::Path(path(&file)))).collect(),
+    let mut request = Request {
+        files: Vec::from_iter(main),
+        started_in: None,
         // The project is named after the directory, which a trailing `..` would hide.
         directory: if directory.ends_with("..") { directory.canonicalize().unwrap_or(directory) } else { directory },
         env_files: words("env_files").map(|file| path(&file)).collect(),
@@ -33,6 +37,10 @@ pub(crate) fn resolve(options: &mut Opts, base: &Path, environment: Variables) -
         services: words("asks").chain(words("jobs")).collect(),
         environment,
     };
+    if request.files.is_empty() {
+        request.use_default_files(None).map_err(invalid)?;
+    }
+    request.files.extend(words("overrides").map(|file| Input::Path(path(&file))));
     let document = load::load(&request).map_err(invalid)?;
     let errors = Project::read(&document).report.errors;
     if !inline && !errors.is_empty() {

@@ -25,6 +25,7 @@ mod pattern;
 mod plan;
 mod polling;
 mod probe;
+mod script;
 mod sidecars;
 mod step;
 mod target;
@@ -37,6 +38,7 @@ pub use admin::{check_steps, plan_step};
 pub use monitor::{NodeMonitor, json_frame, listening, send_json};
 pub use observe::Observations;
 pub use plan::{ProbeMethod, RoleProbe, SetupStep, dummy_hosts, role};
+pub use script::explain_start_error;
 pub use step::{PrepareCommand, StepRunner};
 pub use target::{Exec, declared_facts, facts, has_client};
 

@@ -20,6 +20,8 @@ use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::time::timeout;
 
+use crate::script::explain_start_error;
+
 /// The time limit of the TCP and TLS handshakes, after which a step can be retried.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// The limit on each output stream of a command, and on the body of a response.
@@ -140,7 +142,8 @@ async fn run_command(
     let stream = if captures { Stdio::piped } else { Stdio::inherit };
     command.stdin(Stdio::null()).stdout(stream()).stderr(stream());
     prepare(&mut command)?;
-    let mut child = tokio::process::Command::from(command).kill_on_drop(true).spawn()?;
+    let mut command = tokio::process::Command::from(command);
+    let mut child = command.kill_on_drop(true).spawn().map_err(|error| explain_start_error(command.as_std(), error))?;
     let (stdout, stderr) = (read_output(child.stdout.take()), read_output(child.stderr.take()));
     let (output, errors, exit) = match tokio::try_join!(stdout, stderr, child.wait()) {
         Ok(ended) => ended,

@@ -63,12 +63,14 @@ fn all_pages_are_read_and_one_page_proves_no_loss() {
         ("/plain, value: body, pages: {offset: start}", 0),
         ("/plain, value: body, pages: {number: page}", 0),
         ("/paged, value: /results", 2),
+        ("/circular, value: /results, pages: {next: /next}", 2),
         ("/plain, value: body, pages: {offset: skip}", 255),
     ] {
         let here =
             service("", &format!("{ADD}, read: {{request: GET {read}}}"), "kind: job-queue, guarantee: exactly-once");
         let output = here.text(RUN, code);
         assert_eq!(output.contains("pages"), code != 0, "{output}");
+        assert!(!output.contains("target unavailable"), "{output}");
     }
 }
 

@@ -119,3 +119,12 @@ fn a_compose_file_is_hunted_and_its_repro_names_a_changed_or_missing_image() {
     workspace.shell("rm image.tar");
     replays(254).iter().for_each(|output| assert!(output.contains(&format!("image.tar, {digest}")), "{output}"));
 }
+
+#[requires("x86_64", "userns", "ptrace")]
+#[test]
+fn an_image_beyond_the_limits_is_a_usage_error() {
+    let workspace = Workspace::new();
+    workspace.shell("truncate -s 5M manifest.json; tar --create --file image.tar manifest.json");
+    workspace.write("compose.yaml", "services: {a: {image: 'docker-archive:image.tar'}}");
+    assert!(workspace.text("run compose.yaml --backend sim", 255).contains("exceeds the limit"));
+}

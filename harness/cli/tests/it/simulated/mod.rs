@@ -23,6 +23,7 @@ mod restarts;
 mod runtimes;
 mod sandbox;
 mod search;
+mod secrets;
 mod self_tests;
 mod storage;
 mod templates;

@@ -213,3 +213,29 @@ fn a_project_that_cannot_be_tested_gets_advice() {
     refuses("", "compose.duress.yaml already exists");
     workspace.json("run compose.duress.yaml --backend sim --seed 1 --duration 10s", 0);
 }
+
+#[requires("userns")]
+#[test]
+fn a_bundle_finds_its_image_in_another_checkout() {
+    let (sender, recipient) = (project(), Workspace::new());
+    sender.write_program("one/a/parallel_driver_1", COMMAND);
+    sender.write_program("two/a/finally_1", "#!/bin/sh\nexit 1\n");
+    sender.json("run compose.yaml --backend sim --seed 1 --duration 1s --faults none", 1);
+    sender.text("bundle duress-runs/compose/latest -o bug.zip", 0);
+    for file in ["bug.zip", "image.tar"] {
+        std::fs::rename(sender.path(file), recipient.path(file)).unwrap();
+    }
+    drop(sender);
+    recipient.text("replay bug.zip --allow-programs", 1);
+}
+
+#[requires("userns")]
+#[test]
+fn a_script_that_cannot_start_is_explained_by_its_first_line() {
+    let workspace = project();
+    for (script, cause) in [("#!/bin/sh\r\n:\r\n", "carriage return"), ("#!/bin/bash -e\n", "/bin/bash")] {
+        workspace.write_program("one/a/parallel_driver_1", script);
+        let output = workspace.json("run compose.yaml --backend sim --seed 1 --duration 1s --faults none", 2);
+        assert!(output["unmet"].to_string().contains(cause), "{output}");
+    }
+}

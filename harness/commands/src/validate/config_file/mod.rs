@@ -160,7 +160,7 @@ fn write_diff(file: &Path, patch: Option<&Patch>, inputs: &[Input], analysis: &A
 }
 
 fn input(path: &Path, product: Option<Product>, is_first: bool) -> Result<Input, Failure> {
-    let contents = files::read(path)?;
+    let contents = if path.is_dir() { Vec::new() } else { files::read(path)? };
     // `--product` names the servers' product, and their Sentinels' files may follow, or the other way round.
     let is_partner = |found: &Product| !is_first && matches!(found, Product::Redis | Product::Sentinel);
     let product = product.map(|product| duress_configs::detect(path, &contents).filter(is_partner).unwrap_or(product));

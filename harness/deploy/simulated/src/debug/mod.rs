@@ -16,7 +16,8 @@ use std::{fs, io};
 use duress_deploy_api::traps::DiskCall;
 use duress_kernel::{AccessKind, FileName, Inode};
 use duress_logs::Line;
-use duress_program_sim_api::{CoreDump, RAW_TRACE_FILE, SimulationOptions, TIMELINE_FILE, TraceMask};
+use duress_program_sim_api::{CoreDump, RAW_TRACE_FILE, SimulationOptions, TIMELINE_FILE};
+use duress_secrets::Mask;
 use duress_subsystems::disk::{CHANGING_CALLS, disk_change};
 use duress_subsystems::network::Network;
 use duress_subsystems::syscalls::Containers;
@@ -61,7 +62,7 @@ pub(crate) struct Debugger {
 impl Debugger {
     pub(crate) fn new(
         options: &SimulationOptions,
-        mask: Option<TraceMask>,
+        mask: Option<Mask>,
         directory: &Path,
         network: &mut Network,
         containers: Containers,

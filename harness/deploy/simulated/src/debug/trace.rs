@@ -4,7 +4,8 @@ use std::fs::File;
 use std::io::{self, BufWriter, Write};
 use std::path::Path;
 
-use duress_program_sim_api::{TraceMask, trace_text};
+use duress_program_sim_api::trace_text;
+use duress_secrets::Mask;
 use duress_subsystems::network::{Packet, PacketKind, Protocol};
 use duress_supervisor::Nanos;
 
@@ -17,17 +18,17 @@ const MAX_TRACE_BYTES: usize = 256 << 20;
 pub(super) struct Trace {
     lines: Vec<(Nanos, String)>,
     bytes: usize,
-    mask: Option<TraceMask>,
+    mask: Option<Mask>,
 }
 
 impl Trace {
-    pub(super) fn new(mask: Option<TraceMask>) -> Trace {
+    pub(super) fn new(mask: Option<Mask>) -> Trace {
         Trace { mask, ..Trace::default() }
     }
 
     /// Masks first, because escaping and cutting would disguise a credential.
     fn text(&self, bytes: &[u8], limit: usize) -> String {
-        trace_text(self.mask.as_ref().map(|mask| mask(bytes)).as_deref().unwrap_or(bytes), limit)
+        trace_text(self.mask.as_ref().map(|mask| mask.bytes(bytes)).as_deref().unwrap_or(bytes), limit)
     }
 
     fn push(&mut self, time: Nanos, text: String) {

@@ -22,6 +22,7 @@ use duress_containers::{PinnedImage, RunImages, UnpackedImage, cache_directory};
 use duress_deploy_api::{Error, SandboxHandle};
 use duress_local::PidFd;
 use duress_program_sim_api::{GDB_SOCKET, PROGRESS_FILE, RECORD_FILE, RelocatedScenario, SimulationRecord};
+use duress_secrets::Mask;
 use nix::sched::{CloneFlags, unshare};
 use nix::sys::resource::{RLIM_INFINITY, Resource, UsageWho, getrlimit, getrusage, setrlimit};
 use nix::sys::signal::{Signal, kill};
@@ -159,6 +160,7 @@ impl Sandbox {
     pub fn run(
         &self,
         directory: &Path,
+        mask: impl FnOnce() -> Mask,
         supervise: impl FnOnce() -> io::Result<(i32, SimulationRecord)>,
     ) -> io::Result<i32> {
         let output = File::options().create(true).append(true).open(root::staged(OUTPUT))?;
@@ -172,7 +174,11 @@ impl Sandbox {
         };
         let code = wait_or_interrupt(child)?;
         let output = fs::read(root::staged(OUTPUT))?;
-        let output = String::from_utf8_lossy(&output).replace(RUN_DIRECTORY, &directory.to_string_lossy());
+        let mut output = String::from_utf8_lossy(&output).replace(RUN_DIRECTORY, &directory.to_string_lossy());
+        if code != 0 {
+            // An error may quote logs, and the controller cannot see all files that hold credentials.
+            mask().rewrite(&mut output);
+        }
         // The reader of standard error may be gone.
         let _ = io::stderr().write_all(output.as_bytes());
         // An interrupted supervisor leaves its socket behind.

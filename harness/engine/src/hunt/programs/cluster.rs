@@ -21,7 +21,7 @@ use super::outcome::{RunOutcome, has_verified_fault};
 use super::pin::schedule;
 use super::trials::{IsOverdue, Runner};
 use super::{assumptions, liveness};
-use crate::check::failed_checks;
+use crate::check::{failed_checks, masked};
 use crate::program_sim::{SimulationOptions, SimulationRecord};
 use crate::real::pool::lock;
 use crate::real::{Batch, BatchRun, Confirmation};
@@ -128,8 +128,7 @@ impl<'a> ClusterRunner<'a> {
         let blocks = run.simulation.as_ref().and_then(|record| record.blocks.as_ref());
         let bursts = blocks.map_or(&[][..], |blocks| &blocks.bursts);
         let features = checked.map(|checked| {
-            let (mut features, mut course) =
-                RunFeatures::new(scenario, checked.events(), bursts, run.directory.as_ref());
+            let (mut features, mut course) = RunFeatures::new(scenario, checked, bursts, run.directory.as_ref());
             if !self.aims_at_startup {
                 course.startup.clear();
             }
@@ -188,7 +187,7 @@ impl<'a> ClusterRunner<'a> {
             self.batch.launch(&calm, RunDir::HUNT_RUNS, None, &|| false)
         };
         if let Some(outage) = may_stall.then(|| liveness::examine(run, &history, scenario, &control)).flatten() {
-            failed = failed_checks(&checked.decision.clone().with(outage));
+            failed = failed_checks(&masked(checked.decision.clone().with(outage), &checked.mask));
         }
         for check in &mut failed {
             check.summary += &assumptions::exceeded(scenario, &history, check.class == Class::Unavailable);

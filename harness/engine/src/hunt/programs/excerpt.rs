@@ -11,7 +11,8 @@ use duress_checker_api::{Report, Run};
 use duress_core::history::{EventKind, Operation, Phase, Stage, Time};
 use duress_core::seed::Seed;
 use duress_hunt::counterexample::describe_event;
-use duress_program_sim_api::{TraceMask, trace_text};
+use duress_program_sim_api::trace_text;
+use duress_secrets::Mask;
 
 pub(super) use self::sources::Lines;
 use self::sources::{Line, Message};
@@ -31,13 +32,7 @@ const ALARMS: [&str; 10] =
     ["error", "fatal", "panic", "assert", "exception", "warn", "fail", "corrupt", "truncat", "conflict"];
 
 /// The lines that led to the violation in `report` at `time`, in the order of time. Log lines without a time come last.
-pub(super) fn select(
-    run: &Run<'_>,
-    report: &Report,
-    time: Option<Time>,
-    lines: &Lines,
-    mask: Option<&TraceMask>,
-) -> Vec<String> {
+pub(super) fn select(run: &Run<'_>, report: &Report, time: Option<Time>, lines: &Lines, mask: &Mask) -> Vec<String> {
     let quoted = lines.logs.iter().find(|line| is_quoted(line, &report.summary)).and_then(|line| line.time);
     let end = time.max(quoted).unwrap_or(run.end);
     let operations: Vec<&Operation> = report.core.iter().filter_map(|at| run.operations.get(*at)).collect();
@@ -48,8 +43,7 @@ pub(super) fn select(
 
     let mut chosen = violation.events();
     for (_, text) in &mut chosen {
-        let masked = mask.map_or_else(|| text.clone().into_bytes(), |mask| mask(text.as_bytes()));
-        *text = trace_text(&masked, usize::MAX);
+        *text = trace_text(&mask.bytes(text.as_bytes()), usize::MAX);
     }
     chosen.extend(violation.messages(&lines.messages));
     chosen.extend(violation.log_lines(&lines.logs, MAX_LINES - chosen.len()));
@@ -270,19 +264,19 @@ mod tests {
             ]
             .map(String::from),
         );
-        let mask: TraceMask = Box::new(|bytes| String::from_utf8_lossy(bytes).replace("hunter2", "***").into_bytes());
+        let mask = Mask::for_scenario("target: {here: /nowhere, environment: {PW: hunter2}}");
         let (run, report) = (Run::new(&history.events, false).unwrap(), Report::invalid("node-ends", "n2 exited"));
         let lines = select(
             &run,
             &report,
             run.faults.iter().find(|fault| fault.kind == "exit").and_then(|exit| exit.start),
             &Lines::from_trace(trace.into_iter()),
-            Some(&mask),
+            &mask,
         );
         let rare: Vec<&str> = lines.iter().map(|line| line.trim()).filter(|line| !line.contains("n1 | tick")).collect();
         let expected = [
             "0.1000s n1 is leader in term 2",
-            r"0.2000s FAULT login ***\x1b[2J",
+            r"0.2000s FAULT login __MASKED_PW__\x1b[2J",
             r"0.3000s n1 | info installed \x1bsnapshot index=7",
             "0.8990s n1 -> n2 (dropped): append·8",
             "0.8995s n2 | tick aa 1",

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use super::landmarks::FaultTimes;
 use crate::program_sim::{BlockBurst, TIMELINE_FILE, TimelineEntry, TimelineEvent};
-use crate::{RunDir, files, node_logs};
+use crate::{RunDir, RunResults, files, node_logs};
 
 /// The maximum number of features of each kind in one run.
 const MAX_FEATURES: usize = 150;
@@ -51,13 +51,20 @@ impl RunFeatures {
     /// The features of a run, and all events at which faults can be aimed.
     pub(super) fn new(
         scenario: &Scenario,
-        events: &[Event],
+        checked: &RunResults,
         bursts: &[BlockBurst],
         directory: Option<&RunDir>,
     ) -> (RunFeatures, Course) {
         let path = directory.map(|directory| directory.path().join(TIMELINE_FILE));
-        let timeline: Option<Vec<TimelineEntry>> = path.as_ref().and_then(|path| files::read_json(path));
+        let mut timeline: Option<Vec<TimelineEntry>> = path.as_ref().and_then(|path| files::read_json(path));
         path.map(std::fs::remove_file);
+        if let Some(entries) = &mut timeline {
+            // Triggers and coverage would show the words of a line with a credential.
+            entries.retain(
+                |entry| !matches!(&entry.event, TimelineEvent::Log(line) if checked.mask.identifier(line) != *line),
+            );
+        }
+        let events = checked.events();
         let leads = scenario.target.has_leader();
         let mut reader = Reader { nodes: scenario.node_names(), leads, ..Reader::default() };
         let (mut entries, mut bursts) = (timeline.iter().flatten().peekable(), bursts.iter().peekable());

@@ -93,13 +93,18 @@ impl ProgramExecutor<'_> {
         let mut record = self.record(example, (&original, &first), &shrunk, &reruns)?;
         record.needs_repro |= is_substituted;
         if let Some(directory) = self.directory(&shrunk.outcome).filter(|_| investigates) {
-            let mask = self.engine.frontend().credential_mask(&shrunk.scenario.to_yaml());
+            let mask = directory.mask();
             let select = |run: &Run<'_>, report: &Report, time| {
-                excerpt::select(run, report, time, &Lines::read(&directory, run, mask.as_ref()), mask.as_ref())
+                excerpt::select(run, report, time, &Lines::read(&directory, run, &mask), &mask)
             };
             record.excerpt = self.examine(&shrunk.outcome, anomaly, select).unwrap_or_default();
         }
-        self.directory(&shrunk.outcome).inspect(|directory| record.rewrite(program_sim::user_paths(directory)));
+        if let Some(directory) = self.directory(&shrunk.outcome) {
+            record.rewrite(program_sim::user_paths(&directory));
+            // The steps come from the history, and the faults from the scenario.
+            let mask = directory.mask();
+            record.counterexample.iter_mut().chain(&mut record.schedule).for_each(|line| mask.rewrite(line));
+        }
         Some(record)
     }
 

@@ -17,7 +17,7 @@ pub use abort::{Abort, AbortCause};
 pub use coverage::{BlockBurst, BlockCoverage, PATCHED_CODE_EXTENSION};
 pub use relocated::{RelocatedFile, RelocatedScenario};
 pub use timeline::{TIMELINE_FILE, TimelineEntry, TimelineEvent};
-pub use trace::{RAW_TRACE_FILE, TraceMask, trace_text};
+pub use trace::{RAW_TRACE_FILE, trace_text};
 
 /// The run directory, as the simulated programs see it.
 pub const RUN_DIRECTORY: &str = "/duress/run";

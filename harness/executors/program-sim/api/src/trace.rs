@@ -6,9 +6,6 @@ use std::fmt::Write;
 /// time in nanoseconds, a space and a text.
 pub const RAW_TRACE_FILE: &str = "trace.raw";
 
-/// Replaces the credentials in a packet or a log line.
-pub type TraceMask = Box<dyn Fn(&[u8]) -> Vec<u8>>;
-
 /// Renders the first `limit` bytes as one line that is safe to print on a terminal.
 pub fn trace_text(bytes: &[u8], limit: usize) -> String {
     let mut text = String::new();

@@ -2,16 +2,17 @@
 
 use std::path::Path;
 
-use super::{Loader, Variables, normalize};
+use super::variables::{Binding, Variables};
+use super::{Loader, normalize};
 use crate::field::Field;
-use crate::yaml::{self, Entry, Node, Result, Value};
+use crate::yaml::{self, Entry, Node, Result, Value, Variable};
 
 impl Loader<'_> {
     /// Folds `env_file` into `environment`, and fills in the values that come from the project's variables.
     pub(super) fn resolve_environment(&mut self, root: &mut Node, variables: &Variables) -> Result<()> {
         let inherit = |map: Option<&mut Node>| {
             for (name, node) in map.into_iter().flat_map(Node::entries_mut).filter(|(_, node)| node.is_null()) {
-                node.value = variables.get(name).map_or(Value::NULL, Value::string);
+                *node = variables.get(name).map_or(node.with(Value::NULL), |binding| binding.at(node));
             }
         };
         for (section, resources) in root.entries_mut() {
@@ -27,7 +28,7 @@ impl Loader<'_> {
                     && let Some(value) = node.text_at("environment").and_then(|name| variables.get(name))
                 {
                     node.remove("environment");
-                    node.set("content", node.with_text(value));
+                    node.set("content", value.at(node));
                 }
             }
         }
@@ -38,9 +39,12 @@ impl Loader<'_> {
         let Some(files) = service.remove("env_file") else { return Ok(()) };
         let own = service.remove("environment");
         // Values in the files may refer to the service's own variables.
-        let mut outer: Variables = (own.iter().flat_map(Node::entries))
-            .filter_map(|entry| Some((entry.key.clone(), entry.value.as_text()?.to_owned())))
-            .collect();
+        let mut outer = Variables::new();
+        for Entry { key, value: node, .. } in own.iter().flat_map(Node::entries) {
+            let Some(value) = node.as_text() else { continue };
+            let variable = Variable { name: key.clone(), value: value.into(), definition: None };
+            outer.insert(key.clone(), Binding::of(variable, node.location.variables()));
+        }
         outer.extend(variables.clone());
         let (mut values, mut unread) = (Variables::new(), Vec::new());
         for file in Field::new(&files, &format!("services.{name}.env_file")).list()? {
@@ -50,12 +54,12 @@ impl Loader<'_> {
             if self.partial.is_some() && self.read(Path::new(&path)).is_err() {
                 unread.push(file.node.clone());
             } else if file.at("required").flag_or(true)? || Path::new(&path).exists() {
-                let text = self.read(Path::new(&path)).map_err(|message| file.error(message))?;
+                let text = self.read_variable_file(Path::new(&path)).map_err(|message| file.error(message))?;
                 self.interpolator.env_file(&path, &text, raw, &outer, &mut values)?;
             }
         }
-        let mut environment =
-            files.with(Value::Map(values.into_iter().map(|(k, v)| Entry::new(k, files.with_text(v))).collect()));
+        let mut environment = files
+            .with(Value::Map(values.into_iter().map(|(name, binding)| Entry::new(name, binding.at(&files))).collect()));
         own.into_iter().for_each(|own| normalize::merge(&mut environment, own, "environment"));
         service.set("environment", environment);
         if !unread.is_empty() {

@@ -1,18 +1,22 @@
 //! Loads a Compose project into one self-contained document, as `docker compose config` does: interpolates variables,
 //! merges override files, follows `extends` and `include`, applies profiles and reads environment files.
 
+mod discovery;
 mod environment;
 mod normalize;
+mod notes;
 mod profiles;
 mod variables;
 
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
+pub use discovery::FILE_VARIABLES;
 use normalize::Directories;
-use variables::Interpolator;
-pub use variables::Variables;
+pub use notes::{OMITTED_FILES, UNSET_VARIABLES};
+use variables::{Binding, Interpolator, Variables};
 
 use crate::field::Field;
 use crate::yaml::{self, Node, Result, Value};
@@ -30,8 +34,9 @@ const MAX_SERVICES: usize = 500;
 
 /// The sections that define named resources.
 const SECTIONS: [&str; 6] = ["services", "volumes", "networks", "configs", "secrets", "models"];
-/// The key under which the loaded document keeps the names of unset variables, for a warning.
-pub const UNSET_VARIABLES: &str = "x-unset-variables";
+
+/// The variables of a process.
+pub type Environment = BTreeMap<String, String>;
 
 /// A Compose file to load.
 #[derive(Clone, Debug)]
@@ -48,24 +53,37 @@ pub struct Request {
     pub files: Vec<Input>,
     /// The absolute directory that relative paths start from.
     pub directory: PathBuf,
+    /// The directory from which the files were found, if that is another. Its `.env` takes precedence.
+    pub started_in: Option<PathBuf>,
     /// Files of variables to interpolate. If empty, `.env` is read unless the main file is inline.
     pub env_files: Vec<PathBuf>,
     pub profiles: Vec<String>,
     /// Services that are active whatever their profiles.
     pub services: Vec<String>,
     /// The process environment.
-    pub environment: Variables,
+    pub environment: Environment,
+}
+
+impl Request {
+    fn process_variables(&self) -> Variables {
+        self.environment.iter().map(|(name, value)| (name.clone(), Binding::new(name, value))).collect()
+    }
+}
+
+/// Whether a YAML file with these top-level keys is a Compose file.
+pub fn is_project(has_key: impl Fn(&str) -> bool) -> bool {
+    !has_key("target") && (has_key("services") || has_key("include"))
 }
 
 /// Loads a project. The result has no variables, relative paths, short syntax or inactive services.
 pub fn load(request: &Request) -> Result<Node> {
-    load_with(request, Loader::default())
+    load_with(request, Loader::new(None))
 }
 
 /// Loads a project that is deployed elsewhere, with `read` in place of the file system. A variable without a value or a
 /// default stays `${NAME}`, and a service keeps the entries of `env_file` that cannot be read.
 pub fn load_partial(request: &Request, read: ReadFile<'_>) -> Result<Node> {
-    load_with(request, Loader { interpolator: Interpolator::keeping_unset(), partial: Some(read), ..Loader::default() })
+    load_with(request, Loader::new(Some(read)))
 }
 
 type ReadFile<'a> = &'a dyn Fn(&Path) -> io::Result<String>;
@@ -73,21 +91,17 @@ type ReadFile<'a> = &'a dyn Fn(&Path) -> io::Result<String>;
 fn load_with(request: &Request, mut loader: Loader<'_>) -> Result<Node> {
     let from_file = matches!(request.files.first(), Some(Input::Path(_)));
     let default = from_file.then_some(request.directory.as_path());
-    let variables = loader.variables(&request.env_files, default, &request.environment)?;
+    let started_in = request.started_in.as_deref().filter(|_| request.env_files.is_empty());
+    let outer = loader.variables(&[], started_in, &request.process_variables())?;
+    let variables = loader.variables(&request.env_files, default, &outer)?;
     let mut root = loader.project(&request.files, &request.directory, variables.clone())?;
-    let from_variable = variables.get("COMPOSE_PROFILES").map_or("", String::as_str).split(',');
+    let from_variable = variables.get("COMPOSE_PROFILES").map_or("", Binding::value).split(',');
     profiles::apply(&mut root, &request.profiles, from_variable.map(str::trim).collect(), &request.services)?;
     if let Some(error) = loader.deferred.into_iter().find(|(service, _)| has_service(&root, service)) {
         return Err(error.1);
     }
-    let earlier = root.remove(UNSET_VARIABLES);
-    let unset: Vec<Node> = loader.interpolator.unset.take().into_iter().map(|name| root.with_text(name)).collect();
-    if let Value::Map(entries) = &mut root.value {
-        entries.retain(|entry| !entry.key.starts_with("x-"));
-    }
-    if let Some(unset) = earlier.or_else(|| (!unset.is_empty()).then(|| root.with(Value::List(unset)))) {
-        root.set(UNSET_VARIABLES, unset);
-    }
+    let omitted = if loader.partial.is_some() { Vec::new() } else { notes::omitted_files(request) };
+    notes::add(&mut root, loader.interpolator.unset.take(), omitted);
     match yaml::size(&root) > MAX_FILE_BYTES / 2 {
         true => {
             Err(root.location.error("", format!("the resolved project is larger than {} KiB", MAX_FILE_BYTES >> 11)))
@@ -113,7 +127,12 @@ struct Loader<'a> {
     deferred: Vec<(String, String)>,
 }
 
-impl Loader<'_> {
+impl<'a> Loader<'a> {
+    fn new(partial: Option<ReadFile<'a>>) -> Loader<'a> {
+        let interpolator = if partial.is_some() { Interpolator::keeping_unset() } else { Interpolator::default() };
+        Loader { interpolator, partial, ..Loader::default() }
+    }
+
     /// Loads a main file with its overrides and everything that they include.
     fn project(&mut self, files: &[Input], directory: &Path, mut variables: Variables) -> Result<Node> {
         let mut documents = Vec::new();
@@ -121,7 +140,7 @@ impl Loader<'_> {
             documents.extend(self.parse(file)?);
         }
         let name = self.project_name(&documents, directory, &variables)?;
-        variables.insert("COMPOSE_PROJECT_NAME".into(), name.clone());
+        variables.insert("COMPOSE_PROJECT_NAME".into(), Binding::new("COMPOSE_PROJECT_NAME", &name));
         let mut merged: Option<Node> = None;
         for mut document in documents {
             self.prepare(&mut document, directory, &variables)?;
@@ -145,7 +164,7 @@ impl Loader<'_> {
         if let Some(name) = &mut declared {
             self.interpolator.tree(name, "name", variables)?;
         }
-        let name = variables.get("COMPOSE_PROJECT_NAME").map(String::as_str).filter(|name| !name.is_empty());
+        let name = variables.get("COMPOSE_PROJECT_NAME").map(Binding::value).filter(|name| !name.is_empty());
         let name = name.or(declared.as_ref().and_then(Node::as_text)).or_else(|| directory.file_name()?.to_str());
         let allowed = |c: &char| c.is_ascii_alphanumeric() || "-_".contains(*c);
         let name: String = name.unwrap_or_default().to_lowercase().chars().filter(allowed).collect();
@@ -154,7 +173,10 @@ impl Loader<'_> {
 
     fn parse(&mut self, input: &Input) -> Result<Vec<Node>> {
         let (name, text) = match input {
-            Input::Path(path) => (path.display().to_string(), self.read(path)?),
+            Input::Path(path) => match String::from_utf8(self.read(path)?) {
+                Ok(text) => (path.display().to_string(), text),
+                Err(_) => return Err(format!("cannot read {}: it is not UTF-8 text", path.display())),
+            },
             Input::Inline(text) => ("target.file".into(), text.clone()),
         };
         let mut documents = yaml::parse(&name, &text)?;
@@ -180,7 +202,7 @@ impl Loader<'_> {
         let default = default.map(|directory| directory.join(".env")).filter(|file| files.is_empty() && file.is_file());
         let mut variables = Variables::new();
         for file in files.iter().chain(&default) {
-            let text = self.read(file)?;
+            let text = self.read_variable_file(file)?;
             self.interpolator.env_file(&file.display().to_string(), &text, false, outer, &mut variables)?;
         }
         variables.extend(outer.clone());
@@ -273,15 +295,27 @@ impl Loader<'_> {
         Ok(origin.with(base.value))
     }
 
-    fn read(&mut self, path: &Path) -> Result<String> {
+    /// Compose accepts any bytes in such a file. Those that are not UTF-8 cannot pass the engine's JSON interface.
+    fn read_variable_file(&mut self, path: &Path) -> Result<String> {
+        let bytes = self.read(path)?;
+        if bytes.contains(&0) {
+            return Err(format!("cannot read {}: it has NUL bytes, as UTF-16 does; save it as UTF-8", path.display()));
+        }
+        Ok(String::from_utf8_lossy(&bytes).into_owned())
+    }
+
+    fn read(&mut self, path: &Path) -> Result<Vec<u8>> {
         self.reads += 1;
         if self.reads > MAX_READS {
             return Err(format!("{}: the project refers to more than {MAX_READS} files", path.display()));
         }
-        let text =
-            self.partial.unwrap_or(&read_text)(path).map_err(|e| format!("cannot read {}: {e}", path.display()))?;
-        self.charge(text.len())?;
-        Ok(text)
+        let bytes = match self.partial {
+            Some(read) => read(path).map(String::into_bytes),
+            None => read_bounded(path),
+        };
+        let bytes = bytes.map_err(|e| format!("cannot read {}: {e}", path.display()))?;
+        self.charge(bytes.len())?;
+        Ok(bytes)
     }
 
     fn charge(&mut self, bytes: usize) -> Result<()> {
@@ -294,7 +328,7 @@ impl Loader<'_> {
 }
 
 fn directories<'a>(base: &'a Path, variables: &'a Variables) -> Directories<'a> {
-    Directories { base, home: variables.get("HOME").map(String::as_str) }
+    Directories { base, home: variables.get("HOME").map(Binding::value) }
 }
 
 /// Gives each `build` without a context the context `directory`.
@@ -330,7 +364,7 @@ fn import(document: &mut Node, included: &Node) -> Result<()> {
     Ok(())
 }
 
-fn read_text(path: &Path) -> io::Result<String> {
+fn read_bounded(path: &Path) -> io::Result<Vec<u8>> {
     // Opening a pipe would block.
     if !path.metadata()?.is_file() {
         return Err(io::Error::other("it is not a regular file"));
@@ -340,5 +374,5 @@ fn read_text(path: &Path) -> io::Result<String> {
     if bytes.len() > MAX_FILE_BYTES {
         return Err(io::Error::other(format!("it is larger than {} MiB", MAX_FILE_BYTES >> 20)));
     }
-    String::from_utf8(bytes).map_err(|_| io::Error::other("it is not UTF-8 text"))
+    Ok(bytes)
 }

@@ -2,10 +2,40 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 
-use crate::yaml::{Node, Result, Value, shorten};
+use crate::yaml::{Node, Result, Value, Variable, shorten};
 
-pub type Variables = BTreeMap<String, String>;
+pub(super) type Variables = BTreeMap<String, Binding>;
+
+/// The value of a variable.
+#[derive(Clone, Debug)]
+pub(super) struct Binding {
+    /// The variable itself, followed by those that were substituted into it.
+    pub(super) sources: Rc<[Rc<Variable>]>,
+}
+
+impl Binding {
+    /// A variable that no file of variables defines.
+    pub(super) fn new(name: &str, value: &str) -> Binding {
+        Binding::of(Variable { name: name.into(), value: value.into(), definition: None }, &[])
+    }
+
+    pub(super) fn of(variable: Variable, parts: &[Rc<Variable>]) -> Binding {
+        Binding { sources: [Rc::new(variable)].iter().chain(parts).cloned().collect() }
+    }
+
+    pub(super) fn value(&self) -> &str {
+        &self.sources[0].value
+    }
+
+    /// The value as a node at the place of another.
+    pub(super) fn at(&self, place: &Node) -> Node {
+        let mut node = place.with_text(self.value());
+        node.location.variables = self.sources.clone();
+        node
+    }
+}
 
 /// How deeply `${A:-${B:-…}}` may nest.
 const MAX_NESTING: usize = 32;
@@ -18,10 +48,12 @@ pub(super) struct Interpolator {
     /// Variables that were used without being set and without a default.
     pub(super) unset: RefCell<BTreeSet<String>>,
     substituted: Cell<usize>,
+    /// The variables in the text that is being expanded.
+    used: RefCell<Vec<Rc<Variable>>>,
     keeps_unset: bool,
 }
 
-type Lookup<'a> = &'a dyn Fn(&str) -> Option<&'a String>;
+type Lookup<'a> = &'a dyn Fn(&str) -> Option<&'a Binding>;
 
 impl Interpolator {
     pub(super) fn keeping_unset() -> Interpolator {
@@ -33,12 +65,27 @@ impl Interpolator {
         if let Some(text) = node.as_text() {
             let expanded = self.expand(text, &|name| variables.get(name), 0);
             node.value = Value::string(expanded.map_err(|message| node.location.error(path, message))?);
+            node.location.variables = self.take_used().into();
         }
         node.items_mut().iter_mut().try_for_each(|item| self.tree(item, path, variables))?;
         node.entries_mut().try_for_each(|(key, value)| {
             let key = shorten(key, 60);
             self.tree(value, &if path.is_empty() { key } else { format!("{path}.{key}") }, variables)
         })
+    }
+
+    /// The variables that were substituted since the last call, each once.
+    fn take_used(&self) -> Vec<Rc<Variable>> {
+        let (mut used, mut seen) = (self.used.take(), BTreeSet::new());
+        used.retain(|variable| seen.insert(Rc::as_ptr(variable)));
+        used
+    }
+
+    fn substitute(&self, binding: &Binding) -> String {
+        self.used.borrow_mut().extend(binding.sources.iter().cloned());
+        // Empty values must not make the lists of sources unbounded.
+        self.substituted.set(self.substituted.get() + binding.sources.len() - 1);
+        binding.value().into()
     }
 
     fn expand(&self, text: &str, lookup: Lookup<'_>, depth: usize) -> Result<String> {
@@ -75,20 +122,21 @@ impl Interpolator {
     fn evaluate(&self, expression: &str, lookup: Lookup<'_>, depth: usize) -> Result<String> {
         let (name, modifier) = expression.split_at(name_length(expression));
         let operation = modifier.strip_prefix(':');
-        let value = lookup(name).filter(|value| operation.is_none() || !value.is_empty()).cloned();
+        let value = lookup(name).filter(|binding| operation.is_none() || !binding.value().is_empty());
         let mut operation = operation.unwrap_or(modifier).chars();
         let operator = operation.next();
         let argument = || self.expand(operation.as_str(), lookup, depth + 1);
         let invalid = || format!("`${{{expression}}}` is not a valid variable; write `$$` for a dollar sign");
         match (operator, value) {
             _ if name.is_empty() || modifier == ":" => Err(invalid()),
-            (None | Some('-' | '?'), Some(value)) => Ok(value),
+            (None | Some('-' | '?'), Some(binding)) => Ok(self.substitute(binding)),
             (None | Some('?'), None) if self.keeps_unset => Ok(format!("${{{name}}}")),
             (None, None) => {
                 self.unset.borrow_mut().insert(name.into());
                 Ok(String::new())
             }
-            (Some('-'), None) | (Some('+'), Some(_)) => argument(),
+            (Some('-'), None) => Ok(self.substitute(&Binding::new(name, &argument()?))),
+            (Some('+'), Some(_)) => argument(),
             (Some('+'), None) => Ok(String::new()),
             (Some('?'), None) => Err(format!("the required variable {name} is not set: {}", argument()?)),
             _ => Err(invalid()),
@@ -107,21 +155,23 @@ impl Interpolator {
     ) -> Result<()> {
         let text = text.trim_start_matches('\u{feff}').replace("\r\n", "\n");
         let mut rest = text.trim_start();
+        let (file, mut number, mut counted) = (Rc::<str>::from(name), 1, 0);
         while !rest.is_empty() {
             let start = text.len() - rest.len();
-            let fail = |message: String| {
-                format!("{name}:{}: {}", text[..start].matches('\n').count() + 1, shorten(&message, 300))
-            };
+            number += text[counted..start].matches('\n').count();
+            counted = start;
+            let fail = |message: String| format!("{name}:{number}: {}", shorten(&message, 300));
             let (line, mut next) = rest.split_once('\n').unwrap_or((rest, ""));
             if !line.starts_with('#') {
                 let separator = line.find(['=', ':']);
                 let key = line[..separator.unwrap_or(line.len())].trim_end();
                 let key = key.strip_prefix("export").filter(|key| key.starts_with([' ', '\t'])).map_or(key, str::trim);
                 if key.is_empty() || !key.chars().all(|c| c.is_alphanumeric() || "_.-[]".contains(c)) {
-                    return Err(fail(format!("`{key}` is not a variable name")));
+                    // The text may be the rest of a secret from the previous line.
+                    return Err(fail("the line does not start with a variable name".into()));
                 }
                 let value = match separator {
-                    None => outer.get(key).cloned(),
+                    None => outer.get(key).map(|binding| self.substitute(binding)),
                     Some(at) if raw => Some(line[at + 1..].to_owned()),
                     Some(at) => {
                         let template;
@@ -130,7 +180,10 @@ impl Interpolator {
                         Some(self.expand(&template, &lookup, 0).map_err(fail)?)
                     }
                 };
-                into.extend(value.map(|value| (key.to_owned(), value)));
+                if let Some(value) = value {
+                    let variable = Variable { name: key.into(), value, definition: Some((file.clone(), number)) };
+                    into.insert(key.into(), Binding::of(variable, &self.take_used()));
+                }
             }
             rest = next.trim_start();
         }
@@ -189,7 +242,7 @@ mod tests {
     use super::*;
 
     fn variables(pairs: &[(&str, &str)]) -> Variables {
-        pairs.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect()
+        pairs.iter().map(|(name, value)| (name.to_string(), Binding::new(name, value))).collect()
     }
 
     #[test]
@@ -220,9 +273,12 @@ mod tests {
         let interpolator = Interpolator::default();
         interpolator.env_file(".env", text, false, &outer, &mut read).unwrap();
         let expected = [("A", "one"), ("B", "x#y"), ("C", "one\t\"$A"), ("D", "$A\\t'"), ("E", "two\nlines")];
-        assert_eq!(read, variables(&[&expected[..], &[("F", "o"), ("G", ""), ("OUTER", "o")]].concat()));
+        let values: Vec<_> = read.iter().map(|(name, binding)| (name.as_str(), binding.value())).collect();
+        assert_eq!(values, [&expected[..], &[("F", "o"), ("G", ""), ("OUTER", "o")]].concat());
+        let sources: Vec<_> = read["F"].sources.iter().map(|one| (one.name.as_str(), one.definition.clone())).collect();
+        assert_eq!(sources, [("F", Some((".env".into(), 9))), ("OUTER", None)]);
         interpolator.env_file(".env", "A=\"$B\" #", true, &outer, &mut read).unwrap();
-        assert_eq!(read["A"], "\"$B\" #");
+        assert_eq!(read["A"].value(), "\"$B\" #");
         let doubling = format!("A=x\n{}", "A=$A$A\n".repeat(64));
         for (text, start) in [("A=1\n\nnot a name=2", ".env:3: "), ("A='open", ".env:1: "), (&doubling, ".env:22: ")] {
             let error = interpolator.env_file(".env", text, false, &outer, &mut read).unwrap_err();

@@ -206,3 +206,8 @@ fn plugin_errors_are_located_under_the_standard_spelling() {
     let error = parse("target:\n  sidecars:\n    good: {command: [a]}\n    bad: {}", &[]).unwrap_err();
     assert_eq!((error.message.as_str(), error.line), ("the command is empty", 4));
 }
+
+#[test]
+fn a_duration_means_the_same_in_quotation_marks() {
+    assert_eq!(parse("duration: \"2s\"", &[]).unwrap(), parse("duration: 2s", &[]).unwrap());
+}

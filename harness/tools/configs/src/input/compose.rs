@@ -1,10 +1,11 @@
 //! Reads the services of a Compose project as processes.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
 
-use duress_compose_file::load::{Input, Request, load_partial};
+use duress_compose_file::load::{self, Environment, FILE_VARIABLES, Input, Request, load_partial};
 use duress_compose_file::shell_words;
-use duress_compose_file::yaml::Node;
+use duress_compose_file::yaml::{Node, Variable};
 
 use super::files::{Backing, Content, Context, File, Mount, shortened};
 use super::inventory::{Inventory, MAX_ITEMS, too_many};
@@ -12,12 +13,12 @@ use super::process::{Platform, Process};
 use crate::accounting::Part;
 use crate::launch::Workload;
 use crate::shared_rules::{Medium, medium};
-use crate::source::{Line, quote};
+use crate::source::{Line, absolute, quote};
 use crate::{Error, Location};
 
 pub(super) fn is_project(text: &str) -> bool {
-    text.lines().any(|line| line.starts_with("services:"))
-        || crate::detect::top_level_keys(text).iter().any(|key| key == "services")
+    let keys = crate::detect::top_level_keys(text);
+    text.lines().any(|line| line.starts_with("services:")) || load::is_project(|key| keys.iter().any(|own| own == key))
 }
 
 fn at(node: &Node) -> Location {
@@ -40,27 +41,54 @@ fn words(node: Option<&Node>) -> Result<Vec<Line>, Error> {
     Ok(words.into_iter().map(|word| (at(node), word)).collect())
 }
 
-pub(super) fn read<'a>(file: &Location, text: &str, context: &'a Context) -> Result<Inventory<'a>, Error> {
-    let path = &*file.file;
-    let mut directory = std::path::absolute(path).map_err(|error| Error::new(file, error.to_string()))?;
-    directory.pop();
-    // The directory of a project from a pipe is the current one.
-    if directory.starts_with("/dev") && !directory.starts_with("/dev/shm") {
-        directory = std::env::current_dir().unwrap_or_default();
+/// A request without files, for a project that is deployed elsewhere.
+fn request_in(directory: PathBuf) -> Request {
+    // The environment of this process is not that of the deployment. It can only choose among the project's files.
+    let mut environment = Environment::from([("PWD".into(), ".".into()), ("HOME".into(), "/home/user".into())]);
+    for name in FILE_VARIABLES {
+        environment.extend(std::env::var(name).ok().map(|value| (name.into(), value)));
     }
-    let has_default_name = path.file_stem().is_some_and(|stem| stem == "compose" || stem == "docker-compose");
-    let mut overrides = ["override.yml", "override.yaml"].into_iter().map(|extension| path.with_extension(extension));
-    let files = [path.to_owned()].into_iter().chain(overrides.find(|path| has_default_name && path.is_file()));
-    let request = Request {
-        files: files.map(Input::Path).collect(),
-        profiles: vec!["*".into()],
-        // The environment of this process is not that of the deployment.
-        environment: [("PWD".into(), ".".into()), ("HOME".into(), "/home/user".into())].into(),
-        directory: directory.clone(),
-        ..Request::default()
-    };
+    Request { directory, profiles: vec!["*".into()], environment, ..Request::default() }
+}
+
+/// Loads the project of a directory, or that of a file with this text. Also returns the project's directory.
+fn load_project(path: &Path, text: &str, context: &Context) -> Result<(Node, PathBuf), String> {
     let read = |one: &Path| if one == path { Ok(text.to_owned()) } else { context.text(one) };
-    let root = load_partial(&request, &read)
+    let mut request = request_in(absolute(path));
+    if path.is_dir() {
+        request.use_default_files(Some(&read))?;
+    } else if request.directory.starts_with("/dev") && !request.directory.starts_with("/dev/shm") {
+        // The directory of a project from a pipe is the current one.
+        request.directory = std::env::current_dir().unwrap_or_default();
+        request.files = vec![Input::Path(path.into())];
+    } else {
+        request.directory.pop();
+        request.use_files(request.files_with(path, Some(&read))?);
+    }
+    Ok((load_partial(&request, &read)?, request.directory))
+}
+
+/// The variables that a project substitutes at a line. Empty if the input is no Compose project.
+pub(crate) fn variables_at(input: &crate::Input, line: &Location) -> Vec<Rc<Variable>> {
+    let text = crate::detect::readable_text(&input.contents);
+    if !input.path.is_dir() && !is_project(&text) {
+        return Vec::new();
+    }
+    let Ok((root, _)) = load_project(&input.path, &text, &Context::default()) else { return Vec::new() };
+    let (mut pending, mut variables) = (vec![&root], Vec::new());
+    while let Some(node) = pending.pop() {
+        // In a list of arguments, a flag's value may be on the next line.
+        let own = at(node);
+        if own == *line || own == line.on(line.line + 1) {
+            variables.extend_from_slice(node.location.variables());
+        }
+        pending.extend(node.items().iter().chain(node.entries().iter().map(|entry| &entry.value)));
+    }
+    variables
+}
+
+pub(super) fn read<'a>(file: &Location, text: &str, context: &'a Context) -> Result<Inventory<'a>, Error> {
+    let (root, directory) = load_project(&file.file, text, context)
         .map_err(|message| Error::new(file, format!("in this Compose project, {message}")))?;
     let services = root.get("services").map_or(&[][..], Node::entries);
     if services.len() > MAX_ITEMS {

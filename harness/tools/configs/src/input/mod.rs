@@ -18,6 +18,7 @@ mod systemd;
 
 use std::path::{Path, PathBuf};
 
+pub(crate) use self::compose::variables_at;
 use self::excerpt::Excerpt;
 pub(crate) use self::files::shortened;
 use self::files::{Context, File, FileSystem};
@@ -28,7 +29,7 @@ use crate::source::{Loader, Overlay};
 use crate::{Analysis, Error, Location, Product};
 
 /// Analyzes each configuration in `contents`, which was read from `path`. The result is empty for a scenario, and for a
-/// file that is not recognized.
+/// file that is not recognized. A directory has no contents, and stands for its Compose project.
 ///
 /// `product` names the product of a plain file, and selects among the products in other inputs. The file of a known
 /// product without rules is an [`Error`] that says what to do instead.
@@ -92,7 +93,7 @@ fn read_with(
             |file, text, context| kubernetes::read(&[(file.clone(), text)], context)
         }
         text if systemd::is_unit(text) => systemd::read,
-        text if compose::is_project(text) => compose::read,
+        text if compose::is_project(text) || path.is_dir() => compose::read,
         text => return read_settings(file, contents, text, product, context),
     };
     Loader::open(path, contents)?;

@@ -16,7 +16,7 @@ const UNIT_PATH: [&str; 4] =
     ["usr/lib/systemd/system", "lib/systemd/system", "run/systemd/system", "etc/systemd/system"];
 
 pub(super) fn is_unit(text: &str) -> bool {
-    text.lines().any(|line| line.trim_end() == "[Service]")
+    text.split(['\n', '\r']).any(|line| line.trim_end() == "[Service]")
 }
 
 /// A key of the section `[Service]`, with the lines of its value.
@@ -84,9 +84,23 @@ fn drop_ins(process: &mut Process<'_>, places: &[PathBuf]) -> Files {
     files
 }
 
+/// The lines that are no comments. systemd also ends a line at a carriage return, and skips a byte order mark.
+fn logical_lines(file: &File) -> Vec<(&Location, &str)> {
+    let mut lines = Vec::new();
+    for (at, text) in &file.0 {
+        for line in text.strip_suffix('\r').unwrap_or(text).split('\r') {
+            let line = line.trim_start_matches('\u{feff}').trim();
+            if !line.starts_with(['#', ';']) {
+                lines.push((at, line));
+            }
+        }
+    }
+    lines
+}
+
 /// Adds the directives of one file. An empty value removes the earlier ones of its key.
 fn parse(file: &File, name: &str, directives: &mut Vec<Directive>) -> Result<(), Error> {
-    let mut lines = file.0.iter().map(|(at, text)| (at, text.trim())).filter(|(_, text)| !text.starts_with(['#', ';']));
+    let mut lines = logical_lines(file).into_iter();
     let mut is_service = false;
     while let Some((at, text)) = lines.next() {
         if text.starts_with('[') {

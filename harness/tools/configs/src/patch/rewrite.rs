@@ -36,6 +36,21 @@ pub(super) fn proposals(text: &str, edits: &[&Edit]) -> Vec<String> {
         }
         _ => vec![add_lines(text, text.trim_end().len(), "", &texts)],
     };
+    applied(text, changes)
+}
+
+/// Like [`proposals`], for the variable at `line` of a `.env` file. It holds the setting's value, or whole flags.
+pub(super) fn variable_proposals(text: &str, line: usize, edit: &Edit) -> Vec<String> {
+    let line = line_at(text, text.split_inclusive('\n').take(line - 1).map(str::len).sum());
+    let Some(separator) = text[line.clone()].find(['=', ':']) else { return Vec::new() };
+    let start = line.start + separator + 1;
+    let length = text[start..line.end].find(" #").unwrap_or(line.end - start);
+    let mut changes = vec![(start..start + length, edit.remedy.value.into())];
+    changes.extend(replace_value(text, start, edit));
+    applied(text, changes)
+}
+
+fn applied(text: &str, changes: Vec<Change>) -> Vec<String> {
     changes
         .into_iter()
         .filter_map(|(range, new)| Some([text.get(..range.start)?, &new, text.get(range.end..)?].concat()))
@@ -76,8 +91,10 @@ fn replace_value(text: &str, start: usize, edit: &Edit) -> Vec<Change> {
         }
         // Kubernetes writes a variable as `name` and `value`.
         let from = if text[skip(end)..].starts_with("value") { skip(skip(end) + "value".len()) } else { skip(end) };
-        let length =
+        let variable_length = text[from..].find('}').filter(|_| text[from..].starts_with("${")).map(|brace| brace + 1);
+        let word_length =
             text[from..].find(|c: char| c.is_whitespace() || ",\"']};#\\".contains(c)).unwrap_or(text.len() - from);
+        let length = variable_length.unwrap_or(word_length);
         // To Kubernetes, a bare `yes` is no string.
         let is_item = edit.is_argument && text[end..from].contains([',', '\n']) && !text[..from].ends_with(['"', '\'']);
         changes.extend(is_item.then(|| (from..from + length, format!("\"{value}\""))));

@@ -3,6 +3,8 @@
 //! Pages are not one snapshot: an insertion between two requests can shift an element into both pages, or out of both.
 //! So a list of several pages is read until the next pass confirms it. That one may have further elements at its end.
 
+use std::collections::BTreeSet;
+
 use duress_core::history::Value;
 use duress_core::history::syntax::from_exact_json;
 use hyper::StatusCode;
@@ -69,6 +71,7 @@ impl Http {
     ) -> Result<Pass, Failure> {
         let template = call.template(call.op)?;
         let (mut elements, mut previous) = (Vec::new(), Value::Nil);
+        let mut visited = BTreeSet::new();
         for number in 1..=MAX_PAGES {
             call.page_read.notify_one();
             let Reply { uri, head, body } = &reply;
@@ -81,10 +84,9 @@ impl Http {
             let list = call.classify(evidence)?.into_value();
             let own = list.as_elements().unwrap_or_default();
             if list == previous && !own.is_empty() {
-                return Err(Failure::unexpected(
-                    "the next page",
-                    format_args!("the same one from {uri}; check `pages`"),
-                ));
+                return Err(Failure::indeterminate(format_args!(
+                    "incomplete: {uri} repeats the previous page; check `pages`"
+                )));
             }
             elements.extend_from_slice(own);
             let json = from_exact_json(body).unwrap_or_default();
@@ -92,8 +94,11 @@ impl Http {
             let Some(next) = template.pages.next(&page) else {
                 return Ok(Pass { sign_of_more: page.sign_of_more(), elements, pages: number });
             };
-            if *uri == next.as_str() {
-                return Err(Failure::indeterminate(format_args!("incomplete: {uri} is its own next page")));
+            visited.insert(uri.to_string());
+            if visited.contains(&next) {
+                return Err(Failure::indeterminate(format_args!(
+                    "incomplete: the pages lead from {uri} back to {next}"
+                )));
             }
             previous = list;
             reply = self.exchange(call, template, saved, Some(&next), true).await?;

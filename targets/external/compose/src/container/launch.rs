@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 use std::{fs, thread};
 
 use duress_logs::assertions::TEMPLATES;
+use duress_process::explain_start_error;
 use nix::fcntl::{FcntlArg, FdFlag, fcntl};
 use serde::{Deserialize, Serialize};
 
@@ -185,7 +186,8 @@ impl Launch {
         Marker::Context(self.incarnation).write(&self.node, &serde_json::to_vec(&context)?)?;
         user::restrict(&self.process.dropped_capabilities, self.process.no_new_privileges)?;
         identity.assume()?;
-        Err(failed(format!("run {program}"))(command.exec()))
+        let error = command.exec();
+        Err(failed(format!("run {program}"))(explain_start_error(&command, error)))
     }
 
     fn uses_defaults(&self, image: &Image) -> bool {

@@ -13,7 +13,7 @@ pub(crate) use mounts::{Mount, Source};
 pub(crate) use service::{Condition, Healthcheck, Hook, Process, Restart, Service, signal};
 
 use duress_compose_file::field::Field;
-use duress_compose_file::load::UNSET_VARIABLES;
+use duress_compose_file::load::{OMITTED_FILES, UNSET_VARIABLES};
 use duress_compose_file::yaml::{Node, Result};
 
 /// Reading stops after this many errors; locating each one parses its file again.
@@ -79,6 +79,11 @@ impl Project {
                     &duress_compose_file::yaml::shorten(&name, 60),
                     "variables that are not set and read as empty",
                 );
+            }
+            for name in root.at(OMITTED_FILES).texts()? {
+                let difference =
+                    "files that `docker compose up` also reads are left out, unless you name the project's directory";
+                report.differs(&duress_compose_file::yaml::shorten(&name, 200), difference);
             }
             let fields = root.at("services").map()?;
             if fields.is_empty() {

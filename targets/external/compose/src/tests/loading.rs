@@ -129,3 +129,35 @@ fn a_stored_project_with_an_unsupported_key_stays_readable_but_does_not_run() {
     assert_eq!(ComposeLayout::from_options(&options).unwrap().nodes.len(), 1);
     assert!(Compose.images(&options).unwrap_err().contains("services.db.ipc"));
 }
+
+/// The expected services are those that `docker compose config --services` prints.
+#[test]
+fn a_directory_stands_for_the_files_that_compose_finds() {
+    let files = [
+        ("app/compose.yaml", "services: {main: {image: x}}"),
+        ("app/docker-compose.yml", "services: {older: {image: x}}"),
+        ("app/docker-compose.override.yml", "services: {extra: {image: x}}"),
+        ("app/tests/empty", ""),
+        ("listed/.env", "COMPOSE_FILE=deploy/a.yaml\nA=top"),
+        ("listed/deploy/.env", "A=sub\nB=sub"),
+        ("listed/deploy/a.yaml", "services: {a: {image: $A$B}}"),
+    ];
+    let at = |path: &str| {
+        let mut fixture = Fixture::new(&files);
+        fixture.options.set("file", duress_core::plugin::Value::Text(path.into())).unwrap();
+        fixture
+    };
+    assert_eq!(at("app").names(), ["main", "extra"]);
+    assert_eq!(at("app/tests").names(), ["main", "extra"]);
+    assert_eq!(at("app").variable("COMPOSE_FILE", "docker-compose.yml").names(), ["older"]);
+    assert_eq!(at("listed").services()[0].image, "topsub");
+    assert_eq!(at("app").layout().project.report.warnings(), [""; 0]);
+    assert!(at("app/compose.yaml").layout().project.report.warnings()[0].ends_with(": docker-compose.override.yml"));
+}
+
+#[test]
+fn files_of_variables_need_not_be_utf_8() {
+    let fixture = Fixture::from_text("services: {a: {image: $IMAGE, env_file: .env}}");
+    std::fs::write(fixture.directory.path().join("app/.env"), b"# caf\xe9\nIMAGE=redis\n").unwrap();
+    assert_eq!(fixture.services()[0].image, "redis");
+}

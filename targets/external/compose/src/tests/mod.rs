@@ -18,7 +18,7 @@ use crate::resolve::resolve;
 struct Fixture {
     directory: TempDir,
     options: Opts,
-    environment: duress_compose_file::load::Variables,
+    environment: duress_compose_file::load::Environment,
 }
 
 impl Fixture {

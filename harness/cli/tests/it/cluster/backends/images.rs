@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::docker::Engine;
 use super::server;
-use crate::support::{Workspace, eventually, report, root, share_machine, stored_results, transcript};
+use crate::support::{Workspace, binary_path, eventually, report, root, share_machine, stored_results, transcript};
 
 const SCENARIO: &str = "
 target: {kind: compose, file: compose.yaml, jobs: [user, root], within: 5m}
@@ -203,4 +203,36 @@ fn buildah_builds_a_service_and_repeats_its_digest_as_root() {
     assert!(run("false", 254).0.contains("docker save --output image.tar"));
     assert_eq!(run("buildah", 0).1.unwrap(), run("buildah", 0).1.unwrap());
     assert_eq!(workspace.read("duress-runs/s/latest/nodes/app1/log"), "got USR1\n");
+}
+
+#[requires("userns", "docker-registry", "skopeo", "python3")]
+#[test]
+fn a_pull_waits_for_a_busy_registry_and_resumes_a_broken_download() {
+    let (_machine, workspace) = (share_machine(), Workspace::new());
+    workspace.install_in_root("cat sleep");
+    workspace.write("root/version", "pulled");
+    workspace.save_image(json!({}));
+    let address = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+    let config = json!({"version": "0.1", "storage": {"inmemory": {}}, "http": {"addr": address}});
+    workspace.write("registry.yml", &config.to_string());
+    let mut registry = Command::new("docker-registry");
+    let _registry =
+        server(registry.args(["serve", "registry.yml"]).current_dir(workspace.path("")), &workspace.path("log"));
+    eventually(Duration::from_secs(60), || TcpStream::connect(address).is_ok(), |up| *up);
+    workspace.shell(&format!(
+        "HOME=$PWD skopeo copy --dest-tls-verify=false docker-archive:image.tar docker://{address}/app:1"
+    ));
+    workspace.write("s.yaml", &scenario(&format!("{address}/app:1")));
+    for (mode, expected) in [("ranges", 0), ("no-ranges", 0), ("always-cut", 254)] {
+        let mut command = Command::new("python3");
+        command.arg(root().join("harness/cli/tests/programs/flaky_proxy.py")).arg(address.to_string()).arg(mode);
+        command.arg(binary_path()).args(["run", "s.yaml", "--set", "target.image=PROXY/app:1"]);
+        command
+            .current_dir(workspace.path(""))
+            .env("DURESS_IMAGE_CACHE", workspace.path(mode))
+            .env("DURESS_ENGINE", "false");
+        let (code, output) = transcript(command);
+        assert_eq!(code, Some(expected), "{mode}: {output}");
+        assert!(output.contains("trying again in 0 s") && output.contains("bytes=100000-"), "{mode}: {output}");
+    }
 }

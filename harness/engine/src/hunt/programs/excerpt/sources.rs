@@ -6,7 +6,8 @@ use std::time::UNIX_EPOCH;
 
 use duress_checker_api::Run;
 use duress_core::history::Time;
-use duress_program_sim_api::{TRACE_FILE, TraceMask, trace_text};
+use duress_program_sim_api::{TRACE_FILE, trace_text};
+use duress_secrets::Mask;
 use smol_str::SmolStr;
 
 use crate::{RunDir, node_logs};
@@ -63,13 +64,13 @@ pub(in crate::hunt::programs) struct Lines {
 }
 
 impl Lines {
-    /// Reads a run's trace, which the simulator has masked, or else its logs. Logs are left out without a `mask`.
-    pub(in crate::hunt::programs) fn read(directory: &RunDir, run: &Run<'_>, mask: Option<&TraceMask>) -> Lines {
+    /// Reads a run's trace, which the simulator has masked, or else its logs.
+    pub(in crate::hunt::programs) fn read(directory: &RunDir, run: &Run<'_>, mask: &Mask) -> Lines {
         let trace = Some(directory.path().join(TRACE_FILE)).filter(|file| file.is_file());
         if let Some(trace) = trace.and_then(|file| File::open(file).ok()) {
             return Lines::from_trace(BufReader::new(trace).lines().map_while(Result::ok));
         }
-        let (mut lines, Some(mask)) = (Lines::default(), mask) else { return Lines::default() };
+        let mut lines = Lines::default();
         let began = run.header.as_ref().map_or(0, |header| header.started_unix_ms.saturating_mul(1_000_000));
         for (source, log) in
             node_logs::tails(directory).into_iter().filter(|(name, _)| !name.ends_with("/messages.log"))
@@ -79,7 +80,7 @@ impl Lines {
                 // A clock fault or a time zone can put a timestamp outside the run.
                 let stamp = timestamp(line).and_then(|(nanos, _)| nanos.checked_sub(began)).map(Time);
                 time = stamp.filter(|at| *at <= run.end).or(time);
-                let text = trace_text(&mask(line.as_bytes()), MAX_LINE_BYTES);
+                let text = trace_text(&mask.bytes(line.as_bytes()), MAX_LINE_BYTES);
                 push(&mut lines.logs, Line { time, source: source.clone(), text });
             }
         }

@@ -12,15 +12,17 @@ use std::path::{Component, Path, PathBuf};
 use crate::detect::Syntax;
 
 /// The folder of a bundle that holds these files.
-pub(crate) const FOLDER: &str = "files/";
+pub const FOLDER: &str = "files/";
 /// Stands for the directory into which `replay` has unpacked the bundle.
-pub(crate) const ROOT_TOKEN: &str = "__BUNDLE__";
+pub const ROOT_TOKEN: &str = "__BUNDLE__";
 /// Maximum number of files to pack or unpack.
-pub(crate) const MAX_FILES: usize = 2_000;
+pub const MAX_FILES: usize = 2_000;
 /// Maximum total size of the files to pack or unpack.
-pub(crate) const MAX_BYTES: u64 = 256 << 20;
+pub const MAX_BYTES: u64 = 256 << 20;
 /// A larger file is not searched for the names of other files.
 const MAX_SEARCHED_BYTES: usize = 1 << 20;
+/// The limit on a folder in [`Reach::SmallFolders`].
+const MAX_SMALL_FOLDER_BYTES: u64 = 1 << 20;
 
 const HERE: &str = "{here}";
 /// Directories that belong to the operating system or to installed software.
@@ -42,38 +44,50 @@ fn has_extension(path: &Path, extensions: &[&str]) -> bool {
 }
 
 /// A file to pack.
-pub(crate) struct Input {
-    pub(crate) bytes: Vec<u8>,
-    pub(crate) is_executable: bool,
+pub struct Input {
+    pub bytes: Vec<u8>,
+    pub is_executable: bool,
 }
 
 impl Input {
     /// The contents, unless the file is binary.
-    pub(crate) fn text(&self) -> Option<&str> {
+    pub fn text(&self) -> Option<&str> {
         std::str::from_utf8(&self.bytes).ok().filter(|text| !text.contains('\0'))
     }
 }
 
+/// Which of the files that a scenario refers to are read.
+#[derive(Clone, Copy, PartialEq)]
+pub enum Reach {
+    /// No file.
+    Nothing,
+    /// Single files, and folders that are small enough to search after every run.
+    SmallFolders,
+    /// All that fit into a bundle.
+    Everything,
+}
+
 /// The files of one scenario.
-pub(crate) struct Files {
+pub struct Files {
     here: PathBuf,
     /// The closest folder that contains `here` and every file that the scenario reaches from there.
     root: PathBuf,
     /// The files to pack, by absolute path.
-    pub(crate) packed: BTreeMap<PathBuf, Input>,
+    pub packed: BTreeMap<PathBuf, Input>,
     /// The folders that are packed as a whole.
     folders: BTreeSet<PathBuf>,
     /// The paths that the scenario refers to and that the recipient must have.
     pub(crate) external: BTreeSet<PathBuf>,
     bytes: u64,
+    reach: Reach,
 }
 
 impl Files {
-    /// Collects the files that `texts`, the strings of a scenario, refer to. With `pack` unset, all stay external.
-    pub(crate) fn collect(texts: &[String], here: &Path, pack: bool) -> Files {
-        let here = normalize(here);
+    /// Collects the files that `texts`, the strings of a scenario, refer to. Those out of `reach` stay external.
+    pub fn collect(texts: &[String], here: &Path, reach: Reach) -> Files {
+        let (here, pack) = (normalize(here), reach != Reach::Nothing);
         let (packed, folders, external) = Default::default();
-        let mut files = Files { root: here.clone(), here, packed, folders, external, bytes: 0 };
+        let mut files = Files { root: here.clone(), here, packed, folders, external, bytes: 0, reach };
         for text in texts {
             for (range, path) in files.references(text) {
                 let is_relative = text[range].starts_with(HERE);
@@ -174,7 +188,8 @@ impl Files {
                     paths.push(entry.path());
                 }
                 entries += 1;
-                if self.packed.len() + entries > MAX_FILES || bytes > MAX_BYTES {
+                let is_out_of_reach = self.reach == Reach::SmallFolders && bytes - self.bytes > MAX_SMALL_FOLDER_BYTES;
+                if is_out_of_reach || self.packed.len() + entries > MAX_FILES || bytes > MAX_BYTES {
                     return false;
                 }
             }
@@ -211,17 +226,30 @@ impl Files {
         }
     }
 
+    /// The texts of the `.env` files in the scenario's folders. They are not packed, but a program may load them.
+    pub(crate) fn variable_files(&self) -> Vec<String> {
+        let mut texts = Vec::new();
+        for folder in self.folders.iter().chain(&self.external).chain([&self.here]) {
+            for entry in std::fs::read_dir(folder).into_iter().flatten().flatten().take(MAX_FILES) {
+                if entry.file_name().as_encoded_bytes().starts_with(b".env") {
+                    texts.extend(small_text(&entry.path()));
+                }
+            }
+        }
+        texts
+    }
+
     fn is_packed(&self, path: &Path) -> bool {
         self.packed.contains_key(path) || self.folders.contains(path)
     }
 
     /// The name of `here` in the bundle.
-    pub(crate) fn here_name(&self) -> String {
+    pub fn here_name(&self) -> String {
         self.name(&self.here)
     }
 
     /// The name of a packed file or folder in the bundle.
-    pub(crate) fn name(&self, path: &Path) -> String {
+    pub fn name(&self, path: &Path) -> String {
         if let Ok(inside) = path.strip_prefix(&self.root) {
             return format!("{FOLDER}project/{}", inside.display()).trim_end_matches('/').to_owned();
         }
@@ -236,7 +264,7 @@ impl Files {
     }
 
     /// The edits that make the paths in `text` work after unpacking.
-    pub(crate) fn edits(&self, text: &str) -> Vec<(Range<usize>, String)> {
+    pub fn edits(&self, text: &str) -> Vec<(Range<usize>, String)> {
         let edit = |(range, path): (Range<usize>, PathBuf)| match text[range.clone()].starts_with(HERE) {
             true if self.external.contains(&path) && !self.is_packed(&path) => {
                 Some((range, path.display().to_string()))
@@ -246,6 +274,15 @@ impl Files {
         };
         self.references(text).into_iter().filter_map(edit).collect()
     }
+}
+
+/// The start of a regular file, as text.
+pub(crate) fn small_text(path: &Path) -> Option<String> {
+    const MAX_TEXT_BYTES: u64 = 64 << 10;
+    let length = path.metadata().ok().filter(std::fs::Metadata::is_file)?.len();
+    let mut bytes = Vec::new();
+    std::fs::File::open(path).ok()?.take(length.min(MAX_TEXT_BYTES)).read_to_end(&mut bytes).ok()?;
+    Some(String::from_utf8_lossy(&bytes).into_owned())
 }
 
 fn is_separator(c: char) -> bool {

@@ -48,7 +48,7 @@ pub(crate) enum Hint {
 pub(crate) fn hint(name: &str) -> Option<Hint> {
     const PASSWORD_PARTS: [&str; 5] = ["password", "passwd", "passphrase", "secret", "credential"];
     const PASSWORD_ENDINGS: [&str; 4] = ["pass", "pwd", "masterauth", "rootpw"];
-    const TOKEN_ENDINGS: [&str; 6] = ["token", "key", "auth", "authorization", "cookie", "dsn"];
+    const TOKEN_ENDINGS: [&str; 8] = ["token", "key", "auth", "authorization", "cookie", "dsn", "salt", "pepper"];
     /// A name that ends in one of these configures a credential and does not hold it.
     const SETTINGS: &str = "file path dir mode method methods type plugin policy user username name enabled enable \
         required encryption length timeout ttl port host url uri count size prefix conf cnf yaml yml json toml ini sh py";
@@ -99,6 +99,59 @@ pub(crate) fn in_value(name: &str, value: &str) -> Option<CredentialMatch> {
     let start = scheme_length(value);
     let range = start..value.trim_end().len().max(start);
     is_literal(&value[range.clone()], hint(name)?).then(|| CredentialMatch::new(range, name))
+}
+
+/// The credential that the name of an environment variable announces.
+pub(crate) fn in_variable(name: &str, value: &str) -> Option<CredentialMatch> {
+    // `hint` ignores these two spellings, which are ordinary words outside an environment.
+    let name_for_hint = match name {
+        "key" => "KEY",
+        "PASS" => "pass",
+        other => other,
+    };
+    let range = in_value(name_for_hint, value)?.range;
+    Some(CredentialMatch { name: name.into(), is_variable: range == (0..value.len()), range })
+}
+
+/// Whether a variable that a project keeps outside its Compose files holds a credential, by its name or by its form.
+pub fn is_secret_variable(name: &str, value: &str) -> bool {
+    const IDENTIFIERS: [&str; 8] = ["ID", "SHA", "COMMIT", "DIGEST", "IMAGE", "REVISION", "TAG", "VERSION"];
+    if in_variable(name, value).is_some() {
+        return true;
+    }
+    if IDENTIFIERS.iter().any(|ending| name.ends_with(ending)) || value.starts_with(['/', '.']) || value.contains(MARK)
+    {
+        return false;
+    }
+    // Only the password of a URL is masked, so that a replay keeps the address.
+    !value.contains(' ')
+        && url_passwords(value).is_empty()
+        && value.split(['/', '.', '-', '_', '=', ':']).any(is_random)
+}
+
+/// Whether a word looks generated: it is long, and often changes between digits and the two cases of letters.
+fn is_random(word: &str) -> bool {
+    const MIN_LENGTH: usize = 16;
+    let class = |byte: u8| (byte.is_ascii_digit(), byte.is_ascii_uppercase());
+    let changes = word.as_bytes().windows(2).filter(|pair| class(pair[0]) != class(pair[1])).count();
+    word.len() >= MIN_LENGTH && changes * 4 >= word.len() && word.contains(|c: char| c.is_ascii_digit())
+}
+
+/// The credentials in the text of a `.env` file.
+pub(crate) fn in_variable_file(text: &str) -> Vec<&str> {
+    let mut values: Vec<&str> = in_text(text, Syntax::Config).into_iter().map(|found| &text[found.range]).collect();
+    for (name, value) in text.lines().filter_map(|line| line.split_once('=')) {
+        let value = value.split(" #").next().unwrap_or_default().trim().trim_matches(['"', '\'']);
+        if is_secret_variable(name.trim(), value) {
+            values.push(value);
+        }
+    }
+    values
+}
+
+/// Whether lines of a `.env` file show a credential.
+pub fn shows_credential(text: &str) -> bool {
+    !in_variable_file(text).is_empty()
 }
 
 /// The length of a leading HTTP authentication scheme, with its space.

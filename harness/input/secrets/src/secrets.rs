@@ -10,32 +10,18 @@ use serde_yaml::Value;
 
 use crate::detect;
 use crate::detect::{CredentialMatch, Hint, MARK, Syntax};
+use crate::occurrences::{Finder, is_distinctive, spellings, stands_alone};
 
-/// Default passwords, and words of histories and reports. They mean something else nearly everywhere they occur.
-const COMMON: &str = "admin append async data default duress enqueue dequeue etcd example fail false guest info invalid \
-    invoke leader local localhost main mariadb master mysql nats node pass password postgres primary rabbitmq read redis \
-    register replica root secret server test token true unknown user valid write";
+/// The key under which a loaded Compose project lists its secret variables, each as `{NAME: value}`.
+pub const SECRET_VARIABLES: &str = "x-secret-variables";
 
 /// The token that stands for the value of `variable`.
-pub(crate) fn token(variable: &str) -> String {
+pub fn token(variable: &str) -> String {
     format!("{MARK}{variable}__")
 }
 
-/// Whether an occurrence of `value` in arbitrary text is likely to be that value, and not a coincidence.
-pub(crate) fn is_distinctive(value: &str) -> bool {
-    let min_length = if value.bytes().all(|byte| byte.is_ascii_digit()) { 6 } else { 4 };
-    value.len() >= min_length && !COMMON.split_whitespace().any(|word| word.eq_ignore_ascii_case(value))
-}
-
-/// Whether `text[range]` counts as an occurrence. A short value does only as a word of its own.
-pub(crate) fn stands_alone(text: &str, range: &Range<usize>) -> bool {
-    let is_word = |byte: Option<&u8>| byte.is_some_and(u8::is_ascii_alphanumeric);
-    let bytes = text.as_bytes();
-    range.len() >= 10 || !is_word(bytes[..range.start].last()) && !is_word(bytes.get(range.end))
-}
-
 /// Applies `edits` to `text`, and counts them. Of overlapping edits, the earliest and then the longest wins.
-pub(crate) fn splice(text: &str, mut edits: Vec<(Range<usize>, String)>) -> (String, usize) {
+pub fn splice(text: &str, mut edits: Vec<(Range<usize>, String)>) -> (String, usize) {
     edits.sort_by_key(|(range, _)| (range.start, std::cmp::Reverse(range.end)));
     let (mut result, mut done, mut count) = (String::with_capacity(text.len()), 0, 0);
     for (range, replacement) in edits {
@@ -48,20 +34,20 @@ pub(crate) fn splice(text: &str, mut edits: Vec<(Range<usize>, String)>) -> (Str
 }
 
 /// One credential.
-pub(crate) struct Secret {
+pub struct Secret {
     pub(crate) value: String,
     /// The variable that supplies it to `replay`.
-    pub(crate) variable: String,
+    pub variable: String,
     /// The credential's location, such as `--requirepass in scenario.yaml`.
-    pub(crate) origin: String,
+    pub origin: String,
 }
 
 /// All credentials of a run, each value once.
 #[derive(Default)]
-pub(crate) struct Secrets(Vec<Secret>);
+pub struct Secrets(Vec<Secret>);
 
 impl Secrets {
-    pub(crate) fn iter(&self) -> impl Iterator<Item = &Secret> {
+    pub fn iter(&self) -> impl Iterator<Item = &Secret> {
         self.0.iter()
     }
 
@@ -83,6 +69,18 @@ impl Secrets {
         self.0.push(Secret { value: value.to_owned(), variable: variable.unwrap_or(base), origin });
     }
 
+    /// Records the places in `texts` where a URL encodes a known credential. `replay` needs each spelling as it is.
+    pub(crate) fn add_encoded(&mut self, texts: &[&str]) {
+        let finder = Finder::new(self.iter().flat_map(|secret| spellings(&secret.value)).collect());
+        for text in texts.iter().filter(|text| text.contains('%')) {
+            for (range, _) in finder.find(text) {
+                if text[range.clone()].contains('%') {
+                    self.add(text, &CredentialMatch::new(range, "encoded credential"), "a URL");
+                }
+            }
+        }
+    }
+
     /// The edits that mask `text`: the credentials `found` by position, and distinctive ones wherever they occur.
     pub(crate) fn edits(&self, text: &str, found: &[CredentialMatch]) -> Vec<(Range<usize>, String)> {
         let mut edits = Vec::new();
@@ -90,7 +88,8 @@ impl Secrets {
             let at_positions =
                 found.iter().map(|found| found.range.clone()).filter(|at| text[at.clone()] == secret.value);
             let occurrences = text.match_indices(&secret.value).map(|(at, value)| at..at + value.len());
-            let elsewhere = occurrences.filter(|range| is_distinctive(&secret.value) && stands_alone(text, range));
+            let elsewhere =
+                occurrences.filter(|range| is_distinctive(&secret.value) && stands_alone(text.as_bytes(), range));
             edits.extend(at_positions.chain(elsewhere).map(|range| (range, token(&secret.variable))));
         }
         edits
@@ -99,6 +98,11 @@ impl Secrets {
 
 /// Receives a string of a scenario with the credentials in it, and may change the string.
 pub(crate) type Visitor<'a> = dyn FnMut(&mut String, Vec<CredentialMatch>) + 'a;
+
+/// Visits every free-form string of a resolved scenario. `visitor` may change it.
+pub fn visit_strings(scenario: &mut Value, visitor: &mut dyn FnMut(&mut String)) {
+    visit(scenario, &mut |text, _| visitor(text));
+}
 
 /// Visits every free-form string of a resolved scenario, including those of an embedded Compose project.
 pub(crate) fn visit(scenario: &mut Value, visitor: &mut Visitor<'_>) {
@@ -157,31 +161,21 @@ fn visit_string(text: &mut String, path: &[String], has_positional_login: bool, 
     let path: Vec<&str> = path.iter().map(String::as_str).collect();
     let whole = |name: &str| CredentialMatch::new(0..text.trim_end().len(), name);
     let own = match path[..] {
-        ["target", "kind" | "ends" | "serves" | "topology" | "latency_dist"] => return,
+        ["target", "here" | "kind" | "ends" | "serves" | "topology" | "latency_dist"] => return,
         // A bundle records the digest of an image, and does not pack its files.
         ["target", "image"] | ["target", "groups", _, "image"] | ["services", _, "image"] => return,
         ["target", "file"] => return visit_compose(text, visitor),
-        ["secrets", name, "content"] => Some(whole(name)).filter(|found| !found.range.is_empty()),
-        [.., "environment", name] => {
-            // `hint` ignores these two spellings, which are ordinary words outside an environment.
-            let name_for_hint = match name {
-                "key" => "KEY",
-                "PASS" => "pass",
-                other => other,
-            };
-            let found = detect::in_value(name_for_hint, text);
-            found.map(|found| CredentialMatch {
-                name: name.into(),
-                is_variable: found.range == (0..text.len()),
-                ..found
-            })
+        ["secrets", name, "content"] => Some(whole(name)),
+        [SECRET_VARIABLES, name] => {
+            detect::in_variable(name, text).or(Some(CredentialMatch { is_variable: true, ..whole(name) }))
         }
+        [.., "environment", name] => detect::in_variable(name, text),
         [.., "client" | "sentinel", "login"] => login(text, has_positional_login),
         [.., name] => detect::in_value(name, text),
         [] => None,
     };
     let syntax = if let [.., "files", name] = path[..] { crate::files::syntax(name.as_ref()) } else { Syntax::Config };
-    let found = own.into_iter().chain(detect::in_text(text, syntax)).collect();
+    let found = own.into_iter().filter(|found| !found.range.is_empty()).chain(detect::in_text(text, syntax)).collect();
     visitor(text, found);
 }
 
