@@ -220,7 +220,7 @@ fn a_pull_waits_for_a_busy_registry_and_resumes_a_broken_download() {
         server(registry.args(["serve", "registry.yml"]).current_dir(workspace.path("")), &workspace.path("log"));
     eventually(Duration::from_secs(60), || TcpStream::connect(address).is_ok(), |up| *up);
     workspace.shell(&format!(
-        "HOME=$PWD skopeo copy --dest-tls-verify=false docker-archive:image.tar docker://{address}/app:1"
+        "HOME=$PWD skopeo copy --dest-tls-verify=false --dest-no-creds docker-archive:image.tar docker://{address}/app:1"
     ));
     workspace.write("s.yaml", &scenario(&format!("{address}/app:1")));
     for (mode, expected) in [("ranges", 0), ("no-ranges", 0), ("always-cut", 254)] {
