@@ -1,6 +1,8 @@
 //! The context that every operation takes as its first argument.
 
 use std::sync::Arc;
+#[cfg(feature = "run")]
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use duress_adapter::TargetAdapter;
 use duress_checker_api::Checker;
@@ -10,6 +12,8 @@ use duress_scenario::Scenario;
 use duress_workload_api::Workload;
 
 use crate::frontend::Silent;
+#[cfg(feature = "run")]
+use crate::image_resolver::ImageResolver;
 use crate::{Failure, Frontend, Registry, SIM};
 
 /// A set of plugins and a frontend. Cloning is cheap.
@@ -19,6 +23,8 @@ pub struct Engine {
     program_simulator: Option<&'static dyn Backend>,
     definitions: Arc<Definitions>,
     frontend: Arc<dyn Frontend>,
+    #[cfg(feature = "run")]
+    images: Arc<Mutex<ImageResolver>>,
 }
 
 /// The names and options of the plugins, in the form that the scenario parser borrows.
@@ -52,6 +58,8 @@ impl Engine {
             program_simulator,
             definitions: Arc::new(definitions),
             frontend: Arc::new(Silent),
+            #[cfg(feature = "run")]
+            images: Arc::default(),
         }
     }
 
@@ -63,6 +71,12 @@ impl Engine {
 
     pub(crate) fn frontend(&self) -> &dyn Frontend {
         self.frontend.as_ref()
+    }
+
+    /// The container images of this engine and its clones.
+    #[cfg(feature = "run")]
+    pub(crate) fn images(&self) -> MutexGuard<'_, ImageResolver> {
+        self.images.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Passes a warning to the frontend.

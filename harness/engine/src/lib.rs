@@ -22,6 +22,8 @@ pub mod files;
 pub mod fingerprint;
 mod frontend;
 pub mod hunt;
+#[cfg(feature = "run")]
+mod image_resolver;
 mod interrupt;
 #[cfg(feature = "run")]
 pub mod maelstrom;

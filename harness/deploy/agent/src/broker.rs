@@ -211,7 +211,7 @@ fn serve(mut stream: UnixStream, directory: &Path, stopping: &AtomicBool, launch
 
 /// Reads the request line, without consuming any byte after it.
 fn read_request(stream: &mut UnixStream) -> Result<LaunchRequest, String> {
-    const MAX_REQUEST_BYTES: usize = 10_000;
+    const MAX_REQUEST_BYTES: usize = 1 << 20;
     let (mut line, mut byte) = (Vec::new(), [0]);
     while line.len() < MAX_REQUEST_BYTES {
         stream.read_exact(&mut byte).map_err(|e| e.to_string())?;

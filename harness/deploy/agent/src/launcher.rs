@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use duress_deploy_api::clocks::ClockScope;
+use duress_deploy_api::container::ContainerSpec;
 use duress_deploy_api::{FaultFamily, HostSize, HostSpec, Network, Placement, UnsupportedFamily};
 use serde::{Deserialize, Serialize};
 
@@ -20,6 +21,14 @@ pub trait AgentLauncher: Sync {
     /// # Errors
     /// The missing prerequisite and its remedy.
     fn check(&self, hosts: &[HostSpec], placement: &Placement) -> Result<(), String>;
+
+    /// Pulls or builds the images of the nodes before the run, while no deadline applies.
+    ///
+    /// # Errors
+    /// If an image is unavailable.
+    fn provide_images(&self, _: &[ContainerSpec]) -> Result<(), String> {
+        Ok(())
+    }
 
     /// The requirements of a fault family on a node's host.
     fn requirements(&self, _: FaultFamily) -> &'static str;
@@ -66,7 +75,7 @@ pub trait AgentLauncher: Sync {
 }
 
 /// A request to launch an agent.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct LaunchRequest {
     pub backend: String,
     /// The host that the agent manages.
@@ -85,4 +94,17 @@ pub struct LaunchRequest {
     pub persistent_disk: bool,
     /// The host's memory and CPU limits.
     pub size: HostSize,
+    /// The node's own container, if its target has one.
+    pub container: Option<ContainerRequest>,
+}
+
+/// The container of one node of a run.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct ContainerRequest {
+    /// The container, whose image the engine already has.
+    pub spec: ContainerSpec,
+    /// The run's start time, which identifies the containers that share a volume.
+    pub run: i64,
+    /// The run directory.
+    pub directory: PathBuf,
 }

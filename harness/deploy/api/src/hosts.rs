@@ -69,7 +69,7 @@ pub enum Network {
     Host,
 }
 
-/// The container image of one node's host.
+/// The container image of one node's host. [`ContainerSpec`](crate::container::ContainerSpec) has the same with types.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HostImage {
     /// The host.

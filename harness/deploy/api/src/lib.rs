@@ -22,6 +22,7 @@
 mod backend;
 mod capability;
 pub mod clocks;
+pub mod container;
 pub mod data;
 mod deployment;
 pub mod disks;

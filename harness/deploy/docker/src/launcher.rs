@@ -6,11 +6,12 @@ use duress_agent::command::{capture_output, env_setting, is_installed, run_with_
 use duress_agent::executable::{ExecutableBundle, PROGRAM};
 use duress_agent::{AgentLauncher, LaunchRequest};
 use duress_containers::IMAGE_VARIABLE;
-use duress_deploy_api::{FaultFamily, HostSpec, Placement};
+use duress_deploy_api::container::ContainerSpec;
+use duress_deploy_api::{FaultFamily, HostImage, HostSpec, Placement};
 use duress_local::{ProcessIdentity, ProcessLiveness};
 use parking_lot::Mutex;
 
-use crate::services::{self, ImageReference};
+use crate::services;
 
 /// The directory of this program inside a container.
 const INSTALL_DIR: &str = "/.duress";
@@ -42,7 +43,7 @@ impl AgentLauncher for Docker {
         "one Docker or Podman container per node"
     }
 
-    fn check(&self, _: &[HostSpec], placement: &Placement) -> Result<(), String> {
+    fn check(&self, _: &[HostSpec], _: &Placement) -> Result<(), String> {
         let engine = engine();
         if !is_installed(&engine) && !engine.contains('/') {
             return Err(format!(
@@ -53,7 +54,11 @@ impl AgentLauncher for Docker {
         version.map_err(|reason| {
             format!("the container engine does not respond ({reason}); start it, or set DOCKER_HOST")
         })?;
-        services::provide_images(&engine, &placement.images)
+        Ok(())
+    }
+
+    fn provide_images(&self, containers: &[ContainerSpec]) -> Result<(), String> {
+        services::provide_images(&engine(), containers)
     }
 
     fn requirements(&self, family: FaultFamily) -> &'static str {
@@ -66,24 +71,21 @@ impl AgentLauncher for Docker {
         }
     }
 
-    fn location(&self, _: usize, host: &str, placement: &Placement) -> Option<String> {
-        let own = placement.images.iter().find(|image| image.host == host).map(services::node_reference);
-        own.or_else(|| placement.image.clone())
+    fn location(&self, _: usize, _: &str, placement: &Placement) -> Option<String> {
+        placement.image.clone()
     }
 
     fn command(&self, request: &LaunchRequest) -> Result<Command, String> {
         let engine = engine();
-        let reference = request.location.as_deref().map(ImageReference::parse).transpose()?;
-        let base =
-            reference.as_ref().map(|reference| services::name_in_engine(&engine, reference.image)).transpose()?;
+        let spec = container_of(request)?;
+        let base = spec.as_ref().map(|spec| services::name_in_engine(&engine, &spec.image)).transpose()?;
         let image = image(&engine, base.as_deref())?;
         let controller = ProcessIdentity::current().map_err(|e| e.to_string())?;
-        let project = reference.as_ref().and_then(|reference| reference.project);
         let mut command = Command::new(&engine);
-        command.arg(if project.is_some() { "create" } else { "run" });
+        command.arg(if request.container.is_some() { "create" } else { "run" });
         command.args(["--rm", "--interactive", "--network", "none", "--hostname", &request.host]);
         // `hosts.memory_mb` and `hosts.cpus` come later and take precedence.
-        command.args(reference.iter().flat_map(|reference| &reference.flags));
+        command.args(spec.iter().flat_map(ContainerSpec::limit_flags));
         command.arg("--label").arg(format!("{LABEL}={controller}"));
         // The agent creates namespaces and FUSE mounts in the container. That needs no privilege on the host, but the
         // default security profiles forbid it.
@@ -99,7 +101,7 @@ impl AgentLauncher for Docker {
         if let Some(millis) = request.size.cpu_millis {
             command.args(["--cpus", &format!("{}.{:03}", millis / 1000, millis % 1000)]);
         }
-        if request.location.is_some() {
+        if spec.is_some() {
             let config = capture_output(Command::new(&engine).args([
                 "image",
                 "inspect",
@@ -109,14 +111,24 @@ impl AgentLauncher for Docker {
             ]));
             command.arg("--env").arg(format!("{IMAGE_VARIABLE}={}", config?));
         }
-        match project {
-            Some(project) => services::create(&engine, project, command, &[&image, "agent"]),
+        match &request.container {
+            Some(container) => services::create(&engine, container, command, &[&image, "agent"]),
             None => {
                 command.args([&image, "agent"]);
                 Ok(command)
             }
         }
     }
+}
+
+/// The node's own container, or else one of `hosts.image`.
+fn container_of(request: &LaunchRequest) -> Result<Option<ContainerSpec>, String> {
+    if let Some(container) = &request.container {
+        return Ok(Some(container.spec.clone()));
+    }
+    let Some(image) = request.location.clone() else { return Ok(None) };
+    let released = HostImage { host: request.host.as_str().into(), image, build: Vec::new(), names: Vec::new() };
+    ContainerSpec::try_from(&released).map(Some)
 }
 
 /// Returns the node image: this program added to `base`, or to an empty image. The engine caches it until either

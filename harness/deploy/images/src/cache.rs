@@ -3,6 +3,8 @@
 //! Each entry is built under a lock of its own and a temporary name, and is then renamed. An interrupted process thus
 //! leaves nothing that another would use. Every user of the cache holds a shared lock, which keeps it from being emptied.
 
+mod names;
+
 use std::fs::{self, File, Permissions, TryLockError};
 use std::io::{self, Read, Write};
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
@@ -10,27 +12,14 @@ use std::path::{Path, PathBuf};
 
 use duress_containers::{Digest, UnpackedImage};
 
-use crate::engine::Engine;
 use crate::layer::{self, Size};
-use crate::name::{ImageName, reference};
 use crate::source::{Blob, Config, Source, parse};
 use crate::stream::{Hashed, MAX_IMAGE_BYTES, decompressed, digest};
 use crate::tree::Tree;
-use crate::{files, registry};
 
 /// The directories of a cache. `names` has the ID of each image that was pulled or taken from an engine.
 const PARTS: [&str; 4] = ["names", "images", "layers", "temporary"];
 const LOCK_FILE: &str = "duress.lock";
-
-/// When a registry is asked for an image.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum PullPolicy {
-    /// If neither an engine nor the cache has it.
-    #[default]
-    Missing,
-    Always,
-    Never,
-}
 
 /// Wraps the bytes of a layer, to show their progress. It also gets a label, and their number if that is known.
 pub type Progress<'p> = &'p dyn for<'r> Fn(&str, Option<u64>, Box<dyn Read + 'r>) -> Box<dyn Read + 'r>;
@@ -84,67 +73,6 @@ impl Cache {
     /// The directory of an image.
     pub fn image(&self, id: &Digest) -> UnpackedImage {
         UnpackedImage::in_cache(&self.directory, id)
-    }
-
-    /// Brings an image into the cache, and returns its ID. With `build`, the arguments of `docker build`, it is built first.
-    pub fn provide(
-        &self,
-        image: &str,
-        build: &[String],
-        pull: PullPolicy,
-        progress: Progress<'_>,
-    ) -> io::Result<Digest> {
-        let name = match ImageName::parse(image) {
-            ImageName::File(..) if !build.is_empty() => {
-                return Err(io::Error::other("an image in a file cannot be built"));
-            }
-            ImageName::File(path, name) => return self.add(image, &files::open(path, name)?, progress),
-            ImageName::Reference(name) => reference(name)?,
-        };
-        let engines = match pull {
-            _ if !build.is_empty() => vec![Engine::build_with_any(image, build)?],
-            PullPolicy::Always => Vec::new(),
-            _ => Engine::candidates(),
-        };
-        let id = match engines.iter().find_map(|engine| Some((engine, engine.find(image)?))) {
-            Some((engine, key)) => self.known(&key).map_or_else(|| self.export(image, engine, &key, progress), Ok)?,
-            None if !build.is_empty() => return Err(io::Error::other("the build left no image in the engine's store")),
-            None => match (self.known(&name.whole()), pull) {
-                (Some(id), PullPolicy::Missing | PullPolicy::Never) => return Ok(id),
-                (_, PullPolicy::Never) => {
-                    return Err(io::Error::other("it is missing, and its pull policy is `never`"));
-                }
-                _ => self.add(image, &registry::open(name.clone())?, progress)?,
-            },
-        };
-        self.remember(&name.whole(), id)
-    }
-
-    fn export(&self, image: &str, engine: &Engine, key: &str, progress: Progress<'_>) -> io::Result<Digest> {
-        let temporary = tempfile::tempdir_in(self.directory.join("temporary"))?;
-        let archive = temporary.path().join("image.tar");
-        engine.save(key, &archive)?;
-        let source = files::open(&archive, None)?;
-        // The open file now vanishes with this process.
-        drop(temporary);
-        self.remember(key, self.add(image, &source, progress)?)
-    }
-
-    fn name_file(&self, name: &str) -> PathBuf {
-        self.directory.join("names").join(digest(name.as_bytes()).hex())
-    }
-
-    /// The image that a name last stood for, if the cache has its layers.
-    fn known(&self, name: &str) -> Option<Digest> {
-        let id = Digest::try_from(fs::read_to_string(self.name_file(name)).ok()?).ok()?;
-        self.assemble(&fs::read(self.image(&id).config()).ok()?, |_, _, _| Err(io::ErrorKind::NotFound.into())).ok()
-    }
-
-    fn remember(&self, name: &str, id: Digest) -> io::Result<Digest> {
-        let mut file = tempfile::NamedTempFile::new_in(self.directory.join("temporary"))?;
-        write!(file, "{id}")?;
-        file.persist(self.name_file(name))?;
-        Ok(id)
     }
 
     fn add(&self, name: &str, source: &Source, progress: Progress<'_>) -> io::Result<Digest> {

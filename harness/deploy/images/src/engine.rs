@@ -4,9 +4,16 @@ use std::fs::File;
 use std::io::{self, Seek, Write};
 use std::path::Path;
 use std::process::{Command, Stdio};
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use chrono::DateTime;
+use duress_deploy_api::container::{BuildSpec, ContainerSpec, Dockerfile};
+use serde_json::Value;
 
 use crate::files;
 use crate::name::ImageName;
+use crate::policy::{self, Existing, ImageStore, report};
+use crate::stream::digest;
 
 /// The command of an engine.
 pub(crate) struct Engine(String);
@@ -38,28 +45,25 @@ impl Engine {
         run(Command::new(&self.0).args(args), None)
     }
 
-    /// Builds an image with the first engine that responds, and returns that engine.
-    pub(crate) fn build_with_any(tag: &str, arguments: &[String]) -> io::Result<Engine> {
-        let Some(engine) = Engine::candidates().into_iter().find(|engine| engine.run(&["images", "--quiet"]).is_ok())
-        else {
-            let quote = |word: &String| format!("'{}'", word.replace('\'', r"'\''"));
-            return Err(io::Error::other(format!(
-                "`build` needs Docker, Podman or Buildah, and none responds. Install one, or run this elsewhere:\n  \
-                 docker build --tag {tag} {} && docker save --output image.tar {tag}\n\
-                 and replace `build` with `image: docker-archive:image.tar`",
-                arguments.iter().map(quote).collect::<Vec<_>>().join(" ")
-            )));
-        };
-        build(&engine.0, tag, arguments).map(|()| engine)
-    }
-
     /// The engine's identifier for the current content of an image, if it has one of this name.
-    pub(crate) fn find(&self, name: &str) -> Option<String> {
+    fn id(&self, name: &str) -> Option<String> {
         let id = match self.is_buildah() {
             true => self.run(&["inspect", "--type", "image", "--format", "{{.FromImageID}}", name]),
             false => self.run(&["image", "inspect", "--format", "{{.Id}}", name]),
         };
         id.ok().filter(|id| !id.is_empty())
+    }
+
+    /// When an image was created or last given a name, whichever is later.
+    fn updated(&self, id: &str) -> Option<SystemTime> {
+        let description: Value = serde_json::from_str(&self.run(&["inspect", "--type", "image", id]).ok()?).ok()?;
+        let mut latest = None;
+        // Only Docker has the second field, and the third is Buildah's.
+        for pointer in ["/0/Created", "/0/Metadata/LastTagTime", "/OCIv1/created"] {
+            let Some(text) = description.pointer(pointer).and_then(Value::as_str) else { continue };
+            latest = latest.max(DateTime::parse_from_rfc3339(text).ok());
+        }
+        latest.map(SystemTime::from)
     }
 
     /// Writes an image as a `docker save` archive.
@@ -72,19 +76,62 @@ impl Engine {
     }
 }
 
-/// Builds an image. A value of `--file` with a line break in it is the text of the Dockerfile.
-pub fn build(engine: &str, tag: &str, arguments: &[String]) -> io::Result<()> {
-    let _ = writeln!(io::stderr(), "building the image {tag}");
-    let inline = arguments.windows(2).position(|pair| pair[0] == "--file" && pair[1].contains('\n')).map(|at| at + 1);
-    let mut command = Command::new(engine);
-    // Without its cache, Buildah gives every build another digest. Its default format has no health checks.
-    command.args(["build", "--quiet", "--tag", tag]).envs([("BUILDAH_LAYERS", "true"), ("BUILDAH_FORMAT", "docker")]);
-    command.args(arguments.iter().enumerate().map(|(at, argument)| if Some(at) == inline { "-" } else { argument }));
-    let dockerfile = inline.map(|at| {
-        let mut file = tempfile::tempfile()?;
-        file.write_all(arguments[at].as_bytes()).and_then(|()| file.rewind()).map(|()| file)
-    });
-    run(&mut command, dockerfile.transpose()?).map(drop)
+/// The second name of an image that Duress has built. A label would change the image's digest.
+fn own_build_tag(name: &str) -> String {
+    format!("duress-build:{}", digest(name.as_bytes()).hex())
+}
+
+impl ImageStore for Engine {
+    type Id = String;
+
+    fn find(&self, name: &str) -> Option<Existing<String>> {
+        let id = self.id(name)?;
+        let is_own_build = self.id(&own_build_tag(name)).as_ref() == Some(&id);
+        Some(Existing { updated: self.updated(&id).unwrap_or(UNIX_EPOCH), id, is_own_build })
+    }
+
+    fn pull(&self, name: &str) -> io::Result<String> {
+        report(&format!("pulling the image {name}"));
+        self.run(&["pull", "--quiet", name])?;
+        // Docker records the time of a tag, but not that of a pull. A name with a digest cannot be a tag.
+        if !name.contains('@') {
+            self.run(&["tag", name, name])?;
+        }
+        Ok(name.into())
+    }
+
+    fn can_build(&self) -> bool {
+        self.run(&["images", "--quiet"]).is_ok()
+    }
+
+    fn build(&self, name: &str, build: &BuildSpec) -> io::Result<String> {
+        report(&format!("building the image {name}"));
+        let mut command = Command::new(&self.0);
+        command.args(["build", "--quiet", "--tag", name, "--tag", &own_build_tag(name)]).args(build.arguments());
+        // Without its cache, Buildah gives every build another digest. Its default format has no health checks.
+        command.envs([("BUILDAH_LAYERS", "true"), ("BUILDAH_FORMAT", "docker")]);
+        let mut input = None;
+        if let Some(Dockerfile::Inline(text)) = &build.dockerfile {
+            let file = input.insert(tempfile::tempfile()?);
+            writeln!(file, "{text}")?;
+            file.rewind()?;
+        }
+        run(&mut command, input)?;
+        self.id(name).ok_or_else(|| io::Error::other("the build left no image in the engine's store"))
+    }
+}
+
+/// Brings the image of a container into the store of Docker or Podman, under its [name there](name_in_engine).
+pub fn provide_in_engine(engine: &str, spec: &ContainerSpec) -> io::Result<()> {
+    if let (ImageName::File(..), None) = (ImageName::parse(&spec.image), &spec.build) {
+        return name_in_engine(engine, &spec.image).map(drop);
+    }
+    let engine = Engine(engine.into());
+    let id = policy::provide(&engine, spec)?;
+    if spec.build.as_ref().is_some_and(|build| build.prebuilt_name.is_some()) {
+        engine.run(&["tag", &id, &spec.image])?;
+    }
+    Ok(())
 }
 
 /// The name under which Docker or Podman has an image. One in a file is loaded first.
@@ -92,7 +139,7 @@ pub fn name_in_engine(engine: &str, image: &str) -> io::Result<String> {
     let ImageName::File(path, name) = ImageName::parse(image) else { return Ok(image.into()) };
     let source = files::open(path, name)?;
     let (tag, config) = (format!("duress-image:{}", source.id().hex()), format!("{}.json", source.id().hex()));
-    if Engine(engine.into()).find(&tag).is_some() {
+    if Engine(engine.into()).id(&tag).is_some() {
         return Ok(tag);
     }
     // Docker before version 25 cannot load an OCI layout.

@@ -8,7 +8,7 @@ use oci_client::Reference;
 
 /// The place of an image. A file may hold several, among which a name selects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ImageName<'a> {
+pub(crate) enum ImageName<'a> {
     /// `oci:DIRECTORY[:NAME]`, `oci-archive:FILE[:NAME]` or `docker-archive:FILE[:NAME]`.
     File(&'a Path, Option<&'a str>),
     /// The name in an engine's store or in a registry.
@@ -16,7 +16,7 @@ pub enum ImageName<'a> {
 }
 
 impl<'a> ImageName<'a> {
-    pub fn parse(text: &'a str) -> ImageName<'a> {
+    pub(crate) fn parse(text: &'a str) -> ImageName<'a> {
         in_file(text).map_or(ImageName::Reference(text), |(_, path, name)| ImageName::File(path.as_ref(), name))
     }
 }

@@ -6,11 +6,12 @@ use std::path::{Path, PathBuf};
 use std::{fs, io, thread};
 
 use duress_containers::UnpackedImage;
+use duress_deploy_api::container::ContainerSpec;
 use serde_json::json;
 use tar::EntryType::{self, Directory, GNULongName, Link, Regular, Symlink};
 
+use crate::Cache;
 use crate::stream::digest;
-use crate::{Cache, PullPolicy};
 
 /// A layer of entries with a type, a path, and a content or the target of a link. The tar crate would refuse such paths.
 fn layer(entries: &[(EntryType, &str, &str)]) -> Vec<u8> {
@@ -65,7 +66,7 @@ impl Fixture {
     fn provide(&self) -> io::Result<UnpackedImage> {
         let cache = Cache::open(&self.path("cache"))?;
         let name = format!("oci:{}", self.path("layout").display());
-        Ok(cache.image(&cache.provide(&name, &[], PullPolicy::Never, &|_, _, bytes| bytes)?))
+        Ok(cache.image(&cache.provide(&ContainerSpec::new("n1".into(), name), &|_, _, bytes| bytes)?))
     }
 }
 

@@ -15,6 +15,8 @@ use duress_core::plugin::admin::{
     ActionPlan, FinalCheckPlan, MembershipPlan, NodeState, Prerequisite, RestartPolicy, StepRequest,
 };
 use duress_core::plugin::{Opts, WorkloadScope};
+use duress_deploy_api::HostImage;
+use duress_deploy_api::container::ContainerSpec;
 use serde::{Deserialize, Serialize};
 
 const NO_STEPS: &str = "this target does not support actions";
@@ -40,7 +42,7 @@ pub struct NodePlacement<'a> {
     pub data: &'a Path,
 }
 
-/// The container image for a node's host.
+/// The container image for a node's host. [`ContainerSpec`] has the same with types.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeImage {
     /// The node.
@@ -51,6 +53,13 @@ pub struct NodeImage {
     pub build: Vec<String>,
     /// Additional host names by which other nodes reach this node.
     pub names: Vec<String>,
+}
+
+impl From<&ContainerSpec> for NodeImage {
+    fn from(spec: &ContainerSpec) -> NodeImage {
+        let HostImage { host, image, build, names } = spec.into();
+        NodeImage { node: host, image, build, names }
+    }
 }
 
 /// The launch specification of a node and its monitor.
@@ -224,6 +233,24 @@ pub trait ProgramAdapter: Send + Sync {
     /// If the options do not determine the images.
     fn images(&self, _options: &Opts) -> Result<Vec<NodeImage>, String> {
         Ok(Vec::new())
+    }
+
+    /// The container of each node that needs one. The default converts [`images`](ProgramAdapter::images).
+    ///
+    /// # Errors
+    /// If the options do not determine the containers.
+    fn containers(&self, options: &Opts) -> Result<Vec<ContainerSpec>, String> {
+        let mut containers = Vec::new();
+        for NodeImage { node, image, build, names } in self.images(options)? {
+            containers.push(ContainerSpec::try_from(&HostImage { host: node, image, build, names })?);
+        }
+        Ok(containers)
+    }
+
+    /// Whether a node's first start runs steps that do not expect to be repeated, as the entrypoints of images do. A
+    /// hunt then aims no fault at the start-up.
+    fn initializes_once(&self, _options: &Opts) -> bool {
+        false
     }
 
     /// Replaces this process with the entrypoint of the host's image. `image` describes how to start the image, if the

@@ -76,8 +76,8 @@ impl ScriptWriter {
         let groups = if options.has("after") { options.groups("groups") } else { &[] };
         let mut programs = groups.iter().map(|(_, group)| group).chain([options]);
         let has_order = programs.any(|program| program.has("after") && !program.words("after").is_empty());
-        // Entrypoints and first commands initialize their data in steps that they do not expect to repeat.
-        let has_commands = has_commands || scenario.target.kind() == "compose" || scenario.workload.runs_commands();
+        // First commands initialize their data in steps that they do not expect to repeat.
+        let has_commands = has_commands || scenario.workload.runs_commands();
         (!free.is_empty()).then(|| ScriptWriter {
             moves: Moves::new(scenario, plan, free, tuning),
             may_disturb_startup: !has_commands && !has_order,

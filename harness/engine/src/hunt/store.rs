@@ -35,12 +35,12 @@ fn flags(settings: &str) -> Vec<&str> {
     settings.lines().skip(1).collect()
 }
 
-fn inputs(scenario: &Scenario) -> Result<Inputs, Failure> {
+#[cfg_attr(not(feature = "run"), expect(unused_variables, reason = "only real processes have images"))]
+fn inputs(engine: &Engine, scenario: &Scenario) -> Result<Inputs, Failure> {
     let inputs = Inputs::new("hunt")?.with_programs(scenario, None);
     #[cfg(feature = "run")]
-    let inputs = crate::real::images::resolved_digests()
-        .iter()
-        .fold(inputs, |all, one| all.with(&format!("the image {one}"), "used"));
+    let inputs =
+        engine.images().digests().iter().fold(inputs, |all, one| all.with(&format!("the image {one}"), "used"));
     Ok(inputs)
 }
 
@@ -52,7 +52,7 @@ pub(super) fn create(
     request: &HuntRequest,
 ) -> Result<RunDir, Failure> {
     let directory = RunDir::with_scenario(engine, out, &folder_name(scenario, request), scenario)?;
-    files::write_json(&directory.path().join(INPUTS), &Versioned::new(inputs(scenario)?))?;
+    files::write_json(&directory.path().join(INPUTS), &Versioned::new(inputs(engine, scenario)?))?;
     files::write(&directory.path().join(SETTINGS), settings(request).as_bytes()).map(|()| directory)
 }
 
@@ -80,7 +80,7 @@ pub(super) fn reopen(engine: &Engine, scenario: &mut Scenario, request: &HuntReq
         engine.warn("warning: the earlier runs have no record of their programs, so a change to those goes unnoticed");
         return Ok(directory);
     };
-    match inputs(scenario)?.difference(&earlier.contents) {
+    match inputs(engine, scenario)?.difference(&earlier.contents) {
         Some(difference) => Err(refuse(&format!("{difference}, compared with the latest hunt"))),
         None => Ok(directory),
     }

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use duress_compose_file::load::{OMITTED_FILES, is_project};
 use duress_containers::RunImages;
-use duress_deploy_api::HostImage;
+use duress_deploy_api::container::ContainerSpec;
 use duress_fault::Grudge;
 use duress_logs::assertions::TEMPLATES;
 use duress_scenario::{Faults, Options, Scenario};
@@ -38,7 +38,7 @@ pub fn scenario_for_compose_file(engine: &Engine, file: &Path, options: &Options
     let scenario = parse("default", options)?;
     let pinned = images::resolve(engine, &scenario, &RunImages::default())?.0;
     let project: Value = duress_yaml::from_str(scenario.target.options().text("file")).unwrap_or_default();
-    let has_templates = |node: &HostImage| {
+    let has_templates = |node: &ContainerSpec| {
         let in_image = images::root(&pinned[node.host.as_str()])
             .is_some_and(|root| root.join(&TEMPLATES[1..]).symlink_metadata().is_ok());
         let volumes = node.names.iter().filter_map(|name| project["services"][name]["volumes"].as_sequence()).flatten();
@@ -46,7 +46,7 @@ pub fn scenario_for_compose_file(engine: &Engine, file: &Path, options: &Options
             || volumes.filter_map(|volume| volume["target"].as_str()).any(|path| path.starts_with("/opt/antithesis"))
     };
     let (clients, servers): (Vec<_>, Vec<_>) =
-        plan::placement(engine, &scenario)?.images.into_iter().partition(has_templates);
+        plan::containers(engine, &scenario)?.into_iter().partition(has_templates);
     if clients.is_empty() {
         let overrides = match project.get(OMITTED_FILES) {
             Some(files) => format!("  overrides: {}    # `docker compose up` reads these too\n", json!(files)),

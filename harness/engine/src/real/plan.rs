@@ -3,9 +3,9 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use duress_adapter::NodeImage;
 use duress_core::seed::Seed;
-use duress_deploy_api::{self as backend, Placement};
+use duress_deploy_api::container::ContainerSpec;
+use duress_deploy_api::{HostImage, Placement};
 use duress_hunt::Case;
 use duress_real_run::{RunPlan, Target};
 use duress_scenario::Scenario;
@@ -23,16 +23,17 @@ pub(super) struct RunInputs {
     pub(super) generator: Box<dyn Generator>,
 }
 
-/// The placement of a scenario's nodes, with their required images.
-pub(super) fn placement(engine: &Engine, scenario: &Scenario) -> Result<Placement, Failure> {
-    let mut placement = scenario.hosts.clone();
-    if let Some(programs) = engine.target_of(scenario)?.programs() {
-        let images = programs.images(scenario.target.options()).map_err(Failure::Usage)?.into_iter();
-        placement.images = images
-            .map(|NodeImage { node, image, build, names }| backend::HostImage { host: node, image, build, names })
-            .collect();
+/// The containers of a scenario's nodes.
+pub(super) fn containers(engine: &Engine, scenario: &Scenario) -> Result<Vec<ContainerSpec>, Failure> {
+    match engine.target_of(scenario)?.programs() {
+        Some(programs) => programs.containers(scenario.target.options()).map_err(Failure::Usage),
+        None => Ok(Vec::new()),
     }
-    Ok(placement)
+}
+
+/// The placement of a scenario's nodes, with their required images.
+pub(super) fn placement(scenario: &Scenario, containers: &[ContainerSpec]) -> Placement {
+    Placement { images: containers.iter().map(HostImage::from).collect(), ..scenario.hosts.clone() }
 }
 
 pub(super) fn assemble(engine: &Engine, scenario: &Scenario, directory: &Path) -> Result<RunInputs, Failure> {
@@ -44,6 +45,7 @@ pub(super) fn assemble(engine: &Engine, scenario: &Scenario, directory: &Path) -
         course.min_time = course.time;
     }
     let options = scenario.target.options();
+    let containers = containers(engine, scenario)?;
     let plan = RunPlan {
         config: course,
         self_tests: super::self_tests::plan(engine, scenario)?,
@@ -58,7 +60,8 @@ pub(super) fn assemble(engine: &Engine, scenario: &Scenario, directory: &Path) -
         online_checker: None,
         control: None,
         capture: None,
-        placement: placement(engine, scenario)?,
+        placement: placement(scenario, &containers),
+        containers,
     };
     let generator = generator(engine, scenario, seed, Some(directory));
     let target: Arc<dyn Target> = match engine.target_of(scenario)?.programs() {

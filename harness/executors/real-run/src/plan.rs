@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use duress_core::history::Host;
 use duress_deploy_api::Placement;
+use duress_deploy_api::container::ContainerSpec;
 use duress_fault::{DiskModel, Fault, HostFault, TimedFault};
 use duress_lifecycle::{TestedWorkload, TrackerFactory};
 use duress_scheduler::RunConfig;
@@ -51,6 +52,8 @@ pub struct RunPlan {
     pub capture: Option<PathBuf>,
     /// The placement of the nodes.
     pub placement: Placement,
+    /// The containers of the nodes that need one.
+    pub containers: Vec<ContainerSpec>,
 }
 
 impl RunPlan {

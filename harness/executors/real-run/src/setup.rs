@@ -98,7 +98,7 @@ async fn deploy_and_run(
         places: plan.placement.clone(),
         disks: plan.control.is_some() || plan.has_disk_faults(),
     };
-    let site = backend.up(&hosts, &options)?;
+    let site = backend.up_containers(&hosts, &options, &plan.containers)?;
     let (client_frames, frames) = mpsc::channel(MAX_QUEUED_REPLIES);
     let (waker, wakeups) = mpsc::unbounded_channel();
     let cluster = Cluster::start(site, target, recorder.clone(), plan, client_frames, waker, is_simulated(backend))?;

@@ -13,6 +13,7 @@ mod model;
 mod names;
 mod options;
 mod resolve;
+mod specs;
 mod storage;
 mod target;
 #[cfg(test)]

@@ -11,6 +11,7 @@ use duress_clients::placeholders::{Addressing, NodePlaceholders};
 use duress_core::history::Host;
 use duress_core::plugin::admin::{ActionPlan, FinalCheckPlan, Prerequisite, Step, StepRequest};
 use duress_core::plugin::{Administration, Opt, OptionError, Opts, Target, TargetFacts, Value, WorkloadScope};
+use duress_deploy_api::container::ContainerSpec;
 use duress_process::{
     Exec, NodeMonitor, Observations, RoleProbe, check_steps, dummy_hosts, facts, has_client, plan_step,
 };
@@ -20,9 +21,8 @@ use serde_json::Value as Json;
 
 use crate::container::{Launch, Readiness, ReadinessWatch, Routes, ServiceStep, Task};
 use crate::layout::{ComposeLayout, Lifetime};
-use crate::model::Service;
 use crate::options::COMPOSE_OPTIONS;
-use crate::{container, exits, layout, names, resolve, storage};
+use crate::{container, exits, names, resolve, specs, storage};
 
 /// How long the workload waits for a service that may be a job, unless it exits or opens a port sooner.
 const JOB_GRACE: Duration = Duration::from_secs(10);
@@ -179,22 +179,18 @@ impl ProgramAdapter for Compose {
         from_json::<ServiceStep>(config)?.run(control).map_err(|e| e.to_string())
     }
 
-    fn images(&self, options: &Opts) -> Result<Vec<NodeImage>, String> {
+    fn containers(&self, options: &Opts) -> Result<Vec<ContainerSpec>, String> {
         let layout = ComposeLayout::runnable(options)?;
         storage::check_sources(&layout)?;
-        let image = |(index, node): (usize, &layout::Node)| {
-            let service = layout.service(index);
-            let limits: Vec<_> = service.engine_options.iter().map(|(flag, value)| format!("{flag}={value}")).collect();
-            let image =
-                if limits.is_empty() { service.image.clone() } else { service.image.clone() + "#" + &limits.join("&") };
-            NodeImage {
-                node: node.name.clone(),
-                image,
-                build: service.build.clone(),
-                names: names::host_names(&layout, index),
-            }
-        };
-        Ok(layout.nodes.iter().enumerate().map(image).collect())
+        Ok(specs::containers(&layout))
+    }
+
+    fn images(&self, options: &Opts) -> Result<Vec<NodeImage>, String> {
+        Ok(self.containers(options)?.iter().map(NodeImage::from).collect())
+    }
+
+    fn initializes_once(&self, _options: &Opts) -> bool {
+        true
     }
 
     fn warnings(&self, options: &Opts) -> Vec<String> {
@@ -205,19 +201,8 @@ impl ProgramAdapter for Compose {
     }
 
     fn backend_warnings(&self, options: &Opts, backend: &str) -> Vec<String> {
-        let services = ComposeLayout::runnable(options).map(|layout| layout.project.services).unwrap_or_default();
-        let warning = |keys: &str, has_them: fn(&Service) -> bool| {
-            let names: Vec<&str> = services.iter().filter(|one| has_them(one)).map(|one| one.name.as_str()).collect();
-            (!names.is_empty())
-                .then(|| format!("the {keys} of {} have no effect on the {backend} backend", names.join(", ")))
-        };
-        let limits = warning("resource limits", |service| service.engine_options.keys().any(|flag| flag != "pull"));
-        let sysctls = warning("`sysctls`", |service| !service.process.sysctls.is_empty());
-        limits
-            .filter(|_| matches!(backend, "local" | "sim"))
-            .into_iter()
-            .chain(sysctls.filter(|_| backend == "sim"))
-            .collect()
+        let Ok(layout) = ComposeLayout::runnable(options) else { return Vec::new() };
+        specs::warnings(&layout, backend)
     }
 
     fn observed_values(&self, options: &Opts) -> Vec<String> {

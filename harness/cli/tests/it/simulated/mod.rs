@@ -4,6 +4,7 @@ mod aiming;
 mod applications;
 mod commands;
 mod conformance;
+mod container_limits;
 mod coverage;
 mod crashes;
 mod debugging;

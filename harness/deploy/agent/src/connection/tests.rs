@@ -21,6 +21,7 @@ fn connect(call_timeout: Duration) -> (Arc<AgentConnection>, MessageWriter) {
         clocks: ClockScope::default(),
         persistent_disk: false,
         size: HostSize::default(),
+        container: None,
     };
     let connection = AgentConnection::connect(ours, launch, false, None, None, Path::new("/"), call_timeout).unwrap();
     (connection, MessageWriter::new(theirs, false))

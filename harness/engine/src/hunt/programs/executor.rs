@@ -68,7 +68,12 @@ impl<'a> ProgramExecutor<'a> {
             swarm.imply(&implied::kinds(engine, scenario)?);
         }
         let tuning = tuned(Tuning::PROGRAMS)?;
-        let swarm = if backend.name() == SIM { swarm.simulated(also, tuning) } else { swarm };
+        let mut swarm = if backend.name() == SIM { swarm.simulated(also, tuning) } else { swarm };
+        if let Some(programs) = engine.target_of(scenario)?.programs()
+            && programs.initializes_once(scenario.target.options())
+        {
+            swarm.spare_startup();
+        }
         let jobs = real::max_jobs(backend, scenario, request.options.jobs)?;
         let (journal, has_diverged, experience, frontier) = Default::default();
         Ok(ProgramExecutor {

@@ -159,6 +159,14 @@ impl Swarm {
         Swarm { is_simulated: true, writer, tuning, resized, ..self }
     }
 
+    /// Aims no fault at the first start of the nodes.
+    pub(super) fn spare_startup(&mut self) {
+        if let Some(writer) = &mut self.writer {
+            writer.may_disturb_startup = false;
+        }
+        self.resized.values_mut().for_each(Swarm::spare_startup);
+    }
+
     /// The kinds of faults that a run can have.
     pub(super) fn kinds(&self) -> Vec<Kind> {
         let mut kinds = self.base.fault_kinds();

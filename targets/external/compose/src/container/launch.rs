@@ -15,6 +15,7 @@ use duress_process::explain_start_error;
 use nix::fcntl::{FcntlArg, FdFlag, fcntl};
 use serde::{Deserialize, Serialize};
 
+use super::ulimits::ProcessLimits;
 use super::user::{self, Identity};
 use super::{Marker, Mounted, POLL_INTERVAL, Routes, failed, mounts, output, sdk};
 use crate::model::{Healthcheck, Process, signal};
@@ -64,6 +65,7 @@ pub(super) struct Context {
     pub(super) user: String,
     /// The groups of `group_add`.
     pub(super) groups: Vec<String>,
+    pub(super) limits: ProcessLimits,
     pub(super) working_dir: String,
     pub(super) environment: Vec<(String, Option<String>)>,
     /// The health check, if any, and its timeout.
@@ -168,6 +170,8 @@ impl Launch {
         let mut command = Command::new(program);
         output::redirect(&mut command);
         set_environment(command.args(args).current_dir(&working_dir), &environment);
+        let limits = ProcessLimits::new(&self.process.ulimits, image.duress_backend.as_deref())?;
+        limits.assign_to(&mut command);
         // The write end is inherited and never written to, so reading blocks forever.
         let stdin = self.process.stdin_open.then(io::pipe).transpose()?;
         if let Some((reader, writer)) = &stdin {
@@ -181,8 +185,18 @@ impl Launch {
             Marker::Templates.write(&self.node, sdk::list_templates().unwrap_or_default().join("\n").as_bytes())?;
         }
         let groups = self.process.groups;
-        let context =
-            Context { pid, user, groups, working_dir, environment, health, stop_signal, has_real_users, has_templates };
+        let context = Context {
+            pid,
+            user,
+            groups,
+            limits,
+            working_dir,
+            environment,
+            health,
+            stop_signal,
+            has_real_users,
+            has_templates,
+        };
         Marker::Context(self.incarnation).write(&self.node, &serde_json::to_vec(&context)?)?;
         user::restrict(&self.process.dropped_capabilities, self.process.no_new_privileges)?;
         identity.assume()?;

@@ -9,6 +9,7 @@ mod output;
 mod routes;
 mod sdk;
 mod step;
+pub(crate) mod ulimits;
 mod user;
 mod watch;
 

@@ -3,7 +3,7 @@
 use std::fs::{self, File};
 use std::io;
 use std::os::fd::AsRawFd;
-use std::os::unix::fs::{MetadataExt, lchown, symlink};
+use std::os::unix::fs::{MetadataExt, chown, lchown, symlink};
 use std::path::{Path, PathBuf};
 
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
@@ -147,16 +147,29 @@ impl Mounted {
             File::create(&self.target)?;
         }
         if let Backing::Tmpfs(options) = &self.backing {
-            let mut flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV;
-            flags.set(MsFlags::MS_NOEXEC, !options.iter().any(|option| option == "exec"));
-            let data: Vec<&str> = options.iter().map(String::as_str).filter(|option| option.contains('=')).collect();
-            mount(Some("tmpfs"), &self.target, Some("tmpfs"), flags, Some(data.join(",").as_str()))?;
+            mount_tmpfs(&self.target, options)?;
         } else if let Some(source) = source {
             let source = format!("/proc/self/fd/{}", source.as_raw_fd());
             mount(Some(source.as_str()), &self.target, NONE, MsFlags::MS_BIND, NONE)?;
         }
         Ok(())
     }
+}
+
+fn mount_tmpfs(target: &Path, options: &[String]) -> io::Result<()> {
+    let mut flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV | MsFlags::MS_NOEXEC;
+    let (mut uid, mut gid, mut data) = (0, 0, Vec::new());
+    for option in options {
+        match option.split_once('=') {
+            Some(("uid", id)) => uid = id.parse().map_err(io::Error::other)?,
+            Some(("gid", id)) => gid = id.parse().map_err(io::Error::other)?,
+            Some(_) => data.push(option.as_str()),
+            None => flags.set(MsFlags::MS_NOEXEC, option != "exec"),
+        }
+    }
+    mount(Some("tmpfs"), target, Some("tmpfs"), flags, Some(data.join(",").as_str()))?;
+    // An ordinary user's sandbox has only one real ID, so the owner must go through the model of users.
+    chown(target, Some(uid), Some(gid))
 }
 
 /// Unpacks an archive next to itself, unless an earlier start has. Returns its top entry.

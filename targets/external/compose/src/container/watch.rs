@@ -160,6 +160,7 @@ pub(super) fn enter_namespaces(context: &Context) -> io::Result<()> {
 pub(super) fn run_as_service(command: &mut Command, context: &Context, hook: &Hook) -> io::Result<()> {
     Identity::lookup(hook.user.as_ref().unwrap_or(&context.user), &context.groups)?.assign_to(command);
     command.current_dir(hook.working_dir.as_ref().unwrap_or(&context.working_dir));
+    context.limits.assign_to(command);
     output::redirect(command);
     set_environment(command, &context.environment);
     set_environment(command, &hook.environment);

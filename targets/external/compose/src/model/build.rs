@@ -1,6 +1,10 @@
 //! Reads the keys that say where a service's image comes from.
 
 use std::path::Path;
+use std::time::Duration;
+
+use duress_core::plugin::duration;
+use duress_deploy_api::container::{BuildSpec, Dockerfile, PullPolicy};
 
 use super::ComposeDiagnostics;
 use duress_compose_file::field::Field;
@@ -17,33 +21,36 @@ pub(super) fn default_image(project: &str, service: &str) -> String {
     words.fold("duress".into(), |name: String, word| name + "-" + &word.to_lowercase())
 }
 
-/// The arguments of `docker build`, without the tag. An inline Dockerfile is passed as the value of `--file`, which the
-/// container back end recognizes by its line break.
-pub(super) fn arguments(build: &Field<'_>, report: &mut ComposeDiagnostics) -> Result<Vec<String>> {
+/// Reads `build`.
+pub(super) fn read(build: &Field<'_>, report: &mut ComposeDiagnostics) -> Result<Option<BuildSpec>> {
     if build.is_null() {
-        return Ok(Vec::new());
+        return Ok(None);
     }
-    let context = build.at("context").text()?;
-    let mut arguments = Vec::new();
+    let mut spec = BuildSpec::default();
+    spec.context = build.at("context").text()?;
     for (key, field) in build.attributes()?.into_iter().filter(|(_, field)| !field.is_null()) {
-        let mut add = |flag: &str, value: String| arguments.extend([flag.to_owned(), value]);
+        let mut add = |flag: &str, value: String| spec.flags.extend([flag.to_owned(), value]);
         match key {
             "context" => {}
             "dockerfile" if !build.at("dockerfile_inline").is_null() => {
                 return Err(field.error("cannot be combined with `dockerfile_inline`"));
             }
-            "dockerfile" if context.starts_with('/') => {
-                add("--file", Path::new(&context).join(field.text()?).display().to_string());
+            "dockerfile" if spec.context.starts_with('/') => {
+                let path = Path::new(&spec.context).join(field.text()?);
+                spec.dockerfile = Some(Dockerfile::Path(path.display().to_string()));
             }
-            "dockerfile" => add("--file", field.text()?),
-            "dockerfile_inline" => add("--file", field.text()? + "\n"),
+            "dockerfile" => spec.dockerfile = Some(Dockerfile::Path(field.text()?)),
+            "dockerfile_inline" => spec.dockerfile = Some(Dockerfile::Inline(field.text()?)),
             "target" => add("--target", field.text()?),
             "network" => add("--network", field.text()?),
             "shm_size" => add("--shm-size", field.bytes()?.unwrap_or_default().to_string()),
             "args" | "additional_contexts" => {
                 for (name, value) in field.map()?.into_iter().filter(|(_, value)| !value.is_null()) {
-                    let value = format!("{name}={}", value.text()?);
-                    add(if key == "args" { "--build-arg" } else { "--build-context" }, value);
+                    if key == "args" {
+                        add("--build-arg", format!("{name}={}", value.text()?));
+                    } else {
+                        spec.additional_contexts.push((name.into(), value.text()?));
+                    }
                 }
             }
             "extra_hosts" => {
@@ -51,8 +58,8 @@ pub(super) fn arguments(build: &Field<'_>, report: &mut ComposeDiagnostics) -> R
                     addresses.texts()?.iter().for_each(|address| add("--add-host", format!("{host}:{address}")));
                 }
             }
-            "no_cache" => arguments.extend(field.flag_or(false)?.then(|| "--no-cache".into())),
-            "pull" => arguments.extend(field.flag_or(false)?.then(|| "--pull".into())),
+            "no_cache" => spec.flags.extend(field.flag_or(false)?.then(|| "--no-cache".into())),
+            "pull" => spec.flags.extend(field.flag_or(false)?.then(|| "--pull".into())),
             "cache_from" | "cache_to" | "labels" | "platforms" | "provenance" | "sbom" | "tags" => {
                 report.ignore(&format!("build.{key}"));
             }
@@ -62,8 +69,7 @@ pub(super) fn arguments(build: &Field<'_>, report: &mut ComposeDiagnostics) -> R
             _ => return Err(field.unknown_key(key, &["context", "dockerfile", "dockerfile_inline", "target", "args"])),
         }
     }
-    arguments.push(context);
-    Ok(arguments)
+    Ok(Some(spec))
 }
 
 /// Accepts only this machine's platform, because this program runs inside each container.
@@ -79,13 +85,27 @@ pub(super) fn check_platform(field: &Field<'_>) -> Result<()> {
     if architecture == own { Ok(()) } else { field.unsupported(&format!("nodes run on linux/{own}, not {platform}")) }
 }
 
-/// `always` or `never`; none if a missing image is pulled. A periodic policy pulls before every run.
-pub(super) fn pull_policy(field: &Field<'_>) -> Result<Option<&'static str>> {
-    let policy = field.convert("always, never, missing, build, daily, weekly or every_…", |text| match text {
-        "missing" | "if_not_present" | "build" => Some(None),
-        "never" => Some(Some("never")),
-        "always" | "daily" | "weekly" | "refresh" => Some(Some("always")),
-        _ => text.starts_with("every_").then_some(Some("always")),
-    });
-    Ok(policy?.flatten())
+/// Reads a service's `pull_policy` and `pull_refresh_after`.
+pub(super) fn pull_policy(service: &Field<'_>, report: &mut ComposeDiagnostics) -> Result<PullPolicy> {
+    const DAY: Duration = Duration::from_secs(86_400);
+    let mut period = service.at("pull_refresh_after").duration()?;
+    let expected = "always, never, missing, build, daily, weekly or a period such as every_12h";
+    let policy = service.at("pull_policy").convert(expected, |text| match text {
+        "missing" | "if_not_present" => Some(PullPolicy::Missing),
+        "always" => Some(PullPolicy::Always),
+        "never" => Some(PullPolicy::Never),
+        "build" => Some(PullPolicy::Build),
+        "daily" => Some(PullPolicy::Every(DAY)),
+        "weekly" => Some(PullPolicy::Every(7 * DAY)),
+        "refresh" => Some(period.take().map_or(PullPolicy::Missing, PullPolicy::Every)),
+        _ => duration::parse(text.strip_prefix("every_")?).map(PullPolicy::Every),
+    })?;
+    if period.is_some() {
+        report.ignore("pull_refresh_after");
+    }
+    // No registry has the image of a service without `image`.
+    if service.at("image").is_null() && policy != Some(PullPolicy::Build) {
+        return Ok(PullPolicy::Never);
+    }
+    Ok(policy.unwrap_or_default())
 }

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use duress_deploy_api::container::{ContainerLimit, Ulimit};
+
 use super::ComposeDiagnostics;
 use duress_compose_file::field::{Field, is_name};
 use duress_compose_file::yaml::Result;
@@ -30,7 +32,7 @@ const ULIMITS: [&str; 15] = [
 ];
 
 /// Reads a resource limit into options for the container engine. Returns false if `key` is not one.
-pub(super) fn read(key: &str, field: &Field<'_>, options: &mut BTreeMap<String, String>) -> Result<bool> {
+pub(super) fn read(key: &str, field: &Field<'_>, options: &mut BTreeMap<ContainerLimit, String>) -> Result<bool> {
     let size = || -> Result<_> {
         let unlimited = field.optional_text()?.filter(|text| text == "-1");
         Ok(if unlimited.is_some() { unlimited } else { field.bytes()?.map(|bytes| bytes.to_string()) })
@@ -41,44 +43,48 @@ pub(super) fn read(key: &str, field: &Field<'_>, options: &mut BTreeMap<String, 
             text.chars().all(|c| c.is_ascii_digit() || others.contains(c)).then(|| text.into())
         })
     };
-    let (flag, value) = match key {
-        "mem_limit" => ("memory", size()?),
-        "memswap_limit" => ("memory-swap", size()?),
-        "mem_reservation" => ("memory-reservation", size()?),
-        "mem_swappiness" => ("memory-swappiness", integer()?),
-        "cpus" => ("cpus", matching("a number of CPUs", ".")?),
-        "cpuset" => ("cpuset-cpus", matching("a list of CPUs such as 0-2,4", "-,")?),
-        "cpu_shares" => ("cpu-shares", integer()?),
-        "cpu_quota" => ("cpu-quota", integer()?),
-        "cpu_period" => ("cpu-period", integer()?),
-        "pids_limit" => ("pids-limit", integer()?),
-        "oom_score_adj" => ("oom-score-adj", integer()?),
-        "ulimits" => {
-            field.allow(&ULIMITS)?;
-            for (name, limit) in field.attributes()? {
-                let number =
-                    |field: &Field<'_>| field.parse::<i64>("a number")?.ok_or_else(|| field.error("is required"));
-                let (soft, hard) = match limit.is_text() {
-                    true => (number(&limit)?, number(&limit)?),
-                    false => {
-                        limit.allow(&["soft", "hard"])?;
-                        (number(&limit.at("soft"))?, number(&limit.at("hard"))?)
-                    }
-                };
-                options.insert(format!("ulimit={name}"), format!("{soft}:{hard}"));
-            }
-            return Ok(true);
-        }
+    let (limit, value) = match key {
+        "mem_limit" => (ContainerLimit::Memory, size()?),
+        "memswap_limit" => (ContainerLimit::MemorySwap, size()?),
+        "mem_reservation" => (ContainerLimit::MemoryReservation, size()?),
+        "mem_swappiness" => (ContainerLimit::MemorySwappiness, integer()?),
+        "cpus" => (ContainerLimit::Cpus, matching("a number of CPUs", ".")?),
+        "cpuset" => (ContainerLimit::CpuSet, matching("a list of CPUs such as 0-2,4", "-,")?),
+        "cpu_shares" => (ContainerLimit::CpuShares, integer()?),
+        "cpu_quota" => (ContainerLimit::CpuQuota, integer()?),
+        "cpu_period" => (ContainerLimit::CpuPeriod, integer()?),
+        "pids_limit" => (ContainerLimit::Processes, integer()?),
+        "oom_score_adj" => (ContainerLimit::OomScoreAdjustment, integer()?),
         _ => return Ok(false),
     };
-    options.extend(value.filter(|value| !value.is_empty()).map(|value| (flag.into(), value)));
+    options.extend(value.filter(|value| !value.is_empty()).map(|value| (limit, value)));
     Ok(true)
+}
+
+/// Reads `ulimits`.
+pub(super) fn ulimits(field: &Field<'_>) -> Result<BTreeMap<String, Ulimit>> {
+    field.allow(&ULIMITS)?;
+    let number = |field: &Field<'_>| field.parse::<i64>("a number")?.ok_or_else(|| field.error("is required"));
+    let mut ulimits = BTreeMap::new();
+    for (name, limit) in field.attributes()? {
+        let (soft, hard) = if limit.is_text() {
+            (number(&limit)?, number(&limit)?)
+        } else {
+            limit.allow(&["soft", "hard"])?;
+            (number(&limit.at("soft"))?, number(&limit.at("hard"))?)
+        };
+        if hard >= 0 && !(0..=hard).contains(&soft) {
+            return Err(limit.error("the soft limit exceeds the hard limit"));
+        }
+        ulimits.insert(name.into(), Ulimit::new(soft, hard));
+    }
+    Ok(ulimits)
 }
 
 /// Reads `deploy.resources`.
 pub(super) fn read_resources(
     field: &Field<'_>,
-    options: &mut BTreeMap<String, String>,
+    options: &mut BTreeMap<ContainerLimit, String>,
     report: &mut ComposeDiagnostics,
 ) -> Result<()> {
     field.allow(&["limits", "reservations"])?;

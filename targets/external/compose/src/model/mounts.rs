@@ -148,7 +148,9 @@ fn tmpfs(item: &Field<'_>) -> Result<Mount> {
             ("" | "rw" | "nosuid" | "nodev" | "noatime" | "relatime", "") => {}
             ("ro", "") => read_only = true,
             ("size", size) if bytes(size).is_some() => options.extend(bytes(size).map(|size| format!("size={size}"))),
-            ("exec" | "noexec", "") | ("size" | "mode" | "uid" | "gid" | "nr_inodes", _) => options.push(option.into()),
+            ("exec" | "noexec", "") | ("size" | "mode" | "nr_inodes", _) => options.push(option.into()),
+            ("uid" | "gid", id) if id.parse::<u32>().is_ok() => options.push(option.into()),
+            ("uid" | "gid", _) => return Err(item.error(format!("the tmpfs option `{option}` needs a numeric ID"))),
             _ => return Err(item.error(format!("unknown tmpfs option `{option}`"))),
         }
     }

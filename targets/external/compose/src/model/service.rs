@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::str::FromStr;
 use std::time::Duration;
 
+use duress_deploy_api::container::{BuildSpec, ContainerLimit, PullPolicy, Ulimit};
 use duress_logs::assertions;
 use nix::sys::signal::Signal;
 use serde::{Deserialize, Serialize};
@@ -19,10 +20,10 @@ use duress_compose_file::yaml::Result;
 pub(crate) struct Service {
     pub(crate) name: String,
     pub(crate) image: String,
-    /// The arguments of `docker build`; empty if the image is not built.
-    pub(crate) build: Vec<String>,
-    /// Options that the container engine applies, by the names of their `docker run` flags.
-    pub(crate) engine_options: BTreeMap<String, String>,
+    pub(crate) pull: PullPolicy,
+    pub(crate) build: Option<BuildSpec>,
+    /// The limits that only a container engine applies.
+    pub(crate) limits: BTreeMap<ContainerLimit, String>,
     pub(crate) replicas: u16,
     pub(crate) process: Process,
     pub(crate) network: Networking,
@@ -48,6 +49,7 @@ pub(crate) struct Process {
     /// A variable without a value is removed from the image's environment.
     pub(crate) environment: Vec<(String, Option<String>)>,
     pub(crate) sysctls: Vec<(String, String)>,
+    pub(crate) ulimits: BTreeMap<String, Ulimit>,
     /// Capabilities by their numbers.
     pub(crate) dropped_capabilities: Vec<u8>,
     pub(crate) no_new_privileges: bool,
@@ -121,8 +123,13 @@ impl Service {
             if field.at("image").is_null() && field.at("build").is_null() {
                 return Err(field.error("needs `image` or `build`"));
             }
+            service.pull = build::pull_policy(field, report)?;
             if service.image.is_empty() {
-                service.image = build::default_image(&root.at("name").text()?, name);
+                let project = root.at("name").text()?;
+                service.image = build::default_image(&project, name);
+                if let Some(build) = &mut service.build {
+                    build.prebuilt_name = Some(format!("{project}-{name}"));
+                }
             }
             service.network.read_network_names(field, root)?;
             service.process.dropped_capabilities = limits::dropped_capabilities(name, field, report)?;
@@ -141,11 +148,8 @@ impl Service {
         let process = &mut self.process;
         match key {
             "image" => self.image = field.convert("an image name", build::image_name)?.unwrap_or_default(),
-            "build" => self.build = build::arguments(field, report)?,
+            "build" => self.build = build::read(field, report)?,
             "platform" => build::check_platform(field)?,
-            "pull_policy" => {
-                self.engine_options.extend(build::pull_policy(field)?.map(|to| ("pull".into(), to.into())))
-            }
             "entrypoint" => process.entrypoint = command(field, &self.name, report)?,
             "command" => process.command = command(field, &self.name, report)?,
             "user" => process.user = field.optional_text()?.filter(|user| !user.is_empty()),
@@ -170,9 +174,10 @@ impl Service {
             }
             "tty" | "privileged" => {}
             "sysctls" => process.sysctls = limits::sysctls(field)?,
+            "ulimits" => process.ulimits = limits::ulimits(field)?,
             "security_opt" => process.no_new_privileges = limits::no_new_privileges(field)?,
             // Read together, in `Service::read`.
-            "cap_add" | "cap_drop" => {}
+            "cap_add" | "cap_drop" | "pull_policy" | "pull_refresh_after" => {}
             "healthcheck" => self.healthcheck = healthcheck(field, report)?,
             "post_start" => {
                 self.post_start =
@@ -202,8 +207,7 @@ impl Service {
             "stop_grace_period" => self.stop_grace_period = field.duration()?,
             "scale" => self.replicas = field.parse("a number of containers")?.unwrap_or(self.replicas),
             "deploy" => self.read_deploy(field, report)?,
-            "annotations" | "attach" | "develop" | "init" | "label_file" | "labels" | "logging"
-            | "pull_refresh_after" => {
+            "annotations" | "attach" | "develop" | "init" | "label_file" | "labels" | "logging" => {
                 report.ignore(key);
             }
             "ipc" => drop(field.choice(&["private", "shareable"])?),
@@ -220,7 +224,7 @@ impl Service {
             | "isolation" | "runtime" | "oom_kill_disable" => {
                 field.unsupported("nodes are ordinary Linux containers")?
             }
-            _ if limits::read(key, field, &mut self.engine_options)? => {}
+            _ if limits::read(key, field, &mut self.limits)? => {}
             _ if self.network.read_key(key, field, &self.name, report)? => {}
             _ => return Err(field.unknown_key(key, KEYS)),
         }
@@ -254,7 +258,7 @@ impl Service {
             match key {
                 "replicas" => self.replicas = field.parse("a number of containers")?.unwrap_or(self.replicas),
                 "mode" => drop(field.choice(&["replicated", "global"])?),
-                "resources" => limits::read_resources(&field, &mut self.engine_options, report)?,
+                "resources" => limits::read_resources(&field, &mut self.limits, report)?,
                 "restart_policy" => {
                     field.allow(&["condition", "delay", "max_attempts", "window"])?;
                     let attempts = field.at("max_attempts").parse("a number")?.filter(|attempts| *attempts > 0);

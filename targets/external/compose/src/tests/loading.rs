@@ -68,7 +68,7 @@ fn paths_start_at_the_file_that_has_them() {
     let root = fixture.directory.path();
     let bind = |path: &str| Source::Bind { path: root.join(path), create: true };
     assert_eq!([&a.mounts[0].source, &a.mounts[1].source], [&bind("app/base/b"), &bind("/home/me/h")]);
-    assert_eq!(a.build, ["--target", "t", root.join("app/base").to_str().unwrap()]);
+    assert_eq!(a.build.as_ref().unwrap().arguments(), ["--target", "t", root.join("app/base").to_str().unwrap()]);
     assert_eq!((&*a.image, environment(a)), ("duress-app-a", vec!["B=1".into()]));
     assert_eq!((&*p.image, &p.mounts[0].source), ("p:2", &bind("p")));
 }

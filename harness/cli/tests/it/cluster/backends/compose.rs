@@ -19,6 +19,7 @@ x-redis: &redis {image: local/redis}
 services:
   setup:
     <<: *redis
+    pull_policy: build
     build:
       context: ../root
       dockerfile_inline: "FROM scratch\nCOPY . /\nENV PATH=/usr/bin FROM_IMAGE=set\n"

@@ -54,7 +54,7 @@ fn passes_the_backend_checks_as_root() {
     minimal_root(&workspace.path("root"), &["etcd"]);
     workspace.write("root/Recipe", "FROM scratch\nADD . /\nENV PATH=/usr/bin\n");
     workspace.write("etcd.yaml", &workspace.read("examples/compose/etcd.yaml"));
-    let build = "\n  build: {context: ./root, dockerfile: Recipe}\n  image:";
+    let build = "\n  build: {context: ./root, dockerfile: Recipe}\n  pull_policy: build\n  image:";
     workspace.write("compose.yaml", &workspace.read("examples/compose/compose.yaml").replacen("\n  image:", build, 1));
     let line = "run etcd.yaml --duration 3s --rate 100 --set 'faults=[{at: 500ms, duration: 500ms, kill: n1}]'";
     let output = remote.expect(line, 0, "1 fault verified and healed");

@@ -3,6 +3,7 @@
 mod compose;
 mod docker;
 mod images;
+mod pull_policy;
 mod qemu;
 mod ssh;
 
