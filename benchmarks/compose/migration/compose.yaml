@@ -1,0 +1,38 @@
+services:
+  api:
+    image: ${IMAGE:-duress-benchmark}
+    pull_policy: never
+    command: python3 api.py
+    volumes: [".:/app:ro"]
+    restart: unless-stopped
+    environment: [FIXED]
+    ports: ["8000:8000"]
+    depends_on:
+      db: {condition: service_healthy}
+    healthcheck:
+      test: curl -fs http://localhost:8000/health
+      interval: 2s
+      timeout: 2s
+      retries: 10
+  db:
+    image: ${IMAGE:-duress-benchmark}
+    pull_policy: never
+    command: start-postgres
+    user: postgres
+    volumes: ["db:/data"]
+    restart: unless-stopped
+    stop_signal: SIGINT
+    healthcheck:
+      test: pg_isready -h localhost
+      interval: 2s
+      retries: 30
+  tests:
+    image: ${IMAGE:-duress-benchmark}
+    pull_policy: never
+    command: python3 -m unittest
+    volumes: [".:/app:ro"]
+    profiles: [test]
+    depends_on:
+      api: {condition: service_healthy}
+volumes:
+  db:
