@@ -102,7 +102,11 @@ fn helper_command() -> Option<Command> {
         "run-step" => Command::RunStep,
         _ => return None,
     };
-    Some(command(internal::InternalArgs { config: config.clone(), control_fd: Some(number.to_str()?.parse().ok()?) }))
+    Some(command(internal::InternalArgs {
+        config: config.clone(),
+        control_fd: Some(number.to_str()?.parse().ok()?),
+        delay_ms: 0,
+    }))
 }
 
 const EXAMPLES: &str = "\

@@ -25,6 +25,9 @@ pub(crate) struct InternalArgs {
     /// The number of the control channel's file descriptor
     #[arg(long)]
     pub(crate) control_fd: Option<i32>,
+    /// The delay of a restart, in milliseconds
+    #[arg(long, default_value_t = 0)]
+    pub(crate) delay_ms: u64,
 }
 
 // For the agent, which its controller starts.
@@ -80,6 +83,7 @@ pub(crate) fn run_step(args: &InternalArgs) -> Result<ExitCode, Failure> {
 /// Replaces this process with the command of the host's image.
 pub(crate) fn contained(args: &InternalArgs) -> Result<ExitCode, Failure> {
     let (adapter, config) = program_adapter(args)?;
+    std::thread::sleep(std::time::Duration::from_millis(args.delay_ms));
     Err(Failure::Infrastructure(adapter.contained(config, duress_docker::image_config())))
 }
 

@@ -27,7 +27,7 @@ const KINDS: &[(&str, &str)] = &[
 static COMMAND: &[Opt] = &[
     Opt::words("command", "The program and its arguments. Any exit status but 0 is a violation."),
     Opt::choice("when", KINDS, "When the command runs."),
-    Opt::phrase("on", "The node or group on which the command runs. The default is the client hosts."),
+    Opt::phrase("on", "The node, group or Compose service on which the command runs. The default is the client hosts."),
 ];
 
 const CONCURRENCY: Opt = Opt::integer("concurrency", 1..=1_000, 4, "The most drivers that run at once.");
@@ -59,22 +59,11 @@ pub fn kind(command: &Opts) -> CommandKind {
     CommandKind::named(command.choice("when")).expect("the choices are the kinds")
 }
 
-/// The indices of the nodes that the option `on` names.
-#[doc(hidden)]
-pub fn nodes_named(facts: &TargetFacts, name: &str) -> Vec<usize> {
-    let nodes = facts.groups.iter().flat_map(|group| group.names().map(move |node| (group, node)));
-    nodes.enumerate().filter(|(_, (group, node))| node == name || group.name == name).map(|(index, _)| index).collect()
-}
-
-fn check_listed(options: &Opts, facts: &TargetFacts) -> Result<(), OptionError> {
+fn check_listed(options: &Opts) -> Result<(), OptionError> {
     let commands = options.groups("run");
     for (name, command) in commands {
         if command.words("command").is_empty() {
             return Err(OptionError::at(format!("run.{name}"), format!("workload.run.{name} needs `command`")));
-        }
-        if let Some(on) = command.maybe_text("on").filter(|on| nodes_named(facts, on).is_empty()) {
-            let problem = OptionError::at(format!("run.{name}.on"), format!("there is no node or group {on:?}"));
-            return Err(problem.suggest(format!("the nodes are {}", facts.names().join(", "))));
         }
     }
     let drivers: Vec<_> =
@@ -111,9 +100,9 @@ impl duress_core::plugin::Workload for CommandWorkload {
         }
     }
 
-    fn check(&self, options: &Opts, target: &str, facts: &TargetFacts) -> Result<(), OptionError> {
+    fn check(&self, options: &Opts, target: &str, _facts: &TargetFacts) -> Result<(), OptionError> {
         let needed = match (self, target) {
-            (CommandWorkload::Listed, "exec" | "compose") => return check_listed(options, facts),
+            (CommandWorkload::Listed, "exec" | "compose") => return check_listed(options),
             (CommandWorkload::Templates, "compose") => return Ok(()),
             (CommandWorkload::Listed, _) => "an exec or compose",
             (CommandWorkload::Templates, _) => "a compose",

@@ -2,6 +2,7 @@
 //!
 //! The target declares them and executes single [steps](Step). The harness decides when and where each step runs.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -91,7 +92,8 @@ pub enum Step {
     List,
     /// Performs the named final check.
     FinalCheck(SmolStr),
-    /// A test command of the scenario, with unexpanded placeholders. Its output goes to the step's log.
+    /// A test command of the scenario, with unexpanded placeholders. Its output goes to the step's log. An empty one
+    /// stands for the own command of a service that runs on demand.
     Test(Vec<String>),
     /// Like [`Step::Test`], on a client host.
     ClientTest(Vec<String>),
@@ -99,6 +101,22 @@ pub enum Step {
     ListTemplates,
     /// Like [`Step::Test`], for one of those files.
     Template(SmolStr),
+    /// Like [`Step::ClientTest`], for a command that has no placeholders.
+    ProjectTest {
+        /// The program and its arguments.
+        words: Vec<String>,
+        /// The working directory.
+        directory: PathBuf,
+    },
+    /// Succeeds if the node is healthy. The description names the sign of that.
+    Health,
+}
+
+impl Step {
+    /// Whether the step runs on a client host.
+    pub fn runs_on_client(&self) -> bool {
+        matches!(self, Step::ClientTest(_) | Step::ProjectTest { .. })
+    }
 }
 
 /// One execution of a step.
@@ -213,5 +231,26 @@ impl RestartPolicy {
             "on-failure" | "on-failure:0" => RestartPolicy::OnFailure(None),
             _ => RestartPolicy::OnFailure(Some(text.strip_prefix("on-failure:")?.parse().ok()?)),
         })
+    }
+}
+
+/// The nodes that the user knows under one name of their own, as the replicas of a Compose service.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ServiceNodes {
+    /// The user's name.
+    pub name: SmolStr,
+    /// The names of the nodes. There is at least one.
+    pub nodes: Vec<SmolStr>,
+    /// Whether its program is known not to be running during the workload.
+    pub is_job: bool,
+    /// Whether its first start waits for other services.
+    pub starts_after_others: bool,
+}
+
+impl ServiceNodes {
+    /// A service that runs from the start to the end.
+    pub fn new(name: &str, nodes: Vec<SmolStr>) -> ServiceNodes {
+        ServiceNodes { name: name.into(), nodes, is_job: false, starts_after_others: false }
     }
 }

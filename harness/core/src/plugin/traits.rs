@@ -44,6 +44,11 @@ pub trait Target: Sync {
         super::Administration::default()
     }
 
+    /// The user's own names for the nodes. Scenarios accept them, and reports show them.
+    fn services(&self, _options: &Opts) -> Vec<super::admin::ServiceNodes> {
+        Vec::new()
+    }
+
     /// The faults that the configuration with these options survives one at a time, from which default faults derive.
     fn tolerance(&self, _options: &Opts) -> Option<super::Tolerance> {
         None

@@ -125,10 +125,11 @@ fn create_shared_files() -> io::Result<()> {
 
 /// The settings in an image's configuration that a container uses.
 fn settings(file: &Value) -> Map<String, Value> {
-    let names = ["Cmd", "Entrypoint", "Env", "Healthcheck", "StopSignal", "User", "Volumes", "WorkingDir"];
+    let names =
+        ["Cmd", "Entrypoint", "Env", "ExposedPorts", "Healthcheck", "StopSignal", "User", "Volumes", "WorkingDir"];
     let mut config = fields(fields(file, &["config"]).get("config").unwrap_or(&Value::Null), &names);
     if let Some(check) = config.get_mut("Healthcheck") {
-        *check = fields(check, &["Test", "Timeout"]).into();
+        *check = fields(check, &["Interval", "Retries", "StartInterval", "StartPeriod", "Test", "Timeout"]).into();
     }
     config
 }

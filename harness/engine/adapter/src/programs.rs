@@ -117,7 +117,7 @@ pub enum MonitorNotice {
     },
     /// The node has answered all of its polls since the controller's request. See [`LogObserver::has_polls`].
     LastPollAnswered,
-    /// A job has passed its health check, and has yet to complete.
+    /// The node has passed its health check, and may have yet to open its port or to complete.
     Healthy,
     /// The node's start seems to have gone wrong, for this reason. It may still become ready.
     NotReady(String),
@@ -175,7 +175,7 @@ pub trait ProgramAdapter: Send + Sync {
         Vec::new()
     }
 
-    /// The restart policy that a node declares. Its [`Program`] must not be contained.
+    /// The restart policy that a node declares.
     fn restart_policy(&self, _options: &Opts, _node: &Host) -> Option<RestartPolicy> {
         None
     }
@@ -185,9 +185,14 @@ pub trait ProgramAdapter: Send + Sync {
         Duration::ZERO
     }
 
-    /// The time to live of DNS answers, if the nodes find each other through DNS. Only then can their addresses change.
+    /// The time to live of DNS answers, if the nodes find each other through the harness's DNS.
     fn dns_ttl(&self, _options: &Opts) -> Option<Duration> {
         None
+    }
+
+    /// Whether the nodes and the clients can find a node that has a new address.
+    fn allows_new_addresses(&self, options: &Opts) -> bool {
+        self.dns_ttl(options).is_some()
     }
 
     /// The declared action with this name.

@@ -4,7 +4,7 @@ use duress_core::plugin::Opts;
 use duress_core::plugin::admin::Step;
 use duress_real_run::{CommandPlan, CommandSource, TestCommand};
 use duress_scenario::{Scenario, Workload};
-use duress_standard_workloads::commands::{kind, nodes_named};
+use duress_standard_workloads::commands::kind;
 use smol_str::SmolStr;
 
 use crate::Failure;
@@ -20,7 +20,7 @@ pub(super) fn plan(scenario: &Scenario) -> Result<Option<CommandPlan>, Failure> 
     let listed = |(name, command): &(SmolStr, Opts)| {
         let words = command.words("command").iter().map(ToString::to_string).collect();
         let (step, nodes) = match command.maybe_text("on") {
-            Some(on) => (Step::Test(words), nodes_named(facts, on)),
+            Some(on) => (Step::Test(words), scenario.target.nodes_named(on)),
             None => (Step::ClientTest(words), (0..facts.serving_nodes().into()).collect()),
         };
         TestCommand { name: name.clone(), kind: kind(command), step, nodes }

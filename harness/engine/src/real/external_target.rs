@@ -158,7 +158,9 @@ impl Target for ExternalTarget {
 
     /// The clients have their ports from the scenario.
     fn moved(&self, node: usize, addresses: &[Ipv4Addr]) -> Option<AddressChange> {
-        self.dns_ttl().map(|_| AddressChange { for_nodes: None, for_clients: moved(node, (addresses[node], 0).into()) })
+        self.adapter
+            .allows_new_addresses(&self.options)
+            .then(|| AddressChange { for_nodes: None, for_clients: moved(node, (addresses[node], 0).into()) })
     }
 
     fn action(&self, name: &str) -> Option<ActionPlan> {

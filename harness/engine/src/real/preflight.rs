@@ -72,14 +72,14 @@ pub fn check(engine: &Engine, backend: &dyn Backend, scenario: &Scenario) -> Res
     let Some(seed) = scenario.seed else { return Ok(()) };
     let heal_first = scenario.heal_first().is_some();
     let schedule = scenario.schedule(Seed(seed));
-    let has_programs = engine.target_of(scenario)?.programs().is_some();
+    let programs = engine.target_of(scenario)?.programs();
     for kind in schedule.faults().iter().map(|timed| timed.fault.kind()) {
         let reason = match kind {
-            Kind::NewAddress if has_programs && !has_dns => {
+            Kind::NewAddress if programs.is_some_and(|programs| !programs.allows_new_addresses(options)) => {
                 "external programs receive their peers' addresses only at startup"
             }
             Kind::DnsFailure if !has_dns => "the nodes do not use DNS",
-            Kind::Byzantine | Kind::Adversary if has_programs => {
+            Kind::Byzantine | Kind::Adversary if programs.is_some() => {
                 "external programs exchange messages that Duress cannot decode"
             }
             _ => continue,

@@ -99,7 +99,7 @@ impl ProcessPlan {
 pub enum NodeMessage {
     /// The node is up and responds to status requests.
     Ready,
-    /// A job has passed its health check, and has yet to complete.
+    /// The node has passed its health check, and may have yet to open its port or to complete.
     Healthy,
     /// The node's start seems to have gone wrong, for this reason.
     NotReady(String),

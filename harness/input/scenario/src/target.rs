@@ -4,6 +4,7 @@ use std::fmt;
 use std::path::Path;
 use std::time::Duration;
 
+use duress_core::plugin::admin::ServiceNodes;
 use duress_core::plugin::{Administration, Bug, Opts, PluginCatalog, Shrink, TargetFacts, Value};
 use duress_fault::{AdminFault, Effect, Fault, Kind, Plan};
 
@@ -51,6 +52,33 @@ impl Target {
     /// The target's node groups, guarantees and assumptions.
     pub fn facts(&self) -> &TargetFacts {
         &self.facts
+    }
+
+    /// The user's own names for the nodes.
+    pub fn services(&self) -> Vec<ServiceNodes> {
+        self.plugin.services(&self.options)
+    }
+
+    /// The nodes of the service with this name.
+    pub(crate) fn service_nodes(&self, name: &str) -> Vec<duress_fault::Host> {
+        self.services()
+            .into_iter()
+            .find(|service| service.name == name)
+            .map(|service| service.nodes)
+            .unwrap_or_default()
+    }
+
+    /// The indices of the nodes that the name of a node, a group or a service stands for, in this order of precedence.
+    pub fn nodes_named(&self, name: &str) -> Vec<usize> {
+        let all = self.facts.names();
+        let wanted = if all.iter().any(|node| node == name) {
+            vec![name.into()]
+        } else if let Some(group) = self.facts.groups.iter().find(|group| group.name == name) {
+            group.names().collect()
+        } else {
+            self.service_nodes(name)
+        };
+        (0..all.len()).filter(|node| wanted.contains(&all[*node])).collect()
     }
 
     /// The target's name.

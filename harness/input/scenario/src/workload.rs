@@ -4,7 +4,8 @@ use std::fmt;
 use std::path::Path;
 
 use duress_core::plugin::{
-    CONCURRENCY, Draft, KeySpace, OPS, OptionKind, Opts, PluginCatalog, RATE, Shrink, VALUE_SIZE, Value, WorkloadScope,
+    CONCURRENCY, Draft, KeySpace, OPS, OptionError, OptionKind, Opts, PluginCatalog, RATE, Shrink, VALUE_SIZE, Value,
+    WorkloadScope,
 };
 
 use crate::error::Problem;
@@ -327,6 +328,7 @@ impl Workload {
         options
             .resolve_paths(base)
             .and_then(|()| plugin.check(&options, target.kind(), target.facts()))
+            .and_then(|()| check_command_hosts(name, &options, target))
             .map_err(|problem| plugin_options::located(problem, &fields, plugin.options()))?;
         let is_unsupported = |function: &&str| !target.facts().open && !target.facts().serves(function);
         if let Some(function) =
@@ -363,6 +365,22 @@ pub(crate) fn lacks_client(target: &Target) -> bool {
 /// The option tells the built-in workloads from a user's plugin of the same name.
 fn is_for_commands(name: &str, options: &Opts) -> bool {
     matches!(name, "commands" | "templates") && options.has("may_fail")
+}
+
+/// Checks the nodes on which test commands run. The workload itself does not know the names of services.
+fn check_command_hosts(workload: &str, options: &Opts, target: &Target) -> Result<(), OptionError> {
+    if !is_for_commands(workload, options) || !options.has("run") {
+        return Ok(());
+    }
+    for (name, command) in options.groups("run") {
+        if let Some(on) = command.maybe_text("on")
+            && target.nodes_named(on).is_empty()
+        {
+            let problem = OptionError::at(format!("run.{name}.on"), format!("there is no node or group {on:?}"));
+            return Err(problem.suggest(format!("the nodes are {}", target.facts().names().join(", "))));
+        }
+    }
+    Ok(())
 }
 
 /// Transactions and transfers name their keys inside the value, as integers.

@@ -1,4 +1,4 @@
-//! Decides what follows when a service's process exits on its own, and remembers that for the node's next start.
+//! Decides whether a service that has exited on its own has completed, and remembers that for the node's next start.
 
 use std::path::Path;
 use std::{fs, io};
@@ -7,18 +7,14 @@ use serde::{Deserialize, Serialize};
 
 use crate::container::Stage;
 use crate::layout::Lifetime;
-use crate::model::Restart;
 
 /// The file in a node's directory that holds its [`State`].
 const STATE_FILE: &str = "compose-state.json";
-/// The limit on restarts by a `restart` policy.
-const MAX_RESTARTS: u32 = 100;
 
 #[derive(Default, Serialize, Deserialize)]
 struct State {
     next: Stage,
     starts: u32,
-    restarts: u32,
 }
 
 impl State {
@@ -37,14 +33,13 @@ impl State {
 }
 
 /// The stage in which the node in `directory` is started now, and the number of that start.
-pub(crate) fn next_start(directory: &Path) -> Result<(Stage, u32), String> {
+pub(crate) fn next_start(lifetime: Lifetime, directory: &Path) -> Result<(Stage, u32), String> {
     let start = State::update(directory, |state| {
-        let stage = state.next;
-        if stage == Stage::Retry {
-            state.next = Stage::Run;
+        if lifetime == Lifetime::OnDemand {
+            state.next = Stage::Completed { during_workload: false };
         }
         state.starts += 1;
-        (stage, state.starts)
+        (state.next, state.starts)
     });
     start.map_err(|e| format!("cannot update {}: {e}", directory.join(STATE_FILE).display()))
 }
@@ -64,14 +59,8 @@ pub(crate) struct Exit {
 }
 
 impl Exit {
-    /// Returns whether the node is started again: idle if it has completed, or by its restart policy. That policy
-    /// applies only before the workload; later, a server that exits is a violation.
-    pub(crate) fn handle(self, lifetime: Lifetime, restart: Restart, directory: &Path) -> io::Result<bool> {
-        let allowed = match restart {
-            Restart::OnFailure(limit) if !self.success => limit.unwrap_or(MAX_RESTARTS).min(MAX_RESTARTS),
-            Restart::Always => MAX_RESTARTS,
-            _ => 0,
-        };
+    /// Returns whether the service has completed, so that its node is started again and stays idle.
+    pub(crate) fn handle(self, lifetime: Lifetime, directory: &Path) -> io::Result<bool> {
         State::update(directory, |state| {
             if let Stage::Completed { .. } = state.next {
                 // The idle process exits with status 0 if the service turned out to be a server.
@@ -81,10 +70,6 @@ impl Exit {
                 false
             } else if self.success && lifetime != Lifetime::Server {
                 state.next = Stage::Completed { during_workload: !self.starting };
-                true
-            } else if self.starting && state.restarts < allowed {
-                state.restarts += 1;
-                state.next = Stage::Retry;
                 true
             } else {
                 false
@@ -98,36 +83,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn jobs_complete_and_restart_policies_apply_only_before_the_workload() {
+    fn only_a_successful_job_completes_and_it_never_runs_again() {
         use Lifetime::{Job, Server, Unknown};
-        let completed = |during_workload| Some(Stage::Completed { during_workload });
-        for (lifetime, restart, success, starting, expected) in [
-            (Job, Restart::Always, true, true, completed(false)),
-            (Unknown, Restart::No, true, false, completed(true)),
-            (Unknown, Restart::No, false, true, None),
-            (Job, Restart::OnFailure(None), false, true, Some(Stage::Retry)),
-            (Server, Restart::OnFailure(None), true, true, None),
-            (Server, Restart::Always, true, true, Some(Stage::Retry)),
-            (Server, Restart::Always, false, false, None),
-            (Server, Restart::No, true, false, None),
+        let completed = |during_workload| Stage::Completed { during_workload };
+        for (lifetime, success, starting, expected) in [
+            (Job, true, true, completed(false)),
+            (Unknown, true, false, completed(true)),
+            (Unknown, false, true, Stage::Run),
+            (Job, false, true, Stage::Run),
+            (Server, true, true, Stage::Run),
+            (Server, true, false, Stage::Run),
         ] {
             let directory = tempfile::tempdir().unwrap();
-            let again = Exit { success, starting }.handle(lifetime, restart, directory.path()).unwrap();
-            let stage = again.then(|| next_start(directory.path()).unwrap().0);
-            assert_eq!(stage, expected, "{lifetime:?} {restart:?} {success} {starting}");
-        }
-    }
-
-    #[test]
-    fn restarts_are_limited_and_a_completed_job_never_runs_again() {
-        let directory = tempfile::tempdir().unwrap();
-        let exit = |success| {
-            Exit { success, starting: true }.handle(Lifetime::Job, Restart::OnFailure(Some(2)), directory.path())
-        };
-        assert_eq!([false; 3].map(|success| exit(success).unwrap()), [true, true, false]);
-        assert!(exit(true).unwrap());
-        for start in 1..=2 {
-            assert_eq!(next_start(directory.path()), Ok((Stage::Completed { during_workload: false }, start)));
+            let has_completed = Exit { success, starting }.handle(lifetime, directory.path()).unwrap();
+            assert_eq!(has_completed, expected != Stage::Run, "{lifetime:?} {success} {starting}");
+            for start in 1..=2 {
+                assert_eq!(next_start(lifetime, directory.path()), Ok((expected, start)));
+            }
         }
     }
 }

@@ -6,11 +6,11 @@ use std::time::Duration;
 use duress_clients::placeholders::SERVER_PREFIX;
 use duress_clients::settings::{self, SettingResult};
 use duress_core::history::Host;
-use duress_core::plugin::admin::{Prerequisite, StartCondition};
+use duress_core::plugin::admin::{Prerequisite, RestartPolicy, ServiceNodes, StartCondition};
 use duress_core::plugin::{Group, OptionError, Opts, Value};
 use smol_str::SmolStr;
 
-use crate::model::{Condition, Project, Restart, Service};
+use crate::model::{Condition, Project, Service};
 use crate::resolve::{self, invalid};
 
 /// The limit on containers, which is that of a real cluster.
@@ -52,6 +52,8 @@ pub(crate) enum Lifetime {
     Job,
     /// The file doesn't say: it has no ports and is not restarted after success. It may exit with status 0.
     Unknown,
+    /// Only test commands start it, each in a container of its own.
+    OnDemand,
 }
 
 impl ComposeLayout {
@@ -65,6 +67,16 @@ impl ComposeLayout {
         let has_client = duress_process::has_client(options);
         let mut jobs = named(options, "jobs", services)?;
         jobs.extend((0..services.len()).filter(|at| is_awaited(services, &services[*at], Condition::Completed)));
+        let on_demand = named(options, "on_demand", services)?;
+        for name in on_demand.iter().map(|at| &services[*at].name) {
+            let waits = |at: &usize| services[*at].depends_on.iter().any(|one| one.service == *name);
+            if let Some(other) = (0..services.len()).filter(|at| !on_demand.contains(at)).find(waits) {
+                let message =
+                    format!("`{name}` cannot run only as a test, because `{}` depends on it", services[other].name);
+                return Err(OptionError::new(&["on_demand"], message));
+            }
+        }
+        jobs.extend(&on_demand);
         let mut serving = named(options, "asks", services)?;
         if let Some(job) = serving.iter().find(|at| jobs.contains(at)) {
             return Err(OptionError::new(
@@ -74,7 +86,7 @@ impl ComposeLayout {
         } else if serving.is_empty() {
             serving.extend(
                 (0..services.len())
-                    .filter(|at| !(jobs.contains(at) || has_client && services[*at].network.published.is_empty())),
+                    .filter(|at| !(jobs.contains(at) || has_client && !services[*at].network.publishes_tcp())),
             );
         }
         serving.retain(|at| services[*at].replicas > 0);
@@ -112,12 +124,14 @@ impl ComposeLayout {
             let shares_port = given_port.is_some() || service.network.ports().any(|port| Some(port) == first_port);
             let port = if shares_port { first_port } else { own_port.or(first_port.filter(|_| has_client)) }
                 .filter(|_| serves);
-            let lifetime = match jobs.contains(&at) {
-                true => Lifetime::Job,
-                false if serves && has_client || own_port.is_some() || service.restart == Restart::Always => {
-                    Lifetime::Server
-                }
-                false => Lifetime::Unknown,
+            let lifetime = if on_demand.contains(&at) {
+                Lifetime::OnDemand
+            } else if jobs.contains(&at) {
+                Lifetime::Job
+            } else if serves && has_client || own_port.is_some() || service.restart == Some(RestartPolicy::Always) {
+                Lifetime::Server
+            } else {
+                Lifetime::Unknown
             };
             let (group, nodes) = &mut groups[known];
             for replica in 1..=service.replicas {
@@ -153,6 +167,28 @@ impl ComposeLayout {
             all.extend(replicas.map(|other| Prerequisite::new(other, condition)));
         }
         all
+    }
+
+    /// The services that have nodes.
+    pub(crate) fn services(&self) -> Vec<ServiceNodes> {
+        let mut all = Vec::new();
+        for replicas in self.nodes.chunk_by(|a, b| a.service == b.service) {
+            let service = &self.project.services[replicas[0].service];
+            let mut entry = ServiceNodes::new(&service.name, replicas.iter().map(|node| node.name.clone()).collect());
+            entry.is_job = matches!(replicas[0].lifetime, Lifetime::Job | Lifetime::OnDemand);
+            entry.starts_after_others = !service.depends_on.is_empty() && replicas[0].lifetime != Lifetime::OnDemand;
+            all.push(entry);
+        }
+        all
+    }
+
+    /// The policy of a node that is ever restarted.
+    pub(crate) fn restart_policy(&self, node: usize) -> Option<RestartPolicy> {
+        match (self.nodes[node].lifetime, self.service(node).restart?) {
+            (Lifetime::OnDemand, _) | (_, RestartPolicy::No) => None,
+            (Lifetime::Job, RestartPolicy::Always) => Some(RestartPolicy::OnFailure(None)),
+            (_, policy) => Some(policy),
+        }
     }
 
     /// Whether another service waits for this node to be healthy.

@@ -4,7 +4,8 @@
 //! 2. `model` reads its services, and `layout` assigns them to nodes.
 //! 3. `storage` and `names` plan a node's mounts and host names.
 //! 4. `container` runs inside each container, where it starts the service and watches its readiness.
-//! 5. `exits` decides whether a process that exited has completed, is restarted, or has failed.
+//! 5. `exits` decides whether a process that exited has completed.
+//! 6. `published` opens the published ports on the client hosts.
 
 mod container;
 mod exits;
@@ -12,6 +13,7 @@ mod layout;
 mod model;
 mod names;
 mod options;
+mod published;
 mod resolve;
 mod specs;
 mod storage;

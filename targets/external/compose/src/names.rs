@@ -1,25 +1,33 @@
-//! The host names and addresses by which containers know each other. They are served from `/etc/hosts`.
+//! The host names and addresses by which containers know each other.
 
 use std::net::Ipv4Addr;
 
+use duress_compose_file::field::is_name;
 use duress_core::history::Host;
 
-use crate::container::Routes;
+use crate::container::{RESOLVER_ADDRESS, Record, Routes, Zone};
 use crate::layout::ComposeLayout;
-use crate::model::{Mount, Source};
+use crate::model::{Attachment, Mount, Source};
 
 /// The nodes with the addresses that their names resolve to: a service's `ipv4_address`, or else the node's own.
 pub(crate) fn advertised(layout: &ComposeLayout, hosts: &[(Host, Ipv4Addr)]) -> Vec<(Host, Ipv4Addr)> {
-    let fixed = |node| layout.service(node).network.addresses.first().copied();
+    let fixed = |node| layout.service(node).network.addresses().first().copied();
     hosts.iter().enumerate().map(|(node, (name, address))| (name.clone(), fixed(node).unwrap_or(*address))).collect()
 }
 
 /// The routes to static addresses that a node needs, or a client host if `own` is none.
 pub(crate) fn routes(layout: &ComposeLayout, hosts: &[(Host, Ipv4Addr)], own: Option<usize>) -> Routes {
-    let addresses = |node| layout.service(node).network.addresses.clone();
-    let others = hosts.iter().enumerate().filter(|(node, _)| Some(*node) != own);
-    let via = others.flat_map(|(node, (_, gateway))| addresses(node).into_iter().map(|address| (address, *gateway)));
-    Routes { own: own.map(addresses).unwrap_or_default(), via: via.collect() }
+    let own_network = own.map(|node| &layout.service(node).network);
+    let mut routes = Routes::default();
+    for (node, (_, gateway)) in hosts.iter().enumerate() {
+        let network = &layout.service(node).network;
+        if Some(node) == own {
+            routes.own = network.addresses();
+        } else if own_network.is_none_or(|own| !network.shared_with(own).is_empty()) {
+            routes.via.extend(network.addresses().into_iter().map(|address| (address, *gateway)));
+        }
+    }
+    routes
 }
 
 fn container_name(layout: &ComposeLayout, node: usize) -> String {
@@ -32,7 +40,7 @@ fn container_name(layout: &ComposeLayout, node: usize) -> String {
 pub(crate) fn hostname(layout: &ComposeLayout, node: usize) -> String {
     layout.service(node).network.hostname.clone().unwrap_or_else(|| {
         let name = layout.nodes[node].name.to_string();
-        let taken = (0..layout.nodes.len()).any(|other| other != node && declared(layout, other).contains(&name));
+        let taken = (0..layout.nodes.len()).any(|other| other != node && is_declared(layout, other, &name));
         if taken { container_name(layout, node) } else { name }
     })
 }
@@ -50,26 +58,81 @@ pub(crate) fn warnings(layout: &ComposeLayout) -> Vec<String> {
     )
 }
 
-/// The names that Docker's DNS would resolve to a node, without their network.
-fn declared(layout: &ComposeLayout, node: usize) -> Vec<String> {
+/// The names that Docker's DNS resolves to a node in one network.
+fn declared(layout: &ComposeLayout, node: usize, attachment: &Attachment) -> Vec<String> {
     let (service, replica) = (layout.service(node), layout.nodes[node].replica);
     // The spelling of Compose 1, which older files rely on.
     let legacy = format!("{}_{}_{replica}", layout.project_name, service.name);
-    let names =
-        service.network.hostname.iter().cloned().chain([service.name.clone(), container_name(layout, node), legacy]);
-    names.chain(service.network.aliases.iter().cloned()).collect()
+    let mut names = Vec::from_iter(service.network.hostname.clone());
+    names.extend([service.name.clone(), container_name(layout, node), legacy]);
+    names.extend(attachment.aliases.clone());
+    if is_name(&attachment.network) {
+        names.extend(names.clone().iter().map(|name| format!("{name}.{}", attachment.network)));
+    }
+    names
 }
 
-/// All names of a node. The first is the canonical one.
-pub(crate) fn host_names(layout: &ComposeLayout, node: usize) -> Vec<String> {
-    let (network, hostname, declared) = (&layout.service(node).network, hostname(layout, node), declared(layout, node));
-    let mut names: Vec<String> = network.domain.iter().map(|domain| format!("{hostname}.{domain}")).collect();
-    let qualified =
-        network.networks.iter().flat_map(|network| declared.iter().map(move |name| format!("{name}.{network}")));
-    let mut seen = std::collections::BTreeSet::new();
-    names.extend(std::iter::once(hostname).chain(declared.iter().cloned()).chain(qualified));
-    names.retain(|name| seen.insert(name.clone()));
+fn is_declared(layout: &ComposeLayout, node: usize, name: &String) -> bool {
+    layout.service(node).network.attachments.iter().any(|attachment| declared(layout, node, attachment).contains(name))
+}
+
+/// The names of a node in some of its networks. The first is the canonical one.
+fn names_in(layout: &ComposeLayout, node: usize, attachments: &[&Attachment]) -> Vec<String> {
+    let hostname = hostname(layout, node);
+    let mut names =
+        Vec::from_iter(layout.service(node).network.domain.as_ref().map(|domain| format!("{hostname}.{domain}")));
+    names.push(hostname);
+    for name in attachments.iter().flat_map(|attachment| declared(layout, node, attachment)) {
+        if !names.contains(&name) {
+            names.push(name);
+        }
+    }
     names
+}
+
+/// All names of a node.
+pub(crate) fn host_names(layout: &ComposeLayout, node: usize) -> Vec<String> {
+    names_in(layout, node, &Vec::from_iter(&layout.service(node).network.attachments))
+}
+
+/// The containers that a node can look up. `hosts` has the [advertised] addresses.
+fn records(layout: &ComposeLayout, hosts: &[(Host, Ipv4Addr)], node: usize) -> Vec<Record> {
+    let own = &layout.service(node).network;
+    let mut records = Vec::new();
+    for (other, (name, address)) in hosts.iter().enumerate() {
+        let service = layout.service(other);
+        let shared = service.network.shared_with(own);
+        let Some(first) = shared.first() else { continue };
+        let mut names = names_in(layout, other, &shared);
+        for (linked, alias) in &own.links {
+            if *linked == service.name && !names.contains(alias) {
+                names.push(alias.clone());
+            }
+        }
+        let name = name.to_string();
+        if !names.contains(&name) && !(0..hosts.len()).any(|third| is_declared(layout, third, &name)) {
+            names.push(name.clone());
+        }
+        records.push(Record {
+            node: name,
+            names,
+            reverse_name: format!("{}.{}", container_name(layout, other), first.network),
+            address: first.address.unwrap_or(*address),
+            is_static: first.address.is_some(),
+        });
+    }
+    records
+}
+
+/// The names of a node's name server. A service that needs that port itself has them in its `/etc/hosts` instead.
+pub(crate) fn zone(layout: &ComposeLayout, hosts: &[(Host, Ipv4Addr)], node: usize) -> Option<Zone> {
+    let own = &layout.service(node).network;
+    if own.serves_dns() {
+        return None;
+    }
+    let mut forwarders = own.name_servers.clone();
+    forwarders.retain(|server| *server != RESOLVER_ADDRESS);
+    Some(Zone { own_node: hosts[node].0.to_string(), records: records(layout, hosts, node), forwarders })
 }
 
 /// A node's `/etc/hosts`. `hosts` has the [advertised] addresses.
@@ -77,24 +140,21 @@ pub(crate) fn hosts_file(layout: &ComposeLayout, hosts: &[(Host, Ipv4Addr)], nod
     let own = &layout.service(node).network;
     let mut lines = vec!["127.0.0.1 localhost".to_owned()];
     lines.extend(own.extra_hosts.iter().map(|(name, address)| format!("{address} {name}")));
-    let mut names: Vec<Vec<String>> = (0..hosts.len()).map(|other| host_names(layout, other)).collect();
-    for (other, (name, _)) in hosts.iter().enumerate() {
-        let links = own.links.iter().filter(|(service, _)| *service == layout.service(other).name);
-        for alias in links.map(|(_, alias)| alias.as_str()) {
-            if !names[other].iter().any(|known| known == alias) {
-                names[other].push(alias.into());
-            }
-        }
-        if !names.iter().flatten().any(|known| known == name) {
-            names[other].push(name.to_string());
+    lines.push(format!("{} {}", hosts[node].1, names_in(layout, node, &[]).join(" ")));
+    if own.serves_dns() {
+        for record in records(layout, hosts, node) {
+            lines.push(format!("{} {}", record.address, record.names.join(" ")));
         }
     }
-    // A name that replicas share resolves to the node itself first.
-    for other in std::iter::once(node).chain((0..hosts.len()).filter(|other| *other != node)) {
-        let overridden = |name: &String| other != node && own.extra_hosts.iter().any(|(host, _)| host == name);
-        let names: Vec<&str> = names[other].iter().filter(|name| !overridden(name)).map(String::as_str).collect();
-        lines.push(format!("{} {}", hosts[other].1, names.join(" ")));
-    }
+    lines.join("\n") + "\n"
+}
+
+fn resolver_file(layout: &ComposeLayout, node: usize) -> String {
+    let own = &layout.service(node).network;
+    let servers = if own.serves_dns() { own.name_servers.clone() } else { vec![RESOLVER_ADDRESS.into()] };
+    let mut lines: Vec<String> = servers.iter().map(|server| format!("nameserver {server}")).collect();
+    lines.push("options ndots:0".into());
+    lines.extend(own.resolver.clone());
     lines.join("\n") + "\n"
 }
 
@@ -108,15 +168,14 @@ pub(crate) fn client_hosts(layout: &ComposeLayout, hosts: &[(Host, Ipv4Addr)]) -
 
 /// The files in `/etc` that the engine would generate for a node.
 pub(crate) fn files(layout: &ComposeLayout, hosts: &[(Host, Ipv4Addr)], node: usize) -> Vec<Mount> {
-    let resolver = &layout.service(node).network.resolver;
     let files = [
-        ("/etc/hosts", Some(hosts_file(layout, hosts, node))),
-        ("/etc/hostname", Some(hostname(layout, node) + "\n")),
-        ("/etc/resolv.conf", (!resolver.is_empty()).then(|| resolver.join("\n") + "\n")),
+        ("/etc/hosts", hosts_file(layout, hosts, node)),
+        ("/etc/hostname", hostname(layout, node) + "\n"),
+        ("/etc/resolv.conf", resolver_file(layout, node)),
     ];
-    let mount = |(target, text): (&str, Option<String>)| {
-        let source = Source::Content { text: text?, uid: 0, gid: 0, mode: 0o644 };
-        Some(Mount { source, target: target.into(), read_only: false })
+    let mount = |(target, text): (&str, String)| {
+        let source = Source::Content { text, uid: 0, gid: 0, mode: 0o644 };
+        Mount { source, target: target.into(), read_only: false }
     };
-    files.into_iter().filter_map(mount).collect()
+    files.map(mount).into()
 }

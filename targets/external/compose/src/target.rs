@@ -1,5 +1,6 @@
 //! The `compose` target: its facts, and how its nodes and clients are started.
 
+use std::fs::File;
 use std::net::Ipv4Addr;
 use std::os::unix::net::UnixStream;
 use std::path::Path;
@@ -9,7 +10,9 @@ use duress_adapter::{HostAddresses, LogObserver, NodeImage, NodePlacement, Progr
 use duress_clients::clients_with_ports;
 use duress_clients::placeholders::{Addressing, NodePlaceholders};
 use duress_core::history::Host;
-use duress_core::plugin::admin::{ActionPlan, FinalCheckPlan, Prerequisite, Step, StepRequest};
+use duress_core::plugin::admin::{
+    ActionPlan, FinalCheckPlan, Prerequisite, RestartPolicy, ServiceNodes, Step, StepRequest,
+};
 use duress_core::plugin::{Administration, Opt, OptionError, Opts, Target, TargetFacts, Value, WorkloadScope};
 use duress_deploy_api::container::ContainerSpec;
 use duress_process::{
@@ -22,10 +25,9 @@ use serde_json::Value as Json;
 use crate::container::{Launch, Readiness, ReadinessWatch, Routes, ServiceStep, Task};
 use crate::layout::{ComposeLayout, Lifetime};
 use crate::options::COMPOSE_OPTIONS;
+use crate::published::{self, Forward};
 use crate::{container, exits, names, resolve, specs, storage};
 
-/// How long the workload waits for a service that may be a job, unless it exits or opens a port sooner.
-const JOB_GRACE: Duration = Duration::from_secs(10);
 /// Compose's default `stop_grace_period`.
 const STOP_GRACE_PERIOD: Duration = Duration::from_secs(10);
 
@@ -38,6 +40,7 @@ struct ClientHost {
     routes: Routes,
     /// Lines for its `/etc/hosts`.
     names: String,
+    published: Vec<Forward>,
     clients: Json,
 }
 
@@ -77,6 +80,10 @@ impl Target for Compose {
         Exec.administration(options)
     }
 
+    fn services(&self, options: &Opts) -> Vec<ServiceNodes> {
+        ComposeLayout::from_options(options).map(|layout| layout.services()).unwrap_or_default()
+    }
+
     fn stored_facts(&self, options: &Opts) -> Option<TargetFacts> {
         let layout = ComposeLayout::from_options(options).ok()?;
         Some(duress_process::declared_facts(&layout.options, layout.groups))
@@ -100,7 +107,7 @@ impl ProgramAdapter for Compose {
         let directory = placement.data.parent().unwrap_or(placement.data);
         let hosts = names::advertised(&layout, placement.hosts.nodes);
         let generated = names::files(&layout, &hosts, placement.node);
-        let (stage, incarnation) = exits::next_start(directory)?;
+        let (stage, incarnation) = exits::next_start(node.lifetime, directory)?;
         let launch = Launch {
             node: node.name.to_string(),
             incarnation,
@@ -129,6 +136,9 @@ impl ProgramAdapter for Compose {
             post_start: service.post_start.clone(),
             has_stop_signal: service.stop_signal.is_some(),
             readiness: readiness(&layout, placement.node),
+            health_required: launch.health_required,
+            within: options.duration("within"),
+            zone: names::zone(&layout, &hosts, placement.node),
             monitor: to_json(monitor)?,
         };
         Ok(Program {
@@ -148,6 +158,18 @@ impl ProgramAdapter for Compose {
         ComposeLayout::runnable(options).map(|layout| layout.prerequisites(node)).unwrap_or_default()
     }
 
+    fn restart_policy(&self, options: &Opts, node: &Host) -> Option<RestartPolicy> {
+        let layout = ComposeLayout::runnable(options).ok()?;
+        layout.restart_policy(layout.nodes.iter().position(|one| one.name == *node)?)
+    }
+
+    /// Clients, name servers and routes to static addresses keep the addresses that they were started with.
+    fn allows_new_addresses(&self, options: &Opts) -> bool {
+        let Ok(layout) = ComposeLayout::runnable(options) else { return false };
+        let is_dynamic = |service: &Service| service.network.addresses().is_empty() && !service.network.serves_dns();
+        !has_client(options) && layout.project.services.iter().all(is_dynamic)
+    }
+
     fn action(&self, options: &Opts, name: &str) -> Option<ActionPlan> {
         Exec.action(options, name)
     }
@@ -163,9 +185,13 @@ impl ProgramAdapter for Compose {
             plan_step(&placeholders(&layout, &hosts, placement.node), options, request)
                 .map_err(|problem| problem.message)
         };
-        let task = match request.step {
+        let task = match &request.step {
             Step::ListTemplates => Task::ListTemplates,
             Step::ClientTest(_) => Task::OnClient(runner()?, names::client_hosts(&layout, placement.hosts.nodes)),
+            Step::ProjectTest { directory, .. } => {
+                Task::InDirectory(runner()?, names::client_hosts(&layout, placement.hosts.nodes), directory.clone())
+            }
+            Step::Health => Task::Health(hosts[placement.node].1),
             _ => Task::InService(runner()?),
         };
         to_json(ServiceStep {
@@ -229,7 +255,8 @@ impl ProgramAdapter for Compose {
         let mut clients = clients.transpose().map_err(|problem| problem.message)?;
         clients.iter_mut().for_each(|clients| clients.workloads = workloads.into());
         let (routes, names) = (names::routes(&layout, hosts.nodes, None), names::client_hosts(&layout, hosts.nodes));
-        to_json(ClientHost { routes, names, clients: to_json(clients)? })
+        let published = published::plan(&layout, &names::advertised(&layout, hosts.nodes));
+        to_json(ClientHost { routes, names, published, clients: to_json(clients)? })
     }
 
     fn clients(&self, options: &Opts, hosts: &HostAddresses<'_>) -> Result<Json, String> {
@@ -252,8 +279,7 @@ impl ProgramAdapter for Compose {
         let Ok(layout) = ComposeLayout::runnable(options) else { return false };
         let exit = exits::Exit { success, starting };
         // If the decision cannot be stored, the exit is reported like any other.
-        exit.handle(layout.nodes[node].lifetime, layout.service(node).restart, data.parent().unwrap_or(data))
-            .unwrap_or(false)
+        exit.handle(layout.nodes[node].lifetime, data.parent().unwrap_or(data)).unwrap_or(false)
     }
 
     fn observer(&self, monitor: &Json) -> Result<Option<LogObserver>, String> {
@@ -261,15 +287,18 @@ impl ProgramAdapter for Compose {
     }
 
     fn attend(&self, config: Json, control: UnixStream) -> Result<(), String> {
-        let watch: ReadinessWatch = from_json(config)?;
-        watch.wait_until_ready(&control).map_err(|e| format!("cannot watch {}: {e}", watch.node))?;
+        let mut watch: ReadinessWatch = from_json(config)?;
+        let _registration =
+            watch.wait_until_ready(&control).map_err(|e| format!("cannot watch {}: {e}", watch.node))?;
         Exec.attend(watch.monitor, control)
     }
 
     fn run_clients(&self, config: Json, control: UnixStream) -> Result<(), String> {
         let host: ClientHost = from_json(config)?;
         host.routes.apply().map_err(|e| format!("cannot add routes to the static addresses: {e}"))?;
+        let addresses = File::open("/etc/hosts").map_err(|e| format!("cannot open /etc/hosts: {e}"))?;
         container::add_host_names(&host.names).map_err(|e| format!("cannot add the services to /etc/hosts: {e}"))?;
+        published::start(host.published, addresses).map_err(|e| format!("cannot publish a port: {e}"))?;
         Exec.run_clients(host.clients, control)
     }
 }
@@ -286,8 +315,8 @@ fn from_json<T: serde::de::DeserializeOwned>(json: Json) -> Result<T, String> {
 fn readiness(layout: &ComposeLayout, index: usize) -> Readiness {
     let node = &layout.nodes[index];
     match node.lifetime {
-        Lifetime::Job => Readiness::Completion,
-        Lifetime::Unknown => Readiness::Settled(JOB_GRACE.min(layout.options.duration("within") / 2)),
+        Lifetime::Job | Lifetime::OnDemand => Readiness::Completion,
+        Lifetime::Unknown => Readiness::Settled,
         Lifetime::Server => {
             Readiness::AnyPort(node.port.into_iter().chain(layout.service(index).network.ports()).collect())
         }

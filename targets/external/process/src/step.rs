@@ -219,6 +219,15 @@ pub struct StepRunner {
 }
 
 impl StepRunner {
+    /// The program and its arguments, if the step is a test command.
+    #[doc(hidden)]
+    pub fn test_command(&self) -> Option<&[String]> {
+        match &self.call {
+            Call::Test(words) => Some(words),
+            _ => None,
+        }
+    }
+
     /// Executes the step and sends its [`StepResult`] to the controller.
     ///
     /// # Errors

@@ -53,6 +53,7 @@ impl Cluster {
         let directory = self.directory.join("nodes").join(name.as_str());
         let data = data_directory(&self.directory, name);
         let _power = self.power.lock();
+        let unready = self.unready_prerequisites(node);
         let mut state = self.nodes[node].lock();
         let is_blocked =
             state.holds > 0 || state.stopping.is_some() || self.member_status(node) == MemberStatus::Absent;
@@ -62,7 +63,7 @@ impl Cluster {
         let node_state = self.node_state(node);
         let mut plan = self.target.incarnation(node, &self.addresses.lock(), &data, &node_state)?;
         self.observe_next_incarnation(node, &mut state, plan.observer.take(), plan.checks_output)?;
-        state.restarts.prepare(&mut plan);
+        state.restarts.prepare(&mut plan, unready);
         state.log_start = self.log_length(node);
         if plan.monitor.is_some() {
             plan = plan.reporting_as(&Writer::Node { incarnation: state.incarnation + 1, sidecar: None }, &directory);

@@ -149,7 +149,7 @@ struct Node {
     /// The number of starts so far.
     incarnation: u64,
     first_started: Option<std::time::Instant>,
-    /// Whether the node is a job that has passed its health check.
+    /// Whether the node has passed its health check.
     was_healthy: bool,
     log: logs::NodeLog,
     /// Whether this incarnation has polls that it must answer at the end of the run.

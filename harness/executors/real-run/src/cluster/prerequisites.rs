@@ -13,6 +13,13 @@ impl Cluster {
         self.prerequisites[node].iter().copied().filter(|other| self.is_member(other.node))
     }
 
+    /// The prerequisites that have been ready, and are not now.
+    pub(super) fn unready_prerequisites(&self, node: usize) -> Vec<usize> {
+        let mut all: Vec<usize> = self.prerequisites(node).map(|other| other.node).collect();
+        all.retain(|other| !self.is_ready(*other) && *self.ready[*other].borrow() > 0);
+        all
+    }
+
     fn is_met(&self, Prerequisite { node, condition, .. }: Prerequisite) -> bool {
         let was_ready = *self.ready[node].borrow() > 0;
         let state = self.nodes[node].lock();

@@ -53,18 +53,23 @@ pub(super) struct Restarts {
     starts_at: Option<Instant>,
     /// How long the previous incarnation ran, if it was itself a restart and failed early.
     looped_after: Option<Duration>,
+    /// The prerequisites that were not ready when the current incarnation was started.
+    unready: Vec<usize>,
 }
 
 impl Restarts {
     /// Notes a new incarnation, and delays it if it is a restart. Its process exists meanwhile, so faults can hit it.
-    pub(super) fn prepare(&mut self, plan: &mut ProcessPlan) {
+    pub(super) fn prepare(&mut self, plan: &mut ProcessPlan, unready: Vec<usize>) {
         if !std::mem::take(&mut self.is_due) {
             *self = Restarts::default();
         } else if let Some(program) = plan.program.take() {
             let script = format!(r#"sleep {}; exec "$0" "$@""#, self.delay.as_secs_f64());
             plan.args.splice(..0, ["-c".into(), script.into(), program.into()]);
             plan.program = Some("sh".into());
+        } else {
+            plan.args.push(format!("--delay-ms={}", self.delay.as_millis()).into());
         }
+        self.unready = unready;
         self.starts_at = Some(Instant::now() + self.delay);
     }
 
@@ -113,6 +118,8 @@ impl Cluster {
         let mut all: Vec<usize> =
             self.prerequisites(node).filter(|one| one.excuses_exits).map(|one| one.node).collect();
         if !has_policy {
+            // `docker compose start` would have waited for these, but a heal starts the node at once.
+            all.extend(&self.nodes[node].lock().restarts.unready);
             return all;
         }
         if all.is_empty() {
@@ -155,7 +162,7 @@ impl Cluster {
             Some(RestartPolicy::OnFailure(limit)) => !is_clean && limit.is_none_or(|limit| count < limit),
             Some(_) => false,
         };
-        if !is_allowed || ExitKind::of(exit) != ExitKind::Orderly || !self.is_member(node) {
+        if !is_allowed || !self.is_member(node) {
             return None;
         }
         if policy.is_some() && is_clean {
@@ -163,6 +170,9 @@ impl Cluster {
         }
         if policy.is_some() && !self.scheduler.has_begun() && self.disturbances.lock().is_empty() {
             return Some(ExitReason::Starting);
+        }
+        if ExitKind::of(exit) != ExitKind::Orderly {
+            return None;
         }
         self.disturbed_dependency(node, starts_at?, policy.is_some()).map(ExitReason::AfterFault)
     }

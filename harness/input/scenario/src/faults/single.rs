@@ -306,7 +306,17 @@ impl FaultContext<'_> {
         }
         let mut names = Vec::new();
         for host in &hosts {
-            let name = self.host(host)?;
+            let name = match self.host(host) {
+                Ok(name) => name,
+                Err(problem) => {
+                    let replicas = self.target.service_nodes(host.text("a host").unwrap_or_default());
+                    if replicas.is_empty() {
+                        return Err(problem);
+                    }
+                    names.extend(replicas);
+                    continue;
+                }
+            };
             if nodes_only(kind) && !self.is_node(&name) {
                 return Err(nodes_only_error(kind, host));
             }
@@ -356,6 +366,9 @@ impl FaultContext<'_> {
         let number = text.strip_prefix('c').filter(|n| !n.starts_with(['0', '+'])).and_then(|n| n.parse().ok());
         if self.is_node(text) || number.is_some_and(|n: u16| (1..=self.clients).contains(&n)) {
             return Ok(Host::from(text));
+        }
+        if let [node] = &self.target.service_nodes(text)[..] {
+            return Ok(node.clone());
         }
         let span = |prefix: &str, count| {
             if count == 1 { format!("{prefix}1") } else { format!("{prefix}1 to {prefix}{count}") }

@@ -18,12 +18,10 @@ use serde::{Deserialize, Serialize};
 use super::ulimits::ProcessLimits;
 use super::user::{self, Identity};
 use super::{Marker, Mounted, POLL_INTERVAL, Routes, failed, mounts, output, sdk};
-use crate::model::{Healthcheck, Process, signal};
+use crate::model::{Healthcheck, ImageHealthcheck, Process, signal};
 
-/// The delay before a restart by the service's `restart` policy.
-const RESTART_DELAY: Duration = Duration::from_millis(500);
-/// Docker's default `healthcheck.timeout`.
-const HEALTH_TIMEOUT: Duration = Duration::from_secs(30);
+/// How often a start looks for its name server, which the monitor opens within milliseconds.
+const RESOLVER_POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// One start of a node.
 #[derive(Debug, Serialize, Deserialize)]
@@ -52,9 +50,7 @@ pub(crate) enum Stage {
     /// Run the service.
     #[default]
     Run,
-    /// Run it again, because of its restart policy.
-    Retry,
-    /// The service has exited with status 0; keep the node idle.
+    /// The service has exited with status 0, or runs only on demand; keep the node idle.
     Completed { during_workload: bool },
 }
 
@@ -68,8 +64,11 @@ pub(super) struct Context {
     pub(super) limits: ProcessLimits,
     pub(super) working_dir: String,
     pub(super) environment: Vec<(String, Option<String>)>,
-    /// The health check, if any, and its timeout.
-    pub(super) health: Option<(Vec<String>, Duration)>,
+    pub(super) health: Option<Healthcheck>,
+    /// The TCP ports of the image's `EXPOSE`.
+    pub(super) exposed: Vec<u16>,
+    /// Whether the service runs the image's own program, to which `EXPOSE` refers.
+    pub(super) runs_default_program: bool,
     /// The stop signal of the image, if that applies.
     pub(super) stop_signal: Option<i32>,
     /// Whether the kernel enforces the service's user, as it does under an engine.
@@ -88,43 +87,37 @@ struct Image {
     user: Option<String>,
     working_dir: Option<String>,
     volumes: Option<BTreeMap<PathBuf, serde_json::Value>>,
+    exposed_ports: Option<BTreeMap<String, serde_json::Value>>,
     healthcheck: Option<ImageHealthcheck>,
     stop_signal: Option<String>,
     /// `local` or `sim`, if Duress has unpacked the image itself.
     duress_backend: Option<String>,
 }
 
-#[derive(Debug, Default, Deserialize)]
-#[serde(rename_all = "PascalCase", default)]
-struct ImageHealthcheck {
-    test: Vec<String>,
-    /// In nanoseconds; 0 for the default.
-    timeout: u64,
-}
-
 impl Launch {
     /// Becomes the service's process. `image` is the image's configuration in JSON.
     pub(crate) fn run(self, image: &str) -> Result<Infallible, String> {
-        let image = serde_json::from_str(image).map_err(|e| format!("cannot read the image's configuration: {e}"))?;
+        let parsed = serde_json::from_str(image).map_err(|e| format!("cannot read the image's configuration: {e}"))?;
+        while !Marker::Resolver(self.incarnation).is_set(&self.node) {
+            thread::sleep(RESOLVER_POLL_INTERVAL);
+        }
         match self.stage {
-            Stage::Completed { during_workload } => self.idle(during_workload),
-            Stage::Retry => {
-                log("the service exited; its restart policy starts it again");
-                thread::sleep(RESTART_DELAY);
-                self.execute(image)
-            }
-            Stage::Run => self.execute(image),
+            Stage::Completed { during_workload } => self.idle(during_workload, image),
+            Stage::Run => self.execute(parsed),
         }
         .map_err(|e| e.to_string())
     }
 
-    fn idle(&self, during_workload: bool) -> io::Result<Infallible> {
+    fn idle(&self, during_workload: bool, image: &str) -> io::Result<Infallible> {
         if during_workload && Marker::Listened.is_set(&self.node) {
             // It is a server after all, so its exit is repeated for the harness to report.
             std::process::exit(0);
         }
+        Marker::Launch.write(&self.node, &serde_json::to_vec(&(self, image))?)?;
         if !Marker::Completed.is_set(&self.node) {
-            log("the service has completed");
+            if self.incarnation > 1 {
+                log("the service has completed");
+            }
             Marker::Ready.set(&self.node)?;
             Marker::Completed.set(&self.node)?;
         }
@@ -138,6 +131,8 @@ impl Launch {
     fn execute(mut self, image: Image) -> io::Result<Infallible> {
         let health = self.health(&image)?;
         let words = arguments(&self.process, &image);
+        let exposed = exposed_ports(&image);
+        let runs_default_program = runs_default_program(&self.process, &image);
         let (program, args) = words.split_first().ok_or(io::Error::other("neither service nor image has a command"))?;
         self.configure_host(&image)?;
         let stop_signal =
@@ -193,6 +188,8 @@ impl Launch {
             working_dir,
             environment,
             health,
+            exposed,
+            runs_default_program,
             stop_signal,
             has_real_users,
             has_templates,
@@ -220,16 +217,33 @@ impl Launch {
         Ok(())
     }
 
-    fn health(&self, image: &Image) -> io::Result<Option<(Vec<String>, Duration)>> {
-        let inherited = image.healthcheck.as_ref().filter(|_| self.health_required || self.uses_defaults(image));
-        let test = self.healthcheck.test.clone().or_else(|| Healthcheck::command(&inherited?.test));
-        let timeout = inherited.map(|check| Duration::from_nanos(check.timeout)).filter(|timeout| !timeout.is_zero());
-        match test.filter(|test| !test.is_empty()) {
-            None if self.health_required => {
-                Err(io::Error::other("another service waits for `service_healthy`, but this one has no health check"))
-            }
-            test => Ok(test.map(|test| (test, self.healthcheck.timeout.or(timeout).unwrap_or(HEALTH_TIMEOUT)))),
+    fn health(&self, image: &Image) -> io::Result<Option<Healthcheck>> {
+        let inherited = image.healthcheck.clone().filter(|_| self.health_required || self.uses_defaults(image));
+        let check = self.healthcheck.complete(&inherited.unwrap_or_default());
+        if check.is_none() && self.health_required {
+            return Err(io::Error::other(
+                "another service waits for `service_healthy`, but this one has no health check",
+            ));
         }
+        Ok(check)
+    }
+}
+
+fn exposed_ports(image: &Image) -> Vec<u16> {
+    image.exposed_ports.iter().flatten().filter_map(|(port, _)| port.trim_end_matches("/tcp").parse().ok()).collect()
+}
+
+/// Whether a service at most adds arguments to the program of its image.
+fn runs_default_program(process: &Process, image: &Image) -> bool {
+    if process.entrypoint.is_some() {
+        return false;
+    }
+    match (process.command.as_deref(), image.cmd.as_deref()) {
+        (None, _) => true,
+        // Official entrypoints put their server before a leading flag.
+        (Some([first, ..]), _) if first.starts_with('-') => true,
+        (Some([first, ..]), Some([program])) => first == program,
+        _ => false,
     }
 }
 
@@ -251,7 +265,7 @@ fn arguments(process: &Process, image: &Image) -> Vec<String> {
 }
 
 /// Writes a line to the node's log, if that is possible.
-fn log(message: &str) {
+pub(super) fn log(message: &str) {
     let _ = writeln!(io::stderr(), "duress: {message}");
 }
 

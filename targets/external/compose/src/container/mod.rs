@@ -1,11 +1,14 @@
 //! The code that runs inside a node's container.
 //!
-//! A [`Launch`] becomes the service's process; a [`ReadinessWatch`] runs beside it until the service is ready. The two
-//! coordinate through marker files on a volume that no fault applies to.
+//! A [`Launch`] becomes the service's process; a [`ReadinessWatch`] runs beside it until the service is ready, and goes on
+//! to answer its DNS queries. The two coordinate through marker files on a volume that no fault applies to.
 
+mod health;
 mod launch;
 mod mounts;
+mod one_off;
 mod output;
+mod resolver;
 mod routes;
 mod sdk;
 mod step;
@@ -17,8 +20,11 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{fs, io};
 
+use serde::de::DeserializeOwned;
+
 pub(crate) use launch::{Launch, Stage};
 pub(crate) use mounts::{Backing, Mounted, VolumeSeed, add_host_names, disk_name};
+pub(crate) use resolver::{RESOLVER_ADDRESS, Record, Zone};
 pub(crate) use routes::Routes;
 pub(crate) use step::{ServiceStep, Task};
 pub(crate) use watch::{Readiness, ReadinessWatch};
@@ -31,9 +37,17 @@ const POLL_INTERVAL: Duration = Duration::from_millis(25);
 /// A step in the start of a node. Once set, a marker stays set for the whole run.
 #[derive(Clone, Copy, Debug)]
 enum Marker {
+    /// Holds the time of its first start.
+    Started,
+    /// Holds its address, and is locked while the service runs.
+    Address,
+    /// The name server of the start with this number is open.
+    Resolver(u32),
+    /// Holds the [`Launch`] and the image of an idle node, from which one-off containers start.
+    Launch,
     /// It has passed its health check, or opened its port.
     Ready,
-    /// It had a listening socket when it became ready, so it is a server.
+    /// It had a listening socket when it became ready, so it is a server. Holds the ports that showed it to be ready.
     Listened,
     /// It has exited with status 0.
     Completed,
@@ -48,6 +62,7 @@ impl Marker {
         // No volume has a `+` at the start of its name.
         let name = match self {
             Marker::Context(start) => format!("+{node}.context-{start}"),
+            Marker::Resolver(start) => format!("+{node}.resolver-{start}"),
             other => format!("+{node}.{other:?}").to_lowercase(),
         };
         Path::new(SHARED).join(name)
@@ -55,6 +70,10 @@ impl Marker {
 
     fn is_set(self, node: &str) -> bool {
         self.path(node).exists()
+    }
+
+    fn read<T: DeserializeOwned>(self, node: &str) -> io::Result<T> {
+        Ok(serde_json::from_slice(&fs::read(self.path(node))?)?)
     }
 
     fn set(self, node: &str) -> io::Result<()> {

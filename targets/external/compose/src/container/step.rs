@@ -1,7 +1,9 @@
 //! Runs the step of an action, a final check or a test command in a service, like `docker compose exec`.
 
 use std::io::Write;
+use std::net::Ipv4Addr;
 use std::os::unix::net::UnixStream;
+use std::path::PathBuf;
 use std::{fs, io};
 
 use duress_core::plugin::admin::{StepResult, StepStatus};
@@ -10,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::launch::Context;
 use super::watch::{enter_namespaces, run_as_service};
-use super::{Marker, add_host_names, failed, output, sdk};
+use super::{Marker, add_host_names, failed, health, one_off, output, sdk};
 use crate::model::Hook;
 
 /// One step for one incarnation of a node.
@@ -26,6 +28,10 @@ pub(crate) enum Task {
     InService(StepRunner),
     /// A command on a client host, with these lines for its `/etc/hosts`.
     OnClient(StepRunner, String),
+    /// The same, in this directory.
+    InDirectory(StepRunner, String, PathBuf),
+    /// Examines the health of the service with this address.
+    Health(Ipv4Addr),
     /// The status is `Unmatched` if the service has completed, so that none of the files can run.
     ListTemplates,
 }
@@ -43,10 +49,21 @@ impl ServiceStep {
             enter_namespaces(&context).map_err(failed("enter the running service")).map(|()| context)
         };
         match self.task {
+            Task::InService(runner) if Marker::Completed.is_set(&self.node) && runner.test_command().is_some() => {
+                let result = one_off::run(&self.node, runner.test_command().unwrap_or_default())?;
+                control.write_all(&json_frame(&result)?)
+            }
             Task::InService(runner) => {
                 runner.run(control, &|command| run_as_service(command, &enter()?, &Hook::default()))
             }
             Task::OnClient(runner, names) => runner.run(control, &|_| add_host_names(&names)),
+            Task::InDirectory(runner, names, directory) => runner.run(control, &|command| {
+                command.current_dir(&directory).env("PWD", &directory);
+                add_host_names(&names)
+            }),
+            Task::Health(address) => {
+                control.write_all(&json_frame(&health::examine(&self.node, self.incarnation, address)?)?)
+            }
             Task::ListTemplates => {
                 let result = match enter().and_then(|_| sdk::list_templates()) {
                     Ok(files) => StepResult {

@@ -3,15 +3,15 @@
 //! None of the waits has a deadline of its own. The harness kills this process when the service exits, and ends the run
 //! after `target.within`.
 
-use std::fs::{self, File, OpenOptions};
+use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
-use std::net::{Ipv4Addr, TcpStream};
+use std::net::Ipv4Addr;
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use duress_adapter::MonitorNotice;
 use duress_process::{json_frame, listening};
@@ -22,15 +22,14 @@ use serde::{Deserialize, Serialize};
 
 use super::launch::{Context, set_environment};
 use super::user::Identity;
-use super::{Marker, POLL_INTERVAL, output};
-use crate::model::Hook;
+use super::{Marker, POLL_INTERVAL, Zone, failed, health, output, resolver};
+use crate::model::{Healthcheck, Hook};
 use duress_compose_file::yaml::shorten;
 
-/// The pause between two runs of a failing health check.
-const HEALTH_INTERVAL: Duration = Duration::from_millis(250);
 /// How often the reason why a service is not ready is written to its log.
 const REPORT_INTERVAL: Duration = Duration::from_secs(5);
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long the workload waits for a service that may be a job or a server, unless it exits or opens a port sooner.
+const SETTLE_TIME: Duration = Duration::from_secs(10);
 const HOOK_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Waits for one incarnation of a node to become ready.
@@ -45,6 +44,12 @@ pub(crate) struct ReadinessWatch {
     /// Whether the service overrides the stop signal of its image.
     pub(crate) has_stop_signal: bool,
     pub(crate) readiness: Readiness,
+    /// Whether another service waits for this one to be healthy.
+    pub(crate) health_required: bool,
+    /// The value of `target.within`.
+    pub(crate) within: Duration,
+    /// `None` if the service needs the port of DNS itself.
+    pub(crate) zone: Option<Zone>,
     /// The configuration of the node monitor, which takes over once the service is ready.
     pub(crate) monitor: serde_json::Value,
 }
@@ -52,54 +57,145 @@ pub(crate) struct ReadinessWatch {
 /// The sign that a service is ready. A health check replaces all but `Completion`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) enum Readiness {
-    /// One of these ports accepts connections, or there are none.
+    /// One of these ports accepts connections. Without any, it gets some time to open a port that its image exposes.
     AnyPort(Vec<u16>),
     /// It has exited with status 0.
     Completion,
-    /// It has exited with status 0, listens on some port, or has run for this long.
-    Settled(Duration),
+    /// It has exited with status 0, listens on some port, or has run for some time.
+    Settled,
 }
 
 impl ReadinessWatch {
-    pub(crate) fn wait_until_ready(&self, mut control: &UnixStream) -> io::Result<()> {
+    /// Returns the [registration](resolver::register) of the service's names, unless the node is idle.
+    pub(crate) fn wait_until_ready(&mut self, mut control: &UnixStream) -> io::Result<Option<File>> {
+        if let Some(zone) = self.zone.take() {
+            zone.start().map_err(failed("start the name server"))?;
+        }
+        Marker::Resolver(self.incarnation).set(&self.node)?;
         let started = Marker::Context(self.incarnation);
         while !started.is_set(&self.node) {
             if Marker::Completed.is_set(&self.node) {
-                return Ok(());
+                return Ok(None);
             }
             thread::sleep(POLL_INTERVAL);
         }
-        let context: Context = serde_json::from_slice(&fs::read(started.path(&self.node))?)?;
+        let registration = resolver::register(&self.node, self.address)?;
+        if !Marker::Started.is_set(&self.node) {
+            Marker::Started.write(&self.node, &serde_json::to_vec(&SystemTime::now())?)?;
+        }
+        let context: Context = started.read(&self.node)?;
         if let Some(signal) = context.stop_signal.filter(|_| !self.has_stop_signal) {
             control.write_all(&json_frame(&MonitorNotice::StopSignal(signal))?)?;
         }
         let mut log = OpenOptions::new().append(true).create(true).open(&self.log)?;
-        if context.health.is_some() || !self.post_start.is_empty() {
-            // Only this thread enters the service's namespaces.
-            let checked = thread::scope(|scope| scope.spawn(|| self.run_commands(&context, &mut log)).join());
-            checked.unwrap_or_else(|panic| std::panic::resume_unwind(panic))?;
-        }
-        let began = Instant::now();
-        match &self.readiness {
-            _ if context.health.is_some() => {}
-            Readiness::AnyPort(ports) => self.retry(&mut log, POLL_INTERVAL, || self.connect(ports))?,
-            Readiness::Settled(grace) if !Marker::Ready.is_set(&self.node) && !context.has_templates => {
-                while began.elapsed() < *grace && listening().is_empty() {
-                    thread::sleep(POLL_INTERVAL);
-                }
+        for hook in &self.post_start {
+            if let Err(reason) = run_in_service(&context, hook, HOOK_TIMEOUT) {
+                writeln!(log, "duress: a post_start hook of {} {reason}", self.node)?;
+                return Err(io::Error::other("a post_start hook failed"));
             }
-            Readiness::Settled(_) => {}
-            Readiness::Completion => self.wait_for_exit(&mut log)?,
         }
+        let ports = match &context.health {
+            Some(check) => self.wait_for_health(&context, check, control, &mut log)?,
+            None => self.wait_for_port(&context, &mut log)?,
+        };
         if !listening().is_empty() {
-            Marker::Listened.set(&self.node)?;
+            Marker::Listened.write(&self.node, &serde_json::to_vec(&ports)?)?;
         }
         Marker::Ready.set(&self.node)?;
         if self.readiness == Readiness::Completion {
-            control.write_all(&json_frame(&MonitorNotice::Healthy)?)?;
             self.wait_for_exit(&mut log)?;
         }
-        Ok(())
+        Ok(Some(registration))
+    }
+
+    /// Returns the ports of which one is open.
+    fn wait_for_health(
+        &self,
+        context: &Context,
+        check: &Healthcheck,
+        mut control: &UnixStream,
+        log: &mut File,
+    ) -> io::Result<Vec<u16>> {
+        let is_awaited = self.health_required && !Marker::Ready.is_set(&self.node);
+        if !is_awaited || !self.check_like_docker(context, check, control)? {
+            self.retry(log, health::QUICK_INTERVAL, || health::check(context, check))?;
+        }
+        control.write_all(&json_frame(&MonitorNotice::Healthy)?)?;
+        // The check may have reached the temporary server of an entrypoint, which the workload cannot use.
+        match &self.readiness {
+            Readiness::AnyPort(ports) if !ports.is_empty() => self.allow_time_to_listen(context, ports),
+            Readiness::Completion => Ok(Vec::new()),
+            _ if context.runs_default_program => self.allow_time_to_listen(context, &context.exposed),
+            _ => Ok(Vec::new()),
+        }
+    }
+
+    /// Runs the check at Docker's times, which decide when other services start. Returns whether it has passed before
+    /// Docker would call the service unhealthy.
+    fn check_like_docker(&self, context: &Context, check: &Healthcheck, mut control: &UnixStream) -> io::Result<bool> {
+        let (began, mut failures) = (Instant::now(), 0);
+        loop {
+            let pause = if began.elapsed() < check.start_period { check.start_interval } else { check.interval };
+            if began.elapsed() < self.within + check.start_period {
+                // A service that is healthy in time must not fail for a check that comes later.
+                control.write_all(&json_frame(&MonitorNotice::SetupStarted(pause + check.timeout))?)?;
+            }
+            thread::sleep(pause);
+            let counts = began.elapsed() >= check.start_period;
+            let Err(reason) = health::check(context, check) else { return Ok(true) };
+            failures += u32::from(counts);
+            if failures == check.retries {
+                let warning = format!("{} is unhealthy, so `docker compose up` would give up here", self.node);
+                control.write_all(&json_frame(&MonitorNotice::NotReady(warning))?)?;
+                writeln!(
+                    OpenOptions::new().append(true).open(&self.log)?,
+                    "duress: {} is not ready: {reason}",
+                    self.node
+                )?;
+                return Ok(false);
+            }
+        }
+    }
+
+    /// Waits for a service without a health check. Returns the ports of which one is open.
+    fn wait_for_port(&self, context: &Context, log: &mut File) -> io::Result<Vec<u16>> {
+        let ports = match &self.readiness {
+            Readiness::Completion => return self.wait_for_exit(log).map(|()| Vec::new()),
+            Readiness::AnyPort(ports) if !ports.is_empty() => ports.clone(),
+            _ if Marker::Ready.is_set(&self.node) => Marker::Listened.read(&self.node).unwrap_or_default(),
+            _ if context.has_templates => Vec::new(),
+            Readiness::Settled if context.exposed.is_empty() => {
+                let deadline = Instant::now() + SETTLE_TIME.min(self.within / 2);
+                while Instant::now() < deadline && listening().is_empty() {
+                    thread::sleep(POLL_INTERVAL);
+                }
+                Vec::new()
+            }
+            _ => return self.allow_time_to_listen(context, &context.exposed),
+        };
+        self.retry(log, POLL_INTERVAL, || health::connect(self.address, &ports))?;
+        Ok(ports)
+    }
+
+    /// Gives a service that may never open its `ports` a limited time to listen for other containers. Returns those
+    /// ports, if one is open then.
+    fn allow_time_to_listen(&self, context: &Context, ports: &[u16]) -> io::Result<Vec<u16>> {
+        let limit = if context.runs_default_program { self.within / 2 } else { SETTLE_TIME.min(self.within / 2) };
+        // The time counts from the first start, because a service with a restart policy may never run for this long.
+        let deadline = Marker::Started.read::<SystemTime>(&self.node)? + limit;
+        loop {
+            let mut sockets = listening();
+            sockets.retain(|socket| !socket.ip().is_loopback());
+            if sockets.iter().any(|socket| ports.contains(&socket.port())) {
+                return Ok(ports.into());
+            }
+            // A server may open another port first, as RabbitMQ does.
+            let is_reconfigured = !sockets.is_empty() && !context.runs_default_program;
+            if ports.is_empty() || is_reconfigured || SystemTime::now() >= deadline {
+                return Ok(Vec::new());
+            }
+            thread::sleep(POLL_INTERVAL);
+        }
     }
 
     /// Never succeeds: a job that exits gets a new, idle incarnation with a watch of its own.
@@ -119,31 +215,19 @@ impl ReadinessWatch {
         }
         Ok(())
     }
+}
 
-    fn connect(&self, ports: &[u16]) -> Result<(), String> {
-        let accepts = |port: &u16| TcpStream::connect_timeout(&(self.address, *port).into(), CONNECT_TIMEOUT).is_ok();
-        let Some(port) = ports.first().filter(|_| !ports.iter().any(accepts)) else { return Ok(()) };
-        let found: Vec<String> = listening().iter().map(ToString::to_string).collect();
-        let found = if found.is_empty() { "no port".into() } else { found.join(", ") };
-        Err(format!("{}:{port} accepts no connections; the service listens on {found}", self.address))
-    }
-
-    /// Runs the hooks, then the health check until it passes, with the service's mounts and host name.
-    fn run_commands(&self, context: &Context, log: &mut File) -> io::Result<()> {
+/// Runs a hook or a health check in the service's namespaces, which only a thread of its own enters.
+pub(super) fn run_in_service(context: &Context, hook: &Hook, timeout: Duration) -> Result<(), String> {
+    let enter_and_run = || -> io::Result<Result<(), String>> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         enter_namespaces(context)?;
-        for hook in &self.post_start {
-            if let Err(reason) = runtime.block_on(run(context, hook, HOOK_TIMEOUT)) {
-                writeln!(log, "duress: a post_start hook of {} {reason}", self.node)?;
-                return Err(io::Error::other("a post_start hook failed"));
-            }
-        }
-        let Some((command, timeout)) = &context.health else { return Ok(()) };
-        let check = Hook { command: command.clone(), ..Hook::default() };
-        let check = || {
-            runtime.block_on(run(context, &check, *timeout)).map_err(|failure| format!("its health check {failure}"))
-        };
-        self.retry(log, HEALTH_INTERVAL, check)
+        Ok(runtime.block_on(run(context, hook, timeout)))
+    };
+    match thread::scope(|scope| scope.spawn(enter_and_run).join()) {
+        Ok(Ok(result)) => result,
+        Ok(Err(error)) => Err(format!("cannot enter the service: {error}")),
+        Err(panic) => std::panic::resume_unwind(panic),
     }
 }
 

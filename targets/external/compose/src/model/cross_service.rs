@@ -52,7 +52,7 @@ pub(super) fn check_networks(services: &[Service], root: &Field<'_>, report: &mu
                     for pool in field.at("config").list()? {
                         pool.allow(&["subnet", "ip_range", "gateway", "aux_addresses"])?;
                     }
-                    for service in services.iter().filter(|service| service.network.addresses.is_empty()) {
+                    for service in services.iter().filter(|service| service.network.addresses().is_empty()) {
                         let difference =
                             "services without `ipv4_address` get an address in 10.86.0.0/15, not from `ipam`";
                         report.differs(&service.name, difference);
@@ -65,14 +65,11 @@ pub(super) fn check_networks(services: &[Service], root: &Field<'_>, report: &mu
     let mut addresses = BTreeSet::new();
     for service in services {
         let (own, field) = (&service.network, root.at("services").at(&service.name));
-        if service.replicas > 1 && (own.container_name.is_some() || !own.addresses.is_empty()) {
+        if service.replicas > 1 && (own.container_name.is_some() || !own.addresses().is_empty()) {
             return Err(field.error("replicas cannot share a `container_name` or an `ipv4_address`"));
         }
-        if let Some(address) = own.addresses.iter().find(|address| !addresses.insert(**address)) {
+        if let Some(address) = own.addresses().into_iter().find(|address| !addresses.insert(*address)) {
             return Err(field.error(format!("the address {address} is used twice")));
-        }
-        if services.iter().any(|other| !other.network.networks.iter().any(|network| own.networks.contains(network))) {
-            report.differs(&service.name, "services on separate networks can reach each other");
         }
     }
     Ok(())

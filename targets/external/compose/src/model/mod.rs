@@ -2,6 +2,7 @@
 
 mod build;
 mod cross_service;
+mod health;
 mod limits;
 mod mounts;
 mod network;
@@ -9,8 +10,10 @@ mod service;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+pub(crate) use health::{Healthcheck, ImageHealthcheck};
 pub(crate) use mounts::{Mount, Source};
-pub(crate) use service::{Condition, Healthcheck, Hook, Process, Restart, Service, signal};
+pub(crate) use network::{Attachment, DNS_PORT, Protocol};
+pub(crate) use service::{Condition, Hook, Process, Service, signal};
 
 use duress_compose_file::field::Field;
 use duress_compose_file::load::{OMITTED_FILES, UNSET_VARIABLES};

@@ -4,13 +4,14 @@ use std::collections::BTreeMap;
 use std::str::FromStr;
 use std::time::Duration;
 
+use duress_core::plugin::admin::RestartPolicy;
 use duress_deploy_api::container::{BuildSpec, ContainerLimit, PullPolicy, Ulimit};
 use duress_logs::assertions;
 use nix::sys::signal::Signal;
 use serde::{Deserialize, Serialize};
 
 use super::network::Networking;
-use super::{ComposeDiagnostics, Mount, build, limits, mounts};
+use super::{ComposeDiagnostics, Healthcheck, Mount, build, limits, mounts};
 use duress_compose_file::field::{Field, is_name};
 use duress_compose_file::shell_words;
 use duress_compose_file::yaml::Result;
@@ -33,7 +34,7 @@ pub(crate) struct Service {
     pub(crate) healthcheck: Healthcheck,
     pub(crate) post_start: Vec<Hook>,
     pub(crate) depends_on: Vec<Dependency>,
-    pub(crate) restart: Restart,
+    pub(crate) restart: Option<RestartPolicy>,
     pub(crate) stop_signal: Option<Signal>,
     pub(crate) stop_grace_period: Option<Duration>,
 }
@@ -55,14 +56,6 @@ pub(crate) struct Process {
     pub(crate) no_new_privileges: bool,
     pub(crate) read_only: bool,
     pub(crate) stdin_open: bool,
-}
-
-/// A service's `healthcheck`.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Healthcheck {
-    /// The command. `None` stands for the image's; an empty one means that the check is disabled.
-    pub(crate) test: Option<Vec<String>>,
-    pub(crate) timeout: Option<Duration>,
 }
 
 /// A command that runs in a started container.
@@ -87,16 +80,6 @@ pub(crate) enum Condition {
     Started,
     Healthy,
     Completed,
-}
-
-/// A restart policy.
-#[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub(crate) enum Restart {
-    #[default]
-    No,
-    /// With the limit on restarts, if there is one.
-    OnFailure(Option<u32>),
-    Always,
 }
 
 /// The keys that are honoured, for suggestions after a typo.
@@ -131,7 +114,7 @@ impl Service {
                     build.prebuilt_name = Some(format!("{project}-{name}"));
                 }
             }
-            service.network.read_network_names(field, root)?;
+            service.network.read_attachments(name, root, report)?;
             service.process.dropped_capabilities = limits::dropped_capabilities(name, field, report)?;
             mounts::check_targets(&service.mounts, field)
         });
@@ -178,7 +161,7 @@ impl Service {
             "security_opt" => process.no_new_privileges = limits::no_new_privileges(field)?,
             // Read together, in `Service::read`.
             "cap_add" | "cap_drop" | "pull_policy" | "pull_refresh_after" => {}
-            "healthcheck" => self.healthcheck = healthcheck(field, report)?,
+            "healthcheck" => self.healthcheck = Healthcheck::read(field)?,
             "post_start" => {
                 self.post_start =
                     field.list()?.iter().map(|item| hook(item, &self.name, report)).collect::<Result<_>>()?
@@ -200,9 +183,7 @@ impl Service {
             "volumes" | "configs" | "secrets" | "tmpfs" | "shm_size" => {
                 self.mounts.extend(mounts::read(key, field, root, report)?);
             }
-            "restart" => {
-                self.restart = field.convert("no, always, on-failure or unless-stopped", restart)?.unwrap_or_default()
-            }
+            "restart" => self.restart = field.convert("no, always, on-failure or unless-stopped", restart)?,
             "stop_signal" => self.stop_signal = field.convert("a signal such as SIGINT", signal)?,
             "stop_grace_period" => self.stop_grace_period = field.duration()?,
             "scale" => self.replicas = field.parse("a number of containers")?.unwrap_or(self.replicas),
@@ -263,9 +244,9 @@ impl Service {
                     field.allow(&["condition", "delay", "max_attempts", "window"])?;
                     let attempts = field.at("max_attempts").parse("a number")?.filter(|attempts| *attempts > 0);
                     self.restart = match field.at("condition").choice(&["none", "on-failure", "any"])? {
-                        Some("none") => Restart::No,
-                        Some("on-failure") => Restart::OnFailure(attempts),
-                        _ => Restart::Always,
+                        Some("none") => Some(RestartPolicy::No),
+                        Some("on-failure") => Some(RestartPolicy::OnFailure(attempts)),
+                        _ => Some(RestartPolicy::Always),
                     };
                     for key in ["delay", "window"].into_iter().filter(|key| !field.at(key).is_null()) {
                         report.ignore(&format!("deploy.restart_policy.{key}"));
@@ -302,42 +283,6 @@ fn environment(field: &Field<'_>) -> Result<Vec<(String, Option<String>)>> {
     field.map()?.into_iter().map(variable).collect()
 }
 
-fn healthcheck(field: &Field<'_>, report: &mut ComposeDiagnostics) -> Result<Healthcheck> {
-    field.allow(&["test", "disable", "timeout", "interval", "start_interval", "start_period", "retries"])?;
-    for key in ["interval", "start_interval", "start_period"] {
-        if field.at(key).duration()?.is_some() {
-            report.ignore(&format!("healthcheck.{key}"));
-        }
-    }
-    if field.at("retries").parse::<u32>("a number")?.is_some() {
-        report.ignore("healthcheck.retries");
-    }
-    let test = field.at("test");
-    let words = if test.is_text() { vec!["CMD-SHELL".into(), test.text()?] } else { test.texts()? };
-    let command = match field.at("disable").flag_or(false)? {
-        true => Some(Vec::new()),
-        false if words.is_empty() => None,
-        false => Some(
-            Healthcheck::command(&words)
-                .ok_or_else(|| test.error("must be NONE, or CMD or CMD-SHELL with a command"))?,
-        ),
-    };
-    Ok(Healthcheck { test: command, timeout: field.at("timeout").duration()?.filter(|timeout| !timeout.is_zero()) })
-}
-
-impl Healthcheck {
-    /// The command that a `test` list stands for, which is empty for `NONE`.
-    pub(crate) fn command(test: &[String]) -> Option<Vec<String>> {
-        match test.split_first()? {
-            (kind, _) if kind == "NONE" => Some(Vec::new()),
-            (_, []) => None,
-            (kind, command) if kind == "CMD" => Some(command.to_vec()),
-            (kind, script) if kind == "CMD-SHELL" => Some([&["/bin/sh".into(), "-c".into()], script].concat()),
-            _ => None,
-        }
-    }
-}
-
 fn hook(field: &Field<'_>, service: &str, report: &mut ComposeDiagnostics) -> Result<Hook> {
     field.allow(&["command", "user", "working_dir", "environment", "privileged"])?;
     if field.at("privileged").flag_or(false)? {
@@ -353,12 +298,10 @@ fn hook(field: &Field<'_>, service: &str, report: &mut ComposeDiagnostics) -> Re
     })
 }
 
-fn restart(text: &str) -> Option<Restart> {
+fn restart(text: &str) -> Option<RestartPolicy> {
     match text {
-        "no" | "" | "false" => Some(Restart::No),
-        "always" | "unless-stopped" => Some(Restart::Always),
-        "on-failure" | "on-failure:0" => Some(Restart::OnFailure(None)),
-        _ => Some(Restart::OnFailure(Some(text.strip_prefix("on-failure:")?.parse().ok()?))),
+        "" | "false" => Some(RestartPolicy::No),
+        _ => RestartPolicy::parse(text),
     }
 }
 

@@ -102,7 +102,7 @@ fn process_keys_and_limits_are_read() {
     );
     let [a, b, c] = &fixture.services()[..] else { panic!("expected three services") };
     assert_eq!(a.healthcheck.test, Some(["/bin/sh", "-c", "pg_isready"].map(String::from).into()));
-    assert_eq!(a.healthcheck.timeout, Some(Duration::from_millis(60_500)));
+    assert_eq!(a.healthcheck.timeout, Duration::from_millis(60_500));
     assert_eq!([&b.healthcheck.test, &c.healthcheck.test], [&Some(Vec::new()); 2]);
     assert_eq!((a.stop_signal, a.stop_grace_period), (Some(Signal::SIGINT), Some(Duration::from_secs(2))));
     assert_eq!(a.process.dropped_capabilities, [0]);
@@ -114,7 +114,7 @@ fn process_keys_and_limits_are_read() {
         [
             "`privileged` grants no access to the host's devices or kernel settings: a",
             "no shell runs the command, so it ends at the unquoted `&`: c",
-            "Compose keys without effect in a test: healthcheck.interval, labels",
+            "Compose keys without effect in a test: labels",
         ]
     );
 }
@@ -134,12 +134,19 @@ networks: {net: {name: back}}",
     )
     .layout();
     let hosts = [("n1".into(), Ipv4Addr::new(10, 86, 0, 1)), ("servicen1".into(), Ipv4Addr::new(10, 86, 0, 2))];
-    let expected = "127.0.0.1 localhost
-127.0.0.9 extra
-10.86.0.2 servicen1 n1 c app_n1_1 n1.back c.back app_n1_1.back
-172.28.0.11 h.lan h db app-db-1 app_db_1 pg h.back db.back app-db-1.back app_db_1.back pg.back linked
-";
-    assert_eq!(names::hosts_file(&layout, &names::advertised(&layout, &hosts), 1), expected);
+    let advertised = names::advertised(&layout, &hosts);
+    assert_eq!(
+        names::hosts_file(&layout, &advertised, 1),
+        "127.0.0.1 localhost\n127.0.0.9 extra\n10.86.0.2 servicen1\n"
+    );
+    let records = names::zone(&layout, &advertised, 1).unwrap().records;
+    assert_eq!(
+        Vec::from_iter(records.iter().map(|record| format!("{} {}", record.address, record.names.join(" ")))),
+        [
+            "172.28.0.11 h.lan h db app-db-1 app_db_1 pg h.back db.back app-db-1.back app_db_1.back pg.back linked",
+            "10.86.0.2 servicen1 n1 c app_n1_1 n1.back c.back app_n1_1.back",
+        ]
+    );
     assert!(names::client_hosts(&layout, &hosts).starts_with("172.28.0.11 h.lan h db "));
     let fixed = Ipv4Addr::new(172, 28, 0, 11);
     assert_eq!(names::routes(&layout, &hosts, Some(0)), Routes { own: vec![fixed], via: Vec::new() });
