@@ -33,11 +33,17 @@ struct Executions<'r> {
     killed: usize,
     failures: Vec<&'r (Time, CommandRecord)>,
     unfinished: Vec<&'r CommandRecord>,
+    /// The first failure, if it preceded all faults and the command has never succeeded.
+    setup_failure: Option<&'r CommandRecord>,
 }
 
 impl Executions<'_> {
     /// Why the command is not shown to work.
     fn shortfall(&self, name: &str) -> Option<String> {
+        if let Some(CommandRecord { description, .. }) = self.setup_failure {
+            let reason = format!("The command {name} never succeeded, even before any fault: {description}");
+            return Some(reason.replace(char::is_control, " "));
+        }
         let attempts = self.excused + self.killed;
         match self.unfinished.first() {
             Some(record) => {
@@ -63,7 +69,8 @@ impl TestCommands {
     fn drivers(&self, all: &BTreeMap<&str, Executions<'_>>) -> Evidence {
         let drivers = || all.iter().filter(|(_, one)| one.meets_faults);
         let owes_all = self.requires_all || drivers().all(|(_, one)| one.succeeded == 0);
-        let mut owed = drivers().filter(|(_, one)| owes_all || !one.unfinished.is_empty());
+        let mut owed =
+            drivers().filter(|(_, one)| owes_all || !one.unfinished.is_empty() || one.setup_failure.is_some());
         let shortfall = owed.find_map(|(name, one)| one.shortfall(name));
         Evidence::new(Obligation::Drivers, shortfall.or(drivers().next().is_none().then(|| "No driver ran.".into())))
     }
@@ -104,7 +111,16 @@ impl Checker for TestCommands {
                 _ => one.unfinished.push(record),
             }
         }
-        let mut failures: Vec<_> = all.values().filter_map(|one| one.failures.first().copied()).collect();
+        let first_fault = run.faults.iter().filter(|fault| fault.is_injected()).filter_map(|fault| fault.start).min();
+        let mut failures = Vec::new();
+        for one in all.values_mut() {
+            let Some(first @ (ended, record)) = one.failures.first().copied() else { continue };
+            if one.meets_faults && one.succeeded == 0 && first_fault.is_none_or(|fault| *ended < fault) {
+                one.setup_failure = Some(record);
+            } else {
+                failures.push(first);
+            }
+        }
         failures.sort_by_key(|(ended, _)| *ended);
         let mut descriptions = failures.iter().map(|(ended, CommandRecord { name, host, description, .. })| {
             format!("The command {name} failed on {host} at {ended}: {description}").replace(char::is_control, " ")

@@ -18,6 +18,7 @@ pub mod maelstrom;
 mod measurements;
 mod outages;
 mod partial_outages;
+pub mod project_tests;
 mod quoting;
 pub mod service_level;
 pub mod stats;

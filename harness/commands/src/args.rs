@@ -6,6 +6,7 @@ use clap::Args;
 use duress_scenario::Options;
 
 use crate::backends;
+use crate::project::ProjectArgs;
 
 pub(crate) const RUN_EXAMPLES: &str = "\
 Examples:
@@ -15,6 +16,8 @@ Examples:
   duress run --target primary-backup --set target.failover=timeout
   # A scenario file, in the deterministic simulator
   duress run examples/quorum-r1w1.yaml --backend sim --seed 7
+  # The Compose project in this directory, with its own tests
+  duress run . --backend sim --test e2e-tests
 
 Options override the scenario file. --set accepts any scenario key by its dotted path. The history, logs and
 HTML report are stored in duress-runs/SCENARIO/TIMESTAMP/.";
@@ -107,6 +110,8 @@ pub(crate) struct RunArgs {
     /// Write every operation and fault as a trace that ui.perfetto.dev opens
     #[arg(long, value_name = "FILE")]
     pub(crate) perfetto: Option<PathBuf>,
+    #[command(flatten)]
+    pub(crate) project: ProjectArgs,
     #[command(flatten)]
     pub(crate) reports: ReportArgs,
 }

@@ -26,7 +26,7 @@ pub fn main(registry: Registry, pages: &'static [(&'static str, &'static str)], 
     if parsed.as_ref().is_err_and(clap::Error::use_stderr) {
         report_files::discard_stale();
     }
-    let cli = match parsed {
+    let mut cli = match parsed {
         Ok(cli) => cli,
         // Help and version are not errors. Usage errors must not use clap's exit code 2, which here means "unknown".
         Err(error) if error.use_stderr() && console::wants_json() => {
@@ -39,6 +39,11 @@ pub fn main(registry: Registry, pages: &'static [(&'static str, &'static str)], 
             return ExitCode::from(if error.use_stderr() { exit::USAGE } else { 0 });
         }
     };
+    match &mut cli.command {
+        Command::Run(args) => args.project.yield_scenario(&mut args.scenario_args),
+        Command::Hunt(args) => args.project.yield_scenario(&mut args.scenario_args),
+        _ => {}
+    }
     let colour = (cli.color != Colour::Auto).then_some(cli.color == Colour::Always);
     console::configure(colour, cli.verbose, cli.command.prints_prose());
     if cli.command.prints_prose() || matches!(cli.command, Command::Up(_) | Command::Suite(_)) {

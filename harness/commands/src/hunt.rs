@@ -22,6 +22,7 @@ use tabled::builder::Builder;
 use self::progress::Progress;
 use crate::args::{ReportArgs, ScenarioArgs};
 use crate::frontend::engine;
+use crate::project::ProjectArgs;
 use crate::shard::ShardArgs;
 use crate::{backends, console, reports};
 
@@ -40,6 +41,10 @@ Examples:
   duress hunt examples/systems/redis.yaml --faults partition,kill,pause
   # The same programs in virtual time, with an exact replay
   duress hunt examples/systems/redis.yaml --backend sim
+  # A Compose project: with a service as its tests, with a command, or only with its health checks
+  duress hunt . --backend sim --test e2e-tests --audit check-orders
+  duress hunt . --backend sim -- pytest tests/
+  duress hunt . --backend sim
 
 Some runs are the scenario as written, with its steps and limits. The others vary the faults and their
 timing; the simulator also varies the network and the load. A failing run is shrunk and saved as a
@@ -105,6 +110,8 @@ pub(crate) struct HuntArgs {
     pub(crate) shard: ShardArgs,
     #[command(flatten)]
     pub(crate) reports: ReportArgs,
+    #[command(flatten)]
+    pub(crate) project: ProjectArgs,
 }
 
 #[derive(Debug, Args)]
@@ -154,9 +161,12 @@ impl HuntArgs {
 pub(crate) fn hunt(args: &HuntArgs) -> Result<ExitCode, Failure> {
     crate::report_files::begin(&args.reports, None);
     let scenario_args = &args.scenario_args;
-    let (file, as_json) = (scenario_args.scenario.as_deref(), scenario_args.json);
-    let scenario = crate::options::resolve(file, &scenario_args.options(args.duration.as_deref()))?;
+    let as_json = scenario_args.json;
+    let mut scenario = args.project.scenario(scenario_args, args.duration.as_deref())?;
     let request = args.request(&scenario)?;
+    if let Some(backend) = &request.backend {
+        args.project.try_tests(scenario_args, backend, &mut scenario)?;
+    }
     if let Some(shard) = args.shard.shard {
         return shard::hunt(args, &scenario, request, shard);
     }

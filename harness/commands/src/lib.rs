@@ -15,6 +15,7 @@ mod dispatch;
 mod frontend;
 mod log_filter;
 mod options;
+mod project;
 mod report_files;
 mod reports;
 mod shard;

@@ -21,12 +21,14 @@ pub(crate) fn unseeded_scenario(args: &ScenarioArgs, time: Option<&str>) -> Resu
     resolve(args.scenario.as_deref(), &args.options(time))
 }
 
-/// The scenario in a file, which may also be a Compose file with test templates.
-pub(crate) fn resolve(file: Option<&Path>, options: &Options) -> Result<Scenario, Failure> {
-    match file.map(|file| real::scenario_for_compose_file(engine(), file, options)).transpose()?.flatten() {
-        Some(scenario) => Ok(scenario),
-        None => duress_engine::scenario::resolve(engine(), file, options),
+/// The scenario in a file, which may also be a Compose project.
+fn resolve(file: Option<&Path>, options: &Options) -> Result<Scenario, Failure> {
+    if let Some(file) = file
+        && let Some(scenario) = real::scenario_for_compose_file(engine(), file, &Default::default(), options)?
+    {
+        return Ok(scenario);
     }
+    duress_engine::scenario::resolve(engine(), file, options)
 }
 
 /// The command that repeats a run. On real processes the seed fixes the operations and the schedule, not the outcome.
@@ -55,5 +57,6 @@ pub(crate) fn rerun_command(scenario: &Scenario, args: &RunArgs) -> String {
     arguments.extend(args.set.iter().map(|assignment| format!("--set {}", shell_word(assignment))));
     arguments.extend(run.pcap.then(|| "--pcap".to_string()));
     arguments.push(format!("--seed {}", scenario.seed.unwrap_or_default()));
+    arguments.extend(run.project.words());
     arguments.join(" ")
 }

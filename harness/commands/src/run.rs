@@ -25,7 +25,8 @@ use crate::{console, options, report_files, reports};
 pub(crate) fn run(args: &RunArgs) -> Result<ExitCode, Failure> {
     report_files::begin(&args.reports, args.perfetto.as_deref());
     let scenario_args = &args.scenario_args;
-    let scenario = options::scenario(scenario_args, args.time.as_deref())?;
+    let mut scenario = args.project.scenario(scenario_args, args.time.as_deref())?;
+    scenario.seed.get_or_insert_with(duress_engine::scenario::fresh_seed);
     if args.backend == SIM {
         simulated::check_options(args)?;
         if !program_sim::applies(engine(), &scenario) {
@@ -44,6 +45,7 @@ pub(crate) fn run(args: &RunArgs) -> Result<ExitCode, Failure> {
     if args.pcap {
         real::check_capture(backend, &scenario)?;
     }
+    args.project.try_tests(scenario_args, backend.name(), &mut scenario)?;
     let directory = RunDir::with_scenario(engine(), &scenario_args.out, &scenario.name, &scenario)?;
     if !scenario_args.json {
         announce(backend, &scenario, directory.path(), args);

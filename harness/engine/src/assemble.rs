@@ -27,6 +27,8 @@ use duress_workload_api::{CombinedGenerator, ConfiguredWorkload, Generator, Work
 
 pub(crate) use self::durability::write_tracker;
 pub(crate) use self::examiner::manual_examiner;
+#[cfg(feature = "run")]
+pub(crate) use self::examiner::project_tests;
 pub use self::examiner::{Scope, examiner};
 pub use self::program_checker::ProgramChecker;
 use self::program_generator::ProgramGenerator;

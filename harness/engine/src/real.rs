@@ -20,6 +20,7 @@ mod plan;
 pub(crate) mod pool;
 mod preflight;
 mod program_trace;
+mod project;
 mod self_tests;
 
 pub use admission::default_jobs;
@@ -31,3 +32,4 @@ pub use duress_containers::RunImages;
 pub(crate) use isolation::Confirmation;
 pub use launch::{LaunchOptions, execute};
 pub use preflight::{backend, check, check_capture};
+pub use project::{ProjectTests, try_tests};

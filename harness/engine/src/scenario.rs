@@ -116,7 +116,7 @@ pub fn describe_with(scenario: &Scenario, faults: &str) -> String {
         "{}{}: {}, {} workload, {} on {}, {}, {}, seed {}",
         bug.unwrap_or_default(),
         scenario.name,
-        count(scenario.target.nodes().into(), &format!("{} node", scenario.target.kind())),
+        count(scenario.target.nodes().into(), &format!("{} node", scenario.target.kind())) + &service_names(scenario),
         scenario.workload.label(),
         count(scenario.workload.concurrency().into(), "client"),
         count(scenario.clients.into(), "host"),
@@ -124,6 +124,19 @@ pub fn describe_with(scenario: &Scenario, faults: &str) -> String {
         duress_scenario::format_duration(scenario.time),
         scenario.seed.unwrap_or_default(),
     )
+}
+
+/// The services whose names cannot be read from those of their nodes, in parentheses after a space.
+fn service_names(scenario: &Scenario) -> String {
+    let mut pairs = Vec::new();
+    for service in scenario.target.services() {
+        for (node, label) in service.labels() {
+            if *node != service.name && node.trim_end_matches(|c: char| c.is_ascii_digit()) != service.name {
+                pairs.push(format!("{node} is {label}"));
+            }
+        }
+    }
+    if pairs.is_empty() { String::new() } else { format!(" ({})", pairs.join(", ")) }
 }
 
 /// States the target's relevant assumption if the scenario or `extra_kinds` includes Byzantine faults or disk faults

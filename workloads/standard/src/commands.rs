@@ -1,4 +1,4 @@
-//! The user's own test commands: those that a scenario lists, and Antithesis test templates.
+//! The user's own test commands: those that a scenario lists, Antithesis test templates, and a project's ordinary tests.
 //!
 //! Only the options are declared here. The controller schedules the commands, because workloads do no I/O.
 
@@ -12,7 +12,8 @@ use duress_core::seed::Seed;
 use duress_workload_api::{Generator, Next, Slot, Workload, WorkloadSize};
 
 /// The workloads of this module.
-pub static WORKLOADS: &[&dyn Workload] = &[&CommandWorkload::Listed, &CommandWorkload::Templates];
+pub static WORKLOADS: &[&dyn Workload] =
+    &[&CommandWorkload::Listed, &CommandWorkload::Templates, &CommandWorkload::Project];
 
 const KINDS: &[(&str, &str)] = &[
     (CommandKind::Parallel.name(), "repeatedly, beside other parallel drivers"),
@@ -46,11 +47,28 @@ static TEMPLATES: &[Opt] = &[
     MAY_FAIL,
     WITHIN,
 ];
+const TIMES: &[(&str, &str)] = &[
+    ("always", "before the faults, repeatedly under them, and after healing"),
+    ("healed", "only after healing, for tests that need fresh data"),
+    ("trial", "only before the faults, several times, to find out which of the two suits them"),
+];
+static PROJECT: &[Opt] = &[
+    Opt::phrase("service", "The service that runs the tests. List it in `target.on_demand`."),
+    Opt::words("command", "The program that runs the tests: in `service`, or else on this machine."),
+    Opt::phrase("audit_service", "The service that checks the data at the end. List it in `target.on_demand`."),
+    Opt::words("audit_command", "The program that checks the data: in `audit_service`, or else on this machine."),
+    Opt::folder("here", "The working directory of programs on this machine.").unset(),
+    Opt::choice("when", TIMES, "When the tests run."),
+    Opt::integer("concurrency", 1..=32, 1, "The most health checks that run at once. Tests never overlap."),
+    INTERVAL,
+    WITHIN,
+];
 
 #[derive(Clone, Copy, PartialEq)]
 enum CommandWorkload {
     Listed,
     Templates,
+    Project,
 }
 
 /// The kind of an entry of the option `run`.
@@ -78,11 +96,23 @@ fn check_listed(options: &Opts) -> Result<(), OptionError> {
     })
 }
 
+fn check_project(options: &Opts) -> Result<(), OptionError> {
+    for (service, command) in [("service", "command"), ("audit_service", "audit_command")] {
+        let runs_on_machine = options.maybe_text(service).is_none() && !options.words(command).is_empty();
+        if runs_on_machine && options.maybe_text("here").is_none() {
+            let problem = OptionError::new(&[command], format!("workload.{command} needs `{service}` or `here`"));
+            return Err(problem.suggest("add `here: .` to run it in the scenario's directory"));
+        }
+    }
+    Ok(())
+}
+
 impl duress_core::plugin::Workload for CommandWorkload {
     fn name(&self) -> &'static str {
         match self {
             CommandWorkload::Listed => "commands",
             CommandWorkload::Templates => "templates",
+            CommandWorkload::Project => "tests",
         }
     }
 
@@ -90,6 +120,7 @@ impl duress_core::plugin::Workload for CommandWorkload {
         match self {
             CommandWorkload::Listed => "your own test programs, under faults and after healing",
             CommandWorkload::Templates => "the Antithesis test templates in a Compose project",
+            CommandWorkload::Project => "the ordinary tests and the health checks of a Compose project",
         }
     }
 
@@ -97,6 +128,7 @@ impl duress_core::plugin::Workload for CommandWorkload {
         match self {
             CommandWorkload::Listed => LISTED,
             CommandWorkload::Templates => TEMPLATES,
+            CommandWorkload::Project => PROJECT,
         }
     }
 
@@ -104,8 +136,9 @@ impl duress_core::plugin::Workload for CommandWorkload {
         let needed = match (self, target) {
             (CommandWorkload::Listed, "exec" | "compose") => return check_listed(options),
             (CommandWorkload::Templates, "compose") => return Ok(()),
+            (CommandWorkload::Project, "compose") => return check_project(options),
             (CommandWorkload::Listed, _) => "an exec or compose",
-            (CommandWorkload::Templates, _) => "a compose",
+            (CommandWorkload::Templates | CommandWorkload::Project, _) => "a compose",
         };
         Err(OptionError::new(&["kind"], format!("the {} workload needs {needed} target", self.name())))
     }

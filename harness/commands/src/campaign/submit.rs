@@ -116,7 +116,7 @@ pub(super) fn submit(args: &SubmitArgs) -> Result<(), Failure> {
 /// Validates the command here, so that a mistake does not wait in a queue and then fail every shard.
 fn preflight(args: &SubmitArgs) -> Result<Preflight, Failure> {
     let is_reserved = |word: &&String| RESERVED.split(' ').any(|flag| word.split('=').next() == Some(flag));
-    if let Some(word) = args.command.iter().find(is_reserved) {
+    if let Some(word) = args.command.iter().take_while(|word| *word != "--").find(is_reserved) {
         return Err(Failure::Usage(format!(
             "remove {word} from the command: the campaign controls the shards' files, and `campaign collect` reports"
         )));

@@ -12,11 +12,10 @@ use duress_scenario::Scenario;
 
 use super::{HuntArgs, REGRESSIONS};
 use crate::frontend::engine;
-use crate::options;
 
 /// Validates a shard as far as the submitting machine can.
 pub(crate) fn preflight(args: &HuntArgs, shard: Shard) -> Result<Preflight, Failure> {
-    let scenario = options::unseeded_scenario(&args.scenario_args, args.duration.as_deref())?;
+    let scenario = args.project.scenario(&args.scenario_args, args.duration.as_deref())?;
     shard.seeds(scenario.seed.unwrap_or_default(), args.seeds)?;
     let request = args.request(&scenario)?;
     Ok(Preflight {

@@ -209,7 +209,16 @@ impl TestArgs {
             ..ScenarioArgs::default()
         };
         let (time, backend, pcap, reports) = (options.time, self.backend.clone(), self.pcap, self.reports.clone());
-        let run = RunArgs { scenario_args, time, backend, stop_on_violation: false, pcap, perfetto: None, reports };
+        let run = RunArgs {
+            scenario_args,
+            time,
+            backend,
+            stop_on_violation: false,
+            pcap,
+            perfetto: None,
+            project: Default::default(),
+            reports,
+        };
         Ok((run, [jepsen_notes, notes].concat()))
     }
 }

@@ -1,8 +1,9 @@
 //! The facts that a run records about the test commands of its workload.
 
+use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 
-use crate::history::{Event, EventKind, Fact, Host, Time, Value};
+use crate::history::{Event, EventKind, Fact, Host, Time, TypedFact, Value};
 
 /// The name of the fact that a period without faults has begun at a node's request. Its value is in milliseconds.
 pub const QUIET_PERIOD: &str = "quiet-period";
@@ -115,7 +116,8 @@ pub struct CommandRecord {
     pub status: CommandStatus,
     /// The start of the execution.
     pub started: Time,
-    /// For people: the exit status and the last output, unless the command succeeded.
+    /// For people: the exit status and the last output, unless the command succeeded. For a healthy service, the
+    /// sign of its health.
     pub description: SmolStr,
 }
 
@@ -156,4 +158,19 @@ impl CommandRecord {
         };
         events.iter().filter_map(read).collect()
     }
+}
+
+/// The finding of a trial run that a project's tests pass only on fresh data.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum UnrepeatableTests {
+    /// They, or the audit, fail after they have run once.
+    AfterSuccess,
+    /// They, or the audit, fail after they have been killed halfway.
+    AfterInterruption,
+}
+
+impl TypedFact for UnrepeatableTests {
+    const NAME: &'static str = "unrepeatable-tests";
 }

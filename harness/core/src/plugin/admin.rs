@@ -92,8 +92,7 @@ pub enum Step {
     List,
     /// Performs the named final check.
     FinalCheck(SmolStr),
-    /// A test command of the scenario, with unexpanded placeholders. Its output goes to the step's log. An empty one
-    /// stands for the own command of a service that runs on demand.
+    /// A test command of the scenario, with unexpanded placeholders. Its output goes to the step's log.
     Test(Vec<String>),
     /// Like [`Step::Test`], on a client host.
     ClientTest(Vec<String>),
@@ -108,6 +107,8 @@ pub enum Step {
         /// The working directory.
         directory: PathBuf,
     },
+    /// Runs a service that starts only on demand. Any words replace its command, and have no placeholders.
+    OneOff(Vec<String>),
     /// Succeeds if the node is healthy. The description names the sign of that.
     Health,
 }
@@ -252,5 +253,13 @@ impl ServiceNodes {
     /// A service that runs from the start to the end.
     pub fn new(name: &str, nodes: Vec<SmolStr>) -> ServiceNodes {
         ServiceNodes { name: name.into(), nodes, is_job: false, starts_after_others: false }
+    }
+
+    /// Each node with its name for people: that of the service, and a number if there are several replicas.
+    pub fn labels(&self) -> Vec<(&SmolStr, String)> {
+        match &self.nodes[..] {
+            [only] => vec![(only, self.name.to_string())],
+            all => all.iter().zip(1..).map(|(node, number)| (node, format!("{}-{number}", self.name))).collect(),
+        }
     }
 }

@@ -21,7 +21,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use duress_core::seed::Seed;
-use duress_fault::{Fault, Kind, On, Plan, TimedFault};
+use duress_fault::{Fault, Host, Kind, On, Plan, Selector, TimedFault};
 use duress_scenario::{Faults, Scenario};
 
 use self::chain::Chain;
@@ -60,6 +60,8 @@ pub struct ScriptWriter {
     moves: Moves,
     /// Whether a fault may strike before the main phase. Commands that prepare a cluster cannot be repeated.
     pub may_disturb_startup: bool,
+    /// The nodes that a kill may hit before the main phase nevertheless.
+    pub interruptible: Vec<Host>,
 }
 
 impl ScriptWriter {
@@ -81,6 +83,7 @@ impl ScriptWriter {
         (!free.is_empty()).then(|| ScriptWriter {
             moves: Moves::new(scenario, plan, free, tuning),
             may_disturb_startup: !has_commands && !has_order,
+            interruptible: interruptible(scenario, plan),
         })
     }
 
@@ -107,7 +110,7 @@ impl ScriptWriter {
         if !drifts.is_empty() {
             moves.max_drift = swarm::max_rate_error(&case.target, extras.requested) as i32;
         }
-        Some(ScriptWriter { moves, may_disturb_startup: false })
+        Some(ScriptWriter { moves, may_disturb_startup: false, interruptible: Vec::new() })
     }
 
     /// The kinds of faults that the scripts have.
@@ -130,6 +133,8 @@ impl ScriptWriter {
         if !chain.hand_over() {
             if self.may_disturb_startup {
                 chain.disturb_startup();
+            } else if !self.interruptible.is_empty() {
+                chain.interrupt_startup();
             }
             chain.extend();
         }
@@ -181,6 +186,25 @@ impl ScriptWriter {
         };
         (0..8).find_map(attempt)
     }
+}
+
+/// The services of a project that wait for others. They run its migrations, which any deployment can interrupt. The others
+/// are mostly databases, whose entrypoints create their data only once. Servers that the plan spares are left out.
+fn interruptible(scenario: &Scenario, plan: &Plan) -> Vec<Host> {
+    if !scenario.workload.runs_project_tests() || !plan.kinds.contains(&Kind::Crash) {
+        return Vec::new();
+    }
+    let mut all = Vec::new();
+    for service in scenario.target.services().into_iter().filter(|service| service.starts_after_others) {
+        for node in service.nodes {
+            let is_spared =
+                plan.crash.iter().all(|victims| matches!(victims, Selector::Names(names) if !names.contains(&node)));
+            if service.is_job || !is_spared {
+                all.push(node);
+            }
+        }
+    }
+    all
 }
 
 /// Whether a fault needs the modelled disk.

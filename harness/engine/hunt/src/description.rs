@@ -68,6 +68,9 @@ impl Totals {
     pub fn caveats(&self) -> Vec<(String, String)> {
         let mut lines: Vec<_> = self.known.lines().map(|line| ("Known finding", line)).collect();
         lines.extend(self.excused_sentences().map(|sentence| ("Excused", sentence)));
+        if let Some(scope) = self.scope.as_ref().filter(|_| self.findings.is_empty() && self.clean() > 0) {
+            lines.push(("In valid runs", scope.clone()));
+        }
         if let Some(starved) = self.processes.as_ref().map(|counts| counts.starved).filter(|runs| *runs > 0) {
             let runs = format!("{} of {}", grouped(starved), text::count(self.clean() as usize, "valid run"));
             let text =

@@ -63,6 +63,9 @@ pub struct Totals {
     pub nondeterministic_seed: Option<u64>,
     /// The target's assumption, and whether the faults respected it.
     pub assumption: Option<String>,
+    /// The meaning of a valid run and its limits, if the workload checks less than users may expect.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub scope: Option<String>,
     /// Present for a hunt on real processes or simulated programs.
     pub processes: Option<ProcessCounts>,
     /// The findings, in the order of their discovery. Those of several shards are in the order of their seeds.

@@ -8,6 +8,7 @@ use duress_health::commands::TestCommands;
 use duress_health::faults::{FaultsVerified, PlannedFaults};
 use duress_health::final_checks::FinalChecks;
 use duress_health::generator::GeneratorHealth;
+use duress_health::project_tests::ProjectTests;
 use duress_health::updates::Updates;
 use duress_scenario::{Faults, Scenario, StepAction};
 
@@ -29,7 +30,10 @@ pub enum Scope {
 /// The examiner for the runs of a scenario. It reads only histories; [`check`](crate::check::check) adds the logs.
 pub fn examiner(engine: &Engine, scenario: &Scenario, scope: Scope) -> Examiner {
     let mut checkers = checkers(engine, scenario, None);
-    for part in scenario.workload.parts().iter().filter(|part| part.runs_commands()) {
+    if let Some(tests) = project_tests(scenario) {
+        checkers.insert(0, Box::new(tests));
+    }
+    for part in scenario.workload.parts().iter().filter(|part| part.runs_commands() && !part.runs_project_tests()) {
         let (may_fail, recovery) = (part.options.words("may_fail").into(), scenario.limits.recovery);
         checkers.insert(0, Box::new(TestCommands { may_fail, recovery, requires_all: scope == Scope::AsWritten }));
     }
@@ -46,6 +50,20 @@ pub fn examiner(engine: &Engine, scenario: &Scenario, scope: Scope) -> Examiner 
         }
     }
     complete(scenario, checkers, updates)
+}
+
+/// The checker of the workload `tests`, if the scenario has that.
+pub(crate) fn project_tests(scenario: &Scenario) -> Option<ProjectTests> {
+    let options = scenario.workload.parts().into_iter().find(|part| part.runs_project_tests())?.options;
+    let runs_at_end = |service, command| {
+        options.choice("when") != "trial"
+            && (options.maybe_text(service).is_some() || !options.words(command).is_empty())
+    };
+    Some(ProjectTests {
+        has_tests: runs_at_end("service", "command"),
+        repeats_tests: options.choice("when") == "always",
+        has_audit: runs_at_end("audit_service", "audit_command"),
+    })
 }
 
 /// The examiner for the run of a long-running cluster. Its user chooses the operations and the faults, so it owes only

@@ -1,5 +1,6 @@
-//! Translates the options of the workloads `commands` and `templates`.
+//! Translates the options of the workloads `commands`, `templates` and `tests`.
 
+use duress_core::history::commands::CommandKind;
 use duress_core::plugin::Opts;
 use duress_core::plugin::admin::Step;
 use duress_real_run::{CommandPlan, CommandSource, TestCommand};
@@ -14,7 +15,7 @@ pub(super) fn plan(scenario: &Scenario) -> Result<Option<CommandPlan>, Failure> 
     let part = match &parts[..] {
         [] => return Ok(None),
         [part] => part,
-        _ => return Err(Failure::Usage("the workloads `commands` and `templates` cannot be combined".into())),
+        _ => return Err(Failure::Usage("the workloads `commands`, `templates` and `tests` cannot be combined".into())),
     };
     let (options, facts) = (&part.options, scenario.target.facts());
     let listed = |(name, command): &(SmolStr, Opts)| {
@@ -25,19 +26,78 @@ pub(super) fn plan(scenario: &Scenario) -> Result<Option<CommandPlan>, Failure> 
         };
         TestCommand { name: name.clone(), kind: kind(command), step, nodes }
     };
-    let source = match options.has("run") {
-        true => CommandSource::Listed(options.groups("run").iter().map(listed).collect()),
-        false => CommandSource::Templates {
+    let may_fail: Vec<SmolStr> = if options.has("may_fail") { options.words("may_fail").into() } else { Vec::new() };
+    let source = if part.runs_project_tests() {
+        CommandSource::Project {
+            commands: project_commands(scenario, options),
+            is_trial: options.choice("when") == "trial",
+        }
+    } else if options.has("run") {
+        CommandSource::Listed(options.groups("run").iter().map(listed).collect())
+    } else {
+        CommandSource::Templates {
             name: options.maybe_text("template").cloned(),
             awaits_setup: options.flag("setup_complete"),
-            required: options.words("may_fail").into(),
-        },
+            required: may_fail.clone(),
+        }
     };
     Ok(Some(CommandPlan {
         source,
         concurrency: part.concurrency().into(),
         interval: options.duration("interval"),
         timeout: options.duration("within"),
-        may_fail: options.words("may_fail").into(),
+        may_fail,
     }))
+}
+
+/// The commands of the workload `tests`. Health checks stand in for tests that cannot run under faults.
+fn project_commands(scenario: &Scenario, options: &Opts) -> Vec<TestCommand> {
+    use CommandKind::{Eventually, First, Parallel, Serial};
+    let tests = Vec::from_iter(project_command(scenario, options, "tests", ["service", "command"]));
+    let audit = Vec::from_iter(project_command(scenario, options, "audit", ["audit_service", "audit_command"]));
+    let health = health_checks(scenario);
+    let ending = [(Eventually, &health), (Eventually, &tests), (Eventually, &audit)];
+    let stages = match options.choice("when") {
+        "trial" => vec![(First, &tests), (First, &audit), (Eventually, &health)],
+        "always" if !tests.is_empty() => [&[(First, &tests), (Serial, &tests)], &ending[..]].concat(),
+        _ => [&[(Parallel, &health)], &ending[..]].concat(),
+    };
+    let mut all = Vec::new();
+    for (kind, commands) in stages {
+        all.extend(commands.iter().map(|command| TestCommand { kind, ..command.clone() }));
+    }
+    all
+}
+
+/// The command that two options describe, if either is set.
+fn project_command(
+    scenario: &Scenario,
+    options: &Opts,
+    name: &str,
+    [service, command]: [&str; 2],
+) -> Option<TestCommand> {
+    let words: Vec<String> = options.words(command).iter().map(ToString::to_string).collect();
+    let (step, nodes) = match options.maybe_text(service) {
+        Some(service) => {
+            let service = scenario.target.services().into_iter().find(|one| one.name == *service)?;
+            (Step::OneOff(words), scenario.target.nodes_named(&service.nodes[0]))
+        }
+        None if words.is_empty() => return None,
+        None => (Step::ProjectTest { words, directory: options.text("here").as_str().into() }, vec![0]),
+    };
+    Some(TestCommand { name: name.into(), kind: CommandKind::Eventually, step, nodes })
+}
+
+/// The services that others wait for come first, because their failure explains that of the others.
+fn health_checks(scenario: &Scenario) -> Vec<TestCommand> {
+    let mut services = scenario.target.services();
+    services.sort_by_key(|service| service.starts_after_others);
+    let mut all = Vec::new();
+    for service in services.iter().filter(|service| !service.is_job) {
+        for (node, label) in service.labels() {
+            let (name, nodes) = (format!("health of {label}").into(), scenario.target.nodes_named(node));
+            all.push(TestCommand { name, kind: CommandKind::Eventually, step: Step::Health, nodes });
+        }
+    }
+    all
 }

@@ -12,15 +12,21 @@ use duress_scenario::{Faults, Options, Scenario};
 use serde_json::json;
 use serde_yaml::Value;
 
-use super::{images, plan};
+use super::{ProjectTests, images, plan, project};
 use crate::scenario::usage;
 use crate::{Engine, Failure, files};
 
-/// The scenario that runs the test templates of a Compose project under the default faults. `None` for any other file.
+/// The scenario that runs a Compose project's tests under the default faults: the named ones, or else its templates, or
+/// else its health checks. `None` for any other file.
 ///
 /// # Errors
-/// If the project has no templates. A scenario to fill in is then written next to it.
-pub fn scenario_for_compose_file(engine: &Engine, file: &Path, options: &Options) -> Result<Option<Scenario>, Failure> {
+/// If a single file has no tests. A scenario to fill in is then written next to it.
+pub fn scenario_for_compose_file(
+    engine: &Engine,
+    file: &Path,
+    tests: &ProjectTests,
+    options: &Options,
+) -> Result<Option<Scenario>, Failure> {
     if !is_compose_project(file)? {
         return Ok(None);
     }
@@ -29,6 +35,9 @@ pub fn scenario_for_compose_file(engine: &Engine, file: &Path, options: &Options
     } else {
         (file.file_name().unwrap_or_default().to_string_lossy(), file.with_extension("duress.yaml"))
     };
+    if !tests.is_empty() {
+        return project::scenario(engine, (&name, &relative), tests, options).map(Some);
+    }
     let target = format!("target:\n  kind: compose\n  file: {}\n", json!(relative));
     let parse = |faults: &str, options: &Options| {
         let overrides = options.overrides().map_err(usage)?;
@@ -52,7 +61,16 @@ pub fn scenario_for_compose_file(engine: &Engine, file: &Path, options: &Options
             Some(files) => format!("  overrides: {}    # `docker compose up` reads these too\n", json!(files)),
             None => String::new(),
         };
-        return Err(write_outline(engine, &name, &format!("{target}{overrides}"), &scenario));
+        let advice = write_outline(engine, &name, &format!("{target}{overrides}"), &scenario);
+        if !file.is_dir() {
+            return Err(lacks_tests(engine, file, &advice?));
+        }
+        engine.warn(&format!(
+            "note: without tests, only the health of the services is checked, and no data. Add `--test SERVICE` or \
+             `-- COMMAND`. Alternatively, {}",
+            advice.unwrap_or_else(|failure| format!("write a scenario ({failure})"))
+        ));
+        return project::scenario(engine, (&name, &relative), tests, options).map(Some);
     }
     let Faults::Planned(default) = &scenario.faults else { return Ok(Some(scenario)) };
     // The commands run in containers, so the client host has no traffic to cut.
@@ -91,13 +109,13 @@ fn is_compose_project(path: &Path) -> Result<bool, Failure> {
 }
 
 /// Writes a scenario to fill in, unless the file exists, and says what to do next.
-fn write_outline(engine: &Engine, file: &Path, target: &str, scenario: &Scenario) -> Failure {
-    let nodes = scenario.node_names();
+fn write_outline(engine: &Engine, file: &Path, target: &str, scenario: &Scenario) -> Result<String, Failure> {
+    let nodes: Vec<_> = scenario.target.services().into_iter().map(|service| service.name).collect();
     let outline = format!(
         "# Fill in `command`, or declare the service's operations under `target.client`; see `duress explain compose`.\n\
          {target}workload:\n  kind: commands\n  run:\n    test:\n      \
          command: []    # a program that uses the services, and exits with 0 unless it finds a bug\n      \
-         # on: {}    # runs it in a container, and not on this machine; the nodes are {}\n    \
+         # on: {}    # runs it in a container, and not on this machine; the services are {}\n    \
          # check: {{when: finally, command: []}}    # runs after all faults are healed\n  \
          # may_fail: [test]    # if the program does not retry while a service is down\n\
          faults: [partition, kill, pause]\nduration: 30s\n",
@@ -107,10 +125,20 @@ fn write_outline(engine: &Engine, file: &Path, target: &str, scenario: &Scenario
     let state = match std::fs::File::create_new(file).and_then(|mut new| new.write_all(outline.as_bytes())) {
         Ok(()) => "is a new scenario",
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => "already exists",
-        Err(error) => return Failure::infrastructure(&format!("cannot write {}", file.display()), error),
+        Err(error) => return Err(Failure::infrastructure(&format!("cannot write {}", file.display()), error)),
     };
     let (name, command) = (file.display(), engine.frontend().command_line("run", file));
+    Ok(format!("{name} {state}: fill in its workload, and use `{command}`"))
+}
+
+fn lacks_tests(engine: &Engine, file: &Path, advice: &str) -> Failure {
+    let directory = file.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(".".as_ref());
+    let [of_file, of_directory] = [file, directory].map(|path| engine.frontend().command_line("hunt", path));
     Failure::Usage(format!(
-        "no container has test templates in {TEMPLATES}. {name} {state}: fill in its workload, and use `{command}`"
+        "no container has test templates in {TEMPLATES}. {advice}\n\
+         To run a service or a program as the test, or to check only the health of the services:\n  \
+         {of_file} --backend sim --test SERVICE\n  \
+         {of_file} --backend sim -- COMMAND\n  \
+         {of_directory} --backend sim"
     ))
 }

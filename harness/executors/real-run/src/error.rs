@@ -155,6 +155,17 @@ impl LogTail {
             .map(|line| format!("{:.300}", line.replace(char::is_control, " ")))
     }
 
+    /// The last `count` lines that are not blank, each after a line break and an indent.
+    pub(crate) fn indented(&self, count: usize) -> String {
+        let lines: Vec<&str> = self.0.lines().filter(|line| !line.trim().is_empty()).collect();
+        let mut text = String::new();
+        for line in &lines[lines.len().saturating_sub(count)..] {
+            text += "\n  ";
+            text.extend(line.chars().filter(|c| !c.is_control() || *c == '\t').take(200));
+        }
+        text
+    }
+
     /// A line of advice if a program that exited could not connect to a server.
     fn advice(&self) -> &'static str {
         let log = self.0.to_ascii_lowercase();
@@ -169,15 +180,7 @@ impl LogTail {
 
 impl fmt::Display for LogTail {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let lines: Vec<&str> = self.0.lines().filter(|line| !line.trim().is_empty()).collect();
-        let shown = &lines[lines.len().saturating_sub(MAX_TAIL_LINES)..];
-        if !shown.is_empty() {
-            f.write_str(", which ends with:")?;
-        }
-        for line in shown {
-            let line: String = line.chars().filter(|c| !c.is_control() || *c == '\t').take(200).collect();
-            write!(f, "\n  {line}")?;
-        }
-        Ok(())
+        let lines = self.indented(MAX_TAIL_LINES);
+        if lines.is_empty() { Ok(()) } else { write!(f, ", which ends with:{lines}") }
     }
 }

@@ -220,6 +220,12 @@ impl Workload {
         self.each().any(|part| is_for_commands(part.kind(), &part.options))
     }
 
+    /// Whether a part of the workload runs a project's ordinary tests, which do not expect faults.
+    #[doc(hidden)]
+    pub fn runs_project_tests(&self) -> bool {
+        self.each().any(|part| is_for_project(part.kind(), &part.options))
+    }
+
     /// Whether the workload sends nothing, and so needs no client.
     #[doc(hidden)]
     pub fn is_idle(&self) -> bool {
@@ -364,11 +370,26 @@ pub(crate) fn lacks_client(target: &Target) -> bool {
 
 /// The option tells the built-in workloads from a user's plugin of the same name.
 fn is_for_commands(name: &str, options: &Opts) -> bool {
-    matches!(name, "commands" | "templates") && options.has("may_fail")
+    matches!(name, "commands" | "templates") && options.has("may_fail") || is_for_project(name, options)
+}
+
+fn is_for_project(name: &str, options: &Opts) -> bool {
+    name == "tests" && options.has("audit_service")
 }
 
 /// Checks the nodes on which test commands run. The workload itself does not know the names of services.
 fn check_command_hosts(workload: &str, options: &Opts, target: &Target) -> Result<(), OptionError> {
+    if is_for_project(workload, options) {
+        for key in ["service", "audit_service"] {
+            if let Some(name) = options.maybe_text(key)
+                && (!target.options().words("on_demand").contains(name) || target.service_nodes(name).is_empty())
+            {
+                let problem =
+                    OptionError::new(&[key], format!("the service {name:?} has no container that runs on demand"));
+                return Err(problem.suggest("list it in `target.on_demand`, and give it at least one replica"));
+            }
+        }
+    }
     if !is_for_commands(workload, options) || !options.has("run") {
         return Ok(());
     }

@@ -8,6 +8,8 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
+use duress_core::seed::Seed;
+
 use crate::container::{Backing, Mounted, SHARED, VolumeSeed, disk_name};
 use crate::layout::ComposeLayout;
 use crate::model::{Mount, Source};
@@ -124,6 +126,8 @@ pub(crate) fn prepare(
                 seed: if *copy && subpath.as_os_str().is_empty() { VolumeSeed::Image } else { VolumeSeed::Empty },
             },
             (Source::Content { text, uid, gid, mode }, _) => {
+                // The text of `/etc/hosts` changes with the node's address.
+                let archive = archives.join(format!("{index}-{:016x}.tar", Seed(0).derive(text).0));
                 write_archive(&archive, |builder| append_text(builder, text, *uid, *gid, *mode)).map_err(failed)?;
                 Backing::Private(archive)
             }

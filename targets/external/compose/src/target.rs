@@ -24,6 +24,7 @@ use serde_json::Value as Json;
 
 use crate::container::{Launch, Readiness, ReadinessWatch, Routes, ServiceStep, Task};
 use crate::layout::{ComposeLayout, Lifetime};
+use crate::model::Service;
 use crate::options::COMPOSE_OPTIONS;
 use crate::published::{self, Forward};
 use crate::{container, exits, names, resolve, specs, storage};

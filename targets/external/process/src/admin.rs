@@ -174,7 +174,7 @@ pub fn plan_step(
         (Call::Command(expanded(words)?), None)
     } else if let Step::Test(words) | Step::ClientTest(words) = &request.step {
         (Call::Test(expanded(words)?), None)
-    } else if let Step::ProjectTest { words, .. } = &request.step {
+    } else if let Step::ProjectTest { words, .. } | Step::OneOff(words) = &request.step {
         (Call::Test(words.clone()), None)
     } else if let Step::Template(file) = &request.step {
         (Call::Test(vec![format!("{}/{file}", duress_logs::assertions::TEMPLATES)]), None)

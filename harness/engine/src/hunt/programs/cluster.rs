@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use duress_checker_api::text::without_numbers;
 use duress_checker_api::{Class, Verdict};
+use duress_core::history::Host;
 use duress_health::antithesis::Assertions;
 use duress_health::liveness::is_reported;
 use duress_hunt::aiming::{Knowledge, ScriptWriter};
@@ -47,8 +48,9 @@ pub(super) struct ClusterRunner<'a> {
     pub(super) misconfigured: Mutex<Option<Failure>>,
     /// Whether faults are aimed at events.
     is_aiming: bool,
-    /// Whether that includes the first start. If not, its events are no gap that a longer hunt could close.
-    aims_at_startup: bool,
+    /// The nodes whose first start that includes; `None` for all. Other events of the start-up are no gap that a longer
+    /// hunt could close.
+    startup_nodes: Option<Vec<Host>>,
     pub(super) knowledge: Mutex<Knowledge>,
 }
 
@@ -64,7 +66,11 @@ impl<'a> ClusterRunner<'a> {
             has_worked: false.into(),
             misconfigured: Mutex::default(),
             is_aiming: writer.is_some(),
-            aims_at_startup: writer.is_some_and(|writer| writer.may_disturb_startup),
+            startup_nodes: match writer {
+                Some(writer) if writer.may_disturb_startup => None,
+                Some(writer) => Some(writer.interruptible.clone()),
+                None => Some(Vec::new()),
+            },
             knowledge: Mutex::default(),
         }
     }
@@ -128,10 +134,8 @@ impl<'a> ClusterRunner<'a> {
         let blocks = run.simulation.as_ref().and_then(|record| record.blocks.as_ref());
         let bursts = blocks.map_or(&[][..], |blocks| &blocks.bursts);
         let features = checked.map(|checked| {
-            let (mut features, mut course) = RunFeatures::new(scenario, checked, bursts, run.directory.as_ref());
-            if !self.aims_at_startup {
-                course.startup.clear();
-            }
+            let (mut features, course) =
+                RunFeatures::new(scenario, checked, bursts, run.directory.as_ref(), self.startup_nodes.as_deref());
             if self.is_aiming {
                 features.aimed = lock(&self.knowledge).learn(&schedule(scenario), scenario.time, &course);
             }

@@ -321,6 +321,8 @@ impl HuntExecutor for ProgramExecutor<'_> {
         let faults = self.swarm.kinds().into_iter().map(|kind| (kind.standard_name().into(), 0)).collect();
         Totals {
             marks: self.swarm.base.log_patterns.marks.iter().map(|(name, _)| (name.into(), 0)).collect(),
+            scope: crate::assemble::project_tests(&self.swarm.base)
+                .map(|tests| format!("{} {}", tests.claim(), tests.caveats().join(" "))),
             processes: Some(ProcessCounts { backend: self.backend.name().into(), faults, ..ProcessCounts::default() }),
             ..Totals::default()
         }

@@ -48,12 +48,14 @@ pub(super) struct RunFeatures {
 struct Sighting(ProgramFeature, u32, Option<u64>, usize, Option<(usize, u16)>);
 
 impl RunFeatures {
-    /// The features of a run, and all events at which faults can be aimed.
+    /// The features of a run, and all events at which faults can be aimed. With `startup_nodes`, the events of the start-up
+    /// are those that no other node had.
     pub(super) fn new(
         scenario: &Scenario,
         checked: &RunResults,
         bursts: &[BlockBurst],
         directory: Option<&RunDir>,
+        startup_nodes: Option<&[Host]>,
     ) -> (RunFeatures, Course) {
         let path = directory.map(|directory| directory.path().join(TIMELINE_FILE));
         let mut timeline: Option<Vec<TimelineEntry>> = path.as_ref().and_then(|path| files::read_json(path));
@@ -93,6 +95,7 @@ impl RunFeatures {
                 reader.add(ProgramFeature::LogLine, &EventClass::shape(record.first().headline()), None, (0, None));
             }
         }
+        reader.course.startup = reader.startup_events(startup_nodes);
         let FaultTimes { spans, hits, .. } = FaultTimes::new(events);
         (RunFeatures { spans: spans.clone(), ..reader.features }, Course { spans, hits, ..reader.course })
     }
@@ -128,6 +131,8 @@ struct Reader<'a> {
     leads: bool,
     features: RunFeatures,
     course: Course,
+    /// The events before the main phase, with their nodes.
+    startup: Vec<(usize, EventClass)>,
     /// The class of the current event.
     class: Option<EventClass>,
     /// Whether a fault has started.
@@ -154,6 +159,16 @@ impl<'a> Reader<'a> {
         self.nodes.iter().position(|node| node == host)
     }
 
+    fn startup_events(&self, wanted: Option<&[Host]>) -> Vec<EventClass> {
+        let mut elsewhere = BTreeSet::new();
+        for (node, class) in &self.startup {
+            if wanted.is_some_and(|wanted| self.nodes.get(*node).is_none_or(|name| !wanted.contains(name))) {
+                elsewhere.insert(class);
+            }
+        }
+        self.startup.iter().map(|(_, class)| class).filter(|class| !elsewhere.contains(class)).cloned().collect()
+    }
+
     fn role(&self, node: usize) -> &str {
         self.roles.get(&node).and_then(|(report, _)| report.role.as_deref()).unwrap_or_default()
     }
@@ -178,7 +193,7 @@ impl<'a> Reader<'a> {
                     self.features.firsts.entry(class.clone()).or_insert((at, node));
                     self.course.events.push((at, class.clone()));
                 }
-                None => self.course.startup.push(class.clone()),
+                None => self.startup.push((node, class.clone())),
             }
             self.class.get_or_insert(class);
         }

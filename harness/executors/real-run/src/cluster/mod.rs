@@ -84,7 +84,7 @@ pub(crate) struct Cluster {
     pub(crate) dns: Option<Arc<Mutex<Resolvers>>>,
     disturbances: Mutex<restarts::Disturbances>,
     /// The value of `limits.recovery`.
-    recovery: Duration,
+    pub(crate) recovery: Duration,
     /// Whether the closing self-test has begun, whose operations the history does not show.
     pub(crate) is_closing: AtomicBool,
     pub(crate) directory: PathBuf,

@@ -104,6 +104,11 @@ impl Cluster {
         self.disturbances.lock().insert(number, disturbance);
     }
 
+    /// Whether any fault has begun.
+    pub(crate) fn was_disturbed(&self) -> bool {
+        !self.disturbances.lock().is_empty()
+    }
+
     /// Notes that a fault has ended.
     pub(crate) fn end_disturbance(&self, fault: u64) {
         if let Some(ended) = self.disturbances.lock().get_mut(&fault) {
@@ -168,7 +173,7 @@ impl Cluster {
         if policy.is_some() && is_clean {
             return Some(ExitReason::Clean);
         }
-        if policy.is_some() && !self.scheduler.has_begun() && self.disturbances.lock().is_empty() {
+        if policy.is_some() && !self.scheduler.has_begun() && !self.was_disturbed() {
             return Some(ExitReason::Starting);
         }
         if ExitKind::of(exit) != ExitKind::Orderly {

@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use duress_core::history::commands::{CommandKind, CommandStatus};
-use duress_core::plugin::admin::Step;
 use duress_fault::{Effect, HostFault};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -16,7 +15,7 @@ use crate::tasks;
 
 /// Timers round up to a millisecond, and an aimed start must precede its fault.
 const MIN_LEAD: Duration = Duration::from_millis(2);
-const MIN_RETRY_DELAY: Duration = Duration::from_millis(100);
+pub(super) const MIN_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// An additional execution of a short command, timed so that a fault strikes during it.
 struct AimedStart {
@@ -77,8 +76,11 @@ impl Commands {
         let may_kill =
             || kills && schedule.commands().all(|command| self.results.lock().succeeded.contains_key(&command));
         let drained = async { while !may_kill() && running.join_next().await.is_some() {} };
-        let is_in_time = timeout(self.cluster.scaled(self.plan.timeout), drained).await.is_ok();
-        end.send_replace(Some(if is_in_time || kills { CommandStatus::Killed } else { CommandStatus::Unfinished }));
+        let limit = self.time_limit_of_tests().unwrap_or(self.cluster.scaled(self.plan.timeout));
+        let is_in_time = timeout(limit, drained).await.is_ok();
+        // An ordinary test may wait forever for a reply that a fault has lost.
+        let is_expected = is_in_time || kills || self.plan.is_for_project();
+        end.send_replace(Some(if is_expected { CommandStatus::Killed } else { CommandStatus::Unfinished }));
         running.join_all().await;
     }
 
@@ -114,7 +116,7 @@ impl Commands {
             matches!(effect, Effect::Links(_) | Effect::Hosts(HostFault::Stop)) || !self.needs_finally();
         let is_candidate = |command: usize| {
             matches!(self.all[command].kind, CommandKind::Parallel | CommandKind::Serial)
-                && (is_safe_on_nodes || matches!(self.all[command].step, Step::ClientTest(_)))
+                && (is_safe_on_nodes || self.all[command].step.runs_on_client())
         };
         let mut drivers = Vec::from_iter(self.results.lock().succeeded.clone());
         drivers.retain(|(command, duration)| is_candidate(*command) && *duration < self.plan.interval);

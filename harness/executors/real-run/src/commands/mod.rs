@@ -1,6 +1,7 @@
 //! Runs the workload's test commands, and records each execution as an operation and as a fact for its checker.
 
 mod drivers;
+mod project;
 mod schedule;
 mod templates;
 
@@ -55,7 +56,7 @@ impl Commands {
     ) -> Result<Commands, RunError> {
         let (cluster, seed) = (clients.cluster.clone(), seed.derive("commands"));
         let all = match &plan.source {
-            CommandSource::Listed(listed) => listed.clone(),
+            CommandSource::Listed(listed) | CommandSource::Project { commands: listed, .. } => listed.clone(),
             CommandSource::Templates { name, awaits_setup, required } => {
                 if *awaits_setup {
                     tokio::select! {
@@ -69,6 +70,10 @@ impl Commands {
             }
         };
         let commands = Commands { plan, all, cluster, clients, progress, seed, results: Mutex::default() };
+        if let CommandSource::Project { is_trial, .. } = commands.plan.source {
+            tasks::boxed(commands.begin_project(is_trial)).await?;
+            return Ok(commands);
+        }
         for first in commands.of_kind(|kind| kind == CommandKind::First) {
             // A failure without any fault or load is a mistake in the test's setup.
             let CommandRecord { name, host, status, description, .. } = commands.execute_alone(first).await;
@@ -98,6 +103,9 @@ impl Commands {
 
     /// Runs the final commands on the healed cluster.
     pub(crate) async fn finish(&self) {
+        if self.plan.is_for_project() {
+            return tasks::boxed(self.finish_project()).await;
+        }
         let chosen = self.final_commands();
         for command in (0..self.all.len()).filter(|command| self.is_ruled_out(*command) && !chosen.contains(command)) {
             let TestCommand { name, nodes, .. } = &self.all[command];
@@ -127,9 +135,8 @@ impl Commands {
 
     fn available_nodes(&self, command: usize) -> Vec<usize> {
         let TestCommand { step, nodes, .. } = &self.all[command];
-        let is_available = |node: &usize| match step {
-            Step::ClientTest(_) => self.cluster.is_member(*node),
-            _ => self.cluster.accepts_commands(*node),
+        let is_available = |node: &usize| {
+            if step.runs_on_client() { self.cluster.is_member(*node) } else { self.cluster.accepts_commands(*node) }
         };
         nodes.iter().copied().filter(is_available).collect()
     }
@@ -167,14 +174,13 @@ impl Commands {
         let mut session = self.clients.sessions().open(number, node);
         session.assign(node);
         let mut record = self.planned(command);
-        record.host = match step {
-            Step::ClientTest(_) => cluster.client_names[session.client].clone(),
-            _ => cluster.node_names[node].clone(),
-        };
+        let host =
+            if step.runs_on_client() { &cluster.client_names[session.client] } else { &cluster.node_names[node] };
+        record.host = host.clone();
         let (op, began) = (Op::on(Function::other(kind.name()), name.clone(), Value::Nil), Instant::now());
         let invocation = session.invocation(op.clone(), &cluster.client_names, &cluster.node_names);
         record.started = cluster.recorder.record(EventKind::Invoke(invocation));
-        let log = format!("actions/{}/test-{number}.log", record.host);
+        let log = log_name(host, number);
         let (status, ending) = tokio::select! {
             biased;
             result = tasks::boxed(cluster.run_test(step.clone(), node, &record.host, &log)) => match result {
@@ -198,6 +204,8 @@ impl Commands {
                 .last_line()
                 .map(|line| format!(". {log} ends with: {line}"));
             record.description = format!("{ending}{}", last.as_deref().unwrap_or(".")).into();
+        } else if *step == Step::Health {
+            record.description = ending.into();
         }
         let done = Done { outcome, result: Value::Nil, error, node: Some(node), term: None };
         cluster.recorder.record(EventKind::Complete(session.complete(op, done, false, &cluster.node_names)));
@@ -211,4 +219,9 @@ impl Commands {
         results.has_incomplete |= outcome == Outcome::Info;
         record
     }
+}
+
+/// The output of an execution, relative to the run directory.
+fn log_name(host: &str, execution: usize) -> String {
+    format!("actions/{host}/test-{execution}.log")
 }

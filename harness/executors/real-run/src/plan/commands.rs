@@ -22,6 +22,10 @@ pub struct CommandPlan {
 }
 
 impl CommandPlan {
+    pub(crate) fn is_for_project(&self) -> bool {
+        matches!(self.source, CommandSource::Project { .. })
+    }
+
     pub(crate) fn has_templates(&self) -> bool {
         matches!(self.source, CommandSource::Templates { .. })
     }
@@ -32,6 +36,13 @@ impl CommandPlan {
 pub enum CommandSource {
     /// The scenario. A run executes all first and final commands, in order.
     Listed(Vec<TestCommand>),
+    /// A project's ordinary tests and health checks. First and final commands are repeated until they pass.
+    Project {
+        /// All commands. The tests are the first one, if they run before the faults.
+        commands: Vec<TestCommand>,
+        /// Whether the run finds out if the first commands can be repeated.
+        is_trial: bool,
+    },
     /// The Antithesis test templates on the nodes. A run uses one template, with one first and one final command.
     Templates {
         /// The template. By default the seed chooses one.

@@ -20,6 +20,8 @@ pub struct Job {
     pub name: String,
     /// The program and the arguments of each task, without `--shard`.
     pub command: Vec<String>,
+    /// The arguments that follow `--shard`: none, or `--` and a project's test command.
+    pub trailing: Vec<String>,
     /// The absolute working directory of the tasks.
     pub working_directory: String,
     /// The absolute directory for the output of the tasks, unless the engine stores it.

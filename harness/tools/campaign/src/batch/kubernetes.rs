@@ -55,6 +55,7 @@ impl BatchEngine for Kubernetes {
         // The kubelet expands `$(NAME)` in a command, and reduces `$$` to `$`.
         let mut command: Vec<String> = job.command.iter().map(|word| word.replace('$', "$$")).collect();
         command.extend(["--shard".into(), format!("$(JOB_COMPLETION_INDEX)+1/{}", job.shards)]);
+        command.extend(job.trailing.iter().map(|word| word.replace('$', "$$")));
         let mut resources = json!({ "cpu": job.cpus.to_string() });
         if let Some(bytes) = job.memory {
             resources["memory"] = bytes.to_string().into();

@@ -72,6 +72,7 @@ impl Campaign {
             (None, EngineKind::Kubernetes) => "duress".into(),
         };
         let mut command = [&[program], &record.command[..]].concat();
+        let trailing = command.split_off(command.iter().position(|word| word == "--").unwrap_or(command.len()));
         let options = [
             ("--seed", record.seed.map(|seed| seed.to_string())),
             // A node may show all of its cores to a task that owns only some.
@@ -85,6 +86,7 @@ impl Campaign {
         Ok(Job {
             name: record.job.clone(),
             command,
+            trailing,
             working_directory: text(&std::env::current_dir().map_err(failed)?)?,
             log_directory: text(&self.logs())?,
             shards: record.shards,

@@ -27,6 +27,7 @@ impl BatchEngine for Slurm {
         let memory = job.memory.map(|bytes| format!("--mem={}M", bytes.div_ceil(1 << 20)));
         let options: String = self.options.iter().chain(&memory).map(|option| format!("#SBATCH {option}\n")).collect();
         let command = job.command.iter().map(|word| shell_word(word)).collect::<Vec<_>>().join(" ");
+        let trailing: String = job.trailing.iter().map(|word| format!(" {}", shell_word(word))).collect();
         let [directory, logs] = [&job.working_directory, &job.log_directory].map(|path| shell_word(path));
         // The script opens the log itself, because sbatch expands `%` in file names. sbatch reads no directive after
         // the first command, so no argument can add one.
@@ -45,7 +46,7 @@ echo "Attempt $((attempt + 1)) on $SLURMD_NODENAME"
 cd {directory} || exit 254
 # A cancelled task lets its shard save a checkpoint, and is not requeued.
 trap 'exit 143' TERM
-{command} --shard "$SLURM_ARRAY_TASK_ID/{shards}"
+{command} --shard "$SLURM_ARRAY_TASK_ID/{shards}"{trailing}
 code=$?
 echo "Exit code $code"
 if [ "$code" -ne 0 ] && [ "$code" -ne {USAGE_EXIT_CODE} ] && [ "$attempt" -lt {retries} ]; then

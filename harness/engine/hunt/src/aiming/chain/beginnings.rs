@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use duress_fault::{Kind, Selector, TimedFault, Trigger};
+use duress_fault::{Fault, HostFault, Kind, Selector, TimedFault, Trigger};
 
 use super::{Chain, MILLISECOND, Start};
 use crate::aiming::knowledge::{Prospect, Situation};
@@ -38,6 +38,19 @@ impl Chain<'_> {
         let when = Some(class.trigger(self.random.next().pick(nodes).cloned(), nth)?);
         let (fault, lasts) = self.moves.draw(kind, focus, self.frame.failover, &mut self.random)?;
         self.push(Start { when, ..Start::default() }, fault, lasts).map(drop)
+    }
+
+    /// May kill a node at an event of its first start. Only the events of interruptible nodes are known.
+    pub(in crate::aiming) fn interrupt_startup(&mut self) -> Option<()> {
+        // The run goes on with its other faults, so this costs only one more start.
+        if self.moves.kinds.iter().any(|kind| self.moves.is_exclusive(*kind)) || self.random.chance(0.5) {
+            return None;
+        }
+        let Prospect { class, events, .. } = self.event(Kind::Crash, (Situation::Startup, Duration::MAX), 0.0)?;
+        let nth = 1 + self.random.below((events as usize).max(1)) as u32;
+        let when = Some(class.trigger(None, nth)?);
+        let kill = Fault::Hosts { selector: Selector::TriggerNode, effect: HostFault::Kill };
+        self.push(Start { when, ..Start::default() }, kill, Duration::from_millis(100)).map(drop)
     }
 
     /// Takes over the faults of `parent` that had begun, or had begun to wait for their event, `at` this time.

@@ -1,0 +1,166 @@
+//! The scenario for a Compose project that has ordinary tests, or none.
+
+use std::path::Path;
+use std::time::Duration;
+
+use duress_compose_file::shell_words;
+use duress_core::history::TypedFact;
+use duress_core::history::commands::UnrepeatableTests;
+use duress_core::plugin::Value;
+use duress_fault::Grudge;
+use duress_scenario::{Faults, Options, Scenario};
+use serde_json::{Value as Json, json};
+
+use super::batch::{Batch, Keep};
+use super::preflight;
+use crate::scenario::usage;
+use crate::{Engine, Failure};
+
+/// Ordinary applications reconnect with back-offs of up to half a minute.
+const RECOVERY: &str = "60s";
+
+/// The tests that the command line names.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ProjectTests {
+    /// The service that runs them.
+    pub service: Option<String>,
+    /// The program that runs them, in that service or else in the current directory.
+    pub command: Vec<String>,
+    /// The service or the command line that checks the data at the end.
+    pub audit: Option<String>,
+}
+
+impl ProjectTests {
+    /// Whether nothing is named.
+    pub fn is_empty(&self) -> bool {
+        *self == ProjectTests::default()
+    }
+}
+
+/// The scenario for the project `file`, as if it were stored at `path`.
+pub(super) fn scenario(
+    engine: &Engine,
+    (path, file): (&Path, &str),
+    tests: &ProjectTests,
+    options: &Options,
+) -> Result<Scenario, Failure> {
+    let parse = |document: &Json, options: &Options| {
+        let yaml = serde_yaml::to_string(document).map_err(|error| Failure::Usage(error.to_string()))?;
+        let overrides = options.overrides().map_err(usage)?;
+        Scenario::parse(&yaml, &path.to_string_lossy(), &overrides, &engine.definitions()).map_err(usage)
+    };
+    let mut document = json!({
+        "name": "compose",
+        "target": {"kind": "compose", "file": file, "on_demand": Vec::from_iter(&tests.service)},
+        "workload": {"kind": "tests", "command": tests.command},
+        "clients": 1,
+        "limits": {"recovery": RECOVERY},
+    });
+    if let Some(service) = &tests.service {
+        document["workload"]["service"] = json!(service);
+    }
+    let mut uses_machine = tests.service.is_none() && !tests.command.is_empty();
+    if let Some(audit) = &tests.audit {
+        let mut as_service = document.clone();
+        as_service["target"]["on_demand"] = tests.service.iter().chain([audit]).cloned().collect();
+        as_service["workload"]["audit_service"] = json!(audit);
+        let is_started = parse(&document, options)?.target.services().iter().any(|service| service.name == *audit);
+        // Naming a service also activates its profile.
+        if is_started || parse(&as_service, options).is_ok() {
+            document = as_service;
+        } else {
+            document["workload"]["audit_command"] = json!(audit_words(audit)?);
+            uses_machine = true;
+        }
+    }
+    if uses_machine {
+        let here =
+            std::env::current_dir().map_err(|e| Failure::infrastructure("cannot find the current directory", e))?;
+        document["workload"]["here"] = json!(here.to_string_lossy());
+    }
+    let scenario = parse(&document, options)?;
+    let has_own_kinds = options.faults.as_ref().is_some_and(|kinds| kinds.trim() != "default");
+    let has_host_traffic = tests.service.is_none() && !tests.command.is_empty();
+    let Some(faults) = faults(engine, &scenario, has_own_kinds, has_host_traffic)? else { return Ok(scenario) };
+    document["faults"] = faults;
+    parse(&document, &Options { faults: None, ..options.clone() })
+}
+
+fn audit_words(line: &str) -> Result<Vec<String>, Failure> {
+    let problem = match shell_words::split(line) {
+        Ok((words, None)) if !words.is_empty() => return Ok(words),
+        Ok((_, None)) => "the command is empty".into(),
+        Ok((_, Some(operator))) => format!("`{operator}` needs a shell; write the command as `sh -c '…'`"),
+        Err(problem) => problem.to_string(),
+    };
+    Err(Failure::Usage(format!("--audit: {problem}")))
+}
+
+/// The faults that containers meet in production, for the services that keep running. `None` unless they are random.
+fn faults(
+    engine: &Engine,
+    scenario: &Scenario,
+    has_own_kinds: bool,
+    has_host_traffic: bool,
+) -> Result<Option<Json>, Failure> {
+    let Faults::Planned(plan) = &scenario.faults else { return Ok(None) };
+    let mut grudges = plan.grudges.clone();
+    grudges.retain(|grudge| has_host_traffic || *grudge != Grudge::ClientFromNode);
+    let mut kinds = vec!["kill", "pause", "failover"];
+    if !grudges.is_empty() {
+        kinds.insert(0, "partition");
+    }
+    let programs = engine.target_of(scenario)?.programs();
+    if programs.is_some_and(|programs| programs.allows_new_addresses(scenario.target.options())) {
+        kinds.push("new-address");
+    }
+    if has_own_kinds {
+        kinds = plan.kinds.iter().map(|kind| kind.name()).collect();
+    }
+    let services = scenario.target.services();
+    let servers: Vec<_> =
+        services.into_iter().filter(|service| !service.is_job).flat_map(|service| service.nodes).collect();
+    let each: Vec<_> = servers.chunks(1).collect();
+    let mut killed = each.clone();
+    if servers.len() > 1 {
+        killed.push(&servers);
+    }
+    let mut faults = json!({"kinds": kinds, "kill": killed, "pause": each, "hosts": each});
+    if !grudges.is_empty() {
+        faults["grudges"] = grudges.iter().map(Grudge::name).collect();
+    }
+    Ok(Some(faults))
+}
+
+/// Runs a project's tests without faults, in a cluster of their own under `out`. If they need fresh data, changes the
+/// scenario to run them only after healing, and returns the reason.
+///
+/// # Errors
+/// If they fail, or the project does not start.
+pub fn try_tests(
+    engine: &Engine,
+    backend: &str,
+    out: &Path,
+    scenario: &mut Scenario,
+) -> Result<Option<UnrepeatableTests>, Failure> {
+    // The seed is fixed, so that all shards of a hunt come to the same result.
+    let (name, time) = (format!("{}-trial", scenario.name), Duration::from_secs(1));
+    let mut trial = Scenario { name, time, faults: Faults::None, seed: Some(0), ..scenario.clone() };
+    schedule_tests(&mut trial, "trial")?;
+    let batch = Batch::new(engine, preflight::backend(engine, backend)?, out, Some(1), Keep::Failures);
+    batch.validate(&trial)?;
+    let run = batch.launch(&trial, &trial.name, None, &|| false);
+    let results = run.outcome?;
+    if let Some((_, finding)) = UnrepeatableTests::all(results.events()).pop() {
+        schedule_tests(scenario, "healed")?;
+        return Ok(Some(finding));
+    }
+    if let Some(directory) = run.directory {
+        directory.discard();
+    }
+    Ok(None)
+}
+
+fn schedule_tests(scenario: &mut Scenario, when: &'static str) -> Result<(), Failure> {
+    scenario.workload.options.set("when", Value::Name(when)).map_err(|problem| Failure::Usage(problem.message))
+}

@@ -1,0 +1,133 @@
+//! Runs a project's ordinary tests before the faults and after them. They do not expect an outage, so they get several
+//! attempts: a service may still be starting, or may first have to notice each of its broken connections.
+
+use std::time::Duration;
+
+use duress_core::history::TypedFact;
+use duress_core::history::commands::{CommandKind, CommandRecord, CommandStatus, UnrepeatableTests};
+use duress_core::plugin::admin::Step;
+use tokio::time::{Instant, sleep};
+
+use super::drivers::MIN_RETRY_DELAY;
+use super::{Commands, log_name};
+use crate::RunError;
+use crate::error::LogTail;
+
+/// Even tests that take longer than `limits.recovery` get this many attempts.
+const MIN_ATTEMPTS: u32 = 3;
+/// Before the faults, only a slow start can fail an attempt. So the attempts are fewer, and begin with this pause.
+const FIRST_RETRY_DELAY: Duration = Duration::from_secs(1);
+/// Tests hang if they take this many times as long as before the faults, and `limits.recovery` more.
+const MAX_SLOWDOWN: u32 = 5;
+/// The parts of their duration after which a trial kills the tests.
+const INTERRUPTIONS: [f64; 4] = [0.25, 0.5, 0.75, 0.9];
+const SHOWN_LINES: usize = 40;
+
+impl Commands {
+    /// Shows that the first commands pass without faults.
+    pub(super) async fn begin_project(&self, is_trial: bool) -> Result<(), RunError> {
+        for command in self.of_kind(|kind| kind == CommandKind::First) {
+            let first_execution = self.results.lock().executions + 1;
+            let record = self.attempt_until_passed(command).await;
+            // After a fault in the start-up, the final commands decide.
+            if record.status != CommandStatus::Succeeded && !self.cluster.was_disturbed() {
+                return Err(self.setup_error(&record, first_execution));
+            }
+        }
+        if is_trial && let Err(finding) = self.try_repeating().await {
+            self.cluster.recorder.record(finding.about(&"controller".into()));
+        }
+        Ok(())
+    }
+
+    fn setup_error(&self, record: &CommandRecord, first_execution: usize) -> RunError {
+        let last_execution = self.results.lock().executions;
+        let log = self.cluster.directory.join(log_name(&record.host, last_execution));
+        RunError::Commands(format!(
+            "`{}` does not pass without any fault (attempt {}), so the test is set up wrongly: {}{}",
+            record.name,
+            last_execution + 1 - first_execution,
+            record.description,
+            LogTail::read(&log).indented(SHOWN_LINES)
+        ))
+    }
+
+    /// Under faults, the tests meet the data of earlier executions, including those that could not clean up.
+    async fn try_repeating(&self) -> Result<(), UnrepeatableTests> {
+        let firsts = self.of_kind(|kind| kind == CommandKind::First);
+        let Some(&tests) = firsts.first() else { return Ok(()) };
+        if !self.passes_again(&firsts).await {
+            return Err(UnrepeatableTests::AfterSuccess);
+        }
+        let duration = self.results.lock().succeeded[&tests];
+        for part in INTERRUPTIONS {
+            self.execute(tests, status_after(duration.mul_f64(part), CommandStatus::Killed)).await;
+        }
+        if !self.passes_again(&firsts).await {
+            return Err(UnrepeatableTests::AfterInterruption);
+        }
+        Ok(())
+    }
+
+    async fn passes_again(&self, commands: &[usize]) -> bool {
+        for command in commands {
+            if self.attempt_until_passed(*command).await.status != CommandStatus::Succeeded {
+                return false;
+            }
+        }
+        true
+    }
+
+    /// Runs the final commands in order. After one has failed, the others would only show the same outage.
+    pub(super) async fn finish_project(&self) {
+        let finals = self.of_kind(CommandKind::is_final);
+        for command in &finals {
+            self.record(&self.planned(*command));
+        }
+        self.passes_again(&finals).await;
+    }
+
+    /// The time after which the tests hang, if they have passed before the faults.
+    pub(super) fn time_limit_of_tests(&self) -> Option<Duration> {
+        if !self.plan.is_for_project() || self.all.first()?.kind != CommandKind::First {
+            return None;
+        }
+        let usual = *self.results.lock().succeeded.get(&0)?;
+        Some(usual * MAX_SLOWDOWN + self.cluster.scaled(self.cluster.recovery))
+    }
+
+    /// Returns the last attempt. Unless that has passed or has no result, it began after `limits.recovery`.
+    async fn attempt_until_passed(&self, command: usize) -> CommandRecord {
+        let own = &self.all[command];
+        let hangs_after = self.time_limit_of_tests().filter(|_| own.step == self.all[0].step);
+        let (began, mut attempts) = (Instant::now(), 0);
+        loop {
+            self.cluster.wait_for_delayed_starts().await;
+            attempts += 1;
+            let is_last = began.elapsed() > self.cluster.scaled(self.cluster.recovery) && attempts >= MIN_ATTEMPTS;
+            let record = match hangs_after {
+                Some(limit) => self.execute(command, status_after(limit, CommandStatus::Failed)).await,
+                None => self.execute_alone(command).await,
+            };
+            let is_retried = match record.status {
+                CommandStatus::Succeeded => false,
+                // The service may be exiting, to be restarted.
+                CommandStatus::Unfinished => own.step == Step::Health,
+                _ => true,
+            };
+            if is_last || !is_retried {
+                return record;
+            }
+            if own.kind == CommandKind::First {
+                sleep(began.elapsed().clamp(FIRST_RETRY_DELAY, FIRST_RETRY_DELAY + self.cluster.recovery / 3)).await;
+            } else {
+                sleep((began.elapsed() / 4).max(MIN_RETRY_DELAY)).await;
+            }
+        }
+    }
+}
+
+async fn status_after(delay: Duration, status: CommandStatus) -> CommandStatus {
+    sleep(delay).await;
+    status
+}
