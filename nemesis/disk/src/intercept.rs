@@ -57,7 +57,7 @@ impl Handler for DiskCalls {
             libc::SYS_msync => disk.before_msync(call.thread as u32, call.args),
             number => {
                 if let Some(outside) = disk.outside.lock().as_mut() {
-                    outside.layer = *disk.layer.lock();
+                    outside.overlays.clone_from(&disk.overlays.lock());
                     outside.observe(call.thread, number, call.args);
                 }
             }
@@ -82,9 +82,9 @@ fn sync(disk: &FuseDisk, call: &PendingCall) -> Option<Result<(), Errno>> {
     if call.number == libc::SYS_sync {
         return Some(disk.sync_all(false, caller));
     }
-    let layer = *disk.layer.lock();
+    let overlays = disk.overlays.lock().clone();
     match on_isolated_thread(|| fs::metadata(format!("/proc/{thread}/fd/{descriptor}"))) {
-        Ok(file) if file.dev() == disk.device || Some(file.dev()) == layer => {
+        Ok(file) if file.dev() == disk.device || overlays.overlay(file.dev()).is_some() => {
             let synced = disk.sync_all(true, caller);
             let earlier =
                 on_isolated_thread(|| Some(take_syncfs_error(remote::duplicate(thread, descriptor)?.as_fd())));

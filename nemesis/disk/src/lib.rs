@@ -28,6 +28,7 @@ mod isolated_thread;
 mod mount;
 mod outside;
 mod overlay;
+mod overlays;
 mod probe;
 mod ranges;
 mod server;
@@ -43,9 +44,10 @@ pub use intercept::{call_handler, intercept_calls};
 pub use isolated_thread::on_isolated_thread;
 pub use mount::{FuseDisk, open_device, take_syncfs_error};
 pub use outside::OutsideFiles;
+pub use overlays::{Overlay, OverlayDevices};
 pub use probe::Prober;
 pub use tree::PROBE_PREFIX;
-pub use volume::layer::{LAYER, LAYER_FILES, LAYER_WORK};
+pub use volume::layer::{LAYER, LAYER_FILES, LAYER_MOUNTS, LAYER_MOUNTS_WORK, LAYER_WORK};
 pub use volume::{
     DiskConditions, DiskCounters, FlippedBit, InterruptedWrite, LossReport, LossTotals, LostChange, LostPath, Model,
     PowerCut, SyncBehavior, VirtualClock,

@@ -19,6 +19,7 @@ use parking_lot::Mutex;
 
 pub use self::calls::take_syncfs_error;
 use crate::delay::{Delays, Latency};
+use crate::overlays::OverlayDevices;
 use crate::server::{Server, Shared};
 use crate::volume::{DiskConditions, DiskCounters, FlippedBit, LossReport, LossTotals, Model, PowerCut, Volume};
 use crate::{DiskError, OutsideFiles, VirtualClock, on_isolated_thread, wire};
@@ -35,8 +36,8 @@ pub struct FuseDisk {
     directory: PathBuf,
     /// The `st_dev` of its files.
     pub(crate) device: u64,
-    /// The `st_dev` of the container whose writable layer is on this disk.
-    pub(crate) layer: Mutex<Option<u64>>,
+    /// The overlays of the container whose writable layer is on this disk.
+    pub(crate) overlays: Mutex<OverlayDevices>,
     shared: Arc<Shared>,
     /// `None` unless the node's other files are [watched](FuseDisk::watch_outside_files).
     pub(crate) outside: Mutex<Option<OutsideFiles>>,
@@ -107,8 +108,8 @@ impl FuseDisk {
         let shared = Arc::new(Shared { device: device.into(), delays: Delays::default(), volume });
         let (server, delayed) = (Server::new(Arc::clone(&shared), cached), Arc::clone(&shared));
         // If a thread fails to start, dropping the disk unmounts it.
-        let (layer, outside, threads) = Default::default();
-        let mut disk = FuseDisk { directory: directory.to_path_buf(), device: 0, layer, shared, outside, threads };
+        let (overlays, outside, threads) = Default::default();
+        let mut disk = FuseDisk { directory: directory.to_path_buf(), device: 0, overlays, shared, outside, threads };
         disk.spawn("disk", move || server.run())?;
         disk.spawn("slow disk", move || delayed.delays.run())?;
         disk.device = on_isolated_thread(|| directory.metadata()).map_err(DiskError::io("inspect", directory))?.dev();
@@ -193,9 +194,9 @@ impl FuseDisk {
         }
     }
 
-    /// Takes the `st_dev` of a new overlay whose writable layer is on this disk.
-    pub fn set_layer_device(&self, device: u64) {
-        *self.layer.lock() = Some(device);
+    /// Takes the devices of the overlays whose writable layers are on this disk.
+    pub fn set_overlays(&self, devices: &OverlayDevices) {
+        self.overlays.lock().clone_from(devices);
     }
 
     /// Watches which files outside this disk the next incarnation of its node uses.

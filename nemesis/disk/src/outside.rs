@@ -20,6 +20,7 @@ use nix::sys::inotify::{AddWatchFlags, InitFlags, Inotify, WatchDescriptor};
 use self::access::Access;
 pub(crate) use self::access::CALLS;
 use crate::on_isolated_thread;
+use crate::overlays::OverlayDevices;
 
 /// A node keeps writing a file if its changes span this long, and a directory if its new files do.
 const MIN_SPAN: Duration = Duration::from_millis(500);
@@ -66,8 +67,8 @@ struct OpenedFile {
 pub struct OutsideFiles {
     /// The `st_dev` of the disk.
     disk: u64,
-    /// The `st_dev` of the container whose writable layer is on the disk.
-    pub layer: Option<u64>,
+    /// The overlays of the container whose writable layer is on the disk.
+    pub overlays: OverlayDevices,
     directories: BTreeMap<PathBuf, Directory>,
     /// Directories that are on the disk.
     ignored: BTreeSet<PathBuf>,
@@ -133,7 +134,7 @@ impl OutsideFiles {
         let (directories, ignored, opened, found) = Default::default();
         OutsideFiles {
             disk,
-            layer: None,
+            overlays: OverlayDevices::default(),
             directories,
             ignored,
             opened,
@@ -218,7 +219,7 @@ impl OutsideFiles {
             let resolved = fs::read_link(format!("/proc/thread-self/fd/{}", directory.as_raw_fd())).ok()?;
             Some((directory.metadata().ok()?.dev(), resolved))
         })?;
-        if device == self.disk || Some(device) == self.layer {
+        if device == self.disk || self.overlays.overlay(device).is_some() {
             if self.ignored.len() >= MAX_IGNORED {
                 self.ignored.clear();
             }

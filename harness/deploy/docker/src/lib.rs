@@ -2,6 +2,7 @@
 
 mod launcher;
 mod services;
+mod upload;
 
 use duress_agent::RemoteBackend;
 use duress_deploy_api::Backend;

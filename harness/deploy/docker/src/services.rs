@@ -11,6 +11,8 @@ use duress_agent::command::capture_output;
 use duress_deploy_api::container::ContainerSpec;
 use parking_lot::Mutex;
 
+use crate::upload;
+
 /// Where the shared volume is mounted.
 const SHARED: &str = "/.duress/shared";
 
@@ -33,6 +35,15 @@ pub(crate) fn name_in_engine(engine: &str, image: &str) -> Result<String, String
     duress_images::name_in_engine(engine, image).map_err(|reason| format!("cannot load the image {image}: {reason}"))
 }
 
+/// The shared volume of one run.
+#[derive(Default)]
+struct SharedVolume {
+    /// The container that created the volume.
+    owner: Option<String>,
+    /// The numbers of the host directories that it holds.
+    directories: BTreeSet<usize>,
+}
+
 /// Completes and runs a `create` command, and returns the command that starts the container. `rest` is the image and
 /// its arguments.
 pub(crate) fn create(
@@ -41,14 +52,26 @@ pub(crate) fn create(
     mut create: Command,
     rest: &[&str],
 ) -> Result<Command, String> {
-    static FIRST_CONTAINERS: Mutex<BTreeMap<i64, String>> = Mutex::new(BTreeMap::new());
-    let mut first_containers = FIRST_CONTAINERS.lock();
-    match first_containers.get(&request.run) {
+    static VOLUMES: Mutex<BTreeMap<i64, SharedVolume>> = Mutex::new(BTreeMap::new());
+    let mut volumes = VOLUMES.lock();
+    let volume = volumes.entry(request.run).or_default();
+    match &volume.owner {
         Some(first) => create.args(["--volumes-from", first]),
         None => create.args(["--volume", SHARED]),
     };
     let container = capture_output(create.args(rest))?;
-    first_containers.entry(request.run).or_insert_with(|| container.clone());
+    for (&number, source) in &request.spec.host_directories {
+        if !volume.directories.insert(number) {
+            continue;
+        }
+        let destination = format!("{container}:{SHARED}");
+        if let Err(error) = upload::host_directory(engine, &destination, number, source, &request.directory) {
+            // `--rm` applies only to a container that has started. `duress cleanup` finds it if this fails too.
+            let _ = capture_output(Command::new(engine).args(["rm", "--volumes", &container]));
+            return Err(format!("cannot copy {} into the container: {error}", source.display()));
+        }
+    }
+    volume.owner.get_or_insert_with(|| container.clone());
     let mut start = Command::new(engine);
     start.args(["start", "--attach", "--interactive", &container]);
     Ok(start)

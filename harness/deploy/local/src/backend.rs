@@ -13,7 +13,9 @@ use std::process::ExitStatus;
 use std::sync::Arc;
 use std::time::Duration;
 
+use duress_containers::{HostDirectory, Masks};
 use duress_deploy_api::clocks::Clocks;
+use duress_deploy_api::container::ContainerSpec;
 use duress_deploy_api::data::{DataOperation, DataReport};
 use duress_deploy_api::disks::Disks;
 use duress_deploy_api::links::Links;
@@ -103,6 +105,18 @@ impl Backend for LocalBackend {
 
     fn interrupted(&self) -> bool {
         sandbox::interrupted()
+    }
+
+    fn up_containers(
+        &self,
+        hosts: &[HostSpec],
+        options: &DeployOptions,
+        containers: &[ContainerSpec],
+    ) -> Result<Box<dyn Deployment>, Error> {
+        let deployment = self.up(hosts, options)?;
+        let spare = options.directory.join(HostDirectory::SPARE);
+        HostDirectory::mount_all(containers, Masks::ForRun(&options.directory), &spare).map_err(Error::failed)?;
+        Ok(deployment)
     }
 
     fn up(&self, hosts: &[HostSpec], options: &DeployOptions) -> Result<Box<dyn Deployment>, Error> {

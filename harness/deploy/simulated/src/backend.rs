@@ -6,6 +6,8 @@ use std::io;
 use std::os::fd::IntoRawFd;
 use std::path::{Path, PathBuf};
 
+use duress_containers::{HostDirectory, Masks};
+use duress_deploy_api::container::ContainerSpec;
 use duress_deploy_api::{
     Backend, DeployOptions, Deployment, Error, FaultFamily, HostSpec, Placement, SandboxHandle, UnsupportedFamily,
 };
@@ -78,6 +80,18 @@ impl Backend for Simulator {
     /// An interrupt ends the supervisor, and never reaches the controller.
     fn interrupted(&self) -> bool {
         false
+    }
+
+    fn up_containers(
+        &self,
+        hosts: &[HostSpec],
+        options: &DeployOptions,
+        containers: &[ContainerSpec],
+    ) -> Result<Box<dyn Deployment>, Error> {
+        let deployment = self.up(hosts, options)?;
+        HostDirectory::mount_all(containers, Masks::Prepared(sandbox::MASKS.as_ref()), sandbox::SPARE_LAYER.as_ref())
+            .map_err(Error::failed)?;
+        Ok(deployment)
     }
 
     fn up(&self, hosts: &[HostSpec], options: &DeployOptions) -> Result<Box<dyn Deployment>, Error> {

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};
 
+use duress_secrets::portable::layered_directories;
 use serde_yaml::Value;
 use xxhash_rust::xxh3::{Xxh3, xxh3_128};
 
@@ -54,8 +55,9 @@ pub(super) struct Named {
 /// The inputs of the resolved scenario `yaml`, whose file is in `directory`.
 pub(super) fn named_by(yaml: &str, directory: Option<PathBuf>, environment: &Environment) -> Named {
     let mut strings = Strings::default();
-    if let Ok(Value::Mapping(sections)) = duress_yaml::from_str(yaml) {
-        for (key, value) in &sections {
+    let scenario: Value = duress_yaml::from_str(yaml).unwrap_or_default();
+    if let Value::Mapping(sections) = &scenario {
+        for (key, value) in sections {
             strings.collect(value, key.as_str().unwrap_or_default(), key == "target", false);
         }
     }
@@ -76,9 +78,18 @@ pub(super) fn named_by(yaml: &str, directory: Option<PathBuf>, environment: &Env
     all.extend(strings.is_compose.then_some("Dockerfile"));
     let mut search = Search::new(strings.folders.iter().chain(&directory), &all, environment);
     search.variables.extend(variables(&text));
+    // These come first, because a search of each of their files for the names of others would take minutes.
+    for directory in &layered_directories(&scenario) {
+        let name = format!("the mounted directory {}", portable(directory));
+        let found = Vec::from_iter(existing(directory.as_ref()));
+        named.hashes.extend(search.hash(found, Includes::Ignore).map(|hash| (name, hash)));
+    }
+    // The scenario's own scripts may be among those files, and must still be searched.
+    named.is_truncated = search.is_exhausted();
+    search.seen.retain(|path| path.is_dir());
     for word in all {
         let found = search.resolve(word, commands.contains(word));
-        named.hashes.extend(search.hash(found).map(|hash| (word.to_owned(), hash)));
+        named.hashes.extend(search.hash(found, Includes::Follow).map(|hash| (word.to_owned(), hash)));
     }
     // One hash with the scenario as its salt, because the values may be credentials.
     let set = search.variables.iter().filter_map(|name| Some((name.as_str(), environment.get(name)?)));
@@ -87,7 +98,7 @@ pub(super) fn named_by(yaml: &str, directory: Option<PathBuf>, environment: &Env
         let names: Vec<String> = set.keys().map(|name| format!("${name}")).collect();
         named.hashes.insert(names.join(", "), xxh3_128(format!("{set:?}{}", named.portable_yaml).as_bytes()));
     }
-    named.is_truncated = search.is_exhausted();
+    named.is_truncated |= search.is_exhausted();
     named
 }
 
@@ -160,6 +171,13 @@ fn existing(path: &Path) -> Option<PathBuf> {
     (!is_output(&real) && !MACHINE_PATHS.iter().any(|prefix| real.starts_with(prefix))).then_some(real)
 }
 
+/// Whether the files that a file names are inputs too.
+#[derive(Clone, Copy, PartialEq)]
+enum Includes {
+    Follow,
+    Ignore,
+}
+
 /// A traversal that visits each file once, in an order that does not depend on the location of the checkout.
 struct Search {
     /// The scenario's own directories.
@@ -221,7 +239,7 @@ impl Search {
     }
 
     /// The hash of `paths` and of all that they contain or name, without the files that an earlier call has covered.
-    fn hash(&mut self, paths: Vec<PathBuf>) -> Option<u128> {
+    fn hash(&mut self, paths: Vec<PathBuf>, includes: Includes) -> Option<u128> {
         let mut pending: Vec<(OsString, PathBuf)> = paths.into_iter().map(|path| (OsString::new(), path)).collect();
         let mut hasher = None;
         while let Some((name, path)) = pending.pop().filter(|_| !self.is_exhausted()) {
@@ -237,7 +255,9 @@ impl Search {
                 self.bytes = self.bytes.saturating_add(path.metadata().map_or(0, |metadata| metadata.len()));
                 let contents = (!self.is_exhausted()).then(|| hash_file(&path).ok());
                 hasher.get_or_insert_with(Xxh3::new).update(format!("{name:?} {contents:?}\n").as_bytes());
-                pending.extend(self.included_by(&path));
+                if includes == Includes::Follow {
+                    pending.extend(self.included_by(&path));
+                }
             }
         }
         hasher.map(|hasher| hasher.digest128())

@@ -30,6 +30,8 @@ const SYSTEM: [&str; 13] =
     ["/bin", "/boot", "/dev", "/etc", "/lib", "/lib64", "/nix", "/opt", "/proc", "/run", "/sbin", "/sys", "/usr"];
 /// Subfolders that are left out when a whole folder is packed, like hidden ones.
 const GENERATED: [&str; 4] = ["__pycache__", "duress-runs", "node_modules", "target"];
+/// The omitted subfolders without which the programs in a checkout do not run.
+const DEPENDENCIES: [&str; 3] = [".venv", "node_modules", "target"];
 /// Key stores, which cannot be masked.
 const KEY_STORES: [&str; 6] = ["der", "jks", "key", "keystore", "p12", "pfx"];
 
@@ -78,6 +80,8 @@ pub struct Files {
     folders: BTreeSet<PathBuf>,
     /// The paths that the scenario refers to and that the recipient must have.
     pub(crate) external: BTreeSet<PathBuf>,
+    /// The [`DEPENDENCIES`] in those folders that were searched.
+    omitted: Vec<PathBuf>,
     bytes: u64,
     reach: Reach,
 }
@@ -86,8 +90,8 @@ impl Files {
     /// Collects the files that `texts`, the strings of a scenario, refer to. Those out of `reach` stay external.
     pub fn collect(texts: &[String], here: &Path, reach: Reach) -> Files {
         let (here, pack) = (normalize(here), reach != Reach::Nothing);
-        let (packed, folders, external) = Default::default();
-        let mut files = Files { root: here.clone(), here, packed, folders, external, bytes: 0, reach };
+        let (packed, folders, external, omitted) = Default::default();
+        let mut files = Files { root: here.clone(), here, packed, folders, external, omitted, bytes: 0, reach };
         for text in texts {
             for (range, path) in files.references(text) {
                 let is_relative = text[range].starts_with(HERE);
@@ -178,6 +182,9 @@ impl Files {
         while let Some(folder) = pending.pop() {
             for entry in std::fs::read_dir(folder).into_iter().flatten().flatten() {
                 let (name, Ok(metadata)) = (entry.file_name(), entry.metadata()) else { continue };
+                if DEPENDENCIES.iter().any(|dependencies| name == *dependencies) {
+                    self.omitted.push(entry.path());
+                }
                 if name.as_encoded_bytes().starts_with(b".") || GENERATED.iter().any(|generated| name == *generated) {
                     continue;
                 }
@@ -237,6 +244,14 @@ impl Files {
             }
         }
         texts
+    }
+
+    /// Leaves a mounted directory to the recipient, unless it is packed together with its dependencies.
+    pub(crate) fn require_complete(&mut self, directory: &Path) {
+        if !self.folders.contains(directory) || self.omitted.iter().any(|omitted| omitted.starts_with(directory)) {
+            self.folders.retain(|folder| !folder.starts_with(directory));
+            self.external.insert(directory.into());
+        }
     }
 
     fn is_packed(&self, path: &Path) -> bool {

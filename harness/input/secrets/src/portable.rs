@@ -42,6 +42,9 @@ impl PortableScenario {
         let here = here.as_deref();
         let find = |path: &Path, text: &str| in_file(path, text, secret_files.contains(path));
         withhold_unmaskable(&mut files, &secrets);
+        for directory in layered_directories(&scenario) {
+            files.require_complete(directory.as_ref());
+        }
 
         let rewrite = |text: &str, found: &[CredentialMatch]| {
             let masks = secrets.edits(text, found);
@@ -83,6 +86,17 @@ impl PortableScenario {
             self.scenario.contains(&token) || self.files.iter().any(in_file)
         })
     }
+}
+
+/// The key of a stored Compose project that lists its [`layered_directories`].
+pub const LAYERED_DIRECTORIES: &str = "x-layered-directories";
+
+/// The checkouts and other large directories that a scenario's containers mount as layers of overlays, without a copy.
+pub fn layered_directories(scenario: &Value) -> Vec<String> {
+    let text = scenario["target"]["file"].as_str().unwrap_or_default();
+    let project: Value = duress_yaml::from_str(text).unwrap_or_default();
+    let paths = project[LAYERED_DIRECTORIES].as_sequence().into_iter().flatten().filter_map(Value::as_str);
+    paths.map(|path| path.replace("$$", "$")).collect()
 }
 
 /// The working directories of the scenario's generator and checker programs.

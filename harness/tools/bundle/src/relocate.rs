@@ -3,12 +3,11 @@
 //! The program simulator runs every scenario in this layout, so that a run and the replay of its bundle see the same
 //! paths and files.
 
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use duress_program_sim_api::{RelocatedFile, RelocatedScenario};
 use duress_secrets::files::{FOLDER, Files, ROOT_TOKEN, Reach};
-use duress_secrets::portable::program_directories;
+use duress_secrets::portable::{LAYERED_DIRECTORIES, program_directories};
 use duress_secrets::secrets::{self, splice};
 use serde_yaml::Value;
 
@@ -42,12 +41,12 @@ pub fn relocate(yaml: &str, root: &str) -> Result<RelocatedScenario, String> {
         *directory = new_here.as_str().into();
     }
 
-    let mut mounts = BTreeMap::new();
+    let mut relocated = RelocatedScenario::default();
     if let Some(project) = project {
-        scenario["target"]["file"] = relocate_project(project.as_str().unwrap_or_default(), root, &mut mounts)?.into();
+        scenario["target"]["file"] =
+            relocate_project(project.as_str().unwrap_or_default(), root, &mut relocated)?.into();
     }
-    let yaml = serde_yaml::to_string(&scenario).map_err(|error| error.to_string())?;
-    let mut relocated = RelocatedScenario { yaml, mounts, ..RelocatedScenario::default() };
+    relocated.yaml = serde_yaml::to_string(&scenario).map_err(|error| error.to_string())?;
     relocated.directories.insert(new_here.into(), here.into());
     let project = Path::new(root).join(FOLDER).join("project");
     for (original, input) in &files.packed {
@@ -74,10 +73,14 @@ fn forget_image_names(target: &mut Value) {
 }
 
 /// Moves the host paths of a resolved Compose project below `root`. A path inside another one stays inside it.
-fn relocate_project(yaml: &str, root: &str, mounts: &mut BTreeMap<PathBuf, PathBuf>) -> Result<String, String> {
+fn relocate_project(yaml: &str, root: &str, relocated: &mut RelocatedScenario) -> Result<String, String> {
     let mut project: Value = duress_yaml::from_str(yaml).map_err(|error| error.to_string())?;
     let mut sources: Vec<&mut Value> = Vec::new();
     for (section, resources) in project.as_mapping_mut().into_iter().flatten() {
+        if section.as_str() == Some(LAYERED_DIRECTORIES) {
+            sources.extend(resources.as_sequence_mut().into_iter().flatten());
+            continue;
+        }
         for resource in entries(Some(resources)).filter_map(Value::as_mapping_mut) {
             match section.as_str() {
                 Some("configs" | "secrets") => sources.extend(resource.get_mut("file")),
@@ -103,7 +106,10 @@ fn relocate_project(yaml: &str, root: &str, mounts: &mut BTreeMap<PathBuf, PathB
         let new = Path::new(root).join(format!("mounts/{number}")).join(outer.file_name().unwrap_or_default());
         let inner: PathBuf = new.iter().chain(path.iter().skip(outer.iter().count())).collect();
         *source = inner.to_string_lossy().replace('$', "$$").into();
-        mounts.insert(new, outer.clone());
+        relocated.mounts.insert(new, outer.clone());
+    }
+    for path in project[LAYERED_DIRECTORIES].as_sequence().into_iter().flatten().filter_map(Value::as_str) {
+        relocated.layered.push(path.replace("$$", "$").into());
     }
     serde_yaml::to_string(&project).map_err(|error| error.to_string())
 }

@@ -10,7 +10,7 @@ use duress_deploy_api::image_name;
 use duress_engine::{Engine, Failure, scenario};
 use duress_scenario::Scenario;
 use duress_secrets::files::{FOLDER, MAX_BYTES, MAX_FILES, ROOT_TOKEN};
-use duress_secrets::portable::program_directories;
+use duress_secrets::portable::{layered_directories, program_directories};
 use duress_secrets::secrets;
 use duress_secrets::secrets::{splice, token};
 use serde_yaml::{Mapping, Value};
@@ -46,7 +46,8 @@ pub(crate) fn restore(
         return Err(refusal(&archive, yaml));
     }
     let restored = unpack(&mut archive, yaml, out, &|name| std::env::var(name).ok())?;
-    for missing in archive.list("external").filter(|path| !Path::new(path).exists()) {
+    let (restored, moved) = find_checkouts(engine, restored).map_err(|error| archive.invalid(&error))?;
+    for missing in archive.list("external").filter(|path| !Path::new(path).exists() && !moved.contains(path)) {
         engine.warn(&format!(
             "warning: the scenario refers to {missing:?}, which is neither in the bundle nor on this machine"
         ));
@@ -152,6 +153,37 @@ fn find_images(settings: &mut Value) {
             _ => {}
         }
     }
+}
+
+/// Points the mounts of directories that were too large to pack, and that this machine lacks, to the recipient's
+/// checkout. Also returns the sender's paths of those directories.
+fn find_checkouts(engine: &Engine, yaml: String) -> serde_yaml::Result<(String, Vec<String>)> {
+    let mut scenario: Value = duress_yaml::from_str(&yaml)?;
+    let mut missing = layered_directories(&scenario);
+    missing.retain(|directory| !Path::new(directory).exists());
+    if missing.is_empty() {
+        return Ok((yaml, missing));
+    }
+    let current = std::env::current_dir().unwrap_or_default();
+    for old in &missing {
+        if missing.iter().any(|outer| outer != old && Path::new(old).starts_with(outer)) {
+            continue;
+        }
+        let mut new = in_checkout(old);
+        if !new.exists() || current.file_name() == Path::new(old).file_name() {
+            new.clone_from(&current);
+        }
+        engine.warn(&format!("warning: the bundle lacks the directory {old:?}, so {new:?} is mounted in its place"));
+        let (old, new) = (old.replace('$', "$$"), new.to_string_lossy().replace('$', "$$"));
+        secrets::visit_strings(&mut scenario, &mut |text| {
+            if let Some(rest) = text.strip_prefix(&old)
+                && (rest.is_empty() || rest.starts_with('/'))
+            {
+                *text = format!("{new}{rest}");
+            }
+        });
+    }
+    Ok((serde_yaml::to_string(&scenario)?, missing))
 }
 
 /// The sender's path if it exists, or else the longest end of it that exists in the current directory.

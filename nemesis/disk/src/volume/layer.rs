@@ -16,6 +16,10 @@ pub const LAYER: &str = "@layer";
 pub const LAYER_FILES: &str = "files";
 /// The work directory, in the [`LAYER`].
 pub const LAYER_WORK: &str = "work";
+/// The parent of the upper directories of mounted host directories, in the [`LAYER`].
+pub const LAYER_MOUNTS: &str = "mounts";
+/// The parent of their work directories, in the [`LAYER`].
+pub const LAYER_MOUNTS_WORK: &str = "mounts-work";
 
 /// The extended attributes of a mount with the option `userxattr`.
 const ATTRIBUTE_PREFIX: &[u8] = b"user.overlay.";
@@ -35,8 +39,9 @@ impl Volume {
 
     /// Whether a directory is one in which overlayfs prepares changes, and tests the disk when it is mounted.
     pub(crate) fn is_work_directory(&self, inode: u64) -> bool {
-        let work = self.layer().and_then(|layer| self.tree.lookup(layer, LAYER_WORK.as_ref()).ok());
-        work.is_some_and(|work| self.tree.ancestors(inode).any(|at| at == work))
+        let Some(layer) = self.layer() else { return false };
+        let work = [LAYER_WORK, LAYER_MOUNTS_WORK].map(|name| self.tree.lookup(layer, name.as_ref()).ok());
+        self.tree.ancestors(inode).any(|at| work.contains(&Some(at)))
     }
 
     /// Serves a request for a work directory. If those tests failed, the container would stay read-only after the fault.

@@ -8,6 +8,7 @@
 
 mod container;
 mod exits;
+mod layered;
 mod layout;
 mod model;
 mod names;

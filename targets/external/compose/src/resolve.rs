@@ -4,6 +4,7 @@ use std::path::Path;
 
 use duress_core::plugin::{OptionError, Opts, Value};
 
+use crate::layered;
 use crate::model::Project;
 use duress_compose_file::load::{self, Environment, Input, Request};
 use duress_compose_file::yaml::{self, Node};
@@ -41,8 +42,12 @@ pub(crate) fn resolve(options: &mut Opts, base: &Path, environment: Environment)
         request.use_default_files(None).map_err(invalid)?;
     }
     request.files.extend(words("overrides").map(|file| Input::Path(path(&file))));
-    let document = load::load(&request).map_err(invalid)?;
-    let errors = Project::read(&document).report.errors;
+    let mut document = load::load(&request).map_err(invalid)?;
+    let project = Project::read(&document);
+    if !inline {
+        layered::record(&project, &mut document);
+    }
+    let errors = project.report.errors;
     if !inline && !errors.is_empty() {
         return Err(invalid(errors.join("\n")).suggest("docs/compose.md lists the keys; `overrides` can `!reset` one"));
     }

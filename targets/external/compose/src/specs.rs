@@ -6,7 +6,7 @@ use duress_deploy_api::container::ContainerSpec;
 
 use crate::container::ulimits;
 use crate::layout::ComposeLayout;
-use crate::names;
+use crate::{names, storage};
 
 /// The container of each node.
 pub(crate) fn containers(layout: &ComposeLayout) -> Vec<ContainerSpec> {
@@ -19,6 +19,7 @@ pub(crate) fn containers(layout: &ComposeLayout) -> Vec<ContainerSpec> {
         spec.limits.clone_from(&service.limits);
         spec.ulimits.clone_from(&service.process.ulimits);
         spec.names = names::host_names(layout, index);
+        spec.host_directories = storage::host_directories(layout, index);
         containers.push(spec);
     }
     containers

@@ -1,20 +1,23 @@
 //! Decides where each mount of a node is stored, and packs the host's files for the container.
 //!
 //! Storage that one node writes is on that node's disk, where disk faults apply. Storage that several nodes use, and
-//! at least one writes, is on a volume that all containers share. Host files are copied and never written back.
+//! at least one writes, is on a volume that all containers share. Host files are copied or [layered](crate::layered),
+//! and never written back.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
+use duress_containers::HostDirectory;
+
 use crate::container::{Backing, Mounted, SHARED, VolumeSeed, disk_name};
+use crate::layered::{MAX_COPY_BYTES, MAX_COPY_ENTRIES, RUNS};
 use crate::layout::ComposeLayout;
 use crate::model::{Mount, Source};
 
-/// Limits on one bind mount, which travels to the container in a single message.
-const MAX_BIND_BYTES: u64 = 48 << 20;
-const MAX_BIND_ENTRIES: usize = 10_000;
+/// The limit on the layered directories of a project. The simulator has a table of their devices.
+const MAX_LAYERED: usize = 128;
 
 /// Storage that several mounts may refer to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -67,6 +70,24 @@ fn usages(layout: &ComposeLayout) -> BTreeMap<Store<'_>, Usage> {
     usages
 }
 
+/// The number of a host directory, if it is layered.
+fn layer_number(layout: &ComposeLayout, root: &Path) -> Option<usize> {
+    layout.project.layered.iter().position(|layered| layered == root)
+}
+
+/// The layered directories that a node mounts, by their numbers.
+pub(crate) fn host_directories(layout: &ComposeLayout, node: usize) -> BTreeMap<usize, PathBuf> {
+    let mut directories = BTreeMap::new();
+    for mount in &layout.service(node).mounts {
+        if let Some(Store::Host(root)) = store(layout, node, mount)
+            && let Some(number) = layer_number(layout, root)
+        {
+            directories.insert(number, root.to_owned());
+        }
+    }
+    directories
+}
+
 /// A warning about the storage that disk faults cannot reach.
 pub(crate) fn warnings(layout: &ComposeLayout) -> Vec<String> {
     let shared = usages(layout).into_iter().filter(|(_, usage)| usage.is_shared()).map(|(store, _)| match store {
@@ -82,13 +103,17 @@ pub(crate) fn warnings(layout: &ComposeLayout) -> Vec<String> {
 
 /// Checks that the host has the paths that must exist, and that all of them can be copied.
 pub(crate) fn check_sources(layout: &ComposeLayout) -> Result<(), String> {
+    if layout.project.layered.len() > MAX_LAYERED {
+        return Err(format!("the project mounts more than {MAX_LAYERED} large directories"));
+    }
     for service in layout.project.services.iter().filter(|service| service.replicas > 0) {
         for mount in &service.mounts {
             let Source::Bind { path, create } = &mount.source else { continue };
+            let may_be_missing = *create && layer_number(layout, path).is_none();
             let problem = match path.metadata() {
                 Ok(metadata) if metadata.is_file() || metadata.is_dir() => continue,
                 Ok(_) => "it is neither a file nor a directory".to_owned(),
-                Err(error) if *create && error.kind() == io::ErrorKind::NotFound => continue,
+                Err(error) if may_be_missing && error.kind() == io::ErrorKind::NotFound => continue,
                 Err(error) => error.to_string(),
             };
             return Err(format!("services.{}: cannot mount {path:?}: {problem}", service.name));
@@ -128,12 +153,23 @@ pub(crate) fn prepare(
                 Backing::Private(archive)
             }
             (Source::Bind { path, .. }, Some((number, (Store::Host(root), usage)))) => {
-                write_archive(&archive, |builder| append_tree(builder, root, disk)).map_err(failed)?;
-                let name = format!("bind+{number}+{}", root.file_name().unwrap_or_default().display());
                 let subpath = path.strip_prefix(root).unwrap_or(Path::new("")).into();
-                match usage.writable {
-                    true => Backing::Directory { path: home.join(name), subpath, seed: VolumeSeed::Archive(archive) },
-                    false => Backing::Private(archive),
+                let path = home.join(format!("bind+{number}+{}", root.file_name().unwrap_or_default().display()));
+                match layer_number(layout, root) {
+                    Some(number) if usage.writable && !usage.is_shared() => {
+                        Backing::Layered { number, node: layout.nodes[node].name.to_string(), path, subpath }
+                    }
+                    Some(number) => {
+                        let path = HostDirectory::new(SHARED, number).common();
+                        Backing::Directory { path, subpath, seed: VolumeSeed::Empty }
+                    }
+                    None => {
+                        write_archive(&archive, |builder| append_tree(builder, root, disk)).map_err(failed)?;
+                        match usage.writable {
+                            true => Backing::Directory { path, subpath, seed: VolumeSeed::Archive(archive) },
+                            false => Backing::Private(archive),
+                        }
+                    }
                 }
             }
             (Source::Bind { .. }, _) => unreachable!("every bind mount has a host store"),
@@ -191,12 +227,12 @@ fn append_tree(builder: &mut Builder, root: &Path, disk: &Path) -> io::Result<()
     while let Some((path, name)) = pending.pop() {
         let located = |e: io::Error| io::Error::new(e.kind(), format!("{}: {e}", path.display()));
         let metadata = path.symlink_metadata().map_err(located)?;
-        if path != root && run.starts_with(&path) || !(metadata.is_dir() || metadata.is_file() || metadata.is_symlink())
-        {
+        let holds_runs = path != root && (run.starts_with(&path) || path.ends_with(RUNS));
+        if holds_runs || !(metadata.is_dir() || metadata.is_file() || metadata.is_symlink()) {
             continue;
         }
         if metadata.is_dir() {
-            for entry in fs::read_dir(&path).map_err(located)?.take(MAX_BIND_ENTRIES + 1) {
+            for entry in fs::read_dir(&path).map_err(located)?.take(MAX_COPY_ENTRIES + 1) {
                 let entry = entry?;
                 pending.push((entry.path(), name.join(entry.file_name())));
                 entries += 1;
@@ -204,9 +240,10 @@ fn append_tree(builder: &mut Builder, root: &Path, disk: &Path) -> io::Result<()
         } else {
             bytes += metadata.len();
         }
-        if entries > MAX_BIND_ENTRIES || bytes > MAX_BIND_BYTES {
-            let limit = format!("{MAX_BIND_ENTRIES} files or {} MiB", MAX_BIND_BYTES >> 20);
-            return Err(io::Error::other(format!("{} has more than {limit}; put it into the image", root.display())));
+        if entries > MAX_COPY_ENTRIES || bytes > MAX_COPY_BYTES {
+            let limit = format!("{MAX_COPY_ENTRIES} files or {} MiB", MAX_COPY_BYTES >> 20);
+            let remedy = "only a directory that a Compose file mounts, and not an inline project, can be larger";
+            return Err(io::Error::other(format!("{} has more than {limit}; {remedy}", root.display())));
         }
         builder.append_path_with_name(&path, &name).map_err(located)?;
     }

@@ -14,6 +14,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use duress_disk::{Overlay, OverlayDevices};
 use duress_linux::notify::Condition;
 use nix::errno::Errno;
 
@@ -23,6 +24,7 @@ use self::credentials::{Credentials, merged};
 use self::processes::Processes;
 pub use self::status::FileStatus;
 use crate::entry::entered_marker;
+use crate::host_directory::announced_overlay;
 use crate::image::{FileIndex, ImageFile, UnpackedImage};
 
 /// How many later calls look for a file that a thread was about to create.
@@ -52,12 +54,12 @@ pub struct Users {
     index: Arc<FileIndex>,
     /// The inode of the image's marker file in the cache.
     marker: u64,
-    /// The device of the root, which changes with each incarnation.
-    device: Option<u64>,
+    /// The devices of the overlays, which change with each incarnation.
+    devices: OverlayDevices,
     /// The bits that overlayfs adds to the inode numbers of the image's files.
     prefix: Option<u64>,
-    /// The owners of the root's files, by inode, unless they are the image's.
-    owners: BTreeMap<u64, [u32; 2]>,
+    /// The owners of the overlays' files, by inode, unless they are the image's.
+    owners: BTreeMap<(Overlay, u64), [u32; 2]>,
     new_files: Vec<NewFile>,
 }
 
@@ -71,8 +73,8 @@ impl Users {
             }
             let (index, marker) =
                 (Arc::clone(&indexes[&image.0]), image.root().join(UnpackedImage::MARKER).metadata()?.ino());
-            let (device, prefix, owners, new_files) = Default::default();
-            Ok(Users { shared: Arc::clone(&shared), index, marker, device, prefix, owners, new_files })
+            let (devices, prefix, owners, new_files) = Default::default();
+            Ok(Users { shared: Arc::clone(&shared), index, marker, devices, prefix, owners, new_files })
         };
         images.map(create).collect()
     }
@@ -86,6 +88,7 @@ impl Users {
         });
         let others = [
             (libc::SYS_getsockopt, Condition::Equals(2, libc::SO_PEERCRED)),
+            (libc::SYS_mount, Condition::Always),
             (libc::SYS_pivot_root, Condition::Always),
             (libc::SYS_prctl, Condition::Equals(0, libc::PR_SET_KEEPCAPS)),
             (libc::SYS_unshare, Condition::HasAny(0, libc::CLONE_NEWUSER)),
@@ -93,9 +96,9 @@ impl Users {
         files.chain(others).chain(processes::CALLS.map(|number| (number, Condition::Always))).collect()
     }
 
-    /// The `st_dev` of the container's root, once a process has entered it.
-    pub fn device(&self) -> Option<u64> {
-        self.device
+    /// The devices of the container's overlays, once a process has entered it.
+    pub fn devices(&self) -> &OverlayDevices {
+        &self.devices
     }
 
     fn shared(&self) -> MutexGuard<'_, Shared> {
@@ -111,8 +114,13 @@ impl Users {
         let SystemCall { thread, number, args } = call;
         if number == libc::SYS_pivot_root {
             let marker = entered_marker(thread)?;
-            self.device = Some(marker.dev());
+            self.devices.insert(Overlay::Root, marker.dev());
             self.prefix.get_or_insert(marker.ino() ^ self.marker);
+            return None;
+        }
+        if number == libc::SYS_mount {
+            let (overlay, device) = announced_overlay(thread, args)?;
+            self.devices.insert(overlay, device);
             return None;
         }
         let Some(&(_, effect, name)) = FILE_CALLS.iter().find(|(known, ..)| *known == number) else {
@@ -153,14 +161,14 @@ impl Users {
 
     /// The attributes of a file of the image that the container has not changed.
     pub fn image_file(&self, device: u64, inode: u64) -> Option<ImageFile> {
-        self.index.get(inode ^ self.prefix.filter(|_| self.device == Some(device))?)
+        self.index.get(inode ^ self.prefix.filter(|_| self.devices.overlay(device) == Some(Overlay::Root))?)
     }
 
     /// A file of unknown origin, such as a socket or a restored backup, belongs to the caller.
     fn look_up(&self, own: &Credentials, FileStatus { device, inode, mode }: FileStatus) -> ([u32; 2], Option<u32>) {
-        let recorded = match self.device == Some(device) {
-            true => self.owners.get(&inode).copied(),
-            false => self.shared().owners.get(&(device, inode)).copied(),
+        let recorded = match self.devices.overlay(device) {
+            Some(overlay) => self.owners.get(&(overlay, inode)).copied(),
+            None => self.shared().owners.get(&(device, inode)).copied(),
         };
         let (original, kind) = (self.image_file(device, inode), mode & libc::S_IFMT);
         let is_public = kind == libc::S_IFCHR || mode & libc::S_ISVTX != 0;
@@ -170,9 +178,9 @@ impl Users {
     }
 
     fn record(&mut self, FileStatus { device, inode, .. }: FileStatus, owner: [u32; 2]) {
-        match self.device == Some(device) {
-            true => self.owners.insert(inode, owner),
-            false => self.shared().owners.insert((device, inode), owner),
+        match self.devices.overlay(device) {
+            Some(overlay) => self.owners.insert((overlay, inode), owner),
+            None => self.shared().owners.insert((device, inode), owner),
         };
     }
 

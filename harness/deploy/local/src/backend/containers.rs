@@ -57,7 +57,9 @@ impl Handler for UserCalls {
         let (users, disk) = (&mut *self.users.lock(), self.disk.upgrade());
         let mut handle = || users.handle(SystemCall { thread: call.thread, number: call.number, args: call.args });
         let result = if disk.is_some() { on_isolated_thread(handle) } else { handle() };
-        disk.zip(users.device()).into_iter().for_each(|(disk, device)| disk.set_layer_device(device));
+        if let Some(disk) = disk {
+            disk.set_overlays(users.devices());
+        }
         call.answer(result);
         None
     }

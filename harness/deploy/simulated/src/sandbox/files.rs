@@ -11,7 +11,7 @@ use duress_program_sim_api::{RelocatedFile, RelocatedScenario};
 use nix::errno::Errno;
 use nix::unistd::{Whence, lseek};
 
-use super::root::{self, BASE, EXECUTABLE, IMAGE_CACHE, sorted_entries, staged};
+use super::root::{self, BASE, EXECUTABLE, IMAGE_CACHE, MASKS, SPARE_LAYER, sorted_entries, staged};
 
 /// The mount point of the project's original directory.
 const ORIGINAL: &str = "/duress/original";
@@ -49,9 +49,18 @@ pub(super) fn stage(scenario: &RelocatedScenario) -> io::Result<()> {
     Ok(())
 }
 
-/// Copies the sources of bind mounts, without the directory of runs that holds `run`.
+/// Copies or binds the sources of bind mounts, without the directory of runs that holds `run`.
 pub(super) fn stage_mounts(scenario: &RelocatedScenario, run: &Path) -> io::Result<()> {
+    if !scenario.layered.is_empty() {
+        let spare = run.join(duress_containers::HostDirectory::SPARE);
+        fs::create_dir_all(&spare)?;
+        root::bind(&spare, SPARE_LAYER.as_ref())?;
+    }
     for (path, original) in &scenario.mounts {
+        if scenario.layered.iter().any(|inner| inner.starts_with(path)) {
+            stage_layers(scenario, path, original, run)?;
+            continue;
+        }
         let (Ok(original), path, mut bytes) = (original.canonicalize(), staged(path), 0) else { continue };
         let mut is_wanted = |entry: &Path| {
             bytes += entry.symlink_metadata()?.len().max(4096);
@@ -68,6 +77,17 @@ pub(super) fn stage_mounts(scenario: &RelocatedScenario, run: &Path) -> io::Resu
         } else if is_wanted(&original)? {
             path.parent().map_or(Ok(()), fs::create_dir_all).and_then(|()| copy_sparse(&original, &path))?;
         }
+    }
+    Ok(())
+}
+
+/// Binds `original` at `path`, and creates the mask of each layered directory in it.
+fn stage_layers(scenario: &RelocatedScenario, path: &Path, original: &Path, run: &Path) -> io::Result<()> {
+    root::bind(original, path)?;
+    for layered in &scenario.layered {
+        let Ok(inside) = layered.strip_prefix(path) else { continue };
+        let mask = staged(MASKS).join(layered.strip_prefix("/").unwrap_or(layered));
+        duress_containers::create_mask(&original.join(inside), run, &mask)?;
     }
     Ok(())
 }

@@ -33,7 +33,7 @@ use nix::unistd::{ForkResult, Pid, dup2_stderr, dup2_stdin, dup2_stdout, fork};
 use parking_lot::Mutex;
 
 pub(crate) use environment::HIDDEN_RDRAND;
-pub(crate) use root::{BASE, IMAGE_CACHE};
+pub(crate) use root::{BASE, IMAGE_CACHE, MASKS, SPARE_LAYER};
 pub use root::{EXECUTABLE, RUN_DIRECTORY};
 
 /// The exit code for a harness or infrastructure failure.

@@ -19,6 +19,10 @@ pub const EXECUTABLE: &str = "/duress/bin/duress";
 pub(super) const HOME: &str = "/duress/home";
 /// The cache of container images, in a run that has any.
 pub(crate) const IMAGE_CACHE: &str = "/duress/cache";
+/// The layers that hide the output of runs in the directories that containers mount.
+pub(crate) const MASKS: &str = "/duress/masks";
+/// A directory on the real disk for the changes to those directories, which tmpfs cannot hold before Linux 6.6.
+pub(crate) const SPARE_LAYER: &str = "/duress/spare-layer";
 
 /// The mount point of the root until it is entered. It belongs to the sandbox's own `/proc`, so it hides no user's file.
 const STAGING: &str = "/proc/sys";

@@ -12,8 +12,10 @@ pub struct RelocatedScenario {
     pub files: BTreeMap<PathBuf, RelocatedFile>,
     /// The directories of the scenario's project that lead to those files: from the new path to the original one.
     pub directories: BTreeMap<PathBuf, PathBuf>,
-    /// The sources of a Compose project's bind mounts, which are copied whole: the original path for each new one.
+    /// The sources of a Compose project's bind mounts: the original path for each new one.
     pub mounts: BTreeMap<PathBuf, PathBuf>,
+    /// The new paths of the directories in [`mounts`](Self::mounts) that become layers of overlays, and are not copied.
+    pub layered: Vec<PathBuf>,
 }
 
 /// One file of a [`RelocatedScenario`].

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use duress_secrets::is_secret_variable;
+pub use duress_secrets::portable::LAYERED_DIRECTORIES;
 use duress_secrets::secrets::SECRET_VARIABLES;
 
 use super::discovery::is_same_file;
@@ -17,7 +18,7 @@ pub const OMITTED_FILES: &str = "x-omitted-files";
 /// Replaces the user's extensions with the notes. Those from an earlier load are kept.
 pub(super) fn add(root: &mut Node, unset: BTreeSet<String>, omitted: Vec<String>) {
     if let Value::Map(entries) = &mut root.value {
-        let own = [UNSET_VARIABLES, OMITTED_FILES, SECRET_VARIABLES];
+        let own = [UNSET_VARIABLES, OMITTED_FILES, SECRET_VARIABLES, LAYERED_DIRECTORIES];
         entries.retain(|entry| !entry.key.starts_with("x-") || own.contains(&entry.key.as_str()));
     }
     let mut secrets = BTreeSet::new();

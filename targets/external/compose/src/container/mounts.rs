@@ -6,8 +6,10 @@ use std::os::fd::AsRawFd;
 use std::os::unix::fs::{MetadataExt, chown, lchown, symlink};
 use std::path::{Path, PathBuf};
 
+use duress_containers::HostDirectory;
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use nix::sched::{CloneFlags, unshare};
+use nix::sys::statfs::{FUSE_SUPER_MAGIC, statfs};
 use nix::sys::statvfs::statvfs;
 use serde::{Deserialize, Serialize};
 
@@ -32,6 +34,9 @@ pub(crate) enum Backing {
     Private(PathBuf),
     /// `subpath` of a directory on the node's disk or on the shared volume.
     Directory { path: PathBuf, subpath: PathBuf, seed: VolumeSeed },
+    /// `subpath` of the [`HostDirectory`] with this number, whose changes go to the disk of `node`. Under an engine, the
+    /// directory is copied to `path` on that disk.
+    Layered { number: usize, node: String, path: PathBuf, subpath: PathBuf },
 }
 
 /// The initial content of a directory.
@@ -41,6 +46,8 @@ pub(crate) enum VolumeSeed {
     /// The image's files at the mount's target.
     Image,
     Archive(PathBuf),
+    /// The files of a directory.
+    Copy(PathBuf),
 }
 
 impl VolumeSeed {
@@ -110,11 +117,25 @@ pub(super) fn apply(
 impl Mounted {
     /// Creates the storage unless it exists, and opens it. A tmpfs has none.
     fn open(&self) -> io::Result<Option<File>> {
-        let (path, subpath, seed) = match &self.backing {
+        let source = match &self.backing {
             Backing::Tmpfs(_) => return Ok(None),
-            Backing::Private(archive) => return File::open(unpack(archive)?).map(Some),
-            Backing::Directory { path, subpath, seed } => (path, subpath, seed),
+            Backing::Private(archive) => unpack(archive)?,
+            Backing::Directory { path, subpath, seed } => self.create(path, subpath, seed)?,
+            Backing::Layered { number, node, path, subpath } => {
+                let directory = HostDirectory::new(SHARED, *number);
+                if directory.has_layers() {
+                    let disk = path.parent().unwrap_or(path);
+                    directory.mount_private(node, disk)?.join(subpath)
+                } else {
+                    self.create(path, subpath, &VolumeSeed::Copy(directory.common()))?
+                }
+            }
         };
+        File::open(source).map(Some)
+    }
+
+    /// Creates the directory `path` and its `subpath` unless they exist, and returns the latter.
+    fn create(&self, path: &Path, subpath: &Path, seed: &VolumeSeed) -> io::Result<PathBuf> {
         // Containers start concurrently. The lock is released when the file is closed.
         let lock = path.starts_with(SHARED).then(|| File::open(SHARED)).transpose()?;
         lock.as_ref().map_or(Ok(()), File::lock)?;
@@ -125,6 +146,7 @@ impl Mounted {
             match seed {
                 VolumeSeed::Image if self.target.is_dir() => copy(&self.target.canonicalize()?, path)?,
                 VolumeSeed::Archive(archive) => copy(&unpack(archive)?, path)?,
+                VolumeSeed::Copy(original) => copy(original, path)?,
                 _ => fs::create_dir_all(path)?,
             }
             path.parent().map_or(Ok(()), |parent| File::open(parent)?.sync_all())?;
@@ -135,7 +157,7 @@ impl Mounted {
             let mut parents = source.ancestors().skip(1).take_while(|parent| parent.starts_with(path));
             parents.try_for_each(|parent| File::open(parent)?.sync_all())?;
         }
-        File::open(source).map(Some)
+        Ok(source)
     }
 
     fn attach(&self, source: Option<File>) -> io::Result<()> {
@@ -186,6 +208,12 @@ fn unpack(archive: &Path) -> io::Result<PathBuf> {
 
 /// Copies a tree with its owners and modes, and makes the copy durable. Sockets and devices are left out.
 fn copy(from: &Path, to: &Path) -> io::Result<()> {
+    // Only a disk with faults can lose the files, and thousands of syncs take minutes on a real one.
+    let has_faults = statfs(to.parent().unwrap_or(to)).is_ok_and(|disk| disk.filesystem_type() == FUSE_SUPER_MAGIC);
+    copy_tree(from, to, has_faults)
+}
+
+fn copy_tree(from: &Path, to: &Path, syncs: bool) -> io::Result<()> {
     let metadata = from.symlink_metadata()?;
     if metadata.is_symlink() {
         return symlink(fs::read_link(from)?, to);
@@ -193,7 +221,7 @@ fn copy(from: &Path, to: &Path) -> io::Result<()> {
         fs::create_dir_all(to)?;
         for entry in fs::read_dir(from)? {
             let entry = entry?;
-            copy(&entry.path(), &to.join(entry.file_name()))?;
+            copy_tree(&entry.path(), &to.join(entry.file_name()), syncs)?;
         }
     } else if metadata.is_file() {
         fs::copy(from, to)?;
@@ -202,7 +230,10 @@ fn copy(from: &Path, to: &Path) -> io::Result<()> {
     }
     lchown(to, Some(metadata.uid()), Some(metadata.gid()))?;
     fs::set_permissions(to, metadata.permissions())?;
-    File::open(to)?.sync_all()
+    if syncs {
+        File::open(to)?.sync_all()?;
+    }
+    Ok(())
 }
 
 #[cfg(test)]

@@ -8,12 +8,13 @@ mod network;
 mod service;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 
 pub(crate) use mounts::{Mount, Source};
 pub(crate) use service::{Condition, Healthcheck, Hook, Process, Restart, Service, signal};
 
 use duress_compose_file::field::Field;
-use duress_compose_file::load::{OMITTED_FILES, UNSET_VARIABLES};
+use duress_compose_file::load::{LAYERED_DIRECTORIES, OMITTED_FILES, UNSET_VARIABLES};
 use duress_compose_file::yaml::{Node, Result};
 
 /// Reading stops after this many errors; locating each one parses its file again.
@@ -23,6 +24,8 @@ const MAX_ERRORS: usize = 10;
 #[derive(Debug, Default)]
 pub(crate) struct Project {
     pub(crate) services: Vec<Service>,
+    /// The mounted directories that are not copied. The index of each is its number in the run.
+    pub(crate) layered: Vec<PathBuf>,
     pub(crate) report: ComposeDiagnostics,
 }
 
@@ -95,7 +98,12 @@ impl Project {
         report.check(|_| check_dependencies(&mut services, &root));
         report.check(|_| cross_service::inherit_mounts(&mut services, &root));
         report.check(|report| cross_service::check_networks(&services, &root, report));
-        Project { services, report }
+        let mut layered = Vec::new();
+        report.check(|_| {
+            layered.extend(root.at(LAYERED_DIRECTORIES).texts()?.into_iter().map(PathBuf::from));
+            Ok(())
+        });
+        Project { services, layered, report }
     }
 }
 

@@ -1,5 +1,6 @@
 //! Checks that every remote backend must pass. `exclusive::qemu` has the test with several virtual machines.
 
+mod checkouts;
 mod compose;
 mod docker;
 mod images;

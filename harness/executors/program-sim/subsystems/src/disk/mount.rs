@@ -25,9 +25,9 @@ pub(super) struct Mount {
 }
 
 impl Mount {
-    /// The `st_dev` of its own files, and that of the container whose writable layer it holds.
+    /// The `st_dev` of its own files, and those of the container whose writable layer it holds.
     pub(super) fn devices(&self) -> impl Iterator<Item = u64> {
-        [self.device].into_iter().chain(self.outside.layer)
+        [self.device].into_iter().chain(self.outside.overlays.all())
     }
 
     pub(super) fn is_slow(&self) -> bool {

@@ -255,12 +255,17 @@ impl Subsystem for DiskSubsystem {
     }
 
     fn before_call(&mut self, cx: &mut Context, call: &Call) {
-        if call.number == libc::SYS_pivot_root
-            && let Some(device) = duress_containers::entered_device(call.tid)
-        {
+        let mounted = match call.number {
+            libc::SYS_pivot_root => {
+                duress_containers::entered_device(call.tid).map(|device| (duress_disk::Overlay::Root, device))
+            }
+            libc::SYS_mount => duress_containers::announced_overlay(call.tid, call.args),
+            _ => None,
+        };
+        if let Some((overlay, device)) = mounted {
             // The kernel may have reused the number of another container that is restarting.
-            self.mounts.values_mut().for_each(|mount| _ = mount.outside.layer.take_if(|old| *old == device));
-            self.mounts.entry(call.host).and_modify(|mount| mount.outside.layer = Some(device));
+            self.mounts.values_mut().for_each(|mount| mount.outside.overlays.remove(device));
+            self.mounts.entry(call.host).and_modify(|mount| mount.outside.overlays.insert(overlay, device));
             self.publish_slow_devices(cx);
         }
         if let Some(Mount { outside, .. }) = self.mounts.get_mut(&call.host) {

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
 use duress_supervisor::{Host, Tid};
@@ -77,6 +77,9 @@ impl Inode {
     }
 }
 
+/// The host and the mount point of an overlay.
+type OverlayId = (Host, PathBuf);
+
 #[derive(Debug, Default)]
 struct Device {
     /// The virtual number and the type, once a program has asked for either.
@@ -84,16 +87,16 @@ struct Device {
     inodes: BTreeMap<u64, Inode>,
     /// The latest virtual inode number, or 0.
     last_inode: u64,
-    /// For the root of a container: its host, and the real device of its writable layer.
-    container: Option<(Host, u64)>,
+    /// For an overlay of a container: its identity, and the real device of its writable layer.
+    container: Option<(OverlayId, u64)>,
 }
 
 /// The files that programs have seen, by their real numbers.
 #[derive(Debug)]
 pub(super) struct Inodes {
     devices: BTreeMap<u64, Device>,
-    /// The roots of containers whose device numbers the kernel has reused.
-    unmounted_roots: BTreeMap<Host, Device>,
+    /// The overlays whose device numbers the kernel has reused.
+    unmounted_overlays: BTreeMap<OverlayId, Device>,
     last_device: u64,
     inode_ranges: u64,
     /// The places where programs have mounted a file system.
@@ -112,7 +115,7 @@ impl Inodes {
         let memfd = memfd_create("", MFdFlags::MFD_CLOEXEC).ok().and_then(|file| identity::of_file(&file).ok());
         Inodes {
             devices: BTreeMap::new(),
-            unmounted_roots: BTreeMap::new(),
+            unmounted_overlays: BTreeMap::new(),
             last_device: 0,
             inode_ranges: 0,
             own_mounts: BTreeSet::new(),
@@ -166,25 +169,26 @@ impl Inodes {
     /// Records a file system that a program has mounted. Whether the kernel reuses a device number for it depends on
     /// the other mounts of the real machine.
     pub(super) fn add_mount(&mut self, tid: Tid, device: u64, point: String) {
-        self.unmounted_roots.extend(self.devices.remove(&device).and_then(|old| Some((old.container?.0, old))));
+        self.unmounted_overlays
+            .extend(self.devices.remove(&device).and_then(|old| Some((old.container.clone()?.0, old))));
         self.own_mounts.insert(point);
         if let Some(mount) = mounts::visible(tid, &self.own_mounts).into_values().find(|mount| mount.device == device) {
             self.number_device(device, mount.file_system);
         }
     }
 
-    /// Marks a new mount as the root of a container. Its files keep the numbers and times of the last incarnation.
-    pub(super) fn add_container_root(&mut self, host: Host, device: u64, layer: u64) {
-        let is_previous = |_: &u64, old: &mut Device| old.container.is_some_and(|(other, _)| other == host);
+    /// Marks a new mount as an overlay of a container. Its files keep the numbers and times of the last incarnation.
+    pub(super) fn add_overlay(&mut self, id: OverlayId, device: u64, layer: u64) {
+        let is_previous = |_: &u64, old: &mut Device| old.container.as_ref().is_some_and(|(other, _)| *other == id);
         let mounted = self.devices.extract_if(.., is_previous).next().map(|(_, old)| old);
-        let previous = mounted.or_else(|| self.unmounted_roots.remove(&host)).unwrap_or_default();
-        self.devices.insert(device, Device { container: Some((host, layer)), ..previous });
+        let previous = mounted.or_else(|| self.unmounted_overlays.remove(&id)).unwrap_or_default();
+        self.devices.insert(device, Device { container: Some((id, layer)), ..previous });
     }
 
     /// Whether the new data of a real device goes to a tmpfs.
     pub(super) fn writes_to_memory(&mut self, real: u64) -> bool {
-        let layer = self.devices.get(&real).and_then(|device| device.container);
-        self.device(layer.map_or(real, |(_, layer)| layer)).1 == FileSystem::Memory
+        let layer = self.devices.get(&real).and_then(|device| Some(device.container.as_ref()?.1));
+        self.device(layer.unwrap_or(real)).1 == FileSystem::Memory
     }
 
     /// The ID of the first mount of a virtual device.

@@ -245,7 +245,7 @@ impl Files {
             if self.containers.contains(call.host) && cx.read_string(call.tid, kind)? == b"overlay" {
                 // The working directory is the writable layer.
                 let layer = identity::of_path(libc::AT_FDCWD, format!("/proc/{}/cwd", call.tid).as_ref(), 0)?;
-                self.inodes.add_container_root(call.host, root.id.0, layer.id.0);
+                self.inodes.add_overlay((call.host, point), root.id.0, layer.id.0);
             }
         }
         Ok(())

@@ -1,0 +1,160 @@
+//! Bind mounts of a whole checkout, which also holds the directory of runs.
+
+use std::process::Command;
+
+use duress_testkit::requires;
+use serde_json::{Value, json};
+
+use super::docker::Engine;
+use crate::support::{Workspace, share_machine, transcript};
+
+/// Changes the checkout at its first start, and reports it at each later one.
+const WRITER: &str = "#!/bin/sh
+cd /app/src
+if [ ! -e /marks/started ]; then
+    :>/marks/started
+    rm -r deleted && echo whole >whole && chown 5:6 whole && sync --file-system .
+    echo synced >>file && sync file
+    echo lost >unsynced
+else
+    echo seen: * $(cat file whole; stat -c %u:%g whole) ../duress-r* $(stat -c %s ../large)
+    echo again >restarted
+fi
+:>/dev/shm/up
+exec sleep infinity
+";
+const SYNCED: &str = "file whole host synced whole 5:6 ../duress-r* 52428800";
+
+/// A checkout that is too large to copy, with these services and one `test` in the service `app`.
+fn checkout(mut services: Value, test: &str) -> Workspace {
+    let workspace = Workspace::new();
+    workspace.install_in_root("sh cat chown find rm sleep stat sync");
+    workspace.save_image(json!({"Cmd": ["sh", "-c", ":>/dev/shm/up; exec sleep infinity"]}));
+    workspace
+        .shell("rm -r root; mkdir -p src/deleted; echo host | tee src/file src/deleted/file; truncate -s 50M large");
+    workspace.write_program("writer", WRITER);
+    for service in services.as_object_mut().unwrap().values_mut() {
+        service["image"] = "docker-archive:image.tar".into();
+        service["healthcheck"] = json!({"test": "[ -e /dev/shm/up ]", "interval": "100ms", "retries": 600});
+    }
+    workspace.write("compose.yaml", &json!({"services": services, "volumes": {"marks": {}}}).to_string());
+    let run = json!({"wait": {"command": ["sleep", "1"]}, "test": {"command": ["sh", "-ec", test], "on": "app", "when": "finally"}});
+    workspace.write(
+        "s.yaml",
+        &format!("target: {{kind: compose, file: compose.yaml}}\nworkload: {{kind: commands, run: {run}}}\nduration: 1s\nfaults: none"),
+    );
+    workspace
+}
+
+fn private_checkout() -> Workspace {
+    // No fault applies to a volume that two services share.
+    let app = json!({"command": "/app/writer", "volumes": [".:/app", "marks:/marks"]});
+    checkout(json!({"app": app, "other": {"volumes": ["marks:/marks"]}}), ":>/app/src/new")
+}
+
+fn shared_checkout() -> Workspace {
+    let command =
+        ["sh", "-c", "echo worker >>/code/src/file; rm -r /code/src/deleted; :>/dev/shm/up; exec sleep infinity"];
+    let worker = json!({"command": command, "volumes": [".:/code"]});
+    let test = r#"[ "$(echo $(cat /app/src/* /src/*))" = "host worker host worker" ]; :>/app/src/new; ! (:>/src/new)"#;
+    checkout(json!({"app": {"volumes": [".:/app", "./src:/src:ro"]}, "worker": worker}), test)
+}
+
+fn with_fault(backend: &str, fault: &str) -> String {
+    format!("run s.yaml --backend {backend} --set 'faults=[{{at: 200ms, duration: 100ms, {fault}}}]'")
+}
+
+/// Checks that a run is valid and leaves the checkout unchanged. Returns the report of [`WRITER`].
+#[track_caller]
+fn run(workspace: &Workspace, command: Command) -> String {
+    let (code, output) = transcript(command);
+    let log = workspace.read("duress-runs/s/latest/nodes/app1/log");
+    assert_eq!(code, Some(0), "{output}\n{log}");
+    assert_eq!(workspace.shell("echo src/* $(cat src/file src/deleted/file)"), "src/deleted src/file host host\n");
+    log.lines().find_map(|line| line.strip_prefix("seen: ")).unwrap_or(&log).into()
+}
+
+#[requires("userns", "fuse", "x86_64")]
+#[test]
+fn disk_faults_apply_to_the_changes_in_a_checkout() {
+    let (_machine, workspace) = (share_machine(), private_checkout());
+    let all = SYNCED.replace("file whole", "file unsynced whole");
+    for (backend, fault, expected) in [
+        ("sim", "power-loss: app1", SYNCED),
+        ("local", "power-loss: app1", SYNCED),
+        ("sim", "kill: app1", &all),
+        ("local", "kill: app1", &all),
+        ("sim", "wipe: app1", "deleted file host ../duress-r* 52428800"),
+        ("sim", "kill: app1}, {at: 100ms, duration: 800ms, full-disk: app1", &all),
+    ] {
+        assert_eq!(run(&workspace, workspace.command(&with_fault(backend, fault))), expected, "{backend} {fault}");
+    }
+}
+
+#[requires("userns", "x86_64")]
+#[test]
+fn services_that_share_a_checkout_see_the_same_files() {
+    let (_machine, workspace) = (share_machine(), shared_checkout());
+    for backend in ["local", "sim"] {
+        run(&workspace, workspace.command(&with_fault(backend, "kill: app1")));
+        workspace.assert_verdict("s", "commands", "valid");
+    }
+}
+
+#[requires("userns", "fuse", "root", "dockerd", "docker")]
+#[test]
+fn docker_mounts_a_large_checkout_as_root() {
+    let (_machine, folder) = (share_machine(), tempfile::tempdir().unwrap());
+    let engine = Engine::start(folder.path());
+    let on_docker = |workspace: Workspace, fault: &str| {
+        let mut command = workspace.command(&with_fault("docker", fault));
+        command.env("DOCKER_HOST", &engine.socket).env("DURESS_ENGINE", "docker");
+        run(&workspace, command)
+    };
+    assert_eq!(on_docker(private_checkout(), "power-loss: app1"), SYNCED);
+    on_docker(shared_checkout(), "kill: app1");
+}
+
+#[requires("userns", "x86_64")]
+#[test]
+fn a_simulation_depends_on_the_sources_but_not_on_earlier_runs_or_git() {
+    let test = "find /app -name .git -prune -o -name image-cache -prune -o -printf '%p %i %s %T@\\n'";
+    let workspace = checkout(json!({"app": {"volumes": [".:/app"]}}), test);
+    workspace.shell("rm large; mkdir .git build");
+    let simulate = |out: &str| {
+        workspace.json(&format!("run s.yaml --backend sim --seed 1 --out {out}"), 0);
+        let record: Value = serde_json::from_str(&workspace.read(&format!("{out}/s/latest/simulation.json"))).unwrap();
+        let listing = workspace.shell(&format!("cat {out}/s/latest/actions/app1/*.log"));
+        (record["trace_hash"].as_str().unwrap().to_owned(), listing)
+    };
+    let first = simulate("duress-runs");
+    workspace.write(".git/ORIG_HEAD", "changed");
+    assert_eq!(simulate("duress-runs"), first);
+    let elsewhere = simulate("build/runs");
+    assert_eq!(elsewhere.0, first.0);
+    assert_eq!(simulate("build/runs"), elsewhere);
+    workspace.write("src/file", "edited\n");
+    assert_ne!(simulate("build/runs"), elsewhere);
+
+    let hunt = "hunt s.yaml --backend sim --seed 1 --seeds 1 --jobs 1 --also none";
+    workspace.text(hunt, 0);
+    workspace.text(&format!("{hunt} --resume"), 0);
+    workspace.write("src/file", "edited again\n");
+    assert!(workspace.text(&format!("{hunt} --resume"), 255).contains("the mounted directory"));
+}
+
+#[requires("userns", "x86_64")]
+#[test]
+fn a_bundle_replays_with_the_dependencies_in_the_checkout_of_its_recipient() {
+    let sender = checkout(json!({"app": {"volumes": [".:/app"]}}), "[ ! -e /app/node_modules/large ]");
+    sender.shell("mkdir node_modules; mv large node_modules");
+    sender.json("run s.yaml --backend sim --seed 1", 1);
+    let recipient = Workspace::new();
+    let destination = recipient.path("").display().to_string();
+    sender.shell(&format!("mv image-cache image.tar {destination}"));
+    sender.text("bundle duress-runs/s/latest --output bug.zip", 0);
+    sender.shell(&format!("mv bug.zip node_modules {destination}"));
+    drop(sender);
+    let output = recipient.text("replay bug.zip --allow-programs", 1);
+    assert!(output.contains("is mounted in its place") && output.contains("1 of 1 run repeated exactly"), "{output}");
+}
