@@ -153,7 +153,9 @@ impl Interpolator {
         outer: &Variables,
         into: &mut Variables,
     ) -> Result<()> {
-        let text = text.trim_start_matches('\u{feff}').replace("\r\n", "\n");
+        // A carriage return on its own ends a line only in a file that has no other line ends.
+        let line_end = if text.trim_end().contains('\n') { "\r\n" } else { "\r" };
+        let text = text.trim_start_matches('\u{feff}').replace(line_end, "\n");
         let mut rest = text.trim_start();
         let (file, mut number, mut counted) = (Rc::<str>::from(name), 1, 0);
         while !rest.is_empty() {
@@ -279,6 +281,8 @@ mod tests {
         assert_eq!(sources, [("F", Some((".env".into(), 9))), ("OUTER", None)]);
         interpolator.env_file(".env", "A=\"$B\" #", true, &outer, &mut read).unwrap();
         assert_eq!(read["A"].value(), "\"$B\" #");
+        interpolator.env_file(".env", "# note\rA=1\rB=2\r", false, &outer, &mut read).unwrap();
+        assert_eq!([read["A"].value(), read["B"].value()], ["1", "2"]);
         let doubling = format!("A=x\n{}", "A=$A$A\n".repeat(64));
         for (text, start) in [("A=1\n\nnot a name=2", ".env:3: "), ("A='open", ".env:1: "), (&doubling, ".env:22: ")] {
             let error = interpolator.env_file(".env", text, false, &outer, &mut read).unwrap_err();
