@@ -80,6 +80,11 @@ pub(super) fn reopen(engine: &Engine, scenario: &mut Scenario, request: &HuntReq
         engine.warn("warning: the earlier runs have no record of their programs, so a change to those goes unnoticed");
         return Ok(directory);
     };
+    // The digests of the images are among the inputs.
+    #[cfg(feature = "run")]
+    if let Some(backend) = request.backend.as_deref().and_then(|name| engine.backend(name)) {
+        crate::real::images::prepare(engine, backend, scenario, &duress_containers::RunImages::default())?;
+    }
     match inputs(engine, scenario)?.difference(&earlier.contents) {
         Some(difference) => Err(refuse(&format!("{difference}, compared with the latest hunt"))),
         None => Ok(directory),
