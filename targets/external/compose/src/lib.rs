@@ -9,6 +9,7 @@
 
 mod container;
 mod exits;
+mod layered;
 mod layout;
 mod model;
 mod names;
