@@ -25,6 +25,7 @@ pub fn relocate(yaml: &str, root: &str) -> Result<RelocatedScenario, String> {
         return Ok(RelocatedScenario { yaml: yaml.into(), ..RelocatedScenario::default() });
     };
     forget_image_names(&mut scenario["target"]);
+    let test_directory = relocate_tests(&mut scenario["workload"], root);
     // The paths in a Compose project are those of its containers, apart from the sources of mounts.
     let project = (scenario["target"]["kind"] == "compose").then(|| std::mem::take(&mut scenario["target"]["file"]));
     let mut texts = Vec::new();
@@ -41,7 +42,7 @@ pub fn relocate(yaml: &str, root: &str) -> Result<RelocatedScenario, String> {
         *directory = new_here.as_str().into();
     }
 
-    let mut relocated = RelocatedScenario::default();
+    let mut relocated = RelocatedScenario { test_directory, ..RelocatedScenario::default() };
     if let Some(project) = project {
         scenario["target"]["file"] =
             relocate_project(project.as_str().unwrap_or_default(), root, &mut relocated)?.into();
@@ -60,6 +61,19 @@ pub fn relocate(yaml: &str, root: &str) -> Result<RelocatedScenario, String> {
             .insert(path, RelocatedFile { original: original.clone(), bytes, is_executable: input.is_executable });
     }
     Ok(relocated)
+}
+
+/// Moves the directory of the workload `tests`, which is mounted whole. Returns its new and its original path.
+fn relocate_tests(workload: &mut Value, root: &str) -> Option<(PathBuf, PathBuf)> {
+    if let Value::Sequence(parts) = workload {
+        return parts.iter_mut().find_map(|part| relocate_tests(part, root));
+    }
+    if workload.get("kind")? != "tests" {
+        return None;
+    }
+    let (new, original) = (format!("{root}/checkout"), PathBuf::from(workload.get("here")?.as_str()?));
+    workload["here"] = new.as_str().into();
+    Some((new.into(), original))
 }
 
 fn entries(map: Option<&mut Value>) -> impl Iterator<Item = &mut Value> {

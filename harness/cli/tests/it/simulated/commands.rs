@@ -14,14 +14,18 @@ fn command(when: &str, script: &str) -> Value {
 fn exit_statuses_decide_the_verdict() {
     let ping = || command("parallel", "redis-cli -e -h {address} ping");
     let (pass, fail) = (|when| command(when, "sleep 0.5"), |when| command(when, "exit 1"));
+    let passes_once = |when| command(when, "mkdir ../passed");
     let on_node = json!({"command": ["sleep", "0.5"], "on": "n1"});
     for (run, may_fail, verdict, reason) in [
         (json!({"a": pass("first"), "b": pass("serial"), "c": pass("finally")}), false, "valid", ""),
         (json!({"a": ping()}), false, "invalid", "a"),
         (json!({"a": ping()}), true, "valid", ""),
         // No fault explains the first failure.
-        (json!({"a": fail("parallel")}), true, "invalid", "a"),
-        (json!({"a": pass("parallel"), "b": fail("anytime")}), true, "invalid", "b"),
+        (json!({"a": passes_once("serial")}), true, "invalid", "a"),
+        (json!({"a": pass("parallel"), "b": passes_once("anytime")}), true, "invalid", "b"),
+        // A command that never passes is set up wrongly.
+        (json!({"a": fail("parallel")}), false, "unknown", "drivers"),
+        (json!({"a": pass("parallel"), "b": fail("anytime")}), true, "unknown", "drivers"),
         (json!({"a": pass("parallel"), "b": pass("finally"), "c": fail("eventually")}), true, "invalid", "c"),
         (json!({"a": pass("parallel"), "b": command("parallel", "no-such-program")}), false, "unknown", "drivers"),
         (json!({"a": command("singleton", "sleep 1000")}), false, "unknown", "drivers"),

@@ -19,6 +19,7 @@ mod isolation;
 mod logs;
 mod machine;
 mod network;
+mod projects;
 mod recovery;
 mod restarts;
 mod runtimes;

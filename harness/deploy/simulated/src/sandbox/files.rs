@@ -4,24 +4,30 @@ use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::fs::{self, File, Permissions};
 use std::io::{self, Read, Seek, SeekFrom};
+use std::os::fd::AsRawFd;
 use std::os::unix::fs::{OpenOptionsExt, PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 
 use duress_program_sim_api::{RelocatedFile, RelocatedScenario};
 use nix::errno::Errno;
+use nix::mount::{MsFlags, mount};
 use nix::unistd::{Whence, lseek};
 
 use super::root::{self, BASE, EXECUTABLE, IMAGE_CACHE, MASKS, SPARE_LAYER, sorted_entries, staged};
 
 /// The mount point of the project's original directory.
 const ORIGINAL: &str = "/duress/original";
+/// The layers over the directory of a project's tests.
+const TEST_LAYERS: &str = "/duress/test-layers";
 /// The bound on the copy of one bind mount. The `compose` target applies its own, lower limit afterwards.
 const MAX_MOUNT_BYTES: u64 = 128 << 20;
 
 /// The absolute paths in a scenario and in its text files.
 pub(super) fn named_paths(scenario: &RelocatedScenario) -> BTreeSet<PathBuf> {
     let texts = scenario.files.values().filter_map(|file| std::str::from_utf8(&file.bytes).ok());
-    texts.chain([scenario.yaml.as_str()]).flat_map(|text| duress_local::absolute_paths(text.as_ref())).collect()
+    let paths = texts.chain([scenario.yaml.as_str()]).flat_map(|text| duress_local::absolute_paths(text.as_ref()));
+    // The scripts of a virtual environment name its original path.
+    paths.chain(scenario.test_directory.iter().map(|(_, original)| original.clone())).collect()
 }
 
 /// Writes the scenario's files, and links the files next to them, which a program may load without naming them.
@@ -56,6 +62,10 @@ pub(super) fn stage_mounts(scenario: &RelocatedScenario, run: &Path) -> io::Resu
         fs::create_dir_all(&spare)?;
         root::bind(&spare, SPARE_LAYER.as_ref())?;
     }
+    if let Some((path, original)) = &scenario.test_directory {
+        let failed = |error| io::Error::other(format!("cannot mount {} for the tests: {error}", original.display()));
+        stage_test_directory(path, original, run).map_err(failed)?;
+    }
     for (path, original) in &scenario.mounts {
         if scenario.layered.iter().any(|inner| inner.starts_with(path)) {
             stage_layers(scenario, path, original, run)?;
@@ -79,6 +89,26 @@ pub(super) fn stage_mounts(scenario: &RelocatedScenario, run: &Path) -> io::Resu
         }
     }
     Ok(())
+}
+
+/// Mounts `original` at `path` below a layer in memory, so that the caches and reports of tests cannot change later runs.
+fn stage_test_directory(path: &Path, original: &Path, run: &Path) -> io::Result<()> {
+    let [mask, upper, work] = ["mask", "upper", "work"].map(|name| staged(TEST_LAYERS).join(name));
+    root::mount_tmpfs(TEST_LAYERS, "mode=755")?;
+    duress_containers::create_mask(original, run, &mask)?;
+    for directory in [&upper, &work, &staged(path)] {
+        fs::create_dir_all(directory)?;
+    }
+    // The options cannot hold every path.
+    let lower = File::open(original)?;
+    let options = format!(
+        "lowerdir={}:/proc/self/fd/{},upperdir={},workdir={},userxattr,xino=on,index=off",
+        mask.display(),
+        lower.as_raw_fd(),
+        upper.display(),
+        work.display()
+    );
+    Ok(mount(Some("overlay"), &staged(path), Some("overlay"), MsFlags::MS_NOSUID, Some(options.as_str()))?)
 }
 
 /// Binds `original` at `path`, and creates the mask of each layered directory in it.

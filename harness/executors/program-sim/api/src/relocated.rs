@@ -14,6 +14,8 @@ pub struct RelocatedScenario {
     pub directories: BTreeMap<PathBuf, PathBuf>,
     /// The sources of a Compose project's bind mounts: the original path for each new one.
     pub mounts: BTreeMap<PathBuf, PathBuf>,
+    /// The new and the original path of the directory in which a project's tests run outside the containers.
+    pub test_directory: Option<(PathBuf, PathBuf)>,
     /// The new paths of the directories in [`mounts`](Self::mounts) that become layers of overlays, and are not copied.
     pub layered: Vec<PathBuf>,
 }

@@ -1,0 +1,155 @@
+//! A Compose project with its own tests, or with none, on the command line.
+
+use duress_testkit::requires;
+use serde_json::{Value, json};
+
+use crate::support::{Workspace, report, stored_results};
+
+const SERVE: &str = "#!/bin/sh\nexec redis-server --protected-mode no --save '' \"$@\"\n";
+const KILL: &str = "--set 'faults=[{at: 1s, duration: 500ms, kill: main-db}]' --duration 2s --set limits.recovery=3s";
+
+/// A project of a Redis without persistence and these services, each with a shell script and further keys.
+fn project(others: &[(&str, &str, Value)]) -> Workspace {
+    let workspace = Workspace::new();
+    workspace.install_in_root("sh sleep grep redis-server redis-cli");
+    workspace.write_program("root/serve", SERVE);
+    workspace.save_image(json!({"Cmd": ["/serve"], "ExposedPorts": {"6379/tcp": {}}}));
+    workspace.shell("rm -r root");
+    let image = "docker-archive:image.tar";
+    let mut services = json!({"main-db": {"image": image, "ports": ["16391:6379"]}});
+    for (name, script, keys) in others {
+        let script = format!("r() {{ redis-cli -e -h main-db \"$@\"; }}; {script}").replace('$', "$$");
+        services[name] = keys.clone();
+        services[name]["image"] = image.into();
+        services[name]["command"] = json!(["sh", "-ec", script]);
+    }
+    workspace.write("compose.yaml", &serde_yaml::to_string(&json!({"services": services})).unwrap());
+    workspace
+}
+
+fn after_db() -> Value {
+    json!({"depends_on": ["main-db"]})
+}
+
+fn in_profile() -> Value {
+    json!({"depends_on": ["main-db"], "profiles": ["test"]})
+}
+
+/// Runs the project with a kill of Redis, and returns the output and the signatures of the violations.
+#[track_caller]
+fn run(workspace: &Workspace, arguments: &str, code: i32) -> (String, Vec<String>) {
+    let output = workspace.text(&format!("run . --backend sim --seed 1 --no-report {KILL} {arguments}"), code);
+    let results = stored_results(&workspace.latest("compose"));
+    let violations = results["violations"].as_array().into_iter().flatten();
+    (output, violations.map(|one| one["signature"].as_str().unwrap().to_owned()).collect())
+}
+
+#[requires("userns", "redis-server")]
+#[test]
+fn tests_may_fail_under_a_fault_and_must_pass_after_it() {
+    let workspace = project(&[
+        ("seed", "r set schema 1", after_db()),
+        ("e2e-tests", "r ping", in_profile()),
+        ("check", "r get schema | grep 1", in_profile()),
+    ]);
+    let (output, _) = run(&workspace, "--test e2e-tests --set workload.interval=100ms", 0);
+    assert!(output.contains("e2e-tests"), "{output}");
+    assert!(workspace.read("duress-runs/compose/latest/history.jsonl").contains(r#""status":"failed""#));
+    assert_eq!(run(&workspace, "--test check", 1).1, ["tests"]);
+    assert_eq!(run(&workspace, "--test e2e-tests --audit check", 1).1, ["audit"]);
+}
+
+#[requires("userns", "redis-server")]
+#[test]
+fn a_command_runs_in_the_current_directory_against_the_published_ports() {
+    let workspace = project(&[]);
+    workspace.write(".port", "16391");
+    workspace.write_program(
+        ".venv/test",
+        "#!/bin/sh -e\n[ $1 = '{x}' ]\n:>cache\nredis-cli -e -h localhost -p $(cat .port) ping\n",
+    );
+    run(&workspace, "-- .venv/test '{x}'", 0);
+    assert!(!workspace.path("cache").exists());
+    workspace.text(&format!("run . --backend local --no-report {KILL} -- sh -c 'sleep 0.3; .venv/test {{x}}'"), 0);
+}
+
+#[requires("userns", "redis-server")]
+#[test]
+fn tests_that_fail_without_faults_stop_the_hunt_with_their_output() {
+    let workspace = project(&[("tests", "echo first line; echo last line; exit 1", after_db())]);
+    let output = workspace.text("hunt . --backend sim --test tests --set limits.recovery=1s", 255);
+    assert!(output.contains("\n  first line\n  last line"), "{output}");
+    assert!(!workspace.path("duress-runs/compose-hunt").exists());
+}
+
+#[requires("userns", "redis-server")]
+#[test]
+fn tests_that_need_fresh_data_run_only_after_healing() {
+    let create = "r setnx user 1 | grep 1";
+    let workspace =
+        project(&[("once", create, in_profile()), ("tidy", &format!("{create}; sleep 1; r del user"), in_profile())]);
+    for service in ["once", "tidy"] {
+        run(&workspace, &format!("--test {service}"), 0);
+        let results = stored_results(&workspace.latest("compose"));
+        assert_eq!(report(&results, "commands")["tables"][0]["rows"][1], json!(["tests", "not run", "succeeded", "1"]));
+    }
+}
+
+#[requires("userns", "redis-server")]
+#[test]
+fn without_tests_every_service_must_become_healthy_again() {
+    let worker = "while r set alive yes px 500; do sleep 0.2; done";
+    let health = json!({"test": "redis-cli -h main-db get alive | grep yes"});
+    let keys = json!({"depends_on": ["main-db"], "restart": "always", "healthcheck": health});
+    let restarted = project(&[("worker", &format!("{worker}; exit 1"), keys.clone())]);
+    run(&restarted, "", 0);
+    assert!(restarted.path("compose.duress.yaml").exists());
+    assert!(restarted.text("hunt compose.yaml --backend sim", 255).contains("--test SERVICE"));
+    let stuck = project(&[("worker", &format!("{worker}; sleep 999"), keys)]);
+    assert_eq!(run(&stuck, "", 1).1, ["health of worker"]);
+}
+
+#[requires("userns", "redis-server")]
+#[test]
+fn a_new_address_reaches_dns_and_published_ports_but_not_a_cache() {
+    let cache = r#"r set address "$(r client info | grep -oP 'laddr=\K[0-9.]+')"; r save"#;
+    let workspace = project(&[
+        ("cache", cache, after_db()),
+        ("by-name", "r ping", in_profile()),
+        ("by-address", r#"[ "$(r get address)" ]; r client info | grep "laddr=$(r get address):""#, in_profile()),
+    ]);
+    let moved = "--set 'faults=[{at: 1s, duration: 500ms, new-address: main-db}]'";
+    run(&workspace, &format!("{moved} --test by-name --audit 'redis-cli -e -p 16391 ping'"), 0);
+    run(&workspace, "--test by-address", 0);
+    assert_eq!(run(&workspace, &format!("{moved} --test by-address"), 1).1, ["tests"]);
+}
+
+#[requires("userns", "redis-server")]
+#[test]
+fn a_hunt_interrupts_a_migration() {
+    let migrate = "r get version | grep 1 && exit; r setnx table 1 | grep 1; echo created; sleep 0.2; r set version 1";
+    let waits = json!({"depends_on": {"migrate": {"condition": "service_completed_successfully"}}});
+    let workspace = project(&[("migrate", migrate, after_db()), ("tests", "r ping", waits)]);
+    let hunt =
+        "hunt . --backend sim --test tests --seed 1 --runs 40 --duration 5s --shrink 1s --set limits.recovery=2s";
+    let output = workspace.json(hunt, 1);
+    assert!(output["findings"][0]["summary"].as_str().unwrap().contains("migrate1"), "{output}");
+}
+
+#[test]
+fn tests_need_a_project_that_has_them() {
+    let workspace = Workspace::new();
+    workspace.write("compose.yaml", "services: {db: {image: 'oci:none'}, app: {image: 'oci:none', depends_on: [db]}}");
+    workspace.write("s.yaml", "target: paxos\nduration: 1s\nfaults: none\n");
+    for (arguments, message) in [
+        ("--test app", "Compose project"),
+        ("s.yaml -- true", "Compose project"),
+        (". --test ap", "there is no service"),
+        (". --test db", "`app` depends on it"),
+        (". --audit 'a | b'", "needs a shell"),
+    ] {
+        let output = workspace.text(&format!("hunt --backend sim {arguments}"), 255);
+        assert!(output.contains(message), "{arguments}: {output}");
+    }
+    workspace.text("run --backend sim --no-report -- s.yaml", 0);
+}
