@@ -52,7 +52,7 @@ pub(super) fn scenario(
     let mut document = json!({
         "name": "compose",
         "target": {"kind": "compose", "file": file, "on_demand": Vec::from_iter(&tests.service)},
-        "workload": {"kind": "tests", "command": tests.command},
+        "workload": {"kind": "tests", "command": tests.command, "interval": "1s"},
         "clients": 1,
         "limits": {"recovery": RECOVERY},
     });

@@ -5,7 +5,7 @@
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
@@ -98,7 +98,7 @@ impl ReadinessWatch {
             Some(check) => self.wait_for_health(&context, check, control, &mut log)?,
             None => self.wait_for_port(&context, &mut log)?,
         };
-        if !listening().is_empty() {
+        if !ports.is_empty() || !listening().is_empty() {
             Marker::Listened.write(&self.node, &serde_json::to_vec(&ports)?)?;
         }
         Marker::Ready.set(&self.node)?;
@@ -161,8 +161,8 @@ impl ReadinessWatch {
     fn wait_for_port(&self, context: &Context, log: &mut File) -> io::Result<Vec<u16>> {
         let ports = match &self.readiness {
             Readiness::Completion => return self.wait_for_exit(log).map(|()| Vec::new()),
-            Readiness::AnyPort(ports) if !ports.is_empty() => ports.clone(),
             _ if Marker::Ready.is_set(&self.node) => Marker::Listened.read(&self.node).unwrap_or_default(),
+            Readiness::AnyPort(ports) if !ports.is_empty() => return self.wait_for_declared_port(ports, log),
             _ if context.has_templates => Vec::new(),
             Readiness::Settled if context.exposed.is_empty() => {
                 let deadline = Instant::now() + SETTLE_TIME.min(self.within / 2);
@@ -174,6 +174,20 @@ impl ReadinessWatch {
             _ => return self.allow_time_to_listen(context, &context.exposed),
         };
         self.retry(log, POLL_INTERVAL, || health::connect(self.address, &ports))?;
+        Ok(ports)
+    }
+
+    /// Docker does not check the ports of a file, so they may be out of date. Shortly before the time limit, any other
+    /// port will do.
+    fn wait_for_declared_port(&self, declared: &[u16], log: &mut File) -> io::Result<Vec<u16>> {
+        let (began, mut ports) = (Instant::now(), declared.to_vec());
+        self.retry(log, POLL_INTERVAL, || {
+            if began.elapsed() > self.within.mul_f64(0.9) {
+                ports.truncate(declared.len());
+                ports.extend(listening().iter().map(SocketAddr::port));
+            }
+            health::connect(self.address, &ports)
+        })?;
         Ok(ports)
     }
 
