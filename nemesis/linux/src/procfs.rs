@@ -3,6 +3,7 @@
 use std::fs::File;
 use std::io::Read;
 use std::ops::Range;
+use std::os::unix::fs::MetadataExt;
 
 use libc::pid_t;
 
@@ -106,4 +107,27 @@ pub fn process_of(tid: pid_t) -> Option<pid_t> {
 /// Whether a thread has been killed, although it may still be waiting in the kernel.
 pub fn is_killed(tid: pid_t) -> bool {
     signal_sets(tid).is_none_or(|[thread, process, ..]| (thread | process) >> (libc::SIGKILL - 1) & 1 != 0)
+}
+
+/// The ID of a thread in its own PID namespace, if that namespace is below the one of /proc.
+pub fn nested_id(tid: pid_t) -> Option<pid_t> {
+    field(&read(tid, "status"), "NSpid:").rsplit_once('\t')?.1.parse().ok()
+}
+
+/// Whether a thread belongs to PID 1 of such a namespace.
+pub fn is_nested_init(tid: pid_t) -> bool {
+    field(&read(tid, "status"), "NStgid:").ends_with("\t1")
+}
+
+/// The inode that identifies a namespace of a thread. `kind` is a name in /proc/PID/ns.
+pub fn namespace(tid: pid_t, kind: &str) -> Option<u64> {
+    Some(std::fs::metadata(format!("/proc/{tid}/ns/{kind}")).ok()?.ino())
+}
+
+/// The caller's process ID in the PID namespace of /proc. Does not allocate, so it may run between fork and exec.
+pub fn own_pid() -> Option<pid_t> {
+    let mut digits = [0_u8; 16];
+    // SAFETY: the path is terminated, and the kernel writes at most `digits.len()` bytes.
+    let length = unsafe { libc::readlink(c"/proc/self".as_ptr(), digits.as_mut_ptr().cast(), digits.len()) };
+    str::from_utf8(&digits[..usize::try_from(length).ok()?]).ok()?.parse().ok()
 }

@@ -86,6 +86,18 @@ pub fn resume(thread: i32, how: Resume, signal: i32) {
     let _ = request(how as i64, thread, 0, signal as u64);
 }
 
+/// Stops tracing a stopped thread, and discards the signal that it was about to get.
+pub fn detach(thread: i32) {
+    let _ = request(libc::PTRACE_DETACH, thread, 0, 0);
+}
+
+/// Whether the thread's own instruction has caused the signal of a [`Status::Signal`] stop.
+pub fn has_faulted(thread: i32) -> bool {
+    const FAULTS: [i32; 5] = [libc::SIGBUS, libc::SIGFPE, libc::SIGILL, libc::SIGSEGV, libc::SIGTRAP];
+    let Ok(info) = nix::sys::ptrace::getsiginfo(Pid::from_raw(thread)) else { return false };
+    FAULTS.contains(&info.si_signo) && info.si_code > 0
+}
+
 /// Waits for a state change of `thread`, or of any thread if it is -1. With `WNOHANG`, no change is `EAGAIN`.
 pub fn wait(thread: i32, flags: i32) -> nix::Result<(i32, Status)> {
     let mut status = 0;

@@ -12,9 +12,7 @@ pub const VARIABLE: &str = "ANTITHESIS_SDK_LOCAL_OUTPUT";
 pub const SEED_VARIABLE: &str = "DURESS_SDK_SEED";
 /// The directory of the test templates in a container.
 pub const TEMPLATES: &str = "/opt/antithesis/test/v1";
-/// The program with which a template asks for a period without faults.
-pub const STOP_FAULTS: &str = "/.duress/antithesis/stop-faults";
-/// The file in a node's folder to which that program appends its requests.
+/// The file in a node's folder to which templates append their requests for a period without faults.
 pub const QUIET_REQUESTS: &str = "antithesis@command.quiet.log";
 
 /// No sidecar can have a name that starts like this.

@@ -56,6 +56,12 @@ pub trait Deployment: Send + Sync + fmt::Debug {
     /// If the backend does not support them.
     fn disks(&self) -> Result<&dyn Disks, UnsupportedFamily>;
 
+    /// Whether the nodes need their [disks](Self::disks) even without disk faults, for the writable layers of containers.
+    #[doc(hidden)]
+    fn needs_disks(&self) -> bool {
+        false
+    }
+
     /// Wipes, copies, restores or damages a host's data directory, regardless of active disk faults. A later power loss
     /// does not undo the change.
     ///

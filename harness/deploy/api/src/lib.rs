@@ -27,6 +27,8 @@ pub mod data;
 mod deployment;
 pub mod disks;
 mod error;
+#[doc(hidden)]
+pub mod guest;
 mod hosts;
 #[doc(hidden)]
 pub mod image_name;

@@ -15,6 +15,7 @@ use serde_json::{Map, Value};
 
 use crate::entry::{ENTRY_VARIABLE, Entry, IMAGE_VARIABLE, STATE, bind, mount_tmpfs};
 use crate::image::{PinnedImage, RunImages, UnpackedImage};
+use crate::layer::can_hold_layer;
 
 /// Docker's default.
 const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
@@ -76,6 +77,12 @@ impl Container {
         environment.push((IMAGE_VARIABLE.into(), config.to_string()));
         let (logs, working_dir, program) = Default::default();
         Ok(Container { entry: Entry { state, image, folder, logs, environment, working_dir, program } })
+    }
+
+    /// Whether the writable layers of the run in `directory` need the nodes' FUSE disks, because neither that directory
+    /// nor memory can hold them. This must follow [`create_all`](Self::create_all).
+    pub fn need_disks(directory: &Path) -> io::Result<bool> {
+        Ok(!can_hold_layer(directory)? && !can_hold_layer(STATE.as_ref())?)
     }
 
     /// The container's image.

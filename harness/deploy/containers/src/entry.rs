@@ -12,15 +12,18 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::{env, io};
 
+use duress_deploy_api::guest::paths::{LOGS, MACHINE, SHARED, relative};
 use duress_disk::{LAYER, LAYER_FILES, LAYER_WORK};
 use duress_logs::assertions;
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use nix::sched::{CloneFlags, unshare};
+use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use nix::sys::stat::{Mode, umask};
 use nix::sys::statfs::{FUSE_SUPER_MAGIC, statfs};
 use serde::{Deserialize, Serialize};
 
 use crate::image::UnpackedImage;
+use crate::layer::can_hold_layer;
 
 /// The environment variable that passes the `config` object of its image to a process in a container, as JSON.
 pub const IMAGE_VARIABLE: &str = "DURESS_IMAGE";
@@ -28,10 +31,9 @@ pub const IMAGE_VARIABLE: &str = "DURESS_IMAGE";
 pub(crate) const ENTRY_VARIABLE: &str = "DURESS_CONTAINER";
 /// The mount points and temporary files of all containers. The sandbox has a `/dev/shm` of its own.
 pub(crate) const STATE: &str = "/dev/shm/.duress-containers";
-/// The previous root, while a process enters.
-const MACHINE: &str = "/.duress/machine";
-/// A second path of the process's logs, which no volume hides.
-const LOGS: &str = "/.duress/logs";
+/// The soft limit on descriptors. Docker's is between 1,024 and a billion, depending on its version. This one satisfies
+/// Elasticsearch, and a program that closes every possible descriptor still starts quickly.
+const OPEN_FILES: u64 = 1 << 16;
 const NONE: Option<&str> = None;
 
 /// The settings of one process.
@@ -61,6 +63,8 @@ pub fn enter() -> io::Result<()> {
     // This fails if the process has several threads.
     unshare(CloneFlags::CLONE_THREAD)?;
     umask(Mode::from_bits_truncate(0o022));
+    let (_, hard) = getrlimit(Resource::RLIMIT_NOFILE)?;
+    setrlimit(Resource::RLIMIT_NOFILE, OPEN_FILES.min(hard), hard)?;
     entry.mount_root().map_err(failed("mount the image, which needs overlayfs and Linux 5.11"))?;
     entry.change_root().map_err(failed("enter the image"))?;
     // SAFETY: the process has one thread.
@@ -104,11 +108,17 @@ impl Entry {
         fs::set_permissions(self.state.join("shm"), Permissions::from_mode(0o1777))?;
         fs::write(self.state.join("hosts"), fs::read("/etc/hosts").unwrap_or_default())?;
         let data = self.folder.join("data");
-        match self.mount_overlay(&data) {
-            // The run directory may itself be on overlayfs or NFS. Without disk faults, memory serves as well.
-            Err(_) if statfs(&data)?.filesystem_type() != FUSE_SUPER_MAGIC => self.mount_overlay(&self.state),
-            mounted => mounted,
+        if statfs(&data)?.filesystem_type() == FUSE_SUPER_MAGIC {
+            return self.mount_overlay(&data);
         }
+        if can_hold_layer(&data)? && self.mount_overlay(&data).is_ok() {
+            return Ok(());
+        }
+        // Without disk faults, memory serves as well.
+        if !can_hold_layer(&self.state)? {
+            return Err(io::Error::other("the run directory cannot hold a writable layer, and tmpfs needs Linux 6.6"));
+        }
+        self.mount_overlay(&self.state)
     }
 
     fn mount_overlay(&self, disk: &Path) -> io::Result<()> {
@@ -135,7 +145,7 @@ impl Entry {
         mount(NONE, "/", NONE, MsFlags::MS_REC | MsFlags::MS_PRIVATE, NONE)?;
         let (folder, logs) = (self.folder.canonicalize()?, self.logs.canonicalize()?);
         env::set_current_dir(self.state.join("root"))?;
-        nix::unistd::pivot_root(".", &MACHINE[1..])?;
+        nix::unistd::pivot_root(".", relative(MACHINE))?;
         // From here on, the image's symbolic links resolve inside it.
         let on_machine = |path: &Path| Path::new(MACHINE).join(path.strip_prefix("/").unwrap_or(path));
         let mounts = [
@@ -144,7 +154,7 @@ impl Entry {
             (Path::new(STATE).join("dev"), "/dev"),
             (self.state.join("shm"), "/dev/shm"),
             (self.state.join("hosts"), "/etc/hosts"),
-            (Path::new(STATE).join("shared"), "/.duress/shared"),
+            (Path::new(STATE).join("shared"), SHARED),
             (logs.clone(), LOGS),
         ];
         mounts.iter().try_for_each(|(source, target)| bind(&on_machine(source), target.as_ref()))?;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::{env, fmt, fs, io};
 
+use duress_deploy_api::guest::paths::{ANTITHESIS, LOGS, MACHINE, SHARED, relative};
 use serde::{Deserialize, Serialize};
 
 /// The directory of the cache: `DURESS_IMAGE_CACHE`, or else `duress/images` in the user's cache directory.
@@ -66,7 +67,7 @@ impl UnpackedImage {
     pub const MARKER: &str = ".dockerenv";
     /// The directories in every root on which something is mounted.
     pub const MOUNT_POINTS: [&str; 7] =
-        ["dev", "proc", "sys", ".duress/antithesis", ".duress/logs", ".duress/machine", ".duress/shared"];
+        ["dev", "proc", "sys", relative(ANTITHESIS), relative(LOGS), relative(MACHINE), relative(SHARED)];
 
     /// The place of an image in a cache.
     pub fn in_cache(cache: &Path, id: &Digest) -> UnpackedImage {

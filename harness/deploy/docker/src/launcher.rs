@@ -7,6 +7,7 @@ use duress_agent::executable::{ExecutableBundle, PROGRAM};
 use duress_agent::{AgentLauncher, LaunchRequest};
 use duress_containers::IMAGE_VARIABLE;
 use duress_deploy_api::container::ContainerSpec;
+use duress_deploy_api::guest::paths;
 use duress_deploy_api::{FaultFamily, HostImage, HostSpec, Placement};
 use duress_local::{ProcessIdentity, ProcessLiveness};
 use parking_lot::Mutex;
@@ -14,7 +15,7 @@ use parking_lot::Mutex;
 use crate::services;
 
 /// The directory of this program inside a container.
-const INSTALL_DIR: &str = "/.duress";
+const INSTALL_DIR: &str = paths::ROOT;
 /// The label on all our containers. Its value identifies their controller.
 const LABEL: &str = "duress.controller";
 /// The environment variable that overrides the container engine.

@@ -9,12 +9,10 @@ use std::process::Command;
 use duress_agent::ContainerRequest;
 use duress_agent::command::capture_output;
 use duress_deploy_api::container::ContainerSpec;
+use duress_deploy_api::guest::paths::SHARED;
 use parking_lot::Mutex;
 
 use crate::upload;
-
-/// Where the shared volume is mounted.
-const SHARED: &str = "/.duress/shared";
 
 /// Brings the images of `containers` into the engine's store.
 pub(crate) fn provide_images(engine: &str, containers: &[ContainerSpec]) -> Result<(), String> {

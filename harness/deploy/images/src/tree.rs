@@ -9,6 +9,7 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 
 use duress_containers::{ImageFile, UnpackedImage};
+use duress_deploy_api::guest::paths;
 use nix::sys::stat::Mode;
 
 use crate::layer::{self, Attributes, Entry, Kind};
@@ -165,7 +166,7 @@ impl Tree {
 
     /// Adds the files that an engine gives every container.
     fn add_engine_files(&mut self) -> io::Result<()> {
-        self.children(ROOT).remove(&b".duress"[..]);
+        self.children(ROOT).remove(paths::relative(paths::ROOT).as_bytes());
         let directories = UnpackedImage::MOUNT_POINTS.map(|path| (path, Content::Directory(BTreeMap::new()), 0o755));
         let files = [
             (UnpackedImage::MARKER, Content::Text(""), 0o755),

@@ -1,7 +1,7 @@
 //! Implements the `duress-deploy-api` traits with namespaces, the fabric, vDSO clocks and FUSE disks.
 
 mod clocks;
-mod containers;
+pub(crate) mod containers;
 pub(crate) mod disks;
 mod links;
 mod process;
@@ -160,7 +160,7 @@ impl Deployment for LocalDeployment {
             let failed = |e| DeployError::kernel(format!("create {}", directory.display()), e);
             std::fs::create_dir_all(directory).map_err(failed)?;
         }
-        Ok(Arc::new(self.1.intercept(host, || self.0.spawn(host, spec))??))
+        Ok(Arc::new(self.1.spawn(host, spec, &|spec| self.0.spawn(host, spec))?))
     }
 
     fn links(&self) -> Result<&dyn Links, UnsupportedFamily> {
@@ -178,6 +178,10 @@ impl Deployment for LocalDeployment {
 
     fn disks(&self) -> Result<&dyn Disks, UnsupportedFamily> {
         Ok(DISKS)
+    }
+
+    fn needs_disks(&self) -> bool {
+        self.1.need_disks
     }
 
     fn change_data(&self, host: &str, directory: &Path, operation: &DataOperation) -> Result<DataReport, Error> {

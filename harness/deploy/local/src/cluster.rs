@@ -11,6 +11,8 @@ mod executable;
 mod hosts;
 pub mod limits;
 mod line_buffering;
+mod output;
+pub(crate) mod pid_namespace;
 mod process;
 mod process_tree;
 mod procfs;

@@ -26,6 +26,7 @@ mod pidfd;
 mod preflight;
 pub mod sandbox;
 
+pub use backend::containers::spawn_intercepted;
 pub use backend::disks::{change_data, with_disk_of};
 pub use backend::{BACKEND, DISKS, deploy_with_proxies};
 pub use cluster::{

@@ -15,6 +15,7 @@ use duress_agent::command::{capture_output, env_setting, is_installed};
 use duress_agent::executable::PROGRAM;
 use duress_agent::{AgentLauncher, KERNEL_CLOCKS_PARAMETER, LaunchRequest, broker};
 use duress_deploy_api::clocks::ClockScope;
+use duress_deploy_api::guest::paths;
 use duress_deploy_api::{FaultFamily, HostSpec, Placement};
 use nix::sys::prctl;
 use nix::sys::signal::Signal;
@@ -26,9 +27,9 @@ const KERNEL_VARIABLE: &str = "DURESS_KERNEL";
 /// The environment variable that selects the accelerator: `kvm` or `tcg`.
 const ACCELERATOR_VARIABLE: &str = "DURESS_VM_ACCELERATOR";
 /// The directory of this program in the guest.
-pub(crate) const INSTALL_DIR: &str = "/.duress";
+pub(crate) const INSTALL_DIR: &str = paths::ROOT;
 /// The guest's directory of kernel modules, named in load order.
-pub(crate) const MODULES: &str = "/.duress/modules";
+pub(crate) const MODULES: &str = paths::MODULES;
 /// The name of the virtio port that connects to the controller.
 pub(crate) const PORT: &str = "duress";
 /// The serial number of the disk that survives power losses.

@@ -39,6 +39,7 @@ struct SimulatedDeployment {
     links: VirtualLinks,
     clocks: VirtualClocks,
     disks: VirtualDisks,
+    needs_disks: bool,
 }
 
 pub(crate) fn deploy(hosts: &[HostSpec], options: &DeployOptions) -> Result<Box<dyn Deployment>, Error> {
@@ -54,6 +55,7 @@ pub(crate) fn deploy(hosts: &[HostSpec], options: &DeployOptions) -> Result<Box<
         links: VirtualLinks::up(names().map(Into::into).collect())?,
         clocks: VirtualClocks::new(numbered().collect()),
         disks: VirtualDisks::new(numbered().collect()),
+        needs_disks: false,
     };
     if !options.places.images.is_empty() {
         deployment
@@ -73,6 +75,7 @@ impl SimulatedDeployment {
             images.push((*number, container.image().clone()));
             launcher.set_container(container);
         }
+        self.needs_disks = Container::need_disks(directory)?;
         Containers::announce(&images)
     }
 
@@ -132,6 +135,10 @@ impl Deployment for SimulatedDeployment {
 
     fn disks(&self) -> Result<&dyn Disks, UnsupportedFamily> {
         Ok(&self.disks)
+    }
+
+    fn needs_disks(&self) -> bool {
+        self.needs_disks
     }
 
     fn change_data(&self, host: &str, directory: &Path, operation: &DataOperation) -> Result<DataReport, Error> {

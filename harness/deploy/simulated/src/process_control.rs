@@ -62,12 +62,13 @@ pub(crate) struct ProcessControl {
 impl ProcessControl {
     fn apply(&mut self, cx: &mut Context, root: Pid, operation: Operation) -> io::Result<u64> {
         let mut tree = cx.family(root).into_iter();
+        let program = || limits::program_of(root as u32);
         match operation {
             Operation::IsStopped => return Ok(tree.all(|pid| cx.is_stopped(pid)).into()),
-            Operation::CpuTime => return Ok(cx.cpu_time(root)),
-            Operation::Used(resource) => return limits::used(root as u32, resource),
-            Operation::Limit(resource) => return limits::soft_limit(root as u32, resource),
-            Operation::LimitWithSpare(resource, spare) => return limits::with_spare(root as u32, resource, spare),
+            Operation::CpuTime => return Ok(cx.cpu_time(program() as Pid)),
+            Operation::Used(resource) => return limits::used(program(), resource),
+            Operation::Limit(resource) => return limits::soft_limit(program(), resource),
+            Operation::LimitWithSpare(resource, spare) => return limits::with_spare(program(), resource, spare),
             Operation::StalledThreads => {
                 return Ok(tree.flat_map(|pid| cx.threads(pid)).filter(|tid| cx.is_stalled(*tid)).count() as u64);
             }
@@ -86,7 +87,7 @@ impl ProcessControl {
             }
             Operation::SetLimit(resource, limit) => {
                 if let Some(limit) = limit.or_else(|| self.original_limits.get(&(root, resource)).copied()) {
-                    let previous = limits::set(root as u32, resource, limit)?;
+                    let previous = limits::set(program(), resource, limit)?;
                     self.original_limits.entry((root, resource)).or_insert(previous);
                 }
             }

@@ -82,8 +82,10 @@ impl HostClock {
         let join = move || {
             // SAFETY: a system call without pointers. It fails harmlessly on kernels without Yama.
             unsafe { libc::prctl(libc::PR_SET_PTRACER, libc::c_ulong::from(supervisor)) };
+            // The process may be in a new PID namespace.
+            let pid = duress_linux::procfs::own_pid().ok_or(io::ErrorKind::NotFound)?;
             // Without a tracer the filter would make the filtered calls fail.
-            if borrowed.attach(std::process::id() as i32)? { filter::install(&program) } else { Ok(()) }
+            if borrowed.attach(pid)? { filter::install(&program) } else { Ok(()) }
         };
         // SAFETY: `join` only makes system calls and does not allocate.
         unsafe { command.pre_exec(join) };

@@ -6,6 +6,7 @@
 use std::collections::HashMap;
 use std::fs;
 
+use duress_linux::procfs;
 use duress_linux::ptrace::{self, Resume, Status};
 
 use super::deadline::{StepBack, lead};
@@ -139,6 +140,11 @@ impl Tracer {
                 self.processes.remove(&id);
                 return;
             }
+            Status::Signal(signal) if is_crash_of_init(id, signal) => {
+                // Linux lets no signal kill a traced PID 1. Without a tracer, the instruction faults again and does.
+                ptrace::detach(id);
+                return self.handle(id, Status::Dead(signal));
+            }
             Status::Executed => self.executed(id),
             // A new thread's first stop may be reported before the `Cloned` of its parent.
             _ if !self.threads.contains_key(&id) => self.discover(id),
@@ -193,6 +199,15 @@ impl Tracer {
             self.processes.insert(pid, Process { program, ..Process::default() });
         }
     }
+}
+
+/// Whether PID 1 of a container has stopped at a fault for which it has no handler.
+fn is_crash_of_init(id: i32, signal: i32) -> bool {
+    if !ptrace::has_faulted(id) || !procfs::is_nested_init(id) {
+        return false;
+    }
+    let [.., caught] = procfs::signal_sets(id).unwrap_or_default();
+    caught >> (signal - 1) & 1 == 0
 }
 
 /// Injects a system call where one is due, and completes injected and translated calls.

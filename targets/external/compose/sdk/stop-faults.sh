@@ -3,7 +3,7 @@
 # The controller answers by running this script with `--grant PID`.
 set -e
 umask 0
-directory=/.duress/antithesis
+directory=${0%/*}
 case $#:$1 in
 2:--grant)
     echo >"$directory/granted.$2"

@@ -134,7 +134,7 @@ impl ProgramAdapter for Compose {
         Ok(Program {
             program: Default::default(),
             args: Vec::new(),
-            env: Vec::new(),
+            env: launch.variables(),
             working_dir: placement.data.into(),
             attendant: to_json(watch)?,
             stop: service.stop_signal.unwrap_or(Signal::SIGTERM) as i32,

@@ -5,6 +5,7 @@ mod applications;
 mod commands;
 mod conformance;
 mod container_limits;
+mod containers;
 mod coverage;
 mod crashes;
 mod debugging;

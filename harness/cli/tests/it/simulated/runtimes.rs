@@ -149,8 +149,19 @@ fn an_unsupported_call_is_named_and_makes_the_run_unknown() {
 #[requires("x86_64", "userns", "ptrace", "cc", "redis-server")]
 #[test]
 fn a_loop_that_counts_its_polls_of_a_lock_is_preempted_at_the_same_poll_in_every_run() {
-    let workspace = test_node(&["polling.c"]);
-    tool(&workspace, "cc", &["-pthread", "polling.c", "-o", "polling"]);
+    assert_polling_ends("polling.c");
+}
+
+/// MongoDB waits like this for its listener when it shuts down.
+#[requires("x86_64", "userns", "ptrace", "cc", "redis-server")]
+#[test]
+fn a_spinning_thread_lets_a_waiter_have_the_mutex_that_it_releases() {
+    assert_polling_ends("relocking.c");
+}
+
+fn assert_polling_ends(source: &str) {
+    let workspace = test_node(&[source]);
+    tool(&workspace, "cc", &["-pthread", source, "-o", "polling"]);
     let scenario = "target: {kind: exec, nodes: 1, prepare: [{run: ['{here}/polling']}], port: 6379,
   command: [redis-server, --protected-mode, 'no'], client: {redis: {read: 'GET {key}', write: 'SET {key} {value}'}}}";
     workspace.write("case.yaml", scenario);

@@ -254,7 +254,8 @@ impl Agent {
         let log_folder = self.sidecar_logs.lock().starting(&path).map(Path::to_owned);
         // Earlier incarnations wrote to the same file.
         let before = std::fs::metadata(&path).map_or(0, |log| log.len());
-        let process = self.host().map(|host| duress_local::with_disk_of("", || host.spawn(spec)))??;
+        let host = self.host()?;
+        let process = duress_local::spawn_intercepted("", spec, &|spec| host.spawn(spec))?;
         let mut log = File::open(&path).map_err(Error::failed)?;
         log.seek(SeekFrom::Start(before)).map_err(Error::failed)?;
         let (control_tx, control_rx) = mpsc::channel::<Vec<u8>>();

@@ -104,6 +104,14 @@ impl Target {
         matches!(self, Target::Path(path, _) if prefixes.iter().any(|prefix| path.starts_with(prefix)))
     }
 
+    /// Whether the file is a symbolic link to such a path.
+    pub(super) fn links_to_caller(&self, thread: i32) -> bool {
+        let Target::Path(path, true) = self else { return false };
+        let Ok(link) = remote::open(thread, path, OFlag::O_NOFOLLOW) else { return false };
+        let Ok(destination) = nix::fcntl::readlinkat(&link, "") else { return false };
+        Target::Path(destination.into(), true).depends_on_caller()
+    }
+
     /// Opens the file with `O_PATH`.
     pub(super) fn open(&self, thread: i32) -> nix::Result<File> {
         match self {

@@ -189,6 +189,7 @@ impl Users {
             // Entrypoints give their standard streams to the service's user, also through links such as nginx's logs.
             _ if target.depends_on_caller() => return Ok(()),
             Err(Errno::EXDEV) => return Ok(()),
+            Err(Errno::ENOENT) if target.links_to_caller(thread) => return Ok(()),
             file => FileStatus::of(&file?)?,
         };
         let (old, _) = self.look_up(own, file);

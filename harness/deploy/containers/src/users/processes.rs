@@ -6,7 +6,7 @@
 
 use std::ptr::{null, null_mut};
 
-use duress_linux::remote;
+use duress_linux::{procfs, remote};
 use nix::errno::Errno;
 use nix::sys::socket::{getsockopt, sockopt};
 
@@ -92,10 +92,21 @@ impl Processes {
         let peer = getsockopt(&remote::duplicate(thread, args[0] as i32)?, sockopt::PeerCredentials).ok()?.pid();
         let ([user, group], mut room) = (self.get(Some(peer).filter(|pid| *pid > 1)?).owner(), [0; 4]);
         remote::read(thread, args[4], &mut room).ok()?;
-        let bytes = [peer as u32, user, group].map(u32::to_ne_bytes).concat();
+        let bytes = [visible_pid(thread, peer) as u32, user, group].map(u32::to_ne_bytes).concat();
         let length = u32::from_ne_bytes(room).min(bytes.len() as u32);
         remote::write(thread, args[3], &bytes[..length as usize]).ok()?;
         remote::write(thread, args[4], &length.to_ne_bytes()).ok()
+    }
+}
+
+/// The ID by which `viewer` knows a process, or 0 if that is outside its PID namespace.
+fn visible_pid(viewer: i32, pid: i32) -> i32 {
+    if procfs::nested_id(viewer).is_none() {
+        pid
+    } else if procfs::namespace(viewer, "pid") == procfs::namespace(pid, "pid") {
+        procfs::nested_id(pid).unwrap_or(0)
+    } else {
+        0
     }
 }
 

@@ -6,17 +6,25 @@ use std::path::Path;
 use std::sync::{Arc, Weak};
 
 use duress_containers::{Container, RunImages, Runtime, SystemCall, Users, cache_directory};
-use duress_deploy_api::Error;
+use duress_deploy_api::{Error, ProcessSpec};
 use duress_disk::{FuseDisk, on_isolated_thread};
 use duress_linux::notify::{self, Condition, Handler, PendingCall};
 use parking_lot::Mutex;
 
 use super::disks::{disk_of, with_disk_of};
-use crate::LocalCluster;
+use crate::cluster::pid_namespace::{self, AbortWatch};
+use crate::{DeployError, LocalCluster, LocalProcess};
 
-/// The users of each host that has an image.
+/// A function that starts a process.
+type Spawn<'a> = &'a (dyn Fn(ProcessSpec) -> Result<LocalProcess, DeployError> + Sync);
+
 #[derive(Debug, Default)]
-pub(super) struct Containers(BTreeMap<String, Arc<Mutex<Users>>>);
+pub(super) struct Containers {
+    /// The users of each host that has an image.
+    users: BTreeMap<String, Arc<Mutex<Users>>>,
+    /// See [`Container::need_disks`].
+    pub(super) need_disks: bool,
+}
 
 impl Containers {
     /// Gives the hosts of `cluster` the images that the run in `directory` has recorded.
@@ -28,19 +36,51 @@ impl Containers {
             cluster.launcher(&host).map_err(io::Error::other)?.set_container(container);
             Ok((host, Arc::new(Mutex::new(users))))
         };
-        containers.into_iter().zip(users).map(install).collect::<io::Result<_>>().map(Containers)
+        let users = containers.into_iter().zip(users).map(install).collect::<io::Result<_>>()?;
+        Ok(Containers { users, need_disks: Container::need_disks(directory)? })
     }
 
-    /// Calls `spawn`, which starts a process on `host`, and intercepts the calls that its disk and its container need.
-    pub(super) fn intercept<T: Send>(&self, host: &str, spawn: impl FnOnce() -> T + Send) -> Result<T, Error> {
-        let Some(users) = self.0.get(host).cloned() else { return Ok(with_disk_of(host, spawn)) };
-        let disk = disk_of(host);
-        let own = UserCalls { users, disk: disk.as_ref().map(Arc::downgrade).unwrap_or_default() };
-        let handlers = disk.iter().map(duress_disk::call_handler).chain([Box::new(own) as _]).collect();
-        let (spawned, installed) = notify::intercept(handlers, spawn);
-        let failed = |e| format!("images need a seccomp listener, which cannot be installed: {e}; use `--backend sim`");
-        installed.map(|()| spawned).map_err(|e| Error::failed(failed(e)))
+    /// Like [`spawn_intercepted`], and also intercepts the calls that the host's container needs.
+    pub(super) fn spawn(&self, host: &str, spec: ProcessSpec, spawn: Spawn<'_>) -> Result<LocalProcess, Error> {
+        intercept(host, self.users.get(host).cloned(), spec, spawn)
     }
+}
+
+/// Starts a process on `host` with `spawn`, and intercepts the calls that its disk and its PID namespace need.
+///
+/// # Errors
+/// If `spawn` fails.
+pub fn spawn_intercepted(host: &str, spec: ProcessSpec, spawn: Spawn<'_>) -> Result<LocalProcess, Error> {
+    intercept(host, None, spec, spawn)
+}
+
+fn intercept(
+    host: &str,
+    users: Option<Arc<Mutex<Users>>>,
+    spec: ProcessSpec,
+    spawn: Spawn<'_>,
+) -> Result<LocalProcess, Error> {
+    let has_users = users.is_some();
+    if !has_users && !pid_namespace::is_requested(&spec) {
+        return Ok(with_disk_of(host, || spawn(spec))?);
+    }
+    let (disk, aborts) = (disk_of(host), AbortWatch::default());
+    let mut handlers: Vec<Box<dyn Handler>> = vec![Box::new(aborts.clone())];
+    handlers.extend(disk.iter().map(duress_disk::call_handler));
+    if let Some(users) = users {
+        handlers.push(Box::new(UserCalls { users, disk: disk.as_ref().map(Arc::downgrade).unwrap_or_default() }));
+    }
+    let (spawned, installed) = notify::intercept(handlers, || spawn(spec));
+    if let Err(error) = installed {
+        if has_users {
+            let problem = format!("images need a seccomp listener, which cannot be installed: {error}");
+            return Err(Error::failed(format!("{problem}; use `--backend sim`")));
+        }
+        tracing::warn!(host, "sync, syncfs and abort will go unnoticed: cannot install a seccomp listener: {error}");
+    }
+    let mut process = spawned?;
+    process.aborts = aborts;
+    Ok(process)
 }
 
 struct UserCalls {

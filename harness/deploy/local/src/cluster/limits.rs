@@ -8,6 +8,8 @@ use std::fs;
 use std::io;
 
 use duress_deploy_api::Resource;
+use duress_deploy_api::guest::INIT_NAME;
+use duress_linux::procfs;
 use nix::errno::Errno;
 use procfs_core::FromBufRead;
 use procfs_core::process::{LimitValue, Limits, Status};
@@ -17,6 +19,15 @@ fn rlimit_id(resource: Resource) -> libc::__rlimit_resource_t {
         Resource::Memory => libc::RLIMIT_DATA,
         Resource::Descriptors => libc::RLIMIT_NOFILE,
     }
+}
+
+/// The process that runs a node's program: `pid`, or its oldest child if it is the init of a container.
+pub fn program_of(pid: u32) -> u32 {
+    if procfs::name(pid as i32).as_bytes() != INIT_NAME.to_bytes() {
+        return pid;
+    }
+    let children = procfs::read(pid as i32, &format!("task/{pid}/children"));
+    children.split(' ').next().unwrap_or_default().parse().unwrap_or(pid)
 }
 
 /// A process's current usage of a resource.

@@ -23,6 +23,8 @@ use self::stall::Stall;
 use self::throttle::Throttler;
 use super::hosts::HostNamespace;
 use super::limits;
+use super::output::OutputPipe;
+use super::pid_namespace::{self, AbortWatch};
 use super::process_tree::ProcessTree;
 use super::procfs;
 use crate::DeployError;
@@ -44,6 +46,11 @@ pub struct LocalProcess {
     stalls: Mutex<Vec<Stall>>,
     /// The host's clock, if its supervisor traces this process.
     clock: Option<Arc<HostClock>>,
+    /// Set unless the process writes to its log directly.
+    output: Option<Arc<OutputPipe>>,
+    /// Whether the process is PID 1 of a container.
+    is_init: bool,
+    pub(crate) aborts: AbortWatch,
 }
 
 /// The identity of a process and the means to signal it, shared with the throttling thread.
@@ -81,6 +88,7 @@ impl LocalProcess {
         namespace: &HostNamespace,
         control: Option<UnixStream>,
         clock: Option<Arc<HostClock>>,
+        output: Option<Arc<OutputPipe>>,
     ) -> io::Result<LocalProcess> {
         let pid = child.id();
         let handle = PidFd::open(pid).inspect_err(|_| {
@@ -96,6 +104,9 @@ impl LocalProcess {
             throttler: Mutex::default(),
             stalls: Mutex::default(),
             clock,
+            output,
+            is_init: duress_linux::procfs::is_nested_init(pid as i32),
+            aborts: AbortWatch::default(),
         })
     }
 }
@@ -274,7 +285,19 @@ impl LocalProcess {
     /// Calls `f` while the process is unreaped, so that its PID cannot be reused.
     fn with_pid<T>(&self, f: impl FnOnce(&mut ChildState, u32) -> io::Result<T>) -> io::Result<T> {
         let mut state = self.state.lock();
-        if state.ended.is_some() { Err(io::ErrorKind::NotFound.into()) } else { f(&mut state, self.pid()) }
+        if state.ended.is_some() { Err(io::ErrorKind::NotFound.into()) } else { f(&mut state, self.program()) }
+    }
+
+    /// The process to which limits and CPU time refer.
+    fn program(&self) -> u32 {
+        if self.is_init { limits::program_of(self.pid()) } else { self.pid() }
+    }
+
+    /// Completes the log. This precedes every report of an exit.
+    fn flush_output(&self) {
+        if let Some(output) = &self.output {
+            output.flush();
+        }
     }
 
     /// The current state according to /proc.
@@ -284,10 +307,14 @@ impl LocalProcess {
             return ProcessState::Gone;
         }
         // The process is unreaped, so the PID still refers to it.
-        procfs::state(self.pid(), self.clock.as_deref()).unwrap_or_else(|e| {
+        let seen = procfs::state(self.pid(), self.clock.as_deref()).unwrap_or_else(|e| {
             tracing::warn!(host = self.host(), pid = self.pid(), error = %e, "cannot read the state of a process");
             ProcessState::Unknown
-        })
+        });
+        if seen == ProcessState::Gone {
+            self.flush_output();
+        }
+        seen
     }
 
     /// The exit status, if the process has exited.
@@ -307,7 +334,11 @@ impl LocalProcess {
             return Ok(Some(ended.status));
         }
         let failed = |e| DeployError::kernel("wait for a process", e);
-        if !self.target.handle.wait_for_exit(timeout).map_err(failed)? {
+        let has_exited = match self.is_init {
+            true => pid_namespace::wait_for_exit(self.pid(), &self.target.handle, timeout),
+            false => self.target.handle.wait_for_exit(timeout),
+        };
+        if !has_exited.map_err(failed)? {
             return Ok(None);
         }
         let mut state = self.state.lock();
@@ -317,8 +348,9 @@ impl LocalProcess {
         }
         // Reaping destroys the CPU clock, so read it first.
         let cpu_time = procfs::cpu_time(self.pid()).unwrap_or_default();
-        let status = state.child.wait().map_err(failed)?;
+        let status = self.aborts.correct(state.child.wait().map_err(failed)?);
         self.target.kill_descendants();
+        self.flush_output();
         state.ended = Some(ExitRecord { status, cpu_time });
         Ok(Some(status))
     }
@@ -328,7 +360,7 @@ impl LocalProcess {
     pub fn cpu_time(&self) -> Duration {
         match self.state.lock().ended {
             Some(ended) => ended.cpu_time,
-            None => procfs::cpu_time(self.pid()).unwrap_or_default(),
+            None => procfs::cpu_time(self.program()).unwrap_or_default(),
         }
     }
 

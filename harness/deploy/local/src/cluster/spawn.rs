@@ -6,7 +6,7 @@
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
-use std::os::fd::AsRawFd;
+use std::os::fd::{AsRawFd, OwnedFd};
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
@@ -22,9 +22,10 @@ use parking_lot::Mutex;
 use super::clocks::HostClocks;
 use super::executable::{THIS_PROGRAM, program_name};
 use super::hosts::HostNamespace;
-use super::line_buffering;
+use super::output::OutputPipe;
 use super::process::LocalProcess;
 use super::tmp::{Mounts, PrivateTmp};
+use super::{line_buffering, pid_namespace};
 use crate::{DeployError, advice};
 
 /// The descriptor number of the control channel in the process.
@@ -60,8 +61,15 @@ impl Spawner {
         let is_monitor = spec.program.is_none() && spec.data_dir.is_none() && self.has_node.load(Ordering::Relaxed);
         let clock = self.clocks.started().filter(|_| !is_monitor);
         let network = namespace.descriptor().map(|namespace| namespace.as_raw_fd());
-        let (child, control) = self.launcher.launch_in(host, &spec, network, clock.map(AsRef::as_ref))?;
-        LocalProcess::adopt(child, host, namespace, control, clock.cloned())
+        let log = open_log(&spec.log)?;
+        let (pipe, output) = if spec.program.is_some() || pid_namespace::is_requested(&spec) {
+            let (pipe, writer) = OutputPipe::open(log).map_err(|e| DeployError::kernel("create a pipe", e))?;
+            (Some(pipe), writer)
+        } else {
+            (None, log.into())
+        };
+        let (child, control) = self.launcher.launch_in(host, &spec, output, network, clock.map(AsRef::as_ref))?;
+        LocalProcess::adopt(child, host, namespace, control, clock.cloned(), pipe)
             .map_err(|source| spawn_error(program_of(&spec), host, source))
     }
 }
@@ -94,18 +102,18 @@ impl HostLauncher {
     /// # Errors
     /// If the log can't be opened or the program can't be executed.
     pub fn launch(&self, host: &str, spec: &ProcessSpec) -> Result<(Child, Option<UnixStream>), DeployError> {
-        self.launch_in(host, spec, None, None)
+        self.launch_in(host, spec, open_log(&spec.log)?.into(), None, None)
     }
 
     fn launch_in(
         &self,
         host: &str,
         spec: &ProcessSpec,
+        output: OwnedFd,
         network: Option<i32>,
         clock: Option<&HostClock>,
     ) -> Result<(Child, Option<UnixStream>), DeployError> {
-        let log = open_log(&spec.log)?;
-        let errors = log.try_clone().map_err(|e| DeployError::kernel("duplicate a descriptor", e))?;
+        let errors = output.try_clone().map_err(|e| DeployError::kernel("duplicate a descriptor", e))?;
         let control = spec.control.then(UnixStream::pair).transpose();
         let (ours, theirs) = control.map_err(|e| DeployError::kernel("create a control channel", e))?.unzip();
         let mounts =
@@ -113,7 +121,7 @@ impl HostLauncher {
 
         let program = program_of(spec);
         let mut command = self.command(spec)?;
-        command.args(&spec.args).stdin(Stdio::null()).stdout(log).stderr(errors);
+        command.args(&spec.args).stdin(Stdio::null()).stdout(output).stderr(errors);
         let host_name = host.as_bytes().to_vec();
         let theirs_raw = theirs.as_ref().map(AsRawFd::as_raw_fd);
         let enter_host = move || {
@@ -125,13 +133,14 @@ impl HostLauncher {
             // closure's or outlive the spawn below.
             unsafe { command.pre_exec(enter_host) };
         };
-        let child = match clock {
+        let spawn = move || match clock {
             Some(clock) => clock.spawn(command, configure),
             None => {
                 configure(&mut command);
                 command.spawn()
             }
         };
+        let child = if pid_namespace::is_requested(spec) { pid_namespace::create(spawn) } else { spawn() };
         let child = child.map_err(|source| spawn_error(program, host, source))?;
         tracing::debug!(host, pid = child.id(), program = %program.display(), "process started");
         Ok((child, ours))

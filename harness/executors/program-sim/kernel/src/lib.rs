@@ -81,6 +81,8 @@ shared! {
         pub is_exhausted: bool,
         /// The process and thread ID of the supervisor.
         pub supervisor: [i32; 2],
+        /// The futex word on which a thread of the supervisor waits to send [`shim::DOORBELL`] for a nested process.
+        pub relay: AtomicU32,
         /// The first process, which is the harness.
         pub controller: Pid,
         /// The thread that is running, or 0 while the supervisor is.

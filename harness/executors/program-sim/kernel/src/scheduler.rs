@@ -96,6 +96,7 @@ impl Kernel {
     pub fn park(&mut self, call: &Call, wait: Wait) {
         let thread = &mut self.threads[call.thread];
         (thread.call, thread.yields, thread.polls) = (Just(Call { progress: wait.progress, ..*call }), 0, 0);
+        thread.has_spun = false;
         self.set_state(call.thread, State::Parked(wait));
     }
 

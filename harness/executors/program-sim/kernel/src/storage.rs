@@ -29,10 +29,8 @@ shared! {
 }
 
 impl FileName {
-    /// The name in a path. It is empty for the harness's own files in a container, at which no fault is aimed.
-    pub fn of(path: &[u8]) -> FileName {
-        let is_own = path.first_chunk() == Some(b"/.duress/");
-        let name = path.rsplit(|byte| *byte == b'/').next().filter(|_| !is_own).unwrap_or_default();
+    /// Keeps the start of a long name.
+    pub fn new(name: &[u8]) -> FileName {
         let (length, mut bytes) = (name.len().min(MAX_NAME_BYTES), [0; MAX_NAME_BYTES]);
         bytes[..length].copy_from_slice(&name[..length]);
         FileName { length: length as u8, bytes }
@@ -92,6 +90,8 @@ shared! {
     pub struct Storage {
         /// The device of all memfds, some of which hold text that the supervisor generates.
         pub memfd_device: u64,
+        /// The directory in a container's root that holds the harness's own files.
+        pub harness_directory: FileName,
         /// Whether the supervisor must see every `open`, including those that only read.
         pub inspects_opens: bool,
         /// Whether a program uses inotify, so that any call on a file may be an event of a foreign file.
@@ -108,6 +108,18 @@ shared! {
 }
 
 impl Storage {
+    /// The name in a path. It is empty for the harness's own files in a container, at which no fault is aimed.
+    pub fn name_in(&self, path: &[u8]) -> FileName {
+        let mut parts = path.split(|byte| *byte == b'/');
+        let name = parts.next_back().unwrap_or_default();
+        let is_own = match (parts.next(), parts.next()) {
+            // The shim has no `memcmp`.
+            (Some([]), Some(top)) => top.iter().eq(self.harness_directory.as_bytes()),
+            _ => false,
+        };
+        FileName::new(if is_own { &[] } else { name })
+    }
+
     /// Leaves all calls on these devices to the supervisor, and takes over those on other devices.
     pub fn set_slow_devices(&mut self, devices: impl IntoIterator<Item = u64>) {
         self.slow_devices.clear();

@@ -44,6 +44,8 @@ shared! {
     pub struct Thread {
         /// The real thread ID.
         pub tid: Tid,
+        /// The ID that the thread has in its own PID namespace.
+        pub local_tid: Tid,
         /// The thread's process.
         pub process: ProcessId,
         pub(crate) state: State,
@@ -69,6 +71,8 @@ shared! {
         pub(crate) futex: Maybe<FutexWaiter>,
         /// The number of yields since the thread was last parked.
         pub(crate) yields: u32,
+        /// Whether the thread has been in a spin loop since it last yielded or was parked.
+        pub has_spun: bool,
         /// The number of consecutive calls without any effect, since the thread was last parked.
         pub(crate) polls: u64,
         /// The latest distinct stack pointers at which the thread has executed `rdtsc`.
@@ -102,6 +106,8 @@ shared! {
         pub pid: Pid,
         /// The machine on which the process runs.
         pub host: Host,
+        /// Whether the process is in the PID namespace of a container, from which it cannot signal the supervisor.
+        pub is_nested: bool,
         /// Whether a fault has paused the process.
         pub paused: bool,
         /// Whether a signal has stopped the process.
@@ -157,6 +163,7 @@ impl Kernel {
         let id = self.processes.insert(Process {
             pid,
             host,
+            is_nested: false,
             paused: false,
             group_stopped: false,
             duty_cycle: Nothing,
@@ -179,6 +186,7 @@ impl Kernel {
     pub fn create_thread(&mut self, tid: Tid, process: ProcessId) -> Result<ThreadId, Errno> {
         let id = self.threads.insert(Thread {
             tid,
+            local_tid: tid,
             process,
             state: State::Held(Nothing),
             call: Nothing,
@@ -192,6 +200,7 @@ impl Kernel {
             watches: None,
             futex: Nothing,
             yields: 0,
+            has_spun: false,
             polls: 0,
             counter_stacks: [0; 8],
             reads: Reads::default(),

@@ -51,7 +51,7 @@ pub fn subsystems(sockets: Rc<dyn SocketTables>, containers: Containers) -> Vec<
         Box::new(time::tsc::TimeStampCounter),
         Box::new(cpuid::Cpuid::default()),
         Box::new(entropy::Entropy),
-        Box::new(system::System::new(clocks.clone(), processes.clone())),
+        Box::new(system::System::new(clocks.clone(), processes.clone(), containers.clone())),
         Box::new(files::Files::new(clocks, processes, sockets, containers)),
     ]
 }

@@ -6,6 +6,7 @@ use std::io;
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Duration;
 
 use duress_kernel::{Kernel, shim};
 
@@ -20,7 +21,7 @@ pub(crate) struct SharedKernel {
 /// The start of an attached segment.
 struct Attachment(*mut u8);
 
-// SAFETY: other threads only read the time, and any thread may detach a segment.
+// SAFETY: other threads only read the time or use an atomic field, and any thread may detach a segment.
 unsafe impl Send for Attachment {}
 // SAFETY: as for `Send`.
 unsafe impl Sync for Attachment {}
@@ -68,11 +69,30 @@ impl SharedKernel {
         move || unsafe { (&raw const (*attachment.kernel()).now).read_volatile() }
     }
 
+    pub(crate) fn relay(&self) -> Relay {
+        Relay(self.attachment.clone())
+    }
+
     /// The thread that is running, or 0, and the number of stops so far. A thread may be running.
     pub(crate) fn progress(&self) -> (Tid, u64) {
         let kernel = self.pointer();
         // SAFETY: both fields are aligned words, and no reference to the whole kernel is made.
         unsafe { ((*kernel).running.load(Ordering::Acquire), (&raw const (*kernel).trace.stops).read_volatile()) }
+    }
+}
+
+/// Another thread's access to [`Kernel::relay`].
+pub(crate) struct Relay(Arc<Attachment>);
+
+impl Relay {
+    /// Returns whether the shim has asked for the supervisor within `timeout`.
+    pub(crate) fn wait(&self, timeout: Duration) -> bool {
+        let timeout = [timeout.as_secs(), timeout.subsec_nanos().into()];
+        // SAFETY: the field is atomic, and no reference to the whole kernel is made.
+        let word = unsafe { &(*self.0.kernel()).relay };
+        // SAFETY: the word is mapped, and `timeout` has the layout of a `timespec`.
+        unsafe { libc::syscall(libc::SYS_futex, word.as_ptr(), libc::FUTEX_WAIT, 0, &raw const timeout) };
+        word.swap(0, Ordering::AcqRel) != 0
     }
 }
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use duress_kernel::{Inode, Plain, zeroed};
 use duress_linux::ptrace;
-pub(crate) use duress_linux::ptrace::{Resume, Status, event_thread, interrupt, poke, resume, seize};
+pub(crate) use duress_linux::ptrace::{Resume, Status, event_thread, has_faulted, interrupt, poke, resume, seize};
 
 use crate::{Errno, Pid, Tid};
 

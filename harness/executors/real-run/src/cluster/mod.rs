@@ -239,10 +239,14 @@ impl Cluster {
             addresses.push(site.address(name).ok_or_else(|| RunError::Harness(format!("host {name} has no address")))?);
         }
         let dns = target.dns_ttl().map(|ttl| dns::start(&*site, ttl)).transpose()?;
-        let wanted = plan.control.is_some() || plan.has_disk_faults();
+        let wanted = plan.control.is_some() || plan.has_disk_faults() || site.needs_disks();
         let (disks, mount_error) = match wanted.then(|| mount_disks(&*site, plan)).transpose() {
             Ok(disks) => (disks.unwrap_or_default(), None),
             Err(error) if plan.has_disk_faults() => return Err(error.into()),
+            Err(error) if site.needs_disks() => {
+                let problem = format!("before Linux 6.6, the writable layers of containers need FUSE: {error}");
+                return Err(duress_deploy_api::Error::failed(problem).into());
+            }
             // FUSE is optional: an interactive run uses plain directories, and refuses disk faults.
             Err(error) => {
                 tracing::info!("disk faults are unavailable: {error}");

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
+use std::ffi::OsString;
 use std::io::{self, Write};
 use std::os::fd::AsFd;
 use std::os::unix::process::CommandExt;
@@ -10,6 +11,7 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 use std::{fs, thread};
 
+use duress_deploy_api::guest::PID_NAMESPACE_VARIABLE;
 use duress_logs::assertions::TEMPLATES;
 use duress_process::explain_start_error;
 use nix::fcntl::{FcntlArg, FdFlag, fcntl};
@@ -17,7 +19,7 @@ use serde::{Deserialize, Serialize};
 
 use super::ulimits::ProcessLimits;
 use super::user::{self, Identity};
-use super::{Marker, Mounted, POLL_INTERVAL, Routes, failed, mounts, output, sdk};
+use super::{Marker, Mounted, POLL_INTERVAL, Routes, failed, init, mounts, output, pid_namespace, sdk};
 use crate::model::{Healthcheck, Process, signal};
 
 /// The delay before a restart by the service's `restart` policy.
@@ -61,6 +63,7 @@ pub(crate) enum Stage {
 /// The facts that are needed to run further commands next to a started service.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Context {
+    /// The ID of the container's PID 1 outside its namespace.
     pub(super) pid: u32,
     pub(super) user: String,
     /// The groups of `group_add`.
@@ -103,6 +106,15 @@ struct ImageHealthcheck {
 }
 
 impl Launch {
+    /// The variables with which the backend starts the node's process.
+    pub(crate) fn variables(&self) -> Vec<(OsString, OsString)> {
+        // As PID 1, an idle process would ignore its stop signal.
+        if matches!(self.stage, Stage::Completed { .. }) {
+            return Vec::new();
+        }
+        vec![(PID_NAMESPACE_VARIABLE.into(), "1".into())]
+    }
+
     /// Becomes the service's process. `image` is the image's configuration in JSON.
     pub(crate) fn run(self, image: &str) -> Result<Infallible, String> {
         let image = serde_json::from_str(image).map_err(|e| format!("cannot read the image's configuration: {e}"))?;
@@ -139,6 +151,7 @@ impl Launch {
         let health = self.health(&image)?;
         let words = arguments(&self.process, &image);
         let (program, args) = words.split_first().ok_or(io::Error::other("neither service nor image has a command"))?;
+        let pid = pid_namespace::become_first_process().map_err(failed("create a PID namespace"))?;
         self.configure_host(&image)?;
         let stop_signal =
             image.stop_signal.as_deref().filter(|name| self.uses_defaults(&image) && !name.is_empty()).and_then(
@@ -159,10 +172,12 @@ impl Launch {
         let working_dir = if working_dir.starts_with('/') { working_dir } else { format!("/{working_dir}") };
         let image_volumes = image.volumes.unwrap_or_default().into_keys();
         mounts::apply(self.mounts, image_volumes, &self.disk, working_dir.as_ref(), self.process.read_only)?;
+        pid_namespace::mount_proc().map_err(failed("mount /proc"))?;
 
         let user = self.process.user.or(image.user).unwrap_or_default();
         let identity = Identity::lookup(&user, &self.process.groups)?;
         let mut environment = vec![("HOSTNAME".to_owned(), Some(self.hostname)), ("DURESS_IMAGE".into(), None)];
+        environment.push((PID_NAMESPACE_VARIABLE.into(), None));
         if !image.env.iter().flatten().any(|variable| variable.starts_with("HOME=")) {
             environment.push(("HOME".into(), Some(identity.home.clone())));
         }
@@ -179,7 +194,7 @@ impl Launch {
             command.stdin(reader.try_clone()?);
         }
 
-        let (pid, has_templates) = (std::process::id(), Path::new(TEMPLATES).is_dir());
+        let has_templates = Path::new(TEMPLATES).is_dir();
         if has_templates {
             // Only a run of the templates reports their errors.
             Marker::Templates.write(&self.node, sdk::list_templates().unwrap_or_default().join("\n").as_bytes())?;
@@ -200,6 +215,9 @@ impl Launch {
         Marker::Context(self.incarnation).write(&self.node, &serde_json::to_vec(&context)?)?;
         user::restrict(&self.process.dropped_capabilities, self.process.no_new_privileges)?;
         identity.assume()?;
+        if self.process.init {
+            init::start().map_err(failed("start the init process"))?;
+        }
         let error = command.exec();
         Err(failed(format!("run {program}"))(explain_start_error(&command, error)))
     }

@@ -3,9 +3,11 @@
 //! A [`Launch`] becomes the service's process; a [`ReadinessWatch`] runs beside it until the service is ready. The two
 //! coordinate through marker files on a volume that no fault applies to.
 
+mod init;
 mod launch;
 mod mounts;
 mod output;
+mod pid_namespace;
 mod routes;
 mod sdk;
 mod step;
@@ -17,14 +19,13 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{fs, io};
 
+pub(crate) use duress_deploy_api::guest::paths::SHARED;
 pub(crate) use launch::{Launch, Stage};
 pub(crate) use mounts::{Backing, Mounted, VolumeSeed, add_host_names, disk_name};
 pub(crate) use routes::Routes;
 pub(crate) use step::{ServiceStep, Task};
 pub(crate) use watch::{Readiness, ReadinessWatch};
 
-/// The volume that the backend mounts into all containers of a run.
-pub(crate) const SHARED: &str = "/.duress/shared";
 /// How often markers and ports are polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
 

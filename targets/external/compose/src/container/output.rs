@@ -8,12 +8,10 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::{env, io};
 
+use duress_deploy_api::guest::paths::RUN;
 use duress_logs::assertions::VARIABLE;
 
 use super::{Backing, Mounted, VolumeSeed};
-
-/// A second path of the run directory.
-const RUN: &str = "/.duress/run";
 
 /// The run directory of `RUN/nodes/NODE/FILE` or `RUN/actions/NODE/FILE`, if it needs the second path.
 fn run_directory(file: &Path) -> Option<&Path> {

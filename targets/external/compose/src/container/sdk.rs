@@ -7,13 +7,13 @@ use std::{env, io};
 
 use duress_core::history::commands::CommandKind;
 use duress_core::seed::Seed;
-use duress_logs::assertions::{QUIET_REQUESTS, SEED_VARIABLE, STOP_FAULTS, TEMPLATES, VARIABLE};
+use duress_deploy_api::guest::paths::{ANTITHESIS, STOP_FAULTS};
+use duress_logs::assertions::{QUIET_REQUESTS, SEED_VARIABLE, TEMPLATES, VARIABLE};
 
 use super::{Backing, Mounted, SHARED, VolumeSeed, output};
 
-/// See `sdk/voidstar.rs`, which knows the files of [`DIRECTORY`].
+/// See `sdk/voidstar.rs`, which knows the files of [`ANTITHESIS`].
 const LIBRARY: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/libvoidstar.so"));
-const DIRECTORY: &str = "/.duress/antithesis";
 /// The limit on the entries of each directory of templates.
 const MAX_FILES: usize = 1_000;
 
@@ -43,13 +43,13 @@ pub(super) fn provide(
     for (file, name) in [(library, "library.jsonl"), (scripts, "sdk.jsonl"), (requests, "quiet.jsonl")] {
         symlink(output::path_in_service(&file), path.join(name))?;
     }
-    for (target, subpath) in [(DIRECTORY, ""), ("/usr/lib/libvoidstar.so", "libvoidstar.so")] {
+    for (target, subpath) in [(ANTITHESIS, ""), ("/usr/lib/libvoidstar.so", "libvoidstar.so")] {
         let backing = Backing::Directory { path: path.clone(), subpath: subpath.into(), seed: VolumeSeed::Empty };
         mounts.push(Mounted { target: target.into(), read_only: false, backing });
     }
     // A project may set the variable for runs outside Antithesis, which would hide its assertions.
     environment.retain(|(name, _)| name != VARIABLE);
-    environment.extend([("ANTITHESIS_OUTPUT_DIR".into(), Some(DIRECTORY.into())), (SEED_VARIABLE.into(), None)]);
+    environment.extend([("ANTITHESIS_OUTPUT_DIR".into(), Some(ANTITHESIS.into())), (SEED_VARIABLE.into(), None)]);
     environment.push(("ANTITHESIS_STOP_FAULTS".into(), Path::new("/bin/sh").exists().then(|| STOP_FAULTS.into())));
     Ok(())
 }
@@ -82,4 +82,17 @@ fn names(directory: &Path) -> io::Result<Vec<String>> {
         _ => Err(io::Error::other(format!("a name in {directory:?} is not printable"))),
     };
     entries.enumerate().map(name).filter(|name| !name.as_ref().is_ok_and(|name| name.starts_with("helper_"))).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The library is compiled without any crate, so it spells the directory itself.
+    #[test]
+    fn the_library_uses_the_mounted_directory() {
+        for file in ["library.jsonl", "streams"] {
+            assert!(String::from_utf8_lossy(LIBRARY).contains(&format!("{ANTITHESIS}/{file}\0")), "{file}");
+        }
+    }
 }

@@ -147,12 +147,16 @@ impl ReadinessWatch {
     }
 }
 
-/// Gives the calling thread the service's mounts and host name.
+/// Gives the calling thread the service's mounts and host name, and puts its future children among the service's processes.
+///
+/// The thread can then start no thread, and has no `/proc/self`. It must reap each child promptly, also after a timeout,
+/// because the service's exit completes only then.
 pub(super) fn enter_namespaces(context: &Context) -> io::Result<()> {
     let namespace = |kind: &str| File::open(format!("/proc/{}/ns/{kind}", context.pid));
-    let (uts, mounts) = (namespace("uts")?, namespace("mnt")?);
+    let (uts, pids, mounts) = (namespace("uts")?, namespace("pid")?, namespace("mnt")?);
     unshare(CloneFlags::CLONE_FS)?;
     setns(uts, CloneFlags::CLONE_NEWUTS)?;
+    setns(pids, CloneFlags::CLONE_NEWPID)?;
     Ok(setns(mounts, CloneFlags::CLONE_NEWNS)?)
 }
 
@@ -176,9 +180,12 @@ async fn run(context: &Context, hook: &Hook, timeout: Duration) -> Result<(), St
     run_as_service(&mut command, context, hook).map_err(unstartable)?;
     let child = tokio::process::Command::from(command).spawn().map_err(unstartable)?;
     let group = child.id().map(|pid| Pid::from_raw(pid as i32));
-    let Ok(output) = tokio::time::timeout(timeout, child.wait_with_output()).await else {
+    let mut exited = std::pin::pin!(child.wait_with_output());
+    let Ok(output) = tokio::time::timeout(timeout, &mut exited).await else {
         // The group may have ended just now.
         let _ = group.map(|group| killpg(group, Signal::SIGKILL));
+        // This reaps the child. A process outside its group may keep the output open.
+        let _ = tokio::time::timeout(timeout, exited).await;
         return Err(format!("timed out after {timeout:?}"));
     };
     let output = output.map_err(unstartable)?;

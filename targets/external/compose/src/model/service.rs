@@ -55,6 +55,8 @@ pub(crate) struct Process {
     pub(crate) no_new_privileges: bool,
     pub(crate) read_only: bool,
     pub(crate) stdin_open: bool,
+    /// Whether an init process is PID 1, with the service as its child.
+    pub(crate) init: bool,
 }
 
 /// A service's `healthcheck`.
@@ -164,6 +166,7 @@ impl Service {
                 }
             }
             "read_only" => process.read_only = field.flag_or(false)?,
+            "init" => process.init = field.flag_or(false)?,
             "stdin_open" => process.stdin_open |= field.flag_or(false)?,
             "tty" if field.flag_or(false)? => {
                 process.stdin_open = true;
@@ -207,7 +210,7 @@ impl Service {
             "stop_grace_period" => self.stop_grace_period = field.duration()?,
             "scale" => self.replicas = field.parse("a number of containers")?.unwrap_or(self.replicas),
             "deploy" => self.read_deploy(field, report)?,
-            "annotations" | "attach" | "develop" | "init" | "label_file" | "labels" | "logging" => {
+            "annotations" | "attach" | "develop" | "label_file" | "labels" | "logging" => {
                 report.ignore(key);
             }
             "ipc" => drop(field.choice(&["private", "shareable"])?),

@@ -186,11 +186,11 @@ impl Kernel {
 
     /// Acquires a priority-inheritance futex. The simulation has no priorities, so it is a plain lock.
     fn lock(&mut self, machine: &impl Machine, call: &Call) -> Result<Outcome, Errno> {
-        let address = call.args[0];
+        let (address, caller) = (call.args[0], self.threads[call.thread].local_tid);
         let word: u32 = machine.get(address)?;
         match (word & OWNER) as Tid {
-            0 => machine.put(address, &(word | call.tid as u32)).map(|()| Outcome::Return(0)),
-            owner if owner == call.tid => Err(EDEADLK),
+            0 => machine.put(address, &(word | caller as u32)).map(|()| Outcome::Return(0)),
+            owner if owner == caller => Err(EDEADLK),
             _ if operation(call) == TRYLOCK_PI => Err(EAGAIN),
             _ if call.woken == Just(Wake::Deadline) => Err(ETIMEDOUT),
             _ => {
@@ -209,7 +209,7 @@ impl Kernel {
     /// Releases a priority-inheritance futex. All waiters compete for it, and the losers set [`WAITERS`] again.
     fn unlock(&mut self, machine: &impl Machine, call: &Call) -> Result<i64, Errno> {
         let (address, key) = (call.args[0], key(machine, call, call.args[0])?);
-        if machine.get::<u32>(address)? & OWNER != call.tid as u32 {
+        if machine.get::<u32>(address)? & OWNER != self.threads[call.thread].local_tid as u32 {
             return Err(EPERM);
         }
         machine.put(address, &0u32)?;

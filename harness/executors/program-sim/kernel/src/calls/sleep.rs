@@ -60,15 +60,17 @@ impl Kernel {
         }
     }
 
-    /// Whether the caller has yielded so often without blocking that its backoff is the longest.
+    /// Whether the caller comes from a spin loop, or has yielded so often without blocking that its backoff is the longest.
     pub(super) fn is_polling(&self, call: &Call) -> bool {
-        self.threads[call.thread].yields / 4 >= MAX_YIELD_DOUBLINGS
+        let thread = &self.threads[call.thread];
+        thread.has_spun || thread.yields / 4 >= MAX_YIELD_DOUBLINGS
     }
 
     pub(super) fn yield_turn(&mut self, call: &Call) -> Outcome {
         let thread = &mut self.threads[call.thread];
         let backoff = YIELD_BACKOFF << (thread.yields / 4).min(MAX_YIELD_DOUBLINGS);
         thread.yields = thread.yields.saturating_add(1);
+        thread.has_spun = false;
         self.set_state(call.thread, State::Held(Just(self.now + backoff)));
         Outcome::Return(0)
     }

@@ -9,14 +9,14 @@ use crate::{AccessKind, Call, Errno, FileId, FileName, Interrupt, Kernel, Machin
 /// A longer path gets a wrong name in the journal.
 const MAX_PATH_BYTES: usize = 1024;
 
-/// The name of the file in a call's first argument.
-fn name_of(machine: &impl Machine, call: &Call) -> FileName {
-    let mut path = [0; MAX_PATH_BYTES];
-    let length = machine.path_of(call.args[0] as i32, &mut path);
-    FileName::of(&path[..length])
-}
-
 impl Kernel {
+    /// The name of the file in a call's first argument.
+    fn name_of(&self, machine: &impl Machine, call: &Call) -> FileName {
+        let mut path = [0; MAX_PATH_BYTES];
+        let length = machine.path_of(call.args[0] as i32, &mut path);
+        self.storage.name_in(&path[..length])
+    }
+
     /// Handles a call that works on any file.
     pub(super) fn access(&mut self, machine: &mut impl Machine, call: &Call) -> Result<Outcome, Errno> {
         let id = self.file_of(call).map_or_else(|| self.resolve(machine, call, call.args[0] as i32), Ok)?;
@@ -48,7 +48,7 @@ impl Kernel {
         // Writes to standard output and standard error fire no trap.
         if is_write && self.storage.records_syncs && !file.is_named && !matches!(call.args[0] as i32, 1 | 2) {
             self.files[id].stored = Just(Stored { is_named: true, ..file });
-            self.storage.record(call, file.inode, AccessKind::Name(name_of(machine, call)));
+            self.storage.record(call, file.inode, AccessKind::Name(self.name_of(machine, call)));
         }
         let kind = if is_write { AccessKind::Write } else { AccessKind::Read };
         self.storage.record(call, file.inode, kind(length as u64));
@@ -62,7 +62,7 @@ impl Kernel {
     /// Parks a sync until its latency has passed. Until then it has no effect.
     fn sync(&mut self, machine: &impl Machine, call: &Call, file: Stored) -> Outcome {
         if self.storage.records_syncs && call.woken.is_none() {
-            self.storage.record(call, file.inode, AccessKind::Sync(name_of(machine, call)));
+            self.storage.record(call, file.inode, AccessKind::Sync(self.name_of(machine, call)));
         }
         match call.started + self.sync_latency(call) {
             done if done <= self.now => Outcome::Native,

@@ -62,6 +62,11 @@ shim_image:
     mov rdi, rdx
     test rdi, rdi
     jz .Lring
+    lea rax, [rip + shim_image + {relay}]
+    cmp rax, rdi
+    jne .Lwake
+    mov dword ptr [rip + shim_image + {running}], 0
+.Lwake:
     mov dword ptr [rdi], 1
     mov eax, 202                                // futex(word, FUTEX_WAKE, 1)
     mov esi, 1

@@ -19,6 +19,7 @@ global_asm!(
     stack_top = const KERNEL_OFFSET,
     supervisor = const KERNEL_OFFSET as usize + offset_of!(Kernel, supervisor),
     running = const KERNEL_OFFSET as usize + offset_of!(Kernel, running),
+    relay = const KERNEL_OFFSET as usize + offset_of!(Kernel, relay),
     doorbell = const DOORBELL,
     run = sym run,
 );
@@ -97,6 +98,7 @@ fn hand_over(kernel: &mut Kernel, id: ThreadId, frame: &Frame, next: Next) -> Ha
             kernel.running.store(kernel.thread(other).tid, Ordering::Relaxed);
             HandOver(own, kernel.turn_word(other))
         }
+        _ if kernel.process_of(id).is_nested => HandOver(own, &raw const kernel.relay),
         _ => HandOver(own, null()),
     }
 }

@@ -19,8 +19,9 @@ pub const CHANGING_CALLS: [i64; 11] = [
 /// The kind of a call that is about to change a regular file or a directory, and the file's name. Standard output and
 /// standard error do not count. Of several asynchronous requests, the first counts.
 pub fn disk_change(cx: &Context, call: &Call) -> Option<(DiskCall, FileName)> {
-    let renamed =
-        |index: usize| Some((DiskCall::Rename, FileName::of(&cx.read_string(call.tid, call.args[index]).ok()?)));
+    let renamed = |index: usize| {
+        Some((DiskCall::Rename, cx.kernel().storage.name_in(&cx.read_string(call.tid, call.args[index]).ok()?)))
+    };
     let (kind, fd) = match call.number {
         _ if call.woken.is_some() => return None,
         libc::SYS_rename => return renamed(1),
@@ -39,5 +40,6 @@ pub fn disk_change(cx: &Context, call: &Call) -> Option<(DiskCall, FileName)> {
     }
     let path = std::fs::read_link(format!("/proc/{}/fd/{fd}", call.tid)).ok().filter(|path| path.is_absolute())?;
     let file = identity::of_file(&cx.borrow(call.tid, fd).ok()?).ok()?;
-    matches!(file.kind, libc::S_IFREG | libc::S_IFDIR).then(|| (kind, FileName::of(path.as_os_str().as_bytes())))
+    matches!(file.kind, libc::S_IFREG | libc::S_IFDIR)
+        .then(|| (kind, cx.kernel().storage.name_in(path.as_os_str().as_bytes())))
 }

@@ -23,11 +23,17 @@ pub(crate) struct Limit {
 }
 
 #[allow(clippy::allow_attributes, clippy::unnecessary_cast, reason = "the constants are signed in musl")]
-pub(crate) const LIMITS: [Limit; 3] = [
+pub(crate) const LIMITS: [Limit; 4] = [
+    Limit { resource: libc::RLIMIT_NOFILE as u32, name: "Max open files", unit: "files", initial: 4096 },
     Limit { resource: libc::RLIMIT_NPROC as u32, name: "Max processes", unit: "processes", initial: 32_768 },
     Limit { resource: libc::RLIMIT_SIGPENDING as u32, name: "Max pending signals", unit: "signals", initial: 32_768 },
     Limit { resource: libc::RLIMIT_MEMLOCK as u32, name: "Max locked memory", unit: "bytes", initial: 64 << 10 },
 ];
+
+/// The index of the limit on descriptors in [`LIMITS`].
+pub(crate) const OPEN_FILES: usize = 0;
+/// Docker's usual hard limit on descriptors.
+pub(crate) const MAX_OPEN_FILES_IN_CONTAINER: u64 = 1 << 20;
 
 /// The scheduling parameters of a thread.
 #[derive(Clone, Copy, Debug, Default)]
@@ -52,7 +58,7 @@ pub(crate) struct Process {
     /// The effective user and group at the latest `execve`, in the process's own user namespace.
     pub(crate) owner: [u32; 2],
     /// The soft and hard values of [`LIMITS`].
-    pub(crate) limits: [[u64; 2]; 3],
+    pub(crate) limits: [[u64; 2]; LIMITS.len()],
     pub(crate) has_set_groups: bool,
     pub(crate) reads: Transfers,
     pub(crate) writes: Transfers,

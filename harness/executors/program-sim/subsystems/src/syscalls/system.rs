@@ -2,10 +2,13 @@
 
 use std::rc::Rc;
 
+use duress_kernel::MAX_DESCRIPTORS;
 use duress_supervisor::{Call, Context, Errno, Outcome, Pid, Rule, Subsystem, Tid};
+use nix::sys::resource::{Resource, getrlimit};
 
+use crate::syscalls::containers::Containers;
 use crate::syscalls::machine::{FREE_MEMORY_KB, MEMORY_KB};
-use crate::syscalls::processes::{LIMITS, Processes};
+use crate::syscalls::processes::{LIMITS, MAX_OPEN_FILES_IN_CONTAINER, OPEN_FILES, Processes};
 use crate::syscalls::results::{checked, put_optional};
 use crate::syscalls::time::clocks::ClockTable;
 use crate::syscalls::time::units::SECOND;
@@ -122,11 +125,12 @@ const IO_PRIORITY_OF_THREAD: u32 = 1;
 pub(crate) struct System {
     clocks: Rc<ClockTable>,
     processes: Rc<Processes>,
+    containers: Containers,
 }
 
 impl System {
-    pub(crate) fn new(clocks: Rc<ClockTable>, processes: Rc<Processes>) -> System {
-        System { clocks, processes }
+    pub(crate) fn new(clocks: Rc<ClockTable>, processes: Rc<Processes>, containers: Containers) -> System {
+        System { clocks, processes, containers }
     }
 
     /// Calls that read or set a thread's priority. Priorities are hints: the seed schedules threads whatever they are.
@@ -198,7 +202,8 @@ impl System {
         let Some(index) = LIMITS.iter().position(|limit| limit.resource == resource as u32) else {
             return Ok(Outcome::Next);
         };
-        let limit = &mut self.processes.get(target(cx, call, who)?.0).limits[index];
+        let (pid, _) = target(cx, call, who)?;
+        let limit = &mut self.processes.get(pid).limits[index];
         let previous = *limit;
         if new != 0 {
             *limit = match cx.get::<[u64; 2]>(call.tid, new)? {
@@ -206,14 +211,27 @@ impl System {
                 [_, hard] if hard > previous[1] => return Err(Errno(libc::EPERM)),
                 new => new,
             };
+            if index == OPEN_FILES && cx.pid(pid).is_some() {
+                limit_descriptors(pid, limit[0])?;
+            }
         }
         put_optional(cx, call, old, &previous).map(|()| Outcome::Return(0))
     }
 }
 
+/// Lets Linux enforce a soft limit on descriptors, as far as the machine's hard limit and the simulator's tables reach.
+#[expect(unsafe_code, reason = "nix has no `prlimit`")]
+fn limit_descriptors(pid: Pid, soft: u64) -> Result<(), Errno> {
+    let (_, hard) = getrlimit(Resource::RLIMIT_NOFILE)?;
+    let limit = libc::rlimit { rlim_cur: soft.min(hard).min(MAX_DESCRIPTORS as u64), rlim_max: hard };
+    // SAFETY: the call reads one `rlimit`.
+    let result = unsafe { libc::prlimit(pid, libc::RLIMIT_NOFILE, &raw const limit, std::ptr::null_mut()) };
+    if result < 0 { Err(Errno::last()) } else { Ok(()) }
+}
+
 /// The process and the thread that an argument names. 0 is the caller.
 fn target(cx: &Context, call: &Call, who: u64) -> Result<(Pid, Tid), Errno> {
-    let tid = if who as Tid == 0 { call.tid } else { who as Tid };
+    let tid = if who as Tid == 0 { call.tid } else { cx.outer_id(call.tid, who as Tid).ok_or(Errno(libc::ESRCH))? };
     // Process 1 is the supervisor.
     Ok((cx.pid(tid).or((tid == 1).then_some(1)).ok_or(Errno(libc::ESRCH))?, tid))
 }
@@ -276,5 +294,8 @@ impl Subsystem for System {
 
     fn fork(&mut self, cx: &mut Context, parent: Pid, child: Pid) {
         self.processes.fork(parent, child, self.clocks.uptime(cx, cx.host(parent)));
+        if parent == cx.controller() && self.containers.contains(cx.host(child)) {
+            self.processes.get(child).limits[OPEN_FILES][1] = MAX_OPEN_FILES_IN_CONTAINER;
+        }
     }
 }

@@ -39,6 +39,8 @@ impl Context {
         let earlier = self.backoff(tid).filter(|backoff| backoff.position == position);
         let repeats = earlier.map_or(0, |backoff| backoff.repeats.saturating_add(1));
         self.record_stop(tid, Cause::Spin, &registers)?;
+        let spinner = self.thread(tid)?.id;
+        self.kernel.thread_mut(spinner).has_spun = true;
         let cpu_time = self.thread_cpu_time(tid);
         let idle = if repeats > 0 { cpu_time - before } else { 0 };
         let (idle_time, activity) = (self.idle_time(tid) + idle, self.activity(tid) - idle);

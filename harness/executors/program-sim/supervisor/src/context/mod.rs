@@ -11,6 +11,7 @@ mod holds;
 mod inject;
 mod machine;
 mod memory;
+mod namespaces;
 mod patch;
 pub(crate) mod process;
 mod refusal;
@@ -40,6 +41,7 @@ pub use self::clocks::HostClocks;
 use self::debugger::Debugging;
 pub use self::debugger::Pause;
 use self::files::RealFiles;
+use self::namespaces::Namespaces;
 pub use self::patch::is_simulator_memory;
 use self::process::Process;
 use self::thread::Thread;
@@ -63,6 +65,7 @@ pub struct Context {
     pub(crate) kernel: SharedKernel,
     pub(crate) threads: BTreeMap<Tid, Box<Thread>>,
     pub(crate) processes: BTreeMap<Pid, Process>,
+    namespaces: Namespaces,
     pub(crate) controller: Pid,
     /// The device and inode of the first process's executable.
     harness: Option<(u64, u64)>,
@@ -92,16 +95,18 @@ impl Context {
         let limits_files = getrlimit(Resource::RLIMIT_FSIZE)?.0 != RLIM_INFINITY;
         let mut kernel = SharedKernel::create(config.shim && config.trace.is_none() && !limits_files)?;
         (kernel.seed, kernel.cpus) = (config.seed, config.cpus);
+        let relay = kernel.relay();
         Ok(Self {
             kernel,
             threads: BTreeMap::new(),
             processes: BTreeMap::new(),
+            namespaces: Namespaces::default(),
             controller: 0,
             harness: None,
             files: RealFiles::new()?,
             events: VecDeque::new(),
             trace: Trace::new(config.trace.take()),
-            watchdog: Watchdog::start()?,
+            watchdog: Watchdog::start(relay)?,
             spin_limit: config.spin_limit,
             debugging: Debugging::default(),
             lifted_breakpoint: None,

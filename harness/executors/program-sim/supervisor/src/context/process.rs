@@ -23,6 +23,8 @@ pub(crate) struct Process {
     pub creator: Tid,
     /// The ancestor that the first process forked, possibly the process itself.
     pub family: Pid,
+    /// PID 1 of the process's container, possibly the process itself.
+    pub init: Option<Pid>,
     /// Whether `creator` is suspended in `vfork`.
     pub vforked: bool,
     /// The signal to send when `creator` exits, or 0.
@@ -53,6 +55,7 @@ impl Process {
             parent,
             creator,
             family,
+            init: None,
             vforked: false,
             parent_death_signal: 0,
             is_subreaper: false,
@@ -87,6 +90,7 @@ impl Context {
             self.kernel.create_thread(tid, process).map_err(|_| self.abort_thread(tid, "is one thread too many"))?;
         self.kernel.thread_mut(id).signalled = signalled;
         self.threads.insert(tid, Thread::new(id, tid, pid));
+        self.kernel.thread_mut(id).local_tid = self.assign_local_id(tid);
         Ok(id)
     }
 
@@ -213,18 +217,27 @@ impl Context {
     /// Kills all processes when the simulation is over. The kernel may be corrupt, so it is left alone.
     pub(crate) fn kill_all(&mut self) {
         self.processes.keys().for_each(|pid| sys::kill(*pid, libc::SIGKILL));
-        for process in std::mem::take(&mut self.processes).into_values() {
+        let processes = std::mem::take(&mut self.processes).into_iter();
+        let (inits, others): (Vec<_>, Vec<_>) = processes.partition(|(pid, process)| process.init == Some(*pid));
+        // An init is gone only after the rest of its namespace.
+        for (_, process) in others {
             process.threads.into_iter().rev().for_each(|tid| _ = self.reap_thread(tid));
+        }
+        for (init, _) in inits {
+            self.reap_init(init);
         }
         while sys::wait(-1, libc::WNOHANG).is_ok() {}
     }
 
-    /// Kills a process. Its descriptors are closed when this returns.
+    /// Kills a process. Its descriptors are closed when this returns, unless it is PID 1 of a container and waits for
+    /// a parent outside to reap a child.
     pub fn kill(&mut self, pid: Pid) {
-        if let Some(pid) = self.pid(pid) {
-            sys::kill(pid, libc::SIGKILL);
-            self.reap(pid);
+        let Some(pid) = self.pid(pid) else { return };
+        if self.is_init(pid) {
+            return self.end_namespace(pid, libc::SIGKILL);
         }
+        sys::kill(pid, libc::SIGKILL);
+        self.reap(pid);
     }
 
     /// Waits until a dying thread is gone, and returns its `wait` status.
@@ -246,11 +259,18 @@ impl Context {
         // One of these gets a SIGCHLD.
         let mut receivers = self.select_processes(|other, process| other != pid && process.is_subreaper);
         receivers.insert(0, parent);
+        // An init inherits the zombies among the process's children.
+        receivers.extend(self.init_of(pid).filter(|init| ![pid, parent].contains(init)));
         receivers.iter().for_each(|receiver| self.stop_threads(*receiver));
         let mut status = 0;
-        // The kernel reports the first thread only after all others have been reaped.
-        for &tid in threads.iter().rev() {
-            status = self.reap_thread(tid);
+        if let Some(recorded) = self.init_status(pid) {
+            self.reap_init(pid);
+            status = recorded;
+        } else {
+            // The kernel reports the first thread only after all others have been reaped.
+            for &tid in threads.iter().rev() {
+                status = self.reap_thread(tid);
+            }
         }
         self.end_vfork(pid);
         self.check_refusals(pid, status, &program);
@@ -272,6 +292,7 @@ impl Context {
         if pid == self.controller {
             self.end.get_or_insert(End::Exited(status));
         }
+        self.remove_empty_namespaces();
     }
 
     /// Wakes the threads of a process that wait for children or handle `SIGCHLD`.

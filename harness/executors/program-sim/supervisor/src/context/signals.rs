@@ -152,7 +152,7 @@ impl Context {
                 let awaited = sigwait.and_then(|call| self.get(tid, call.args[0]).ok()).unwrap_or(0u64);
                 awaited | self.interrupting_signals(tid, &wait, sets)
             }
-            Some(_) => !sys::signal_mask(tid) & !sets.ignored,
+            Some(_) => !sys::signal_mask(tid) & self.effective_signals(tid, sets),
         }
     }
 
@@ -162,7 +162,12 @@ impl Context {
             0 => sys::signal_mask(tid),
             address => self.get(tid, address).unwrap_or(u64::MAX),
         };
-        !blocked & !sets.ignored
+        !blocked & self.effective_signals(tid, sets)
+    }
+
+    /// The signals that a thread does not ignore. PID 1 of a container ignores all for which it has no handler.
+    fn effective_signals(&self, tid: Tid, sets: &SignalSets) -> u64 {
+        if self.is_init(tid) { sets.caught } else { !sets.ignored }
     }
 
     /// Whether a pending signal interrupts the wait that a thread is about to begin.
@@ -192,6 +197,7 @@ impl Context {
         let sets = SignalSets::of(tid);
         let id = self.thread(tid)?.id;
         self.kernel.thread_mut(id).signalled = sets.pending != 0;
+        let is_init = self.is_init(tid);
         let thread = self.thread_mut(tid)?;
         let pid = thread.pid;
         if (sets.caught | sets.ignored) & bit(signal) != 0 {
@@ -200,6 +206,12 @@ impl Context {
             let [handler, flags, ..] = &mut self.process_mut(tid)?.fault_action;
             if signal == libc::SIGSEGV && *flags as i32 & libc::SA_RESETHAND != 0 {
                 *handler = libc::SIG_DFL as u64;
+            }
+        } else if is_init {
+            // On Linux, `abort` survives its signal and then provokes a `SIGSEGV`, which would hide the cause.
+            let is_abort = signal == libc::SIGABRT && info[2] == libc::SI_TKILL;
+            if is_abort || sys::has_faulted(tid) {
+                self.end_namespace(pid, signal);
             }
         } else if STOPPING & bit(signal) != 0 {
             self.job_control(pid, signal);

@@ -4,14 +4,15 @@
 //! that continues.
 
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::time::Duration;
 
 use duress_kernel::shim::DOORBELL;
 
 use super::signals::bit;
+use crate::shared::Relay;
 use crate::sys::{self, Status};
-use crate::{Context, Errno, Pid, Tid, procfs, syscall_name};
+use crate::{Context, Errno, Pid, Tid, procfs, switching, syscall_name};
 
 const TICK: Duration = Duration::from_millis(10);
 const TICK_SIGNAL: i32 = libc::SIGALRM;
@@ -30,7 +31,7 @@ pub(super) enum Waited {
 }
 
 /// A thread that interrupts the supervisor's long waits. Unlike a timer, it costs no system call per stop and
-/// interrupts no other call.
+/// interrupts no other call. It also sends the [`DOORBELL`] for processes in containers.
 pub(crate) struct Watchdog {
     /// The number of ticks during the current wait, or `None` between waits.
     ticks: Arc<Mutex<Option<u32>>>,
@@ -42,23 +43,32 @@ fn lock(ticks: &Mutex<Option<u32>>) -> MutexGuard<'_, Option<u32>> {
 }
 
 impl Watchdog {
-    pub(crate) fn start() -> io::Result<Self> {
+    pub(crate) fn start(relay: Relay) -> io::Result<Self> {
         sys::interrupt_calls_with(TICK_SIGNAL);
         sys::block_signals(EVENTS);
         let ticks = Arc::new(Mutex::new(None));
         let (shared, supervisor) = (Arc::downgrade(&ticks), sys::own_tid());
-        std::thread::Builder::new().name("watchdog".to_owned()).spawn(move || {
-            while let Some(ticks) = shared.upgrade() {
-                if let Some(ticks) = &mut *lock(&ticks) {
-                    *ticks += 1;
-                    if *ticks > 1 {
-                        sys::kill_thread(std::process::id() as Pid, supervisor, TICK_SIGNAL);
-                    }
-                }
-                std::thread::sleep(TICK);
-            }
-        })?;
+        std::thread::Builder::new().name("watchdog".to_owned()).spawn(move || watch(&shared, supervisor, &relay))?;
         Ok(Self { ticks })
+    }
+}
+
+/// Runs until the [`Watchdog`] is dropped.
+fn watch(ticks: &Weak<Mutex<Option<u32>>>, supervisor: Tid, relay: &Relay) {
+    let process = std::process::id() as Pid;
+    switching::prepare();
+    loop {
+        let is_requested = relay.wait(TICK);
+        let Some(ticks) = ticks.upgrade() else { return };
+        if is_requested {
+            switching::share_traps(true);
+            sys::kill_thread(process, supervisor, DOORBELL);
+        } else if let Some(ticks) = &mut *lock(&ticks) {
+            *ticks += 1;
+            if *ticks > 1 {
+                sys::kill_thread(process, supervisor, TICK_SIGNAL);
+            }
+        }
     }
 }
 

@@ -42,7 +42,7 @@ impl Listings {
         let entries = match self.0.remove(&(call.pid, fd)) {
             Some((id, entries)) if id == file.id && position > 0 => entries,
             _ => match &in_proc {
-                Some(path) => simulated_entries(cx, path, read_sorted(&mut directory)?),
+                Some(path) => simulated_entries(cx, call, path, read_sorted(&mut directory)?),
                 None => read_sorted(&mut directory)?,
             },
         };
@@ -77,7 +77,7 @@ impl Listings {
 }
 
 /// The entries of a directory of `/proc`, given the real ones. As on Linux, numbers come last, in ascending order.
-fn simulated_entries(cx: &Context, directory: &Path, real: Vec<Entry>) -> Vec<Entry> {
+fn simulated_entries(cx: &Context, call: &Call, directory: &Path, real: Vec<Entry>) -> Vec<Entry> {
     let generated = kernel_tree::generated_names().map(|name| (name.to_owned(), None));
     let real = real.into_iter().filter_map(|entry| Some((String::from_utf8(entry.name).ok()?, Some(entry.kind))));
     let names: BTreeMap<_, _> =
@@ -88,7 +88,7 @@ fn simulated_entries(cx: &Context, directory: &Path, real: Vec<Entry>) -> Vec<En
             ".." => directory.parent()?.to_owned(),
             name => directory.join(name),
         };
-        let kind = match kernel_tree::classify(cx, path.to_str()?).ok()? {
+        let kind = match kernel_tree::classify(cx, call.tid, path.to_str()?).ok()? {
             Node::Generated(_) => libc::DT_REG,
             _ => kind?,
         };

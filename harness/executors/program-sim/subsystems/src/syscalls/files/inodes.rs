@@ -5,10 +5,10 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
-use duress_supervisor::{Host, Tid};
+use duress_supervisor::{Host, Pid};
 use nix::sys::memfd::{MFdFlags, memfd_create};
 
-use super::mounts::{self, FileSystem};
+use super::mounts::{self, FileSystem, View};
 use crate::syscalls::SocketTables;
 use crate::syscalls::identity::{self, FileId};
 
@@ -101,6 +101,8 @@ pub(super) struct Inodes {
     inode_ranges: u64,
     /// The places where programs have mounted a file system.
     own_mounts: BTreeSet<String>,
+    /// The real device of each container's `/proc`, by its PID 1.
+    private_procs: BTreeMap<Pid, u64>,
     /// The real devices of the sandbox's root, of `/proc` and of all memfds.
     pub(super) sandbox_device: u64,
     pub(super) proc_device: u64,
@@ -119,6 +121,7 @@ impl Inodes {
             last_device: 0,
             inode_ranges: 0,
             own_mounts: BTreeSet::new(),
+            private_procs: BTreeMap::new(),
             sandbox_device: device("/"),
             proc_device: device("/proc"),
             memfd_device: memfd.map_or(0, |file| file.id.0),
@@ -127,7 +130,21 @@ impl Inodes {
     }
 
     pub(super) fn is_proc(&self, device: u64) -> bool {
-        device == self.proc_device
+        device == self.proc_device || self.private_procs.values().any(|private| *private == device)
+    }
+
+    /// Marks a new mount as the `/proc` of a container. It gets the virtual device of the generated files.
+    pub(super) fn add_private_proc(&mut self, init: Pid, device: u64) {
+        let mounted = Some(self.device(self.proc_device));
+        self.devices.insert(device, Device { mounted, ..Device::default() });
+        self.private_procs.insert(init, device);
+    }
+
+    /// Forgets the `/proc` of a process that has exited, if it was a PID 1, because Linux reuses the device number.
+    pub(super) fn remove_private_proc(&mut self, init: Pid) {
+        if let Some(device) = self.private_procs.remove(&init) {
+            self.devices.remove(&device);
+        }
     }
 
     pub(super) fn get(&mut self, (device, inode): FileId) -> &mut Inode {
@@ -139,7 +156,8 @@ impl Inodes {
         if let Some(mounted) = self.devices.get(&real).and_then(|device| device.mounted) {
             return mounted;
         }
-        let mount = mounts::visible(1, &self.own_mounts).into_values().find(|mount| mount.device == real);
+        let mount =
+            mounts::visible(View::SUPERVISOR, &self.own_mounts).into_values().find(|mount| mount.device == real);
         let other = if real == self.memfd_device { FileSystem::Memory } else { FileSystem::Root };
         self.number_device(real, mount.map_or(other, |mount| mount.file_system))
     }
@@ -168,11 +186,12 @@ impl Inodes {
 
     /// Records a file system that a program has mounted. Whether the kernel reuses a device number for it depends on
     /// the other mounts of the real machine.
-    pub(super) fn add_mount(&mut self, tid: Tid, device: u64, point: String) {
+    pub(super) fn add_mount(&mut self, view: View, device: u64, point: String) {
         self.unmounted_overlays
             .extend(self.devices.remove(&device).and_then(|old| Some((old.container.clone()?.0, old))));
         self.own_mounts.insert(point);
-        if let Some(mount) = mounts::visible(tid, &self.own_mounts).into_values().find(|mount| mount.device == device) {
+        if let Some(mount) = mounts::visible(view, &self.own_mounts).into_values().find(|mount| mount.device == device)
+        {
             self.number_device(device, mount.file_system);
         }
     }
@@ -192,14 +211,14 @@ impl Inodes {
     }
 
     /// The ID of the first mount of a virtual device.
-    pub(super) fn mount_id(&mut self, tid: Tid, device: u64) -> usize {
-        let mounts = mounts::visible(tid, &self.own_mounts);
+    pub(super) fn mount_id(&mut self, view: View, device: u64) -> usize {
+        let mounts = mounts::visible(view, &self.own_mounts);
         1 + mounts.values().position(|mount| self.device(mount.device).0 == device).unwrap_or(0)
     }
 
     /// The text of `/proc/PID/mounts`, or with `details` that of `mountinfo`.
-    pub(super) fn mount_table(&mut self, tid: Tid, details: bool) -> String {
-        let mounts = mounts::visible(tid, &self.own_mounts);
+    pub(super) fn mount_table(&mut self, view: View, details: bool) -> String {
+        let mounts = mounts::visible(view, &self.own_mounts);
         let line = |(index, (point, mount)): (usize, (&String, &mounts::Mount))| {
             let ([source, kind], access) = (mount.file_system.names(), mount.access);
             if !details {

@@ -6,7 +6,10 @@ use std::fs;
 use duress_supervisor::{Call, Context, Host, Nanos, Pid, Tid};
 
 use super::inodes::Inodes;
+use super::kernel_tree;
+use super::mounts::View;
 use super::process_files::{self, Task};
+use crate::syscalls::containers::Containers;
 use crate::syscalls::identity;
 use crate::syscalls::machine::{BLOCK_SIZE, CPU_GHZ, DISK_BLOCKS, FREE_MEMORY_KB, MEMORY_KB};
 use crate::syscalls::processes::Processes;
@@ -35,10 +38,11 @@ impl KernelFiles {
         cx: &mut Context,
         call: &Call,
         path: &str,
-        (clocks, processes): (&ClockTable, &Processes),
+        (clocks, processes, containers): (&ClockTable, &Processes, &Containers),
         inodes: &mut Inodes,
     ) -> Option<String> {
-        let parts: Vec<&str> = path.split('/').skip(1).collect();
+        let outer = kernel_tree::outer_path(cx, call.tid, path).ok()?;
+        let parts: Vec<&str> = outer.split('/').skip(1).collect();
         let (id, is_thread, rest) = match parts[..] {
             ["sys", .., "address"] => return Some(hardware_address(call.host)),
             ["proc", "sys", .., "boot_id"] => return Some(uuid([cx.seed(), call.host.into()])),
@@ -51,7 +55,13 @@ impl KernelFiles {
         let tid: Tid = id.parse().ok()?;
         let pid = cx.pid(tid).unwrap_or(tid);
         let read = |path: &str| fs::read(path).ok().map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
-        let real = || read(&format!("/proc/{tid}/{}", rest.join("/")));
+        // A container's own `/proc` has the IDs that the caller knows.
+        let directory = match cx.init_of(call.tid) {
+            Some(init) => format!("/proc/{init}/root/proc/{}", cx.local_id(call.tid, tid)),
+            None => format!("/proc/{tid}"),
+        };
+        let real = || read(&format!("{directory}/{}", rest.join("/")));
+        let view = View::of(cx, containers, tid);
         let process = processes.get(pid);
         let task = Task {
             process: &process,
@@ -62,8 +72,8 @@ impl KernelFiles {
         };
         Some(match *rest {
             ["cgroup"] => "0::/\n".into(),
-            ["mounts"] => inodes.mount_table(tid, false),
-            ["mountinfo"] => inodes.mount_table(tid, true),
+            ["mounts"] => inodes.mount_table(view, false),
+            ["mountinfo"] => inodes.mount_table(view, true),
             ["net", "dev"] => NETWORK_DEVICES.into(),
             ["net", name] => {
                 let viewer = if cx.pid(tid) == Some(call.pid) { call.tid } else { tid };
@@ -73,7 +83,7 @@ impl KernelFiles {
             ["fdinfo", fd] => {
                 let file = identity::of_file(&cx.borrow(tid, fd.parse().ok()?).ok()?).ok()?;
                 let (device, inode) = inodes.translate(file.id);
-                process_files::descriptor(&real()?, inodes.mount_id(tid, device), inode)
+                process_files::descriptor(&real()?, inodes.mount_id(view, device), inode)
             }
             ["io"] => process_files::io(&process),
             ["limits"] => process_files::limits(&real()?, &process),

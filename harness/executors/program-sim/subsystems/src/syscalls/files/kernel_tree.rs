@@ -30,7 +30,7 @@ const INIT_FILES: &[&str] = &["cgroup", "cmdline", "comm", "mountinfo", "mounts"
 /// The network subsystem generates all of these but `dev`.
 const NETWORK_FILES: &[&str] = &["dev", "if_inet6", "route", "tcp", "tcp6", "udp", "udp6"];
 
-/// The meaning of a path. The strings are absolute paths without links.
+/// The meaning of a path. The strings are absolute paths without links, with the process IDs that the caller sees.
 #[derive(Debug)]
 pub(super) enum Node {
     /// A path that leads outside `/proc` and `/sys`.
@@ -55,7 +55,7 @@ pub(super) fn inode(path: &Path) -> u64 {
 
 /// Resolves an absolute path for the caller. `follow` applies to a link in the last component.
 pub(super) fn resolve(cx: &Context, call: &Call, path: &Path, follow: bool) -> Result<Node, Errno> {
-    let (mut resolved, pid) = (String::new(), call.pid);
+    let (mut resolved, pid) = (String::new(), cx.local_id(call.tid, call.pid));
     let mut parts = path.iter().skip(1).map(OsStr::to_string_lossy).peekable();
     while let Some(part) = parts.next() {
         if part == ".." {
@@ -67,14 +67,14 @@ pub(super) fn resolve(cx: &Context, call: &Call, path: &Path, follow: bool) -> R
         if follow || !is_last {
             resolved = match resolved.as_str() {
                 "/proc/self" => format!("/proc/{pid}"),
-                "/proc/thread-self" => format!("/proc/{pid}/task/{}", call.tid),
+                "/proc/thread-self" => format!("/proc/{pid}/task/{}", cx.local_id(call.tid, call.tid)),
                 "/proc/mounts" | "/etc/mtab" => format!("/proc/{pid}/mounts"),
                 "/proc/net" => format!("/proc/{pid}/net"),
                 _ => resolved,
             };
         }
         if !is_last && resolved.starts_with("/proc/") {
-            match classify(cx, &resolved)? {
+            match classify(cx, call.tid, &resolved)? {
                 Node::Generated(_) => return Err(Errno(libc::ENOTDIR)),
                 _ if part == "root" => resolved.clear(),
                 _ if part == "cwd" || resolved.contains("/fd/") => return Ok(Node::Ordinary),
@@ -82,12 +82,34 @@ pub(super) fn resolve(cx: &Context, call: &Call, path: &Path, follow: bool) -> R
             }
         }
     }
-    classify(cx, &resolved)
+    classify(cx, call.tid, &resolved)
+}
+
+/// Replaces the process and thread ID in a path of `viewer` with those that the supervisor sees.
+pub(super) fn outer_path(cx: &Context, viewer: Tid, path: &str) -> Result<String, Errno> {
+    let parts: Vec<&str> = path.split('/').skip(1).collect();
+    let mut outer = String::new();
+    for (index, part) in parts.iter().enumerate() {
+        outer.push('/');
+        match (&parts[..index], number(part)) {
+            (["proc"] | ["proc", _, "task"], Some(id)) => {
+                outer += &cx.outer_id(viewer, id).ok_or(Errno(libc::ENOENT))?.to_string();
+            }
+            _ => outer += part,
+        }
+    }
+    Ok(outer)
+}
+
+/// Parses a name as `/proc` does, which allows no sign and no leading zero.
+fn number(name: &str) -> Option<Tid> {
+    name.parse().ok().filter(|number: &Tid| *number >= 0 && number.to_string() == name)
 }
 
 /// Looks up an absolute path without following links.
-pub(super) fn classify(cx: &Context, path: &str) -> Result<Node, Errno> {
-    let parts: Vec<&str> = path.split('/').skip(1).collect();
+pub(super) fn classify(cx: &Context, viewer: Tid, path: &str) -> Result<Node, Errno> {
+    let outer = outer_path(cx, viewer, path)?;
+    let parts: Vec<&str> = outer.split('/').skip(1).collect();
     let is_generated = match parts[..] {
         ["proc", "sys", "kernel", "random", "boot_id" | "uuid"] | ["sys", "class", "net", "eth0", "address"] => true,
         ["proc"] | ["proc", "mounts" | "net" | "self" | "thread-self" | "version"] | ["proc", "sys", ..] => false,
@@ -101,7 +123,6 @@ pub(super) fn classify(cx: &Context, path: &str) -> Result<Node, Errno> {
 
 /// Whether a path in a process's directory is generated, or `None` if it does not exist.
 fn in_process(cx: &Context, id: &str, parts: &[&str]) -> Option<bool> {
-    let number = |text: &str| text.parse::<Tid>().ok().filter(|number| *number >= 0 && number.to_string() == text);
     let id = number(id)?;
     let exists = |path: String| Path::new(&path).exists();
     let is_zombie = || exists(format!("/proc/{id}")) && !exists(format!("/proc/1/task/{id}"));

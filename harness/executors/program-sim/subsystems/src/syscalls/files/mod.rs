@@ -8,6 +8,7 @@ mod kernel_files;
 mod kernel_tree;
 mod modification;
 mod mounts;
+mod output;
 mod path;
 mod process_files;
 mod stat;
@@ -16,7 +17,8 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 use std::rc::Rc;
 
-use duress_kernel::{AccessKind, may_enter_kernel_files};
+use duress_deploy_api::guest::paths;
+use duress_kernel::{AccessKind, FileName, may_enter_kernel_files};
 use duress_supervisor::{Access, Call, Context, Errno, Outcome, Pid, Rule, Subsystem, Tid, control};
 
 use self::directory::Listings;
@@ -25,6 +27,8 @@ use self::inodes::{Inodes, Timestamp};
 use self::kernel_files::KernelFiles;
 use self::kernel_tree::Node;
 use self::modification::{ATTRIBUTE_CALLS, NAME_CALLS};
+use self::mounts::View;
+use self::output::Outputs;
 use self::path::PathArgument;
 use crate::syscalls::containers::Containers;
 use crate::syscalls::processes::Processes;
@@ -59,6 +63,7 @@ pub(crate) struct Files {
     inodes: Inodes,
     listings: Listings,
     kernel_files: KernelFiles,
+    outputs: Outputs,
 }
 
 impl Files {
@@ -68,8 +73,8 @@ impl Files {
         sockets: Rc<dyn SocketTables>,
         containers: Containers,
     ) -> Files {
-        let (listings, kernel_files) = Default::default();
-        Files { clocks, processes, containers, inodes: Inodes::new(sockets), listings, kernel_files }
+        let (listings, kernel_files, outputs) = Default::default();
+        Files { clocks, processes, containers, inodes: Inodes::new(sockets), listings, kernel_files, outputs }
     }
 
     fn now(&self, cx: &Context, call: &Call) -> Timestamp {
@@ -126,12 +131,17 @@ impl Files {
     }
 
     fn open(&mut self, cx: &mut Context, call: &Call, path: &PathArgument, flags: i32) -> Result<Outcome, Errno> {
-        match self.resolve(cx, call, path, flags & libc::O_NOFOLLOW == 0)? {
+        let node = self.resolve(cx, call, path, flags & libc::O_NOFOLLOW == 0)?;
+        if let Some(result) = self.outputs.reopen(cx, call, path, flags) {
+            return Ok(Outcome::Return(result));
+        }
+        match node {
             Node::Ordinary => {
                 let now = self.now(cx, call);
                 modification::open(cx, call, &mut self.inodes, (path, flags), now)
             }
             Node::Real(path) => {
+                let path = kernel_tree::outer_path(cx, call.tid, &path)?;
                 let process = cx.kernel().thread(call.thread).process;
                 cx.kernel_mut().process_mut(process).browses_kernel_files |= Path::new(&path).is_dir();
                 Ok(Outcome::Next)
@@ -147,12 +157,16 @@ impl Files {
         let [buffer, capacity] = output;
         // `/dev/fd` is a link to the caller's descriptors.
         let node = match path.name.strip_prefix("/dev/fd") {
-            Ok(fd) if !fd.as_os_str().is_empty() => Node::Real(format!("/proc/{}/fd/{}", call.pid, fd.display())),
+            Ok(fd) if !fd.as_os_str().is_empty() => {
+                Node::Real(format!("/proc/{}/fd/{}", cx.local_id(call.tid, call.pid), fd.display()))
+            }
             _ => self.resolve(cx, call, path, false)?,
         };
         let link = match node {
             Node::Generated(_) => return Err(Errno(libc::EINVAL)),
-            Node::Real(path) if capacity as i32 > 0 => self.simulated_link(path.as_ref()),
+            Node::Real(path) if capacity as i32 > 0 => {
+                self.simulated_link(kernel_tree::outer_path(cx, call.tid, &path)?.as_ref())
+            }
             _ => None,
         };
         let Some(link) = link else { return Ok(Outcome::Next) };
@@ -195,7 +209,7 @@ impl Files {
                         let has_offset =
                             matches!(call.number, libc::SYS_pread64 | libc::SYS_preadv | libc::SYS_preadv2);
                         let offset = Some(call.args[3]).filter(|offset| has_offset && *offset != u64::MAX);
-                        let tables = (&*self.clocks, &*self.processes);
+                        let tables = (&*self.clocks, &*self.processes, &self.containers);
                         let text = || self.kernel_files.text(cx, call, &path, tables, &mut self.inodes);
                         generated::refresh(&file, offset, text)?;
                         continue;
@@ -241,8 +255,11 @@ impl Files {
             && let Ok(path) = PathArgument::plain(cx, call, 1)
             && let (Ok(root), Some(point)) = (path.identify(cx, 0), path.absolute(cx))
         {
-            self.inodes.add_mount(call.tid, root.id.0, point.to_string_lossy().into());
-            if self.containers.contains(call.host) && cx.read_string(call.tid, kind)? == b"overlay" {
+            self.inodes.add_mount(View::of(cx, &self.containers, call.tid), root.id.0, point.to_string_lossy().into());
+            let kind = cx.read_string(call.tid, kind)?;
+            if kind == b"proc" && cx.init_of(call.pid) == Some(call.pid) {
+                self.inodes.add_private_proc(call.pid, root.id.0);
+            } else if self.containers.contains(call.host) && kind == b"overlay" {
                 // The working directory is the writable layer.
                 let layer = identity::of_path(libc::AT_FDCWD, format!("/proc/{}/cwd", call.tid).as_ref(), 0)?;
                 self.inodes.add_overlay((call.host, point), root.id.0, layer.id.0);
@@ -259,6 +276,7 @@ impl Subsystem for Files {
 
     fn start(&mut self, cx: &mut Context) {
         cx.kernel_mut().storage.memfd_device = self.inodes.memfd_device;
+        cx.kernel_mut().storage.harness_directory = FileName::new(paths::relative(paths::ROOT).as_bytes());
     }
 
     fn accessed(&mut self, cx: &mut Context, accesses: &[Access]) {
@@ -292,6 +310,9 @@ impl Subsystem for Files {
                 // `Io` must hear of named pipes, and completes the call.
                 return modification::change_names(cx, call, inodes, now).map(|()| Outcome::Next);
             }
+            libc::SYS_ftruncate if self.outputs.contains(cx, call.tid, call.args[0] as i32) => {
+                return Err(Errno(libc::EINVAL));
+            }
             number if NAME_CALLS.contains(&number) => modification::change_names(cx, call, inodes, now)?,
             number if ATTRIBUTE_CALLS.contains(&number) => modification::change_attributes(cx, call, inodes, now)?,
             libc::SYS_getdents64 => return self.listings.getdents64(cx, call, inodes).map(Outcome::Return),
@@ -310,7 +331,16 @@ impl Subsystem for Files {
         Ok(Outcome::Return(0))
     }
 
+    fn fork(&mut self, cx: &mut Context, parent: Pid, child: Pid) {
+        self.outputs.fork(cx, parent, child);
+    }
+
+    fn exec(&mut self, cx: &mut Context, pid: Pid) {
+        self.outputs.exec(cx, pid);
+    }
+
     fn exit(&mut self, _cx: &mut Context, pid: Pid, _status: i32) {
         self.listings.exit(pid);
+        self.inodes.remove_private_proc(pid);
     }
 }

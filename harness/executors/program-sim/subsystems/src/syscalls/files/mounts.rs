@@ -4,12 +4,29 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 
-use duress_supervisor::Tid;
+use duress_deploy_api::guest::paths;
+use duress_supervisor::{Context, Tid};
 
-/// A mount point that only the container of a node has.
-const CONTAINER_MOUNT: &str = "/.duress/logs";
+use crate::syscalls::containers::Containers;
+
 /// The mounts of a container below these directories belong to the harness or to the real machine.
-const NOT_VOLUMES: [&str; 5] = ["/.duress", "/dev", "/duress", "/proc", "/sys"];
+const NOT_VOLUMES: [&str; 5] = [paths::ROOT, "/dev", "/duress", "/proc", "/sys"];
+
+/// The mount namespace of a thread.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct View {
+    tid: Tid,
+    /// Whether the thread's host runs in an image, so that its volumes appear as mounts.
+    is_container: bool,
+}
+
+impl View {
+    pub(super) const SUPERVISOR: View = View { tid: 1, is_container: false };
+
+    pub(super) fn of(cx: &Context, containers: &Containers, tid: Tid) -> View {
+        View { tid, is_container: containers.contains(cx.host(tid)) }
+    }
+}
 
 /// The type of a file system.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -57,10 +74,9 @@ pub(super) struct Mount {
 }
 
 /// The visible mounts in a thread's namespace, by mount point. `own` has the mount points of the programs themselves.
-pub(super) fn visible(tid: Tid, own: &BTreeSet<String>) -> BTreeMap<String, Mount> {
+pub(super) fn visible(View { tid, is_container }: View, own: &BTreeSet<String>) -> BTreeMap<String, Mount> {
     let table = fs::read(format!("/proc/{tid}/mountinfo")).unwrap_or_default();
     let table = String::from_utf8_lossy(&table);
-    let is_container = table.lines().any(|line| line.split(' ').nth(4) == Some(CONTAINER_MOUNT));
     let is_volume = |point: &str| is_container && !NOT_VOLUMES.iter().any(|above| Path::new(point).starts_with(above));
     let mount = |line: &str| {
         let (fields, rest) = line.split_once(" - ")?;

@@ -113,7 +113,8 @@ fn boot_time() -> [u64; 2] {
 fn in_proc(real: Stat, inodes: &mut Inodes, path: &Path, owner: [u32; 2]) -> Stat {
     let (device, inode) = (inodes.device(real.device).0, kernel_tree::inode(path));
     // Programs count a process's threads by the links of `task`.
-    let links = if path.ends_with("task") && !path.starts_with("/proc/1") { real.links } else { 1 };
+    let is_supervisor = real.device == inodes.proc_device && path.starts_with("/proc/1");
+    let links = if path.ends_with("task") && !is_supervisor { real.links } else { 1 };
     Stat { device, inode, links, owner, block_size: 1024, times: [boot_time(); 3], ..real }
 }
 

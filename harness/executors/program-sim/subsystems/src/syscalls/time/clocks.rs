@@ -30,7 +30,10 @@ impl Source {
     /// Decodes a clock ID of the calling thread.
     pub(super) fn of(cx: &Context, call: &Call, id: i32) -> Result<Source, Errno> {
         // A negative ID holds a complemented process or thread ID, a thread flag, and two bits for the kind.
-        let owner = |own| Some(if id >> 3 == -1 { own } else { !(id >> 3) }).filter(|tid| cx.pid(*tid).is_some());
+        let owner = |own| match !(id >> 3) {
+            0 => Some(own),
+            local => cx.outer_id(call.tid, local).filter(|tid| cx.pid(*tid).is_some()),
+        };
         let source = match id {
             libc::CLOCK_PROCESS_CPUTIME_ID => Some(Source::ProcessCpu(call.pid)),
             libc::CLOCK_THREAD_CPUTIME_ID => Some(Source::ThreadCpu(call.tid)),

@@ -26,6 +26,7 @@ impl PosixTimer {
             0 => (id as u64, [libc::SIGALRM, libc::SIGEV_SIGNAL, 0]),
             event => (cx.get(call.tid, event)?, cx.get(call.tid, event + 8)?),
         };
+        let tid = cx.outer_id(call.tid, tid).unwrap_or(0);
         let (signal, thread) = match (notify, signal) {
             (libc::SIGEV_NONE, _) => (None, None),
             (libc::SIGEV_SIGNAL | libc::SIGEV_THREAD, 1..=64) => (Some(signal), None),

@@ -24,6 +24,9 @@ pub(super) fn clone(cx: &mut Context, call: &Call, flags: i32) -> Result<Outcome
     {
         return Ok(cx.unsupported(call, &format!("flags {flags:#x}")));
     }
+    if cx.has_entered_ended_namespace(call.tid) {
+        return Err(Errno(libc::ENOMEM));
+    }
     cx.begin_call(call.tid, call.number, call.args)?;
     let child = match cx.wait_in_kernel(call.tid, call.tid)?.1 {
         Status::Cloned => sys::event_thread(call.tid)?,
@@ -54,7 +57,7 @@ pub(super) fn clone(cx: &mut Context, call: &Call, flags: i32) -> Result<Outcome
     } else {
         cx.finish_call(call.tid)?;
     }
-    Ok(Outcome::Return(child.into()))
+    Ok(Outcome::Return(cx.local_id(call.tid, child).into()))
 }
 
 fn add_child(cx: &mut Context, call: &Call, child: Pid, flags: i32) -> Result<(), Errno> {
@@ -71,6 +74,8 @@ fn add_child(cx: &mut Context, call: &Call, child: Pid, flags: i32) -> Result<()
     let mut process = Process::new(id, child, parent, call.tid, family)?;
     (process.fault_action, process.aliases) = (caller.fault_action, caller.aliases.clone());
     (process.patches, process.is_harness, process.vforked) = (patches, caller.is_harness, has(libc::CLONE_VFORK));
+    process.init = cx.assign_namespace(parent, child);
+    cx.kernel.process_mut(id).is_nested = process.init.is_some();
     cx.processes.insert(child, process);
     cx.events.push_back(Event::Fork { parent: call.pid, child });
     Ok(())
@@ -134,6 +139,15 @@ pub(super) fn unshare_descriptors(cx: &mut Context, call: &Call) -> Result<Outco
     cx.drop_closed_descriptors(call.pid, true).map(|()| Outcome::Return(0))
 }
 
+/// `unshare` with `CLONE_NEWPID`, by which the harness creates a container.
+pub(super) fn unshare_pids(cx: &mut Context, call: &Call) -> Result<Outcome, Errno> {
+    let process = cx.process(call.pid)?;
+    if process.is_harness && process.init.is_none() {
+        return Ok(Outcome::Native);
+    }
+    Ok(cx.unsupported(call, "CLONE_NEWPID"))
+}
+
 pub(super) fn exit_thread(cx: &mut Context, call: &Call) -> Result<Outcome, Errno> {
     let is_alive = |tid: &Tid| cx.scheduled(*tid).is_some_and(|thread| !matches!(thread.state(), State::Exited));
     if cx.threads(call.pid).into_iter().filter(is_alive).count() == 1 {
@@ -156,8 +170,12 @@ pub(super) fn exit_thread(cx: &mut Context, call: &Call) -> Result<Outcome, Errn
 }
 
 pub(super) fn exit_process(cx: &mut Context, call: &Call) -> Result<Outcome, Errno> {
-    cx.begin_call(call.tid, libc::SYS_exit_group, call.args)?;
-    cx.reap(call.pid);
+    if cx.is_init(call.pid) {
+        cx.end_namespace(call.pid, libc::W_EXITCODE((call.args[0] as u8).into(), 0));
+    } else {
+        cx.begin_call(call.tid, libc::SYS_exit_group, call.args)?;
+        cx.reap(call.pid);
+    }
     Ok(Outcome::Return(0))
 }
 

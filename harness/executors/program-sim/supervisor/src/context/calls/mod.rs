@@ -75,7 +75,7 @@ pub(crate) fn handle(cx: &mut Context, call: &Call) -> Result<Outcome, Errno> {
             cx.thread_mut(call.tid)?.clear_tid = call.args[0];
             Ok(Outcome::Native)
         }
-        SYS_unshare if call.args[0] as i32 & CLONE_NEWPID != 0 => Ok(cx.unsupported(call, "CLONE_NEWPID")),
+        SYS_unshare if call.args[0] as i32 & CLONE_NEWPID != 0 => lifecycle::unshare_pids(cx, call),
         SYS_unshare if call.args[0] as i32 & CLONE_FILES != 0 => lifecycle::unshare_descriptors(cx, call),
         SYS_prctl => lifecycle::prctl(cx, call),
         SYS_wait4 => wait::wait4(cx, call),

@@ -12,12 +12,13 @@ pub(super) fn send(cx: &mut Context, call: &Call, position: usize) -> Result<Out
         return Ok(Outcome::Native);
     }
     if call.number == libc::SYS_kill && receiver == -1 {
-        // All hosts share one PID namespace, but a broadcast must not leave its host.
-        for pid in cx.select_processes(|pid, _| cx.host(pid) == call.host && pid != call.pid && pid != cx.controller) {
-            cx.signal(pid, signal);
-        }
+        broadcast(cx, call, signal);
         return Ok(Outcome::Return(0));
     }
+    let receiver = match call.number {
+        libc::SYS_pidfd_send_signal => receiver,
+        _ => cx.outer_selector(call.tid, receiver)?,
+    };
     let (processes, thread) = match call.number {
         libc::SYS_kill if receiver <= 0 => (cx.select_processes(|pid, _| selects(receiver, call.pid, pid)), None),
         libc::SYS_kill | libc::SYS_rt_sigqueueinfo => (Vec::from_iter(cx.pid(receiver)), None),
@@ -31,10 +32,25 @@ pub(super) fn send(cx: &mut Context, call: &Call, position: usize) -> Result<Out
     let mut args = call.args;
     args[position] = kernel_signal(signal) as u64;
     result(cx.execute(call.tid, call.number, args))?;
+    let own_init = cx.init_of(call.pid);
     for pid in processes {
-        cx.apply_signal(pid, thread, signal);
+        // Only a process outside a container can kill or stop its PID 1.
+        if own_init != Some(pid) || !matches!(signal, libc::SIGKILL | libc::SIGSTOP) {
+            cx.apply_signal(pid, thread, signal);
+        }
     }
     Ok(Outcome::Return(0))
+}
+
+/// `kill(-1, signal)`, which must not leave the caller's container or host.
+fn broadcast(cx: &mut Context, call: &Call, signal: i32) {
+    let init = cx.init_of(call.pid);
+    let spared = [call.pid, init.unwrap_or(cx.controller)];
+    for pid in cx.processes() {
+        if cx.host(pid) == call.host && cx.init_of(pid) == init && !spared.contains(&pid) {
+            cx.signal(pid, signal);
+        }
+    }
 }
 
 fn read_set(cx: &Context, call: &Call, address: u64, size: u64) -> Result<u64, Errno> {

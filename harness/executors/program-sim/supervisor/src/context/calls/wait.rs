@@ -11,13 +11,18 @@ pub(super) fn wait4(cx: &mut Context, call: &Call) -> Result<Outcome, Errno> {
     let args = [selector, status, options | libc::WNOHANG as u64, 0, 0, 0];
     let mut child = result(cx.execute(call.tid, call.number, args))?;
     if child == 0 {
-        let Some((pid, signal)) = job_change(cx, call, selector as Pid, options as i32) else {
+        let selector = cx.outer_selector(call.tid, selector as Pid)?;
+        let Some((pid, signal)) = job_change(cx, call, selector, options as i32) else {
             return Ok(no_change(options));
         };
         if status != 0 {
             cx.put(call.tid, status, &if signal == libc::SIGCONT { CONTINUED } else { libc::W_STOPCODE(signal) })?;
         }
-        child = pid.into();
+        child = cx.local_id(call.tid, pid).into();
+    } else if let Some(replacement) = reaped(cx, call, child as Pid)
+        && status != 0
+    {
+        cx.put(call.tid, status, &replacement)?;
     }
     clear_usage(cx, call, usage)?;
     Ok(Outcome::Return(child))
@@ -27,21 +32,34 @@ pub(super) fn waitid(cx: &mut Context, call: &Call) -> Result<Outcome, Errno> {
     let [kind, id, info, options, usage, _] = call.args;
     let info = if info == 0 { cx.scratch(call.tid, size_of::<libc::siginfo_t>()) } else { info };
     result(cx.execute(call.tid, call.number, [kind, id, info, options | libc::WNOHANG as u64, 0, 0]))?;
-    if cx.get::<i32>(call.tid, info)? != libc::SIGCHLD {
+    let [reported, .., child] = cx.get::<[i32; 5]>(call.tid, info)?;
+    if reported != libc::SIGCHLD {
         let selector = match kind as libc::idtype_t {
             libc::P_ALL => -1,
-            libc::P_PID => id as Pid,
-            libc::P_PGID => -(id as Pid),
+            libc::P_PID => cx.outer_selector(call.tid, id as Pid)?,
+            libc::P_PGID => -cx.outer_selector(call.tid, id as Pid)?,
             _ => procfs::pidfd_target(call.tid, id as i32).ok_or(Errno(libc::EBADF))?,
         };
         let Some((pid, signal)) = job_change(cx, call, selector, options as i32) else {
             return Ok(no_change(options));
         };
         let code = if signal == libc::SIGCONT { libc::CLD_CONTINUED } else { libc::CLD_STOPPED };
-        cx.put(call.tid, info, &[libc::SIGCHLD, 0, code, 0, pid, 0, signal])?;
+        cx.put(call.tid, info, &[libc::SIGCHLD, 0, code, 0, cx.local_id(call.tid, pid), 0, signal])?;
+    } else if let Some(status) = reaped(cx, call, child) {
+        let (code, value) = match libc::WIFEXITED(status) {
+            true => (libc::CLD_EXITED, libc::WEXITSTATUS(status)),
+            false => (libc::CLD_KILLED, libc::WTERMSIG(status)),
+        };
+        cx.put(call.tid, info, &[libc::SIGCHLD, 0, code, 0, child, 0, value])?;
     }
     clear_usage(cx, call, usage)?;
     Ok(Outcome::Return(0))
+}
+
+/// Notes that Linux has reported the exit of a child. Returns the child's status if it differs from the reported one.
+fn reaped(cx: &mut Context, call: &Call, child: Pid) -> Option<i32> {
+    cx.remove_empty_namespaces();
+    cx.init_status(cx.outer_id(call.tid, child)?)
 }
 
 fn no_change(options: u64) -> Outcome {
