@@ -4,10 +4,12 @@
 //! to answer its DNS queries. The two coordinate through marker files on a volume that no fault applies to.
 
 mod health;
+mod init;
 mod launch;
 mod mounts;
 mod one_off;
 mod output;
+mod pid_namespace;
 mod resolver;
 mod routes;
 mod sdk;
@@ -22,6 +24,7 @@ use std::{fs, io};
 
 use serde::de::DeserializeOwned;
 
+pub(crate) use duress_deploy_api::guest::paths::SHARED;
 pub(crate) use launch::{Launch, Stage};
 pub(crate) use mounts::{Backing, Mounted, VolumeSeed, add_host_names, disk_name};
 pub(crate) use resolver::{RESOLVER_ADDRESS, Record, Zone};
@@ -29,8 +32,6 @@ pub(crate) use routes::Routes;
 pub(crate) use step::{ServiceStep, Task};
 pub(crate) use watch::{Readiness, ReadinessWatch};
 
-/// The volume that the backend mounts into all containers of a run.
-pub(crate) const SHARED: &str = "/.duress/shared";
 /// How often markers and ports are polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
 
