@@ -78,6 +78,7 @@ pub(crate) const OTHERS: &[(&str, &str)] = &[
     ("$ANTITHESIS_SDKS", "install the SDKs as .ci/run does, and set the variable to their folder"),
     ("$MYSQLD", "install conda-forge's mysql-server, and set the variable to its mysqld"),
     ("actionlint", "install conda-forge's actionlint"),
+    ("docker-compose", "install conda-forge's docker-compose"),
     ("fuse", "make /dev/fuse readable and writable"),
     ("kube-apiserver", "install conda-forge's kubernetes-server"),
     ("kube-controller-manager", "install conda-forge's kubernetes-server"),

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use self::Behaviour::*;
 use self::workloads::{WORKLOADS, Workload};
-use super::{Workspace, root, stored_results};
+use super::{Workspace, oracle_seeds, root, stored_results};
 
 /// The lengths of the main phase and of the recovery limit, in seconds.
 const DURATION: f64 = 3.0;
@@ -201,13 +201,9 @@ fn compare(draw: &Draw, seed: u64, backend: &str) -> Result<(), String> {
 }
 
 /// Compares the draws of these seeds with their right results.
-pub(crate) fn check_draws(backend: &str, mut seeds: Range<u64>) {
-    if let Ok(chosen) = std::env::var("DURESS_ORACLE_SEEDS") {
-        let (first, end) = chosen.split_once("..").expect("a range such as 0..2000");
-        seeds = first.parse().unwrap()..end.parse().unwrap();
-    }
+pub(crate) fn check_draws(backend: &str, seeds: Range<u64>) {
     let mut wrong = Vec::new();
-    for seed in seeds {
+    for seed in oracle_seeds(seeds) {
         if let Err(difference) = compare(&Draw::new(seed), seed, backend) {
             println!("{difference}");
             wrong.push(seed);

@@ -10,6 +10,7 @@ mod retry;
 mod run;
 mod scheduling;
 mod schema;
+mod seeds;
 mod wait;
 mod workspace;
 
@@ -25,5 +26,6 @@ pub(crate) use retry::{RetryCause, retry};
 pub(crate) use run::{real, simulated};
 pub(crate) use scheduling::{reserve_machine, share_machine};
 pub(crate) use schema::{SCHEMA, assert_matches_schema};
+pub(crate) use seeds::oracle_seeds;
 pub(crate) use wait::{eventually, wait_until};
 pub(crate) use workspace::{QUORUM, RUN, Workspace};

@@ -13,22 +13,45 @@ use crate::support::{eventually, share_machine, start, transcript};
 pub(super) struct Engine {
     /// The value for `DOCKER_HOST`.
     pub(super) socket: String,
-    _daemon: Server,
+    daemon: Server,
 }
 
 impl Engine {
     /// Starts a daemon that keeps all of its state in `folder`, and waits until it answers.
     pub(super) fn start(folder: &Path) -> Engine {
+        let mut daemon = Command::new("dockerd");
+        daemon.args(["--iptables=false", "--ip6tables=false", "--bridge=none"]);
+        Engine::launch(daemon, folder)
+    }
+
+    /// Starts a daemon with bridges and firewall rules, in a network namespace of its own that has no route out.
+    /// The daemon forwards unknown names to `resolver`, which becomes an address of that namespace.
+    pub(super) fn start_with_networks(folder: &Path, resolver: &str) -> Engine {
+        // On a disk, the daemon spends most of its time in syncs.
+        let script = r#"mkdir data; mount -t tmpfs data data
+            ip link set lo up; ip address add "$0" dev lo; exec dockerd --dns "$0" "$@""#;
+        let mut daemon = Command::new("unshare");
+        daemon.args(["--net", "--mount", "sh", "-ec", script, resolver]).current_dir(folder);
+        Engine::launch(daemon, folder)
+    }
+
+    fn launch(mut daemon: Command, folder: &Path) -> Engine {
         let socket = format!("unix://{}/socket", folder.display());
         let path = format!("{}:/usr/sbin:/sbin", std::env::var("PATH").unwrap());
-        let mut daemon = Command::new("dockerd");
-        daemon.args(["--iptables=false", "--ip6tables=false", "--bridge=none", "--host", &socket]).env("PATH", path);
+        daemon.args(["--host", &socket]).env("PATH", path);
         for (option, name) in [("--data-root", "data"), ("--exec-root", "exec"), ("--pidfile", "pid")] {
             daemon.arg(option).arg(folder.join(name));
         }
-        let engine = Engine { socket, _daemon: server(&mut daemon, &folder.join("log")) };
+        let engine = Engine { socket, daemon: server(&mut daemon, &folder.join("log")) };
         eventually(Duration::from_secs(60), || engine.docker(&["version"]).0, |up| *up);
         engine
+    }
+
+    /// A command that runs in the daemon's network namespace, where the ports are published.
+    pub(super) fn host_command(&self, program: &Path) -> Command {
+        let mut command = Command::new("nsenter");
+        command.arg(format!("--net=/proc/{}/ns/net", self.daemon.0.id())).arg(program);
+        command
     }
 
     /// Runs a `docker` command, and returns whether it succeeded and its output.

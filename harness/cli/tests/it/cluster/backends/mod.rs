@@ -2,6 +2,7 @@
 
 mod checkouts;
 mod compose;
+mod compose_oracle;
 mod docker;
 mod images;
 mod pull_policy;
