@@ -18,7 +18,7 @@ use crate::support::{oracle_seeds, share_machine};
 
 /// A deliberate difference: Duress may reply `duress` where Docker replies `docker`.
 struct Difference {
-    /// A part of the text `PHASE: LINE`, or of `outcome` for the start of the project.
+    /// A part of the text `PHASE: LINE on BACKEND`, or of `outcome` for the start of the project.
     query: &'static str,
     docker: &'static str,
     duress: &'static str,
@@ -30,7 +30,14 @@ const DIFFERENCES: &[Difference] = &[
     Difference { query: "write /private/", docker: "Permission denied", duress: "written" },
     // The files of the user who runs Duress belong to root in a container.
     Difference { query: "stat /app", docker: "65534:65534", duress: "0:0" },
-    // A tmpfs keeps its mode after a restart. runc 1.1 gives it that of the mount point from the first start.
+    // The simulator also hides their exact mode, and does not report `noexec`.
+    Difference { query: "stat /app on sim", docker: "65534:65534 40777", duress: "0:0 40755" },
+    Difference { query: " on sim", docker: "noexec yes", duress: "noexec no" },
+    // `local` has no IPv6.
+    Difference { query: "name on local", docker: "gateway", duress: "Address not available" },
+    Difference { query: "name on local", docker: "Connection refused", duress: "Address not available" },
+    // The mode of a tmpfs comes from its options. runc copies that of an existing mount point, as after a restart.
+    Difference { query: "stat /private", docker: "40751", duress: "41777" },
     Difference { query: "stat /scratch", docker: "40755", duress: "41777" },
     Difference { query: "stat /scratch", docker: "40755", duress: "40770" },
     // Separate networks hide each other's names, but not their dynamic addresses.
@@ -63,7 +70,7 @@ fn agrees(step: &Step, docker: &str, duress: &str, backend: &str) -> bool {
     if let Some(delay_ms) = step.delay_ms {
         return is_on_time(step, delay_ms, docker, "docker") && is_on_time(step, delay_ms, duress, backend);
     }
-    is_same_or_listed(&format!("{}: {}", step.phase, step.line), docker, duress)
+    is_same_or_listed(&format!("{}: {} on {backend}", step.phase, step.line), docker, duress)
 }
 
 fn is_same_or_listed(query: &str, docker: &str, duress: &str) -> bool {

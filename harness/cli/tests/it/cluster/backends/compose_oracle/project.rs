@@ -98,10 +98,12 @@ impl Service {
         let crash_status = if restart.starts_with("on-failure") { "3" } else { pick(seed, "status", &["0", "3"]) };
         let limits = [json!(500), json!({"soft": 1000, "hard": 9000}), json!(8192)];
         let tmpfs = ["/scratch", "/scratch:uid=70,gid=80", "/scratch:mode=770,uid=70,exec", "/private"];
+        // Duress waits long for a service that opens none of its ports, so that case is rare.
+        let exposed = if chance(seed, "only a closed port", 0.05) { json!([7003]) } else { json!([7003, 7000]) };
         let mut optional = vec![
             ("init", json!(true)),
             ("user", json!("70:80")),
-            ("expose", json!([pick(seed, "exposed port", &[7000, 7003])])),
+            ("expose", exposed),
             ("ulimits", json!({"nofile": pick(seed, "nofile", &limits)})),
             ("tmpfs", json!(pick(seed, "tmpfs options", &tmpfs))),
             ("extra_hosts", json!(["extra:127.0.0.9"])),
