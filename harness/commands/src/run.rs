@@ -64,7 +64,9 @@ pub(crate) fn run(args: &RunArgs) -> Result<ExitCode, Failure> {
     };
     let mut spinner = (backend.name() == SIM && !run_options.quiet).then(|| Ticker::spinner(line));
     let report = &mut |checked: &RunResults| {
-        spinner.take();
+        if spinner.take().is_some() {
+            show_notices(&directory);
+        }
         ci_report = Some(show(args, &scenario, &directory, checked));
     };
     let checked = match real::execute(engine(), backend, &directory, &scenario, run_options, report) {
@@ -87,6 +89,16 @@ pub(crate) fn run(args: &RunArgs) -> Result<ExitCode, Failure> {
     let traced = reports::trace(&checked, args.perfetto.as_deref());
     let written = reports::publish(&args.reports, ci_report.as_slice(), scenario_args.json);
     Ok(report_files::exit_code(checked.results.verdict, written && traced))
+}
+
+/// Prints the warnings that a real run shows as they occur, and that a simulated one can only log.
+fn show_notices(directory: &RunDir) {
+    let prefix = format!(" WARN {}: ", duress_real_run::NOTICES);
+    for line in std::fs::read_to_string(directory.log()).unwrap_or_default().lines() {
+        if let Some((_, notice)) = line.split_once(&prefix) {
+            engine().warn(&format!("warning: {notice}"));
+        }
+    }
 }
 
 /// Stores the HTML report, prints the results, and returns them for the CI reports.
