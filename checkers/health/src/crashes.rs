@@ -180,7 +180,12 @@ impl Checker for UnexpectedExits {
                 .iter()
                 .any(|event| matches!(&event.kind, EventKind::Fact(fact) if fact.what == EXIT_IN_SELF_TEST))
         };
-        let during_start_up = |at: Time| !run.foreign && main.is_none_or(|main| at < main && !had_started());
+        // A cluster that serves in the end is set up correctly, so an earlier fault is the cause of the exit.
+        let follows_fault = |at: Time| {
+            let mut injected = run.faults.iter().filter(|fault| fault.is_injected() && fault.kind != EXIT);
+            run.phase_start(Phase::Final).is_some() && injected.any(|fault| fault.start.is_some_and(|start| start < at))
+        };
+        let during_start_up = |at: Time| !run.foreign && main.is_none_or(|main| at < main && !had_started() && !follows_fault(at));
         let mut report = match exits.as_slice() {
             [] => Examination::valid(self.name(), "No node exited unexpectedly."),
             // A program that does not start is a fault of the scenario or the machine.

@@ -140,7 +140,8 @@ fn planned_faults(scenario: &Scenario) -> PlannedFaults {
     let (faults, time) = (scenario.faults.clone(), scenario.time);
     PlannedFaults {
         minimum,
-        has_operations: !scenario.workload.is_idle(),
+        // A project's tests claim only that it recovers, whatever ran during a fault.
+        has_operations: !scenario.workload.is_idle() && !scenario.workload.runs_project_tests(),
         is_random: matches!(faults, Faults::Planned(_)),
         schedule: Box::new(move |seed| {
             faults.schedule(seed, time).faults().iter().map(|timed| timed.fault.kind().name()).collect()

@@ -1,6 +1,5 @@
 //! Starts the test commands of the main phase, and ends them after it.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,8 +15,6 @@ use crate::tasks;
 
 /// Timers round up to a millisecond, and an aimed start must precede its fault.
 const MIN_LEAD: Duration = Duration::from_millis(2);
-/// A driver that fails at once under another fault would otherwise start hundreds of times for one fault.
-const MAX_AIMED_STARTS: usize = 4;
 pub(super) const MIN_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// An additional execution of a short command, timed so that a fault strikes during it.
@@ -36,17 +33,17 @@ impl Commands {
         schedule.commands().for_each(|command| self.record(&self.planned(command)));
         let (mut running, end) = (JoinSet::new(), watch::Sender::new(None));
         let (mut turn, mut turn_at, mut aimed_until) = (0, Instant::now(), 0);
-        // For the time of each fault, the starts that were aimed at it.
-        let mut aimed_starts = BTreeMap::<u64, usize>::new();
         let is_available = |command| !self.available_nodes(command).is_empty();
         loop {
             let aimed = self.aim(aimed_until).filter(|aimed| aimed.at < turn_at);
             tokio::select! {
                 biased;
                 Some(ended) = running.join_next() => {
-                    ended.into_iter().for_each(|command| schedule.finish(command));
-                    if running.is_empty() && aimed_starts.get(&aimed_until) < Some(&MAX_AIMED_STARTS) {
-                        // An aimed execution may have ended before its fault.
+                    let Ok((command, status)) = ended else { continue };
+                    schedule.finish(command);
+                    // An aimed execution may have ended before its fault. One that fails at once, under another fault,
+                    // would be repeated hundreds of times.
+                    if running.is_empty() && status == CommandStatus::Succeeded {
                         aimed_until = 0;
                     }
                     continue;
@@ -60,7 +57,6 @@ impl Commands {
             // An aimed start takes no turn, so that removing its fault leaves the other starts in place.
             let next = if let Some(AimedStart { command, fault_due, .. }) = aimed {
                 aimed_until = fault_due;
-                *aimed_starts.entry(fault_due).or_default() += 1;
                 (is_available(command) && schedule.repeat(command)).then_some(command)
             } else {
                 turn_at = Instant::now() + schedule.pause(turn, self.plan.interval);
@@ -71,8 +67,8 @@ impl Commands {
                 let (commands, mut end) = (self.clone(), end.subscribe());
                 running.spawn(tasks::boxed(async move {
                     let ended = async { end.wait_for(Option::is_some).await.ok().and_then(|status| *status) };
-                    commands.execute(command, async { ended.await.unwrap_or(CommandStatus::Killed) }).await;
-                    command
+                    let record = commands.execute(command, async { ended.await.unwrap_or(CommandStatus::Killed) }).await;
+                    (command, record.status)
                 }));
             }
         }

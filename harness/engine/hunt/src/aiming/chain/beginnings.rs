@@ -40,10 +40,10 @@ impl Chain<'_> {
         self.push(Start { when, ..Start::default() }, fault, lasts).map(drop)
     }
 
-    /// May kill a node at an event of its first start. Only the events of interruptible nodes are known.
+    /// Kills a node at an event of its first start. Only the events of interruptible nodes are known. The run goes on with
+    /// its other faults, so this costs only one more start.
     pub(in crate::aiming) fn interrupt_startup(&mut self) -> Option<()> {
-        // The run goes on with its other faults, so this costs only one more start.
-        if self.moves.kinds.iter().any(|kind| self.moves.is_exclusive(*kind)) || self.random.chance(0.5) {
+        if self.moves.kinds.iter().any(|kind| self.moves.is_exclusive(*kind)) {
             return None;
         }
         let Prospect { class, events, .. } = self.event(Kind::Crash, (Situation::Startup, Duration::MAX), 0.0)?;
