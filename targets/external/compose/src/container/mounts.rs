@@ -1,7 +1,7 @@
 //! Creates a node's volumes and mounts them, in a mount namespace that ends with the service's process.
 
 use std::fs::{self, File};
-use std::io;
+use std::io::{self, Write};
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::{MetadataExt, chown, lchown, symlink};
 use std::path::{Path, PathBuf};
@@ -74,7 +74,8 @@ pub(crate) fn add_host_names(lines: &str) -> io::Result<()> {
     let text = [lines.as_bytes(), &fs::read(HOSTS)?].concat();
     enter_namespace()?;
     let (descriptor, path) = nix::unistd::mkstemp(&std::env::temp_dir().join("duress-hosts-XXXXXX"))?;
-    let mounted = io::Write::write_all(&mut File::from(descriptor), &text)
+    let mounted = File::from(descriptor)
+        .write_all(&text)
         .and_then(|()| Ok(mount(Some(&path), HOSTS, NONE, MsFlags::MS_BIND, NONE)?));
     fs::remove_file(path).and(mounted)
 }
@@ -146,7 +147,11 @@ impl Mounted {
             match seed {
                 VolumeSeed::Image if self.target.is_dir() => copy(&self.target.canonicalize()?, path)?,
                 VolumeSeed::Archive(archive) => copy(&unpack(archive)?, path)?,
-                VolumeSeed::Copy(original) => copy(original, path)?,
+                VolumeSeed::Copy(original) => {
+                    let hint = "a large directory may need a higher `target.within`";
+                    let _ = writeln!(io::stderr(), "duress: copying the files of {}; {hint}", self.target.display());
+                    copy(original, path)?;
+                }
                 _ => fs::create_dir_all(path)?,
             }
             path.parent().map_or(Ok(()), |parent| File::open(parent)?.sync_all())?;

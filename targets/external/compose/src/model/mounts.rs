@@ -150,7 +150,7 @@ fn tmpfs(item: &Field<'_>) -> Result<Mount> {
             ("size", size) if bytes(size).is_some() => options.extend(bytes(size).map(|size| format!("size={size}"))),
             ("exec" | "noexec", "") | ("size" | "mode" | "nr_inodes", _) => options.push(option.into()),
             ("uid" | "gid", id) if id.parse::<u32>().is_ok() => options.push(option.into()),
-            ("uid" | "gid", _) => return Err(item.error(format!("the tmpfs option `{option}` needs a numeric ID"))),
+            ("uid" | "gid", _) => return Err(item.error(format!("the tmpfs option `{option}` must be a number"))),
             _ => return Err(item.error(format!("unknown tmpfs option `{option}`"))),
         }
     }
