@@ -33,6 +33,8 @@ const DIFFERENCES: &[Difference] = &[
     // The simulator also hides their exact mode, and does not report `noexec`.
     Difference { query: "stat /app on sim", docker: "65534:65534 40777", duress: "0:0 40755" },
     Difference { query: " on sim", docker: "noexec yes", duress: "noexec no" },
+    // In the simulator, output goes to a regular file.
+    Difference { query: "streams on sim", docker: "pipe pipe", duress: "other other" },
     // `local` has no IPv6.
     Difference { query: "name on local", docker: "gateway", duress: "Address not available" },
     Difference { query: "name on local", docker: "Connection refused", duress: "Address not available" },
