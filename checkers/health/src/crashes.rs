@@ -185,7 +185,8 @@ impl Checker for UnexpectedExits {
             let mut injected = run.faults.iter().filter(|fault| fault.is_injected() && fault.kind != EXIT);
             run.phase_start(Phase::Final).is_some() && injected.any(|fault| fault.start.is_some_and(|start| start < at))
         };
-        let during_start_up = |at: Time| !run.foreign && main.is_none_or(|main| at < main && !had_started() && !follows_fault(at));
+        let during_start_up =
+            |at: Time| !run.foreign && main.is_none_or(|main| at < main && !had_started() && !follows_fault(at));
         let mut report = match exits.as_slice() {
             [] => Examination::valid(self.name(), "No node exited unexpectedly."),
             // A program that does not start is a fault of the scenario or the machine.

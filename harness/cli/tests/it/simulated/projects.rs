@@ -130,8 +130,7 @@ fn a_hunt_interrupts_a_migration() {
     let migrate = "r get version | grep 1 && exit; r setnx table 1 | grep 1; echo created; sleep 0.2; r set version 1";
     let waits = json!({"depends_on": {"migrate": {"condition": "service_completed_successfully"}}});
     let workspace = project(&[("migrate", migrate, after_db()), ("tests", "r ping", waits)]);
-    let hunt =
-        "hunt . --backend sim --test tests --seed 1 --search guided --runs 40 --duration 3s --shrink 1s --set limits.recovery=2s";
+    let hunt = "hunt . --backend sim --test tests --seed 1 --search guided --runs 40 --duration 3s --shrink 1s --set limits.recovery=2s";
     let output = workspace.json(hunt, 1);
     assert!(output["findings"][0]["summary"].as_str().unwrap().contains("migrate1"), "{output}");
 }

@@ -67,7 +67,8 @@ impl Commands {
                 let (commands, mut end) = (self.clone(), end.subscribe());
                 running.spawn(tasks::boxed(async move {
                     let ended = async { end.wait_for(Option::is_some).await.ok().and_then(|status| *status) };
-                    let record = commands.execute(command, async { ended.await.unwrap_or(CommandStatus::Killed) }).await;
+                    let record =
+                        commands.execute(command, async { ended.await.unwrap_or(CommandStatus::Killed) }).await;
                     (command, record.status)
                 }));
             }

@@ -91,7 +91,7 @@ volumes: {one: , two: }";
     let [db] = &fixture.services()[..] else { panic!("expected one service") };
     assert_eq!(db.process.command, Some(vec!["c".into()]));
     assert_eq!(environment(db), ["A=1", "B=2", "C=3"]);
-    assert_eq!((&db.network.published, &db.network.exposed), (&vec![1, 2], &vec![6]));
+    assert_eq!((db.network.published.len(), Vec::from_iter(db.network.ports())), (2, vec![1, 2, 6]));
     let volume = |name: Option<&str>| Source::Volume { name: name.map(Into::into), subpath: "".into(), copy: true };
     assert_eq!(
         db.mounts.iter().map(|mount| mount.source.clone()).collect::<Vec<_>>(),
