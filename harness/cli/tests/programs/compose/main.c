@@ -68,10 +68,10 @@ static int client(const char *path) {
     while (fgets(line, sizeof line, script) && sscanf(line, "%s %s %[^\n]", address, port, query) == 3) {
         char *awaited = strstr(query, " => ");
         if (awaited) *awaited = 0;
-        long deadline = now_ms() + TIMEOUT_MS;
+        long began = now_ms();
         request(address, port, query, reply);
-        while (awaited && !EQUAL(reply, awaited + 4) && now_ms() < deadline) {
-            usleep(50000);
+        while (awaited && !EQUAL(reply, awaited + 4) && now_ms() - began < TIMEOUT_MS) {
+            usleep(1000 * (50 + (now_ms() - began) / 8));
             request(address, port, query, reply);
         }
         dprintf(1, "%s\n", reply);

@@ -13,8 +13,8 @@
 #define PORT "7000"
 #define LINE 512
 #define MAX_REPLICAS 8
-// This only detects hangs.
-#define TIMEOUT_MS 30000
+// This only detects hangs. On a busy machine, Docker can need over 30 s for two restarts.
+#define TIMEOUT_MS 120000
 #define EQUAL(a, b) (strcmp(a, b) == 0)
 
 // events.c
