@@ -3,10 +3,10 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use duress_report::text::shell_word;
 use duress_scenario::Options;
 
 use crate::backends;
-use crate::project::ProjectArgs;
 
 pub(crate) const RUN_EXAMPLES: &str = "\
 Examples:
@@ -114,6 +114,38 @@ pub(crate) struct RunArgs {
     pub(crate) project: ProjectArgs,
     #[command(flatten)]
     pub(crate) reports: ReportArgs,
+}
+
+#[derive(Clone, Debug, Default, Args)]
+#[command(next_help_heading = "Tests of a Compose project")]
+pub(crate) struct ProjectArgs {
+    /// Run this service as the tests, like `docker compose run`; they may fail under faults, and must pass after healing
+    #[arg(long, value_name = "SERVICE", conflicts_with = "workload")]
+    pub(crate) test: Option<String>,
+    /// A service, or a quoted command for this machine, that checks the data at the end of every run
+    #[arg(long, value_name = "SERVICE|COMMAND", conflicts_with = "workload")]
+    pub(crate) audit: Option<String>,
+    /// Run this command as the tests, in the current directory and against the published ports; with --test, it replaces
+    /// the service's command
+    #[arg(last = true, value_name = "COMMAND")]
+    pub(crate) command: Vec<String>,
+}
+
+impl ProjectArgs {
+    /// These arguments as the end of a command line.
+    pub(crate) fn words(&self) -> Vec<String> {
+        let mut words = Vec::new();
+        for (flag, value) in [("--test", &self.test), ("--audit", &self.audit)] {
+            if let Some(value) = value {
+                words.push(format!("{flag} {}", shell_word(value)));
+            }
+        }
+        if !self.command.is_empty() {
+            words.push("--".into());
+            words.extend(self.command.iter().map(|word| shell_word(word).to_string()));
+        }
+        words
+    }
 }
 
 // The report files to write.

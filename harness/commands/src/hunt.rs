@@ -20,9 +20,8 @@ use duress_scenario::Scenario;
 use tabled::builder::Builder;
 
 use self::progress::Progress;
-use crate::args::{ReportArgs, ScenarioArgs};
+use crate::args::{ProjectArgs, ReportArgs, ScenarioArgs};
 use crate::frontend::engine;
-use crate::project::ProjectArgs;
 use crate::shard::ShardArgs;
 use crate::{backends, console, reports};
 
@@ -41,7 +40,7 @@ Examples:
   duress hunt examples/systems/redis.yaml --faults partition,kill,pause
   # The same programs in virtual time, with an exact replay
   duress hunt examples/systems/redis.yaml --backend sim
-  # A Compose project: with a service as its tests, with a command, or only with its health checks
+  # A Compose project, with a service, a command or its health checks as tests
   duress hunt . --backend sim --test e2e-tests --audit check-orders
   duress hunt . --backend sim -- pytest tests/
   duress hunt . --backend sim

@@ -1,30 +1,13 @@
-//! The options with which `run` and `hunt` take a Compose project's own tests.
+//! Applies the options with which `run` and `hunt` take a Compose project's own tests.
 
-use clap::Args;
 use duress_core::history::commands::UnrepeatableTests;
 use duress_engine::Failure;
 use duress_engine::real::{self, ProjectTests};
-use duress_report::text::shell_word;
 use duress_scenario::Scenario;
 
-use crate::args::ScenarioArgs;
+use crate::args::{ProjectArgs, ScenarioArgs};
 use crate::frontend::engine;
 use crate::options;
-
-#[derive(Clone, Debug, Default, Args)]
-#[command(next_help_heading = "Tests of a Compose project")]
-pub(crate) struct ProjectArgs {
-    /// Run this service as the tests, like `docker compose run`; they may fail under faults, and must pass after healing
-    #[arg(long, value_name = "SERVICE", conflicts_with = "workload")]
-    test: Option<String>,
-    /// A service, or a quoted command for this machine, that checks the data at the end of every run
-    #[arg(long, value_name = "SERVICE|COMMAND", conflicts_with = "workload")]
-    audit: Option<String>,
-    /// Run this command as the tests, in the current directory and against the published ports; with --test, it replaces
-    /// the service's command
-    #[arg(last = true, value_name = "COMMAND")]
-    command: Vec<String>,
-}
 
 impl ProjectArgs {
     /// The scenario that all arguments describe, without drawing a seed.
@@ -67,21 +50,6 @@ impl ProjectArgs {
             "warning: the tests {cause}, so they run only after healing. Give their data unique names to run them under faults too."
         ));
         Ok(())
-    }
-
-    /// These arguments as the end of a command line.
-    pub(crate) fn words(&self) -> Vec<String> {
-        let mut words = Vec::new();
-        for (flag, value) in [("--test", &self.test), ("--audit", &self.audit)] {
-            if let Some(value) = value {
-                words.push(format!("{flag} {}", shell_word(value)));
-            }
-        }
-        if !self.command.is_empty() {
-            words.push("--".into());
-            words.extend(self.command.iter().map(|word| shell_word(word).to_string()));
-        }
-        words
     }
 
     fn tests(&self) -> ProjectTests {

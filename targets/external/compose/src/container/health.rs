@@ -9,8 +9,8 @@ use duress_core::plugin::admin::{StepResult, StepStatus};
 use duress_process::listening;
 
 use super::Marker;
+use super::exec::run_in_service;
 use super::launch::Context;
-use super::watch::run_in_service;
 use crate::model::{Healthcheck, Hook};
 
 /// The pause between two runs of a failing health check, where its timing cannot affect another service.

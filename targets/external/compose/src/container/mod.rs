@@ -3,6 +3,7 @@
 //! A [`Launch`] becomes the service's process; a [`ReadinessWatch`] runs beside it until the service is ready, and goes on
 //! to answer its DNS queries. The two coordinate through marker files on a volume that no fault applies to.
 
+mod exec;
 mod health;
 mod init;
 mod launch;

@@ -10,8 +10,8 @@ use duress_core::plugin::admin::{StepResult, StepStatus};
 use duress_process::{StepRunner, json_frame};
 use serde::{Deserialize, Serialize};
 
+use super::exec::{enter_namespaces, run_as_service};
 use super::launch::Context;
-use super::watch::{enter_namespaces, run_as_service};
 use super::{Marker, add_host_names, failed, health, one_off, output, sdk};
 use crate::model::Hook;
 

@@ -117,7 +117,7 @@ impl Runner {
         let victim = format!("{}1", project.servers[project.victim].name.replace('-', ""));
         let outage_ms = if backend == "sim" { 5000 } else { 500 };
         let scenario = json!({
-            "target": {"kind": "compose", "file": "compose.yaml", "on_exit": "expected"},
+            "target": {"kind": "compose", "file": "compose.yaml", "on_exit": "expected", "within": "30s"},
             "workload": {"kind": "commands", "run": run, "interval": "10ms"},
             "faults": [{"at": "100ms", "duration": format!("{outage_ms}ms"), "kill": victim}],
             "duration": format!("{}ms", outage_ms + 500),
