@@ -58,7 +58,8 @@ fn a_process_sees_the_same_as_under_docker_as_root() {
         let mut command = workspace.command(&format!("run s.yaml --backend {backend} --set 'faults={faults}'"));
         command.env("DOCKER_HOST", &engine.socket).env_remove("DURESS_ENGINE");
         let (code, output) = transcript(command);
-        assert!(code == Some(1) && output.contains("exit status: 3"), "{backend} {image}: {output}");
+        assert!(code == Some(2), "{backend} {image}: {output}");
+        assert!(workspace.read("duress-runs/s/latest/history.jsonl").contains("exit status: 3"), "{backend} {image}");
         for (node, expected) in ["user1", "root1"].iter().zip(&expected) {
             let log = workspace.read(&format!("duress-runs/s/latest/nodes/{node}/log"));
             // Duress's own notes can fall between two writes of one line.
