@@ -28,6 +28,8 @@ const EXIT: &str = "exit";
 const EXIT_IN_SELF_TEST: &str = "exit-in-self-test";
 /// The number of frames in the signature of a crash.
 const SIGNATURE_FRAMES: usize = 3;
+/// The number of exits in the explanation that repeat an earlier one. A crash loop has hundreds.
+const MAX_REPEATED_EXITS: usize = 2;
 /// The starts of the names of the libraries and functions that every failed assertion or start of a thread passes.
 const RUNTIME_LIBRARIES: [&str; 6] = ["libc.so", "libc-", "ld-", "libpthread", "libstdc++", "libgcc_s"];
 const RUNTIME_PREFIXES: [&str; 7] = ["__", "_start", "std::", "core::", "alloc::", "<std::", "<core::"];
@@ -202,7 +204,11 @@ impl Checker for UnexpectedExits {
         report.cover("nodes watched", nodes, nodes);
         report.set_metric("ends", exits.len() as f64);
         // The first lines are parallel to the other signatures.
-        report.explanation = distinct.iter().chain(&repeated).skip(1).map(ToString::to_string).collect();
+        let listed = distinct.iter().chain(repeated.iter().take(MAX_REPEATED_EXITS));
+        report.explanation = listed.skip(1).map(ToString::to_string).collect();
+        if repeated.len() > MAX_REPEATED_EXITS {
+            report.explanation.push(format!("… and {} more of the same.", repeated.len() - MAX_REPEATED_EXITS));
+        }
         report.explanation.extend(distinct.iter().flat_map(|exit| exit.backtrace_lines()));
         for sentence in excused_exits::sentences(run.events) {
             report.add_caveat(sentence);
