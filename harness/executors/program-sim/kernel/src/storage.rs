@@ -90,7 +90,7 @@ shared! {
     pub struct Storage {
         /// The device of all memfds, some of which hold text that the supervisor generates.
         pub memfd_device: u64,
-        /// The directory in a container's root that holds the harness's own files.
+        /// The name of the directories with the harness's own files, in a container's root and on its disk.
         pub harness_directory: FileName,
         /// Whether the supervisor must see every `open`, including those that only read.
         pub inspects_opens: bool,
@@ -112,11 +112,8 @@ impl Storage {
     pub fn name_in(&self, path: &[u8]) -> FileName {
         let mut parts = path.split(|byte| *byte == b'/');
         let name = parts.next_back().unwrap_or_default();
-        let is_own = match (parts.next(), parts.next()) {
-            // The shim has no `memcmp`.
-            (Some([]), Some(top)) => top.iter().eq(self.harness_directory.as_bytes()),
-            _ => false,
-        };
+        // The shim has no `memcmp`.
+        let is_own = parts.any(|part| !part.is_empty() && part.iter().eq(self.harness_directory.as_bytes()));
         FileName::new(if is_own { &[] } else { name })
     }
 

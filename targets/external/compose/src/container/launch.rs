@@ -166,7 +166,10 @@ impl Launch {
         let working_dir = self.process.working_dir.clone().or(image.working_dir).unwrap_or_default();
         let working_dir = if working_dir.starts_with('/') { working_dir } else { format!("/{working_dir}") };
         let image_volumes = image.volumes.unwrap_or_default().into_keys();
+        let lock = fs::File::create(Marker::Mounting.path(&self.node))?;
+        lock.lock()?;
         mounts::apply(self.mounts, image_volumes, &self.disk, working_dir.as_ref(), self.process.read_only)?;
+        drop(lock);
         pid_namespace::mount_proc().map_err(failed("mount /proc"))?;
 
         let user = self.process.user.or(image.user).unwrap_or_default();

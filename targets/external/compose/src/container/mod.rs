@@ -47,6 +47,8 @@ enum Marker {
     Resolver(u32),
     /// Holds the [`Launch`] and the image of an idle node, from which one-off containers start.
     Launch,
+    /// Is locked while a process prepares its volumes, because one-off containers start concurrently.
+    Mounting,
     /// It has passed its health check, or opened its port.
     Ready,
     /// It had a listening socket when it became ready, so it is a server. Holds the ports that showed it to be ready.

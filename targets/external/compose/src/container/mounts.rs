@@ -1,12 +1,13 @@
 //! Creates a node's volumes and mounts them, in a mount namespace that ends with the service's process.
 
-use std::fs::{self, File};
+use std::fs::{self, File, Metadata};
 use std::io::{self, Write};
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::{MetadataExt, chown, lchown, symlink};
 use std::path::{Path, PathBuf};
 
 use duress_containers::HostDirectory;
+use duress_deploy_api::guest::paths;
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use nix::sched::{CloneFlags, unshare};
 use nix::sys::statfs::{FUSE_SUPER_MAGIC, statfs};
@@ -203,19 +204,46 @@ fn mount_tmpfs(target: &Path, options: &[String]) -> io::Result<()> {
 fn unpack(archive: &Path) -> io::Result<PathBuf> {
     let directory = archive.with_extension("");
     if !directory.exists() {
+        let staging = staging_directory(&directory)?;
         let mut archive = tar::Archive::new(io::BufReader::new(File::open(archive)?));
         archive.set_preserve_permissions(true);
         archive.set_preserve_ownerships(true);
-        archive.unpack(&directory)?;
+        archive.unpack(&staging)?;
+        fs::rename(staging, &directory)?;
     }
     Ok(directory.join(VolumeSeed::ARCHIVE_ROOT))
+}
+
+/// A free path beside `directory`, at which to prepare its files. A fault can kill this process, and the next start must
+/// not take a part of the files for all of them. The simulator aims no fault at a path with this name.
+fn staging_directory(directory: &Path) -> io::Result<PathBuf> {
+    let staging = directory.with_file_name(paths::relative(paths::ROOT));
+    if staging.exists() {
+        fs::remove_dir_all(&staging)?;
+    }
+    Ok(staging)
 }
 
 /// Copies a tree with its owners and modes, and makes the copy durable. Sockets and devices are left out.
 fn copy(from: &Path, to: &Path) -> io::Result<()> {
     // Only a disk with faults can lose the files, and thousands of syncs take minutes on a real one.
     let has_faults = statfs(to.parent().unwrap_or(to)).is_ok_and(|disk| disk.filesystem_type() == FUSE_SUPER_MAGIC);
-    copy_tree(from, to, has_faults)
+    let staging = staging_directory(to)?;
+    copy_tree(from, &staging, has_faults)?;
+    if !to.exists() {
+        return fs::rename(staging, to);
+    }
+    // Another container has mounted the empty directory, so it cannot be replaced.
+    copy_owner_and_mode(&from.metadata()?, to)?;
+    for entry in fs::read_dir(&staging)?.collect::<io::Result<Vec<_>>>()? {
+        fs::rename(entry.path(), to.join(entry.file_name()))?;
+    }
+    fs::remove_dir(staging)
+}
+
+fn copy_owner_and_mode(original: &Metadata, to: &Path) -> io::Result<()> {
+    lchown(to, Some(original.uid()), Some(original.gid()))?;
+    fs::set_permissions(to, original.permissions())
 }
 
 fn copy_tree(from: &Path, to: &Path, syncs: bool) -> io::Result<()> {
@@ -233,8 +261,7 @@ fn copy_tree(from: &Path, to: &Path, syncs: bool) -> io::Result<()> {
     } else {
         return Ok(());
     }
-    lchown(to, Some(metadata.uid()), Some(metadata.gid()))?;
-    fs::set_permissions(to, metadata.permissions())?;
+    copy_owner_and_mode(&metadata, to)?;
     if syncs {
         File::open(to)?.sync_all()?;
     }
@@ -263,5 +290,22 @@ mod tests {
         fs::remove_dir(path.join("a/b")).unwrap();
         mount.open().unwrap();
         assert!(!path.join("a/b").exists());
+    }
+
+    #[test]
+    fn an_unfinished_copy_is_repeated_and_an_existing_directory_is_kept() {
+        let directory = tempfile::tempdir().unwrap();
+        let [image, new, mounted] = ["image", "new", "mounted"].map(|name| directory.path().join(name));
+        fs::create_dir_all(image.join("a")).unwrap();
+        symlink("a", image.join("link")).unwrap();
+        fs::create_dir(&mounted).unwrap();
+        let inode = mounted.metadata().unwrap().ino();
+        for volume in [&new, &mounted] {
+            copy_tree(&image, &staging_directory(volume).unwrap(), false).unwrap();
+            copy(&image, volume).unwrap();
+            assert!(volume.join("link").is_dir());
+        }
+        assert_eq!(mounted.metadata().unwrap().ino(), inode);
+        assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 3);
     }
 }
