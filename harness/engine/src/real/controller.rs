@@ -78,8 +78,8 @@ fn record_failure(directory: &RunDir, error: &RunError) -> Failure {
     let (message, _) = directory.mask().text(&error.to_string());
     // A cluster in the background has no visible standard error, so the log must have the reason too.
     tracing::error!("the run failed: {message}");
-    let not_formed = error.not_formed();
-    ControllerFailure { message: message.lines().next().unwrap_or_default().into(), not_formed }.store(directory);
+    let (summary, _) = directory.mask().text(&error.summary());
+    ControllerFailure { message: summary, not_formed: error.not_formed() }.store(directory);
     match error {
         RunError::SelfTest(_) | RunError::Commands(_) => Failure::Usage(message),
         _ => Failure::infrastructure("the run failed", message),

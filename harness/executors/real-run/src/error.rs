@@ -98,6 +98,21 @@ pub enum RunError {
 }
 
 impl RunError {
+    /// The error in one line, for the summary of many runs. It quotes the end of a log instead of its path, which differs
+    /// between runs and, in a simulation, does not exist outside.
+    pub fn summary(&self) -> String {
+        let (RunError::NotReady { end, .. } | RunError::Ended { end, .. } | RunError::NeverServed { end, .. }) = self
+        else {
+            return self.to_string().lines().next().unwrap_or_default().into();
+        };
+        let problem = self.not_formed().unwrap_or_default();
+        match (self, end.last_line()) {
+            (RunError::NeverServed { last: Some(error), .. }, _) => format!("{problem}; the last error was `{error}`"),
+            (_, Some(line)) => format!("{problem}; its log ends with `{line}`"),
+            (_, None) => problem,
+        }
+    }
+
     /// The problem without paths and commands, if the cluster was deployed but never served.
     pub fn not_formed(&self) -> Option<String> {
         Some(match self {
@@ -171,7 +186,8 @@ impl LogTail {
         let log = self.0.to_ascii_lowercase();
         match log.contains("connection refused") || log.contains("econnrefused") {
             true => {
-                "\nCheck the address that it connects to. If it needs another group to be up, name that group in `after`."
+                "\nCheck the address that it connects to. If it needs another group to be up, name that group in `after`, \
+                 or the service in `depends_on`."
             }
             false => "",
         }
