@@ -125,8 +125,8 @@ pub(crate) struct ProjectArgs {
     /// A service, or a quoted command for this machine, that checks the data at the end of every run
     #[arg(long, value_name = "SERVICE|COMMAND", conflicts_with = "workload")]
     pub(crate) audit: Option<String>,
-    /// Run this command as the tests, in the current directory and against the published ports; with --test, it replaces
-    /// the service's command
+    /// Run this command as the tests, in the current directory and against the published ports; with --test, in that
+    /// service
     #[arg(last = true, value_name = "COMMAND")]
     pub(crate) command: Vec<String>,
 }

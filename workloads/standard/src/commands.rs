@@ -53,7 +53,7 @@ const TIMES: &[(&str, &str)] = &[
     ("trial", "only before the faults, several times, to find out which of the two suits them"),
 ];
 static PROJECT: &[Opt] = &[
-    Opt::phrase("service", "The service that runs the tests. List it in `target.on_demand`."),
+    Opt::phrase("service", "The service that runs the tests. Without `command`, list it in `target.on_demand`."),
     Opt::words("command", "The program that runs the tests: in `service`, or else on this machine."),
     Opt::phrase("audit_service", "The service that checks the data at the end. List it in `target.on_demand`."),
     Opt::words("audit_command", "The program that checks the data: in `audit_service`, or else on this machine."),

@@ -245,6 +245,8 @@ pub struct ServiceNodes {
     pub nodes: Vec<SmolStr>,
     /// Whether its program is known not to be running during the workload.
     pub is_job: bool,
+    /// Whether the project needs its own program: it has ports or is always restarted, or other services depend on it.
+    pub is_server: bool,
     /// Whether its first start waits for other services.
     pub starts_after_others: bool,
 }
@@ -252,7 +254,7 @@ pub struct ServiceNodes {
 impl ServiceNodes {
     /// A service that runs from the start to the end.
     pub fn new(name: &str, nodes: Vec<SmolStr>) -> ServiceNodes {
-        ServiceNodes { name: name.into(), nodes, is_job: false, starts_after_others: false }
+        ServiceNodes { name: name.into(), nodes, is_job: false, is_server: true, starts_after_others: false }
     }
 
     /// Each node with its name for people: that of the service, and a number if there are several replicas.

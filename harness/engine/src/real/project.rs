@@ -51,18 +51,25 @@ pub(super) fn scenario(
     };
     let mut document = json!({
         "name": "compose",
-        "target": {"kind": "compose", "file": file, "on_demand": Vec::from_iter(&tests.service)},
+        "target": {"kind": "compose", "file": file, "on_demand": []},
         "workload": {"kind": "tests", "command": tests.command, "interval": "1s"},
         "clients": 1,
         "limits": {"recovery": RECOVERY},
     });
+    let mut on_demand = Vec::new();
     if let Some(service) = &tests.service {
+        // Many projects have no service for their tests, and run them in the container of the application.
+        let shares_server = !tests.command.is_empty() && is_server(service, parse(&without_tests(&document), options));
+        if !shares_server {
+            on_demand.push(service);
+        }
+        document["target"]["on_demand"] = json!(on_demand);
         document["workload"]["service"] = json!(service);
     }
     let mut uses_machine = tests.service.is_none() && !tests.command.is_empty();
     if let Some(audit) = &tests.audit {
         let mut as_service = document.clone();
-        as_service["target"]["on_demand"] = tests.service.iter().chain([audit]).cloned().collect();
+        as_service["target"]["on_demand"] = json!([&on_demand[..], &[audit]].concat());
         as_service["workload"]["audit_service"] = json!(audit);
         let is_started = parse(&document, options)?.target.services().iter().any(|service| service.name == *audit);
         // Naming a service also activates its profile.
@@ -84,6 +91,18 @@ pub(super) fn scenario(
     let Some(faults) = faults(engine, &scenario, has_own_kinds, has_host_traffic)? else { return Ok(scenario) };
     document["faults"] = faults;
     parse(&document, &Options { faults: None, ..options.clone() })
+}
+
+fn without_tests(document: &Json) -> Json {
+    let mut document = document.clone();
+    document["workload"]["command"] = json!([]);
+    document
+}
+
+/// A project that cannot start without its tests has no such server, and the error appears again with them.
+fn is_server(name: &str, project: Result<Scenario, Failure>) -> bool {
+    let Ok(project) = project else { return false };
+    project.target.services().iter().any(|service| service.name == name && service.is_server)
 }
 
 fn audit_words(line: &str) -> Result<Vec<String>, Failure> {

@@ -380,13 +380,15 @@ fn is_for_project(name: &str, options: &Opts) -> bool {
 /// Checks the nodes on which test commands run. The workload itself does not know the names of services.
 fn check_command_hosts(workload: &str, options: &Opts, target: &Target) -> Result<(), OptionError> {
     if is_for_project(workload, options) {
-        for key in ["service", "audit_service"] {
-            if let Some(name) = options.maybe_text(key)
-                && (!target.options().words("on_demand").contains(name) || target.service_nodes(name).is_empty())
-            {
-                let problem =
-                    OptionError::new(&[key], format!("the service {name:?} has no container that runs on demand"));
-                return Err(problem.suggest("list it in `target.on_demand`, and give it at least one replica"));
+        for (key, command) in [("service", "command"), ("audit_service", "audit_command")] {
+            let Some(name) = options.maybe_text(key) else { continue };
+            if target.service_nodes(name).is_empty() {
+                let problem = OptionError::new(&[key], format!("the service {name:?} has no container"));
+                return Err(problem.suggest("give it at least one replica, and list it in `target.on_demand`"));
+            }
+            if options.words(command).is_empty() && !target.options().words("on_demand").contains(name) {
+                let problem = OptionError::new(&[key], format!("the service {name:?} starts with the project"));
+                return Err(problem.suggest(format!("list it in `target.on_demand`, or set `{command}`")));
             }
         }
     }

@@ -73,7 +73,8 @@ impl ComposeLayout {
             if let Some(other) = (0..services.len()).filter(|at| !on_demand.contains(at)).find(waits) {
                 let message =
                     format!("`{name}` cannot run only as a test, because `{}` depends on it", services[other].name);
-                return Err(OptionError::new(&["on_demand"], message));
+                let remedy = "to run tests inside it, name their command, as in `--test SERVICE -- pytest`";
+                return Err(OptionError::new(&["on_demand"], message).suggest(remedy));
             }
         }
         jobs.extend(&on_demand);
@@ -176,6 +177,9 @@ impl ComposeLayout {
             let service = &self.project.services[replicas[0].service];
             let mut entry = ServiceNodes::new(&service.name, replicas.iter().map(|node| node.name.clone()).collect());
             entry.is_job = matches!(replicas[0].lifetime, Lifetime::Job | Lifetime::OnDemand);
+            let mut dependencies = self.project.services.iter().flat_map(|other| &other.depends_on);
+            let has_dependents = dependencies.any(|dependency| dependency.service == service.name);
+            entry.is_server = replicas[0].lifetime == Lifetime::Server || (has_dependents && !entry.is_job);
             entry.starts_after_others = !service.depends_on.is_empty() && replicas[0].lifetime != Lifetime::OnDemand;
             all.push(entry);
         }

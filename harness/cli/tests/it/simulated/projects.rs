@@ -84,6 +84,25 @@ fn tests_that_fail_without_faults_stop_the_hunt_with_their_output() {
 
 #[requires("userns", "redis-server")]
 #[test]
+fn a_command_joins_a_server_and_replaces_the_program_of_a_test_service() {
+    let workspace = project(&[("tests", "exit 1", in_profile())]);
+    run(&workspace, "--test main-db -- redis-cli -e -h 127.0.0.1 ping", 0);
+    let results = stored_results(&workspace.latest("compose"));
+    assert_eq!(report(&results, "commands")["tables"][0]["rows"][1][2], "succeeded");
+    run(&workspace, "--test tests -- redis-cli -e -h main-db ping", 0);
+}
+
+#[requires("userns", "redis-server")]
+#[test]
+fn a_hunt_names_the_reason_why_a_service_does_not_start() {
+    let workspace = project(&[("web", "echo no module named shop; exit 1", json!({"ports": ["80"]}))]);
+    let output = workspace.text("hunt . --backend sim --seed 1 --runs 1 --no-report", 254);
+    let last = output.lines().last().unwrap();
+    assert!(last.ends_with("web1 exited before it was ready; its log ends with `no module named shop`"), "{output}");
+}
+
+#[requires("userns", "redis-server")]
+#[test]
 fn tests_that_need_fresh_data_run_only_after_healing() {
     let create = "r setnx user 1 | grep 1";
     let workspace =
@@ -133,6 +152,18 @@ fn a_hunt_interrupts_a_migration() {
     let hunt = "hunt . --backend sim --test tests --seed 1 --search guided --runs 40 --duration 3s --shrink 1s --set limits.recovery=2s";
     let output = workspace.json(hunt, 1);
     assert!(output["findings"][0]["summary"].as_str().unwrap().contains("migrate1"), "{output}");
+}
+
+#[requires("userns", "redis-server")]
+#[test]
+fn a_kill_in_the_first_start_leaves_no_mount_half_copied() {
+    let keys = json!({"volumes": ["./code:/code"], "healthcheck": {"test": "grep 2 /code/second"}});
+    let workspace = project(&[("web", "grep 1 /code/first; grep 2 /code/second; exec sleep 999", keys)]);
+    workspace.shell("mkdir code; echo 1 >code/first; echo 2 >code/second");
+    let kill = |trigger| format!("--set 'faults=[{{when: {{{trigger}}}, duration: 100ms, kill: trigger-node}}]'");
+    // The copy is none of the service's writes, so this trigger never fires.
+    run(&workspace, &kill("writes: second"), 2);
+    run(&workspace, &kill("renames: \"bind*\""), 0);
 }
 
 #[test]
