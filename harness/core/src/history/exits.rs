@@ -29,6 +29,8 @@ impl TypedFact for ExcusedExit {
 pub enum ExitReason {
     /// It exited with status 0, and its policy restarted it.
     Clean,
+    /// It exited with status 0, and its target takes it for a job that has done its work.
+    Completed,
     /// It exited before the workload, and its policy restarted it.
     Starting,
     /// It exited after a fault on this host, and was restarted.
@@ -48,6 +50,7 @@ impl fmt::Display for ExitReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             ExitReason::Clean => f.write_str("exited with status 0 and was restarted"),
+            ExitReason::Completed => f.write_str("exited with status 0 and counts as a finished job"),
             ExitReason::Starting => f.write_str("exited before the workload and was restarted"),
             ExitReason::AfterFault(host) => write!(f, "exited after a fault on {host} and was restarted"),
             ExitReason::Disk => f.write_str("exited after a fault of its disk or its data"),

@@ -130,6 +130,18 @@ fn without_tests_every_service_must_become_healthy_again() {
 
 #[requires("userns", "redis-server")]
 #[test]
+fn a_worker_that_gives_up_is_a_finding_if_it_has_a_health_check_and_is_listed_otherwise() {
+    let worker = "while r ping; do sleep 0.2; done";
+    let checked = json!({"depends_on": ["main-db"], "healthcheck": {"test": "sleep 0"}});
+    assert_eq!(run(&project(&[("worker", worker, checked)]), "", 1).1, ["health of worker"]);
+    let unchecked = project(&[("worker", worker, after_db())]);
+    run(&unchecked, "", 0);
+    let results = stored_results(&unchecked.latest("compose")).to_string();
+    assert!(results.contains("worker1 exited with status 0 and counts as a finished job"), "{results}");
+}
+
+#[requires("userns", "redis-server")]
+#[test]
 fn a_new_address_reaches_dns_and_published_ports_but_not_a_cache() {
     let cache = r#"r set address "$(r client info | grep -oP 'laddr=\K[0-9.]+')"; r save"#;
     let workspace = project(&[

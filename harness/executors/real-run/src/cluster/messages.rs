@@ -5,8 +5,10 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use duress_core::history::exits::ExitReason;
 use duress_core::history::observed::{ROLE_POLLS, SidecarExit};
 use duress_core::history::{EventKind, Host, NodeReport, Sample};
+use duress_deploy_api::Exit;
 use duress_scheduler::NodeSnapshot;
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
@@ -85,13 +87,7 @@ impl Cluster {
             .and_then(|s| s.process.clone());
         let name = &self.node_names[node];
         if let Some(exit) = process.and_then(|process| process.wait(Duration::ZERO).ok().flatten())
-            && (self.schedule_restart(node, exit)
-                || self.target.restarts(
-                    node,
-                    &data_directory(&self.directory, name),
-                    exit.0 == 0,
-                    !self.scheduler.has_begun(),
-                ))
+            && (self.schedule_restart(node, exit) || self.target_replaces(node, exit))
         {
             tracing::info!("{name} exited ({exit}); restarting");
             if let Err(error) = self.replace_process(node, Some(incarnation)) {
@@ -100,6 +96,16 @@ impl Cluster {
         }
         // Does nothing if the incarnation was replaced.
         self.handle_channel_closed(node, incarnation);
+    }
+
+    /// Whether the target wants another process after this exit, such as an idle one in place of a job.
+    fn target_replaces(&self, node: usize, exit: Exit) -> bool {
+        let (data, is_clean) = (data_directory(&self.directory, &self.node_names[node]), exit.0 == 0);
+        let replaces = self.target.restarts(node, &data, is_clean, !self.scheduler.has_begun());
+        if replaces && is_clean {
+            self.record_excused(node, ExitReason::Completed, None);
+        }
+        replaces
     }
 
     /// Starts the nodes that wait for others, until some node exits without ever having been ready. That may never happen.

@@ -8,9 +8,9 @@ use std::time::Duration;
 use duress_core::plugin::admin::{StepResult, StepStatus};
 use duress_process::listening;
 
-use super::Marker;
 use super::exec::run_in_service;
 use super::launch::Context;
+use super::{Launch, Marker, Stage};
 use crate::model::{Healthcheck, Hook};
 
 /// The pause between two runs of a failing health check, where its timing cannot affect another service.
@@ -41,7 +41,7 @@ pub(super) fn connect(address: Ipv4Addr, ports: &[u16]) -> Result<(), String> {
 /// Examines a node that has been ready.
 pub(super) fn examine(node: &str, incarnation: u32, address: Ipv4Addr) -> io::Result<StepResult> {
     if Marker::Completed.is_set(node) {
-        return Ok(StepResult::new(StepStatus::Succeeded, "it has completed"));
+        return examine_completed(node, incarnation);
     }
     if !Marker::Context(incarnation).is_set(node) {
         return Ok(StepResult::new(StepStatus::Failed, "it is restarting"));
@@ -57,6 +57,20 @@ pub(super) fn examine(node: &str, incarnation: u32, address: Ipv4Addr) -> io::Re
         Ok(()) => StepResult::new(StepStatus::Succeeded, sign),
         Err(reason) => StepResult::new(StepStatus::Failed, reason),
     })
+}
+
+/// A service without ports may be a job. One that was running with a passing health check when the workload began is not.
+fn examine_completed(node: &str, incarnation: u32) -> io::Result<StepResult> {
+    let (launch, _): (Launch, String) = Marker::Launch.read(node)?;
+    if launch.stage == (Stage::Completed { during_workload: true }) {
+        // A start that a fault has interrupted leaves no context.
+        for start in 1..incarnation {
+            if Marker::Context(start).read::<Context>(node).is_ok_and(|context| context.health.is_some()) {
+                return Ok(StepResult::new(StepStatus::Failed, "it has exited with status 0"));
+            }
+        }
+    }
+    Ok(StepResult::new(StepStatus::Succeeded, "it has completed"))
 }
 
 fn check_with_retries(context: &Context, health: &Healthcheck) -> Result<(), String> {
