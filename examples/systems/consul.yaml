@@ -9,7 +9,7 @@ target:
   kind: exec
   nodes: 3
   command: [consul, agent, -server, -bootstrap-expect=3, "-node={name}", "-bind={address}", "-client={address}",
-            "-data-dir={data}", "-retry-join={n1}", "-retry-join={n2}", "-config-file={files}/consul.json"]
+            "-data-dir={data}", "-retry-join={n1}", -retry-interval=500ms, "-config-file={files}/consul.json"]
   files:
     consul.json: '{"disable_update_check": true, "disable_host_node_id": true, "performance": {"raft_multiplier": 1}}'
   port: 8500
