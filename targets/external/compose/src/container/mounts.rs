@@ -141,6 +141,7 @@ impl Mounted {
         // Containers start concurrently. The lock is released when the file is closed.
         let lock = path.starts_with(SHARED).then(|| File::open(SHARED)).transpose()?;
         lock.as_ref().map_or(Ok(()), File::lock)?;
+        finish_filling(path)?;
         // Like the engine, fill a shared volume from the image of any container that finds it empty.
         let is_unused =
             || Ok::<_, io::Error>(lock.is_some() && *seed == VolumeSeed::Image && fs::read_dir(path)?.next().is_none());
@@ -235,10 +236,25 @@ fn copy(from: &Path, to: &Path) -> io::Result<()> {
     }
     // Another container has mounted the empty directory, so it cannot be replaced.
     copy_owner_and_mode(&from.metadata()?, to)?;
-    for entry in fs::read_dir(&staging)?.collect::<io::Result<Vec<_>>>()? {
-        fs::rename(entry.path(), to.join(entry.file_name()))?;
+    fs::rename(staging, pending_directory(to))?;
+    finish_filling(to)
+}
+
+/// The path of a complete copy whose entries have yet to move into `volume`. No volume's name starts with a dot.
+fn pending_directory(volume: &Path) -> PathBuf {
+    volume.with_file_name(format!(".pending-{}", volume.file_name().unwrap_or_default().display()))
+}
+
+/// Moves the pending entries into `volume`, if there are any. After a kill, the next start moves the rest.
+fn finish_filling(volume: &Path) -> io::Result<()> {
+    let pending = pending_directory(volume);
+    if !pending.exists() {
+        return Ok(());
     }
-    fs::remove_dir(staging)
+    for entry in fs::read_dir(&pending)?.collect::<io::Result<Vec<_>>>()? {
+        fs::rename(entry.path(), volume.join(entry.file_name()))?;
+    }
+    fs::remove_dir(pending)
 }
 
 fn copy_owner_and_mode(original: &Metadata, to: &Path) -> io::Result<()> {
@@ -307,5 +323,17 @@ mod tests {
         }
         assert_eq!(mounted.metadata().unwrap().ino(), inode);
         assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 3);
+    }
+
+    #[test]
+    fn the_next_start_finishes_a_half_filled_volume() {
+        let directory = tempfile::tempdir().unwrap();
+        let (target, path) = (directory.path().join("image"), directory.path().join("volume"));
+        fs::create_dir_all(path.join("moved")).unwrap();
+        fs::create_dir_all(pending_directory(&path).join("left")).unwrap();
+        let backing = Backing::Directory { path: path.clone(), subpath: "".into(), seed: VolumeSeed::Image };
+        Mounted { target, read_only: false, backing }.open().unwrap();
+        assert!(path.join("moved").is_dir() && path.join("left").is_dir());
+        assert!(!pending_directory(&path).exists());
     }
 }
