@@ -36,7 +36,7 @@ impl ProjectTests {
             (false, true) => ", and the audit passed",
             (true, true) => ", and the tests and the audit passed",
         };
-        format!("After healing, every service was healthy{passed}.")
+        format!("After healing, every service was healthy or had finished{passed}.")
     }
 
     /// The limits of that claim.

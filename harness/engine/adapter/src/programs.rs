@@ -294,7 +294,8 @@ pub trait ProgramAdapter: Send + Sync {
     fn may_end(&self, options: &Opts) -> bool;
 
     /// Called when a node's process has exited on its own, with status 0 if `success`. Returning true starts the node
-    /// again at once and records no failure. `data` is [`NodePlacement::data`]; `starting` is true until the workload begins.
+    /// again at once and records no failure; the summary lists a successful exit as a finished job. `data` is
+    /// [`NodePlacement::data`]; `starting` is true until the workload begins.
     fn restarts(&self, _options: &Opts, _node: usize, _data: &Path, _success: bool, _starting: bool) -> bool {
         false
     }
