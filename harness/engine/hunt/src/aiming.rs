@@ -130,11 +130,12 @@ impl ScriptWriter {
     pub fn start(&self, knowledge: &mut Knowledge, frame: Frame) -> Vec<TimedFault> {
         let mut chain = Chain::new(&self.moves, knowledge, frame, &|_| true);
         chain.add_background();
+        if !self.may_disturb_startup && !self.interruptible.is_empty() {
+            chain.interrupt_startup();
+        }
         if !chain.hand_over() {
             if self.may_disturb_startup {
                 chain.disturb_startup();
-            } else if !self.interruptible.is_empty() {
-                chain.interrupt_startup();
             }
             chain.extend();
         }
