@@ -133,7 +133,11 @@ impl Script<'_> {
     }
 
     fn write_files(&mut self, service: &Service) {
-        for directory in ["/scratch", "/app", "/state"] {
+        // After a restart, Docker's tmpfs has the mode 755, so only its owner can write. That difference is listed.
+        if service.keys["user"].is_null() || service.keys["tmpfs"] != "/scratch" {
+            self.query_in(service, "write /scratch/new");
+        }
+        for directory in ["/app", "/state"] {
             self.query_in(service, &format!("write {directory}/new"));
         }
         self.query_in(service, "write /private/other");
