@@ -3,7 +3,7 @@
 use duress_testkit::requires;
 use serde_json::{Value, json};
 
-use crate::support::{Workspace, stored_history, stored_results};
+use crate::support::{Workspace, report, stored_history, stored_results};
 
 const RUN: &str = "run case.yaml --backend sim --seed 1 --no-report";
 
@@ -69,6 +69,9 @@ fn restarts_have_dockers_pacing_and_an_endless_loop_is_a_finding() {
         let here = workspace(script, Some(restart));
         here.text(RUN, 1);
         here.assert_verdict("case", "node-ends", "invalid");
+        let results = stored_results(&here.latest("case"));
+        let explanation = report(&results, "node-ends")["explanation"].to_string();
+        assert!(explanation.matches("unexpectedly exited").count() <= 2, "a loop lists each exit: {explanation}");
         let history = stored_history(&here.latest("case"));
         let excused =
             history.iter().take_while(|event| event["kind"] != "exit").filter(|event| event["what"] == "excused-exit");
