@@ -5,5 +5,5 @@ const MAX_WIDTH: usize = 200;
 
 /// The start of a line. Control characters are replaced, because the text ends up in terminals.
 pub(crate) fn printable(line: &str) -> String {
-    line.trim().chars().take(MAX_WIDTH).map(|c| if c.is_control() { ' ' } else { c }).collect()
+    duress_logs::one_line(line.trim_start(), MAX_WIDTH)
 }

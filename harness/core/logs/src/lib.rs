@@ -3,6 +3,7 @@
 //! - A [`Splitter`] turns bytes into [`Line`]s as they arrive.
 //! - A [`Line`] has no terminal escapes, and decodes itself if it is JSON or logfmt.
 //! - [`Records`] joins the lines of a stack trace into one [`Record`].
+//! - [`one_line`] quotes a program's text in a message.
 //! - [`buffering`] deals with output that a program holds back.
 //! - [`assertions`] names the files to which Antithesis SDKs write.
 
@@ -10,6 +11,7 @@ pub mod assertions;
 pub mod buffering;
 mod escapes;
 mod line;
+mod quote;
 mod record;
 mod splitter;
 mod structured;
@@ -17,6 +19,7 @@ mod trace;
 
 pub use escapes::without_escapes;
 pub use line::Line;
+pub use quote::one_line;
 pub use record::{Record, Records};
 pub use splitter::{MAX_LINE_BYTES, Splitter, lines};
 pub use trace::{PYTHON_TRACEBACK, TraceTracker};

@@ -116,8 +116,5 @@ fn tail(mut pipe: impl Read) -> Vec<u8> {
 
 /// A program's text as one line of bounded length, without control characters.
 pub(super) fn printable(text: &str) -> String {
-    let mut chars = text.trim_end().chars().map(|c| if c.is_control() { ' ' } else { c });
-    let mut line: String = chars.by_ref().take(MAX_LINE_CHARS).collect();
-    line.extend(chars.next().map(|_| '…'));
-    line
+    duress_logs::one_line(text, MAX_LINE_CHARS)
 }

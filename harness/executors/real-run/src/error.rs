@@ -143,9 +143,10 @@ fn remedy(error: &std::io::Error) -> &'static str {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LogTail(String);
 
-/// Limits on the bytes read and the lines shown from the end of a log.
+/// Limits on the bytes read and the text shown from the end of a log.
 const MAX_TAIL_BYTES: u64 = 16 << 10;
 const MAX_TAIL_LINES: usize = 8;
+const MAX_LINE_CHARS: usize = 300;
 
 impl LogTail {
     pub(crate) fn read(log: &Path) -> LogTail {
@@ -163,11 +164,8 @@ impl LogTail {
 
     /// The start of the last line that is not blank.
     pub(crate) fn last_line(&self) -> Option<String> {
-        self.0
-            .lines()
-            .map(str::trim)
-            .rfind(|line| !line.is_empty())
-            .map(|line| format!("{:.300}", line.replace(char::is_control, " ")))
+        let line = self.0.lines().map(str::trim).rfind(|line| !line.is_empty())?;
+        Some(duress_logs::one_line(line, MAX_LINE_CHARS))
     }
 
     /// The last `count` lines that are not blank, each after a line break and an indent.
@@ -176,7 +174,7 @@ impl LogTail {
         let mut text = String::new();
         for line in &lines[lines.len().saturating_sub(count)..] {
             text += "\n  ";
-            text.extend(line.chars().filter(|c| !c.is_control() || *c == '\t').take(200));
+            text += &duress_logs::one_line(line, MAX_LINE_CHARS);
         }
         text
     }

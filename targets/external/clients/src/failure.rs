@@ -87,11 +87,7 @@ impl From<io::Error> for Failure {
 
 /// Shortens text from a server and removes its control characters, which a terminal would interpret.
 pub(crate) fn one_line(text: impl Display) -> String {
-    let text = text.to_string();
-    let mut characters = text.trim().chars().map(|c| if c.is_control() { ' ' } else { c });
-    let mut line: String = characters.by_ref().take(MAX_MESSAGE).collect();
-    line.extend(characters.next().map(|_| '…'));
-    line
+    duress_logs::one_line(text.to_string().trim_start(), MAX_MESSAGE)
 }
 
 /// An error followed by its causes, which many libraries leave out of their messages.

@@ -213,7 +213,7 @@ impl ClientPrograms {
                 answer
             }
             Err(reason) => {
-                let shown: String = String::from_utf8_lossy(&answer).trim_end().chars().take(200).collect();
+                let shown = duress_logs::one_line(&String::from_utf8_lossy(&answer), 200);
                 eprintln!("invalid reply: {reason}: {shown:?}; killing the client");
                 ClientReply::unknown("client-nonsense")
             }

@@ -224,7 +224,7 @@ impl Relay {
     /// Reports a problem to the controller, and in the node's log in case the node never gets ready.
     fn report(&self, kind: &str, problem: &str, line: &str) {
         let text = if line.is_empty() { problem.to_owned() } else { format!("{problem}: `{}`", line.trim_end()) };
-        let text: String = text.chars().map(|c| if c.is_control() { ' ' } else { c }).take(400).collect();
+        let text = duress_logs::one_line(&text, 400);
         if let Ok(mut log) = append_to(&self.config.directory.join("log")) {
             let _ = writeln!(log, "duress: {text}");
         }

@@ -126,7 +126,7 @@ fn finished(status: StepStatus, outcome: &str, output: String, errors: &str) -> 
 /// The start of a text, without line breaks or other control characters.
 fn one_line(text: &str) -> String {
     let words = text.split(|c: char| c.is_whitespace() || c.is_control()).filter(|word| !word.is_empty());
-    words.flat_map(|word| [' '].into_iter().chain(word.chars())).skip(1).take(MAX_QUOTED_CHARS).collect()
+    duress_logs::one_line(&words.collect::<Vec<_>>().join(" "), MAX_QUOTED_CHARS)
 }
 
 /// Runs a command to completion. Dropping the future kills the command.

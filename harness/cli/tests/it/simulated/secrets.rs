@@ -57,6 +57,7 @@ echo "$1 $(cat /run/secrets/file) $(cat /run/secrets/variable) $setting $API_KEY
 const START: &str = r#"#!/bin/sh
 echo "2030-01-01T00:00:00.100Z started with $*"
 if [ -e /source/fail ]; then /show cannot; exit 1; fi
+if [ -e /source/long ]; then printf '%0287d %s and more\n' 0 "$LITERAL_PASSWORD"; exit 1; fi
 if [ -e /source/panic ]; then (sleep 0.7; /show "panic: $SIGNS_PASSWORD") & fi
 echo '{"antithesis_setup": {"status": "complete"}}' >"$ANTITHESIS_OUTPUT_DIR/sdk.jsonl"
 exec sleep infinity
@@ -134,4 +135,13 @@ fn no_output_of_a_hunt_shows_a_secret() {
         search(&here, "hunt --faults pause --search guided --runs 2 --jobs 1 --keep-going --shrink 0s --confirm 1", 1);
     assert!(output.contains("FOUND log-patterns") && output.contains("FOUND commands"), "{output}");
     search_bundle(&here, "compose-hunt");
+}
+
+#[requires("x86_64", "userns", "ptrace")]
+#[test]
+fn a_quoted_line_that_is_cut_within_a_secret_hides_its_start() {
+    let here = project();
+    here.write("source/long", "");
+    let output = search(&here, "hunt --faults pause --runs 1 --jobs 1", 254);
+    assert!(output.contains("…`"), "{output}");
 }

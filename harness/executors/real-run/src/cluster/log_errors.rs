@@ -67,7 +67,7 @@ fn error_templates(log: &[Line]) -> BTreeSet<String> {
 }
 
 fn quoted(line: &str) -> String {
-    line.trim().chars().filter(|c| !c.is_control()).take(MAX_QUOTED_CHARS).collect()
+    duress_logs::one_line(line.trim_start(), MAX_QUOTED_CHARS)
 }
 
 /// An error that a node may be repeating.

@@ -36,7 +36,7 @@ pub(super) fn not_formed(run: &RealRun) -> Option<String> {
                 && !line.contains("the database system is")
                 && ERROR_WORDS.iter().any(|word| line.contains(word))
         };
-        let line: String = log.lines().rfind(is_error)?.chars().take(MAX_LINE_CHARS).collect();
+        let line = duress_logs::one_line(log.lines().rfind(is_error)?, MAX_LINE_CHARS);
         Some(format!("; {} logged `{}`", node.file_name().display(), line.trim()))
     });
     Some(format!("{reason}{}", logged.collect::<String>()))

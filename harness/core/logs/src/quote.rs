@@ -1,0 +1,29 @@
+//! Prepares a program's text for a message of ours.
+
+/// The text as one line of at most `max_chars` characters, without control characters, which a terminal would interpret.
+///
+/// A cut is marked with `…`. Masking needs that mark to recognize the start of a secret.
+pub fn one_line(text: &str, max_chars: usize) -> String {
+    let mut line = String::new();
+    for (count, character) in text.trim_end().chars().enumerate() {
+        if count == max_chars {
+            line.push('…');
+            break;
+        }
+        line.push(if character.is_control() { ' ' } else { character });
+    }
+    line
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_cut_is_marked() {
+        for (text, expected) in [("", ""), ("größe\n", "größe"), ("größer", "größe…"), (" a\n\x1bb", " a  b")]
+        {
+            assert_eq!(one_line(text, 5), expected);
+        }
+    }
+}
