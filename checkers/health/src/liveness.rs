@@ -7,8 +7,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use duress_checker_api::{Class, Examination, FaultSpan, Results, Run, recovery, text};
+use duress_core::history::exits::ExcusedExit;
 use duress_core::history::fault_details::FaultDetails;
-use duress_core::history::{Event, EventKind, Host, Operation, Outcome, Phase, Stage, Time, takes_down};
+use duress_core::history::{Event, EventKind, Host, Operation, Outcome, Phase, Stage, Time, TypedFact, takes_down};
 
 use crate::crashes;
 use crate::quoting::printable;
@@ -36,6 +37,14 @@ pub struct Diagnosis {
     pub signature: String,
     /// The failure in a sentence or two.
     pub summary: String,
+    /// The signature of the logged crash that keeps a node from starting, if its restart policy excuses the exits.
+    pub excused_crash: Option<String>,
+}
+
+impl Diagnosis {
+    fn new(signature: impl Into<String>, summary: impl Into<String>) -> Diagnosis {
+        Diagnosis { signature: signature.into(), summary: summary.into(), excused_crash: None }
+    }
 }
 
 /// Whether a run shows a failure of liveness, with or without other violations.
@@ -59,11 +68,11 @@ fn healed_at(run: &Run<'_>) -> Option<Time> {
 pub fn outage(run: &Run<'_>, last_crash: &dyn Fn(&Host) -> Option<String>) -> Diagnosis {
     if let Some(recovery::Outage { signature, summary }) = recovery::outage(run.events) {
         let signature = if has_only_failed_final_operations(run) { FINAL_OPERATIONS_FAIL } else { signature };
-        return Diagnosis { signature: signature.into(), summary };
+        return Diagnosis::new(signature, summary);
     }
     if run.phase_start(Phase::Final).is_some() {
         let summary = "All faults were healed and every node responds, but no final operation succeeded.";
-        return Diagnosis { signature: FINAL_OPERATIONS_FAIL.into(), summary: summary.into() };
+        return Diagnosis::new(FINAL_OPERATIONS_FAIL, summary);
     }
     let probes = last_probes(run);
     let stuck: Vec<&Host> = probes.iter().filter(|(_, probe)| probe.outcome != Outcome::Ok).map(|(n, _)| *n).collect();
@@ -75,9 +84,14 @@ pub fn outage(run: &Run<'_>, last_crash: &dyn Fn(&Host) -> Option<String>) -> Di
         let hits_stuck = stuck.len() == probes.len() || fault.hosts.iter().any(|node| stuck.contains(&node));
         is_exit(fault) && fault.start >= recovery && hits_stuck && crashes.take(2).count() == 2
     });
+    let restarting = restarting_node(run).filter(|node| stuck.is_empty() || stuck.contains(node));
+    let mut excused_crash = None;
     let (cause, detail) = if let Some((fault, node)) = crash.and_then(|fault| Some((fault, fault.hosts.first()?))) {
         let message = last_crash(node).unwrap_or_else(|| crashes::signature(&FaultDetails::all(run.events), fault));
-        (format!("crash loop: {message}"), format!("{node} exits after every restart ({message})"))
+        crash_loop(node, &message)
+    } else if let Some(node) = restarting {
+        excused_crash = last_crash(node);
+        crash_loop(node, excused_crash.as_deref().unwrap_or("error exit"))
     } else if let Some(node) = stuck.iter().find(|node| never_became_ready(run, node)) {
         ("a node never becomes ready".into(), format!("{node} never became ready again"))
     } else if stuck.len() < probes.len() || stuck.is_empty() {
@@ -99,7 +113,24 @@ pub fn outage(run: &Run<'_>, last_crash: &dyn Fn(&Host) -> Option<String>) -> Di
     let error = error.map(|error| format!(" The last error was {}.", printable(error))).unwrap_or_default();
     let nodes = if stuck.is_empty() { "some nodes".into() } else { text::list(&stuck, 5) };
     let summary = format!("{healed}, but {nodes} did not serve within `limits.recovery`: {detail}.{error}");
-    Diagnosis { signature, summary }
+    Diagnosis { signature, summary, excused_crash }
+}
+
+/// The cause and the detail of an outage in which a node keeps exiting.
+fn crash_loop(node: &Host, message: &str) -> (String, String) {
+    (format!("crash loop: {message}"), format!("{node} exits after every restart ({message})"))
+}
+
+/// A node that its policy restarted repeatedly after errors, also after all faults were healed. The delay between restarts
+/// grows to a minute, so a run can end before one of these exits has lost its excuse.
+fn restarting_node<'r>(run: &Run<'r>) -> Option<&'r Host> {
+    let healed = run.phase_start(Phase::Recovery)?;
+    let after_healing = &run.events[run.events.partition_point(|event| event.time < healed)..];
+    let is_error = |exit: &ExcusedExit| exit.log.is_some() && exit.sidecar.is_none();
+    let (node, _) = ExcusedExit::all(after_healing).into_iter().rfind(|(_, exit)| is_error(exit))?;
+    let exits = ExcusedExit::all(run.events);
+    let count = exits.iter().filter(|(other, exit)| *other == node && is_error(exit)).count();
+    (count >= 2).then_some(node)
 }
 
 fn has_only_failed_final_operations(run: &Run<'_>) -> bool {
@@ -160,7 +191,7 @@ pub fn storm(run: &Run<'_>, storm: Storm, observation: &str, end: Time) -> Optio
         Storm::LogLines => "storm of log lines",
     };
     let summary = format!("All faults were healed at {healed}, but at {end} {observation}.");
-    Some(Diagnosis { signature: signature.into(), summary })
+    Some(Diagnosis::new(signature, summary))
 }
 
 /// A node that kept logging an error for all of `limits.recovery` without load or faults, and that line.
@@ -178,7 +209,7 @@ pub fn repetition(run: &Run<'_>) -> Option<Diagnosis> {
         "After all faults were healed and the load had ended, {node} kept logging for all of `limits.recovery`: {}",
         printable(line)
     );
-    Some(Diagnosis { signature: format!("endless retries: {}", text::without_numbers(line)), summary })
+    Some(Diagnosis::new(format!("endless retries: {}", text::without_numbers(line)), summary))
 }
 
 /// The remark on a [repetition] or on [heavy work](heavy_work). It is valid, because one run cannot tell whether the
@@ -204,7 +235,7 @@ pub fn heavy_work(run: &Run<'_>) -> Option<Diagnosis> {
          all of `limits.recovery`, at least twice as many as any node before the first fault.",
         share * 1e6
     );
-    Some(Diagnosis { signature: "endless work".into(), summary })
+    Some(Diagnosis::new("endless work", summary))
 }
 
 /// Whether the [busy node](heavy_work) of `run` works far harder than the idle nodes in the events of a run without faults.

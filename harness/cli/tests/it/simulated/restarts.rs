@@ -61,6 +61,18 @@ fn an_exit_is_excused_as_the_policy_says() {
     assert!(workspace("true", Some("sometimes")).text(RUN, 255).contains("unless-stopped"));
 }
 
+#[requires("x86_64", "userns", "ptrace", "python3")]
+#[test]
+fn an_outage_follows_from_a_crash_whose_repetitions_are_excused() {
+    let script = "[ -e started ] || { : >started; echo ready; sleep 0.3; }; exec python3 -Sc 'raise OSError(1)'";
+    let here = workspace(script, Some("always"));
+    let options = "--runs 1 --seed 1 --jobs 1 --shrink 0s --confirm 0 --duration 3s --set limits.recovery=60s";
+    let hunt = here.json(&format!("hunt case.yaml --backend sim --no-report {options}"), 1);
+    let [finding] = &hunt["findings"].as_array().unwrap()[..] else { panic!("{hunt:#}") };
+    let outage = finding["consequences"].as_array().unwrap().last().unwrap();
+    assert_eq!(outage["signature"], "crash loop: OSError at <string>:1", "{finding:#}");
+}
+
 #[requires("x86_64", "userns", "ptrace")]
 #[test]
 fn restarts_have_dockers_pacing_and_an_endless_loop_is_a_finding() {

@@ -34,7 +34,7 @@ pub(super) fn examine(
             return None;
         }
     }
-    let Diagnosis { signature, summary, .. } = if let Some(record) = run.simulation.as_ref()
+    let Diagnosis { signature, summary, excused_crash, .. } = if let Some(record) = run.simulation.as_ref()
         && record.aborted.is_some()
     {
         program_sim::storm(record, history).filter(|_| is_calm(control(), None))?
@@ -55,8 +55,12 @@ pub(super) fn examine(
         repetition.map(|(diagnosis, _)| diagnosis).or_else(heavy_work)?
     };
     let mut outage = Examination::silent(Property::Unavailable.name());
+    let consequence = (Property::Unavailable.name(), signature.as_str());
     if let Some(crash) = crashes::repeating(history) {
-        outage = outage.with_link(CausalLink::new((crashes::NAME, &crash), (Property::Unavailable.name(), &signature)));
+        outage = outage.with_link(CausalLink::new((crashes::NAME, &crash), consequence));
+    }
+    if let Some(crash) = excused_crash {
+        outage = outage.with_link(CausalLink::new((log_patterns::NAME, &crash), consequence));
     }
     Some(outage.with(Evidence::simulated_outage(signature, summary)))
 }
