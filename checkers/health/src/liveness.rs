@@ -95,7 +95,13 @@ pub fn outage(run: &Run<'_>, last_crash: &dyn Fn(&Host) -> Option<String>) -> Di
     } else if let Some(node) = stuck.iter().find(|node| never_became_ready(run, node)) {
         ("a node never becomes ready".into(), format!("{node} never became ready again"))
     } else if stuck.len() < probes.len() || stuck.is_empty() {
-        ("some nodes do not serve".into(), "the other nodes serve".into())
+        // A node without clients has no probes.
+        let mut nodes = run.header.iter().flat_map(|header| &header.nodes);
+        let detail = match nodes.find(|node| never_became_ready(run, node)) {
+            Some(node) => format!("{node} never became ready again"),
+            None => "the other nodes serve".into(),
+        };
+        ("some nodes do not serve".into(), detail)
     } else {
         let until = recovery.filter(|_| is_quorum).unwrap_or(run.end);
         match leaders(run, until).map(|leaders| leaders.into_iter().find(|leader| !is_quorum || stuck.contains(leader)))

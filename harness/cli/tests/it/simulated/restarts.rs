@@ -75,6 +75,17 @@ fn an_outage_follows_from_a_crash_whose_repetitions_are_excused() {
 
 #[requires("x86_64", "userns", "ptrace")]
 #[test]
+fn an_outage_names_the_node_that_hangs_in_its_restart() {
+    let here = workspace("[ -e started ] || { : >started; echo ready; }; exec sleep 1000", None);
+    let options =
+        "--runs 1 --seed 1 --jobs 1 --shrink 0s --confirm 0 --set 'faults=[{at: 1s, duration: 1s, kill: n1}]'";
+    let hunt = here.json(&format!("hunt case.yaml --backend sim --no-report {options}"), 1);
+    let summary = hunt["findings"][0]["summary"].as_str().unwrap();
+    assert!(summary.contains("n1 never became ready again"), "{summary}");
+}
+
+#[requires("x86_64", "userns", "ptrace")]
+#[test]
 fn restarts_have_dockers_pacing_and_an_endless_loop_is_a_finding() {
     let script = "echo ready; [ -e started ] || sleep 3; : >started; exit 1";
     for (restart, delays) in [("always", 8), ("on-failure:3", 2)] {
