@@ -14,16 +14,3 @@ pub fn one_line(text: &str, max_chars: usize) -> String {
     }
     line
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_a_cut_is_marked() {
-        for (text, expected) in [("", ""), ("größe\n", "größe"), ("größer", "größe…"), (" a\n\x1bb", " a  b")]
-        {
-            assert_eq!(one_line(text, 5), expected);
-        }
-    }
-}

@@ -3,8 +3,15 @@
 use std::time::Duration;
 
 use duress_logs::buffering::BlockDetector;
-use duress_logs::{Line, MAX_LINE_BYTES, Records, Splitter, lines};
+use duress_logs::{Line, MAX_LINE_BYTES, Records, Splitter, lines, one_line};
 use proptest::prelude::*;
+
+#[test]
+fn a_quoted_line_is_marked_only_if_it_was_cut() {
+    for (text, expected) in [("", ""), ("größe\n", "größe"), ("größer", "größe…"), (" a\n\x1bb", " a  b")] {
+        assert_eq!(one_line(text, 5), expected);
+    }
+}
 
 #[test]
 fn a_line_is_decoded_to_plain_text() {
