@@ -45,6 +45,8 @@ pub struct Mismatch {
 pub enum MismatchKind {
     /// An operation timed out.
     Timeout,
+    /// A node replied that an operation may or may not take effect, as it does after a timeout of its own.
+    Indeterminate,
     /// An operation had another unexpected result, or none.
     Result,
     /// The two runs have different results for an operation.
@@ -189,6 +191,9 @@ fn unexpected_result(line: &ScriptLine, completion: Option<&Completion>, backend
         Some(completion) if line.expects(completion) => return None,
         Some(completion) if completion.error.as_deref() == Some("timeout") => {
             (MismatchKind::Timeout, describe_completion(completion))
+        }
+        Some(completion) if completion.error.as_deref() == Some("unknown") => {
+            (MismatchKind::Indeterminate, describe_completion(completion))
         }
         Some(completion) => (MismatchKind::Result, describe_completion(completion)),
         None => (MismatchKind::Result, "never completed".to_owned()),

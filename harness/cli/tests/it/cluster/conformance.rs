@@ -22,14 +22,17 @@ fn scripts() -> Vec<PathBuf> {
 
 /// Runs a script, and returns its row of the JSON output.
 fn play(file: &Path, backend: &str) -> Value {
-    let (code, output) = Workspace::new().run(&format!("conform --json --backend {backend} '{}'", file.display()));
+    // The syncs of other tests can stall a shared disk for longer than the timeouts of the nodes.
+    let runs = tempfile::tempdir_in("/dev/shm").unwrap();
+    let options = format!("--json --backend {backend} --runs-dir {}", runs.path().display());
+    let (code, output) = Workspace::new().run(&format!("conform {options} '{}'", file.display()));
     let row = &output["scripts"][0];
     assert_eq!(code, i32::from(row["as_expected"] != true), "{}: {output:#}", file.display());
     row.clone()
 }
 
-/// Whether the first deviation is a timeout on real processes. That leaves later results open, but excuses nothing in
-/// the simulator, no violation and no unverified fault.
+/// Whether the first deviation is a timeout of a real client or node. That leaves later results open, but excuses nothing
+/// in the simulator, no violation and no unverified fault.
 fn starts_with_real_timeout(row: &Value) -> bool {
     let mismatches = row["mismatches"].as_array().unwrap();
     for mismatch in mismatches {
@@ -37,7 +40,7 @@ fn starts_with_real_timeout(row: &Value) -> bool {
             return false;
         }
     }
-    mismatches.first().is_some_and(|first| first["kind"] == "timeout")
+    mismatches.first().is_some_and(|first| first["kind"] == "timeout" || first["kind"] == "indeterminate")
 }
 
 fn assert_passes_on_both_backends(file: &Path) {
@@ -86,6 +89,16 @@ fn mismatches_have_a_kind_and_a_backend() {
     let output = here.json("conform --backend sim wrong.script", 1);
     let expected = ["result", "timeout", "checkers"].map(|kind| json!({"kind": kind, "backend": "sim"}));
     assert_eq!(output["scripts"][0]["mismatches"], json!(expected));
+}
+
+#[test]
+fn a_write_that_its_coordinator_gives_up_is_indeterminate() {
+    let here = Workspace::new();
+    let scenario = "target: {kind: quorum, nodes: 3, read_quorum: 1, write_quorum: 3}\n\
+                    faults: [{at: 100ms, duration: 3s, pause: n3}]";
+    here.write("wrong.script", &format!("{scenario}\n---\n1s c1.n1 write x 1 -> ok\n"));
+    let output = here.json("conform --backend sim wrong.script", 1);
+    assert_eq!(output["scripts"][0]["mismatches"], json!([{"kind": "indeterminate", "backend": "sim"}]));
 }
 
 #[test]
