@@ -12,8 +12,8 @@ use duress_core::history::fault_details::{Ending, FaultDetails, NodeExit, StackF
 use duress_core::history::observed::SidecarExit;
 use duress_core::history::{EventKind, Host, Phase, Time, TypedFact};
 
-use crate::excused_exits;
 use crate::quoting::printable;
+use crate::{crash_loops, excused_exits};
 
 /// Checks that no node or sidecar exited unexpectedly. The executor decides which exits a fault explains, and records
 /// the others.
@@ -37,6 +37,8 @@ const RUNTIME_FUNCTIONS: [&str; 6] = ["abort", "raise", "gsignal", "pthread_kill
 
 /// An unexpected exit of a node or a sidecar.
 struct Exit {
+    /// `None` for a sidecar.
+    node: Option<Host>,
     time: Time,
     description: String,
     signature: String,
@@ -66,7 +68,8 @@ fn exits(run: &Run<'_>) -> Vec<Exit> {
         let backtrace = exit_of(&details, fault).map(|exit| exit.backtrace.clone()).unwrap_or_default();
         let place = own_functions(&backtrace).next().map(|function| format!("Crash in {function}: "));
         let description = place.unwrap_or_default() + &fault.what;
-        Exit { time: fault.start.unwrap_or_default(), description, signature: signature(&details, fault), backtrace }
+        let (node, time) = (fault.hosts.first().cloned(), fault.start.unwrap_or_default());
+        Exit { node, time, description, signature: signature(&details, fault), backtrace }
     });
     let sidecars = run.events.iter().filter_map(|event| match &event.kind {
         EventKind::Fact(fact) => {
@@ -74,6 +77,7 @@ fn exits(run: &Run<'_>) -> Vec<Exit> {
             let (node, name, sentence) = (&exit.node, &exit.name, describe(&exit));
             let description = format!("{sentence}; see nodes/{node}/{name}.log");
             Some(Exit {
+                node: None,
                 time: event.time,
                 description,
                 signature: text::without_numbers(&sentence),
@@ -135,13 +139,14 @@ pub(crate) fn logged(run: &Run<'_>) -> Vec<LoggedCrash> {
     crashes
 }
 
-/// The signature of a crash that a node kept repeating after all faults were healed.
+/// The signature of a crash that a node kept repeating after all faults were healed, until the end of the run.
 pub fn repeating(run: &Run<'_>) -> Option<String> {
     let healed = run.phase_start(Phase::Recovery)?;
     let mut exits = exits(run);
     let last = exits.pop()?;
     let has_recurred = exits.iter().any(|earlier| earlier.signature == last.signature);
-    (last.time >= healed && has_recurred).then_some(last.signature)
+    let has_ended = last.node.is_some_and(|node| crash_loops::has_ended(run, &node));
+    (last.time >= healed && has_recurred && !has_ended).then_some(last.signature)
 }
 
 fn describe(SidecarExit { node, name, status, .. }: &SidecarExit) -> String {

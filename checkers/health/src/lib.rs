@@ -5,6 +5,7 @@ mod action_table;
 pub mod antithesis;
 mod availability;
 pub mod commands;
+mod crash_loops;
 pub mod crashes;
 pub mod excused_exits;
 pub mod faults;

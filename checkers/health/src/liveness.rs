@@ -6,11 +6,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use duress_checker_api::{Class, Examination, FaultSpan, Results, Run, recovery, text};
-use duress_core::history::exits::ExcusedExit;
+use duress_checker_api::{Class, Examination, Results, Run, recovery, text};
 use duress_core::history::fault_details::FaultDetails;
-use duress_core::history::{Event, EventKind, Host, Operation, Outcome, Phase, Stage, Time, TypedFact, takes_down};
+use duress_core::history::{Event, EventKind, Host, Operation, Outcome, Phase, Stage, Time, takes_down};
 
+use crate::crash_loops::{self, is_exit, restarting_node};
 use crate::crashes;
 use crate::quoting::printable;
 
@@ -52,11 +52,6 @@ pub fn is_reported(results: &Results) -> bool {
     results.reports.iter().any(|report| report.class == Some(Class::Unavailable) || report.checker == QUIESCENCE)
 }
 
-/// Whether the node exited by itself.
-fn is_exit(fault: &FaultSpan) -> bool {
-    matches!(fault.kind.as_str(), "exit" | "halt")
-}
-
 /// The time at which the last injected fault was healed. `None` if there was none, or one is still active.
 fn healed_at(run: &Run<'_>) -> Option<Time> {
     let injected = run.faults.iter().filter(|fault| fault.is_injected() && !is_exit(fault));
@@ -84,6 +79,7 @@ pub fn outage(run: &Run<'_>, last_crash: &dyn Fn(&Host) -> Option<String>) -> Di
         let hits_stuck = stuck.len() == probes.len() || fault.hosts.iter().any(|node| stuck.contains(&node));
         is_exit(fault) && fault.start >= recovery && hits_stuck && crashes.take(2).count() == 2
     });
+    let crash = crash.filter(|fault| !fault.hosts.iter().any(|node| crash_loops::has_ended(run, node)));
     let restarting = restarting_node(run).filter(|node| stuck.is_empty() || stuck.contains(node));
     let mut excused_crash = None;
     let (cause, detail) = if let Some((fault, node)) = crash.and_then(|fault| Some((fault, fault.hosts.first()?))) {
@@ -125,18 +121,6 @@ pub fn outage(run: &Run<'_>, last_crash: &dyn Fn(&Host) -> Option<String>) -> Di
 /// The cause and the detail of an outage in which a node keeps exiting.
 fn crash_loop(node: &Host, message: &str) -> (String, String) {
     (format!("crash loop: {message}"), format!("{node} exits after every restart ({message})"))
-}
-
-/// A node that its policy restarted repeatedly after errors, also after all faults were healed. The delay between restarts
-/// grows to a minute, so a run can end before one of these exits has lost its excuse.
-fn restarting_node<'r>(run: &Run<'r>) -> Option<&'r Host> {
-    let healed = run.phase_start(Phase::Recovery)?;
-    let after_healing = &run.events[run.events.partition_point(|event| event.time < healed)..];
-    let is_error = |exit: &ExcusedExit| exit.log.is_some() && exit.sidecar.is_none();
-    let (node, _) = ExcusedExit::all(after_healing).into_iter().rfind(|(_, exit)| is_error(exit))?;
-    let exits = ExcusedExit::all(run.events);
-    let count = exits.iter().filter(|(other, exit)| *other == node && is_error(exit)).count();
-    (count >= 2).then_some(node)
 }
 
 fn has_only_failed_final_operations(run: &Run<'_>) -> bool {

@@ -73,6 +73,35 @@ fn an_outage_follows_from_a_crash_whose_repetitions_are_excused() {
     assert_eq!(outage["signature"], "crash loop: OSError at <string>:1", "{finding:#}");
 }
 
+#[requires("x86_64", "userns", "ptrace", "python3")]
+#[test]
+fn an_outage_does_not_follow_from_a_crash_loop_that_has_ended() {
+    let scenario = r#"
+target:
+  kind: exec
+  nodes: 1
+  command: [sh, -c, "[ -e started ] || echo ready; : >started; exec sleep 1000"]
+  ready: {log: ^ready}
+  groups:
+    worker:
+      command: [sh, -c, "echo x >>starts; n=$(wc -l <starts); echo ready; [ $n = 1 ] && sleep 1.5;
+                         [ $n -gt 9 ] && exec sleep 1000; exec python3 -Sc 'raise OSError(1)'"]
+      ready: {log: ^ready}
+      after: [n]
+      restart: always
+workload: idle
+duration: 3s
+limits: {recovery: 80s}
+faults: [{at: 1s, duration: 1s, kill: n1}]
+"#;
+    let here = Workspace::new();
+    here.write("case.yaml", scenario);
+    let options = "--runs 1 --seed 1 --jobs 1 --shrink 0s --confirm 0";
+    let hunt = here.json(&format!("hunt case.yaml --backend sim --no-report {options}"), 1);
+    let summary = hunt["findings"][0]["summary"].as_str().unwrap();
+    assert!(summary.contains("n1 never became ready again"), "{summary}");
+}
+
 #[requires("x86_64", "userns", "ptrace")]
 #[test]
 fn an_outage_names_the_node_that_hangs_in_its_restart() {
