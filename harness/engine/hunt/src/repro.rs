@@ -307,7 +307,10 @@ fn checksum(text: &str) -> u64 {
 
 /// Truncates an error message, which may quote arbitrarily long input.
 pub(crate) fn truncate(message: &str) -> String {
-    message.chars().take(500).collect()
+    match message.char_indices().nth(500) {
+        Some((end, _)) => format!("{}…", &message[..end]),
+        None => message.into(),
+    }
 }
 
 type ParseResult<T> = Result<T, String>;
@@ -380,7 +383,7 @@ impl File {
         Ok(Repro {
             version: name(&self.duress, "duress", 64)?,
             property: Property::stored(&name(&self.violates, "violates", 64)?, &case.scenario),
-            summary: self.summary.chars().filter(|c| !c.is_control()).take(1_000).collect(),
+            summary: duress_logs::one_line(&self.summary, 1_000),
             trace_hash: trace_hash.flatten().ok_or("trace_hash must be 16 hexadecimal digits")?,
             case,
         })

@@ -103,7 +103,7 @@ fn draw<'a>(nodes: &[Host], head: &str, steps: impl Iterator<Item = (String, &'a
             TraceEvent::History(event) => (lifelines(nodes.len()), format!("** {event}")),
         };
         let row: String = row.into_iter().collect();
-        let label: String = label.chars().take(MAX_LABEL).collect();
+        let label = duress_logs::one_line(&label, MAX_LABEL);
         let _ = writeln!(text, "{at:>10}  {row} {label}");
     }
     text

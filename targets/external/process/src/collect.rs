@@ -73,7 +73,7 @@ impl Collector {
     /// `None` once the limit has been reported.
     fn record(&mut self, values: &Values, text: &str, leads: Option<bool>) -> Option<MonitorReport> {
         self.count = Some(self.count + 1).filter(|count| *count <= MAX_RECORDS + 1)?;
-        let (text, is_dropped) = (&text.chars().take(MAX_CHARS).collect::<String>(), self.count > MAX_RECORDS);
+        let (text, is_dropped) = (&duress_logs::one_line(text, MAX_CHARS), self.count > MAX_RECORDS);
         let Collector { source, entry, numbers, .. } = self;
         let reading = Reading { source, entry: &entry.name, values, numbers, text, leads, is_dropped };
         Some(MonitorReport::Fact(reading.to_fact(self.node.clone())))

@@ -189,11 +189,8 @@ impl InstalledServers {
                     answer.omitted.extend(entry)
                 }
                 _ => {
-                    let quoted: String = quoted
-                        .replace(&*scratch.path().to_string_lossy(), "...")
-                        .chars()
-                        .take(MAX_QUOTED_CHARS)
-                        .collect();
+                    let quoted = quoted.replace(&*scratch.path().to_string_lossy(), "...");
+                    let quoted = duress_logs::one_line(&quoted, MAX_QUOTED_CHARS);
                     let control = tempfile::tempdir()?;
                     if lacks_resources(&quoted) || start(&Trial { directory: control.path(), ..trial }, &[])?.is_some()
                     {
