@@ -67,6 +67,9 @@ shared! {
         pub args: [u64; 6],
         /// Identifies the place in the program from which the call was made. See [`Process::site`](crate::Process::site).
         pub site: u8,
+        /// Whether the call writes to a log, and so takes no time, ends no turn and is no event. Adding a log line to a
+        /// program then changes nothing else in a run.
+        pub is_free: bool,
         /// The time of the first dispatch. Relative timeouts count from here.
         pub started: Nanos,
         /// The reason for dispatching a parked call again. `None` on the first dispatch.

@@ -1,6 +1,7 @@
 //! The clocks of all hosts, and the page from which the vDSO reads them.
 
 use crate::abi::{CLOCK_BOOTTIME, CLOCK_MONOTONIC, CLOCK_REALTIME, SECOND};
+use crate::event::Family;
 use crate::shared::shared;
 use crate::{Call, Errno, Kernel, Machine, Nanos, ThreadId};
 
@@ -59,8 +60,7 @@ shared! {
         pub offsets: [i64; 3],
         /// The number of times that programs have read each clock through the vDSO.
         pub reads: [u64; 3],
-        /// The number of values that the scheduler has drawn for this host.
-        pub(crate) draws: u64,
+        pub(crate) processes: Family,
         /// Whether an offset changes over time. The supervisor then fills in the page, and the shim is not used.
         pub is_drifting: bool,
         /// Whether a clock was ever changed. The supervisor then converts absolute deadlines, which a heal may move.

@@ -25,5 +25,7 @@ shared! {
         pub syncs_writes: bool,
         /// Whether the file's name has entered the journal.
         pub is_named: bool,
+        /// Whether the file is the log of a program.
+        pub is_log: bool,
     }
 }

@@ -14,6 +14,7 @@ mod abi;
 mod call;
 mod calls;
 mod clock;
+mod event;
 mod files;
 mod inode;
 mod machine;

@@ -1,23 +1,26 @@
 //! The run queue and the deadlines. Exactly one thread runs at any moment, and the seed picks the next. When all threads
-//! wait, time jumps to the next deadline.
+//! wait, time jumps to the next deadline. Each decision is a function of the [event](crate::event) at which it is taken.
 
 use core::sync::atomic::AtomicU32;
 
 use crate::Maybe::{Just, Nothing};
+use crate::event::Decision;
 use crate::shared::shared;
-use crate::{Call, Kernel, Nanos, State, ThreadId, Wait, Wake, mix};
+use crate::{Call, Kernel, Nanos, State, ThreadId, Wait, Wake};
 
 /// Threads that become runnable within this time of each other run in random order. No thread starves, since its rank
 /// is the time at which it was queued plus a jitter below this bound.
 const MAX_JITTER: Nanos = 50_000;
-/// The largest number of stops in one turn.
-pub(crate) const MAX_TURN: u64 = 64;
+/// A thread loses its turn at one in this many stops.
+const MEAN_TURN: u64 = 32;
+/// The largest number of stops in one turn. One turn in 3,000 reaches it.
+const MAX_TURN: u64 = 256;
 /// Later deadlines, about 146 years away, are a program's way to wait forever.
 const FOREVER: Nanos = 1 << 62;
 /// The interval at which the supervisor catches up with the programs while threads are runnable.
 const SETTLE_INTERVAL: Nanos = 100_000;
 /// The number of stops after which the supervisor gets a turn even without work, so that it can check its limits.
-pub(crate) const MAX_UNSUPERVISED_STOPS: u64 = 1_024;
+const MAX_UNSUPERVISED_STOPS: u64 = 1_024;
 
 shared! {
     pub(crate) struct Scheduler {
@@ -79,16 +82,9 @@ impl Kernel {
         self.scheduler.current == Some(id)
     }
 
-    fn draw(&mut self, id: ThreadId) -> u64 {
-        let host = self.process_of(id).host;
-        let draws = &mut self.hosts[host as usize].draws;
-        *draws += 1;
-        mix(self.seed, [host.into(), *draws])
-    }
-
     /// Puts a thread in the run queue.
     pub fn enqueue(&mut self, id: ThreadId) {
-        let rank = self.now + self.draw(id) % MAX_JITTER;
+        let rank = self.now + self.decide(id, Decision::Rank) % MAX_JITTER;
         self.set_state(id, State::Ready(rank));
     }
 
@@ -96,7 +92,7 @@ impl Kernel {
     pub fn park(&mut self, call: &Call, wait: Wait) {
         let thread = &mut self.threads[call.thread];
         (thread.call, thread.yields, thread.polls) = (Just(Call { progress: wait.progress, ..*call }), 0, 0);
-        thread.has_spun = false;
+        (thread.has_spun, thread.free_writes) = (false, 0);
         self.set_state(call.thread, State::Parked(wait));
     }
 
@@ -130,8 +126,11 @@ impl Kernel {
         }
     }
 
-    pub(crate) fn count_stop(&mut self) {
+    pub(crate) fn count_stop(&mut self, id: ThreadId) {
         self.scheduler.remaining = self.scheduler.remaining.saturating_sub(1);
+        if self.decide(id, Decision::Preemption).is_multiple_of(MEAN_TURN) {
+            self.scheduler.remaining = 0;
+        }
         self.scheduler.unsupervised_stops += 1;
     }
 
@@ -207,7 +206,7 @@ impl Kernel {
             return self.set_state(id, held);
         }
         self.set_state(id, State::Running);
-        (self.scheduler.current, self.scheduler.remaining) = (Some(id), 1 + self.draw(id) % MAX_TURN);
+        (self.scheduler.current, self.scheduler.remaining) = (Some(id), MAX_TURN);
     }
 
     /// Whether a thread's calls may run in the shim.

@@ -2,21 +2,19 @@
 //!
 //! Linux holds their contents, so the kernel lets it run a read, write or sync without a stop. The supervisor keeps the
 //! times of files and follows logs. It learns of those calls from the journal, which it empties before it handles any
-//! call, and when it settles. The moments at which it does so have no effect on the run.
+//! call, when it settles, and when the journal is full. The moments at which it does so have no effect on the run.
 
 use core::ops::Range;
 
 use crate::Maybe::Just;
-use crate::scheduler::{MAX_TURN, MAX_UNSUPERVISED_STOPS};
 use crate::shared::shared;
 use crate::slab::List;
-use crate::{Call, Errno, FileId, Host, Inode, Kernel, Kind, MAX_HOSTS, MAX_THREADS, Nanos, Pid, Stored, mix};
+use crate::{Call, Errno, FileId, Host, Inode, Kernel, Kind, MAX_HOSTS, Nanos, Pid, ProcessId, Stored};
 
 /// The duration of a sync on a healthy disk.
 pub const SYNC_LATENCY: Range<Nanos> = 500_000..2_000_000;
-/// The supervisor settles after so many stops, and each thread may have stopped at one more call before.
-/// A call has up to two entries.
-const MAX_ACCESSES: usize = 2 * ((MAX_UNSUPERVISED_STOPS + MAX_TURN) as usize + MAX_THREADS);
+const MAX_ACCESSES: usize = 4_096;
+const MAX_ACCESSES_PER_CALL: usize = 2;
 const MAX_NAME_BYTES: usize = 79;
 
 shared! {
@@ -132,6 +130,11 @@ impl Storage {
         &self.journal
     }
 
+    /// Whether the journal must be emptied before the next call on a stored file.
+    pub fn is_journal_full(&self) -> bool {
+        self.journal.len() + MAX_ACCESSES_PER_CALL > MAX_ACCESSES
+    }
+
     /// Empties the journal.
     pub fn clear_journal(&mut self) {
         self.journal.clear();
@@ -139,16 +142,31 @@ impl Storage {
 
     pub(crate) fn record(&mut self, call: &Call, inode: Inode, kind: AccessKind) {
         let access = Access { time: call.started, pid: call.pid, host: call.host, site: call.site, inode, kind };
-        self.journal.push(access).expect("the supervisor settles before the journal is full");
+        self.journal.push(access).expect("the supervisor empties a full journal");
     }
 }
 
 impl Kernel {
     /// Enters a descriptor that the caller's table lacks, and that is a regular file or a directory.
     pub fn adopt_stored(&mut self, call: &Call, fd: i32, stored: Stored) -> Result<FileId, Errno> {
+        self.install_stored(self.threads[call.thread].process, fd, stored)
+    }
+
+    /// Marks a descriptor as a log. Its duplicates and those that children inherit are logs too.
+    pub fn adopt_log(&mut self, process: ProcessId, fd: i32, inode: Inode) -> Result<(), Errno> {
+        let log = Stored { inode, is_directory: false, syncs_writes: false, is_named: true, is_log: true };
+        self.install_stored(process, fd, log).map(drop)
+    }
+
+    pub(crate) fn is_log(&self, process: ProcessId, fd: i32) -> bool {
+        let stored = self.lookup(process, fd).and_then(|id| self.files[id].stored.get());
+        stored.is_some_and(|file| file.is_log)
+    }
+
+    fn install_stored(&mut self, process: ProcessId, fd: i32, stored: Stored) -> Result<FileId, Errno> {
         let id = self.create_file(Kind::Plain, false)?;
         self.files[id].stored = Just(stored);
-        self.install(self.threads[call.thread].process, fd, Some(id)).map(|()| id)
+        self.install(process, fd, Some(id)).map(|()| id)
     }
 
     /// Notes that Linux has run a call that can affect only stored files.
@@ -160,7 +178,7 @@ impl Kernel {
 
     /// The time that a call takes to sync a healthy disk. The harness's own probes take none.
     pub fn sync_latency(&self, call: &Call) -> Nanos {
-        let (Range { start, end }, draw) = (SYNC_LATENCY, mix(self.seed, [call.host.into(), call.started]));
+        let (Range { start, end }, draw) = (SYNC_LATENCY, self.latency_bits(call.thread, 0));
         if call.pid == self.controller { 0 } else { start + draw % (end - start) }
     }
 

@@ -4,6 +4,7 @@ use core::sync::atomic::Ordering;
 
 use crate::Maybe::{self, Just, Nothing};
 use crate::clock::Reads;
+use crate::event::{Events, Family};
 use crate::files::{Table, Watch};
 use crate::shared::shared;
 use crate::slab::Id;
@@ -78,6 +79,9 @@ shared! {
         /// The latest distinct stack pointers at which the thread has executed `rdtsc`.
         pub(crate) counter_stacks: [u64; 8],
         pub(crate) reads: Reads,
+        pub(crate) events: Events,
+        /// The number of [free](Call::is_free) writes since the thread was last parked.
+        pub(crate) free_writes: u32,
         /// Whether a fault holds the thread.
         pub is_stalled: bool,
         /// Whether the thread is to be held at its next call, until the supervisor has settled.
@@ -123,6 +127,7 @@ shared! {
         /// The stack pointer with which the program began.
         pub first_sp: u64,
         pub(crate) table: Id<Table>,
+        pub(crate) threads: Family,
     }
 }
 
@@ -160,6 +165,7 @@ impl Kernel {
     ) -> Result<ProcessId, Errno> {
         let calibration_budget = parent.map_or(0, |parent| self.processes[parent].calibration_budget);
         let table = self.inherit_table(parent.map(|parent| self.processes[parent].table), shares_table)?;
+        let threads = self.family_of_new_process(host);
         let id = self.processes.insert(Process {
             pid,
             host,
@@ -172,6 +178,7 @@ impl Kernel {
             calls_until_stall: 0,
             first_sp: parent.map_or(0, |parent| self.processes[parent].first_sp),
             table,
+            threads,
         });
         self.allocated(id)
     }
@@ -184,6 +191,7 @@ impl Kernel {
 
     /// Creates a thread, and queues it.
     pub fn create_thread(&mut self, tid: Tid, process: ProcessId) -> Result<ThreadId, Errno> {
+        let events = self.events_of_new_thread(process);
         let id = self.threads.insert(Thread {
             tid,
             local_tid: tid,
@@ -204,6 +212,8 @@ impl Kernel {
             polls: 0,
             counter_stacks: [0; 8],
             reads: Reads::default(),
+            events,
+            free_writes: 0,
             is_stalled: false,
             is_watched: false,
             trapped_until: 0,

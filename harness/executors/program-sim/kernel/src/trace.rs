@@ -16,6 +16,11 @@ const FREE_POLLS: u64 = 1_000;
 const POLL_BACKOFF_STEP: Nanos = 1_000;
 const MAX_POLL_BACKOFF: Nanos = 1_000_000;
 
+/// A thread's further writes to a log are ordinary calls until it blocks, so that a loop of them passes time.
+const MAX_FREE_WRITES: u32 = 256;
+/// The kind of a stop in a spin loop. It lies below those of all signals.
+const SPIN: i64 = -100;
+
 /// The number under which the emulation of `rdtsc` counts as a call.
 pub const CLOCK_TRAP: i64 = -1;
 
@@ -43,7 +48,7 @@ pub enum Cause {
 shared! {
     /// The summary of all stops so far.
     pub struct Trace {
-        /// A hash of every stop's thread, time, cause, instruction and stack pointers, and simulated result.
+        /// A hash of every stop's thread, time, cause and simulated result. It has no addresses, which depend on the host.
         pub hash: u64,
         /// The number of stops.
         pub stops: u64,
@@ -83,21 +88,22 @@ fn is_transfer(number: i64) -> bool {
 }
 
 impl Kernel {
-    /// Counts a stop of the thread that has the turn, at the given instruction and stack pointers. A thread in a busy
+    /// Counts a stop of the thread that has the turn, with the stack pointer `sp`. A thread in a busy
     /// wait loses its turn, because it would otherwise take a million stops per virtual second.
-    pub fn record_stop(&mut self, id: ThreadId, cause: Cause, ip: u64, sp: u64) {
+    pub fn record_stop(&mut self, id: ThreadId, cause: Cause, sp: u64) {
         let cost = STOP_COST + self.collect_reads(id);
         self.now = self.now.saturating_add(cost);
         self.trace.count(self.now);
-        self.count_stop();
         let (code, number) = match cause {
             Cause::Call(number) => (number, Some(number)),
             Cause::Signal(signal) => (CLOCK_TRAP - i64::from(signal), None),
-            Cause::Spin => (i64::MIN, None),
+            Cause::Spin => (SPIN, None),
         };
+        self.threads[id].events.add(code);
+        self.count_stop(id);
         let thread = &mut self.threads[id];
         thread.cpu_time += cost;
-        self.trace.hash = mix(self.trace.hash, [self.now, thread.tid as u64, code as u64, ip, sp]);
+        self.trace.hash = mix(self.trace.hash, [self.now, thread.tid as u64, code as u64]);
         let Some(number) = number else { return };
         thread.polls = if is_query(number) || is_transfer(number) { thread.polls + 1 } else { 0 };
         // A busy wait reads the counter in a few places. Computation that times itself keeps reaching others.
@@ -114,13 +120,32 @@ impl Kernel {
         self.hold_if_due(id);
     }
 
+    /// Counts the stop of a [free](Call::is_free) call. Only the readings of clocks before it take time.
+    fn record_free_stop(&mut self, id: ThreadId) {
+        let cost = self.collect_reads(id);
+        self.now = self.now.saturating_add(cost);
+        self.trace.stops += 1;
+        let thread = &mut self.threads[id];
+        thread.cpu_time += cost;
+        thread.free_writes += 1;
+    }
+
     /// Records the call at which a thread has stopped.
-    pub fn begin_call(&mut self, id: ThreadId, number: i64, args: [u64; 6], ip: u64, sp: u64) {
-        self.record_stop(id, Cause::Call(number), ip, sp);
+    pub fn begin_call(&mut self, id: ThreadId, number: i64, args: [u64; 6], sp: u64) {
+        let thread = &self.threads[id];
+        let is_free = matches!(number, abi::WRITE | abi::WRITEV)
+            && thread.free_writes < MAX_FREE_WRITES
+            && self.is_log(thread.process, args[0] as i32);
+        if is_free {
+            self.record_free_stop(id);
+        } else {
+            self.record_stop(id, Cause::Call(number), sp);
+        }
         let (tid, process, started) = (self.threads[id].tid, self.process_of(id), self.now);
         let (pid, host, site) = (process.pid, process.host, process.site(sp));
-        self.threads[id].call =
-            Just(Call { thread: id, tid, pid, host, number, args, site, started, woken: Nothing, progress: 0 });
+        let call =
+            Call { thread: id, tid, pid, host, number, args, site, is_free, started, woken: Nothing, progress: 0 };
+        self.threads[id].call = Just(call);
     }
 
     /// Ends a thread's call with a simulated result.
@@ -141,7 +166,7 @@ impl Kernel {
     /// Ends a thread's call, whose result comes from Linux.
     pub fn finish_call(&mut self, id: ThreadId) {
         let thread = &mut self.threads[id];
-        if thread.call.take().is_some_and(|call| is_transfer(call.number)) {
+        if thread.call.take().is_some_and(|call| is_transfer(call.number) && !call.is_free) {
             thread.polls = 0;
         }
         (thread.wall_deadline, thread.executed) = (Nothing, Nothing);

@@ -29,6 +29,6 @@ pub use duress_kernel::{
 use duress_linux::procfs;
 pub use names::syscall_name;
 pub use rule::Rule;
-pub use subsystem::Subsystem;
+pub use subsystem::{Emulated, Subsystem};
 pub use supervisor::run;
 pub use sys::{Identity, control_messages};

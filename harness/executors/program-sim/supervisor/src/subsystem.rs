@@ -72,9 +72,9 @@ pub trait Subsystem {
     fn pause(&mut self, cx: &mut Context, pause: Pause) {}
 
     /// An instruction raised a general protection fault, as a trapped `rdtsc` does. `code` starts with the instruction.
-    /// Returns whether it was emulated.
-    fn trap(&mut self, cx: &mut Context, tid: Tid, code: &[u8]) -> bool {
-        false
+    /// Returns `None` unless the subsystem has emulated it.
+    fn emulate(&mut self, cx: &mut Context, tid: Tid, code: &[u8]) -> Option<Emulated> {
+        None
     }
 
     /// The next instant at which [`settle`](Self::settle) has work to do. Virtual time never jumps past it.
@@ -88,6 +88,15 @@ pub trait Subsystem {
 
     /// The simulation is over. The remaining processes are killed afterwards.
     fn finish(&mut self, cx: &mut Context) {}
+}
+
+/// The kind of an [emulated](Subsystem::emulate) instruction.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Emulated {
+    /// It has read a clock, which is a stop of the simulation.
+    ClockRead,
+    /// The simulation does not see it, because it traps on only some machines.
+    Hidden,
 }
 
 /// The supervisor's own handlers, which follow all other subsystems.

@@ -11,11 +11,12 @@ use crate::filter::Rules;
 use crate::names::CONTROL_CALL;
 use crate::subsystem::Builtin;
 use crate::{
-    Call, Config, Context, End, Errno, Nanos, Outcome, Pause, Pid, Report, Subsystem, Tid, Wait, control, launch,
-    switching, sys, syscall_name,
+    Call, Config, Context, Emulated, End, Errno, Nanos, Outcome, Pause, Pid, Report, Subsystem, Tid, Wait, control,
+    launch, switching, sys, syscall_name,
 };
 
-const CPUID: [u8; 2] = [0x0f, 0xa2];
+/// A thread that executes this many hidden instructions without another stop is in a spin loop.
+const MAX_HIDDEN_INSTRUCTIONS: u32 = 10_000;
 
 /// Simulates a program and its descendants until the program exits, and then kills the remaining processes.
 ///
@@ -224,23 +225,13 @@ impl Supervisor {
                     cx.begin_stopped_call(tid)?;
                 }
             }
+            Stop::Counter => cx.record_stop(tid, Cause::Call(CLOCK_TRAP), &registers)?,
             Stop::Signal(signal) => {
                 let info = sys::signal_info(tid);
-                let code = if is_protection_fault(&info) { instruction(cx, tid) } else { Vec::new() };
-                if self.subsystems.iter_mut().any(|subsystem| subsystem.trap(cx, tid, &code)) {
-                    let reads_clock = !code.starts_with(&CPUID);
-                    cx.record_stop(
-                        tid,
-                        if reads_clock { Cause::Call(CLOCK_TRAP) } else { Cause::Signal(signal) },
-                        &registers,
-                    )?;
-                    cx.undo_fault(tid)?;
-                } else {
-                    self.pause(Pause::Signal(tid, signal));
-                    self.each(|subsystem, cx| subsystem.signal(cx, tid, signal));
-                    self.cx.record_stop(tid, Cause::Signal(signal), &registers)?;
-                    self.cx.deliver(tid, signal, info)?;
-                }
+                self.pause(Pause::Signal(tid, signal));
+                self.each(|subsystem, cx| subsystem.signal(cx, tid, signal));
+                self.cx.record_stop(tid, Cause::Signal(signal), &registers)?;
+                self.cx.deliver(tid, signal, info)?;
             }
             Stop::Spin => cx.back_off(tid)?,
             Stop::Breakpoint | Stop::Stepped => unreachable!("hidden stops have been passed"),
@@ -250,6 +241,7 @@ impl Supervisor {
 
     fn run_past_breakpoints(&mut self, tid: Tid) -> Result<Option<(Tid, Stop)>, Errno> {
         let mut stop = self.cx.run_until_stop(tid)?;
+        let mut hidden_instructions = 0;
         loop {
             stop = match stop {
                 Some((tid, Stop::Breakpoint)) => {
@@ -266,11 +258,20 @@ impl Supervisor {
                     self.pause(Pause::Stepped(tid));
                     self.cx.run_until_stop(tid)?
                 }
-                Some((tid, Stop::Signal(libc::SIGSEGV)))
-                    if is_protection_fault(&sys::signal_info(tid))
-                        && self.subsystems.iter_mut().any(|subsystem| subsystem.breakpoint(&mut self.cx, tid)) =>
-                {
+                Some((tid, Stop::Signal(libc::SIGSEGV))) if is_protection_fault(&sys::signal_info(tid)) => {
+                    if !self.subsystems.iter_mut().any(|subsystem| subsystem.breakpoint(&mut self.cx, tid)) {
+                        match self.emulate(tid) {
+                            None => return Ok(stop),
+                            Some(Emulated::ClockRead) => {
+                                return self.cx.undo_fault(tid).map(|()| Some((tid, Stop::Counter)));
+                            }
+                            Some(Emulated::Hidden) => hidden_instructions += 1,
+                        }
+                    }
                     self.cx.undo_fault(tid)?;
+                    if hidden_instructions == MAX_HIDDEN_INSTRUCTIONS {
+                        return Ok(Some((tid, Stop::Spin)));
+                    }
                     self.cx.run_until_stop(tid)?
                 }
                 _ => return Ok(stop),
@@ -278,7 +279,15 @@ impl Supervisor {
         }
     }
 
+    fn emulate(&mut self, tid: Tid) -> Option<Emulated> {
+        let code = instruction(&self.cx, tid);
+        self.subsystems.iter_mut().find_map(|subsystem| subsystem.emulate(&mut self.cx, tid, &code))
+    }
+
     fn dispatch(&mut self, call: &Call) -> Result<(), Errno> {
+        if self.cx.kernel.storage.is_journal_full() {
+            self.publish_accesses();
+        }
         let (outcome, handler) = match self.cx.dispatch_to_kernel(call) {
             Ok(Outcome::Next) => {
                 if is_status_call(call.number) {

@@ -20,7 +20,13 @@ impl Kernel {
     /// Handles a call that works on any file.
     pub(super) fn access(&mut self, machine: &mut impl Machine, call: &Call) -> Result<Outcome, Errno> {
         let id = self.file_of(call).map_or_else(|| self.resolve(machine, call, call.args[0] as i32), Ok)?;
+        if self.storage.is_journal_full() {
+            machine.require_supervisor()?;
+        }
         match (self.files[id].stored.get(), call.number) {
+            (Some(file), _) if call.is_free && !self.needs_model(file) => {
+                Ok(self.transfer_stored(machine, call, id, file))
+            }
             // A subsystem that parks a call sets its progress.
             (Some(_), _) if call.progress != 0 => Ok(Outcome::Next),
             (Some(file), _) if self.needs_model(file) => Ok(Outcome::Next),

@@ -61,7 +61,7 @@ fn stored(fd: i32) -> Option<Stored> {
     let inode = Inode { device, number: u64::from(words[9]) << 32 | u64::from(words[8]) };
     // SAFETY: the call takes no pointers.
     let syncs_writes = !is_directory && unsafe { syscall(FCNTL, [fd as u64, F_GETFL, 0, 0, 0, 0]) } & O_DSYNC != 0;
-    Some(Stored { inode, is_directory, syncs_writes, is_named: false })
+    Some(Stored { inode, is_directory, syncs_writes, is_named: false, is_log: false })
 }
 
 impl Machine for Local {

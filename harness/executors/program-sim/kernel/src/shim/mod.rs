@@ -29,7 +29,7 @@ pub const COPY: u64 = BASE + 16;
 pub const COPY_FAULT: u64 = BASE + 32;
 /// The address to which stubs jump.
 pub const ENTRY: u64 = BASE + 48;
-/// The size and the alignment of a stub. Its first word is the address behind the original `syscall` instruction.
+/// The size and the alignment of a stub.
 pub const STUB_BYTES: u64 = 512;
 /// The signal with which the shim hands the turn to the supervisor: `SIGUSR1`.
 pub const DOORBELL: i32 = 10;

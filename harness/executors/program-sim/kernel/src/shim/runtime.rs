@@ -56,10 +56,8 @@ extern "C" fn run(frame: &mut Frame, word: *const AtomicU32) -> HandOver {
             let (number, args) = (frame[RAX] as i32 as i64, core::array::from_fn(|index| frame[index]));
             let current = kernel.current().filter(|id| Kernel::handles(number, &args) && kernel.may_use_shim(*id));
             let Some(id) = current else { return RETURN };
-            // SAFETY: a stub is readable.
-            let site = unsafe { ((frame[RCX] & !(super::STUB_BYTES - 1)) as *const u64).read() };
             kernel.trace.shim_calls += 1;
-            kernel.begin_call(id, number, args, site, frame[RSP]);
+            kernel.begin_call(id, number, args, frame[RSP]);
             id
         }
     };

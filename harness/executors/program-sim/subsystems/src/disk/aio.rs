@@ -36,8 +36,9 @@ const MAX_EVENTS: u64 = 1 << 20;
 /// The duration of an asynchronous read or write on a healthy disk.
 const DIRECT_LATENCY: Range<Nanos> = 100_000..300_000;
 
-fn draw_latency(cx: &mut Context, host: Host, range: Range<Nanos>) -> Nanos {
-    range.start + cx.random("sync", host.into()) % (range.end - range.start)
+/// The duration of the request with this position in a call.
+fn draw_latency(cx: &Context, call: &Call, position: u64, range: Range<Nanos>) -> Nanos {
+    range.start + cx.kernel().latency_bits(call.thread, position) % (range.end - range.start)
 }
 
 /// A process and the address of a ring, which is the program's `aio_context_t`.
@@ -190,7 +191,7 @@ impl Aio {
                 Err(_) => return Ok(Outcome::Return(done as i64)),
             };
             (waits, done) = (!request.is_asynchronous, done + 1);
-            if let Err(error) = self.schedule(cx, call, id, request, mounts) {
+            if let Err(error) = self.schedule(cx, call, id, (done, request), mounts) {
                 return Ok(cx.unsupported(call, &error.to_string()));
             }
             self.complete_due(cx);
@@ -213,12 +214,12 @@ impl Aio {
         cx: &mut Context,
         call: &Call,
         queue: QueueId,
-        request: Request,
+        (position, request): (u64, Request),
         mounts: &Mounts,
     ) -> Result<(), Error> {
         let base = match (request.syncs, request.is_asynchronous) {
-            (true, _) => draw_latency(cx, call.host, SYNC_LATENCY),
-            (false, true) => draw_latency(cx, call.host, DIRECT_LATENCY),
+            (true, _) => draw_latency(cx, call, position, SYNC_LATENCY),
+            (false, true) => draw_latency(cx, call, position, DIRECT_LATENCY),
             (false, false) => 0,
         };
         let (healthy, mut latency, mut added) = (cx.now() + base, Latency::default(), 0);

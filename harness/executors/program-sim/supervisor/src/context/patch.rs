@@ -92,7 +92,8 @@ pub(super) fn displacement(from: u64, to: u64) -> [u8; 4] {
 
 fn stub_code(stub: u64, place: u64, number: u32) -> Vec<u8> {
     let parts: [&[u8]; 12] = [
-        &place.to_le_bytes(),
+        // The code is aligned to 16 bytes.
+        &[0; 8],
         &shim::ENTRY.to_le_bytes(),
         &[MOV_EAX],
         &number.to_le_bytes(),

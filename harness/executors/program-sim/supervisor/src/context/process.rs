@@ -80,7 +80,20 @@ impl Context {
         let thread = self.add_thread(pid, pid, false)?;
         self.thread_mut(pid)?.at_entry = true;
         let (number, args) = (libc::SYS_execve, arguments(&self.registers(pid)));
-        Ok(Call { thread, tid: pid, pid, host: 0, number, args, site: 0, started: 0, woken: None.into(), progress: 0 })
+        let woken = None.into();
+        Ok(Call {
+            thread,
+            tid: pid,
+            pid,
+            host: 0,
+            number,
+            args,
+            site: 0,
+            is_free: false,
+            started: 0,
+            woken,
+            progress: 0,
+        })
     }
 
     /// Records a stopped thread of a known process, and queues it.

@@ -20,6 +20,8 @@ pub(crate) enum Stop {
     Call,
     Signal(i32),
     Spin,
+    /// The thread has read the time-stamp counter, and the instruction has been emulated.
+    Counter,
     /// The thread has hit a breakpoint of the supervisor. The simulation does not see this stop.
     Breakpoint,
     /// The thread has completed a step of a debugger, which the simulation does not see either.

@@ -50,7 +50,7 @@ impl Context {
     /// Records a stop that is no system call.
     pub(crate) fn record_stop(&mut self, tid: Tid, cause: Cause, registers: &Registers) -> Result<(), Errno> {
         let id = self.thread(tid)?.id;
-        self.kernel.record_stop(id, cause, registers.rip, registers.rsp);
+        self.kernel.record_stop(id, cause, registers.rsp);
         self.note_stop(tid, cause, registers);
         Ok(())
     }
@@ -59,13 +59,12 @@ impl Context {
     pub(crate) fn begin_stopped_call(&mut self, tid: Tid) -> Result<(), Errno> {
         let (id, registers) = (self.thread(tid)?.id, self.registers(tid));
         let number = (registers.orig_rax as i32).into();
-        self.kernel.begin_call(id, number, arguments(&registers), registers.rip, registers.rsp);
+        self.kernel.begin_call(id, number, arguments(&registers), registers.rsp);
         self.note_stop(tid, Cause::Call(number), &registers);
         Ok(())
     }
 
-    /// Argument registers are only a comment, since the unused ones hold leftovers such as the core's number from
-    /// `cpuid`.
+    /// Registers are only a comment. Addresses depend on the host, and unused arguments hold leftovers.
     fn note_stop(&mut self, tid: Tid, cause: Cause, registers: &Registers) {
         if self.trace.file.is_some() {
             let name = match cause {
@@ -75,7 +74,7 @@ impl Context {
                 Cause::Spin => "spin".to_owned(),
             };
             let (host, args, Registers { rip, rsp, .. }) = (self.host(tid), arguments(registers), registers);
-            self.note(format_args!("host {host} thread {tid} {name} ip={rip:#x} sp={rsp:#x} # {args:x?}"));
+            self.note(format_args!("host {host} thread {tid} {name} # ip={rip:#x} sp={rsp:#x} {args:x?}"));
         }
     }
 

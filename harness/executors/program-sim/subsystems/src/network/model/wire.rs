@@ -230,7 +230,7 @@ impl Wire {
         let link = self.links.entry((from, to)).or_default();
         let (number, rule) = (link.next_frame, link.rule_for(&frame));
         link.next_frame += 1;
-        let latency = LATENCY + self.latency_seed.decide(&[from as u64, to as u64, number]).below(LATENCY);
+        let latency = LATENCY + self.latency_seed.decide(&frame.key(number)).below(LATENCY);
         link.last_arrival = link.last_arrival.max(now + latency);
         let arrival = link.last_arrival;
         if let (Some(loss), Header::Tcp(receiver, _)) = (self.reply_losses.get_mut(&from), frame.header)

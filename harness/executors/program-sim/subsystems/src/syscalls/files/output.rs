@@ -5,13 +5,14 @@
 
 use std::collections::BTreeSet;
 
+use duress_kernel::Inode;
 use duress_supervisor::{Call, Context, Pid, Tid};
 
 use super::path::PathArgument;
 use crate::syscalls::identity::{self, FileId};
 use crate::syscalls::results::checked;
 
-/// The files that the controller has given to its children as their standard output.
+/// The files that the controller has given to its children as their standard output or standard error.
 #[derive(Debug, Default)]
 pub(super) struct Outputs {
     files: BTreeSet<FileId>,
@@ -26,9 +27,13 @@ impl Outputs {
         }
     }
 
-    pub(super) fn exec(&mut self, cx: &Context, pid: Pid) {
-        if self.starting.remove(&pid) {
-            self.files.extend(regular_file(cx, pid, libc::STDOUT_FILENO));
+    pub(super) fn exec(&mut self, cx: &mut Context, pid: Pid) {
+        if !self.starting.remove(&pid) {
+            return;
+        }
+        for fd in [libc::STDOUT_FILENO, libc::STDERR_FILENO] {
+            self.files.extend(regular_file(cx, pid, fd));
+            mark_log(cx, pid, fd);
         }
     }
 
@@ -50,7 +55,18 @@ impl Outputs {
         let probe = checked(cx.execute(call.tid, libc::SYS_openat, arguments(libc::O_PATH))).ok()?;
         let is_log = self.contains(cx, call.tid, probe as i32);
         cx.execute(call.tid, libc::SYS_close, [probe as u64, 0, 0, 0, 0, 0]);
-        is_log.then(|| cx.execute(call.tid, libc::SYS_openat, arguments(appending)))
+        if !is_log {
+            return None;
+        }
+        let result = cx.execute(call.tid, libc::SYS_openat, arguments(appending));
+        mark_log(cx, call.tid, result as i32);
+        Some(result)
+    }
+}
+
+fn mark_log(cx: &mut Context, tid: Tid, fd: i32) {
+    if let Some((device, number)) = regular_file(cx, tid, fd) {
+        cx.mark_log(tid, fd, Inode { device, number });
     }
 }
 

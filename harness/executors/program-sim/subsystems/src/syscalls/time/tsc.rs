@@ -1,6 +1,6 @@
 //! The time-stamp counter. `rdtsc` and `rdtscp` raise `SIGSEGV` and are emulated.
 
-use duress_supervisor::{Context, Pid, Subsystem, Tid};
+use duress_supervisor::{Context, Emulated, Pid, Subsystem, Tid};
 
 use super::clocks::UPTIME;
 use crate::syscalls::machine::CPU_GHZ;
@@ -28,7 +28,7 @@ impl Subsystem for TimeStampCounter {
         }
     }
 
-    fn trap(&mut self, cx: &mut Context, tid: Tid, code: &[u8]) -> bool {
+    fn emulate(&mut self, cx: &mut Context, tid: Tid, code: &[u8]) -> Option<Emulated> {
         let mut registers = cx.registers(tid);
         if code.starts_with(&RDTSC) {
             registers.rip += RDTSC.len() as u64;
@@ -36,11 +36,11 @@ impl Subsystem for TimeStampCounter {
             registers.rip += RDTSCP.len() as u64;
             registers.rcx = 0;
         } else {
-            return false;
+            return None;
         }
         let cycles = cx.now().wrapping_add(UPTIME).wrapping_mul(CPU_GHZ);
         (registers.rdx, registers.rax) = (cycles >> 32, cycles & 0xffff_ffff);
         cx.set_registers(tid, registers);
-        true
+        Some(Emulated::ClockRead)
     }
 }

@@ -49,6 +49,14 @@ impl Context {
         self.kernel.lookup(self.scheduled(tid)?.process, fd)
     }
 
+    /// Marks a thread's descriptor of a regular file as a log, to which writes are [free](Call::is_free).
+    pub fn mark_log(&mut self, tid: Tid, fd: i32, inode: duress_kernel::Inode) {
+        if let Some(process) = self.scheduled(tid).map(|thread| thread.process) {
+            // A full table ends the simulation.
+            let _ = self.kernel.adopt_log(process, fd, inode);
+        }
+    }
+
     /// The supervisor's duplicate of a foreign file. It must not outlive the current call.
     pub fn duplicate(&self, file: FileId) -> Option<Rc<OwnedFd>> {
         self.files.duplicates.get(&file).cloned()

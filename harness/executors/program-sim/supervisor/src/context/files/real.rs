@@ -73,7 +73,8 @@ impl RealFiles {
         if matches!(identity.kind, libc::S_IFREG | libc::S_IFDIR) {
             let (inode, is_directory) = (identity.inode(), identity.kind == libc::S_IFDIR);
             let syncs_writes = !is_directory && fcntl(&real, FcntlArg::F_GETFL)? & libc::O_DSYNC != 0;
-            return kernel.adopt_stored(call, fd, Stored { inode, is_directory, syncs_writes, is_named: false });
+            let stored = Stored { inode, is_directory, syncs_writes, is_named: false, is_log: false };
+            return kernel.adopt_stored(call, fd, stored);
         }
         let instance = self.sent_instances.iter().find(|(_, other)| sys::is_same_file(&real, other) == Ok(true));
         let file = match self.placeholders.get(&identity.id).copied() {
