@@ -91,6 +91,8 @@ pub enum Obligation {
     FinalCommands,
     /// The target finishes its acknowledged work while the final reads wait for it.
     Drained,
+    /// In a replay, each trigger that fired in the recorded run fires again, and not only at its timeout.
+    TriggersFired,
 }
 
 impl Obligation {
@@ -101,6 +103,9 @@ impl Obligation {
             Obligation::Complete => "Run the scenario again, and let it finish.".into(),
             Obligation::Recovery => "Read the nodes' logs. If the target is only slow, raise `limits.recovery`.".into(),
             Obligation::Drained => "Raise `limits.recovery`, or lower the workload's `rate` or `duration`.".into(),
+            Obligation::TriggersFired => {
+                "Pass `--check-fix`, which also strikes at the events of the new build.".into()
+            }
             Obligation::Generator => "Fix the program under `workload.generator`.".into(),
             Obligation::Updates { .. } => {
                 "Correct the client's update commands, or leave the target time without faults.".into()
@@ -173,6 +178,7 @@ impl fmt::Display for Obligation {
             Obligation::Complete => f.write_str("the run completes"),
             Obligation::Recovery => f.write_str("the target recovers"),
             Obligation::Drained => f.write_str("the backlog drains"),
+            Obligation::TriggersFired => f.write_str("the repro's triggers fire"),
             Obligation::Generator => f.write_str("the generator finishes"),
             Obligation::Updates { workload } => write!(f, "an update of the {workload} workload succeeds"),
             Obligation::Operation { workload, function } => {

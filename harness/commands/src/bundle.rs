@@ -21,6 +21,8 @@ Examples:
   # Pack one repro file, then reproduce the bug from the bundle
   duress bundle linearizable.repro.yaml -o bug.zip
   duress replay bug.zip
+  # Pack a finding in programs together with its libraries and images
+  duress bundle set.repro.yaml --standalone --allow-programs
 
 The command lists the packed files and the masked credentials.";
 
@@ -37,17 +39,27 @@ pub(crate) struct BundleArgs {
     /// Leave out the scripts, configuration and other files that the scenario refers to
     #[arg(long)]
     no_files: bool,
+    /// Also pack the images, and the libraries and interpreter files that a simulated run reads, so that a replay needs only
+    /// Duress. These are not masked
+    #[arg(long, conflicts_with = "no_files")]
+    standalone: bool,
+    /// Allow --standalone to repeat the run, which starts the programs of its scenario
+    #[arg(long, requires = "standalone")]
+    allow_programs: bool,
     /// Print the list of contents as JSON
     #[arg(long)]
     json: bool,
 }
 
 pub(crate) fn bundle(args: &BundleArgs) -> Result<ExitCode, Failure> {
-    let source = BundleSource::open(engine(), &args.from)?;
+    let mut source = BundleSource::open(engine(), &args.from)?;
     let output = args.output.as_deref().unwrap_or(source.default_name()).to_owned();
     let is_stdout = output.as_os_str() == "-";
     if args.json && !args.dry_run && is_stdout {
         return Err(Failure::Usage("--json and `-o -` both write to standard output; pass a file name to -o".into()));
+    }
+    if args.standalone {
+        source.make_standalone(engine(), args.allow_programs)?;
     }
     let bundle = source.pack(engine(), &output, !args.no_files)?;
     let listed = match (args.dry_run, is_stdout) {

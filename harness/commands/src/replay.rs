@@ -1,8 +1,8 @@
 //! `duress replay`: repeats a finding, exactly in the simulator or approximately on a real cluster.
 
 mod branches;
+mod fix;
 mod gdb;
-mod nearby;
 mod programs;
 mod simulated;
 
@@ -10,12 +10,14 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
+use duress_engine::program_sim::Surroundings;
 use duress_engine::replay::cluster::ClusterReplay;
 use duress_engine::replay::{ReplayPlan, ReplayPlanner};
 use duress_engine::scenario::describe;
 use duress_engine::{Failure, RunDir, exit, program};
 use duress_hunt::Anomaly;
 
+use self::fix::{Conclusion, FollowUp};
 use crate::frontend::engine;
 use crate::json;
 use crate::{backends, console};
@@ -29,7 +31,7 @@ Examples:
   # Try to reproduce a violation on real processes
   duress replay linearizable.repro.yaml --backend local --runs 5
   # After editing a program, check whether the bug is gone
-  duress replay set.repro.yaml --allow-programs --search 1m
+  duress replay set.repro.yaml --allow-programs --check-fix
   # Stop simulated programs at a time of the history, and dump a node for gdb
   duress replay set.repro.yaml --allow-programs --until 8.5s --core n2
   # Attach gdb to that node instead, and continue from there
@@ -65,6 +67,10 @@ pub(crate) struct ReplayArgs {
     /// off [default: 5s for state machines; for programs 0s, or 30s if another build of Duress simulated them]
     #[arg(long, value_name = "DURATION")]
     pub(crate) search: Option<String>,
+    /// Answer whether the checkout's programs still have the repro's bug. The exit code is 0 if it is fixed, 1 if it is still
+    /// broken, and 2 if too few runs reached its situation within --search [default: 10m]
+    #[arg(long, conflicts_with_all = ["until", "branch"])]
+    pub(crate) check_fix: bool,
     /// Directory for real runs and new repro files
     #[arg(long = "runs-dir", alias = "out", value_name = "DIR", default_value = "duress-runs")]
     pub(crate) out: PathBuf,
@@ -77,19 +83,31 @@ pub(crate) struct ReplayArgs {
 
 pub(crate) fn replay(args: &ReplayArgs) -> Result<ExitCode, Failure> {
     let (backend, allow_programs, stretch) = (args.backend.as_deref(), args.allow_programs, args.stretch);
-    let planner = ReplayPlanner { engine: engine(), backend, allow_programs, stretch };
-    match duress_bundle::plan_replay(&planner, &args.file, &args.out)? {
+    let planner = ReplayPlanner { engine: engine(), backend, allow_programs, stretch, checks_fix: args.check_fix };
+    let plan = duress_bundle::plan_replay(&planner, &args.file, &args.out)?;
+    let has_machines = match &plan {
+        ReplayPlan::Machines(..) => true,
+        ReplayPlan::Programs(_) => false,
+        ReplayPlan::Cluster(replay) => replay.stretch.is_some(),
+    };
+    if args.check_fix && has_machines {
+        return Err(Failure::Usage("--check-fix needs a repro of programs; for state machines, use --search".into()));
+    }
+    match plan {
         ReplayPlan::Machines(repro, source) => simulated::replay(&repro, source, args),
         ReplayPlan::Programs(repro) => programs::replay(&repro, args),
         ReplayPlan::Cluster(replay) => replay_on_cluster(&replay, args),
     }
 }
 
-fn announce(ClusterReplay { scenario, stretch, other_version, .. }: &ClusterReplay) {
+fn announce(ClusterReplay { scenario, stretch, other_version, provenance, .. }: &ClusterReplay) {
     if let Some(version) = other_version {
         println!("The bundle was written by Duress {version}; this is {}", program::version());
     }
     println!("{}", describe(scenario));
+    if provenance.checkout.is_some() || provenance.is_bundled {
+        println!("{}", provenance.description());
+    }
     match stretch {
         None => println!("Replaying the same schedule on a real cluster; the outcome depends on timing.\n"),
         Some(1) => println!("Replaying on a real cluster under full load, with the recorded fault times.\n"),
@@ -111,7 +129,7 @@ fn replay_on_cluster(replay: &ClusterReplay, args: &ReplayArgs) -> Result<ExitCo
         let message = "--search needs the simulator for a repro of state machines; on a real cluster, use --runs";
         return Err(Failure::Usage(message.into()));
     }
-    let search = nearby::time(args, !property.name().is_empty())?;
+    let follow_up = FollowUp::requested(args, !property.name().is_empty())?;
     if !args.json {
         announce(replay);
     }
@@ -128,29 +146,29 @@ fn replay_on_cluster(replay: &ClusterReplay, args: &ReplayArgs) -> Result<ExitCo
     };
     let tally = replay.repeat(engine(), &args.out, args.times, &mut finished)?;
     let (verdict, summary) = (tally.verdict(args.times), tally.description(property, args.times));
-    if !args.json {
+    // A check also ends at another violation.
+    let is_settled = tally.reproduced > 0 || tally.interrupted || (args.check_fix && tally.other > 0);
+    let follow_up = follow_up.filter(|_| verdict.is_ok() && !is_settled);
+    if !args.json && (!args.check_fix || follow_up.is_some() || verdict.is_err()) {
         println!("\n{summary}");
     }
-    let anomaly = Anomaly { checker: property.name().into(), signature: String::new() };
-    let search = search.filter(|_| verdict.is_ok() && tally.reproduced == 0 && !tally.interrupted);
-    let search =
-        search.map(|time| nearby::search((scenario, anomaly), replay.backend.name(), time, args)).transpose()?;
-    let verdict = verdict.map(|verdict| search.iter().fold(verdict, |verdict, search| verdict.merge(search.verdict())));
+    let repro = (scenario, Anomaly { checker: property.name().into(), signature: String::new() });
+    let provenance = (&replay.provenance, Surroundings::default());
+    let report = follow_up.map(|runs| runs.run(repro, replay.backend, provenance, args)).transpose()?;
+    let conclusion = verdict.map(|verdict| Conclusion::new(verdict, report, args));
     if args.json {
-        let property = property.name();
-        let verdict = verdict.as_ref().ok().copied();
         let mut result = json::ReplayOutput {
-            verdict,
-            property: property.to_string(),
+            property: property.name().into(),
             summary: summary.to_string(),
             counts: Some((&tally).into()),
             runs: Some(runs),
+            checkout: replay.provenance.checkout.as_ref().map(|checkout| checkout.root.display().to_string()),
             ..Default::default()
         };
-        search.iter().for_each(|search| nearby::add_to(&mut result, search));
+        conclusion.iter().for_each(|conclusion| conclusion.add_to(&mut result));
         console::json(Some(scenario), &result);
-    } else if let (Some(search), Ok(verdict)) = (&search, &verdict) {
-        nearby::print(search, *verdict);
+    } else if args.check_fix || follow_up.is_some() {
+        conclusion.iter().for_each(|conclusion| conclusion.print(&summary));
     }
-    verdict.map(exit::code_for)
+    conclusion.map(|conclusion| exit::code_for(conclusion.verdict))
 }

@@ -23,4 +23,6 @@ pub use executor::{HuntEvent, Notify};
 pub use finding::Finding;
 pub use finished::FinishedHunt;
 pub use options::{HuntOptions, HuntRequest, Resume, Search};
+#[cfg(feature = "run")]
+pub use programs::{FixAnswer, FixCheck, FixReport, Goal};
 pub use report::HuntReport;

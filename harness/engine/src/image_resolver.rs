@@ -14,22 +14,36 @@ pub(crate) struct ImageResolver {
     cache: Option<Cache>,
     /// The digests, by the names of their images.
     digests: BTreeMap<String, Digest>,
+    /// The images that a replay has taken by their recorded digests, whatever their names stand for.
+    recorded: BTreeMap<String, Digest>,
     /// Whether a run has used the digests.
     is_used: bool,
 }
 
 impl ImageResolver {
     pub(crate) fn resolve(&mut self, spec: &ContainerSpec, progress: Progress<'_>) -> io::Result<Digest> {
-        if let Some(known) = self.digests.get(&spec.image) {
+        if let Some(known) = self.recorded.get(&spec.image).or(self.digests.get(&spec.image)) {
             return Ok(known.clone());
         }
-        let cache = match &mut self.cache {
-            Some(cache) => cache,
-            none => none.insert(open_cache()?),
-        };
-        let digest = cache.provide(spec, progress)?;
+        let digest = self.cache()?.provide(spec, progress)?;
         self.digests.insert(spec.image.clone(), digest.clone());
         Ok(digest)
+    }
+
+    /// Lets a name stand for a digest from now on, and returns whether the cache has that image.
+    pub(crate) fn use_recorded(&mut self, name: &str, digest: &Digest) -> bool {
+        let is_cached = self.cache().is_ok_and(|cache| cache.has(digest));
+        if is_cached {
+            self.recorded.insert(name.into(), digest.clone());
+        }
+        is_cached
+    }
+
+    pub(crate) fn cache(&mut self) -> io::Result<&Cache> {
+        match &mut self.cache {
+            Some(cache) => Ok(cache),
+            none => Ok(none.insert(open_cache()?)),
+        }
     }
 
     pub(crate) fn mark_used(&mut self) {

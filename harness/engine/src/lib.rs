@@ -5,7 +5,7 @@
 //!
 //! | step | module |
 //! |---|---|
-//! | read a scenario | [`scenario`], `maelstrom` (feature `run`) |
+//! | read a scenario | [`scenario`], [`project`], `maelstrom` (feature `run`) |
 //! | choose its generator, client policy and checkers | [`assemble`] |
 //! | execute it | [`simulation`], [`hunt`], [`replay`], `real` (feature `run`), `model_check` (feature `model-check`) |
 //! | store and check the run | [`run_dir`], [`check`], [`node_logs`], [`program_sim`] |
@@ -29,12 +29,11 @@ mod interrupt;
 pub mod maelstrom;
 #[cfg(feature = "model-check")]
 pub mod model_check;
-#[cfg(feature = "run")]
-pub mod nearby;
 pub mod node_logs;
 pub mod process_group;
 pub mod program;
 pub mod program_sim;
+pub mod project;
 #[cfg(feature = "run")]
 pub mod real;
 mod registry;

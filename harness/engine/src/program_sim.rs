@@ -5,6 +5,7 @@
 
 mod divergence;
 mod fingerprint;
+mod outline;
 mod progress;
 mod stored;
 

@@ -11,7 +11,7 @@ mod compose_file;
 mod control_frames;
 mod controller;
 mod external_target;
-pub(crate) mod images;
+pub mod images;
 mod isolation;
 mod launch;
 mod machine_target;

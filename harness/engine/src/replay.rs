@@ -11,11 +11,13 @@ mod plan;
 #[cfg(feature = "run")]
 pub mod programs;
 mod report;
+mod reproduction;
 mod source;
 
 pub use exact::{ReplayOptions, replay};
 pub use header::ReproHeader;
 #[cfg(feature = "run")]
-pub use plan::{ReplayPlan, ReplayPlanner};
+pub use plan::{Provenance, ReplayPlan, ReplayPlanner};
 pub use report::{NearbyReport, ReplayReport};
+pub use reproduction::{Rate, Reproduction, Situation};
 pub use source::{ReproSource, finding_in, parse, runs_programs, stored_simulation};

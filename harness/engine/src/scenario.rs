@@ -1,7 +1,7 @@
 //! Loads scenarios from files, options and run directories, and summarizes them.
 
 use std::hash::{BuildHasher, Hasher};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use duress_checker_api::text::count;
@@ -10,6 +10,7 @@ use duress_hunt::Repro;
 use duress_scenario::{Faults, Options, Scenario};
 
 use crate::files::read;
+use crate::project::{self, Project};
 use crate::{Engine, Failure, RunDir};
 
 /// Like [`resolve`], and draws a random seed if the scenario has none.
@@ -21,13 +22,22 @@ pub fn load(engine: &Engine, file: Option<&Path>, options: &Options) -> Result<S
 
 /// The scenario in `file`, or else the default scenario, with `options` applied.
 pub fn resolve(engine: &Engine, file: Option<&Path>, options: &Options) -> Result<Scenario, Failure> {
-    let definitions = engine.definitions();
-    let Some(file) = file else { return Scenario::from_options(options, &definitions).map(trusted).map_err(usage) };
-    let overrides = options.overrides().map_err(usage)?;
-    let (bytes, name) = (read(file)?, file.display().to_string());
+    match file {
+        Some(file) => resolve_from(engine, file, options, &project::default_starts(file)),
+        None => Scenario::from_options(options, &engine.definitions()).map(trusted).map_err(usage),
+    }
+}
+
+/// Like [`resolve`]. A repro or a stored run takes its files from the [checkout](Project::find) of one of `starts`.
+pub fn resolve_from(engine: &Engine, file: &Path, options: &Options, starts: &[PathBuf]) -> Result<Scenario, Failure> {
+    let (definitions, overrides) = (engine.definitions(), options.overrides().map_err(usage)?);
+    let (mut bytes, name) = (read(file)?, file.display().to_string());
+    if let (Some(recorded), Ok(text)) = (Project::recorded_for(file), std::str::from_utf8(&bytes)) {
+        bytes = recorded.localize(engine, text, starts).1.into();
+    }
     let parse = |bytes: &[u8]| Scenario::parse_bytes(bytes, &name, &overrides, &definitions);
     let parsed = parse(&bytes).or_else(|error| {
-        let upgraded = if belongs_to_a_run(file) { upgraded(engine, &bytes) } else { None };
+        let upgraded = if project::is_stored_scenario(file) { upgraded(engine, &bytes) } else { None };
         upgraded.and_then(|text| parse(text.as_bytes()).ok()).ok_or(error)
     });
     parsed.map(trusted).map_err(|error| {
@@ -56,12 +66,6 @@ fn trusted(mut scenario: Scenario) -> Scenario {
 /// A duration of the command line.
 pub fn duration(option: &str, text: &str) -> Result<Duration, Failure> {
     duress_core::plugin::duration::read(text).map_err(|e| Failure::Usage(format!("{option} {text}: {e}")))
-}
-
-/// Whether a scenario file was stored by a run or a hunt, and not written by a user.
-fn belongs_to_a_run(file: &Path) -> bool {
-    file.ends_with("scenario.yaml")
-        && ["history.jsonl", "hunt.json"].iter().any(|name| file.with_file_name(name).is_file())
 }
 
 /// A stored scenario in the spelling of this version, so that it can run again.

@@ -52,6 +52,8 @@ pub enum Trigger {
         /// The node; `None` matches any.
         node: Option<Host>,
         event: ProgramEvent,
+        /// A function that must be on the stack of the thread that makes a call on a file.
+        caller: Option<SmolStr>,
         /// Which occurrence fires the trigger, starting at 1.
         nth: u32,
     },
@@ -81,6 +83,14 @@ impl Trigger {
     /// The trigger without its window.
     pub fn event(&self) -> &Trigger {
         self.window().map_or(self, |window| &window.event)
+    }
+
+    /// The trigger without its window, for a change.
+    pub fn event_mut(&mut self) -> &mut Trigger {
+        match self {
+            Trigger::Within(window) => &mut window.event,
+            event => event,
+        }
     }
 
     /// The faults that the trigger or its window waits for.
@@ -223,8 +233,11 @@ impl fmt::Display for Trigger {
                 write!(f, "when {} changes `{value}`", node.as_deref().unwrap_or("any node"))?;
                 if *nth > 1 { write!(f, " for the {}", ordinal(*nth)) } else { Ok(()) }
             }
-            Trigger::Program { node, event, nth } => {
+            Trigger::Program { node, event, caller, nth } => {
                 write!(f, "when {} {event}", node.as_deref().unwrap_or("any node"))?;
+                if let Some(function) = caller {
+                    write!(f, " in `{function}`")?;
+                }
                 if *nth > 1 { write!(f, " for the {}", ordinal(*nth)) } else { Ok(()) }
             }
             Trigger::Within(window) => {

@@ -48,7 +48,7 @@ pub enum FaultCommand {
     /// A fault was abandoned. The preceding commands have recorded that.
     Abandoned { kind: &'static str },
     /// Wait for the `nth` event of a program on any of these nodes, and [report](crate::FaultScheduler::trapped) it.
-    SetTrap { number: u64, nodes: Vec<Host>, event: Box<ProgramEvent>, nth: u32 },
+    SetTrap { number: u64, nodes: Vec<Host>, event: Box<ProgramEvent>, caller: Option<Box<str>>, nth: u32 },
     /// Stop waiting for that event.
     ClearTrap { number: u64 },
 }

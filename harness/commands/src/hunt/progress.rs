@@ -104,6 +104,12 @@ impl<'a> Progress<'a> {
             HuntEvent::Shrinking(anomaly) => {
                 println!("\nShrinking {anomaly}, for at most {}", format_duration(self.request.options.shrink))
             }
+            HuntEvent::Hardening(anomaly, time) => {
+                println!(
+                    "\nMeasuring how often runs near the repro show {anomaly}, for at most {}",
+                    format_duration(time)
+                )
+            }
             HuntEvent::Confirming(anomaly) => {
                 println!("\nConfirming {anomaly} with {}", text::count(self.request.confirm, "rerun"))
             }

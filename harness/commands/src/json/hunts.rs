@@ -48,9 +48,42 @@ pub(crate) struct ReplayOutput {
     /// Present for simulated programs.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) simulation: Option<SimulatedReplayRow>,
+    /// Present with `--check-fix`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) fix: Option<FixRow>,
+    /// The checkout whose files ran. Absent if those of a bundle did, or if the input names no project.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) checkout: Option<String>,
     /// Present with `--branch`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) branches: Option<BranchesRow>,
+}
+
+/// The answer to whether a repro's bug is fixed.
+#[derive(Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct FixRow {
+    pub(crate) answer: FixAnswerName,
+    /// The nearby runs that reached the repro's situation without a violation.
+    pub(crate) passed: u64,
+    /// The number of such runs that show a fix, for each trigger. Null if the repro has no rate, or if its own run failed.
+    pub(crate) needed: Option<u32>,
+    /// Sentences about replaced triggers, and the remedy.
+    pub(crate) details: Vec<String>,
+}
+
+#[derive(Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum FixAnswerName {
+    /// A run had a violation.
+    Broken,
+    /// Enough runs passed in the repro's situation.
+    Fixed,
+    /// Too few runs reached the situation.
+    NotReached,
+    /// The runs passed in the situation, but the repro has no rate.
+    Unmeasured,
 }
 
 /// The random futures of a failing run.

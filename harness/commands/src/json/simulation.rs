@@ -44,8 +44,11 @@ pub(crate) struct SimulatedReplayRow {
     pub(crate) first: SimulationRow,
     /// The number of repetitions with the recorded trace hash.
     pub(crate) exact: u32,
-    /// The differences from the recorded binaries, libraries, CPU and kernel.
+    /// The differences from the recorded variables, binaries, libraries, CPU and kernel.
     pub(crate) differences: Vec<String>,
+    /// The first place at which the history, and each log, differs from the recorded run.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) first_differences: Vec<String>,
     /// The file written by `--trace`.
     pub(crate) trace: Option<String>,
     /// The core dumps written by `--until`.

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use clap::Args;
 use duress_artifacts::{counterexample, html};
-use duress_checker_api::Verdict;
 use duress_engine::program_sim::{self, SimulationOptions, SimulationRecord, TRACE_FILE};
 use duress_engine::real::{self, Batch, Keep};
 use duress_engine::replay::programs::{ProgramReplay, ProgramRepro};
@@ -16,7 +15,8 @@ use duress_engine::{Failure, RunDir, SIM, exit, program};
 use duress_report::text::shell_path;
 use duress_scenario::Scenario;
 
-use super::{ReplayArgs, branches, nearby};
+use super::fix::{Conclusion, FollowUp};
+use super::{ReplayArgs, branches};
 use crate::frontend::engine;
 use crate::{console, hunt, json, reports};
 
@@ -62,13 +62,15 @@ fn options(args: &ReplayArgs, scenario: &Scenario) -> Result<SimulationOptions, 
 
 pub(super) fn replay(repro: &ProgramRepro, args: &ReplayArgs) -> Result<ExitCode, Failure> {
     let (scenario, options) = (&repro.scenario, options(args, &repro.scenario)?);
-    let search = nearby::time(args, repro.checker.is_some())?;
-    let searches_by_default = args.search.is_none() && options.until_ns.is_none() && repro.is_from_another_build();
-    let search = search.or(searches_by_default.then_some(SEARCH_AFTER_UPGRADE));
-    let batch = Batch::new(engine(), real::backend(engine(), SIM)?, &args.out, None, Keep::Histories);
+    let mut follow_up = FollowUp::requested(args, repro.checker.is_some())?;
+    if args.search.is_none() && options.until_ns.is_none() && repro.is_from_another_build() {
+        follow_up.get_or_insert(FollowUp::search(SEARCH_AFTER_UPGRADE));
+    }
+    let backend = real::backend(engine(), SIM)?;
+    let batch = Batch::new(engine(), backend, &args.out, None, Keep::Histories).within(repro.surroundings.clone());
     hunt::live::interrupt_on_signal(batch.interrupter())?;
     if !args.json {
-        println!("{}, simulated\n", describe(scenario));
+        println!("{}, simulated\n{}\n", describe(scenario), repro.provenance.description());
     }
     if options.gdb.is_some() {
         super::gdb::warn_of_differences(repro, &batch, options.until_ns)?;
@@ -95,27 +97,36 @@ pub(super) fn replay(repro: &ProgramRepro, args: &ReplayArgs) -> Result<ExitCode
     let rerun_command = format!("{} replay {} --allow-programs", program::name(), shell_path(&args.file));
     html::page(engine(), checked, directory, scenario, &rerun_command);
     let verdict = replay.verdict(args.times)?;
-    let is_missed = |anomaly: &_| !replay.is_exact() && !replay.shows(anomaly) && !replay.tally.interrupted;
-    let search = search.zip(repro.anomaly().filter(is_missed));
+    // A check also ends at another violation.
+    let is_settled =
+        replay.is_exact() || replay.tally.interrupted || (args.check_fix && replay.has_new_violation(repro));
+    let follow_up = follow_up.zip(repro.anomaly().filter(|anomaly| !is_settled && !replay.shows(anomaly)));
     let branches = args.branch.map(|futures| branches::of_programs(&batch, (repro, &replay), futures)).transpose()?;
     if !args.json {
         branches.iter().for_each(branches::print);
-        show(repro, &replay, &record, &rerun_command, args)?;
-        if !record.stopped {
-            show_comparison(repro, &replay, search.is_none().then_some(verdict), args);
+        // After a rebuild, the run is expected to differ, and only the nearby runs tell anything.
+        if !args.check_fix || follow_up.is_none() || args.trace {
+            show(repro, &replay, &record, &rerun_command, args)?;
+        }
+        if !record.stopped && !args.check_fix {
+            show_comparison(repro, &replay, follow_up.is_none(), args);
+        }
+        if follow_up.is_some() {
+            println!("{}Replay: {}", if args.check_fix { "" } else { "\n" }, replay.summary(repro));
         }
     }
-    let search = search.map(|(time, anomaly)| nearby::search((scenario, anomaly), SIM, time, args)).transpose()?;
-    let verdict = search.iter().fold(verdict, |verdict, search| verdict.merge(search.verdict()));
+    let provenance = (&repro.provenance, repro.surroundings.clone());
+    let report = follow_up.map(|(runs, anomaly)| runs.run((scenario, anomaly), backend, provenance, args));
+    let conclusion = Conclusion::new(verdict, report.transpose()?, args);
     if args.json {
-        let mut output = output(repro, &replay, &record, verdict, args);
+        let mut output = output(repro, &replay, &record, args);
         output.branches = branches.as_ref().map(branches::row);
-        search.iter().for_each(|search| nearby::add_to(&mut output, search));
+        conclusion.add_to(&mut output);
         console::json(Some(scenario), &output);
-    } else if let Some(search) = &search {
-        nearby::print(search, verdict);
+    } else if !record.stopped {
+        conclusion.print(&replay.summary(repro));
     }
-    Ok(exit::code_for(verdict))
+    Ok(exit::code_for(conclusion.verdict))
 }
 
 fn show(
@@ -166,28 +177,28 @@ fn show_cores(until: &str, directory: &RunDir, record: &SimulationRecord) {
     }
 }
 
-/// `verdict` is `None` if a search follows.
-fn show_comparison(repro: &ProgramRepro, replay: &ProgramReplay, verdict: Option<Verdict>, args: &ReplayArgs) {
+/// Shows how the run differs from the recorded one, if it does. `is_last` is false if nearby runs follow.
+fn show_comparison(repro: &ProgramRepro, replay: &ProgramReplay, is_last: bool, args: &ReplayArgs) {
     let recorded = &repro.recorded;
-    if let Some(cause) = replay.cause(recorded) {
-        println!("\nTHE RUN DIFFERS from the recorded run, whose trace hash is {}.\n{cause}", recorded.trace_hash);
-        if replay.exact == 0 && replay.fingerprint.message_hash == recorded.message_hash {
-            println!("All messages and their times are as recorded.");
-        }
-        if repro.checker.is_some() && replay.tally.reproduced == 0 && verdict.is_some() {
-            let (name, file) = (program::name(), shell_path(&args.file));
-            println!("To check whether the bug is gone: {name} replay {file} --allow-programs --search 1m");
-        }
+    let Some(cause) = replay.cause(recorded) else { return };
+    println!("\nTHE RUN DIFFERS from the recorded run, whose trace hash is {}.", recorded.trace_hash);
+    for place in replay.first_differences(recorded) {
+        println!("First difference in {place}");
     }
-    let label = verdict.map_or("Replay".into(), |verdict| verdict.to_string().to_uppercase());
-    println!("\n{label}: {}", replay.summary(repro));
+    if replay.exact == 0 && replay.fingerprint.message_hash == recorded.message_hash {
+        println!("All messages and their times are as recorded.");
+    }
+    println!("{cause}");
+    if repro.checker.is_some() && replay.tally.reproduced == 0 && is_last {
+        let (name, file) = (program::name(), shell_path(&args.file));
+        println!("To check whether the bug is gone: {name} replay {file} --allow-programs --check-fix");
+    }
 }
 
 fn output(
     repro: &ProgramRepro,
     replay: &ProgramReplay,
     record: &SimulationRecord,
-    verdict: Verdict,
     args: &ReplayArgs,
 ) -> json::ReplayOutput {
     let path = |file: &std::path::Path| replay.directory.path().join(file).display().to_string();
@@ -199,13 +210,13 @@ fn output(
     });
     let is_whole = !record.stopped;
     json::ReplayOutput {
-        verdict: Some(verdict),
+        checkout: repro.provenance.checkout.as_ref().map(|checkout| checkout.root.display().to_string()),
         property: repro.checker.clone().unwrap_or_default(),
         summary: if is_whole { replay.summary(repro) } else { "stopped by --until".into() },
         story: Some(counterexample::steps(&replay.checked)),
         times: Some(args.times),
         same_run: is_whole.then(|| replay.is_exact()),
-        why_another: is_whole.then(|| replay.cause(&repro.recorded).map(String::from)),
+        why_another: is_whole.then(|| replay.cause(&repro.recorded)),
         trace_hash: Some(record.trace_hash.clone()),
         written_by: Some(repro.recorded.version.clone()),
         still_occurs: is_whole.then_some(replay.tally.reproduced > 0),
@@ -216,6 +227,7 @@ fn output(
             first: record.into(),
             exact: replay.exact,
             differences: differences(repro, replay, record),
+            first_differences: if is_whole { replay.first_differences(&repro.recorded) } else { Vec::new() },
             trace: args.trace.then(|| path(TRACE_FILE.as_ref())),
             cores: cores.collect(),
         }),

@@ -160,6 +160,15 @@ pub trait DirectAccess: Send + Sync {
     #[doc(hidden)]
     fn set_trap(&self, trap: crate::traps::Trap) -> Result<(), Error>;
 
+    /// Like [`set_trap`](Self::set_trap), but only the calls with this function on their stack count.
+    ///
+    /// # Errors
+    /// If the trap is malformed, or the backend cannot read stacks.
+    #[doc(hidden)]
+    fn set_trap_in(&self, _trap: crate::traps::Trap, function: &str) -> Result<(), Error> {
+        Err(Error::failed(format!("this backend cannot tell whether `{function}` makes a call")))
+    }
+
     /// Removes the trap with this ID, if it is set.
     ///
     /// # Errors

@@ -12,7 +12,9 @@ use std::path::{Path, PathBuf};
 
 use duress_containers::{Digest, UnpackedImage};
 
+use crate::files;
 use crate::layer::{self, Size};
+use crate::save::{self, SavedImage};
 use crate::source::{Blob, Config, Source, parse};
 use crate::stream::{Hashed, MAX_IMAGE_BYTES, decompressed, digest};
 use crate::tree::Tree;
@@ -73,6 +75,26 @@ impl Cache {
     /// The directory of an image.
     pub fn image(&self, id: &Digest) -> UnpackedImage {
         UnpackedImage::in_cache(&self.directory, id)
+    }
+
+    /// Whether the cache has all layers of an image.
+    pub fn has(&self, id: &Digest) -> bool {
+        let Ok(config) = fs::read(self.image(id).config()) else { return false };
+        self.assemble(&config, |_, _, _| Err(io::ErrorKind::NotFound.into())).is_ok()
+    }
+
+    /// Writes an image to an archive, in the format of `docker save`.
+    pub fn save(&self, id: &Digest, archive: &Path) -> io::Result<SavedImage> {
+        let config = fs::read(self.image(id).config())?;
+        let layers = parse::<Config>("the configuration", &config)?.rootfs.diff_ids;
+        let directories: Vec<PathBuf> =
+            layers.iter().map(|layer| self.directory.join("layers").join(layer.hex())).collect();
+        save::image(&config, &directories, archive)
+    }
+
+    /// Brings the image in an archive into the cache, and returns its ID. Messages call it `name`.
+    pub fn load(&self, name: &str, archive: &Path, progress: Progress<'_>) -> io::Result<Digest> {
+        self.add(name, &files::open(archive, None)?, progress)
     }
 
     fn add(&self, name: &str, source: &Source, progress: Progress<'_>) -> io::Result<Digest> {

@@ -13,6 +13,7 @@ mod layer;
 mod name;
 mod policy;
 mod registry;
+mod save;
 mod source;
 mod stream;
 #[cfg(test)]
@@ -21,4 +22,5 @@ mod tree;
 
 pub use cache::{Cache, Progress};
 pub use engine::{name_in_engine, provide_in_engine};
+pub use save::{SavedImage, save_files};
 pub use stream::OVER_LIMIT;

@@ -61,9 +61,14 @@ impl<R: Read> Hashed<R> {
     }
 
     /// Reads the rest, and compares the digest.
-    pub(crate) fn verify(mut self, expected: &Digest) -> io::Result<()> {
+    pub(crate) fn verify(self, expected: &Digest) -> io::Result<()> {
+        verify(&self.digest()?, expected)
+    }
+
+    /// Reads the rest, and returns the digest.
+    pub(crate) fn digest(mut self) -> io::Result<Digest> {
         io::copy(&mut self, &mut io::sink())?;
-        verify(&finish(self.context), expected)
+        Ok(finish(self.context))
     }
 }
 

@@ -25,7 +25,8 @@ fn main() -> Result<(), Box<dyn Error>> {
     };
     let os_strings = |words: &[String]| words.iter().map(OsString::from).collect::<Vec<_>>();
     if sandbox::is_entered() {
-        let sandbox = Sandbox::create(RelocatedScenario { yaml: command.join("\n"), ..RelocatedScenario::default() })?;
+        let scenario = RelocatedScenario { yaml: command.join("\n"), ..RelocatedScenario::default() };
+        let sandbox = Sandbox::create(scenario, &Default::default())?;
         let simulate =
             || duress_simulated::simulate(&sandbox, "/usr/bin/env", &os_strings(command), seed, &options, None);
         std::process::exit(sandbox.run(directory, || Mask::for_scenario(""), simulate)?);

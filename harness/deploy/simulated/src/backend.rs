@@ -123,7 +123,7 @@ impl Simulator {
         let yaml = scenario.yaml.clone();
         let Settings { seed, target } = duress_yaml::from_str(&yaml).map_err(io::Error::other)?;
 
-        let mut sandbox = Sandbox::create(scenario)?;
+        let mut sandbox = Sandbox::create(scenario, &options.surroundings)?;
         sandbox.add_containers(&directory)?;
         sandbox.cpus = target.cpus.unwrap_or(1).clamp(1, MAX_CPUS);
         sandbox.coverage = options.coverage.as_ref().and_then(|shared| File::open(shared).ok());

@@ -26,7 +26,7 @@ use parking_lot::Mutex;
 
 use crate::process::SimulatedProcess;
 use crate::process_control::Request;
-use crate::sandbox::{HIDDEN_RDRAND, IMAGE_CACHE};
+use crate::sandbox::{CPU_VARIABLES, IMAGE_CACHE};
 use crate::traps;
 
 /// The host of the controller. The deployment's hosts are numbered from 1.
@@ -68,7 +68,7 @@ pub(crate) fn deploy(hosts: &[HostSpec], options: &DeployOptions) -> Result<Box<
 
 impl SimulatedDeployment {
     fn create_containers(&mut self, directory: &Path) -> io::Result<()> {
-        let runtime = Runtime { backend: "sim", cache: IMAGE_CACHE.as_ref(), environment: &[HIDDEN_RDRAND] };
+        let runtime = Runtime { backend: "sim", cache: IMAGE_CACHE.as_ref(), environment: &CPU_VARIABLES };
         let mut images = Vec::new();
         for (name, container) in Container::create_all(directory, &RunImages::read(directory)?, runtime)? {
             let (number, launcher) = self.hosts.get_mut(&name).ok_or(io::ErrorKind::NotFound)?;
@@ -179,7 +179,11 @@ impl DirectAccess for SimulatedDeployment {
     }
 
     fn set_trap(&self, trap: Trap) -> Result<(), Error> {
-        traps::Request::Set(trap).send().map(drop)
+        traps::Request::Set(trap, None).send().map(drop)
+    }
+
+    fn set_trap_in(&self, trap: Trap, function: &str) -> Result<(), Error> {
+        traps::Request::Set(trap, Some(function.into())).send().map(drop)
     }
 
     fn clear_trap(&self, id: u64) -> Result<(), Error> {

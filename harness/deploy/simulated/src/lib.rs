@@ -21,6 +21,7 @@ mod loaded_files;
 mod locks;
 #[cfg(target_arch = "x86_64")]
 mod logs;
+mod lookups;
 #[cfg(target_arch = "x86_64")]
 mod origin;
 #[cfg(target_arch = "x86_64")]

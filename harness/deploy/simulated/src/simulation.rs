@@ -21,6 +21,7 @@ use crate::debug::{Debugger, GdbServer};
 pub(crate) use crate::deployment::deploy;
 use crate::loaded_files::LoadedFiles;
 use crate::locks::Locks;
+use crate::lookups::Lookups;
 use crate::output_limit::OutputLimit;
 use crate::process_control::ProcessControl;
 use crate::progress::Progress;
@@ -62,14 +63,18 @@ pub fn simulate(
     });
     let progress = sandbox.progress.as_ref().map(File::try_clone).transpose()?;
     let progress = progress.map(|file| Progress::new(file, debugger.shared_origin.clone()));
-    let (loaded, traps) =
-        (LoadedFiles::new(containers.clone()), Traps::new(debugger.shared_origin.clone(), &mut network));
+    let loaded = LoadedFiles::new(containers.clone());
+    let traps = Traps::new(debugger.shared_origin.clone(), &mut network, options.callers);
+    let firings = traps.firings.clone();
     // The first subsystem that claims a call handles it, so generic I/O comes last.
     let mut subsystems: Vec<Box<dyn Subsystem>> =
         vec![Box::new(debugger), Box::new(loaded.clone()), Box::new(ProcessControl::default()), Box::new(network)];
     // The network reports its packets before the traps settle.
     subsystems.push(Box::new(traps));
     subsystems.push(Box::new(Backtraces::default()));
+    if options.lookups {
+        subsystems.push(Box::new(Lookups::new(containers.clone())));
+    }
     subsystems.push(Box::new(Locks::new(containers.clone())));
     subsystems.push(Box::new(OutputLimit::new(directory)));
     subsystems.push(Box::new(StormWatch::new(directory)));
@@ -100,6 +105,7 @@ pub fn simulate(
         cores: cores.take(),
         files: loaded.take().map(|path| (path.display().to_string(), path)).collect(),
         blocks: coverage.as_ref().map(Coverage::results),
+        firings: firings.take(),
         ..SimulationRecord::default()
     };
     let mut status = ExitStatus::default();

@@ -9,8 +9,9 @@ use std::os::fd::AsRawFd;
 use std::rc::Rc;
 
 use duress_deploy_api::Error;
-use duress_deploy_api::traps::{HOLD, ProgramEvent, Trap};
+use duress_deploy_api::traps::{DiskCall, HOLD, ProgramEvent, Trap};
 use duress_kernel::Maybe::Just;
+use duress_program_sim_api::TrapFiring;
 use duress_subsystems::disk::{CHANGING_CALLS, disk_change};
 use duress_subsystems::network::{Network, Packet, PacketKind};
 use duress_supervisor::{
@@ -19,7 +20,7 @@ use duress_supervisor::{
 use nix::sys::eventfd::{EfdFlags, EventFd};
 use serde::{Deserialize, Serialize};
 
-use crate::backtrace::entries_of;
+use crate::backtrace::{Callers, entries_of};
 use crate::origin::Origin;
 
 const NAME: &str = "traps";
@@ -32,7 +33,8 @@ pub(crate) type Sprung = Vec<(u64, duress_deploy_api::Host)>;
 pub(crate) enum Request {
     /// Names the eventfd that counts the traps that spring.
     Listen(i32),
-    Set(Trap),
+    /// With the function that a call must have on its stack.
+    Set(Trap, Option<String>),
     Clear(u64),
     Take,
 }
@@ -54,6 +56,10 @@ struct SetTrap {
     hosts: Vec<Host>,
     event: ProgramEvent,
     files: Option<glob::Pattern>,
+    /// The function that a call must have on its stack.
+    function: Option<String>,
+    /// The number of calls on those files so far, from any place in the program.
+    calls: u32,
     /// The number of occurrences up to the one that springs the trap.
     left: u32,
     /// The thread whose return from its call springs the trap.
@@ -67,6 +73,26 @@ impl SetTrap {
     fn count(&mut self) -> bool {
         self.left = self.left.saturating_sub(1);
         self.left == 0
+    }
+
+    fn awaits(&self, host: Host) -> bool {
+        self.hosts.contains(&host) && self.caller.is_none()
+    }
+
+    /// Counts a call on a file, and returns whether it is the awaited one.
+    fn count_call(&mut self, cx: &Context, call: &Call, (kind, file): (DiskCall, &str), callers: &mut Callers) -> bool {
+        let ProgramEvent::Disk { call: awaited, site, .. } = self.event else { return false };
+        if !self.awaits(call.host) || awaited != kind || !self.files.as_ref().is_some_and(|files| files.matches(file)) {
+            return false;
+        }
+        self.calls = self.calls.saturating_add(1);
+        if site.is_some_and(|site| site != call.site) {
+            return false;
+        }
+        if self.function.as_ref().is_some_and(|function| !callers.contain(cx, call.tid, function)) {
+            return false;
+        }
+        self.count()
     }
 
     fn insert_breakpoints(&mut self, cx: &mut Context, pid: Pid) {
@@ -88,10 +114,14 @@ pub(crate) struct Traps {
     arrivals: Rc<RefCell<Option<Arrivals>>>,
     sprung: Sprung,
     counter: Option<FileId>,
+    callers: Callers,
+    /// Whether the firings name their functions.
+    names_functions: bool,
+    pub(crate) firings: Rc<RefCell<Vec<TrapFiring>>>,
 }
 
 impl Traps {
-    pub(crate) fn new(origin: Origin, network: &mut Network) -> Traps {
+    pub(crate) fn new(origin: Origin, network: &mut Network, names_functions: bool) -> Traps {
         let arrivals = Rc::<RefCell<Option<Arrivals>>>::default();
         let tap = arrivals.clone();
         network.add_tap(Box::new(move |Packet { from, to, kind, dropped, payload, .. }| {
@@ -99,14 +129,17 @@ impl Traps {
                 arrivals.extend((from.0 != to.0).then(|| (to.0.clone(), [from.1, to.1], payload.len())));
             }
         }));
-        Traps { origin, traps: BTreeMap::new(), arrivals, sprung: Vec::new(), counter: None }
+        let (traps, sprung, callers, firings) = Default::default();
+        Traps { origin, traps, arrivals, sprung, counter: None, callers, names_functions, firings }
     }
 
-    fn set(&mut self, cx: &mut Context, Trap { id, hosts, event, nth }: Trap) -> Result<(), Error> {
+    fn set(&mut self, cx: &mut Context, trap: Trap, function: Option<String>) -> Result<(), Error> {
+        let Trap { id, hosts, event, nth } = trap;
         let files = if let ProgramEvent::Disk { files, .. } = &event { Some(glob::Pattern::new(files)) } else { None };
         let (hosts, files) = (hosts.iter().filter_map(|name| self.origin.host(name)), files.transpose());
         let (hosts, files) = (hosts.collect(), files.map_err(Error::failed)?);
-        let mut trap = SetTrap { hosts, event, files, left: nth, caller: None, breakpoints: BTreeMap::new() };
+        let mut trap =
+            SetTrap { hosts, event, files, function, calls: 0, left: nth, caller: None, breakpoints: BTreeMap::new() };
         cx.processes().into_iter().for_each(|pid| trap.insert_breakpoints(cx, pid));
         self.traps.insert(id, trap);
         self.select_events(cx);
@@ -134,6 +167,13 @@ impl Traps {
         *self.arrivals.borrow_mut() = awaits_messages.then(Vec::new);
     }
 
+    /// Records that the event of a trap has come in this thread.
+    fn record_firing(&mut self, cx: &Context, id: u64, tid: Tid) {
+        let occurrence = self.traps.get(&id).map_or(0, |trap| trap.calls);
+        let function = if self.names_functions { self.callers.innermost(cx, tid) } else { None };
+        self.firings.borrow_mut().push(TrapFiring { fault: id, occurrence, function });
+    }
+
     /// Holds `threads` and notifies the controller. Returns the end of the hold.
     fn spring(&mut self, cx: &mut Context, id: u64, host: Host, threads: &[Tid]) -> Nanos {
         let until = cx.now() + HOLD.as_nanos() as Nanos;
@@ -146,7 +186,7 @@ impl Traps {
 
     /// Counts an event on a host for each trap that `matches`, and returns the IDs of those that it springs.
     fn count(&mut self, host: Host, matches: impl Fn(&SetTrap) -> bool) -> Vec<u64> {
-        let waiting = self.traps.iter_mut().filter(|(_, trap)| trap.hosts.contains(&host) && trap.caller.is_none());
+        let waiting = self.traps.iter_mut().filter(|(_, trap)| trap.awaits(host));
         waiting.filter_map(|(id, trap)| (matches(trap) && trap.count()).then_some(*id)).collect()
     }
 }
@@ -164,13 +204,15 @@ impl Subsystem for Traps {
         let change = cx.kernel().storage.inspects_changes.then(|| disk_change(cx, call)).flatten();
         let Some((kind, name)) = change else { return Ok(Outcome::Next) };
         let name = String::from_utf8_lossy(name.as_bytes());
-        let is_here = |site: Option<u8>| site.is_none_or(|site| site == call.site);
-        let matches = |trap: &SetTrap| {
-            matches!(trap.event, ProgramEvent::Disk { call, site, .. } if call == kind && is_here(site))
-                && trap.files.as_ref().is_some_and(|files| files.matches(&name))
-        };
+        let mut awaited = Vec::new();
+        for (id, trap) in &mut self.traps {
+            if trap.count_call(cx, call, (kind, &name), &mut self.callers) {
+                awaited.push(*id);
+            }
+        }
         let mut outcome = Outcome::Next;
-        for id in self.count(call.host, matches) {
+        for id in awaited {
+            self.record_firing(cx, id, call.tid);
             match self.traps.get_mut(&id) {
                 Some(SetTrap { event: ProgramEvent::Disk { completed: true, .. }, caller, .. }) => {
                     *caller = Some(call.tid);
@@ -188,7 +230,10 @@ impl Subsystem for Traps {
     fn trapped(&mut self, cx: &mut Context, tid: Tid) -> bool {
         let (host, pid, address) = (cx.host(tid), cx.pid(tid).unwrap_or(tid), cx.registers(tid).rip);
         let sprung = self.count(host, |trap| trap.breakpoints.get(&pid).is_some_and(|own| own.contains(&address)));
-        sprung.iter().for_each(|id| _ = self.spring(cx, *id, host, &[tid]));
+        for id in &sprung {
+            self.record_firing(cx, *id, tid);
+            self.spring(cx, *id, host, &[tid]);
+        }
         !sprung.is_empty()
     }
 
@@ -220,7 +265,7 @@ impl Subsystem for Traps {
         control::serve(request, |request: Request| -> Result<Sprung, Error> {
             match request {
                 Request::Listen(fd) => self.counter = cx.lookup(tid, fd),
-                Request::Set(trap) => self.set(cx, trap)?,
+                Request::Set(trap, function) => self.set(cx, trap, function)?,
                 Request::Clear(id) => self.clear(cx, id),
                 Request::Take => return Ok(std::mem::take(&mut self.sprung)),
             }

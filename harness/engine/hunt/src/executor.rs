@@ -219,15 +219,10 @@ impl Control<'_> {
         let mut failed = failed.to_vec();
         remove_known(self.limits.known, &mut failed);
         if !failed.is_empty() && !self.limits.keep_going {
-            self.end_search();
+            // The earlier tasks of an exact executor still finish, so that the first finding is always the same.
+            let end = if self.limits.is_exact { self.position + 1 } else { 0 };
+            self.limits.end.fetch_min(end, Ordering::Relaxed);
         }
-    }
-
-    /// Ends the search with this task, even if it continues after violations.
-    pub fn end_search(&self) {
-        // The earlier tasks of an exact executor still finish, so that the first finding is always the same.
-        let end = if self.limits.is_exact { self.position + 1 } else { 0 };
-        self.limits.end.fetch_min(end, Ordering::Relaxed);
     }
 }
 
@@ -253,6 +248,8 @@ pub struct RunResult {
     pub is_undisturbed: bool,
     /// Whether so few operations succeeded that the run says nothing about the failure rate either.
     pub is_starved: bool,
+    /// Whether the run is a regression, and neither it nor those near it could tell whether its bug is fixed.
+    pub is_unchecked_regression: bool,
     /// The counts that add up over a search.
     pub measured: Measurements,
     /// The case with its faults spelled out, and the features that the run reached.
@@ -331,6 +328,7 @@ impl RunResult {
             is_aborted: false,
             is_undisturbed: false,
             is_starved: false,
+            is_unchecked_regression: false,
             measured: Measurements::default(),
             features: None,
             lesson: None,

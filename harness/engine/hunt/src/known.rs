@@ -61,6 +61,11 @@ pub fn remove_known(known: &[KnownFinding], failed: &mut Vec<FailedCheck>) -> BT
     names
 }
 
+/// Whether an anomaly is on a list of known findings.
+pub fn is_known(known: &[KnownFinding], anomaly: &Anomaly) -> bool {
+    !entries(known, &anomaly.checker, &anomaly.signature).is_empty()
+}
+
 /// The names of the entries that match an anomaly.
 fn entries(known: &[KnownFinding], checker: &str, signature: &str) -> Vec<String> {
     let matches = |one: &&KnownFinding| {

@@ -61,7 +61,7 @@ pub use executor::{
     Task, Variation, Worker,
 };
 pub use finding::{Anomaly, CaseSize, Consequence, FailedCheck, FindingRecord, LocalDetails, Undecided};
-pub use known::{KnownRuns, KnownTotals, remove_known};
+pub use known::{KnownRuns, KnownTotals, is_known, remove_known};
 pub use machines::Machines;
 pub use nearby::{NearbySearch, Neighbour, Recurrence, search_nearby};
 pub use padding::value_padding;

@@ -133,6 +133,9 @@ pub struct ProcessCounts {
     /// The valid runs in which few operations succeeded. They do not bound the failure rate.
     #[serde(default)]
     pub starved: u64,
+    /// The regressions whose check could not tell whether their bug is fixed.
+    #[serde(default)]
+    pub unchecked_regressions: u64,
     /// The events of simulated programs, and the faults that struck at each.
     #[serde(default, skip_serializing_if = "EventCoverage::is_empty")]
     pub events: EventCoverage,
@@ -198,7 +201,7 @@ impl Totals {
         } else if processes.gave_up {
             searched.mark_gap(Class::Infrastructure);
         }
-        if self.unchecked_invariant().is_some() || self.lacks_faults() {
+        if self.unchecked_invariant().is_some() || self.lacks_faults() || processes.unchecked_regressions > 0 {
             searched.mark_gap(Class::Inconclusive);
         }
         std::iter::once(searched).chain(self.written_claim().map(|written| written.tally))
@@ -252,6 +255,9 @@ impl Totals {
         let doubt = self.conclusion().doubt?;
         if self.processes.as_ref().is_some_and(|counts| counts.aborted > 0) {
             return Some("some runs could not be simulated to their end".into());
+        }
+        if self.processes.as_ref().is_some_and(|counts| counts.unchecked_regressions > 0) {
+            return Some("a regression did not reach its situation often enough, so its bug may still exist".into());
         }
         if self.known.runs == self.runs && self.runs > 0 && self.known.complete == 0 {
             return Some("known findings kept every run from meeting its obligations".into());
@@ -410,6 +416,7 @@ impl Totals {
         if let Some(counts) = &mut self.processes {
             counts.infrastructure += u64::from(is_broken);
             counts.aborted += u64::from(run.is_aborted);
+            counts.unchecked_regressions += u64::from(run.is_unchecked_regression);
             counts.starved += u64::from(run.is_starved && verdict == Verdict::Valid && !is_known);
             counts.unavailable |= (verdict, class) == (Verdict::Unknown, Some(Class::Unavailable));
             add_counts(&mut counts.faults, std::mem::take(&mut measured.faults));
@@ -466,6 +473,7 @@ impl ProcessCounts {
         self.infrastructure += other.infrastructure;
         self.aborted = self.aborted.saturating_add(other.aborted);
         self.without_faults = self.without_faults.saturating_add(other.without_faults);
+        self.unchecked_regressions = self.unchecked_regressions.saturating_add(other.unchecked_regressions);
         self.starved = self.starved.saturating_add(other.starved);
         self.unavailable |= other.unavailable;
         self.gave_up |= other.gave_up;

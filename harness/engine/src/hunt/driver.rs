@@ -12,9 +12,9 @@ use duress_scenario::{Faults, Scenario};
 use super::corpus::CorpusDirectory;
 use super::executor::HuntExecutor;
 use super::machines::MachineExecutor;
-use super::seeds::SeedStore;
+use super::seeds::{self, SeedStore};
 use super::{FinishedHunt, HuntEvent, HuntOptions, HuntRequest, Notify, Resume, Search, search_seed, store};
-use crate::{Engine, Failure, Interrupt, Interruption, RunDir, SIM, files, scenario};
+use crate::{Engine, Failure, Interrupt, Interruption, RunDir, files, scenario};
 
 /// A validated hunt that is ready to run.
 pub struct Hunt<'a> {
@@ -86,10 +86,7 @@ impl<'a> Hunt<'a> {
         for warning in crate::check::known_finding_warnings(engine, &scenario) {
             engine.warn(&warning);
         }
-        // A seed means another run in each simulator and on real processes, so each has its own file.
-        let suffix = request.backend.as_deref().map_or("", |backend| if backend == SIM { ".sim" } else { ".real" });
-        let open =
-            |folder| SeedStore::open(engine, folder, &format!("{}{suffix}", scenario.name), &executor.case_format());
+        let open = |folder| SeedStore::open(engine, folder, &seeds::name(&scenario, request), &executor.case_format());
         let seeds = options.regressions.as_deref().map(open).transpose()?;
         let stored = match &request.resume {
             Resume::From(totals) => Some(Totals::clone(totals)),
@@ -172,8 +169,7 @@ impl<'a> Hunt<'a> {
             regressions: self.seeds.as_ref().map(SeedStore::origins).unwrap_or_default(),
             tries: request.tries,
             stored: stored.unwrap_or_default(),
-            // The search for a repro's own violation must not excuse it.
-            known: if request.nearby.is_some() { Vec::new() } else { crate::check::known_findings(&self.scenario) },
+            known: crate::check::known_findings(&self.scenario),
         };
         let files = Checkpoints { hunt: &self, corpus: Mutex::new(corpus), passed: 0.into() };
         let mut searched = duress_hunt::search(executor, &search, &format, earlier, &request.progress, &files)

@@ -3,6 +3,7 @@
 use std::fmt::Display;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use duress_fault::Kind;
 use duress_hunt::guided::CaseFormat;
@@ -33,6 +34,8 @@ pub enum HuntEvent<'a> {
     Searched(&'a Totals),
     /// Shrinking begins.
     Shrinking(&'a Anomaly),
+    /// The search for a variant of a simulated repro that survives a rebuild begins, and may take this long.
+    Hardening(&'a Anomaly, Duration),
     /// The measurement of the reproduction rate begins.
     Confirming(&'a Anomaly),
 }

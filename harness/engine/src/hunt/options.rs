@@ -6,7 +6,7 @@ use std::str::FromStr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use duress_hunt::{Anomaly, HuntProgress, Totals};
+use duress_hunt::{HuntProgress, Totals};
 use duress_scenario::Scenario;
 
 use crate::{Engine, Failure, SIM, program_sim};
@@ -134,8 +134,6 @@ pub struct HuntRequest {
     pub resume: Resume,
     /// The scenario's file, by which a repro finds its programs in another checkout.
     pub source: Option<PathBuf>,
-    /// For processes, makes the scenario a repro of this anomaly: the runs stay near it, until one shows the anomaly.
-    pub nearby: Option<Anomaly>,
     /// Lets another thread watch or stop the hunt.
     pub progress: Arc<HuntProgress>,
 }
@@ -165,7 +163,6 @@ impl HuntRequest {
             preceding: 0,
             resume: Resume::No,
             source: None,
-            nearby: None,
             progress,
         }
     }

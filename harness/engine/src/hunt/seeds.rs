@@ -7,10 +7,11 @@ use std::path::{Path, PathBuf};
 
 use duress_hunt::guided::CaseFormat;
 use duress_hunt::{Example, Origin};
+use duress_scenario::Scenario;
 
 use super::corpus::read_cases;
-use super::store;
-use crate::{Engine, Failure, files};
+use super::{HuntRequest, store};
+use crate::{Engine, Failure, SIM, files};
 
 /// The maximum number of regressions in a file.
 const MAX_REGRESSIONS: usize = 10_000;
@@ -22,6 +23,12 @@ const AS_WRITTEN: &str = "as-written";
 pub(super) struct SeedStore {
     file: PathBuf,
     known: Vec<Origin>,
+}
+
+/// The start of the names of a scenario's files. A seed means another run in each simulator and on real processes.
+pub(super) fn name(scenario: &Scenario, request: &HuntRequest) -> String {
+    let suffix = request.backend.as_deref().map_or("", |backend| if backend == SIM { ".sim" } else { ".real" });
+    format!("{}{suffix}", scenario.name)
 }
 
 /// The run that a line names. `None` for a comment, and for anything else that does not start with a seed.

@@ -8,6 +8,7 @@ use serde::Serialize;
 
 use super::HuntRequest;
 use crate::fingerprint::Inputs;
+use crate::project::Project;
 use crate::versioned::{self, Versioned};
 use crate::{Engine, Failure, RunDir, SIM, files, scenario};
 
@@ -19,9 +20,8 @@ const CHECKPOINT: &str = "checkpoint.json";
 /// The maximum size of a checkpoint or of a file of cases, in bytes.
 pub(super) const MAX_BYTES: u64 = 256 << 20;
 
-/// A search near a repro has its own folder, so that `latest` still leads to the hunt that wrote the repro.
-fn folder_name(scenario: &Scenario, request: &HuntRequest) -> String {
-    format!("{}-{}", scenario.name, if request.nearby.is_some() { "search" } else { "hunt" })
+fn folder_name(scenario: &Scenario) -> String {
+    format!("{}-hunt", scenario.name)
 }
 
 fn settings(request: &HuntRequest) -> String {
@@ -51,7 +51,8 @@ pub(super) fn create(
     scenario: &Scenario,
     request: &HuntRequest,
 ) -> Result<RunDir, Failure> {
-    let directory = RunDir::with_scenario(engine, out, &folder_name(scenario, request), scenario)?;
+    let directory = RunDir::with_scenario(engine, out, &folder_name(scenario), scenario)?;
+    Project::store(request.source.as_deref(), &directory)?;
     files::write_json(&directory.path().join(INPUTS), &Versioned::new(inputs(engine, scenario)?))?;
     files::write(&directory.path().join(SETTINGS), settings(request).as_bytes()).map(|()| directory)
 }
@@ -59,7 +60,7 @@ pub(super) fn create(
 /// The scenario's latest hunt, which must have had the same inputs. Only its seed is taken over: stored commands never
 /// run.
 pub(super) fn reopen(engine: &Engine, scenario: &mut Scenario, request: &HuntRequest) -> Result<RunDir, Failure> {
-    let folder = request.options.out.clone().unwrap_or_default().join(folder_name(scenario, request));
+    let folder = request.options.out.clone().unwrap_or_default().join(folder_name(scenario));
     let refuse = |problem: &str| {
         Failure::Usage(format!("--resume: {problem} in {}; omit --resume to start a new hunt", folder.display()))
     };

@@ -1,11 +1,13 @@
 //! The hashes of a run, and the properties of the machine on which they depend.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use duress_checker_api::text;
-use duress_program_sim_api::SimulationRecord;
+use duress_program_sim_api::{HIDDEN_VALUE, SimulationRecord};
 use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh3::xxh3_128;
 
+use super::outline::Outline;
 use crate::fingerprint::{binary, hash_file};
 use crate::{Failure, RunDir, files, program};
 
@@ -27,6 +29,12 @@ pub struct RunFingerprint {
     /// The flags of `/proc/cpuinfo`, separated by spaces.
     cpu_features: String,
     files: Vec<HashedFile>,
+    /// The inherited variables, without credentials. Earlier releases did not record them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    variables: Option<BTreeMap<String, String>>,
+    /// Present in a repro and in a bundle.
+    #[serde(skip_serializing_if = "Outline::is_empty")]
+    outline: Outline,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
@@ -65,6 +73,8 @@ impl RunFingerprint {
             cpu: field("model name"),
             cpu_features: field("flags"),
             files: hashed,
+            variables: Some(record.variables.clone()),
+            outline: Outline::default(),
         };
         files::write_json(&directory.path().join(RunFingerprint::FILE), &fingerprint)
     }
@@ -74,8 +84,52 @@ impl RunFingerprint {
         files::read_json(&directory.path().join(RunFingerprint::FILE))
     }
 
-    /// The differences between this environment and a recorded one, one per line. A run that is not `complete` may
-    /// not have reached all of its files.
+    /// Like [`read`](Self::read), with the digests for [`first_differences`](Self::first_differences).
+    pub fn with_outline(directory: &RunDir) -> Option<RunFingerprint> {
+        let fingerprint = RunFingerprint::read(directory)?;
+        Some(RunFingerprint { outline: Outline::of(directory), ..fingerprint })
+    }
+
+    /// The first place at which the history, and each log, of a run differs from this recorded one.
+    pub fn first_differences(&self, directory: &RunDir) -> Vec<String> {
+        self.outline.first_differences(directory)
+    }
+
+    /// The recorded variables whose values are known.
+    pub fn variables(&self) -> BTreeMap<String, String> {
+        let mut variables = self.variables.clone().unwrap_or_default();
+        variables.retain(|_, value| !is_masked(value));
+        variables
+    }
+
+    /// Records that a file with the `new` contents stands for the one with the `old` contents.
+    pub fn substitute(&mut self, old: &[u8], new: &[u8]) {
+        let [old, new] = [old, new].map(|contents| format!("{:032x}", xxh3_128(contents)));
+        for file in self.files.iter_mut().filter(|file| file.xxh3 == old) {
+            file.xxh3.clone_from(&new);
+        }
+    }
+
+    fn variable_differences(&self, recorded: &RunFingerprint) -> Vec<String> {
+        let (Some(own), Some(old)) = (&self.variables, &recorded.variables) else { return Vec::new() };
+        let show = |value: Option<&String>| {
+            value.map_or("not set".into(), |value| format!("{value:.200}").escape_debug().to_string())
+        };
+        let mut differences = Vec::new();
+        for name in own.keys().chain(old.keys()).collect::<BTreeSet<_>>() {
+            let (now, then) = (own.get(name), old.get(name));
+            // The files that a search path leads to are compared instead.
+            let is_comparable = name != "PATH" && !(now.is_some() && then.is_some_and(|value| is_masked(value)));
+            if is_comparable && now != then {
+                let name = name.escape_debug();
+                differences.push(format!("the variable {name}: {}, recorded as {}", show(now), show(then)));
+            }
+        }
+        differences
+    }
+
+    /// The differences between this environment and a recorded one, one per line, with those first that most likely change
+    /// a run. A run that is not `complete` may not have reached all of its files.
     pub fn differences(&self, recorded: &RunFingerprint, complete: bool) -> Vec<String> {
         let values = [
             ("Duress", &self.version, &recorded.version),
@@ -87,15 +141,15 @@ impl RunFingerprint {
         let [features, old_features] = [self, recorded].map(|one| BTreeSet::from_iter(one.cpu_features.split(' ')));
         let (new_files, old_files) = (self.files_not_in(recorded), recorded.files_not_in(self));
         let lists = [
-            ("missing CPU features", &old_features - &features),
-            ("additional CPU features", &features - &old_features),
             ("changed files", &new_files & &old_files),
             ("additional files", &new_files - &old_files),
             ("files no longer used", if complete { &old_files - &new_files } else { BTreeSet::new() }),
+            ("missing CPU features", &old_features - &features),
+            ("additional CPU features", &features - &old_features),
         ];
         let lists = lists.into_iter().filter(|(_, items)| !items.is_empty());
         let lists = lists.map(|(name, items)| format!("{name}: {}", text::list(&Vec::from_iter(items), MAX_LISTED)));
-        values.chain(lists).collect()
+        self.variable_differences(recorded).into_iter().chain(lists).chain(values).collect()
     }
 
     /// The paths of the files whose contents `other` lacks. Paths are not compared, because bundles mask some.
@@ -103,4 +157,9 @@ impl RunFingerprint {
         let known: BTreeSet<_> = other.files.iter().map(|file| &file.xxh3).collect();
         self.files.iter().filter(|file| !known.contains(&file.xxh3)).map(|file| file.path.as_str()).collect()
     }
+}
+
+/// Whether a run or a bundle has replaced a credential or the home directory in a value.
+fn is_masked(value: &str) -> bool {
+    value.contains(HIDDEN_VALUE) || value.contains("__MASKED_") || value.starts_with('~')
 }

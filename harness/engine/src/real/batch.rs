@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use duress_checker_api::Verdict;
 use duress_deploy_api::Backend;
+use duress_hunt::{Anomaly, Property};
 use duress_scenario::{Faults, Scenario};
 
 use super::admission::{Admission, default_jobs, shares_hosts};
@@ -17,7 +18,7 @@ use super::launch::{Execution, Launch, LaunchOptions};
 use super::pool::{self, lock};
 use super::preflight::check;
 use crate::assemble::Scope;
-use crate::program_sim::{self, SimulationOptions, SimulationRecord};
+use crate::program_sim::{self, SimulationOptions, SimulationRecord, Surroundings};
 use crate::{Engine, Failure, Frontend, Interrupt, Interruption, RunDir, RunResults, SIM, files};
 
 /// The time between two checks of whether a simulated run is overdue.
@@ -79,6 +80,7 @@ pub enum BatchEvent<'a> {
 }
 
 /// Runs scenarios on one backend, several at a time.
+#[derive(Clone)]
 pub struct Batch<'a> {
     engine: Engine,
     backend: &'a dyn Backend,
@@ -87,7 +89,10 @@ pub struct Batch<'a> {
     keep: Keep,
     /// The faults as the user wrote them, if a hunt invents others.
     written: Option<Faults>,
-    admission: Admission,
+    /// Whether every run is a varied one, whatever its faults.
+    is_all_varied: bool,
+    surroundings: Surroundings,
+    admission: Arc<Admission>,
     active: Arc<ActiveRuns>,
 }
 
@@ -96,8 +101,23 @@ impl<'a> Batch<'a> {
     pub fn new(engine: &Engine, backend: &'a dyn Backend, out: &Path, jobs: Option<usize>, keep: Keep) -> Batch<'a> {
         let active = Arc::new(ActiveRuns { parent: engine.clone(), stops: 0.into(), runs: Mutex::default() });
         let engine = engine.clone().with_frontend(active.clone());
-        let admission = Admission::new(jobs.is_none() && backend.name() != SIM);
-        Batch { engine, backend, out: out.into(), jobs, keep, written: None, admission, active }
+        Batch {
+            engine,
+            backend,
+            out: out.into(),
+            jobs,
+            keep,
+            written: None,
+            is_all_varied: false,
+            surroundings: Surroundings::default(),
+            admission: Arc::new(Admission::new(jobs.is_none() && backend.name() != SIM)),
+            active,
+        }
+    }
+
+    /// The batch whose simulated runs take these inputs from a recorded run.
+    pub fn within(self, surroundings: Surroundings) -> Batch<'a> {
+        Batch { surroundings, ..self }
     }
 
     /// The batch that checks runs with other faults than these as [varied](Scope::Varied) ones.
@@ -105,9 +125,19 @@ impl<'a> Batch<'a> {
         Batch { written, ..self }
     }
 
+    /// The batch for the runs near a repro of `anomaly`. They are varied, so they need not verify every fault or keep to the
+    /// scenario's limits, unless a limit is the anomaly.
+    pub(crate) fn near(self, anomaly: &Anomaly) -> Batch<'a> {
+        Batch { written: None, is_all_varied: !Property::from_name(&anomaly.checker).is_limit(), ..self }
+    }
+
     /// Whether a run of `scenario` need not verify its faults, because a hunt has invented them.
     pub(crate) fn is_varied(&self, scenario: &Scenario) -> bool {
-        self.written.as_ref().is_some_and(|written| *written != scenario.faults)
+        self.is_all_varied || self.written.as_ref().is_some_and(|written| *written != scenario.faults)
+    }
+
+    pub(crate) fn engine(&self) -> &Engine {
+        &self.engine
     }
 
     /// Whether the runs are simulated, so that a seed fixes the outcome.
@@ -203,7 +233,11 @@ impl<'a> Batch<'a> {
         };
         let execution = self.supervise(scenario, &directory, is_overdue, &|launch| {
             files::write(&directory.scenario(), scenario.to_yaml().as_bytes())?;
-            options.map_or(Ok(()), |options| program_sim::configure(&directory, options))?;
+            let options =
+                SimulationOptions { surroundings: self.surroundings.clone(), ..options.cloned().unwrap_or_default() };
+            if self.is_simulated() && options != SimulationOptions::default() {
+                program_sim::configure(&directory, &options)?;
+            }
             launch.run()
         });
         BatchRun::new(Some(directory), execution, began.elapsed())

@@ -1,11 +1,13 @@
 //! Resolves the container images of a scenario, for the backends that run them without an engine.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::io;
+use std::path::{Path, PathBuf};
 
-use duress_containers::{PinnedImage, RunImages, UnpackedImage, cache_directory};
+use duress_containers::{Digest, PinnedImage, RunImages, UnpackedImage, cache_directory};
 use duress_deploy_api::Backend;
 use duress_images::{OVER_LIMIT, Progress};
+pub use duress_images::{SavedImage, save_files};
 use duress_scenario::Scenario;
 
 use super::plan::containers;
@@ -51,6 +53,59 @@ pub(crate) fn prepare(
         engine.warn(&format!("warning: the image {image} differs: it is {new}, and was recorded as {old}"));
     }
     Ok(())
+}
+
+/// When a replay takes an image by its recorded digest, provided that the cache has it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RecordedImages {
+    /// In any case, because a bundle has brought them.
+    Always,
+    /// If the image's name leads to none.
+    IfMissing,
+    /// Never, because the checkout is under test.
+    Never,
+}
+
+/// Lets the names of a scenario's images stand for the `recorded` digests, as far as `policy` says so.
+pub(crate) fn use_recorded(
+    engine: &Engine,
+    backend: &dyn Backend,
+    scenario: &Scenario,
+    recorded: &RunImages,
+    policy: RecordedImages,
+) -> Result<(), Failure> {
+    if !unpacks_images(backend) || policy == RecordedImages::Never {
+        return Ok(());
+    }
+    if policy == RecordedImages::IfMissing && resolve(engine, scenario, recorded).is_ok() {
+        return Ok(());
+    }
+    let progress: Progress<'_> = &|label, length, bytes| engine.frontend().show_progress(label, length, bytes);
+    for spec in containers(engine, scenario)? {
+        let Some(PinnedImage { digest, .. }) = recorded.0.get(spec.host.as_str()) else { continue };
+        if policy == RecordedImages::Always {
+            engine.images().use_recorded(&spec.image, digest);
+        } else if engine.images().resolve(&spec, progress).is_err() && engine.images().use_recorded(&spec.image, digest)
+        {
+            engine.warn(&format!("note: the image {} is not available, so the recorded {digest} is used", spec.image));
+        }
+    }
+    Ok(())
+}
+
+/// Writes an image of the cache to an archive. Also returns the configuration that it has in the cache.
+pub fn save(engine: &Engine, digest: &Digest, archive: &Path) -> io::Result<(SavedImage, Vec<u8>)> {
+    let mut images = engine.images();
+    let cache = images.cache()?;
+    Ok((cache.save(digest, archive)?, std::fs::read(cache.image(digest).config())?))
+}
+
+/// Brings the image in an archive into the cache, and returns the directory of its files. Messages call it `name`.
+pub fn load(engine: &Engine, name: &str, archive: &Path) -> io::Result<PathBuf> {
+    let progress: Progress<'_> = &|label, length, bytes| engine.frontend().show_progress(label, length, bytes);
+    let mut images = engine.images();
+    let cache = images.cache()?;
+    Ok(cache.image(&cache.load(name, archive, progress)?).root())
 }
 
 /// Records the images of a run in its directory, where the backend finds them.

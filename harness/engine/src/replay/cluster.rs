@@ -11,7 +11,7 @@ use duress_fault::{Fault, Selector, TimedFault, Trigger};
 use duress_hunt::{Property, Repro};
 use duress_scenario::{Faults, Scenario};
 
-use super::ReproSource;
+use super::{Provenance, ReproSource};
 use crate::real::{self, LaunchOptions};
 use crate::simulation::{simulator, trace};
 use crate::{Engine, Failure, RunDir};
@@ -28,6 +28,8 @@ pub struct ClusterReplay {
     pub stretch: Option<u32>,
     /// The version that wrote the bundle, if it is not this one.
     pub other_version: Option<String>,
+    /// The origin of the programs.
+    pub provenance: Provenance,
 }
 
 /// The number of runs with each outcome.

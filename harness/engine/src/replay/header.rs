@@ -1,28 +1,33 @@
 //! The repro of a finding in processes: an ordinary scenario, which `duress run` accepts, below its [`Envelope`].
 //!
-//! Comments at the end hold the signature of the finding, the digests of its images and, for simulated programs, its long fingerprint.
+//! Comments at the end hold the signature of the finding, its [`Reproduction`], the digests of its images and, for simulated
+//! programs, its long fingerprint.
 
 use std::path::Path;
 
 #[cfg(feature = "run")]
 use duress_containers::RunImages;
 use duress_hunt::{Envelope, ReproKind};
-use serde_yaml::Value;
 
+use super::Reproduction;
 use crate::program_sim::RunFingerprint;
+use crate::project::Project;
 use crate::{RunDir, files};
 
 const SIGNATURE_PREFIX: &str = "# duress-signature: ";
+const REPRODUCTION_PREFIX: &str = "# duress-reproduction: ";
 const IMAGES_PREFIX: &str = "# duress-images: ";
 const TRAILER_PREFIX: &str = "# duress-simulation: ";
 
 /// The comments of a repro from processes. It exposes the fields of its envelope.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct ReproHeader {
     /// The first line.
     pub envelope: Envelope,
     /// The kind of failure. Empty if the checker draws no distinction, and in the repros of earlier releases.
     pub signature: String,
+    /// `None` in the repros of earlier releases.
+    pub reproduction: Option<Reproduction>,
     /// The fingerprint of the failing run, if it was simulated.
     pub simulation: Option<RunFingerprint>,
     /// The container images of the failing run.
@@ -51,54 +56,63 @@ impl ReproHeader {
         Some(ReproHeader {
             envelope,
             signature,
+            reproduction: comment(REPRODUCTION_PREFIX).and_then(|json| serde_json::from_slice(json).ok()),
             simulation,
             #[cfg(feature = "run")]
             images: comment(IMAGES_PREFIX).and_then(|json| serde_json::from_slice(json).ok()).unwrap_or_default(),
         })
     }
 
-    /// The repro's scenario for the checkout at `current`, if that is another one and has the scenario's file too. Each
-    /// path into the hunt's checkout then leads into this one, provided that it exists there.
-    pub fn in_checkout(&self, scenario: &str, current: &Path) -> Option<String> {
-        fn rebase(value: &mut Value, is_embedded: bool, old: &Path, new: &Path) {
-            match value {
-                // An image in a file, or a resolved Compose project, has its paths inside the text.
-                Value::String(text) if is_embedded => {
-                    *text = text.replace(&format!("{}/", old.display()), &format!("{}/", new.display()))
-                }
-                Value::String(text) => {
-                    let moved =
-                        Path::new(text).strip_prefix(old).ok().and_then(|rest| new.join(rest).canonicalize().ok());
-                    *text =
-                        moved.and_then(|path| path.into_os_string().into_string().ok()).unwrap_or(std::mem::take(text));
-                }
-                Value::Sequence(items) => items.iter_mut().for_each(|item| rebase(item, false, old, new)),
-                Value::Mapping(fields) => fields.iter_mut().for_each(|(key, field)| {
-                    let is_project = key == "file"
-                        && field.as_str().is_some_and(|text| text.lines().any(|line| line == "services:"));
-                    rebase(field, is_project || key == "image", old, new);
-                }),
-                _ => {}
-            }
+    /// The header for an anomaly, with the fingerprint and the images of the `run` that shows it.
+    #[cfg(feature = "run")]
+    pub fn new(anomaly: duress_hunt::Anomaly, run: Option<&RunDir>, project: Option<Project>) -> ReproHeader {
+        let mut envelope = Envelope::new(ReproKind::Scenario, anomaly.checker, crate::program::version());
+        envelope.run = run.and_then(|run| Some(run.path().file_name()?.to_str()?.into()));
+        envelope.source = project.map(|project| (project.root, project.file));
+        ReproHeader {
+            envelope,
+            signature: anomaly.signature,
+            reproduction: None,
+            simulation: run.and_then(RunFingerprint::with_outline),
+            images: run.and_then(|run| RunImages::read(run.path()).ok()).unwrap_or_default(),
         }
-        let (old, file) = self.source.as_ref()?;
-        if old == current || old.parent().is_none() || file.is_absolute() || !current.join(file).is_file() {
-            return None;
+    }
+
+    /// The checkout in which the hunt ran.
+    pub fn project(&self) -> Option<Project> {
+        self.source.clone().map(|(root, file)| Project { root, file })
+    }
+
+    /// The record of the reproduction, for runs on a backend. A rate from the simulator says nothing about real processes.
+    pub fn reproduction_on(&self, backend: &str) -> Option<Reproduction> {
+        let mut reproduction = self.reproduction.clone()?;
+        if self.simulation.is_some() != (backend == crate::SIM) {
+            reproduction.rate = None;
         }
-        let mut scenario: Value = duress_yaml::from_str(scenario).ok()?;
-        rebase(&mut scenario, false, old, current);
-        serde_yaml::to_string(&scenario).ok()
+        Some(reproduction)
+    }
+
+    /// The whole repro file. Each of the `remarks` becomes a comment.
+    pub fn with_scenario(&self, remarks: &[String], scenario: &duress_scenario::Scenario) -> String {
+        let remarks: String = remarks.iter().map(|line| format!("# {line}\n")).collect();
+        format!("{}\n{remarks}{}{}", self.envelope, scenario.to_yaml(), self.trailer())
     }
 
     /// The text below the scenario.
-    pub fn trailer(&self) -> String {
+    fn trailer(&self) -> String {
+        let reproduction = self.reproduction.as_ref().and_then(|record| serde_json::to_string(record).ok());
         let json = self.simulation.as_ref().and_then(|fingerprint| serde_json::to_string(fingerprint).ok());
         let signature = serde_json::to_string(&self.signature).ok().filter(|_| !self.signature.is_empty());
         #[cfg(not(feature = "run"))]
         let images = None;
         #[cfg(feature = "run")]
         let images = serde_json::to_string(&self.images).ok().filter(|_| !self.images.0.is_empty());
-        let comments = [(SIGNATURE_PREFIX, signature), (IMAGES_PREFIX, images), (TRAILER_PREFIX, json)];
+        let comments = [
+            (SIGNATURE_PREFIX, signature),
+            (REPRODUCTION_PREFIX, reproduction),
+            (IMAGES_PREFIX, images),
+            (TRAILER_PREFIX, json),
+        ];
         comments.into_iter().filter_map(|(prefix, json)| Some(format!("{prefix}{}\n", json?))).collect()
     }
 

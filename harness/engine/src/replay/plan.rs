@@ -1,19 +1,20 @@
 //! Decides how a repro or a stored run is repeated.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use duress_checker_api::Verdict;
-use duress_containers::RunImages;
 use duress_deploy_api::Backend;
-use duress_hunt::{Envelope, Property, Repro, ReproKind};
+use duress_hunt::{Anomaly, Property, Repro};
 use duress_scenario::Scenario;
 use duress_secrets::Mask;
 
 use super::cluster::ClusterReplay;
 use super::programs::ProgramRepro;
 use super::source::{finding_in, parse, runs_programs};
-use super::{ReproHeader, ReproSource, cluster};
-use crate::program_sim::RunFingerprint;
+use super::{ReproHeader, ReproSource, Reproduction, cluster};
+use crate::program_sim::Surroundings;
+use crate::project::{self, Project};
+use crate::real::images::{self, RecordedImages};
 use crate::scenario::{fresh_seed, usage};
 use crate::{Engine, Failure, RunDir, SIM, assemble, check, files, real};
 
@@ -30,6 +31,33 @@ pub enum ReplayPlan {
     Cluster(Box<ClusterReplay>),
 }
 
+/// The origin of the programs in a replay, and the records by which it checks them for a fix.
+#[derive(Clone, Debug, Default)]
+pub struct Provenance {
+    /// The checkout whose files run. `None` if those of a bundle do, or if the input names no project.
+    pub checkout: Option<Project>,
+    /// Whether the files of a bundle run.
+    pub is_bundled: bool,
+    /// Whether the bundle has brought its images.
+    pub has_images: bool,
+    /// The directory with the libraries and interpreters that the bundle has brought, and the `PATH` that leads to them.
+    pub system: Option<(PathBuf, String)>,
+    /// `None` if the input has no such record.
+    pub reproduction: Option<Reproduction>,
+}
+
+impl Provenance {
+    /// Says which files run, in one line.
+    pub fn description(&self) -> String {
+        match &self.checkout {
+            Some(checkout) => format!("Running the current files in {}", checkout.root.display()),
+            None if self.system.is_some() => "Running the recorded files and libraries in the bundle".into(),
+            None if self.is_bundled => "Running the recorded files in the bundle".into(),
+            None => "Running the current files at the recorded paths".into(),
+        }
+    }
+}
+
 /// The user's choices for a replay.
 pub struct ReplayPlanner<'a> {
     /// The plugins that the repro may name.
@@ -40,6 +68,8 @@ pub struct ReplayPlanner<'a> {
     pub allow_programs: bool,
     /// The factor for the fault times of a simulated repro on a real cluster.
     pub stretch: Option<u32>,
+    /// Whether the replay checks a fix, so that nothing recorded may stand in for the checkout's files and images.
+    pub checks_fix: bool,
 }
 
 impl ReplayPlanner<'_> {
@@ -47,7 +77,7 @@ impl ReplayPlanner<'_> {
     pub fn path(&self, path: &Path) -> Result<ReplayPlan, Failure> {
         if let Some((run, header)) = simulated_run(path) {
             let file = run.scenario();
-            return self.processes(&files::read(&file)?, &file.display().to_string(), header);
+            return self.processes(&files::read(&file)?, &file.display().to_string(), header, &file);
         }
         let path = if path.is_dir() { finding_in(path)? } else { path.to_owned() };
         self.file(&files::read(&path)?, &path.display().to_string(), &path)
@@ -56,7 +86,7 @@ impl ReplayPlanner<'_> {
     /// Plans the replay of a repro that was read from `path`. Errors call it `name`.
     pub fn file(&self, bytes: &[u8], name: &str, path: &Path) -> Result<ReplayPlan, Failure> {
         if let Some(header) = ReproHeader::parse(bytes) {
-            return self.processes(bytes, name, header);
+            return self.processes(bytes, name, header, path);
         }
         let (repro, source) = parse(self.engine, bytes, name, path)?;
         self.machines(repro, source)
@@ -72,34 +102,55 @@ impl ReplayPlanner<'_> {
         let (backend, stretch) = (real::backend(self.engine, backend)?, self.stretch.unwrap_or(DEFAULT_STRETCH));
         let scenario = cluster::stretched(self.engine, &repro, source, stretch);
         let (property, stretch) = (repro.property, Some(stretch));
-        Ok(ReplayPlan::Cluster(Box::new(ClusterReplay { backend, scenario, property, stretch, other_version: None })))
+        let (other_version, provenance) = (None, Provenance::default());
+        Ok(ReplayPlan::Cluster(Box::new(ClusterReplay {
+            backend,
+            scenario,
+            property,
+            stretch,
+            other_version,
+            provenance,
+        })))
     }
 
-    /// Plans the replay of a run of processes as it was. A simulated one has a `recorded` fingerprint.
+    /// Plans the replay of a run of processes as it was. `property` is that of the header's checker.
     pub fn unchanged(
         &self,
         backend: &'static dyn Backend,
         mut scenario: Scenario,
-        checker: Option<String>,
         property: Property,
-        recorded: Option<RunFingerprint>,
-        images: &RunImages,
+        header: ReproHeader,
+        mut provenance: Provenance,
     ) -> Result<ReplayPlan, Failure> {
         self.authorize(&mut scenario)?;
         self.require_stored_times()?;
-        real::images::prepare(self.engine, backend, &scenario, images)?;
-        Ok(match recorded.filter(|_| backend.name() == SIM) {
-            Some(recorded) => {
-                ReplayPlan::Programs(Box::new(ProgramRepro { scenario, checker, signature: String::new(), recorded }))
-            }
-            None => ReplayPlan::Cluster(Box::new(ClusterReplay {
-                backend,
-                scenario,
-                property,
-                stretch: None,
-                other_version: None,
-            })),
-        })
+        let policy = match (self.checks_fix, provenance.has_images) {
+            (true, _) => RecordedImages::Never,
+            (false, true) => RecordedImages::Always,
+            (false, false) => RecordedImages::IfMissing,
+        };
+        images::use_recorded(self.engine, backend, &scenario, &header.images, policy)?;
+        images::prepare(self.engine, backend, &scenario, &header.images)?;
+        provenance.reproduction = header.reproduction_on(backend.name());
+        let Some(recorded) = header.simulation.filter(|_| backend.name() == SIM) else {
+            let replay = ClusterReplay { backend, scenario, property, stretch: None, other_version: None, provenance };
+            return Ok(ReplayPlan::Cluster(Box::new(replay)));
+        };
+        let checker = Some(header.envelope.checker).filter(|name| !name.is_empty());
+        let signature = Mask::for_scenario(&scenario.to_yaml()).identifier(&header.signature);
+        let mut surroundings = Surroundings { variables: recorded.variables(), root: None };
+        if let Some((root, path)) = provenance.system.clone() {
+            surroundings.root = Some(root);
+            surroundings.variables.insert("PATH".into(), path);
+        }
+        Ok(ReplayPlan::Programs(Box::new(ProgramRepro {
+            scenario,
+            checker,
+            signature,
+            recorded,
+            surroundings,
+            provenance,
+        })))
     }
 
     /// The backend for an `input` that comes from real processes or, if it was `simulated`, from simulated programs.
@@ -112,28 +163,24 @@ impl ReplayPlanner<'_> {
         }
     }
 
-    /// Plans the replay of a shrunk scenario from real processes or simulated programs.
-    fn processes(&self, bytes: &[u8], name: &str, header: ReproHeader) -> Result<ReplayPlan, Failure> {
+    /// Plans the replay of a shrunk scenario from real processes or simulated programs, which is stored in `file`.
+    fn processes(&self, bytes: &[u8], name: &str, header: ReproHeader, file: &Path) -> Result<ReplayPlan, Failure> {
         let backend = self.select_backend("repro", header.simulation.is_some())?;
-        let (text, plugins) = (String::from_utf8_lossy(bytes), self.engine.definitions());
+        let (mut text, plugins) = (String::from_utf8_lossy(bytes).into_owned(), self.engine.definitions());
         // Full validation reads the files that the scenario names, so it waits for consent too.
         self.authorize(&mut Scenario::parse_stored(&text, name, &plugins).map_err(usage)?)?;
-        let checkout = std::env::current_dir().and_then(|path| path.canonicalize()).unwrap_or_default();
-        let moved = header.in_checkout(&text, &checkout);
-        if moved.is_some() {
-            let checkout = checkout.display();
-            self.engine
-                .warn(&format!("note: the repro is from another checkout, so its files are taken from {checkout}"));
+        let mut provenance = Provenance::default();
+        if let Some(recorded) = header.project() {
+            let starts = project::default_starts(file);
+            if self.checks_fix {
+                recorded.require_own_programs(&text, &starts)?;
+            }
+            let (checkout, moved) = recorded.localize(self.engine, &text, &starts);
+            (provenance.checkout, text) = (Some(checkout), moved);
         }
-        let mut scenario = Scenario::parse(moved.as_deref().unwrap_or(&text), name, &[], &plugins).map_err(usage)?;
+        let mut scenario = Scenario::parse(&text, name, &[], &plugins).map_err(usage)?;
         scenario.seed.get_or_insert_with(fresh_seed);
-        let checker = Some(header.checker.clone()).filter(|name| !name.is_empty());
-        let property = Property::from_name(&header.checker);
-        let mut plan = self.unchanged(backend, scenario, checker, property, header.simulation, &header.images)?;
-        if let ReplayPlan::Programs(repro) = &mut plan {
-            repro.signature = Mask::for_scenario(&repro.scenario.to_yaml()).identifier(&header.signature);
-        }
-        Ok(plan)
+        self.unchanged(backend, scenario, Property::from_name(&header.checker), header, provenance)
     }
 
     fn authorize(&self, scenario: &mut Scenario) -> Result<(), Failure> {
@@ -157,11 +204,11 @@ impl ReplayPlanner<'_> {
 /// violation is empty.
 fn simulated_run(path: &Path) -> Option<(RunDir, ReproHeader)> {
     let run = RunDir::latest(path).or_else(|| RunDir::open(path).ok())?;
-    let recorded = RunFingerprint::read(&run)?;
+    crate::program_sim::RunFingerprint::read(&run)?;
     let mut reports = check::stored(&run).into_iter().flat_map(|results| results.reports);
     let checker = reports.find(|report| report.verdict == Verdict::Invalid).map(|report| report.checker.to_string());
-    let version = recorded.version.clone();
-    let envelope = Envelope::new(ReproKind::Scenario, checker.unwrap_or_default(), version);
-    let images = RunImages::read(run.path()).unwrap_or_default();
-    Some((run, ReproHeader { envelope, signature: String::new(), simulation: Some(recorded), images }))
+    let anomaly = Anomaly { checker: checker.unwrap_or_default(), signature: String::new() };
+    let header = ReproHeader::new(anomaly, Some(&run), Project::of_run(run.path()));
+    let reproduction = Reproduction::of_run(&run);
+    Some((run, ReproHeader { reproduction, ..header }))
 }

@@ -2,15 +2,17 @@
 
 use std::sync::Mutex;
 
-use duress_checker_api::{Verdict, text};
-use duress_hunt::{Anomaly, FailedCheck, Property};
+use duress_checker_api::evidence::Evidence;
+use duress_checker_api::{Examination, Obligation, Verdict, text};
+use duress_hunt::{Anomaly, FailedCheck, Property, remove_known};
 use duress_scenario::Scenario;
 
 use super::cluster::ReplayTally;
-use crate::program_sim::{RunFingerprint, SimulationOptions};
+use super::{Provenance, Situation};
+use crate::program_sim::{RunFingerprint, SimulationOptions, Surroundings};
 use crate::real::pool::lock;
 use crate::real::{Batch, BatchRun};
-use crate::{Failure, RunDir, RunResults};
+use crate::{Failure, RunDir, RunResults, check};
 
 /// A recorded run, from a repro, a bundle or a run directory.
 pub struct ProgramRepro {
@@ -22,6 +24,10 @@ pub struct ProgramRepro {
     pub signature: String,
     /// The hashes and the environment.
     pub recorded: RunFingerprint,
+    /// The inputs that the replay takes from the recorded run.
+    pub surroundings: Surroundings,
+    /// The origin of the programs.
+    pub provenance: Provenance,
 }
 
 /// The result of replaying a [`ProgramRepro`] one or more times.
@@ -78,7 +84,8 @@ impl ProgramRepro {
             jobs,
             &each,
             &|| false,
-            &|index, run| {
+            &|index, mut run| {
+                self.require_triggers(batch, &mut run);
                 let progress = &mut *lock(&progress);
                 let summary = self.count(&run, progress);
                 if let Some(directory) = &run.directory {
@@ -99,7 +106,27 @@ impl ProgramRepro {
         let checked = first.outcome?;
         let directory = first.directory.filter(|_| !checked.interrupted).ok_or_else(interrupted)?;
         let fingerprint = RunFingerprint::read(&directory).unwrap_or_default();
+        if let Some(checkout) = &self.provenance.checkout {
+            checkout.write(&directory)?;
+        }
         Ok(ProgramReplay { tally, exact, runs, directory, checked, fingerprint })
+    }
+
+    /// Takes the verdict `valid` from a run in which a trigger of the violation has not fired.
+    fn require_triggers(&self, batch: &Batch<'_>, run: &mut BatchRun) {
+        let (Ok(checked), Some(directory)) = (&mut run.outcome, &run.directory) else { return };
+        if self.checker.is_none() || checked.results.verdict != Verdict::Valid {
+            return;
+        }
+        let required = match &self.provenance.reproduction {
+            Some(reproduction) => reproduction.situation.triggers.clone(),
+            None => Situation::whole(&self.scenario).triggers,
+        };
+        let Some(fault) = (&required - &Situation::of(checked.events()).triggers).pop_first() else { return };
+        let shortfall = format!("Fault {fault} came at its timeout, because the event of its trigger did not occur.");
+        let evidence = Evidence::new(Obligation::TriggersFired, Some(shortfall));
+        checked.decision = checked.decision.clone().with(Examination::silent("triggers").with(evidence));
+        check::store(batch.engine(), directory, &checked.decision);
     }
 
     /// Counts a run, and returns its summary.
@@ -145,19 +172,36 @@ impl ProgramReplay {
         line + if self.tally.interrupted { "; interrupted" } else { "" }
     }
 
+    /// Whether the first run has a violation that is no known finding.
+    pub fn has_new_violation(&self, repro: &ProgramRepro) -> bool {
+        let mut failed = check::failed_checks(&self.checked);
+        remove_known(&check::known_findings(&repro.scenario), &mut failed);
+        !failed.is_empty()
+    }
+
     /// The likely cause, if a run differs from the recorded one.
-    pub fn cause(&self, recorded: &RunFingerprint) -> Option<&'static str> {
+    pub fn cause(&self, recorded: &RunFingerprint) -> Option<String> {
         if self.is_exact() || (self.tally.interrupted && self.exact > 0) {
-            None
-        } else if self.exact > 0 {
-            Some("Only some runs differ, so a program depends on an input that the simulator does not control.")
-        } else if self.fingerprint.differences(recorded, true).is_empty() {
-            Some(
-                "The binaries, libraries, CPU and kernel are as recorded. The scenario or a file that a program reads \
-                 has changed, or a program depends on an input that the simulator does not control.",
-            )
-        } else {
-            Some("An exact replay needs the recorded binaries, libraries, CPU features and kernel.")
+            return None;
         }
+        if self.exact > 0 {
+            return Some(
+                "Only some runs differ, so a program depends on an input that the simulator does not control.".into(),
+            );
+        }
+        Some(match self.fingerprint.differences(recorded, true).first() {
+            Some(difference) => format!("The likely cause is {difference}."),
+            None => "The binaries, libraries, variables, CPU and kernel are as recorded. The scenario or a file that a program \
+                     reads has changed, or a program depends on an input that the simulator does not control."
+                .into(),
+        })
+    }
+
+    /// The first place at which the history, and each log, of the first run differs from the recorded one.
+    pub fn first_differences(&self, recorded: &RunFingerprint) -> Vec<String> {
+        if self.fingerprint.trace_hash == recorded.trace_hash {
+            return Vec::new();
+        }
+        recorded.first_differences(&self.directory)
     }
 }

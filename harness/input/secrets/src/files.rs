@@ -114,6 +114,16 @@ impl Files {
         files
     }
 
+    /// Adds the files that programs have loaded although no text names them. The paths are relative to `files/project`.
+    pub(crate) fn add_loaded(&mut self, paths: &[PathBuf]) {
+        for relative in paths {
+            let path = normalize(&self.root.join(relative));
+            if path.starts_with(&self.root) && path.is_file() && !self.add(&path, true) {
+                self.external.insert(path);
+            }
+        }
+    }
+
     /// The existing paths that `text` names, as `{here}/…` or as an absolute path.
     fn references(&self, text: &str) -> Vec<(Range<usize>, PathBuf)> {
         /// How many separators a path may contain, such as the spaces of `my server.conf`.

@@ -23,7 +23,8 @@ pub(crate) struct Inventory {
 }
 
 impl Inventory {
-    pub(crate) fn new(mut scenario: Value, reach: Reach) -> Inventory {
+    /// `loaded` are [further files](Files::add_loaded) of the project.
+    pub(crate) fn new(mut scenario: Value, reach: Reach, loaded: &[PathBuf]) -> Inventory {
         let (mut texts, mut credentials) = (Vec::new(), Vec::new());
         secrets::visit(&mut scenario, &mut |text, found| {
             credentials.extend(found.into_iter().map(|found| (texts.len(), found)));
@@ -37,10 +38,11 @@ impl Inventory {
         }
 
         let here = scenario["target"]["here"].as_str().map(String::from);
-        let files = match &here {
+        let mut files = match &here {
             Some(here) => Files::collect(&texts, here.as_ref(), reach),
             None => Files::collect(&texts, "/".as_ref(), Reach::Nothing),
         };
+        files.add_loaded(loaded);
         let mut inventory = Inventory { here, files, secret_files: compose_secret_files(&scenario), secrets };
         inventory.search_files();
         let contents = inventory.files.packed.values().filter_map(files::Input::text);

@@ -71,7 +71,7 @@ impl Mask {
 
     fn new(scenario: Value, packed: &Secrets, machine: &HostDetails) -> Mask {
         let names = public_names(&scenario);
-        let inventory = Inventory::new(scenario, Reach::SmallFolders);
+        let inventory = Inventory::new(scenario, Reach::SmallFolders, &[]);
         // The first replacement of a value wins.
         let mut credentials: Vec<(String, String)> = Vec::new();
         for secret in packed.iter().chain(inventory.secrets.iter()) {

@@ -34,11 +34,12 @@ pub struct PortableScenario {
 }
 
 impl PortableScenario {
-    /// Converts the resolved YAML of a scenario whose target consists of programs.
-    pub fn new(yaml: &str, pack_files: bool) -> Result<PortableScenario, serde_yaml::Error> {
+    /// Converts the resolved YAML of a scenario whose target consists of programs. `loaded` are further files of the project
+    /// that a run has read, relative to `files/project`.
+    pub fn new(yaml: &str, pack_files: bool, loaded: &[PathBuf]) -> Result<PortableScenario, serde_yaml::Error> {
         let mut scenario: Value = duress_yaml::from_str(yaml)?;
         let reach = if pack_files { Reach::Everything } else { Reach::Nothing };
-        let Inventory { here, mut files, secret_files, secrets } = Inventory::new(scenario.clone(), reach);
+        let Inventory { here, mut files, secret_files, secrets } = Inventory::new(scenario.clone(), reach, loaded);
         let here = here.as_deref();
         let find = |path: &Path, text: &str| in_file(path, text, secret_files.contains(path));
         withhold_unmaskable(&mut files, &secrets);

@@ -23,8 +23,8 @@ pub(crate) struct Contents {
     pub(crate) portable: Option<PortableScenario>,
     pub(crate) mask: Mask,
     pub(crate) simulated: bool,
-    /// The checker of a finding that has no results of its own.
-    pub(crate) violates: Option<String>,
+    /// Further fields of the manifest.
+    pub(crate) manifest: serde_json::Map<String, Value>,
 }
 
 /// A file of a bundle, for the listing.
@@ -98,8 +98,8 @@ impl Contents {
             manifest["variables"] = portable.required().map(|secret| secret.variable.as_str()).collect();
             manifest["external"] = portable.external.iter().map(|path| path.to_string_lossy()).collect();
         }
-        if let Some(checker) = &self.violates {
-            manifest["violates"] = json!([checker]);
+        for (key, value) in &self.manifest {
+            manifest[key] = value.clone();
         }
         writer.zip.start_file(MANIFEST, options())?;
         writer.zip.write_all(format!("{manifest:#}\n").as_bytes())?;
@@ -110,6 +110,14 @@ impl Contents {
     fn copy(&self, part: &Part, sink: &mut Sink<'_>) -> io::Result<()> {
         let name = part.name.as_str();
         let mut reader = tail(&part.from)?;
+        if let PartSource::Archive(_) = part.from {
+            while let piece @ [_, ..] = reader.fill_buf()? {
+                let length = piece.len();
+                sink(piece, 0)?;
+                reader.consume(length);
+            }
+            return Ok(());
+        }
         let mask: fn(&Mask, &str) -> (String, usize) = match (name, &self.portable) {
             ("scenario.yaml", Some(portable)) => return sink(portable.scenario.as_bytes(), portable.masked),
             ("report.html", portable) => {
@@ -142,6 +150,7 @@ impl Contents {
 fn tail(from: &PartSource) -> io::Result<Box<dyn BufRead + '_>> {
     match from {
         PartSource::Text(text) => Ok(Box::new(text.as_bytes())),
+        PartSource::Archive(path) => Ok(Box::new(BufReader::with_capacity(1 << 18, File::open(path)?))),
         PartSource::File(path, limit) => {
             let mut file = File::open(path)?;
             let skipped = file.metadata()?.len().saturating_sub(*limit);

@@ -8,14 +8,14 @@ use std::path::{Path, PathBuf};
 use duress_checker_api::Verdict;
 use duress_core::history::Time;
 use duress_core::history::commands::{CommandRecord, CommandStatus};
-use duress_engine::program_sim::{RECORD_FILE, RunFingerprint};
-use duress_engine::real::RunImages;
-use duress_engine::replay::ReproHeader;
+use duress_engine::program_sim::RECORD_FILE;
+use duress_engine::project::{self, Project};
+use duress_engine::replay::{ReproHeader, Reproduction};
 use duress_engine::simulation::{simulator, trace};
 use duress_engine::{Engine, Failure, RunDir, assemble, check, files, node_logs, program, scenario};
-use duress_hunt::{Case, Repro, budget_of, check_run};
+use duress_hunt::{Anomaly, Case, Repro, budget_of, check_run};
 use duress_scenario::Scenario;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 
 /// Larger files are truncated to their tail.
 const MAX_FILE_BYTES: u64 = 1 << 30;
@@ -27,7 +27,7 @@ const MAX_COMMAND_LOGS: usize = 200;
 /// The results of a shard or a merge.
 const SUMMARY: &str = "summary.json";
 /// The files of a directory that are packed, apart from node logs and findings.
-const FILES: [&str; 16] = [
+const FILES: [&str; 14] = [
     "scenario.yaml",
     "results.json",
     "run.json",
@@ -38,8 +38,6 @@ const FILES: [&str; 16] = [
     "history.jsonl",
     trace::FILE,
     RECORD_FILE,
-    RunFingerprint::FILE,
-    RunImages::FILE,
     "run.script",
     "report.html",
     "duress.log",
@@ -54,8 +52,17 @@ pub(crate) struct Part {
 }
 
 pub(crate) enum PartSource {
+    /// A record, with the limit on its size.
     File(PathBuf, u64),
     Text(String),
+    /// An archive, which is not masked.
+    Archive(PathBuf),
+}
+
+impl Part {
+    pub(crate) fn json(name: &str, value: &impl Serialize) -> Part {
+        Part { name: name.into(), from: PartSource::Text(format!("{:#}\n", serde_json::json!(value))) }
+    }
 }
 
 /// A violation, as the stored results or the summary of shards describe it.
@@ -77,6 +84,8 @@ pub(crate) struct Gathered {
     pub(crate) repro: Option<Repro>,
     /// The first violation of a run, or that of a finding on processes.
     pub(crate) violation: Option<Violation>,
+    /// For processes, the fingerprint, the images, the project and the rate of the run.
+    pub(crate) header: Option<ReproHeader>,
     /// Whether the source is a directory without a run of processes.
     pub(crate) simulated: bool,
 }
@@ -129,11 +138,11 @@ fn machine_finding(engine: &Engine, file: &Path) -> Result<Gathered, Failure> {
         Some(Part { name: name.into(), from: PartSource::File(path?, MAX_FILE_BYTES) })
     };
     let (scenario, parts) = (repro.case.scenario.clone(), files.into_iter().filter_map(part).collect());
-    Ok(Gathered { scenario, parts, repro: Some(repro), violation: None, simulated: false })
+    Ok(Gathered { scenario, parts, repro: Some(repro), violation: None, header: None, simulated: false })
 }
 
 /// The failing run of a finding on processes. A shard, a merge or a copied repro has no run, and yields the scenario.
-fn process_finding(engine: &Engine, file: &Path, header: ReproHeader) -> Result<Gathered, Failure> {
+fn process_finding(engine: &Engine, file: &Path, mut header: ReproHeader) -> Result<Gathered, Failure> {
     let unexplained = || {
         let summary = format!("the {} checker found a violation", header.checker);
         Violation {
@@ -148,21 +157,22 @@ fn process_finding(engine: &Engine, file: &Path, header: ReproHeader) -> Result<
         let mut gathered = whole_directory(engine, &run, BTreeMap::new())?;
         let reported = gathered.violation.take().filter(|violation| violation.property == header.checker);
         gathered.violation = Some(summarized(file).or(reported).unwrap_or_else(unexplained));
+        if let Some(of_run) = &mut gathered.header {
+            of_run.reproduction = header.reproduction.or(of_run.reproduction.take());
+            of_run.envelope.source = header.envelope.source;
+        }
         return Ok(gathered);
     }
     let violation = summarized(file).unwrap_or_else(unexplained);
-    let (text, name) = (String::from_utf8_lossy(&files::read(file)?).into_owned(), file.display().to_string());
-    let checkout = std::env::current_dir().and_then(|path| path.canonicalize()).ok();
-    let text = checkout.and_then(|checkout| header.in_checkout(&text, &checkout)).unwrap_or(text);
+    let (mut text, name) = (String::from_utf8_lossy(&files::read(file)?).into_owned(), file.display().to_string());
+    if let Some(recorded) = header.project() {
+        let (checkout, moved) = recorded.localize(engine, &text, &project::default_starts(file));
+        (header.envelope.source, text) = (Some((checkout.root, checkout.file)), moved);
+    }
     let scenario = Scenario::parse_stored(&text, &name, &engine.definitions());
     let scenario = scenario.map_err(|error| Failure::Usage(error.to_string()))?;
-    let fingerprint = header.simulation.as_ref().map(|fingerprint| format!("{:#}\n", serde_json::json!(fingerprint)));
-    let images = (!header.images.0.is_empty()).then(|| format!("{:#}\n", serde_json::json!(header.images)));
-    let texts =
-        [("scenario.yaml", Some(scenario.to_yaml())), (RunFingerprint::FILE, fingerprint), (RunImages::FILE, images)];
-    let part = |(name, text): (&str, Option<_>)| Some(Part { name: name.into(), from: PartSource::Text(text?) });
-    let parts = texts.into_iter().filter_map(part).collect();
-    Ok(Gathered { scenario, parts, repro: None, violation: Some(violation), simulated: false })
+    let parts = vec![Part { name: "scenario.yaml".into(), from: PartSource::Text(scenario.to_yaml()) }];
+    Ok(Gathered { scenario, parts, repro: None, violation: Some(violation), header: Some(header), simulated: false })
 }
 
 /// The description of a repro in the summary or the hunt's results next to it, if there is one.
@@ -243,7 +253,12 @@ fn whole_directory(
         explanation: report.explanation,
     });
     let simulated = directory.is_simulated() && engine.target_of(&scenario)?.machines().is_some();
-    Ok(Gathered { scenario, parts, repro, violation, simulated })
+    let header = (repro.is_none() && !simulated).then(|| {
+        let anomaly = Anomaly { checker: String::new(), signature: String::new() };
+        let header = ReproHeader::new(anomaly, Some(directory), Project::of_run(directory.path()));
+        ReproHeader { reproduction: violation.as_ref().and_then(|_| Reproduction::of_run(directory)), ..header }
+    });
+    Ok(Gathered { scenario, parts, repro, violation, header, simulated })
 }
 
 /// The names of the logs of the test commands that did not succeed, the latest first.

@@ -15,16 +15,19 @@ use serde_yaml::Value;
 
 use crate::collect::{Part, Violation};
 use crate::open::MANIFEST;
+use crate::standalone::SYSTEM;
 
 /// Maximum number of lines shown of a checker's explanation.
 const MAX_LINES: usize = 30;
 
 /// The files that the report describes if the bundle has them. `*` stands for any text.
-const CONTENTS: [(&str, &str); 9] = [
+const CONTENTS: [(&str, &str); 11] = [
     ("report.html", "the HTML report"),
     ("scenario.yaml", "the complete scenario"),
     ("*.repro.yaml", "a finding, with its complete scenario"),
     ("files/*", "the scripts and configuration that the scenario refers to"),
+    ("images/*", "the container images"),
+    (SYSTEM, "the libraries and interpreter files that the run has read"),
     ("results.json", "the verdict of each checker"),
     ("history.jsonl", "every operation, fault and measurement, one per line"),
     ("*.history.jsonl", "the history of a finding that is not repeatable"),
@@ -148,9 +151,14 @@ impl Issue<'_> {
             (None, true) => {
                 "The simulation is deterministic, but another version of Duress may produce a different run."
             }
+            (None, false) if self.parts.iter().any(|part| part.name == SYSTEM) => {
+                "The programs run in a deterministic simulator, with the libraries in the bundle. Add `--trace` to print \
+                 messages and logs. After a fix, add `--check-fix` in your checkout to test the programs there."
+            }
             (None, false) if self.simulated_programs => {
                 "The programs run in a deterministic simulator. The replay is exact with the same credentials and with \
-                 the binaries, CPU features and kernel in `fingerprint.json`. Add `--trace` to print messages and logs."
+                 the binaries in `fingerprint.json`. Add `--trace` to print messages and logs. After a fix, add \
+                 `--check-fix` in your checkout to test the programs there."
             }
             (None, false) => "The replay uses real processes and the same fault schedule. Some runs may pass.",
         };

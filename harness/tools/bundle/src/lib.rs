@@ -7,6 +7,7 @@
 //! run's records are only read, and also lose the details of the machine.
 
 mod archive;
+mod checkout;
 mod collect;
 mod issue;
 mod open;
@@ -14,6 +15,7 @@ mod pack;
 mod relocate;
 mod replay;
 mod restore;
+mod standalone;
 #[cfg(test)]
 mod tests;
 

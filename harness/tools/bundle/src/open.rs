@@ -22,6 +22,11 @@ pub(crate) const PORTABLE_FORMAT: u64 = 2;
 /// The file that lists a bundle's contents and the version that wrote it.
 pub(crate) const MANIFEST: &str = "manifest.json";
 
+/// The manifest's fields with the [place](crate::checkout::BundledProject) of the scenario in the sender's checkout, and with
+/// the `PATH` of a bundle that has the machine's files.
+pub(crate) const PROJECT: &str = "project";
+pub(crate) const SEARCH_PATH: &str = "search_path";
+
 /// The limit on the manifest, the scenario and a repro, whatever size the archive declares.
 const MAX_DOCUMENT_BYTES: u64 = 16 << 20;
 /// The limit on the results and the fingerprint.
@@ -36,7 +41,7 @@ pub enum BundleContent {
     /// A finding that replays exactly: the contents and name of its repro file.
     Finding(Vec<u8>, String),
     /// A run of processes: its scenario, the checkers that found a violation, and its fingerprint if it was simulated.
-    Run(Vec<u8>, Vec<String>, Option<RunFingerprint>, RunImages),
+    Run(Vec<u8>, Vec<String>, Option<Box<RunFingerprint>>, RunImages),
     /// A simulated run without a repro file: its scenario, and the checkers that found a violation.
     Simulation(Vec<u8>, Vec<String>),
 }
@@ -116,12 +121,29 @@ impl Archive {
         self.manifest[key].as_array().into_iter().flatten().filter_map(|item| item.as_str().map(str::to_owned))
     }
 
+    /// A field of the manifest. `None` if it is absent.
+    pub(crate) fn field<T: DeserializeOwned>(&self, key: &str) -> Result<Option<T>, Failure> {
+        let parse = |value| T::deserialize(value).map_err(|e| self.invalid(&format!("{MANIFEST}: `{key}`: {e}")));
+        self.manifest.get(key).map(parse).transpose()
+    }
+
+    /// Copies a large file into `to`.
+    pub(crate) fn extract(&mut self, name: &str, to: &mut File) -> Result<(), Failure> {
+        let failed = |reason: &dyn Display| invalid(&self.path, &format!("{name:?}: {reason}"));
+        let file = self.zip.by_name(name).map_err(|e| failed(&e))?;
+        match std::io::copy(&mut file.take(MAX_VERIFIED_BYTES + 1), to) {
+            Ok(..=MAX_VERIFIED_BYTES) => Ok(()),
+            Ok(_) => Err(failed(&format!("larger than {} GiB", MAX_VERIFIED_BYTES >> 30))),
+            Err(error) => Err(Failure::infrastructure(&format!("cannot unpack {name:?}"), error)),
+        }
+    }
+
     pub(crate) fn is_executable(&self, name: &str) -> bool {
         self.manifest["files"][name]["executable"] == true
     }
 
     /// The value in a JSON file. `None` if the bundle has no such file.
-    fn json<T: DeserializeOwned>(&mut self, name: &str) -> Result<Option<T>, Failure> {
+    pub(crate) fn json<T: DeserializeOwned>(&mut self, name: &str) -> Result<Option<T>, Failure> {
         if self.manifest["files"].get(name).is_none() {
             return Ok(None);
         }

@@ -7,27 +7,37 @@ use std::path::{Path, PathBuf};
 
 use duress_engine::program_sim::RunFingerprint;
 use duress_engine::real::RunImages;
+use duress_engine::replay::{ReproHeader, Reproduction};
 use duress_engine::{Engine, Failure, RunDir, scenario};
 use duress_scenario::Scenario;
 use duress_secrets::PortableScenario;
 use duress_secrets::secrets::Secrets;
 use duress_secrets::{HostDetails, Mask};
+use serde_json::json;
 
 use crate::archive::{BundleEntry, Contents};
+use crate::checkout::BundledProject;
 use crate::collect::{Gathered, Part, PartSource, gather};
 use crate::issue::Issue;
+use crate::open::{PROJECT, SEARCH_PATH};
+use crate::standalone::Standalone;
 
 /// A run, a hunt or a finding that is about to be bundled.
 pub struct BundleSource {
     gathered: Gathered,
     default_name: PathBuf,
+    standalone: Option<Standalone>,
 }
 
 impl BundleSource {
     /// Reads a repro file, or the directory of a run, a hunt, a shard or a merge.
     pub fn open(engine: &Engine, path: &Path) -> Result<BundleSource, Failure> {
         let gathered = gather(engine, path)?;
-        Ok(BundleSource { default_name: format!("duress-{}.zip", gathered.scenario.name).into(), gathered })
+        Ok(BundleSource {
+            default_name: format!("duress-{}.zip", gathered.scenario.name).into(),
+            gathered,
+            standalone: None,
+        })
     }
 
     /// The file name to use if the user gives none.
@@ -35,14 +45,39 @@ impl BundleSource {
         &self.default_name
     }
 
+    /// Adds the run's images, and the libraries and interpreter files that it has read. A simulated run is repeated for
+    /// that, which needs `allow_programs`. State machines need nothing but Duress anyway.
+    pub fn make_standalone(&mut self, engine: &Engine, allow_programs: bool) -> Result<(), Failure> {
+        let Gathered { scenario, header, .. } = &mut self.gathered;
+        if let Some(header) = header
+            && engine.target_of(scenario)?.programs().is_some()
+        {
+            self.standalone = Some(Standalone::collect(engine, scenario, header, allow_programs)?);
+        }
+        Ok(())
+    }
+
     /// Masks credentials and composes `ISSUE.md` for a bundle at `output`, where `-` stands for an unnamed stream.
     /// `include_files` also packs the files that the scenario refers to.
     pub fn pack(self, engine: &Engine, output: &Path, include_files: bool) -> Result<Bundle, Failure> {
-        let BundleSource { gathered, default_name } = self;
-        let Gathered { scenario, mut parts, repro, violation, simulated } = gathered;
+        let BundleSource { gathered, default_name, mut standalone } = self;
+        let Gathered { scenario, mut parts, repro, violation, header, simulated } = gathered;
+        let mut manifest = serde_json::Map::new();
+        if let Some(header) = &header {
+            parts.extend(records(header));
+            if let Some(project) = header.project().and_then(|project| BundledProject::new(&project, &scenario)) {
+                manifest.insert(PROJECT.into(), json!(project));
+            }
+        }
+        if let Some(standalone) = &mut standalone {
+            parts.append(&mut standalone.parts);
+            manifest.extend(standalone.search_path.as_ref().map(|path| (SEARCH_PATH.into(), json!(path))));
+        }
+        let loaded = standalone.as_ref().map_or(&[][..], |standalone| &standalone.loaded);
         let is_stdout = output.as_os_str() == "-";
         let has_programs = engine.target_of(&scenario)?.programs().is_some();
-        let portable = has_programs.then(|| PortableScenario::new(&scenario.to_yaml(), include_files)).transpose();
+        let portable =
+            has_programs.then(|| PortableScenario::new(&scenario.to_yaml(), include_files, loaded)).transpose();
         let portable = portable.map_err(|e| Failure::infrastructure("cannot mask the scenario", e))?;
         let no_secrets = Secrets::default();
         let secrets = portable.as_ref().map_or(&no_secrets, |portable| &portable.secrets);
@@ -69,11 +104,22 @@ impl BundleSource {
         let (command, text) = (issue.command(output), issue.text(attachment));
         let has_results = parts.iter().any(|part| part.name == "results.json");
         let needs_property = !has_results || issue.simulated_programs;
-        let violates = violation.filter(|_| needs_property).map(|violation| violation.property);
+        if let Some(violation) = violation.filter(|_| needs_property) {
+            manifest.insert("violates".into(), json!([violation.property]));
+        }
         parts.push(Part { name: "ISSUE.md".into(), from: PartSource::Text(text) });
-        let contents = Contents { parts, portable, mask, simulated, violates };
-        Ok(Bundle { scenario, replay_command: command, contents })
+        let contents = Contents { parts, portable, mask, simulated, manifest };
+        Ok(Bundle { scenario, replay_command: command, contents, _standalone: standalone })
     }
+}
+
+/// The files by which a replay compares its run with the recorded one, and checks a fix.
+fn records(header: &ReproHeader) -> Vec<Part> {
+    let mut parts = Vec::new();
+    parts.extend(header.simulation.as_ref().map(|fingerprint| Part::json(RunFingerprint::FILE, fingerprint)));
+    parts.extend((!header.images.0.is_empty()).then(|| Part::json(RunImages::FILE, &header.images)));
+    parts.extend(header.reproduction.as_ref().map(|reproduction| Part::json(Reproduction::FILE, reproduction)));
+    parts
 }
 
 /// A bundle that is ready to be written.
@@ -83,6 +129,8 @@ pub struct Bundle {
     /// The shell command that replays the bundle.
     pub replay_command: String,
     contents: Contents,
+    /// Keeps the archives that `contents` refers to.
+    _standalone: Option<Standalone>,
 }
 
 impl Bundle {

@@ -3,10 +3,10 @@
 use std::path::Path;
 
 use duress_engine::Failure;
-use duress_engine::replay::{ReplayPlan, ReplayPlanner, ReproSource, stored_simulation};
-use duress_hunt::Property;
+use duress_engine::replay::{ReplayPlan, ReplayPlanner, ReproHeader, ReproSource, Reproduction, stored_simulation};
+use duress_hunt::{Anomaly, Property};
 
-use crate::open::{BundleContent, is_bundle, open};
+use crate::open::{Archive, BundleContent, is_bundle, open};
 use crate::restore::restore;
 
 /// Like [`ReplayPlanner::path`], and also accepts a bundle, whose files are unpacked under `out`.
@@ -21,10 +21,14 @@ pub fn plan_replay(planner: &ReplayPlanner<'_>, path: &Path, out: &Path) -> Resu
         }
         (BundleContent::Run(scenario, violated, recorded, images), version) => {
             let backend = planner.select_backend("bundle", recorded.is_some())?;
-            let scenario = restore(planner.engine, path, &scenario, planner.allow_programs, out)?;
+            let (scenario, provenance) = restore(planner, path, &scenario, out)?;
             let checker = violated.into_iter().next();
             let property = Property::stored(checker.as_deref().unwrap_or("linearizable"), &scenario);
-            let mut plan = planner.unchanged(backend, scenario, checker, property, recorded, &images)?;
+            let anomaly = Anomaly { checker: checker.unwrap_or_default(), signature: String::new() };
+            let reproduction = Archive::open(path)?.json(Reproduction::FILE)?;
+            let simulation = recorded.map(|fingerprint| *fingerprint);
+            let header = ReproHeader { simulation, images, reproduction, ..ReproHeader::new(anomaly, None, None) };
+            let mut plan = planner.unchanged(backend, scenario, property, header, provenance)?;
             if let ReplayPlan::Cluster(cluster) = &mut plan {
                 cluster.other_version = Some(version).filter(|version| version != env!("CARGO_PKG_VERSION"));
             }

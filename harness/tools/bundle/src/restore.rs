@@ -7,6 +7,8 @@ use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Component, Path, PathBuf};
 
 use duress_deploy_api::image_name;
+use duress_engine::real::images;
+use duress_engine::replay::{Provenance, ReplayPlanner};
 use duress_engine::{Engine, Failure, scenario};
 use duress_scenario::Scenario;
 use duress_secrets::files::{FOLDER, MAX_BYTES, MAX_FILES, ROOT_TOKEN};
@@ -15,20 +17,22 @@ use duress_secrets::secrets;
 use duress_secrets::secrets::{splice, token};
 use serde_yaml::{Mapping, Value};
 
-use crate::open::Archive;
+use crate::checkout::BundledProject;
+use crate::open::{Archive, PROJECT, SEARCH_PATH};
+use crate::standalone::{IMAGES, SYSTEM};
 
 /// The folder of a store into which bundles are unpacked. The files stay, because the replayed runs refer to them.
 const UNPACKED: &str = ".bundles";
 
 /// The scenario `yaml` of the bundle at `path`, ready to run. Nothing is written or read from the environment before the
-/// user has consented with `allow_programs`.
+/// user has allowed its programs. A check for a fix gets the files of the checkout, and any other replay those of the bundle.
 pub(crate) fn restore(
-    engine: &Engine,
+    planner: &ReplayPlanner<'_>,
     path: &Path,
     yaml: &[u8],
-    allow_programs: bool,
     out: &Path,
-) -> Result<Scenario, Failure> {
+) -> Result<(Scenario, Provenance), Failure> {
+    let &ReplayPlanner { engine, allow_programs, checks_fix, .. } = planner;
     let mut archive = Archive::open(path)?;
     let parse = |yaml: &[u8]| {
         let scenario = Scenario::parse_bytes(yaml, "the bundle's scenario", &[], &engine.definitions());
@@ -38,7 +42,7 @@ pub(crate) fn restore(
         let upgraded = |error| scenario::upgraded(engine, yaml).ok_or(error).and_then(|text| parse(text.as_bytes()));
         let scenario = parse(yaml).or_else(upgraded)?;
         return match allow_programs || !duress_engine::replay::runs_programs(engine, &scenario) {
-            true => Ok(scenario),
+            true => Ok((scenario, Provenance::default())),
             false => Err(refusal(&archive, yaml)),
         };
     }
@@ -46,13 +50,47 @@ pub(crate) fn restore(
         return Err(refusal(&archive, yaml));
     }
     let restored = unpack(&mut archive, yaml, out, &|name| std::env::var(name).ok())?;
-    let (restored, moved) = find_checkouts(engine, restored).map_err(|error| archive.invalid(&error))?;
+    let (mut restored, moved) = find_checkouts(engine, restored).map_err(|error| archive.invalid(&error))?;
     for missing in archive.list("external").filter(|path| !Path::new(path).exists() && !moved.contains(path)) {
         engine.warn(&format!(
             "warning: the scenario refers to {missing:?}, which is neither in the bundle nor on this machine"
         ));
     }
-    parse(restored.as_bytes())
+    let mut provenance = Provenance { is_bundled: !checks_fix, ..Provenance::default() };
+    if checks_fix {
+        let project: BundledProject = archive.field(PROJECT)?.unwrap_or_default();
+        let Some((checkout, moved)) = project.in_checkout(engine, &restored, path) else {
+            return Err(Failure::Usage(
+                "--check-fix cannot find the place of the bundle's files in this checkout".into(),
+            ));
+        };
+        (provenance.checkout, restored) = (Some(checkout), moved);
+    } else {
+        load_archives(engine, &mut archive, out, &mut provenance)?;
+    }
+    Ok((parse(restored.as_bytes())?, provenance))
+}
+
+/// Brings the images and the machine's files of a standalone bundle into the image cache.
+fn load_archives(
+    engine: &Engine,
+    archive: &mut Archive,
+    out: &Path,
+    provenance: &mut Provenance,
+) -> Result<(), Failure> {
+    let names: Vec<String> = archive.names().filter(|name| name.starts_with(IMAGES) || name == SYSTEM).collect();
+    for name in names {
+        let failed = |error| Failure::infrastructure(&format!("cannot load the bundle's {name:?}"), error);
+        let mut file = tempfile::NamedTempFile::new_in(out.join(UNPACKED)).map_err(failed)?;
+        archive.extract(&name, file.as_file_mut())?;
+        let root = images::load(engine, &format!("the bundle's {name:?}"), file.path()).map_err(failed)?;
+        if name == SYSTEM {
+            provenance.system = Some((root, archive.field(SEARCH_PATH)?.unwrap_or_default()));
+        } else {
+            provenance.has_images = true;
+        }
+    }
+    Ok(())
 }
 
 /// The error that asks for consent.
@@ -61,7 +99,8 @@ fn refusal(archive: &Archive, yaml: &[u8]) -> Failure {
         "this bundle runs programs with your permissions. Read its scenario and files, then pass --allow-programs\n\n{}",
         String::from_utf8_lossy(yaml)
     );
-    let files: Vec<String> = archive.names().filter(|name| name.starts_with(FOLDER)).collect();
+    let files: Vec<String> =
+        archive.names().filter(|name| name.starts_with(FOLDER) || name.ends_with(".tar")).collect();
     for (label, names) in [("files", files), ("environment variables it reads", archive.list("variables").collect())] {
         if !names.is_empty() {
             message += &format!("\n{label}: {}", names.join(", "));

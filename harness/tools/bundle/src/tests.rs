@@ -42,13 +42,15 @@ impl Fixture {
 
     /// Bundles `scenario` with `records`, and returns the text of every file in the bundle.
     fn pack(&self, scenario: &str, records: &[(&str, &str)]) -> BTreeMap<String, String> {
-        let portable = PortableScenario::new(&scenario.replace("ROOT", self.root.to_str().unwrap()), true).unwrap();
+        let portable =
+            PortableScenario::new(&scenario.replace("ROOT", self.root.to_str().unwrap()), true, &[]).unwrap();
         let machine = HostDetails { name: "read".into(), home: "/home/ada".into(), ..HostDetails::default() };
         let mask = Mask::for_bundle("", &portable.secrets, &machine);
         let records = [("scenario.yaml", "")].iter().chain(records);
         let parts =
             records.map(|(name, text)| Part { name: (*name).into(), from: PartSource::Text((*text).into()) }).collect();
-        let contents = Contents { parts, portable: Some(portable), mask, simulated: false, violates: None };
+        let contents =
+            Contents { parts, portable: Some(portable), mask, simulated: false, manifest: Default::default() };
         contents.write(File::create(self.root.join("b.zip")).unwrap()).unwrap();
         let mut zip = ZipArchive::new(File::open(self.root.join("b.zip")).unwrap()).unwrap();
         let read = |index| {

@@ -4,19 +4,21 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::mpsc::{self, RecvTimeoutError};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use duress_artifacts::hunt::{rerun_command, store_pages};
 use duress_artifacts::{counterexample, html};
 use duress_checker_api::{Class, Verdict};
 use duress_deploy_api::Backend;
-use duress_engine::hunt::{Hunt, HuntRequest};
+use duress_engine::hunt::{FixCheck, FixReport, Goal, Hunt, HuntRequest};
+use duress_engine::program_sim::Surroundings;
 use duress_engine::real::{self, LaunchOptions};
+use duress_engine::replay::{Provenance, ReproHeader};
 use duress_engine::scenario::duration;
 use duress_engine::simulation::SimulatedRun;
 use duress_engine::{Engine, Failure, Frontend, Interrupt, Interruption, RunDir, RunResults, assemble, program};
-use duress_hunt::{FailedCheck, remove_known};
+use duress_hunt::{Anomaly, FailedCheck, HuntProgress, is_known, remove_known};
 use duress_report::text::shell_path;
 use duress_scenario::Scenario;
 
@@ -55,8 +57,14 @@ pub(crate) struct Outcome {
 struct EntryFrontend {
     suite: Engine,
     name: String,
-    /// The handle of the cluster or hunt, once it has started.
-    active: OnceLock<Arc<dyn Interrupt>>,
+    /// The handle of the cluster, hunt or check that has started last.
+    active: Mutex<Option<Arc<dyn Interrupt>>>,
+}
+
+impl EntryFrontend {
+    fn active(&self) -> MutexGuard<'_, Option<Arc<dyn Interrupt>>> {
+        self.active.lock().unwrap_or_else(PoisonError::into_inner)
+    }
 }
 
 impl Frontend for EntryFrontend {
@@ -65,7 +73,7 @@ impl Frontend for EntryFrontend {
     }
 
     fn run_started(&self, _: &Path, run: Arc<dyn Interrupt>) -> Result<(), Failure> {
-        let _ = self.active.set(run);
+        *self.active() = Some(run);
         Ok(())
     }
 
@@ -86,7 +94,8 @@ pub(crate) fn attempt(
     let backend = entry.backend(engine, scenario)?;
     // The first request ends a hunt or a cluster gracefully, and the second kills a cluster.
     let max_forwarded = if backend.is_some() { 2 } else { u32::from(entry.hunt.is_some()) };
-    let frontend = Arc::new(EntryFrontend { suite: engine.clone(), name: entry.name.clone(), active: OnceLock::new() });
+    let frontend =
+        Arc::new(EntryFrontend { suite: engine.clone(), name: entry.name.clone(), active: Mutex::default() });
     // A hunt warns by itself.
     if entry.hunt.is_none() {
         duress_engine::check::known_finding_warnings(engine, scenario).iter().for_each(|warning| engine.warn(warning));
@@ -97,11 +106,10 @@ pub(crate) fn attempt(
         let (entry, scenario) = (entry.clone(), scenario.clone());
         let Folders { out, regressions } = folders.clone();
         move || {
-            let rerun = entry.run_command(&scenario);
             let _ = sender.send(match (&entry.hunt, backend) {
                 (Some(limit), _) => hunt(&engine, &entry, &scenario, limit, out, regressions, &frontend),
-                (None, Some(backend)) => run_processes(&engine, backend, &scenario, &out, rerun),
-                (None, None) => run_machines(&engine, &scenario, &out, rerun),
+                (None, Some(backend)) => run_processes(&engine, &entry, backend, &scenario, &out, &frontend),
+                (None, None) => run_machines(&engine, &scenario, &out, entry.run_command(&scenario)),
             });
         }
     };
@@ -115,7 +123,7 @@ pub(crate) fn attempt(
             Err(RecvTimeoutError::Timeout) if stops.load(Ordering::SeqCst) == forwarded => continue,
             Err(RecvTimeoutError::Timeout) => {}
         }
-        let effect = frontend.active.get().map(|active| active.interrupt());
+        let effect = frontend.active().as_ref().map(|active| active.interrupt());
         if forwarded == max_forwarded || effect == Some(Interruption::Checking) && entry.hunt.is_none() {
             return Err(Failure::Interrupted("Stopped before there was a verdict.".into()));
         }
@@ -135,16 +143,44 @@ fn run_machines(engine: &Engine, scenario: &Scenario, out: &Path, rerun: String)
 
 fn run_processes(
     engine: &Engine,
+    entry: &Entry,
     backend: &dyn Backend,
     scenario: &Scenario,
     out: &Path,
-    rerun: String,
+    frontend: &EntryFrontend,
 ) -> Result<Outcome, Failure> {
     real::check(engine, backend, scenario)?;
+    let (rerun, checkout) = (entry.run_command(scenario), entry.project());
     let directory = RunDir::with_scenario(engine, out, &scenario.name, scenario)?;
+    checkout.iter().try_for_each(|checkout| checkout.write(&directory))?;
     let report = &mut |checked: &RunResults| html::page(engine, checked, &directory, scenario, &rerun);
     let checked = real::execute(engine, backend, &directory, scenario, LaunchOptions::QUIET, report)?;
-    Ok(Outcome::of_run(&checked, &directory, scenario, rerun))
+    let outcome = Outcome::of_run(&checked, &directory, scenario, rerun);
+
+    // One run of a repro says little about a build other than the recorded one.
+    let header =
+        ReproHeader::read(&entry.scenario).filter(|_| outcome.verdict != Verdict::Invalid && !checked.interrupted);
+    let Some(header) = header else { return Ok(outcome) };
+    let anomaly = Anomaly { checker: header.checker.clone(), signature: header.signature.clone() };
+    if is_known(&duress_engine::check::known_findings(scenario), &anomaly) {
+        return Ok(outcome);
+    }
+    let check = FixCheck {
+        scenario,
+        anomaly,
+        backend,
+        provenance: &Provenance {
+            checkout,
+            reproduction: header.reproduction_on(backend.name()),
+            ..Provenance::default()
+        },
+        surroundings: Surroundings::default(),
+        goal: Goal::Answer,
+        time: FixCheck::DEFAULT_TIME,
+        out,
+    };
+    let report = check.run(engine, &HuntProgress::default(), &|runs| frontend.run_started(out, runs))?;
+    Ok(outcome.after_check(entry, report))
 }
 
 fn hunt(
@@ -161,7 +197,7 @@ fn hunt(
     request.options.time = Some(duration("hunt:", limit)?);
     (request.options.out, request.options.regressions) = (Some(out), regressions);
     let hunt = Hunt::new(engine, scenario, &request, &|_| {})?;
-    let _ = frontend.active.set(hunt.interrupter());
+    *frontend.active() = Some(hunt.interrupter());
     let hunt = hunt.run()?;
     store_pages(engine, &hunt);
     let (conclusion, totals) = (hunt.conclusion(), hunt.totals());
@@ -191,6 +227,28 @@ fn hunt(
 }
 
 impl Outcome {
+    /// The outcome of a repro whose own run has not failed, after the check of the runs near it.
+    fn after_check(self, entry: &Entry, report: FixReport) -> Outcome {
+        let verdict = report.answer.verdict_as_test();
+        let Some(first) = report.violations.first() else {
+            let summary = format!("The repro's check: {}.", report.summary);
+            let class = (verdict == Verdict::Unknown).then_some(Class::Inconclusive);
+            return Outcome { verdict, class, summary, counterexample: report.details, ..self };
+        };
+        let file = first.local.path.as_ref().unwrap_or(&entry.scenario);
+        Outcome {
+            verdict,
+            class: Some(first.class),
+            summary: first.summary.clone(),
+            violated: distinct(report.violations.iter().map(|violation| &violation.property)),
+            counterexample: first.counterexample.clone(),
+            rerun: format!("{} replay {} --allow-programs", program::name(), shell_path(file)),
+            report: None,
+            repro: Some(first.repro.clone()),
+            nondeterministic_seed: None,
+        }
+    }
+
     fn of_run(checked: &RunResults, directory: &RunDir, scenario: &Scenario, rerun: String) -> Outcome {
         let results = &checked.results;
         let mut failed = duress_engine::check::failed_checks(checked);

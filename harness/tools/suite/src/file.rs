@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use duress_deploy_api::Backend;
 use duress_engine::fingerprint::Inputs;
+use duress_engine::project::{self, Project};
 use duress_engine::{Engine, Failure, SIM, assemble, files, program, scenario};
 use duress_report::text::{shell_path, shell_word};
 use duress_scenario::{KnownFinding, Options, Scenario};
@@ -107,14 +108,30 @@ impl Entry {
         format!("{} run {}{options}", program::name(), shell_path(&self.scenario))
     }
 
+    /// The places from which the entry looks for the checkout of a repro. The checkout that holds the file comes first.
+    fn checkout_starts(&self) -> Vec<PathBuf> {
+        project::default_starts(&self.scenario).into_iter().rev().collect()
+    }
+
+    /// The checkout whose files the entry runs.
+    pub(crate) fn project(&self) -> Option<Project> {
+        let recorded = Project::recorded_for(&self.scenario);
+        recorded.and_then(|recorded| recorded.find(&self.checkout_starts())).or_else(|| Project::of(&self.scenario))
+    }
+
     /// The entry's scenario with its overrides. Fails if the entry cannot run or expects an impossible result, so that
     /// a suite reports that before it starts.
     pub(crate) fn resolve(&self, engine: &Engine) -> Result<Scenario, Failure> {
         let invalid = |message: String| Failure::Usage(format!("{}: {message}", self.name));
         let seed = self.seed.map(|seed| seed.to_string());
         let options = Options { time: self.time.clone(), seed, set: self.set.clone(), ..Options::default() };
-        let mut scenario =
-            scenario::resolve(engine, Some(&self.scenario), &options).map_err(|e| invalid(e.to_string()))?;
+        let starts = self.checkout_starts();
+        if let Some(recorded) = Project::recorded_for(&self.scenario) {
+            let text = String::from_utf8_lossy(&files::read(&self.scenario)?).into_owned();
+            recorded.require_own_programs(&text, &starts).map_err(|e| invalid(e.to_string()))?;
+        }
+        let resolved = scenario::resolve_from(engine, &self.scenario, &options, &starts);
+        let mut scenario = resolved.map_err(|e| invalid(e.to_string()))?;
         match self.expect {
             Expect::Valid => scenario.limits.known_findings.extend(self.known_findings.iter().cloned()),
             // The entry must see the violation that it expects.

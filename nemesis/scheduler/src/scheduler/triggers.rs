@@ -157,9 +157,10 @@ impl FaultScheduler {
     }
 
     fn trap(&self, number: u64, trigger: &Trigger) -> Option<FaultCommand> {
-        let Trigger::Program { node, event, nth } = trigger else { return None };
+        let Trigger::Program { node, event, caller, nth } = trigger else { return None };
         let nodes = node.clone().map_or_else(|| self.nodes.clone(), |node| vec![node]);
-        Some(FaultCommand::SetTrap { number, nodes, event: Box::new(event.clone()), nth: *nth })
+        let (event, caller) = (Box::new(event.clone()), caller.as_deref().map(Box::from));
+        Some(FaultCommand::SetTrap { number, nodes, event, caller, nth: *nth })
     }
 
     /// The command that removes the trap of a fault, if it has one.

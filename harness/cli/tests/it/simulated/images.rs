@@ -101,7 +101,8 @@ fn a_compose_file_is_hunted_and_its_repro_names_a_changed_or_missing_image() {
     let faults: Vec<_> = history.lines().filter(|line| line.contains(r#""type":"fault""#)).collect();
     assert!(!faults.is_empty() && faults.iter().all(|line| !line.contains("client1")), "{faults:?}");
     workspace.write(".env", "REDIS_IMAGE=docker-archive:image.tar\n");
-    let found = workspace.json("hunt compose.yaml --backend sim --seed 1 --seeds 10 --duration 5s --jobs 1", 1);
+    let found =
+        workspace.json("hunt compose.yaml --backend sim --seed 1 --seeds 10 --duration 5s --jobs 1 --confirm 0", 1);
     let repro = found["findings"][0]["repro"].as_str().unwrap_or_else(|| panic!("{found:#}"));
     let aims_at = |file| found.to_string().contains(&format!("{file}` at site"));
     assert_eq!(["", ".ready", ".log"].map(aims_at), [true, false, false], "{found:#}");
@@ -117,6 +118,10 @@ fn a_compose_file_is_hunted_and_its_repro_names_a_changed_or_missing_image() {
         .iter()
         .for_each(|output| assert!(output.contains("image.tar differs") && output.contains(&digest), "{output}"));
     workspace.shell("rm image.tar");
+    for output in replays(1) {
+        assert!(output.contains("1 of 1 run repeated exactly") && output.contains("so the recorded"), "{output}");
+    }
+    workspace.shell("chmod -R u+rwX image-cache; rm -r image-cache");
     replays(254).iter().for_each(|output| assert!(output.contains(&format!("image.tar, {digest}")), "{output}"));
 }
 

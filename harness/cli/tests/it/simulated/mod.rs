@@ -22,6 +22,7 @@ mod machine;
 mod network;
 mod projects;
 mod recovery;
+mod repros;
 mod restarts;
 mod runtimes;
 mod sandbox;

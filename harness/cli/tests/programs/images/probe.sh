@@ -1,7 +1,7 @@
 #!/bin/sh
 # Prints the view of a container's first process. As root, it also does what database entrypoints do.
 printf '<%s>' "$@" "$(id)" "$PWD" "$(umask)"
-env | grep -v '^DURESS_CONTROLLER=\|^ANTITHESIS_\|^OPENSSL_ia32cap=\|^HOSTNAME=' | sort
+env | grep -v '^DURESS_CONTROLLER=\|^ANTITHESIS_\|^OPENSSL_ia32cap=\|^GLIBC_TUNABLES=\|^HOSTNAME=' | sort
 # The run's directory is under /tmp.
 list() {
     find "$@" -regex '/tmp/\(.tmp\|duress\).*' -prune -o -type d -printf '%p %m %U:%G\n' -o -printf '%p %y %m %U:%G %n %s %l\n' | sort

@@ -54,7 +54,7 @@ impl Cache {
     /// The image that a name last stood for, if the cache has its layers.
     fn known(&self, name: &str) -> Option<Digest> {
         let id = Digest::try_from(fs::read_to_string(self.name_file(name)).ok()?).ok()?;
-        self.assemble(&fs::read(self.image(&id).config()).ok()?, |_, _, _| Err(io::ErrorKind::NotFound.into())).ok()
+        self.has(&id).then_some(id)
     }
 
     fn remember(&self, name: &str, id: Digest) -> io::Result<Digest> {

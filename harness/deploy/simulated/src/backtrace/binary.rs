@@ -113,21 +113,16 @@ impl Binary {
 
     /// The first instructions of the functions with this name, with or without a path such as `raft::` or `raft.`.
     fn functions<'a>(&'a self, function: &'a str) -> impl Iterator<Item = u64> + 'a {
-        let has_name = move |symbol: &[u8]| {
+        let is_named = move |symbol: &[u8]| {
             let symbol = String::from_utf8_lossy(symbol);
             // Mangling keeps the last component intact, and demangling every symbol would be slow.
-            symbol.contains(function.rsplit([':', '.']).next().unwrap_or(function)) && {
-                let name = addr2line::demangle_auto(symbol, None);
-                // A C++ name ends with its parameters.
-                let names = [&*name, name.split('(').next().unwrap_or_default()];
-                let mut paths = names.into_iter().filter_map(|name| name.strip_suffix(function));
-                paths.any(|path| path.is_empty() || path.ends_with([':', '.', '/']))
-            }
+            symbol.contains(function.rsplit([':', '.']).next().unwrap_or(function))
+                && has_name(&addr2line::demangle_auto(symbol, None), function)
         };
         let tables = [elf::SHT_SYMTAB, elf::SHT_DYNSYM].into_iter();
         tables.filter_map(|kind| self.sections()?.symbols(LE, &*self.bytes, kind).ok()).flat_map(move |table| {
             let functions = table.iter().filter(|symbol| symbol.st_type() == elf::STT_FUNC);
-            let named = functions.filter(|symbol| table.symbol_name(LE, symbol).is_ok_and(has_name));
+            let named = functions.filter(|symbol| table.symbol_name(LE, symbol).is_ok_and(is_named));
             named.map(|symbol| symbol.st_value(LE)).filter(|entry| self.code.contains(entry)).collect::<Vec<_>>()
         })
     }
@@ -139,4 +134,12 @@ impl Binary {
             .and_then(|(table, bases)| table.fde_for_address(&bases, address, EhFrame::cie_from_offset).ok());
         format!("{}+{:#x}", self.name, function.map_or(address, |function| function.initial_address()))
     }
+}
+
+/// Whether a demangled symbol is `function`, with or without a path such as `raft::` or `raft.`.
+pub(super) fn has_name(symbol: &str, function: &str) -> bool {
+    // A C++ name ends with its parameters.
+    let names = [symbol, symbol.split('(').next().unwrap_or_default()];
+    let mut paths = names.into_iter().filter_map(|name| name.strip_suffix(function));
+    paths.any(|path| path.is_empty() || path.ends_with([':', '.', '/']))
 }

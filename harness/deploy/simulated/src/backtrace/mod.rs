@@ -1,6 +1,7 @@
 //! A subsystem that records the stack of each thread that crashes, and the controller's request for it.
 
 mod binary;
+mod callers;
 mod unwind;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,6 +10,8 @@ use duress_core::history::fault_details::StackFrame;
 use duress_deploy_api::Exit;
 use duress_supervisor::{Context, Errno, Pid, Subsystem, Tid, control};
 
+pub(crate) use self::callers::Callers;
+use self::unwind::Unwinder;
 pub(crate) use self::unwind::entries_of;
 
 const NAME: &str = "backtraces";
@@ -41,7 +44,7 @@ impl Subsystem for Backtraces {
             caught.insert(cx.registers(tid).rip);
             return;
         }
-        let frames = unwind::stack(cx, tid, caught);
+        let frames = Unwinder::default().stack(cx, tid, caught);
         for ancestor in cx.processes().into_iter().filter(|other| cx.family(*other).contains(&pid)) {
             self.crashes.insert(ancestor, (signal, frames.clone()));
         }

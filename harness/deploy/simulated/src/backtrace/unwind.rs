@@ -4,7 +4,7 @@ use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::ops::Range;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use duress_core::history::fault_details::StackFrame;
 use duress_supervisor::{Context, Tid};
@@ -45,42 +45,68 @@ impl Mapping<'_> {
     }
 }
 
-/// The frames of a thread, innermost first. If it crashed while handling a signal that arrived at one of the `caught`
-/// instructions, the stack starts there: the handler only reports the earlier crash.
-pub(super) fn stack(cx: &Context, tid: Tid, caught: &BTreeSet<u64>) -> Vec<StackFrame> {
-    let maps = fs::read_to_string(format!("/proc/{tid}/maps")).unwrap_or_default();
-    let mappings: Vec<Mapping<'_>> = maps.lines().filter_map(Mapping::parse).collect();
-    let read = |address| cx.get::<u64>(tid, address).ok();
-    let libc::user_regs_struct { rip, rsp, rbp, rbx, r12, r13, r14, r15, .. } = cx.registers(tid);
-    let names = PRESERVED.into_iter().map(|(name, _)| name);
-    let mut registers: Registers = names.zip([rip, rsp, rbp, rbx, r12, r13, r14, r15]).collect();
-    let (mut binaries, mut frames, mut is_interrupted) = (BTreeMap::new(), Vec::new(), true);
-    // Each signal frame takes a step too.
-    for _ in 0..4 * MAX_FRAMES {
-        let (Some(&ip), Some(&sp)) = (registers.get(&X86_64::RA), registers.get(&X86_64::RSP)) else { break };
-        if cx.read_vec(tid, ip, SIGNAL_RETURN.len()).is_ok_and(|code| code == SIGNAL_RETURN) {
-            let saved = |(name, index)| Some((name, read(sp.checked_add(SAVED_REGISTERS + 8 * index as u64)?)?));
-            (registers, is_interrupted) = (PRESERVED.into_iter().filter_map(saved).collect(), true);
-            if registers.get(&X86_64::RA).is_some_and(|ip| caught.contains(ip)) {
-                frames.clear();
-            }
-            continue;
-        }
-        // A return address may already belong to the next line or function.
-        let ip = if is_interrupted { ip } else { ip.wrapping_sub(1) };
-        if let Some((binary, address)) = locate(tid, ip, &mappings, &mut binaries) {
-            frames.extend(binary.frames(address));
-            registers = binary.row(address).and_then(|row| caller(&row, &registers, &read)).unwrap_or_default();
-        } else if let Some(from) = read(sp).filter(|_| is_interrupted) {
-            // A call through a bad pointer has only pushed its return address.
-            registers.extend([(X86_64::RA, from), (X86_64::RSP, sp + 8)]);
-        } else {
-            break;
-        }
-        is_interrupted = false;
+/// The frames at an instruction, and the rules that give the caller's registers there.
+type Instruction = (Vec<StackFrame>, Option<UnwindTableRow<usize>>);
+
+/// Walks stacks, and keeps what it has read from the binaries.
+#[derive(Default)]
+pub(super) struct Unwinder {
+    binaries: BTreeMap<PathBuf, Binary>,
+    /// By the binary and the address in it.
+    instructions: BTreeMap<(PathBuf, u64), Instruction>,
+    /// Whether code without call frame information, as Go's is, is assumed to keep a frame pointer.
+    follows_frame_pointers: bool,
+}
+
+impl Unwinder {
+    pub(super) fn with_frame_pointers() -> Unwinder {
+        Unwinder { follows_frame_pointers: true, ..Unwinder::default() }
     }
-    frames.truncate(MAX_FRAMES);
-    frames
+
+    /// The frames of a thread, innermost first. If it crashed while handling a signal that arrived at one of the `caught`
+    /// instructions, the stack starts there: the handler only reports the earlier crash.
+    pub(super) fn stack(&mut self, cx: &Context, tid: Tid, caught: &BTreeSet<u64>) -> Vec<StackFrame> {
+        let maps = fs::read_to_string(format!("/proc/{tid}/maps")).unwrap_or_default();
+        let mappings: Vec<Mapping<'_>> = maps.lines().filter_map(Mapping::parse).collect();
+        let read = |address| cx.get::<u64>(tid, address).ok();
+        let libc::user_regs_struct { rip, rsp, rbp, rbx, r12, r13, r14, r15, .. } = cx.registers(tid);
+        let names = PRESERVED.into_iter().map(|(name, _)| name);
+        let mut registers: Registers = names.zip([rip, rsp, rbp, rbx, r12, r13, r14, r15]).collect();
+        let (mut frames, mut is_interrupted) = (Vec::new(), true);
+        // Each signal frame takes a step too.
+        for _ in 0..4 * MAX_FRAMES {
+            let (Some(&ip), Some(&sp)) = (registers.get(&X86_64::RA), registers.get(&X86_64::RSP)) else { break };
+            if cx.read_vec(tid, ip, SIGNAL_RETURN.len()).is_ok_and(|code| code == SIGNAL_RETURN) {
+                let saved = |(name, index)| Some((name, read(sp.checked_add(SAVED_REGISTERS + 8 * index as u64)?)?));
+                (registers, is_interrupted) = (PRESERVED.into_iter().filter_map(saved).collect(), true);
+                if registers.get(&X86_64::RA).is_some_and(|ip| caught.contains(ip)) {
+                    frames.clear();
+                }
+                continue;
+            }
+            // A return address may already belong to the next line or function.
+            let ip = if is_interrupted { ip } else { ip.wrapping_sub(1) };
+            if let Some((path, binary, address)) = locate(tid, ip, &mappings, &mut self.binaries) {
+                let instruction = self.instructions.entry((path.into(), address));
+                let (own, row) = instruction.or_insert_with(|| (binary.frames(address), binary.row(address)));
+                frames.extend(own.iter().cloned());
+                let outer = match row {
+                    Some(row) => caller(row, &registers, &read),
+                    None if self.follows_frame_pointers => caller_by_frame_pointer(&registers, &read),
+                    None => None,
+                };
+                registers = outer.unwrap_or_default();
+            } else if let Some(from) = read(sp).filter(|_| is_interrupted) {
+                // A call through a bad pointer has only pushed its return address.
+                registers.extend([(X86_64::RA, from), (X86_64::RSP, sp + 8)]);
+            } else {
+                break;
+            }
+            is_interrupted = false;
+        }
+        frames.truncate(MAX_FRAMES);
+        frames
+    }
 }
 
 /// The addresses of a place or of the functions with this name, in the binaries that a process has mapped.
@@ -91,7 +117,7 @@ pub(crate) fn entries_of(tid: Tid, function: &str) -> BTreeSet<u64> {
     for code in mappings.iter().filter(|mapping| mapping.permissions.contains('x')) {
         // A segment may begin in the middle of its first page, but reaches into its last.
         let last_page = code.addresses.end - 4096;
-        if let Some((binary, address)) = locate(tid, last_page, &mappings, &mut binaries) {
+        if let Some((_, binary, address)) = locate(tid, last_page, &mappings, &mut binaries) {
             let bias = last_page.wrapping_sub(address);
             entries.extend(binary.entries(function).into_iter().map(|entry| entry.wrapping_add(bias)));
         }
@@ -99,26 +125,26 @@ pub(crate) fn entries_of(tid: Tid, function: &str) -> BTreeSet<u64> {
     entries
 }
 
-/// The binary that has an instruction, and the instruction's address in that file.
+/// The path and the contents of the binary that has an instruction, and the instruction's address in that file.
 fn locate<'m, 'b>(
     tid: Tid,
     ip: u64,
     mappings: &[Mapping<'m>],
-    binaries: &'b mut BTreeMap<&'m Path, Binary>,
-) -> Option<(&'b Binary, u64)> {
+    binaries: &'b mut BTreeMap<PathBuf, Binary>,
+) -> Option<(&'m Path, &'b Binary, u64)> {
     // Coverage maps the code from a copy, so the data that follows it identifies the file.
     let mut rest = mappings.iter().skip_while(|mapping| !mapping.addresses.contains(&ip));
     let data = rest.find(|mapping| mapping.permissions.starts_with('r') && !mapping.permissions.contains('x'))?;
     // Reading from a simulated disk would wait for the stopped controller.
     let path = Some(data.path).filter(|path| path.is_absolute() && !path.starts_with(RUN_DIRECTORY))?;
-    let binary = match binaries.entry(path) {
+    let binary = match binaries.entry(path.into()) {
         Entry::Occupied(known) => known.into_mut(),
         Entry::Vacant(new) => {
             new.insert(Binary::read(&Path::new(&format!("/proc/{tid}/root")).join(path.strip_prefix("/").ok()?))?)
         }
     };
     let address = ip.wrapping_sub(data.addresses.start).wrapping_add(binary.data_start);
-    binary.code.contains(&address).then_some((binary, address))
+    binary.code.contains(&address).then_some((path, binary, address))
 }
 
 /// The registers of the calling frame.
@@ -133,4 +159,11 @@ fn caller(row: &UnwindTableRow<usize>, callee: &Registers, read: &dyn Fn(u64) ->
         _ => None,
     };
     Some(PRESERVED.into_iter().filter_map(|(name, _)| Some((name, value(name)?))).collect())
+}
+
+/// The registers of the calling frame, if RBP points to its RBP and the return address.
+fn caller_by_frame_pointer(callee: &Registers, read: &dyn Fn(u64) -> Option<u64>) -> Option<Registers> {
+    let frame = *callee.get(&X86_64::RBP)?;
+    let stack = frame.checked_add(16)?;
+    Some([(X86_64::RBP, read(frame)?), (X86_64::RA, read(frame + 8)?), (X86_64::RSP, stack)].into())
 }

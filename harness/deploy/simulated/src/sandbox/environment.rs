@@ -8,7 +8,7 @@ use std::ffi::{OsStr, OsString};
 use std::fs;
 use std::path::Path;
 
-use duress_program_sim_api::RelocatedScenario;
+use duress_program_sim_api::{HIDDEN_VALUE, RelocatedScenario, Surroundings};
 
 use super::root::HOME;
 
@@ -17,33 +17,59 @@ const SYSTEM_PATH: [&str; 6] = ["/usr/local/sbin", "/usr/local/bin", "/usr/sbin"
 const LAUNCHERS: [&str; 4] = ["sh", "find", "sync", "unshare"];
 /// The variables that the controller reads.
 const HARNESS_VARIABLES: [&str; 2] = ["DURESS_LOG", "DURESS_TEST_SABOTAGE"];
-/// Hides `rdrand` and `rdseed` from OpenSSL and its forks, also on CPUs that cannot trap `cpuid`.
-pub(crate) const HIDDEN_RDRAND: (&str, &str) = ("OPENSSL_ia32cap", "~0x4000000000000000:~0x40000");
-const DEFAULTS: [(&str, &str); 5] = [
+/// Hides features that the virtual CPU lacks, also on hosts that cannot trap `cpuid`: `rdrand` and `rdseed` from OpenSSL and
+/// its forks, and AVX-512 from glibc, whose loader would search further directories.
+pub(crate) const CPU_VARIABLES: [(&str, &str); 2] = [
+    ("OPENSSL_ia32cap", "~0x4000000000000000:~0x40000"),
+    ("GLIBC_TUNABLES", "glibc.cpu.hwcaps=-AVX512F,-AVX512CD,-AVX512BW,-AVX512DQ,-AVX512VL,-RTM"),
+];
+const DEFAULTS: [(&str, &str); 4] = [
     ("HOME", HOME),
     ("LANG", "C.UTF-8"),
     ("TZ", "UTC"),
     // Cached bytecode would make the second run differ from the first.
     ("PYTHONDONTWRITEBYTECODE", "1"),
-    HIDDEN_RDRAND,
 ];
 
-/// Builds the environment for a scenario. `inherited` looks up a variable of the user.
-pub(super) fn for_scenario(
-    scenario: &RelocatedScenario,
-    inherited: &dyn Fn(&str) -> Option<String>,
-) -> BTreeMap<String, String> {
+/// The variables that a scenario takes from the user. One that is not set gets its value from the `surroundings`.
+pub(super) fn inherited(scenario: &RelocatedScenario, surroundings: &Surroundings) -> BTreeMap<String, String> {
     let scripts = scenario.files.iter().filter_map(|(path, file)| commands_in(path, &file.bytes));
     let commands: Vec<&str> = scripts.chain([scenario.yaml.as_str()]).collect();
-    let names = commands.iter().flat_map(|text| expanded_variables(text)).chain(HARNESS_VARIABLES);
-    let mut environment: BTreeMap<String, String> =
-        names.filter_map(|name| Some((name.into(), inherited(name)?))).collect();
-    environment.retain(|name, _| !["PWD", "OLDPWD", "TMPDIR", "_"].contains(&name.as_str()));
-    for (name, value) in DEFAULTS {
-        environment.entry(name.into()).or_insert_with(|| value.into());
+    let mut variables = BTreeMap::new();
+    for name in commands.iter().flat_map(|text| expanded_variables(text)).chain(HARNESS_VARIABLES) {
+        if ["PWD", "OLDPWD", "TMPDIR", "_"].contains(&name) {
+            continue;
+        }
+        if let Some(value) = std::env::var(name).ok().or_else(|| surroundings.variables.get(name).cloned()) {
+            variables.insert(name.to_owned(), value);
+        }
     }
-    environment.insert("PATH".into(), search_path(&commands, &inherited("PATH").unwrap_or_default()));
-    environment
+    let path = match (&surroundings.root, surroundings.variables.get("PATH")) {
+        (Some(_), Some(recorded)) => recorded.clone(),
+        _ => search_path(&commands, &std::env::var("PATH").unwrap_or_default()),
+    };
+    variables.insert("PATH".into(), path);
+    variables
+}
+
+/// The whole environment of the first program.
+pub(super) fn with_defaults(mut variables: BTreeMap<String, String>) -> BTreeMap<String, String> {
+    for (name, value) in DEFAULTS.into_iter().chain(CPU_VARIABLES) {
+        variables.entry(name.into()).or_insert_with(|| value.into());
+    }
+    variables
+}
+
+/// The variables as a run records them, without credentials.
+pub(super) fn masked(mut variables: BTreeMap<String, String>) -> BTreeMap<String, String> {
+    for (name, value) in &mut variables {
+        if duress_secrets::is_secret_variable(name, value)
+            || duress_secrets::shows_credential(&format!("{name}={value}"))
+        {
+            *value = HIDDEN_VALUE.into();
+        }
+    }
+    variables
 }
 
 /// The part of a file that names commands: all of a shell script, or the interpreter line of another script.

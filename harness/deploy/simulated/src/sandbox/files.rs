@@ -138,7 +138,7 @@ fn is_library(path: &Path) -> bool {
 }
 
 /// The machine's path for a path of the simulation. `None` for a file that the run itself created.
-pub(super) fn on_machine(scenario: &RelocatedScenario, path: &Path) -> Option<PathBuf> {
+pub(super) fn on_machine(scenario: &RelocatedScenario, system: &Path, path: &Path) -> Option<PathBuf> {
     if path == Path::new(EXECUTABLE) {
         std::env::current_exe().ok()
     } else if let Ok(relative) = path.strip_prefix(ORIGINAL) {
@@ -148,7 +148,7 @@ pub(super) fn on_machine(scenario: &RelocatedScenario, path: &Path) -> Option<Pa
     } else if path.starts_with(BASE) {
         scenario.files.get(path).map(|file| file.original.clone())
     } else {
-        Some(path.into())
+        Some(system.join(path.strip_prefix("/").ok()?))
     }
 }
 

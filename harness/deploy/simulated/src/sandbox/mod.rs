@@ -11,17 +11,20 @@ mod files;
 mod kernel;
 mod root;
 
+use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io::{self, Write};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
 use std::time::Duration;
 
 use duress_containers::{PinnedImage, RunImages, UnpackedImage, cache_directory};
 use duress_deploy_api::{Error, SandboxHandle};
 use duress_local::PidFd;
-use duress_program_sim_api::{GDB_SOCKET, PROGRESS_FILE, RECORD_FILE, RelocatedScenario, SimulationRecord};
+use duress_program_sim_api::{
+    GDB_SOCKET, PROGRESS_FILE, RECORD_FILE, RelocatedScenario, SimulationRecord, Surroundings,
+};
 use duress_secrets::Mask;
 use nix::sched::{CloneFlags, unshare};
 use nix::sys::resource::{RLIM_INFINITY, Resource, UsageWho, getrlimit, getrusage, setrlimit};
@@ -32,7 +35,7 @@ use nix::sys::wait::{WaitStatus, waitpid};
 use nix::unistd::{ForkResult, Pid, dup2_stderr, dup2_stdin, dup2_stdout, fork};
 use parking_lot::Mutex;
 
-pub(crate) use environment::HIDDEN_RDRAND;
+pub(crate) use environment::CPU_VARIABLES;
 pub(crate) use root::{BASE, IMAGE_CACHE, MASKS, SPARE_LAYER};
 pub use root::{EXECUTABLE, RUN_DIRECTORY};
 
@@ -87,6 +90,10 @@ impl SandboxHandle for PinnedSandbox {
 pub struct Sandbox {
     scenario: RelocatedScenario,
     environment: Vec<(OsString, OsString)>,
+    /// The variables that come from the user, without credentials.
+    inherited: BTreeMap<String, String>,
+    /// The directory that stands for the machine's root.
+    system: PathBuf,
     /// The user's mask, which applies to the results.
     umask: Mode,
     /// The images of the nodes.
@@ -106,19 +113,23 @@ impl Sandbox {
     ///
     /// # Errors
     /// If a namespace or a mount cannot be created.
-    pub fn create(scenario: RelocatedScenario) -> io::Result<Sandbox> {
+    pub fn create(scenario: RelocatedScenario, surroundings: &Surroundings) -> io::Result<Sandbox> {
         duress_local::BACKEND.prepare().map_err(io::Error::other)?;
         let umask = umask(Mode::from_bits_truncate(0o022));
-        let environment = environment::for_scenario(&scenario, &|name| std::env::var(name).ok());
+        let inherited = environment::inherited(&scenario, surroundings);
+        let environment = environment::with_defaults(inherited.clone());
+        let system = surroundings.root.clone().unwrap_or_else(|| "/".into());
         let mut named = files::named_paths(&scenario);
         named.extend(environment.values().flat_map(|value| duress_local::absolute_paths(value.as_ref())));
-        root::create(&named)?;
+        root::create(&system, &named)?;
         files::stage(&scenario)?;
         root::finish()?;
         let environment = environment.into_iter().map(|(name, value)| (name.into(), value.into())).collect();
         Ok(Sandbox {
             scenario,
             environment,
+            inherited: environment::masked(inherited),
+            system,
             umask,
             images: RunImages::default(),
             cpus: 1,
@@ -204,7 +215,8 @@ impl Sandbox {
             let usage = getrusage(processes)?;
             record.cpu_ns += (usage.user_time() + usage.system_time()).num_nanoseconds() as u64;
         }
-        let on_machine = |path: &Path| files::on_machine(&self.scenario, path);
+        let on_machine = |path: &Path| files::on_machine(&self.scenario, &self.system, path);
+        record.variables.clone_from(&self.inherited);
         let used = record.files.values().chain(self.scenario.files.keys());
         record.files = used.filter_map(|path| Some((path.display().to_string(), on_machine(path)?))).collect();
         for PinnedImage { image, digest } in self.images.0.values() {

@@ -8,6 +8,8 @@ use std::io;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
+use duress_containers::UnpackedImage;
+use duress_deploy_api::guest::paths;
 pub use duress_program_sim_api::RUN_DIRECTORY;
 use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, unshare};
@@ -28,6 +30,8 @@ pub(crate) const SPARE_LAYER: &str = "/duress/spare-layer";
 const STAGING: &str = "/proc/sys";
 /// Directories with sockets of name services outside the simulation.
 const HIDDEN: [&str; 3] = ["/run/nscd", "/run/systemd", "/var/lib/sss"];
+/// The loader maps its cache before any library, so the size of that file decides the addresses of all of them.
+const LIBRARY_CACHE_BYTES: u64 = 512 << 10;
 pub(super) const NONE: Option<&str> = None;
 
 /// The location of a path of the simulation for a process that has not [entered](enter) the root.
@@ -36,8 +40,9 @@ pub(super) fn staged(path: impl AsRef<Path>) -> PathBuf {
     Path::new(STAGING).join(path.strip_prefix("/").unwrap_or(path))
 }
 
-/// Creates the root. The entries of the machine's `/tmp` that hold one of the `named` paths stay visible.
-pub(super) fn create(named: &BTreeSet<PathBuf>) -> io::Result<()> {
+/// Creates the root, with the entries of the directory `system`. The entries of its `/tmp` that hold one of the `named` paths
+/// stay visible.
+pub(super) fn create(system: &Path, named: &BTreeSet<PathBuf>) -> io::Result<()> {
     mount_tmpfs("/", "mode=755")?;
     // Keeps the root out of the recursive binds below it.
     mount(NONE, STAGING, NONE, MsFlags::MS_UNBINDABLE, NONE)?;
@@ -52,26 +57,54 @@ pub(super) fn create(named: &BTreeSet<PathBuf>) -> io::Result<()> {
     }
     let resolved: Vec<PathBuf> = named.iter().filter_map(|path| path.canonicalize().ok()).collect();
     let in_tmp = named.iter().chain(&resolved).filter(|path| path.starts_with("/tmp"));
-    let mut entries = sorted_entries("/".as_ref())?;
+    let mut entries = BTreeSet::new();
+    for entry in sorted_entries(system)? {
+        entries.insert(Path::new("/").join(entry.file_name().unwrap_or_default()));
+    }
     entries.extend(in_tmp.map(|path| path.components().take(3).collect::<PathBuf>()));
+    if system != Path::new("/") {
+        // The image cache has added these to the recorded files.
+        entries.retain(|entry| !entry.ends_with(UnpackedImage::MARKER) && entry != Path::new(paths::ROOT));
+        bind("/dev".as_ref(), "/dev".as_ref())?;
+    }
     for entry in entries.iter().filter(|entry| staged(entry).symlink_metadata().is_err()) {
-        if let Ok(target) = entry.read_link() {
+        let source = system.join(entry.strip_prefix("/").unwrap_or(entry));
+        if let Ok(target) = source.read_link() {
             symlink(target, staged(entry))?;
-        } else if entry.is_dir() || entry.is_file() {
-            bind(entry, entry)?;
+        } else if source.is_dir() || source.is_file() {
+            bind(&source, entry)?;
         }
     }
-    if let Ok(file) = fs::canonicalize("/etc/resolv.conf") {
+    if system != Path::new("/") {
+        // The outer sandbox has its own copy, which the controller fills.
+        mount(Some("/etc/hosts"), &staged("/etc/hosts"), NONE, MsFlags::MS_BIND, NONE)?;
+    }
+    if let Some(file) = resolve(system, "etc/resolv.conf") {
         // Lookups that /etc/hosts does not answer are refused at once.
-        let resolver = staged(RUN_DIRECTORY).join("resolv.conf");
-        fs::write(&resolver, "nameserver 127.0.0.1\n")?;
-        mount(Some(&resolver), &staged(file), NONE, MsFlags::MS_BIND, NONE)?;
-        fs::remove_file(resolver)?;
+        cover(&file, b"nameserver 127.0.0.1\n", 0)?;
+    }
+    if let Some(file) = resolve(system, "etc/ld.so.cache") {
+        cover(&file, &fs::read(staged(&file))?, LIBRARY_CACHE_BYTES)?;
     }
     for directory in HIDDEN.iter().filter(|directory| staged(directory).is_dir()) {
         mount_tmpfs(directory, "mode=755")?;
     }
     Ok(())
+}
+
+/// The path in the simulation of an existing file below `system`, without links.
+fn resolve(system: &Path, relative: &str) -> Option<PathBuf> {
+    let real = system.join(relative).canonicalize().ok()?;
+    Some(Path::new("/").join(real.strip_prefix(system.canonicalize().ok()?).ok()?))
+}
+
+/// Hides a file behind one with these contents, which zeros extend to `min_length` bytes.
+fn cover(file: &Path, contents: &[u8], min_length: u64) -> io::Result<()> {
+    let substitute = staged(RUN_DIRECTORY).join("substitute");
+    fs::write(&substitute, contents)?;
+    File::options().write(true).open(&substitute)?.set_len(min_length.max(contents.len() as u64))?;
+    mount(Some(&substitute), &staged(file), NONE, MsFlags::MS_BIND, NONE)?;
+    fs::remove_file(substitute)
 }
 
 /// Gives the calling process, the first of its PID namespace, a mount namespace in which the root has a `/proc`.

@@ -76,12 +76,12 @@ impl EventClass {
     }
 
     /// A trigger for the `nth` event of this class, on one node or on any.
-    pub(super) fn trigger(&self, node: Option<Host>, nth: u32) -> Option<Trigger> {
+    pub fn trigger(&self, node: Option<Host>, nth: u32) -> Option<Trigger> {
         Some(match self {
             EventClass::Role(role) => Trigger::Becomes { node, role: *role, nth },
             EventClass::Log(shape) => Trigger::Logs { node, pattern: LogPattern::new(&log_pattern(shape)).ok()?, nth },
             EventClass::Value(name) => Trigger::Changes { node, value: name.clone(), nth },
-            _ => Trigger::Program { node, event: self.program_event()?, nth },
+            _ => Trigger::Program { node, event: self.program_event()?, caller: None, nth },
         })
     }
 

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use duress_fault::{FaultTransition, Host, LogPattern, ProgramEvent, Trigger, TriggerRole, Window};
 use duress_scenario::Scenario;
 use serde::{Deserialize, Serialize};
+use smol_str::SmolStr;
 
 use super::{MAX_FAULTS, ParseResult, Span, check_count, clip_name};
 
@@ -34,6 +35,8 @@ pub(super) enum TriggerRow {
     Program {
         node: Option<String>,
         event: ProgramEvent,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        caller: Option<SmolStr>,
         nth: u32,
     },
     Within {
@@ -64,8 +67,8 @@ impl TriggerRow {
             Trigger::Changes { node, value, nth } => {
                 TriggerRow::Changes { node: name(node), value: value.to_string(), nth: *nth }
             }
-            Trigger::Program { node, event, nth } => {
-                TriggerRow::Program { node: name(node), event: event.clone(), nth: *nth }
+            Trigger::Program { node, event, caller, nth } => {
+                TriggerRow::Program { node: name(node), event: event.clone(), caller: caller.clone(), nth: *nth }
             }
             Trigger::Within(window) => TriggerRow::Within {
                 since: window.since.as_ref().map(TriggerRow::new).map(Box::new),
@@ -103,8 +106,8 @@ impl TriggerRow {
             TriggerRow::Changes { node, value, nth } => {
                 Ok(Trigger::Changes { node: host(node)?, value: value.into(), nth: *nth })
             }
-            TriggerRow::Program { node, event, nth } => {
-                Ok(Trigger::Program { node: host(node)?, event: event.clone(), nth: *nth })
+            TriggerRow::Program { node, event, caller, nth } => {
+                Ok(Trigger::Program { node: host(node)?, event: event.clone(), caller: caller.clone(), nth: *nth })
             }
             TriggerRow::Within { since, delay, event, timeout } => {
                 let since = since.as_ref().map(|since| since.read(hosts, scenario)).transpose()?;

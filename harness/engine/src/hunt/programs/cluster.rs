@@ -4,8 +4,8 @@
 //! later runs go without coverage, and after another difference they are all isolated.
 
 use std::collections::BTreeMap;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
 
 use duress_checker_api::text::without_numbers;
 use duress_checker_api::{Class, Verdict};
@@ -17,8 +17,9 @@ use duress_hunt::{Anomaly, FailedCheck, Purpose, Undecided};
 use duress_scenario::{Faults, Scenario};
 
 use super::blocks::BlockDirectory;
+use super::events::{RunEvents, take_timeline};
 use super::features::RunFeatures;
-use super::outcome::{RunOutcome, has_verified_fault};
+use super::outcome::RunOutcome;
 use super::pin::schedule;
 use super::trials::{IsOverdue, Runner};
 use super::{assumptions, liveness};
@@ -34,7 +35,7 @@ const MAX_KEPT: usize = 10;
 pub(super) struct ClusterRunner<'a> {
     engine: &'a Engine,
     pub(super) batch: Batch<'a>,
-    /// Present if the runs are simulated.
+    /// Present in a search of simulated programs.
     blocks: Option<BlockDirectory>,
     /// Whether all simulated runs are isolated.
     is_isolated: AtomicBool,
@@ -55,31 +56,45 @@ pub(super) struct ClusterRunner<'a> {
 }
 
 impl<'a> ClusterRunner<'a> {
-    pub(super) fn new(engine: &'a Engine, batch: Batch<'a>, hunt: &RunDir, writer: Option<&ScriptWriter>) -> Self {
+    pub(super) fn new(engine: &'a Engine, batch: Batch<'a>) -> Self {
         ClusterRunner {
             engine,
-            blocks: batch.is_simulated().then(|| BlockDirectory::open(hunt.path())).flatten(),
             batch,
+            blocks: None,
             is_isolated: false.into(),
             confirmed: Mutex::default(),
             seen: Mutex::default(),
             has_worked: false.into(),
             misconfigured: Mutex::default(),
-            is_aiming: writer.is_some(),
-            startup_nodes: match writer {
-                Some(writer) if writer.may_disturb_startup => None,
-                Some(writer) => Some(writer.interruptible.clone()),
-                None => Some(Vec::new()),
-            },
+            is_aiming: false,
+            startup_nodes: Some(Vec::new()),
             knowledge: Mutex::default(),
         }
     }
 
+    /// The runner that also collects coverage in a hunt's directory, and the events at which `writer` can aim.
+    pub(super) fn searching(mut self, hunt: &RunDir, writer: Option<&ScriptWriter>) -> Self {
+        if self.batch.is_simulated() {
+            self.blocks = BlockDirectory::open(hunt.path());
+        }
+        if let Some(writer) = writer {
+            self.is_aiming = true;
+            self.startup_nodes = if writer.may_disturb_startup { None } else { Some(writer.interruptible.clone()) };
+        }
+        self
+    }
+
     /// The options of a simulated run.
     pub(super) fn options(&self, purpose: Purpose) -> SimulationOptions {
-        let (isolated, timeline) = (self.is_isolated.load(Ordering::SeqCst), purpose == Purpose::Search);
-        let coverage = self.blocks.as_ref().filter(|_| timeline && !isolated).and_then(BlockDirectory::path);
-        SimulationOptions { coverage, timeline, isolated, ..SimulationOptions::default() }
+        let isolated = self.is_isolated.load(Ordering::SeqCst);
+        let blocks = self.blocks.as_ref().filter(|_| purpose == Purpose::Search && !isolated);
+        SimulationOptions {
+            coverage: blocks.and_then(BlockDirectory::path),
+            timeline: purpose != Purpose::Confirm,
+            callers: purpose == Purpose::Shrink,
+            isolated,
+            ..SimulationOptions::default()
+        }
     }
 
     /// Removes the coverage from later runs, because it may have changed a run.
@@ -130,12 +145,25 @@ impl<'a> ClusterRunner<'a> {
         failed: Vec<FailedCheck>,
         purpose: Purpose,
     ) -> Option<RunOutcome> {
-        let checked = run.outcome.as_ref().ok().filter(|_| purpose == Purpose::Search);
+        let checked = run.outcome.as_ref().ok();
+        let timeline = run.directory.as_ref().zip(checked).and_then(|(run, checked)| take_timeline(run, checked));
+        let events = match (&timeline, checked) {
+            (Some(timeline), Some(checked)) if !failed.is_empty() || purpose == Purpose::Regression => {
+                Some(Arc::new(RunEvents::new(timeline, checked, &scenario.node_names())))
+            }
+            _ => None,
+        };
+        let checked = checked.filter(|_| purpose == Purpose::Search);
         let blocks = run.simulation.as_ref().and_then(|record| record.blocks.as_ref());
         let bursts = blocks.map_or(&[][..], |blocks| &blocks.bursts);
         let features = checked.map(|checked| {
-            let (mut features, course) =
-                RunFeatures::new(scenario, checked, bursts, run.directory.as_ref(), self.startup_nodes.as_deref());
+            let (mut features, course) = RunFeatures::new(
+                scenario,
+                checked,
+                (timeline.as_deref(), bursts),
+                run.directory.as_ref(),
+                self.startup_nodes.as_deref(),
+            );
             if self.is_aiming {
                 features.aimed = lock(&self.knowledge).learn(&schedule(scenario), scenario.time, &course);
             }
@@ -152,7 +180,9 @@ impl<'a> ClusterRunner<'a> {
                 outcome.undecided.take_if(|_| !failed.is_empty());
                 outcome.failed = failed;
                 outcome.is_unconfirmed = run.confirmation == Confirmation::Missing;
-                outcome.is_undisturbed = self.batch.is_varied(scenario) && !has_verified_fault(checked.events());
+                let has_verified_fault = outcome.situation.as_ref().is_some_and(|reached| !reached.faults.is_empty());
+                outcome.is_undisturbed = self.batch.is_varied(scenario) && !has_verified_fault;
+                outcome.events = events;
                 outcome
             }
             Ok(_) | Err(Failure::Interrupted(_)) => {

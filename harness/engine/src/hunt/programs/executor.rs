@@ -22,12 +22,13 @@ use super::frontier::Frontier;
 use super::journal::{Journal, TrialKey};
 use super::outcome::RunOutcome;
 use super::pin::schedule;
+use super::regressions::ReproStore;
 use super::splice::BranchPoint;
 use super::swarm::Swarm;
 use super::trials::Trials;
-use super::{determinism, economy, implied, nearby, settings, splice};
+use super::{determinism, economy, implied, settings, splice};
 use crate::hunt::executor::{HuntExecutor, Investigation, tuned};
-use crate::hunt::{HuntRequest, Notify};
+use crate::hunt::{HuntRequest, Notify, seeds};
 use crate::real::pool::lock;
 use crate::real::{self, Batch, Keep};
 use crate::{Engine, Failure, Interrupt, RunDir, SIM, scenario};
@@ -51,6 +52,10 @@ pub(in crate::hunt) struct ProgramExecutor<'a> {
     rejection_warning: Once,
     /// The run that was abandoned while determinism was checked. It would only be abandoned again.
     abandoned: OnceLock<TrialKey>,
+    /// Present if the hunt has a directory of regressions.
+    pub(super) repros: Option<ReproStore>,
+    /// The failing runs that stand for regressions whose own runs have passed.
+    pub(super) failing_neighbours: Mutex<Vec<(Origin, Scenario)>>,
 }
 
 impl<'a> ProgramExecutor<'a> {
@@ -90,6 +95,8 @@ impl<'a> ProgramExecutor<'a> {
             frontier,
             rejection_warning: Once::new(),
             abandoned: OnceLock::new(),
+            repros: None,
+            failing_neighbours: Mutex::default(),
         })
     }
 
@@ -103,10 +110,7 @@ impl<'a> ProgramExecutor<'a> {
     }
 
     pub(super) fn scenario(&self, origin: &Origin) -> Scenario {
-        match &self.request.nearby {
-            Some(anomaly) => nearby::variant(&self.swarm.written, anomaly, origin.seed(), &self.engine.definitions()),
-            None => self.swarm.scenario(origin, &self.engine.definitions()),
-        }
+        self.swarm.scenario(origin, &self.engine.definitions())
     }
 
     /// The runs of the search in the journal. The journal has only hashes of their scenarios, so the faults of a failing
@@ -213,13 +217,19 @@ impl<'a> ProgramExecutor<'a> {
                 }
                 // The first to see an event may have been a run that the totals leave out.
                 run.measured.aimed = lock(&self.opened().1.knowledge).coverage().clone();
-                if self.request.nearby.as_ref().is_some_and(|anomaly| nearby::recurs(anomaly, &mut run)) {
-                    control.end_search();
-                }
                 result.set(Some(run));
             },
         );
-        result.take().or_else(|| match () {
+        let is_first_regression_run = control.purpose == Purpose::Regression && control.attempt == 0;
+        let recheck = |run: RunResult| {
+            if !is_first_regression_run || !run.failed.is_empty() {
+                return run;
+            }
+            let run = self.recheck(run, control);
+            control.report_violations(&run.failed);
+            run
+        };
+        result.take().map(recheck).or_else(|| match () {
             () if !started.get() || control.is_cancelled() => None,
             () if is_runaway() => {
                 lock(&self.experience).add_abandoned(began.elapsed());
@@ -345,8 +355,11 @@ impl HuntExecutor for ProgramExecutor<'_> {
         let invents_faults = self.swarm.has_implied_faults
             || (self.swarm.is_simulated && self.can_guide() && !self.swarm.has_requested_faults);
         let batch = batch.varying(invents_faults.then(|| self.swarm.written.faults.clone()));
-        self.opened =
-            Some((directory.clone(), ClusterRunner::new(self.engine, batch, directory, self.swarm.writer.as_ref())));
+        let runner = ClusterRunner::new(self.engine, batch).searching(directory, self.swarm.writer.as_ref());
+        self.opened = Some((directory.clone(), runner));
+        if let Some(folder) = &self.request.options.regressions {
+            self.repros = Some(ReproStore::open(folder, &seeds::name(&self.swarm.written, self.request))?);
+        }
         Ok(self.recorded())
     }
 

@@ -6,16 +6,17 @@ use std::time::Duration;
 
 use duress_core::history::{Event, EventKind, Fact, FaultEvent, Host, NodeReport, Outcome, Phase, Stage};
 use duress_core::seed::Seed;
-use duress_fault::{DiskCall, TriggerRole};
+use duress_fault::TriggerRole;
 use duress_hunt::aiming::{Course, EventClass, EventCoverage, Landmark, Span};
 use duress_hunt::guided::{Feature, Moment, ProgramFeature};
 use duress_scenario::Scenario;
 use duress_scheduler::ObservedValues;
 use serde::{Deserialize, Serialize};
 
+use super::events;
 use super::landmarks::FaultTimes;
-use crate::program_sim::{BlockBurst, TIMELINE_FILE, TimelineEntry, TimelineEvent};
-use crate::{RunDir, RunResults, files, node_logs};
+use crate::program_sim::{BlockBurst, TimelineEntry, TimelineEvent};
+use crate::{RunDir, RunResults, node_logs};
 
 /// The maximum number of features of each kind in one run.
 const MAX_FEATURES: usize = 150;
@@ -53,23 +54,14 @@ impl RunFeatures {
     pub(super) fn new(
         scenario: &Scenario,
         checked: &RunResults,
-        bursts: &[BlockBurst],
+        (timeline, bursts): (Option<&[TimelineEntry]>, &[BlockBurst]),
         directory: Option<&RunDir>,
         startup_nodes: Option<&[Host]>,
     ) -> (RunFeatures, Course) {
-        let path = directory.map(|directory| directory.path().join(TIMELINE_FILE));
-        let mut timeline: Option<Vec<TimelineEntry>> = path.as_ref().and_then(|path| files::read_json(path));
-        path.map(std::fs::remove_file);
-        if let Some(entries) = &mut timeline {
-            // Triggers and coverage would show the words of a line with a credential.
-            entries.retain(
-                |entry| !matches!(&entry.event, TimelineEvent::Log(line) if checked.mask.identifier(line) != *line),
-            );
-        }
         let events = checked.events();
         let leads = scenario.target.has_leader();
         let mut reader = Reader { nodes: scenario.node_names(), leads, ..Reader::default() };
-        let (mut entries, mut bursts) = (timeline.iter().flatten().peekable(), bursts.iter().peekable());
+        let (mut entries, mut bursts) = (timeline.into_iter().flatten().peekable(), bursts.iter().peekable());
         for event in events {
             while let Some(entry) = entries.next_if(|entry| entry.at_ns < event.time.0) {
                 while let Some(burst) = bursts.next_if(|burst| burst.at_ns <= entry.at_ns) {
@@ -291,18 +283,13 @@ impl<'a> Reader<'a> {
         self.add(ProgramFeature::Code, &first.to_string(), Some(*at_ns), (node, None));
     }
 
-    fn entry(&mut self, TimelineEntry { at_ns, host, event, site }: &TimelineEntry) {
-        let subject = if let TimelineEvent::Message { to, .. } = event { to } else { host };
-        let subject = self.node(subject);
-        let classes = match event {
-            _ if subject.is_none() => Vec::new(),
-            TimelineEvent::Log(line) => Vec::from_iter(EventClass::log(line)),
-            TimelineEvent::Write(file) => EventClass::disk(DiskCall::Write, file, *site).into(),
-            TimelineEvent::Sync(file) => EventClass::disk(DiskCall::Sync, file, *site).into(),
-            TimelineEvent::Rename(file) => EventClass::disk(DiskCall::Rename, file, *site).into(),
-            TimelineEvent::Message { ports, bytes, .. } => vec![EventClass::message(*ports, *bytes)],
-        };
-        self.classify((*at_ns, subject.unwrap_or_default()), classes);
+    fn entry(&mut self, entry: &TimelineEntry) {
+        let TimelineEntry { at_ns, host, event, .. } = entry;
+        let (subject, classes) = events::classify(entry);
+        match self.node(subject) {
+            Some(node) => self.classify((*at_ns, node), classes),
+            None => self.class = None,
+        }
         let Some(node) = self.node(host) else { return };
         let (time, role) = (Some(*at_ns), self.role(node).to_owned());
         // The first actions in a role differ from the steady state.

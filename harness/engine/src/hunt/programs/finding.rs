@@ -3,27 +3,31 @@
 use std::time::{Duration, Instant};
 
 use duress_checker_api::{Report, Run, text};
-use duress_containers::RunImages;
 use duress_core::history::Time;
 use duress_fault::TimedFault;
-use duress_hunt::{
-    Anomaly, CaseSize, Envelope, Example, FailedCheck, FindingRecord, KeptRun, Origin, Property, Purpose, ReproKind,
-};
+use duress_hunt::{Anomaly, CaseSize, Example, FailedCheck, FindingRecord, KeptRun, Origin, Property, Purpose};
 use duress_scenario::{Scenario, format_duration};
 
 use super::excerpt::{self, Lines};
 use super::executor::ProgramExecutor;
 use super::journal::TrialKey;
 use super::landmarks::{Landmarks, violation_time};
+use super::nearby::Neighbourhood;
 use super::outcome::RunOutcome;
 use super::pin::schedule;
 use super::settings;
 use super::shrink::{Shrinker, ShrunkRun};
 use crate::hunt::HuntEvent;
-use crate::program_sim::{self, RunFingerprint, SimulationOptions, TRACE_FILE};
+use crate::program_sim::{self, SimulationOptions, TRACE_FILE};
+use crate::project::Project;
 use crate::real::pool::lock;
-use crate::replay::{ReproHeader, runs_programs};
-use crate::{RunDir, SIM, check, counterexample, program};
+use crate::replay::{Rate, ReproHeader, runs_programs};
+use crate::{RunDir, SIM, check, counterexample};
+
+/// The limit on the time for making a simulated repro robust and for measuring its rate.
+const MAX_HARDENING: Duration = Duration::from_secs(60);
+/// That measurement waits for this many failing runs for each rerun of `--confirm`.
+const HITS_PER_RERUN: u32 = 4;
 
 /// The reruns of a shrunk scenario.
 #[derive(Default)]
@@ -33,6 +37,8 @@ struct Reruns {
     reproduced: usize,
     /// Those with the trace hash of the shrunk run.
     exact: usize,
+    /// The rate by which a fix is checked: that of nearby runs in the simulator, and that of the reruns otherwise.
+    rate: Option<Rate>,
 }
 
 impl ProgramExecutor<'_> {
@@ -49,7 +55,8 @@ impl ProgramExecutor<'_> {
 
     /// The record of an example, after shrinking and reruns if `investigates` is set.
     pub(super) fn finding(&self, example: &Example, investigates: bool) -> Option<FindingRecord> {
-        let (anomaly, original, trials) = (&example.anomaly, self.scenario(&example.origin), &self.trials());
+        let (anomaly, trials) = (&example.anomaly, &self.trials());
+        let original = self.failing_neighbour(&example.origin).unwrap_or_else(|| self.scenario(&example.origin));
         let (runner, first) = (&self.opened().1, self.outcome_of(example, &original)?);
         let is_active = || investigates && !runner.batch.is_stopped();
         // A limit says nothing about a run with other faults.
@@ -58,7 +65,7 @@ impl ProgramExecutor<'_> {
         let (plugins, tries) = (&self.engine.definitions(), self.request.tries);
         let landmarks = &|scenario: &Scenario, outcome: &RunOutcome| {
             let read = |run: &Run<'_>, _: &Report, time| Landmarks::new(run, time, &scenario.node_names());
-            self.examine(outcome, anomaly, read).unwrap_or_default()
+            self.directory(outcome).and_then(|run| examine(&run, outcome, anomaly, read)).unwrap_or_default()
         };
         let written = &self.swarm.written.target;
         let shrinker = Shrinker { trials, plugins, anomaly, written, landmarks, tries, began: Instant::now(), time };
@@ -71,6 +78,13 @@ impl ProgramExecutor<'_> {
             shrinker.shrink(&mut shrunk);
         }
         let (confirm, mut reruns) = (if investigates { self.request.confirm } else { 0 }, Reruns::default());
+        let time = self.request.options.shrink.min(MAX_HARDENING);
+        if is_active() && runner.batch.is_simulated() && !time.is_zero() {
+            (self.notify)(HuntEvent::Hardening(anomaly, time));
+            let hits = HITS_PER_RERUN.saturating_mul(confirm.try_into().unwrap_or(u32::MAX));
+            let hardener = Shrinker { began: Instant::now(), time, ..shrinker };
+            reruns.rate = hardener.harden(&mut shrunk, Some(&original).filter(|_| shrinks), hits);
+        }
         if is_active() && confirm > 0 {
             (self.notify)(HuntEvent::Confirming(anomaly));
         }
@@ -81,10 +95,15 @@ impl ProgramExecutor<'_> {
         let substitute = (shrunk.outcome.is_unconfirmed && differs).then(|| self.substitute(anomaly)).flatten();
         let is_substituted = substitute.is_some();
         if let Some((scenario, outcome)) = &substitute {
-            shrunk = ShrunkRun::new(scenario.clone(), outcome.clone());
+            (shrunk, reruns.rate) = (ShrunkRun::new(scenario.clone(), outcome.clone()), None);
         }
         let (original, first) = substitute.unwrap_or((original, first));
+        let nearby =
+            Neighbourhood::new(&shrunk.scenario, anomaly, &shrunk.outcome.situation.clone().unwrap_or_default());
         for rerun in shrinker.confirm(&shrunk.scenario, confirm) {
+            if !runner.batch.is_simulated() {
+                nearby.count(&rerun, reruns.rate.get_or_insert_default());
+            }
             reruns.total += 1;
             reruns.reproduced += usize::from(rerun.showing(anomaly).is_some());
             reruns.exact +=
@@ -92,41 +111,28 @@ impl ProgramExecutor<'_> {
         }
         let mut record = self.record(example, (&original, &first), &shrunk, &reruns)?;
         record.needs_repro |= is_substituted;
+        if investigates && !is_substituted {
+            self.store_repro(
+                example,
+                (&shrunk.scenario, shrunk.outcome.reproduction(reruns.rate)),
+                first.reproduction(None),
+            );
+        }
         if let Some(directory) = self.directory(&shrunk.outcome).filter(|_| investigates) {
             let mask = directory.mask();
             let select = |run: &Run<'_>, report: &Report, time| {
                 excerpt::select(run, report, time, &Lines::read(&directory, run, &mask), &mask)
             };
-            record.excerpt = self.examine(&shrunk.outcome, anomaly, select).unwrap_or_default();
+            record.excerpt = examine(&directory, &shrunk.outcome, anomaly, select).unwrap_or_default();
         }
         if let Some(directory) = self.directory(&shrunk.outcome) {
-            record.rewrite(program_sim::user_paths(&directory));
-            // The steps come from the history, and the faults from the scenario.
-            let mask = directory.mask();
-            record.counterexample.iter_mut().chain(&mut record.schedule).for_each(|line| mask.rewrite(line));
+            explain(&mut record, &directory, &shrunk.outcome);
         }
         Some(record)
     }
 
     fn directory(&self, outcome: &RunOutcome) -> Option<RunDir> {
         self.opened().0.hunted_run(outcome.run.as_ref()?)
-    }
-
-    /// Passes the history of a kept run to `read`, with the report and the time of its anomaly.
-    fn examine<T>(
-        &self,
-        outcome: &RunOutcome,
-        anomaly: &Anomaly,
-        read: impl FnOnce(&Run<'_>, &Report, Option<Time>) -> T,
-    ) -> Option<T> {
-        let checked = check::recorded(&self.directory(outcome)?).ok()??;
-        let violation = checked.violations.iter().find(|violation| FailedCheck::from(*violation).shows(anomaly));
-        let report = violation.and_then(|violation| checked.results.reports.get(violation.report));
-        // A failure to recover has no report, and the report of the logs may cover several findings.
-        let summary = outcome.showing(anomaly)?.summary.clone();
-        let report = report.cloned().unwrap_or_else(|| Report::invalid(&anomaly.checker, ""));
-        let run = checked.run()?;
-        Some(read(&run, &Report { summary, ..report }, violation.and_then(|violation| violation_time(&run, violation))))
     }
 
     /// Carries out the first rerun of a simulated finding in isolation, and with a trace, which then belongs to the shrunk
@@ -174,7 +180,7 @@ impl ProgramExecutor<'_> {
             repeatable: reruns.reproduced > 0 && (hash.is_none() || reruns.exact == reruns.total),
             shrunk_completely: shrunk.complete,
             consequences: failed.consequences.iter().map(Into::into).collect(),
-            needs_repro: example.origin.recipe().is_some() || self.request.nearby.is_some(),
+            needs_repro: example.origin.recipe().is_some() || self.failing_neighbour(&example.origin).is_some(),
             remarks: self.remarks(&example.origin, (original, first), shrunk, reruns),
             schedule: schedule(&shrunk.scenario).iter().map(describe_fault).collect(),
             ..FindingRecord::new(
@@ -184,13 +190,11 @@ impl ProgramExecutor<'_> {
                 failed.summary_of(&example.anomaly).into(),
             )
         };
-        let explain = |run: &Run<'_>, report: &Report, _| {
-            (report.explanation.clone(), counterexample::steps_from_reports(&run.into(), std::slice::from_ref(report)))
-        };
-        (record.explanation, record.counterexample) =
-            self.examine(&shrunk.outcome, &example.anomaly, explain).unwrap_or_default();
         record.set_sizes(size(original, first), size(&shrunk.scenario, &shrunk.outcome));
-        record.repro = self.repro(&record, shrunk, run.as_ref());
+        let project = self.request.source.as_deref().and_then(Project::of);
+        let mut header = ReproHeader::new(example.anomaly.clone(), run.as_ref(), project);
+        header.reproduction = shrunk.outcome.reproduction(reruns.rate);
+        record.repro = header.with_scenario(&record.remarks, &shrunk.scenario);
 
         let (local, backend) = (&mut record.local, self.backend.name());
         local.options = settings::describe(&shrunk.scenario.target, &self.swarm.written.target);
@@ -209,21 +213,6 @@ impl ProgramExecutor<'_> {
         Some(record)
     }
 
-    fn repro(&self, record: &FindingRecord, shrunk: &ShrunkRun, run: Option<&RunDir>) -> String {
-        let mut envelope = Envelope::new(ReproKind::Scenario, record.property.clone(), program::version());
-        envelope.run.clone_from(&shrunk.outcome.run);
-        envelope.source = self.request.source.as_ref().and_then(|file| {
-            let checkout = std::env::current_dir().and_then(|path| path.canonicalize()).ok()?;
-            let file = file.canonicalize().ok()?.strip_prefix(&checkout).ok()?.to_owned();
-            checkout.to_str().and(file.to_str()).is_some().then_some((checkout, file))
-        });
-        let (signature, simulation) = (record.signature.clone(), run.and_then(RunFingerprint::read));
-        let images = run.and_then(|run| RunImages::read(run.path()).ok()).unwrap_or_default();
-        let header = ReproHeader { envelope, signature, simulation, images };
-        let remarks: String = record.remarks.iter().map(|line| format!("# {line}\n")).collect();
-        format!("{}\n{remarks}{}{}", header.envelope, shrunk.scenario.to_yaml(), header.trailer())
-    }
-
     fn remarks(
         &self,
         origin: &Origin,
@@ -237,12 +226,8 @@ impl ProgramExecutor<'_> {
             false => format!("Shrunk from {before} to {}", describe_size(&shrunk.scenario, &shrunk.outcome)),
         };
         let (runs, tries) = (text::count(shrunk.runs as usize, "run"), self.request.tries);
-        let end = if shrunk.complete || self.request.nearby.is_some() {
-            ""
-        } else {
-            " Shrinking stopped early; --resume continues it."
-        };
-        let Reruns { total, reproduced, exact } = *reruns;
+        let end = if shrunk.complete { "" } else { " Shrinking stopped early; --resume continues it." };
+        let Reruns { total, reproduced, exact, rate: nearby } = *reruns;
         let rate = match shrunk.outcome.trace_hash() {
             _ if total == 0 => "The reproduction rate was not measured.".into(),
             Some(hash) if exact == total => {
@@ -253,6 +238,10 @@ impl ProgramExecutor<'_> {
             ),
             None => format!("Reproduced in {reproduced} of {total} reruns."),
         };
+        let nearby = nearby.filter(|_| shrunk.outcome.simulation.is_some()).map(|rate| match rate.runs_for_a_fix() {
+            Some(runs) => format!("{rate} nearby runs in its situation fail too, so {runs} must pass to show a fix."),
+            None => format!("None of {} nearby runs fails, so a fix cannot be checked; raise --shrink.", rate.runs),
+        });
         let written = matches!(origin, Origin::Written(_)).then(|| "The run is the scenario as written.".into());
         let doubt = "An isolated run has confirmed this kind of violation, but not this run; `replay` does.";
         let doubt = shrunk.outcome.is_unconfirmed.then(|| doubt.into());
@@ -261,8 +250,38 @@ impl ProgramExecutor<'_> {
         let settings = (!settings.is_empty()).then(|| format!("With {}.", settings.join(", ")));
         let [own, all] = [&shrunk.scenario, &self.swarm.written].map(|scenario| scenario.workload.label());
         let workload = (own != all).then(|| format!("With only the {own} workload (the scenario has {all})."));
-        written.into_iter().chain(lines).chain(settings).chain(workload).chain(doubt).collect()
+        written.into_iter().chain(lines).chain(nearby).chain(settings).chain(workload).chain(doubt).collect()
     }
+}
+
+/// Passes the history of a kept run to `read`, with the report and the time of its anomaly.
+fn examine<T>(
+    directory: &RunDir,
+    outcome: &RunOutcome,
+    anomaly: &Anomaly,
+    read: impl FnOnce(&Run<'_>, &Report, Option<Time>) -> T,
+) -> Option<T> {
+    let checked = check::recorded(directory).ok()??;
+    let violation = checked.violations.iter().find(|violation| FailedCheck::from(*violation).shows(anomaly));
+    let report = violation.and_then(|violation| checked.results.reports.get(violation.report));
+    // A failure to recover has no report, and the report of the logs may cover several findings.
+    let summary = outcome.showing(anomaly)?.summary.clone();
+    let report = report.cloned().unwrap_or_else(|| Report::invalid(&anomaly.checker, ""));
+    let run = checked.run()?;
+    Some(read(&run, &Report { summary, ..report }, violation.and_then(|violation| violation_time(&run, violation))))
+}
+
+/// Adds the explanation and the steps of a finding's run, and gives all its texts the user's paths and no credentials.
+pub(super) fn explain(record: &mut FindingRecord, directory: &RunDir, outcome: &RunOutcome) {
+    let read = |run: &Run<'_>, report: &Report, _| {
+        (report.explanation.clone(), counterexample::steps_from_reports(&run.into(), std::slice::from_ref(report)))
+    };
+    (record.explanation, record.counterexample) =
+        examine(directory, outcome, &record.anomaly(), read).unwrap_or_default();
+    record.rewrite(program_sim::user_paths(directory));
+    // The steps come from the history, and the faults from the scenario.
+    let mask = directory.mask();
+    record.counterexample.iter_mut().chain(&mut record.schedule).for_each(|line| mask.rewrite(line));
 }
 
 fn describe_size(scenario: &Scenario, outcome: &RunOutcome) -> String {
@@ -283,7 +302,7 @@ fn size(scenario: &Scenario, outcome: &RunOutcome) -> CaseSize {
     }
 }
 
-fn describe_fault(timed: &TimedFault) -> String {
+pub(super) fn describe_fault(timed: &TimedFault) -> String {
     let start = match &timed.when {
         None if timed.at.is_zero() => "at the start".into(),
         None => format!("at {}", text::span(timed.at)),

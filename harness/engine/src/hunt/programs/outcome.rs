@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use duress_checker_api::{Class, Decision};
-use duress_core::history::{Event, EventKind, Outcome, Stage};
+use duress_core::history::{Event, EventKind, Outcome};
 use duress_fault::Kind;
 use duress_health::excused_exits;
 use duress_hunt::guided::Recipe;
@@ -15,10 +15,12 @@ use duress_scenario::Scenario;
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 
+use super::events::RunEvents;
 use super::features::RunFeatures;
 use super::pin::{Injection, injections, pinned, schedule};
 use crate::check::failed_checks;
 use crate::program_sim::{BlockCoverage, SimulationRecord};
+use crate::replay::{Rate, Reproduction, Situation};
 
 /// A run is starved if fewer than one in this many operations succeed.
 const STARVED_RATIO: u64 = 4;
@@ -52,6 +54,12 @@ pub(super) struct RunOutcome {
     /// Whether the run had faults, and none of them was verified to take effect.
     #[serde(default)]
     pub(super) is_undisturbed: bool,
+    /// The faults that took effect, and the triggers that fired. The journals of earlier releases have no record of them.
+    #[serde(default)]
+    pub(super) situation: Option<Situation>,
+    /// The events of a simulated run that has failed or is a regression.
+    #[serde(skip)]
+    pub(super) events: Option<Arc<RunEvents>>,
     /// The coverage of a run of the search.
     #[serde(default)]
     pub(super) features: RunFeatures,
@@ -74,6 +82,7 @@ impl RunOutcome {
             undecided: Undecided::of(decision),
             has_unmet: !decision.unmet.is_empty(),
             injections: injections(events),
+            situation: Some(Situation::of(events)),
             excused_exits: excused_exits::count(events),
             operations,
             ..RunOutcome::default()
@@ -139,7 +148,7 @@ impl RunOutcome {
     }
 
     /// Whether the run reached its end. A frequent violation must not keep a hunt from learning about all others.
-    fn is_complete(&self) -> bool {
+    pub(super) fn is_complete(&self) -> bool {
         !self.is_infrastructure() && self.simulation.as_ref().is_none_or(|record| record.aborted.is_none())
     }
 
@@ -156,18 +165,16 @@ impl RunOutcome {
         self.simulation.as_ref().map(|record| record.trace_hash.as_str())
     }
 
+    /// The record for a repro of this run.
+    pub(super) fn reproduction(&self, rate: Option<Rate>) -> Option<Reproduction> {
+        let events = self.events.as_ref().map(|events| events.hashes());
+        Some(Reproduction { situation: self.situation.clone()?, rate, events })
+    }
+
     /// The report that shows an anomaly.
     pub(super) fn showing(&self, anomaly: &Anomaly) -> Option<&FailedCheck> {
         self.failed.iter().find_map(|check| check.showing(anomaly))
     }
-}
-
-/// Whether any fault of a run was verified to take effect. One that met no call or request shows that only at its end.
-pub(super) fn has_verified_fault(events: &[Event]) -> bool {
-    let evidence =
-        || events.iter().filter_map(|event| if let EventKind::Evidence(one) = &event.kind { Some(one) } else { None });
-    let is_idle = |fault| evidence().any(|one| one.fault == fault && !one.proven && one.measured.contains_key("idle"));
-    evidence().any(|one| one.proven && one.stage == Stage::Start && !is_idle(one.fault))
 }
 
 impl fmt::Display for RunOutcome {
@@ -178,22 +185,5 @@ impl fmt::Display for RunOutcome {
             None if anomalies.is_empty() => f.write_str("valid"),
             None => write!(f, "invalid: {}", anomalies.join(", ")),
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_fault_that_met_no_request_leaves_the_run_undisturbed() {
-        let evidence = |fault: u64, stage: &str, metric: &str| -> Event {
-            let event = serde_json::json!({"time": 0, "type": "evidence", "fault": fault, "stage": stage,
-                "proven": metric != "idle", "what": "", "measured": {metric: 1.0}});
-            serde_json::from_str(&event.to_string()).unwrap()
-        };
-        let events = [evidence(1, "start", "links"), evidence(1, "end", "idle"), evidence(2, "start", "links")];
-        assert!(!has_verified_fault(&events[..2]));
-        assert!(has_verified_fault(&events));
     }
 }

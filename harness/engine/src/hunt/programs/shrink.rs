@@ -8,6 +8,7 @@
 //! Faults are never shortened, except at the cut: that would approach the target's timeouts, where failures become rare.
 
 mod candidate;
+mod hardening;
 mod nodes;
 mod passes;
 #[cfg(test)]
@@ -30,6 +31,7 @@ use super::pin::schedule;
 use super::swarm::validated;
 use super::trials::Trials;
 use crate::real::pool::{self, lock};
+use crate::replay::Rate;
 
 /// The amount by which the time between the last heal and the end may vary without a change to the schedule.
 const QUIET_TOLERANCE: Duration = Duration::from_millis(100);
@@ -71,7 +73,27 @@ pub(super) struct Shrinker<'a> {
 impl Shrinker<'_> {
     /// Replaces `best` with the smallest failing run that it finds in time.
     pub(super) fn shrink(&self, best: &mut ShrunkRun) {
-        let Some(check) = best.outcome.showing(self.anomaly).cloned() else { return };
+        if let Some(mut reduction) = self.reduction(best) {
+            reduction.run_passes();
+        }
+        best.elapsed = self.began.elapsed();
+    }
+
+    /// Replaces a simulated run with a [robust](hardening) variant, and returns the rate of the runs near that. The
+    /// measurement waits for `hits` failing runs. Without the `original` scenario, the run stays as it is.
+    pub(super) fn harden(&self, best: &mut ShrunkRun, original: Option<&Scenario>, hits: u32) -> Option<Rate> {
+        let mut robust = ShrunkRun::new(best.scenario.clone(), best.outcome.clone());
+        let mut reduction = self.reduction(&mut robust)?;
+        let rate = match original {
+            Some(original) => reduction.harden(original, hits),
+            None => reduction.rate(hits),
+        };
+        (best.scenario, best.outcome) = (robust.scenario, robust.outcome);
+        rate
+    }
+
+    fn reduction<'a>(&'a self, best: &'a mut ShrunkRun) -> Option<Reduction<'a>> {
+        let check = best.outcome.showing(self.anomaly)?.clone();
         let landmarks = (self.landmarks)(&best.scenario, &best.outcome);
         let first = FirstRun {
             check,
@@ -79,9 +101,7 @@ impl Shrinker<'_> {
             severity: landmarks.max_affected.map(|affected| Severity::of(affected, &best.scenario)),
         };
         let is_exact = self.trials.runner.is_deterministic();
-        let (time, tried) = (self.time, BTreeSet::new());
-        Reduction { shrinker: self, is_exact, first, best: &mut *best, landmarks, time, tried }.run_passes();
-        best.elapsed = self.began.elapsed();
+        Some(Reduction { shrinker: self, is_exact, first, best, landmarks, time: self.time, tried: BTreeSet::new() })
     }
 
     /// Runs a scenario `runs` more times, and returns the runs that were carried out.

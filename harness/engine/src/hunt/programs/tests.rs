@@ -17,7 +17,7 @@ use duress_scenario::Scenario;
 
 use super::journal::Journal;
 use super::landmarks::Landmarks;
-use super::nearby::variant;
+use super::nearby::Neighbourhood;
 use super::outcome::RunOutcome;
 use super::pin::{Injection, pinned, schedule};
 use super::shrink::{Shrinker, ShrunkRun};
@@ -283,11 +283,12 @@ fn nearby_runs_vary_seeds_times_and_load_but_not_the_order_of_faults() {
     repro.workload.set_rate(Some(2.0));
     let runs = |checker: &str| -> Vec<Scenario> {
         let anomaly = Anomaly { checker: checker.into(), signature: String::new() };
-        (1..41).map(|number| variant(&repro, &anomaly, number, &plugins())).collect()
+        let nearby = Neighbourhood::new(&repro, &anomaly, &Default::default());
+        (1..41).map(|number| nearby.run(number, &plugins())).collect()
     };
     let count = |runs: &[Scenario], is: &dyn Fn(&Scenario) -> bool| runs.iter().filter(|run| is(run)).count();
     let (safety, is_busier) = (runs("linearizable"), |run: &Scenario| run.workload != repro.workload);
-    assert_eq!([count(&safety, &|run| run.seed == repro.seed), count(&safety, &is_busier)], [10, 20]);
+    assert_eq!([count(&safety, &|run| run.seed == repro.seed), count(&safety, &is_busier)], [0, 20]);
     assert!(count(&safety, &|run| run.faults != repro.faults) > 25);
     assert!(safety.iter().map(schedule).all(|faults| faults[0].end() < faults[1].at));
     assert_eq!(count(&runs("unavailable"), &is_busier), 0);

@@ -35,7 +35,12 @@ pub const TRACE_FILE: &str = "trace.log";
 /// The Unix socket of [`SimulationOptions::gdb`]. It exists while the run waits for gdb.
 pub const GDB_SOCKET: &str = "gdb.sock";
 
-/// Debugging options. None of them changes the course of the run.
+/// The paths of the machine that the programs have looked up, as a list in JSON.
+pub const LOOKUPS_FILE: &str = "lookups.json";
+/// Stands for the value of a variable that holds a credential.
+pub const HIDDEN_VALUE: &str = "***";
+
+/// The options of a run. Only [`surroundings`](Self::surroundings) can change its course.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(default)]
 pub struct SimulationOptions {
@@ -55,6 +60,22 @@ pub struct SimulationOptions {
     pub coverage: Option<PathBuf>,
     /// Whether to keep the simulator's state out of the programs' reach. Every call then stops, which is slower.
     pub isolated: bool,
+    /// Whether each [`TrapFiring`] names its function, which takes a look at the program's symbols.
+    pub callers: bool,
+    /// Whether to write [`LOOKUPS_FILE`].
+    pub lookups: bool,
+    /// The inputs that a replay takes from the recorded run.
+    pub surroundings: Surroundings,
+}
+
+/// The inputs of a run that otherwise come from the machine.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(default)]
+pub struct Surroundings {
+    /// The values of inherited variables that are not set.
+    pub variables: BTreeMap<String, String>,
+    /// The directory that takes the place of the machine's root. `PATH` then comes from [`variables`](Self::variables).
+    pub root: Option<PathBuf>,
 }
 
 /// A process of a node.
@@ -111,6 +132,23 @@ pub struct SimulationRecord {
     /// Present if the run had [`SimulationOptions::coverage`].
     #[serde(skip_serializing_if = "Option::is_none")]
     pub blocks: Option<BlockCoverage>,
+    /// The inherited variables. A credential has the [`HIDDEN_VALUE`].
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub variables: BTreeMap<String, String>,
+    /// The events that have sprung traps on calls or on code.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub firings: Vec<TrapFiring>,
+}
+
+/// Describes the event that has sprung a trap, in terms that survive a rebuild of the program.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+pub struct TrapFiring {
+    /// The number of the trap's fault.
+    pub fault: u64,
+    /// The position of a call among all such calls on the trap's files, from any place in the program. It starts at 1.
+    pub occurrence: u32,
+    /// The innermost function of the program's own code, if it has a name and [`SimulationOptions::callers`] is set.
+    pub function: Option<String>,
 }
 
 /// The core dump of one process.

@@ -14,7 +14,7 @@ impl Cluster {
     pub(crate) fn change_traps(self: &Arc<Self>, command: FaultCommand) -> Result<(), RunError> {
         let access = self.site.direct_access().ok_or_else(|| RunError::Harness("this backend has no traps".into()))?;
         match command {
-            FaultCommand::SetTrap { number, nodes, event, nth } => {
+            FaultCommand::SetTrap { number, nodes, event, caller, nth } => {
                 // The thread starts only now, so that a run does not depend on the traps in its future.
                 if !self.awaits_traps.swap(true, Ordering::SeqCst) {
                     let (mut next, cluster) = (access.sprung_traps()?, Arc::downgrade(self));
@@ -29,7 +29,11 @@ impl Cluster {
                         }
                     });
                 }
-                Ok(access.set_trap(Trap { id: number, hosts: nodes, event: *event, nth })?)
+                let trap = Trap { id: number, hosts: nodes, event: *event, nth };
+                match caller {
+                    Some(function) => Ok(access.set_trap_in(trap, &function)?),
+                    None => Ok(access.set_trap(trap)?),
+                }
             }
             FaultCommand::ClearTrap { number } => Ok(access.clear_trap(number)?),
             other => unreachable!("{other:?} does not concern a trap"),

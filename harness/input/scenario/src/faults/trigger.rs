@@ -24,8 +24,8 @@ type Unresolved<'a> = (Trigger, Vec<Field<'a>>);
 pub(super) fn read<'a>(field: &Field<'a>, context: &FaultContext<'_>) -> Result<Unresolved<'a>, Problem> {
     let mut fields = field.fields("a map such as {node: n2, becomes: leader} or {ends: cut}")?;
     let conditions: Vec<_> = CONDITIONS.into_iter().filter_map(|key| Some((key, fields.get(key)?))).collect();
-    let [node, nth, completed, site, since, timeout] =
-        ["node", "nth", "completed", "site", "since", "timeout"].map(|key| fields.get(key));
+    let [node, nth, completed, caller, site, since, timeout] =
+        ["node", "nth", "completed", "caller", "site", "since", "timeout"].map(|key| fields.get(key));
     fields.finish("a trigger")?;
     let [(key, condition)] = &conditions[..] else {
         let problem = field.problem(format!("{} must have exactly one condition", field.path));
@@ -37,6 +37,7 @@ pub(super) fn read<'a>(field: &Field<'a>, context: &FaultContext<'_>) -> Result<
         ("node", &node, is_of_node, "`becomes` or `logs`, or another event of a node"),
         ("nth", &nth, is_of_node, "`becomes` or `logs`, or another event of a node"),
         ("completed", &completed, call.is_some(), "`writes`, `syncs` or `renames`"),
+        ("caller", &caller, call.is_some(), "`writes`, `syncs` or `renames`"),
         ("site", &site, call.is_some(), "`writes`, `syncs` or `renames`"),
     ] {
         if let Some(given) = given.as_ref().filter(|_| !applies) {
@@ -45,7 +46,9 @@ pub(super) fn read<'a>(field: &Field<'a>, context: &FaultContext<'_>) -> Result<
     }
     let node = node.map(|node| read_node(&node, context)).transpose()?.flatten();
     let nth = nth.map_or(Ok(1), |nth| nth.integer(1..=MAX_FAULTS as u64))? as u32;
-    let of_program = |event| (Trigger::Program { node: node.clone(), event, nth }, Vec::new());
+    let caller = caller.as_ref().map(|field| short_text(field, "the name of a function")).transpose()?;
+    let of_program =
+        |event| (Trigger::Program { node: node.clone(), event, caller: caller.map(Into::into), nth }, Vec::new());
     let (event, names) = match (*key, call) {
         (_, Some(call)) => {
             let completed = completed.map_or(Ok(false), |field| field.flag())?;
@@ -182,18 +185,19 @@ fn entries(trigger: &Trigger) -> Vec<(&'static str, Value)> {
         Trigger::Becomes { node, role, nth } => of_node(node, ("becomes", role.name().into()), nth),
         Trigger::Logs { node, pattern, nth } => of_node(node, ("logs", pattern.as_str().into()), nth),
         Trigger::Changes { node, value, nth } => of_node(node, ("changes", value.as_str().into()), nth),
-        Trigger::Program { node, event: ProgramEvent::Disk { call, files, completed, site }, nth } => {
+        Trigger::Program { node, event: ProgramEvent::Disk { call, files, completed, site }, caller, nth } => {
             let mut entries = of_node(node, (call.verb(), files.as_str().into()), nth);
             entries.extend(completed.then(|| ("completed", true.into())));
+            entries.extend(caller.as_ref().map(|function| ("caller", function.as_str().into())));
             entries.extend(site.map(|site| ("site", site.into())));
             entries
         }
-        Trigger::Program { node, event: ProgramEvent::Message { port, bytes: (min, max) }, nth } => {
+        Trigger::Program { node, event: ProgramEvent::Message { port, bytes: (min, max) }, nth, .. } => {
             let limits = [("port", port.map(u32::from)), ("min_bytes", Some(*min))];
             let limits = limits.into_iter().chain([("max_bytes", Some(*max).filter(|max| *max < u32::MAX))]);
             of_node(node, ("receives", map_of(limits.filter_map(|(key, limit)| Some((key, limit?.into()))))), nth)
         }
-        Trigger::Program { node, event: ProgramEvent::Function(name), nth } => {
+        Trigger::Program { node, event: ProgramEvent::Function(name), nth, .. } => {
             of_node(node, ("enters", name.as_str().into()), nth)
         }
         Trigger::Faults { numbers, transition } => {

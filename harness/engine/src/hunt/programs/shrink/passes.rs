@@ -45,16 +45,7 @@ impl Reduction<'_> {
         if has_more_faults {
             self.remove_faults();
         }
-        self.remove_windows();
         self.cut_at_violation();
-    }
-
-    /// Replaces precise triggers by times, unless the violation needs them. Such a script also runs on real processes.
-    fn remove_windows(&mut self) {
-        let current = self.current();
-        if self.is_exact && current.faults.iter().any(duress_scheduler::is_precise) {
-            self.improve_with(vec![current], &[Aim::Timed], 1);
-        }
     }
 
     fn operations(&self) -> u32 {

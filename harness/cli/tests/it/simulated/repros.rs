@@ -1,0 +1,204 @@
+//! Repros on another machine and with another build, and the check for a fix.
+
+use std::fs;
+use std::process::Command;
+
+use duress_testkit::requires;
+use serde_json::{Value, json};
+
+use crate::support::{Workspace, binary_path, root, stored_history, transcript};
+
+const TRUNCATE: &str = "require(ftruncate(log_file, 0) == 0);";
+/// The log is emptied before the new base has its name.
+const BUG: [(&str, &str); 2] =
+    [(TRUNCATE, ""), ("require(rename(", "require(ftruncate(log_file, 0) == 0); require(rename(")];
+/// With this edit, no run is long enough for a compaction.
+const RARE: (&str, &str) = ("COMPACT_EVERY 16", "COMPACT_EVERY 4000");
+const LOG: (&str, &str) = ("last++;", r#"last++; fprintf(stderr, "issuing %ld\n", last);"#);
+const AT_RENAME: &str = "[{when: {renames: base, since: 100ms, timeout: 600ms}, duration: 250ms, kill: n1}]";
+const HUNT: &str = "hunt store.yaml --backend sim --no-report --jobs 1 --runs 1 --confirm 1";
+const RUN: &str = "run store.yaml --backend sim --no-report";
+
+fn source(file: &str) -> String {
+    fs::read_to_string(root().join("benchmarks/repros").join(file)).unwrap()
+}
+
+fn build(here: &Workspace, flags: &str, edits: &[(&str, &str)]) {
+    let mut text = source("store.c");
+    for (old, new) in edits {
+        assert!(text.contains(old), "{old}");
+        text = text.replace(old, new);
+    }
+    here.write("store.c", &text);
+    here.shell(&format!("cc -pthread store.c -o store {flags}"));
+}
+
+/// A checkout with the bug, whose scenario has these faults.
+fn checkout(faults: &str) -> Workspace {
+    let here = Workspace::new();
+    let scenario = source("store.yaml").replace("[kill]", faults).replace("duration: 6s", "duration: 1s\nseed: 1");
+    here.write("store.yaml", &scenario);
+    build(&here, "-O2", &BUG);
+    here
+}
+
+fn copy(from: &Workspace) -> Workspace {
+    let to = Workspace::new();
+    to.shell(&format!("cp -a {}/. .", from.path("").display()));
+    to
+}
+
+#[requires("x86_64", "userns", "ptrace", "cc", "python3")]
+#[test]
+fn a_sample_of_the_benchmark_meets_its_targets() {
+    let (here, mut command) = (Workspace::new(), Command::new(root().join("benchmarks/repros/run.py")));
+    command.args(["c-early-truncation", "--duress", binary_path(), "--work"]).arg(here.path("work"));
+    command.env("PYTHONDONTWRITEBYTECODE", "1");
+    let (code, table) = transcript(command);
+    assert!(code == Some(0) && table.contains("| exact | broken | broken | broken | broken | fixed |"), "{table}");
+}
+
+#[requires("x86_64", "userns", "ptrace", "cc")]
+#[test]
+fn a_regression_test_passes_only_after_a_fix_that_its_runs_reach() {
+    let reporter = checkout(AT_RENAME);
+    reporter.shell("mkdir duress-seeds");
+    reporter.json(&format!("{HUNT} --shrink 2m"), 1);
+    reporter.shell("cp duress-runs/*/latest/*.repro.yaml bug.repro.yaml");
+    reporter.json("bundle bug.repro.yaml -o bug.zip", 0);
+    reporter.write("suite.yaml", "runs: [{scenario: bug.repro.yaml, backend: sim}]");
+    let here = copy(&reporter);
+    // No other checkout may run this program.
+    build(&reporter, "-O2", &[]);
+    here.shell("rm store");
+    for command in ["replay bug.repro.yaml --allow-programs --check-fix", "suite suite.yaml"] {
+        assert!(here.text(command, 255).contains("store does not exist; build it first"));
+    }
+    // The hunt's own runs are too light for a compaction, so only the regression's repro can find the bug.
+    here.write("store.yaml", &here.read("store.yaml").replace("rate: 60", "rate: 12"));
+    for (edits, code, answer) in
+        [(&BUG[..], 1, "broken"), (&[BUG[0], BUG[1], RARE], 2, "not-reached"), (&[], 0, "fixed")]
+    {
+        build(&here, "-O0", edits);
+        for file in ["bug.repro.yaml", "bug.zip"] {
+            let replay = here.json(&format!("replay {file} --allow-programs --check-fix"), code);
+            assert_eq!(replay["fix"]["answer"], answer, "{replay:#}");
+        }
+        here.text("suite suite.yaml", code);
+        here.json(&format!("{HUNT} --shrink 0s"), code);
+    }
+    // A plain replay of a bundle runs the recorded program, and one of a repro the checkout's.
+    assert_eq!(here.json("replay bug.zip --allow-programs", 1)["same_run"], true);
+    let replay = here.json("replay bug.repro.yaml --allow-programs", 2);
+    assert_eq!(replay["checkout"], json!(here.path("").canonicalize().unwrap()));
+}
+
+#[requires("x86_64", "userns", "ptrace", "cc")]
+#[test]
+fn a_replay_says_where_it_differs_and_that_a_trigger_has_timed_out() {
+    let reporter = checkout(AT_RENAME);
+    reporter.json(RUN, 1);
+    let here = copy(&reporter);
+    drop(reporter);
+    let replay = "replay duress-runs/store/latest --allow-programs";
+    assert_eq!(here.json(replay, 1)["same_run"], true);
+    // A single run has no rate, so nothing shows that its bug is fixed.
+    build(&here, "-O2", &[]);
+    assert_eq!(here.json(&format!("{replay} --check-fix"), 2)["fix"]["answer"], "unmeasured");
+
+    build(&here, "-O2", &[BUG[0], BUG[1], RARE]);
+    let text = here.text(replay, 2);
+    for part in
+        ["the repro's triggers fire", "First difference in the history: event", "The likely cause is changed files"]
+    {
+        assert!(text.contains(part), "{part}: {text}");
+    }
+}
+
+#[requires("x86_64", "userns", "ptrace", "cc")]
+#[test]
+fn a_trigger_can_wait_for_a_call_from_one_function() {
+    for (caller, code) in [("compact", 1), ("serve", 1), ("next", 2)] {
+        let here = checkout(&format!("[{{when: {{renames: base, caller: {caller}}}, duration: 50ms, kill: n1}}]"));
+        build(&here, "-O0", &BUG);
+        here.json(RUN, code);
+    }
+}
+
+#[requires("x86_64", "userns", "ptrace", "cc")]
+#[test]
+fn a_log_line_changes_no_decision() {
+    let here = checkout("none");
+    let operations = |edits: &[(&str, &str)]| -> Vec<Value> {
+        let unlocked = [("pthread_mutex_lock(&counter_mutex);", ""), ("pthread_mutex_unlock(&counter_mutex);", "")];
+        build(&here, "-O2", &[&unlocked, edits].concat());
+        here.run(&format!("{RUN} --set 'workload={{kind: unique-ids, rate: 5000, concurrency: 8, ops: 300}}'"));
+        let mut events = stored_history(&here.latest("store"));
+        events.retain(|event| event["f"] == "generate");
+        events.iter_mut().for_each(|event| event["time"] = Value::Null);
+        events
+    };
+    let (quiet, logging) = (operations(&[]), operations(&[LOG]));
+    assert!(quiet.len() >= 600 && here.read("duress-runs/store/latest/nodes/n1/log").contains("issuing 200"));
+    assert_eq!(quiet.iter().zip(&logging).find(|(one, other)| one != other), None);
+}
+
+#[requires("x86_64", "userns", "ptrace", "cc")]
+#[test]
+fn a_replay_has_the_recorded_variables_but_no_credential() {
+    let here = checkout(AT_RENAME);
+    let command = r#"[sh, -c, "echo $FLAVOUR; test -n $API_TOKEN; exec {here}/store"]"#;
+    here.write("store.yaml", &here.read("store.yaml").replace(r#"["{here}/store"]"#, command));
+    let with = |line: &str, variables: &[(&str, &str)]| {
+        let mut command = here.command(line);
+        command.envs(variables.iter().copied());
+        transcript(command).1
+    };
+    let token = ("API_TOKEN", "c2VjcmV0LXZhbHVl");
+    with(RUN, &[("FLAVOUR", "plum"), token]);
+    let fingerprint = here.read("duress-runs/store/latest/fingerprint.json");
+    assert!(fingerprint.contains("plum") && !fingerprint.contains(token.1), "{fingerprint}");
+    let replay = "replay duress-runs/store/latest --allow-programs";
+    let text = with(replay, &[token]);
+    assert!(text.contains("INVALID") && !text.contains("DIFFERS"), "{text}");
+    let text = with(replay, &[("FLAVOUR", "lime"), token]);
+    assert!(text.contains("The likely cause is the variable FLAVOUR: lime, recorded as plum."), "{text}");
+}
+
+#[requires("x86_64", "userns", "ptrace", "cc")]
+#[test]
+fn a_standalone_bundle_brings_the_libraries_that_its_run_has_read() {
+    let (reporter, installed) = (checkout(AT_RENAME), tempfile::tempdir_in("/var/tmp").unwrap());
+    let directory = installed.path().display();
+    reporter.shell(&format!("echo 'int extra;' | cc -shared -xc - -o {directory}/libextra.so"));
+    build(&reporter, &format!("-Wl,--no-as-needed,-rpath,{directory} -L{directory} -lextra"), &BUG);
+    reporter.json(RUN, 1);
+    let here = Workspace::new();
+    let bundle = format!("bundle duress-runs/store/latest --standalone -o {}", here.path("bug.zip").display());
+    assert!(reporter.text(&bundle, 255).contains("--allow-programs"));
+    reporter.json(&format!("{bundle} --allow-programs"), 0);
+    drop((reporter, installed));
+    assert_eq!(here.json("replay bug.zip --allow-programs", 1)["same_run"], true);
+}
+
+#[requires("x86_64", "userns", "ptrace", "cc")]
+#[test]
+fn a_standalone_bundle_brings_its_images() {
+    let reporter = checkout(AT_RENAME);
+    reporter.install_in_root("true");
+    reporter.shell("mv store root/usr/bin; mkdir root/data");
+    reporter.save_image(json!({"WorkingDir": "/data", "Volumes": {"/data": {}}}));
+    let service = "{image: 'docker-archive:./image.tar', command: [/usr/bin/store], ports: ['8000']}";
+    reporter.write("compose.yaml", &format!("services: {{store: {service}}}"));
+    let exec = "kind: exec\n  nodes: 1\n  command: [\"{here}/store\"]";
+    reporter.write("store.yaml", &reporter.read("store.yaml").replace(exec, "kind: compose\n  file: compose.yaml"));
+    reporter.json(RUN, 1);
+    let here = Workspace::new();
+    reporter.json(
+        &format!("bundle duress-runs/store/latest --standalone --allow-programs -o {}", here.path("bug.zip").display()),
+        0,
+    );
+    drop(reporter);
+    let replay = here.json("replay bug.zip --allow-programs", 1);
+    assert_eq!((&replay["same_run"], &replay["simulation"]["differences"]), (&json!(true), &json!([])), "{replay:#}");
+}
