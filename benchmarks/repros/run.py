@@ -100,9 +100,10 @@ class Trial:
         return row | {"fix": answer, "runs": str(runs), "CPU s": f"{cpu:.0f}"}
 
 
-def install(package: str) -> None:
+def install(package: str, duress: Path) -> None:
     if package != "compose":
-        subprocess.run([BENCHMARKS / "run.py", "--install-only", package], check=True, stdout=subprocess.DEVNULL)
+        command: list[str | Path] = [BENCHMARKS / "run.py", "--duress", duress, "--install-only", package]
+        subprocess.run(command, check=True, stdout=subprocess.DEVNULL)
     elif not (PACKAGES / "compose/image.tar").exists():
         (PACKAGES / "compose").mkdir(parents=True, exist_ok=True)
         subprocess.run([BENCHMARKS / "compose/image.sh", PACKAGES / "compose/image.tar"], check=True)
@@ -127,7 +128,7 @@ def main() -> None:
     arguments.duress, arguments.work = arguments.duress.resolve(), arguments.work.resolve()
     names = [name for name in FINDINGS if name.startswith(tuple(arguments.names))] or parser.error("no such finding")
     for package in sorted({package for name in names for package in FINDINGS[name].project.packages}):
-        install(package)
+        install(package, arguments.duress)
     arguments.work.mkdir(parents=True, exist_ok=True)
     source = ROOT / "harness/cli/tests/programs/no_cpuid_trap.c"
     subprocess.run(["cc", source, "-o", arguments.work / "no-cpuid-trap"], check=True)

@@ -8,10 +8,10 @@ use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
+use duress_hunt::Envelope;
 use serde::{Deserialize, Serialize};
 use serde_yaml::Value;
 
-use crate::replay::ReproHeader;
 use crate::{Engine, Failure, RunDir, files};
 
 const PROJECT_FILE: &str = "project.json";
@@ -75,11 +75,20 @@ impl Project {
 
     /// The recorded project, if a file is a repro or the scenario of a stored run.
     pub fn recorded_for(file: &Path) -> Option<Project> {
-        match ReproHeader::read(file) {
-            Some(header) => header.project(),
+        // A pipe can be read only once.
+        if !file.is_file() {
+            return None;
+        }
+        match Envelope::parse(&files::read(file).ok()?).ok()? {
+            Some(envelope) => Project::in_envelope(&envelope),
             None if is_stored_scenario(file) => Project::of_run(file.canonicalize().ok()?.parent()?),
             None => None,
         }
+    }
+
+    /// The checkout in which the hunt of a repro ran.
+    pub(crate) fn in_envelope(envelope: &Envelope) -> Option<Project> {
+        envelope.source.clone().map(|(root, file)| Project { root, file })
     }
 
     /// The nearest checkout at or above the first of these directories that lies in one.

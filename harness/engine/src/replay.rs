@@ -10,6 +10,8 @@ mod header;
 mod plan;
 #[cfg(feature = "run")]
 pub mod programs;
+#[cfg(feature = "run")]
+mod provenance;
 mod report;
 mod reproduction;
 mod source;
@@ -17,7 +19,9 @@ mod source;
 pub use exact::{ReplayOptions, replay};
 pub use header::ReproHeader;
 #[cfg(feature = "run")]
-pub use plan::{Provenance, ReplayPlan, ReplayPlanner};
+pub use plan::{ReplayPlan, ReplayPlanner};
+#[cfg(feature = "run")]
+pub use provenance::Provenance;
 pub use report::{NearbyReport, ReplayReport};
 pub use reproduction::{Rate, Reproduction, Situation};
 pub use source::{ReproSource, finding_in, parse, runs_programs, stored_simulation};

@@ -5,13 +5,13 @@ use std::fmt::Write;
 use std::fs::File;
 use std::io::{BufRead, BufReader, Read};
 
-use duress_core::history::EventKind;
+use duress_core::history::{EventKind, jsonl};
 use duress_hunt::counterexample::describe_event;
 use duress_logs::one_line;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::Xxh3;
 
-use crate::{RunDir, check, node_logs};
+use crate::{RunDir, node_logs};
 
 /// The name of the stream of events, and that of the same events with their times.
 const EVENTS: &str = "events";
@@ -71,7 +71,8 @@ impl Digests {
 fn streams(directory: &RunDir) -> BTreeMap<String, Vec<Line>> {
     let (mask, mut streams) = (directory.mask(), BTreeMap::new());
     let (mut events, mut times) = (Vec::new(), Vec::new());
-    for event in check::history(directory).map(|history| history.events).unwrap_or_default() {
+    let history = File::open(directory.history()).ok().and_then(|file| jsonl::read(BufReader::new(file)).ok());
+    for event in history.map(|history| history.events).unwrap_or_default() {
         if matches!(event.kind, EventKind::Header(_)) {
             continue;
         }

@@ -12,12 +12,13 @@ use duress_hunt::{Envelope, ReproKind};
 use super::Reproduction;
 use crate::program_sim::RunFingerprint;
 use crate::project::Project;
-use crate::{RunDir, files};
+use crate::{Failure, RunDir, files};
 
 const SIGNATURE_PREFIX: &str = "# duress-signature: ";
 const REPRODUCTION_PREFIX: &str = "# duress-reproduction: ";
 const IMAGES_PREFIX: &str = "# duress-images: ";
 const TRAILER_PREFIX: &str = "# duress-simulation: ";
+const MAX_ERROR_CHARS: usize = 200;
 
 /// The comments of a repro from processes. It exposes the fields of its envelope.
 #[derive(Clone, Debug)]
@@ -63,6 +64,18 @@ impl ReproHeader {
         })
     }
 
+    /// Fails if the [`Reproduction`] in the `text` of the file `name` is damaged. Without it, a check would need fewer runs.
+    pub fn require_intact(text: &str, name: &str) -> Result<(), Failure> {
+        for (line, number) in text.lines().zip(1..) {
+            let Some(json) = line.strip_prefix(REPRODUCTION_PREFIX) else { continue };
+            if let Err(error) = serde_json::from_str::<Reproduction>(json) {
+                let problem = duress_logs::one_line(&error.to_string(), MAX_ERROR_CHARS);
+                return Err(Failure::Usage(format!("{name}: line {number}: the record is damaged: {problem}")));
+            }
+        }
+        Ok(())
+    }
+
     /// The header for an anomaly, with the fingerprint and the images of the `run` that shows it.
     #[cfg(feature = "run")]
     pub fn new(anomaly: duress_hunt::Anomaly, run: Option<&RunDir>, project: Option<Project>) -> ReproHeader {
@@ -80,7 +93,7 @@ impl ReproHeader {
 
     /// The checkout in which the hunt ran.
     pub fn project(&self) -> Option<Project> {
-        self.source.clone().map(|(root, file)| Project { root, file })
+        Project::in_envelope(&self.envelope)
     }
 
     /// The record of the reproduction, for runs on a backend. A rate from the simulator says nothing about real processes.

@@ -1,6 +1,6 @@
 //! Decides how a repro or a stored run is repeated.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use duress_checker_api::Verdict;
 use duress_deploy_api::Backend;
@@ -11,7 +11,7 @@ use duress_secrets::Mask;
 use super::cluster::ClusterReplay;
 use super::programs::ProgramRepro;
 use super::source::{finding_in, parse, runs_programs};
-use super::{ReproHeader, ReproSource, Reproduction, cluster};
+use super::{Provenance, ReproHeader, ReproSource, Reproduction, cluster};
 use crate::program_sim::Surroundings;
 use crate::project::{self, Project};
 use crate::real::images::{self, RecordedImages};
@@ -29,33 +29,6 @@ pub enum ReplayPlan {
     Programs(Box<ProgramRepro>),
     /// On a real cluster, where the outcome depends on timing.
     Cluster(Box<ClusterReplay>),
-}
-
-/// The origin of the programs in a replay, and the records by which it checks them for a fix.
-#[derive(Clone, Debug, Default)]
-pub struct Provenance {
-    /// The checkout whose files run. `None` if those of a bundle do, or if the input names no project.
-    pub checkout: Option<Project>,
-    /// Whether the files of a bundle run.
-    pub is_bundled: bool,
-    /// Whether the bundle has brought its images.
-    pub has_images: bool,
-    /// The directory with the libraries and interpreters that the bundle has brought, and the `PATH` that leads to them.
-    pub system: Option<(PathBuf, String)>,
-    /// `None` if the input has no such record.
-    pub reproduction: Option<Reproduction>,
-}
-
-impl Provenance {
-    /// Says which files run, in one line.
-    pub fn description(&self) -> String {
-        match &self.checkout {
-            Some(checkout) => format!("Running the current files in {}", checkout.root.display()),
-            None if self.system.is_some() => "Running the recorded files and libraries in the bundle".into(),
-            None if self.is_bundled => "Running the recorded files in the bundle".into(),
-            None => "Running the current files at the recorded paths".into(),
-        }
-    }
 }
 
 /// The user's choices for a replay.
@@ -167,6 +140,7 @@ impl ReplayPlanner<'_> {
     fn processes(&self, bytes: &[u8], name: &str, header: ReproHeader, file: &Path) -> Result<ReplayPlan, Failure> {
         let backend = self.select_backend("repro", header.simulation.is_some())?;
         let (mut text, plugins) = (String::from_utf8_lossy(bytes).into_owned(), self.engine.definitions());
+        ReproHeader::require_intact(&text, name)?;
         // Full validation reads the files that the scenario names, so it waits for consent too.
         self.authorize(&mut Scenario::parse_stored(&text, name, &plugins).map_err(usage)?)?;
         let mut provenance = Provenance::default();

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use duress_deploy_api::Backend;
 use duress_engine::fingerprint::Inputs;
 use duress_engine::project::{self, Project};
+use duress_engine::replay::ReproHeader;
 use duress_engine::{Engine, Failure, SIM, assemble, files, program, scenario};
 use duress_report::text::{shell_path, shell_word};
 use duress_scenario::{KnownFinding, Options, Scenario};
@@ -128,6 +129,7 @@ impl Entry {
         let starts = self.checkout_starts();
         if let Some(recorded) = Project::recorded_for(&self.scenario) {
             let text = String::from_utf8_lossy(&files::read(&self.scenario)?).into_owned();
+            ReproHeader::require_intact(&text, &self.scenario.display().to_string())?;
             recorded.require_own_programs(&text, &starts).map_err(|e| invalid(e.to_string()))?;
         }
         let resolved = scenario::resolve_from(engine, &self.scenario, &options, &starts);

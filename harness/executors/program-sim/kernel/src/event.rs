@@ -5,10 +5,20 @@
 //! in all other threads.
 
 use crate::shared::shared;
-use crate::{Host, Kernel, ProcessId, ThreadId, mix};
+use crate::{Host, Kernel, ProcessId, ThreadId};
 
 /// The kinds of stops that are counted separately. All system calls have lower numbers.
 const KINDS: usize = 512;
+
+/// Folds `words` into a running hash, with the finalizer of SplitMix64.
+pub fn mix<const N: usize>(hash: u64, words: [u64; N]) -> u64 {
+    words.into_iter().fold(hash, |hash, word| {
+        let mut hash = hash.wrapping_add(0x9e37_79b9_7f4a_7c15) ^ word;
+        hash = (hash ^ hash >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        hash = (hash ^ hash >> 27).wrapping_mul(0x94d0_49bb_1331_11eb);
+        hash ^ hash >> 31
+    })
+}
 
 /// The decisions that can be taken at one event.
 #[derive(Clone, Copy)]

@@ -34,6 +34,7 @@ pub use calls::{
     AioEvent, AioRing, CALLS, COMMANDS, SHIM_CALLS, is_status_call, may_enter_kernel_files, message_flags,
 };
 pub use clock::{ClockPage, EPOCH_NS, HostClock, MAX_READS, READ_COST, UPTIME};
+pub use event::mix;
 pub use files::{Channel, Epoll, File, Kind, MAX_DESCRIPTORS, Socket};
 pub use inode::{Inode, Stored};
 pub use machine::Machine;
@@ -42,7 +43,7 @@ pub use scheduler::Next;
 pub use shared::{Maybe, Shared};
 pub use storage::{Access, AccessKind, FileName, SYNC_LATENCY, Storage};
 pub use thread::{Process, State, Thread};
-pub use trace::{CLOCK_TRAP, Cause, STOP_COST, SUSTAINABLE_RATE, Trace, mix};
+pub use trace::{CLOCK_TRAP, Cause, STOP_COST, SUSTAINABLE_RATE, Trace};
 
 use crate::shared::shared;
 use crate::slab::{Id, Ranking, Slab};

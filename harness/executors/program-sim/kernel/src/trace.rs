@@ -3,6 +3,7 @@
 
 use crate::Maybe::{Just, Nothing};
 use crate::abi::{self, EAGAIN};
+use crate::event::mix;
 use crate::shared::shared;
 use crate::{Call, Kernel, Nanos, State, ThreadId};
 
@@ -23,16 +24,6 @@ const SPIN: i64 = -100;
 
 /// The number under which the emulation of `rdtsc` counts as a call.
 pub const CLOCK_TRAP: i64 = -1;
-
-/// Folds `words` into a running hash, with the finalizer of SplitMix64.
-pub fn mix<const N: usize>(hash: u64, words: [u64; N]) -> u64 {
-    words.into_iter().fold(hash, |hash, word| {
-        let mut hash = hash.wrapping_add(0x9e37_79b9_7f4a_7c15) ^ word;
-        hash = (hash ^ hash >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        hash = (hash ^ hash >> 27).wrapping_mul(0x94d0_49bb_1331_11eb);
-        hash ^ hash >> 31
-    })
-}
 
 /// The reason why a thread stopped running its own code.
 #[derive(Clone, Copy, Debug)]
