@@ -20,7 +20,8 @@ from findings import BUILD, FINDINGS, Edit, Finding
 BENCHMARKS = Path(__file__).resolve().parents[1]
 ROOT = BENCHMARKS.parent
 PACKAGES = ROOT / "target/benchmarks"
-REPRO = "bug.repro.yaml"
+# No container sees this directory. Elsewhere, the discovery of tests would examine the repro, and take longer.
+REPRO = "duress-runs/bug.repro.yaml"
 MACHINES = ["checkout", "packages", "no cpuid trap"]
 BUILDS = ["optimization", "log lines", "edit", "wrong fix"]
 COLUMNS = ["finding", "rate", *MACHINES, *BUILDS, "fix", "runs", "CPU s"]

@@ -2,6 +2,8 @@
 
 #[cfg(feature = "run")]
 pub mod cluster;
+#[cfg(feature = "run")]
+mod current_target;
 mod exact;
 #[cfg(feature = "run")]
 mod futures;
@@ -23,5 +25,5 @@ pub use plan::{ReplayPlan, ReplayPlanner};
 #[cfg(feature = "run")]
 pub use provenance::Provenance;
 pub use report::{NearbyReport, ReplayReport};
-pub use reproduction::{Rate, Reproduction, Situation};
+pub use reproduction::{Rate, Reproduction, Situation, TargetOrigin};
 pub use source::{ReproSource, finding_in, parse, runs_programs, stored_simulation};

@@ -89,7 +89,7 @@ pub fn scenario_for_compose_file(
     parse(&faults.to_string(), &Options { faults: None, ..options.clone() }).map(Some)
 }
 
-fn is_compose_project(path: &Path) -> Result<bool, Failure> {
+pub(crate) fn is_compose_project(path: &Path) -> Result<bool, Failure> {
     if path.is_dir() {
         // A stored run usually lies below a project, which Compose would find.
         return Ok(!path.join("history.jsonl").exists() && !path.join("hunt.json").exists());

@@ -5,7 +5,7 @@ use std::path::Path;
 use duress_checker_api::Verdict;
 use duress_deploy_api::Backend;
 use duress_hunt::{Anomaly, Property, Repro};
-use duress_scenario::Scenario;
+use duress_scenario::{Options, Scenario};
 use duress_secrets::Mask;
 
 use super::cluster::ClusterReplay;
@@ -97,6 +97,12 @@ impl ReplayPlanner<'_> {
     ) -> Result<ReplayPlan, Failure> {
         self.authorize(&mut scenario)?;
         self.require_stored_times()?;
+        let origin = header.reproduction.as_ref().and_then(|reproduction| reproduction.target.as_ref());
+        if let (true, Some(origin), Some(checkout)) =
+            (self.checks_fix && self.allow_programs, origin, &provenance.checkout)
+        {
+            scenario = origin.apply(self.engine, &scenario, checkout, &Options::default())?;
+        }
         let policy = match (self.checks_fix, provenance.has_images) {
             (true, _) => RecordedImages::Never,
             (false, true) => RecordedImages::Always,

@@ -191,8 +191,8 @@ impl ProgramReplay {
         }
         Some(match self.fingerprint.differences(recorded, true).first() {
             Some(difference) => format!("The likely cause is {difference}."),
-            None => "The binaries, libraries, variables, CPU and kernel are as recorded. The scenario or a file that a program \
-                     reads has changed, or a program depends on an input that the simulator does not control."
+            None => "The binaries, libraries, variables, CPU and kernel are as recorded. The scenario, a mounted directory \
+                     or a file that a program reads has changed, or a program depends on an input that the simulator does not control."
                 .into(),
         })
     }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
+use std::path::PathBuf;
 
 use duress_core::history::{Event, EventKind, Stage};
 use duress_scenario::{Faults, Scenario};
@@ -139,6 +140,18 @@ pub struct Reproduction {
     /// The hashes of the classes of events in the failing run. They show which events of a later build are new.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub events: Option<BTreeSet<u32>>,
+    /// Without it, a check uses the recorded target.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub target: Option<TargetOrigin>,
+}
+
+/// The file from which the target of a repro has come.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+pub struct TargetOrigin {
+    /// The scenario file, the Compose file or its directory, relative to the checkout.
+    pub(super) source: PathBuf,
+    /// The paths of the settings that options or the hunt have changed.
+    pub(super) kept: Vec<Vec<String>>,
 }
 
 impl Reproduction {

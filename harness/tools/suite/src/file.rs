@@ -120,20 +120,32 @@ impl Entry {
         recorded.and_then(|recorded| recorded.find(&self.checkout_starts())).or_else(|| Project::of(&self.scenario))
     }
 
+    /// Reads the entry's file. A repro gets the programs and the target of its checkout.
+    fn read_scenario(&self, engine: &Engine, options: &Options) -> Result<Scenario, Failure> {
+        let (file, starts) = (&self.scenario, self.checkout_starts());
+        let Some(header) = ReproHeader::read(file) else {
+            return scenario::resolve_from(engine, file, options, &starts);
+        };
+        let text = String::from_utf8_lossy(&files::read(file)?).into_owned();
+        ReproHeader::require_intact(&text, &file.display().to_string())?;
+        if let Some(recorded) = header.project() {
+            recorded.require_own_programs(&text, &starts)?;
+        }
+        let origin = header.reproduction.and_then(|reproduction| reproduction.target);
+        let (Some(origin), Some(checkout)) = (origin, self.project()) else {
+            return scenario::resolve_from(engine, file, options, &starts);
+        };
+        let recorded = scenario::resolve_from(engine, file, &Options::default(), &starts)?;
+        origin.apply(engine, &recorded, &checkout, options)
+    }
+
     /// The entry's scenario with its overrides. Fails if the entry cannot run or expects an impossible result, so that
     /// a suite reports that before it starts.
     pub(crate) fn resolve(&self, engine: &Engine) -> Result<Scenario, Failure> {
         let invalid = |message: String| Failure::Usage(format!("{}: {message}", self.name));
         let seed = self.seed.map(|seed| seed.to_string());
         let options = Options { time: self.time.clone(), seed, set: self.set.clone(), ..Options::default() };
-        let starts = self.checkout_starts();
-        if let Some(recorded) = Project::recorded_for(&self.scenario) {
-            let text = String::from_utf8_lossy(&files::read(&self.scenario)?).into_owned();
-            ReproHeader::require_intact(&text, &self.scenario.display().to_string())?;
-            recorded.require_own_programs(&text, &starts).map_err(|e| invalid(e.to_string()))?;
-        }
-        let resolved = scenario::resolve_from(engine, &self.scenario, &options, &starts);
-        let mut scenario = resolved.map_err(|e| invalid(e.to_string()))?;
+        let mut scenario = self.read_scenario(engine, &options).map_err(|e| invalid(e.to_string()))?;
         match self.expect {
             Expect::Valid => scenario.limits.known_findings.extend(self.known_findings.iter().cloned()),
             // The entry must see the violation that it expects.

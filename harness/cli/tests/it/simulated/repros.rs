@@ -183,17 +183,56 @@ fn a_standalone_bundle_brings_the_libraries_that_its_run_has_read() {
     assert_eq!(here.json("replay bug.zip --allow-programs", 1)["same_run"], true);
 }
 
+/// Gives a checkout an image with its program, and a Compose project whose service has these further settings.
+fn use_compose(here: &Workspace, settings: &str) {
+    here.install_in_root("sh");
+    here.shell("mv store root/usr/bin; mkdir root/data");
+    here.save_image(json!({"WorkingDir": "/data"}));
+    let service = format!("{{image: 'docker-archive:./image.tar', ports: ['8000'], {settings}}}");
+    here.write("compose.yaml", &format!("services: {{store: {service}}}"));
+    let exec = "kind: exec\n  nodes: 1\n  command: [\"{here}/store\"]";
+    here.write("store.yaml", &here.read("store.yaml").replace(exec, "kind: compose\n  file: compose.yaml"));
+}
+
+#[requires("x86_64", "userns", "ptrace", "cc")]
+#[test]
+fn a_regression_test_sees_a_fix_in_the_configuration() {
+    let reporter = checkout("[{at: 300ms, duration: 250ms, kill: n1}]");
+    build(&reporter, "-O2", &[]);
+    let command = r#"[sh, -c, "rm -f $LOST; exec {here}/store"]"#;
+    let settings = format!("{command}\n  environment: {{LOST: base log}}");
+    reporter.write("store.yaml", &reporter.read("store.yaml").replace(r#"["{here}/store"]"#, &settings));
+    reporter.json(&format!("{HUNT} --shrink 1m --set target.environment.EXTRA=1"), 1);
+    reporter.shell("cp duress-runs/*/latest/*.repro.yaml bug.repro.yaml");
+    reporter.write("suite.yaml", "runs: [{scenario: bug.repro.yaml, backend: sim}]");
+    let here = copy(&reporter);
+    here.write("store.yaml", &here.read("store.yaml").replace("base log", "nothing"));
+    assert_eq!(here.json("replay bug.repro.yaml --allow-programs", 1)["same_run"], true);
+    let (code, text) = transcript(here.command("replay bug.repro.yaml --allow-programs --check-fix"));
+    assert!(code == Some(0) && text.contains("the checkout's new values of environment.LOST\n"), "{text}");
+    here.text("suite suite.yaml", 0);
+}
+
+#[requires("x86_64", "userns", "ptrace", "cc")]
+#[test]
+fn a_file_in_a_mount_is_named_if_it_changes_the_run() {
+    for (mark, is_exact) in [(".git", true), ("plain", false)] {
+        let here = checkout("none");
+        use_compose(&here, "command: [/usr/bin/sh, -c, ': /app/*; exec /usr/bin/store'], volumes: ['./app:/app']");
+        here.shell(&format!("mkdir -p app/{mark}"));
+        here.json(RUN, 0);
+        here.write("app/notes.txt", "unrelated");
+        let (_, replay) = here.run("replay duress-runs/store/latest --allow-programs --json");
+        assert_eq!(replay["same_run"], is_exact, "{replay:#}");
+        assert_eq!(replay["simulation"]["differences"], json!(["additional files: notes.txt (mount 1)"]));
+    }
+}
+
 #[requires("x86_64", "userns", "ptrace", "cc")]
 #[test]
 fn a_standalone_bundle_brings_its_images() {
     let reporter = checkout(AT_RENAME);
-    reporter.install_in_root("true");
-    reporter.shell("mv store root/usr/bin; mkdir root/data");
-    reporter.save_image(json!({"WorkingDir": "/data", "Volumes": {"/data": {}}}));
-    let service = "{image: 'docker-archive:./image.tar', command: [/usr/bin/store], ports: ['8000']}";
-    reporter.write("compose.yaml", &format!("services: {{store: {service}}}"));
-    let exec = "kind: exec\n  nodes: 1\n  command: [\"{here}/store\"]";
-    reporter.write("store.yaml", &reporter.read("store.yaml").replace(exec, "kind: compose\n  file: compose.yaml"));
+    use_compose(&reporter, "command: [/usr/bin/store], volumes: [/data]");
     reporter.json(RUN, 1);
     let here = Workspace::new();
     reporter.json(

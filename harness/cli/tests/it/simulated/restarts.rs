@@ -85,7 +85,7 @@ target:
   groups:
     worker:
       command: [sh, -c, "echo x >>starts; n=$(wc -l <starts); echo ready; [ $n = 1 ] && sleep 1.5;
-                         [ $n -gt 9 ] && exec sleep 1000; exec python3 -Sc 'raise OSError(1)'"]
+                         [ $n -gt 9 ] && exec sleep 1000; ENDING"]
       ready: {log: ^ready}
       after: [n]
       restart: always
@@ -94,12 +94,16 @@ duration: 3s
 limits: {recovery: 80s}
 faults: [{at: 1s, duration: 1s, kill: n1}]
 "#;
-    let here = Workspace::new();
-    here.write("case.yaml", scenario);
-    let options = "--runs 1 --seed 1 --jobs 1 --shrink 0s --confirm 0";
-    let hunt = here.json(&format!("hunt case.yaml --backend sim --no-report {options}"), 1);
-    let summary = hunt["findings"][0]["summary"].as_str().unwrap();
-    assert!(summary.contains("n1 never became ready again"), "{summary}");
+    // The policy does not excuse a signal, so that is a finding of its own.
+    for (ending, count) in [("exit 1", 1), ("kill -ABRT $$", 2)] {
+        let here = Workspace::new();
+        here.write("case.yaml", &scenario.replace("ENDING", ending));
+        let options = "--runs 1 --seed 1 --jobs 1 --shrink 0s --confirm 0";
+        let hunt = here.json(&format!("hunt case.yaml --backend sim --no-report {options}"), 1);
+        let findings = hunt["findings"].as_array().unwrap();
+        let is_outage = |finding: &Value| finding["summary"].as_str().unwrap().contains("n1 never became ready again");
+        assert!(findings.len() == count && findings.iter().any(is_outage), "{hunt:#}");
+    }
 }
 
 #[requires("x86_64", "userns", "ptrace")]

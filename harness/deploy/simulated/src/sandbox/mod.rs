@@ -9,6 +9,7 @@ mod cpu;
 mod environment;
 mod files;
 mod kernel;
+mod mounted_files;
 mod root;
 
 use std::collections::BTreeMap;
@@ -197,12 +198,15 @@ impl Sandbox {
         let _ = fs::remove_file(directory.join(PROGRESS_FILE));
         umask(self.umask);
         files::copy_tree(&root::staged(RUN_DIRECTORY), directory, &mut |_| Ok(true))?;
-        fs::write(directory.join(RECORD_FILE), serde_json::to_string_pretty(&self.record(code)?)? + "\n")?;
+        fs::write(
+            directory.join(RECORD_FILE),
+            serde_json::to_string_pretty(&self.record(code, &directory.canonicalize()?)?)? + "\n",
+        )?;
         Ok(code)
     }
 
-    /// Completes the supervisor's record with the CPU time and the machine's paths.
-    fn record(&self, code: i32) -> io::Result<SimulationRecord> {
+    /// Completes the supervisor's record with the CPU time and the machine's paths. `run` is the run's directory.
+    fn record(&self, code: i32, run: &Path) -> io::Result<SimulationRecord> {
         let written = fs::read(root::staged(RECORD)).ok().and_then(|json| serde_json::from_slice(&json).ok());
         let mut record = written.unwrap_or_else(|| {
             let reason: String = match duress_local::sandbox::interrupted() {
@@ -224,8 +228,7 @@ impl Sandbox {
                 .files
                 .insert(format!("the image {image}"), UnpackedImage::in_cache(&cache_directory()?, digest).config());
         }
-        let mounted = self.scenario.mounts.values().filter(|path| path.is_file());
-        record.files.extend(mounted.map(|path| (path.display().to_string(), path.clone())));
+        record.files.extend(mounted_files::list(&self.scenario, run));
         for core in &mut record.cores {
             core.executable = on_machine(&core.executable).unwrap_or_else(|| core.executable.clone());
         }

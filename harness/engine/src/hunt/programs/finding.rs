@@ -21,7 +21,7 @@ use crate::hunt::HuntEvent;
 use crate::program_sim::{self, SimulationOptions, TRACE_FILE};
 use crate::project::Project;
 use crate::real::pool::lock;
-use crate::replay::{Rate, ReproHeader, runs_programs};
+use crate::replay::{Rate, ReproHeader, TargetOrigin, runs_programs};
 use crate::{RunDir, SIM, check, counterexample};
 
 /// The limit on the time for making a simulated repro robust and for measuring its rate.
@@ -191,9 +191,13 @@ impl ProgramExecutor<'_> {
             )
         };
         record.set_sizes(size(original, first), size(&shrunk.scenario, &shrunk.outcome));
-        let project = self.request.source.as_deref().and_then(Project::of);
-        let mut header = ReproHeader::new(example.anomaly.clone(), run.as_ref(), project);
+        let source = self.request.source.as_deref();
+        let mut header = ReproHeader::new(example.anomaly.clone(), run.as_ref(), source.and_then(Project::of));
         header.reproduction = shrunk.outcome.reproduction(reruns.rate);
+        if let (Some(source), Some(project), Some(reproduction)) = (source, header.project(), &mut header.reproduction)
+        {
+            reproduction.target = TargetOrigin::new(self.engine, &shrunk.scenario, source, &project);
+        }
         record.repro = header.with_scenario(&record.remarks, &shrunk.scenario);
 
         let (local, backend) = (&mut record.local, self.backend.name());

@@ -166,7 +166,8 @@ impl FixCheck<'_> {
         record.remarks = vec!["It is a run near another repro, and was not shrunk.".into()];
         record.schedule = schedule(scenario).iter().map(describe_fault).collect();
         let mut header = ReproHeader::new(anomaly.clone(), run.as_ref(), self.provenance.checkout.clone());
-        header.reproduction = outcome.reproduction(None);
+        let target = self.reproduction().target;
+        header.reproduction = outcome.reproduction(None).map(|own| Reproduction { target, ..own });
         record.repro = header.with_scenario(&record.remarks, scenario);
         if let Some(run) = run {
             explain(&mut record, &run, outcome);

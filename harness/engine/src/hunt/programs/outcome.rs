@@ -168,7 +168,7 @@ impl RunOutcome {
     /// The record for a repro of this run.
     pub(super) fn reproduction(&self, rate: Option<Rate>) -> Option<Reproduction> {
         let events = self.events.as_ref().map(|events| events.hashes());
-        Some(Reproduction { situation: self.situation.clone()?, rate, events })
+        Some(Reproduction { situation: self.situation.clone()?, rate, events, target: None })
     }
 
     /// The report that shows an anomaly.

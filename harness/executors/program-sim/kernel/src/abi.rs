@@ -33,6 +33,7 @@ pub(crate) const TIMES: i64 = 100;
 pub(crate) const TIME: i64 = 201;
 pub(crate) const FUTEX: i64 = 202;
 pub(crate) const IO_GETEVENTS: i64 = 208;
+pub(crate) const GETDENTS64: i64 = 217;
 pub(crate) const CLOCK_GETTIME: i64 = 228;
 pub(crate) const CLOCK_NANOSLEEP: i64 = 230;
 pub(crate) const EPOLL_WAIT: i64 = 232;

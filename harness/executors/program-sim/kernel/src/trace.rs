@@ -142,8 +142,10 @@ impl Kernel {
     /// Ends a thread's call with a simulated result.
     pub fn complete_call(&mut self, id: ThreadId, result: i64) {
         let thread = &mut self.threads[id];
-        self.trace.hash = mix(self.trace.hash, [self.now, thread.tid as u64, result as u64]);
         let (polls, number) = (thread.polls, thread.call.get().map(|call| call.number));
+        // An unrelated file in a directory counts only if the program then acts differently.
+        let hashed = if number == Some(abi::GETDENTS64) { result.min(1) } else { result };
+        self.trace.hash = mix(self.trace.hash, [self.now, thread.tid as u64, hashed as u64]);
         self.finish_call(id);
         let thread = &mut self.threads[id];
         thread.result = result;
