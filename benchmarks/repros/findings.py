@@ -88,16 +88,24 @@ def pysyncobj(version: str, fixed: str) -> Project:
     }, [f"pysyncobj={version}", f"pysyncobj={fixed}"])
 
 
-def published(version: str, fixed: str, settings: str) -> Finding:
+def published(version: str, fixed: str, invariant: str, options: str) -> Finding:
+    """A bug of PySyncObj. A version has several, so the hunt checks only the invariant that this one violates."""
+    settings = f"--set 'target.invariants={{{invariant}}}' {options}"
     slower = [("server.py", "connectionRetryTime=0.3", "connectionRetryTime=0.4")]
     return Finding(pysyncobj(version, fixed), settings, [], slower, [(BUILD, version, fixed)])
 
 
 ETCD_SCRIPT = """printf '#!/bin/sh\\nexec %s "$@"\\n' "$PACKAGES/etcd-3.4.16/bin/etcd" >etcd.sh; chmod +x etcd.sh"""
-ETCD = Project(["etcd/etcd.yaml"], "etcd.yaml --set target.vary={} --set target.command.0={here}/etcd.sh", ETCD_SCRIPT, {
+ETCD_OPTIONS = """--set target.vary={} --set 'target.command.0="{here}/etcd.sh"'"""
+ETCD = Project(["etcd/etcd.yaml"], f"etcd.yaml {ETCD_OPTIONS}", ETCD_SCRIPT, {
     "log lines": after(BUILD, '"$@"', " --debug"),
     "edit": after(BUILD, '"$@"', " --max-snapshots=6"),
 }, ["etcd=3.4.16"])
+
+REDIS = Project(["../examples/systems/redis-power-loss.yaml"], "redis-power-loss.yaml", "", {
+    "log lines": before("redis-power-loss.yaml", "--appendfsync $FSYNC", "--loglevel debug "),
+    "edit": before("redis-power-loss.yaml", "--appendfsync $FSYNC", "--hz 25 "),
+})
 
 IDS = "--set 'workload={kind: unique-ids, rate: 100, concurrency: 4}'"
 FIX_COMPOSE = [(BUILD, "FIXED=", "FIXED=1")]
@@ -106,6 +114,8 @@ TRUNCATE = "require(ftruncate(log_file, 0) == 0);"
 REWRITE_LOG = "require(write(log_file, numbers, length * sizeof *numbers) >= 0);"
 SYNC_LOG = "require(fdatasync(log_file) == 0);"
 LOCK = "pthread_mutex_lock(&counter_mutex);"
+APPEND = "fs.appendFileSync("
+SYNC_NODE_LOG = 'const file = fs.openSync("log", "a"); fs.fsyncSync(file); fs.closeSync(file);\n'
 RENAME = 'fs::rename("numbers.tmp", "numbers")?;'
 
 FINDINGS = {
@@ -179,13 +189,20 @@ FINDINGS = {
         wrong_fix=[("api.py", "range(2)", "range(4)")],
         fix=FIX_COMPOSE,
     ),
-    "pysyncobj-202": published("0.3.15", "0.3.17", "--set 'faults=[{at: 500ms, every: 1s, times: 8, duration: 50ms, kill: all}]'"),
-    "pysyncobj-169": published("0.3.11", "0.3.12", PARTITIONS),
-    "pysyncobj-167": published("0.3.11", "0.3.12", """--set 'faults=[
-        {at: 0s, duration: 10s, delay: {links: [{from: all, to: all}], by: 60ms, jitter: 40ms}},
-        {at: 500ms, every: 900ms, times: 10, duration: 10ms, reset: leader-alone}]'"""),
-    "pysyncobj-133": published("0.3.7", "0.3.8", """--duration 4s --set target.environment.SNAPSHOT=1000
-        --set 'faults=[{at: 500ms, remove-node: follower}, {at: 2s, duration: 50ms, kill: follower}]'"""),
+    "pysyncobj-202": published(
+        "0.3.15", "0.3.17", "", "--set 'faults=[{at: 500ms, every: 1s, times: 8, duration: 50ms, kill: all}]'"
+    ),
+    "pysyncobj-166": published("0.3.11", "0.3.12", "commit-index: {never_decreases: commit, per: incarnation}", PARTITIONS),
+    "pysyncobj-167": published(
+        "0.3.11", "0.3.12", "next-index: {holds: next > match, covers: reporting}",
+        """--set 'faults=[{at: 0s, duration: 10s, delay: {links: [{from: all, to: all}], by: 60ms, jitter: 40ms}},
+        {at: 500ms, every: 900ms, times: 10, duration: 10ms, reset: leader-alone}]'""",
+    ),
+    "pysyncobj-133": published(
+        "0.3.7", "0.3.8", "same-members: {agree: member, at: [last, node], covers: reporting}",
+        """--duration 4s --set target.environment.SNAPSHOT=1000
+        --set 'faults=[{at: 500ms, remove-node: follower}, {at: 2s, duration: 50ms, kill: follower}]'""",
+    ),
     "etcd-14370": Finding(
         ETCD,
         """--nodes 1 --set 'workload={kind: register, rate: 200}' --set 'faults=[
@@ -194,5 +211,31 @@ FINDINGS = {
         [],
         wrong_fix=after(BUILD, '"$@"', " --backend-batch-interval=50ms"),
         fix=[(BUILD, "$PACKAGES/etcd-3.4.16", "/usr")],
+    ),
+    # The remaining findings were chosen after the design of the check was complete.
+    "late-go-unlocked-save": Finding(
+        GO, "--faults none --rate 300",
+        bug=[("store.go", "\t\tsave()", "mutex.Unlock()\nsave()\nmutex.Lock()")],
+        wrong_fix=[("store.go", 'flush("numbers.tmp")', 'flush(".")')],
+    ),
+    "late-node-unsynced-log": Finding(
+        NODE, "--faults power-loss", [],
+        wrong_fix=before("store.js", APPEND, SYNC_NODE_LOG),
+        fix=before("store.js", "for (const { number, done }", SYNC_NODE_LOG),
+    ),
+    "late-python-rewritten-reservation": Finding(
+        PYTHON, IDS,
+        bug=[("store.py", 'RESERVED.with_suffix(".tmp")', "RESERVED"), ("store.py", "temporary.replace(RESERVED)", "pass")],
+        wrong_fix=[("store.py", "BLOCK = 10", "BLOCK = 25")],
+    ),
+    "late-rust-ignored-error": Finding(
+        RUST, "--faults write-error,kill",
+        bug=[("store.rs", "save(&numbers)?;", "let _ = save(&numbers);")],
+        wrong_fix=[("store.rs", "let _ = save(&numbers);", "let _ = save(&numbers).or_else(|_| save(&numbers));")],
+    ),
+    "late-redis-everysec": Finding(
+        REDIS, "", [],
+        wrong_fix=before("redis-power-loss.yaml", "--appendfsync $FSYNC", "--aof-rewrite-incremental-fsync yes "),
+        fix=[("redis-power-loss.yaml", "{FSYNC: everysec}", "{FSYNC: always}")],
     ),
 }

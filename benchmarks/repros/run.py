@@ -29,6 +29,10 @@ COLUMNS = ["finding", "rate", *MACHINES, *BUILDS, "fix", "runs", "CPU s"]
 LARGER_CACHE = 'cat /etc/ld.so.cache /etc/ld.so.cache >../cache && mount --bind ../cache /etc/ld.so.cache && exec "$@"'
 
 
+class StepError(Exception):
+    """A command of Duress has ended without a verdict."""
+
+
 class Trial:
     """The checkouts of one finding."""
 
@@ -63,7 +67,7 @@ class Trial:
             _, status, usage = os.wait4(process.pid, 0)
         process.returncode = os.waitstatus_to_exitcode(status)
         if process.returncode not in (0, 1, 2):
-            sys.exit(f"{line} exited with {process.returncode}: {output.with_suffix('.log').read_text()}")
+            raise StepError(f"{step} exited with {process.returncode}; see {output.with_suffix('.log')}")
         return json.loads(output.read_text()), usage.ru_utime + usage.ru_stime
 
     def replay(self, step: str, wrapper: tuple[str | Path, ...] = ()) -> str:
@@ -99,6 +103,13 @@ class Trial:
             row[name] = self.check(name, finding.bug + edits)[0]
         answer, runs, cpu = self.check("fix", [] if finding.fix is None else finding.bug + finding.fix)
         return row | {"fix": answer, "runs": str(runs), "CPU s": f"{cpu:.0f}"}
+
+
+def measure(name: str, arguments: argparse.Namespace) -> dict[str, str]:
+    try:
+        return Trial(name, FINDINGS[name], arguments).run()
+    except StepError as error:
+        return {"rate": str(error)}
 
 
 def install(package: str, duress: Path) -> None:
@@ -137,7 +148,7 @@ def main() -> None:
     print(f"| {' | '.join(COLUMNS)} |\n|{'---|' * len(COLUMNS)}", flush=True)
     surprises = 0
     with ThreadPoolExecutor(arguments.jobs) as pool:
-        rows = pool.map(lambda name: Trial(name, FINDINGS[name], arguments).run(), names)
+        rows = pool.map(lambda name: measure(name, arguments), names)
         for name, row in zip(names, rows, strict=True):
             print(f"| {' | '.join([name, *(row.get(column, '-') for column in COLUMNS[1:])])} |", flush=True)
             surprises += not is_expected(row)

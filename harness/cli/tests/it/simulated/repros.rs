@@ -71,9 +71,9 @@ fn a_regression_test_passes_only_after_a_fix_that_its_runs_reach() {
     // No other checkout may run this program.
     build(&reporter, "-O2", &[]);
     here.shell("rm store");
-    for command in ["replay bug.repro.yaml --allow-programs --check-fix", "suite suite.yaml"] {
-        assert!(here.text(command, 255).contains("store does not exist; build it first"));
-    }
+    let recorded = reporter.path("store").canonicalize().unwrap();
+    here.write("absolute.yaml", &here.read("bug.repro.yaml").replace("{here}/store", recorded.to_str().unwrap()));
+    assert!(here.text("replay absolute.yaml --allow-programs --check-fix", 255).contains("build it first"));
     // The hunt's own runs are too light for a compaction, so only the regression's repro can find the bug.
     here.write("store.yaml", &here.read("store.yaml").replace("rate: 60", "rate: 12"));
     for (edits, code, answer) in

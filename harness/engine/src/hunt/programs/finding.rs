@@ -83,7 +83,8 @@ impl ProgramExecutor<'_> {
             (self.notify)(HuntEvent::Hardening(anomaly, time));
             let hits = HITS_PER_RERUN.saturating_mul(confirm.try_into().unwrap_or(u32::MAX));
             let hardener = Shrinker { began: Instant::now(), time, ..shrinker };
-            reruns.rate = hardener.harden(&mut shrunk, Some(&original).filter(|_| shrinks), hits);
+            let unshrunk = shrinks.then(|| ShrunkRun::new(original.clone(), first.clone()));
+            reruns.rate = hardener.harden(&mut shrunk, unshrunk.as_ref(), hits);
         }
         if is_active() && confirm > 0 {
             (self.notify)(HuntEvent::Confirming(anomaly));

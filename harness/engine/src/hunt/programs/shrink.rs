@@ -80,8 +80,8 @@ impl Shrinker<'_> {
     }
 
     /// Replaces a simulated run with a [robust](hardening) variant, and returns the rate of the runs near that. The
-    /// measurement waits for `hits` failing runs. Without the `original` scenario, the run stays as it is.
-    pub(super) fn harden(&self, best: &mut ShrunkRun, original: Option<&Scenario>, hits: u32) -> Option<Rate> {
+    /// measurement waits for `hits` failing runs. Without the `original` run, `best` stays as it is.
+    pub(super) fn harden(&self, best: &mut ShrunkRun, original: Option<&ShrunkRun>, hits: u32) -> Option<Rate> {
         let mut robust = ShrunkRun::new(best.scenario.clone(), best.outcome.clone());
         let mut reduction = self.reduction(&mut robust)?;
         let rate = match original {

@@ -12,11 +12,12 @@ use duress_hunt::{GRACE, Purpose};
 use duress_program_sim_api::TrapFiring;
 use duress_scenario::{Scenario, Workload};
 
-use super::Reduction;
 use super::candidate::{Aim, Candidate};
+use super::{Reduction, ShrunkRun};
 use crate::hunt::programs::landmarks::Landmarks;
 use crate::hunt::programs::nearby::{Neighbourhood, remove_site};
 use crate::hunt::programs::outcome::RunOutcome;
+use crate::hunt::programs::pin::schedule;
 use crate::real::pool::{self, lock};
 use crate::replay::Rate;
 
@@ -30,9 +31,19 @@ const LOAD_FACTOR: f64 = 10.0;
 /// A failing run.
 type Variant = (Scenario, RunOutcome, Landmarks);
 
+/// A way to make a shrunk run fail more often.
+enum Change {
+    /// The last fault waits for a call.
+    Aim,
+    /// The run gets this multiple of the original load.
+    Load(f64),
+    /// The run gets its original faults and load back.
+    Unshrink,
+}
+
 impl Reduction<'_> {
     /// Makes the best run robust, and returns its rate. A measurement waits for `hits` failing runs.
-    pub(super) fn harden(&mut self, original: &Scenario, hits: u32) -> Option<Rate> {
+    pub(super) fn harden(&mut self, original: &ShrunkRun, hits: u32) -> Option<Rate> {
         let has_triggers = self.current().faults.iter().any(duress_scheduler::is_precise);
         // A script with times also runs on real processes, so it is preferred if it is reliable.
         if has_triggers {
@@ -49,16 +60,17 @@ impl Reduction<'_> {
             return None;
         }
         let (shrunk, mut best) = (self.variant(), (self.measure(hits, hits), self.variant()));
-        let edits: [&dyn Fn(&mut Self) -> bool; 3] =
-            [&Self::aim_last_fault, &|this| this.add_load(&original.workload, 1.0), &|this| {
-                this.add_load(&original.workload, LOAD_FACTOR)
-            }];
-        for edit in edits {
+        for change in [Change::Aim, Change::Load(1.0), Change::Unshrink, Change::Load(LOAD_FACTOR)] {
             if is_reliable(best.0) {
                 break;
             }
             self.restore(shrunk.clone());
-            if edit(self) {
+            let still_fails = match change {
+                Change::Aim => self.aim_last_fault(),
+                Change::Load(factor) => self.add_load(&original.scenario.workload, factor),
+                Change::Unshrink => self.unshrink(original),
+            };
+            if still_fails {
                 let rate = self.measure(hits, hits);
                 // The counts are small, and a variant is a larger repro, so it must be clearly better.
                 if is_reliable(rate) || rate.shown >= 2 * best.0.shown + 2 {
@@ -156,6 +168,17 @@ impl Reduction<'_> {
         timed.when = Some(Trigger::Within(Box::new(Window { since: None, delay, event, timeout: None })));
         timed.at = Duration::ZERO;
         Some(candidate)
+    }
+
+    /// Returns to the original run, up to its violation. A fault that one run can do without may still make the bug likelier.
+    fn unshrink(&mut self, original: &ShrunkRun) -> bool {
+        if schedule(&original.scenario).len() <= self.current().faults.len() {
+            return false;
+        }
+        let landmarks = (self.shrinker.landmarks)(&original.scenario, &original.outcome);
+        self.restore((original.scenario.clone(), original.outcome.clone(), landmarks));
+        self.cut_at_violation();
+        true
     }
 
     /// Gives the run a multiple of the original load, because a race needs requests at the same time.

@@ -72,7 +72,7 @@ impl Reduction<'_> {
     }
 
     /// Ends the run at its violation. Returns whether it now ends there.
-    fn cut_at_violation(&mut self) -> bool {
+    pub(super) fn cut_at_violation(&mut self) -> bool {
         let Some(at) = self.landmarks.violation.filter(|_| !self.first.is_liveness()) else { return false };
         let earlier = self.current().with_faults(|timed| self.landmarks.onset(timed).is_some_and(|onset| onset <= at));
         let end = Duration::from_millis((at + self.margin()).as_millis() as u64 / 100 * 100);
