@@ -205,7 +205,7 @@ FINDINGS = {
     ),
     "etcd-14370": Finding(
         ETCD,
-        """--nodes 1 --set 'workload={kind: register, rate: 200}' --set 'faults=[
+        """--nodes 1 --set target.final_checks={} --set 'workload={kind: register, rate: 200}' --set 'faults=[
         {at: 0s, duration: 9s, slow-disk: {hosts: all, by: 15ms}},
         {at: 500ms, every: 1s, times: 8, duration: 50ms, power-loss: {hosts: all, torn: true}}]'""",
         [],

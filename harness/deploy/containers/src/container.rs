@@ -38,6 +38,8 @@ pub struct Runtime<'a> {
 pub struct Container {
     /// The settings that all of its processes share.
     entry: Entry,
+    /// The [variables of the backend](Runtime::environment), which this program needs for its own start too.
+    backend_variables: Vec<(String, String)>,
 }
 
 impl Container {
@@ -76,7 +78,9 @@ impl Container {
         let mut environment: Vec<(String, String)> = all.map(|(name, value)| (name.into(), value.into())).collect();
         environment.push((IMAGE_VARIABLE.into(), config.to_string()));
         let (logs, working_dir, program) = Default::default();
-        Ok(Container { entry: Entry { state, image, folder, logs, environment, working_dir, program } })
+        let entry = Entry { state, image, folder, logs, environment, working_dir, program };
+        let backend_variables = runtime.environment.iter().map(|&(name, value)| (name.into(), value.into())).collect();
+        Ok(Container { entry, backend_variables })
     }
 
     /// Whether the writable layers of the run in `directory` need the nodes' FUSE disks, because neither that directory
@@ -101,7 +105,8 @@ impl Container {
         entry.logs = spec.log.parent().unwrap_or(&entry.folder).into();
         (entry.working_dir, entry.program) = (spec.working_dir.clone(), spec.program.clone());
         // The image's variables, such as `LD_PRELOAD`, must not apply to this program's own start.
-        command.env_clear().env(ENTRY_VARIABLE, serde_json::to_string(&entry)?).current_dir("/");
+        command.env_clear().envs(self.backend_variables.iter().cloned());
+        command.env(ENTRY_VARIABLE, serde_json::to_string(&entry)?).current_dir("/");
         Ok(())
     }
 

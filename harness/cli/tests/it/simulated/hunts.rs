@@ -84,7 +84,8 @@ fn a_finding_is_shrunk_and_replays_exactly_until_its_program_changes() {
 #[test]
 fn a_hunt_shows_where_state_from_outside_makes_two_runs_differ() {
     let outside = Workspace::new();
-    let workspace = broadcast("import os; at = os.environ['STATE']; os.mkdir(f'{at}/{len(os.listdir(at))}')", "none");
+    let prelude = "import os; at = os.environ['STATE']; os.mkdir(f'{at}/{len(list(os.walk(at)))}')";
+    let workspace = broadcast(prelude, "none");
     let line =
         format!("hunt lossy.yaml --backend sim --runs 1 --set target.environment.STATE={}", outside.path("").display());
     let divergence = &workspace.json(&format!("{line} --jobs 1 --duration 1s"), 0)["nondeterminism"];

@@ -75,7 +75,10 @@ fn a_regression_test_passes_only_after_a_fix_that_its_runs_reach() {
     here.write("absolute.yaml", &here.read("bug.repro.yaml").replace("{here}/store", recorded.to_str().unwrap()));
     assert!(here.text("replay absolute.yaml --allow-programs --check-fix", 255).contains("build it first"));
     // The hunt's own runs are too light for a compaction, so only the regression's repro can find the bug.
-    here.write("store.yaml", &here.read("store.yaml").replace("rate: 60", "rate: 12"));
+    here.write(
+        "store.yaml",
+        &here.read("store.yaml").replace("rate: 60", "rate: 12").replace("limits: {", "limits: {min_ok: 1, "),
+    );
     for (edits, code, answer) in
         [(&BUG[..], 1, "broken"), (&[BUG[0], BUG[1], RARE], 2, "not-reached"), (&[], 0, "fixed")]
     {
@@ -226,6 +229,21 @@ fn a_file_in_a_mount_is_named_if_it_changes_the_run() {
         assert_eq!(replay["same_run"], is_exact, "{replay:#}");
         assert_eq!(replay["simulation"]["differences"], json!(["additional files: notes.txt (mount 1)"]));
     }
+}
+
+#[requires("x86_64", "userns", "ptrace", "cc")]
+#[test]
+fn a_container_runs_alike_without_the_trap_of_cpuid() {
+    let here = checkout(AT_RENAME);
+    use_compose(&here, "command: [/usr/bin/store], volumes: [/data]");
+    here.json(RUN, 1);
+    here.shell(&format!("cc {} -o no-trap", root().join("harness/cli/tests/programs/no_cpuid_trap.c").display()));
+    let replay = here.command("replay duress-runs/store/latest --allow-programs");
+    let mut command = Command::new(here.path("no-trap"));
+    command.arg(replay.get_program()).args(replay.get_args()).current_dir(here.path(""));
+    command.envs(replay.get_envs().filter_map(|(name, value)| Some((name, value?))));
+    let (_, text) = transcript(command);
+    assert!(text.contains("1 of 1 run repeated exactly"), "{text}");
 }
 
 #[requires("x86_64", "userns", "ptrace", "cc")]
