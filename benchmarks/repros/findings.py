@@ -125,7 +125,7 @@ FINDINGS = {
         wrong_fix=before("store.c", TRUNCATE, "fsync(directory);"),
     ),
     "c-rewritten-log": Finding(
-        C, "--set 'faults=[{when: {writes: log, nth: 18}, duration: 250ms, kill: n1}]'",
+        C, "--set 'faults=[{when: {writes: log, nth: 17}, duration: 250ms, kill: n1}]'",
         bug=[("store.c", "require(rename(", "if (0) require(rename("), *after("store.c", TRUNCATE, REWRITE_LOG)],
         wrong_fix=after("store.c", REWRITE_LOG, SYNC_LOG),
     ),

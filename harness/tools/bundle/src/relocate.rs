@@ -45,7 +45,7 @@ pub fn relocate(yaml: &str, root: &str) -> Result<RelocatedScenario, String> {
     let mut relocated = RelocatedScenario { test_directory, ..RelocatedScenario::default() };
     if let Some(project) = project {
         scenario["target"]["file"] =
-            relocate_project(project.as_str().unwrap_or_default(), root, &mut relocated)?.into();
+            relocate_project(project.as_str().unwrap_or_default(), root, here.as_ref(), &mut relocated)?.into();
     }
     relocated.yaml = serde_yaml::to_string(&scenario).map_err(|error| error.to_string())?;
     relocated.directories.insert(new_here.into(), here.into());
@@ -87,7 +87,7 @@ fn forget_image_names(target: &mut Value) {
 }
 
 /// Moves the host paths of a resolved Compose project below `root`. A path inside another one stays inside it.
-fn relocate_project(yaml: &str, root: &str, relocated: &mut RelocatedScenario) -> Result<String, String> {
+fn relocate_project(yaml: &str, root: &str, here: &Path, relocated: &mut RelocatedScenario) -> Result<String, String> {
     let mut project: Value = duress_yaml::from_str(yaml).map_err(|error| error.to_string())?;
     let mut sources: Vec<&mut Value> = Vec::new();
     for (section, resources) in project.as_mapping_mut().into_iter().flatten() {
@@ -117,7 +117,9 @@ fn relocate_project(yaml: &str, root: &str, relocated: &mut RelocatedScenario) -
     for (source, path) in sources.into_iter().zip(&paths) {
         let (outer, number) =
             paths.iter().zip(0..).filter(|(outer, _)| path.starts_with(outer)).min().unwrap_or((path, 0));
-        let new = Path::new(root).join(format!("mounts/{number}")).join(outer.file_name().unwrap_or_default());
+        // The name of a directory that holds the project differs between checkouts.
+        let name = if here.starts_with(outer) { "project".as_ref() } else { outer.file_name().unwrap_or_default() };
+        let new = Path::new(root).join(format!("mounts/{number}")).join(name);
         let inner: PathBuf = new.iter().chain(path.iter().skip(outer.iter().count())).collect();
         *source = inner.to_string_lossy().replace('$', "$$").into();
         relocated.mounts.insert(new, outer.clone());
