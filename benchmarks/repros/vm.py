@@ -19,7 +19,7 @@ RESULT = "result of "
 TIMEOUT_SECONDS = 3600
 INIT = f"""#!/usr/bin/sh
 export PATH=/usr/bin HOME=/root
-mount -t proc proc /proc && mount -t sysfs sys /sys && mount -t tmpfs tmp /tmp
+mount -t devtmpfs dev /dev && mount -t proc proc /proc && mount -t sysfs sys /sys && mount -t tmpfs tmp /tmp
 for module in /modules/*; do insmod "$module"; done
 cd /root
 for bundle in /bundles/*; do
