@@ -32,10 +32,7 @@ impl TargetOrigin {
         let source = source.canonicalize().ok()?;
         let recorded = target_of(repro);
         let written = written_target(engine, &source, &recorded).ok()?;
-        let mut kept = differences(&recorded, &written);
-        if is_compose(&recorded) {
-            kept.push(PROJECT_NAME.map(String::from).into());
-        }
+        let kept = differences(&recorded, &written);
         let source: PathBuf = Path::new(".").join(source.strip_prefix(&project.root).ok()?);
         source.to_str()?;
         Some(TargetOrigin { source, kept })
@@ -54,13 +51,19 @@ impl TargetOrigin {
             let (source, recorded) =
                 (checkout.root.join(&self.source).components().collect::<PathBuf>(), target_of(repro));
             let mut current = written_target(engine, &source, &recorded)?;
+            if is_compose(&recorded) {
+                restore(&mut current, &recorded, &PROJECT_NAME.map(String::from));
+            }
+            let before = current.clone();
             for path in &self.kept {
                 restore(&mut current, &recorded, path);
             }
-            let changed: Vec<String> = differences(&recorded, &current).iter().map(|path| path.join(".")).collect();
+            let (kept, changed) = (differences(&before, &current), differences(&recorded, &current));
+            if !kept.is_empty() {
+                engine.warn(&format!("note: the repro overrides the checkout's values of {}", names(&kept)));
+            }
             if !changed.is_empty() {
-                let names = duress_logs::one_line(&text::list(&changed, MAX_LISTED), usize::MAX);
-                engine.warn(&format!("note: the target has the checkout's new values of {names}"));
+                engine.warn(&format!("note: the target has the checkout's new values of {}", names(&changed)));
                 yaml = with_target(&yaml, current).map_err(|error| Failure::Usage(error.to_string()))?;
             }
         }
@@ -69,6 +72,11 @@ impl TargetOrigin {
         assemble::allow_programs(&mut scenario);
         Ok(scenario)
     }
+}
+
+fn names(paths: &[Vec<String>]) -> String {
+    let names: Vec<String> = paths.iter().map(|path| path.join(".")).collect();
+    duress_logs::one_line(&text::list(&names, MAX_LISTED), usize::MAX)
 }
 
 /// The target of a scenario file or of a Compose project, without any options.

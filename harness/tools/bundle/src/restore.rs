@@ -83,7 +83,7 @@ fn load_archives(
         let failed = |error| Failure::infrastructure(&format!("cannot load the bundle's {name:?}"), error);
         let mut file = tempfile::NamedTempFile::new_in(out.join(UNPACKED)).map_err(failed)?;
         archive.extract(&name, file.as_file_mut())?;
-        let root = images::load(engine, &format!("the bundle's {name:?}"), file.path()).map_err(failed)?;
+        let root = images::load(engine, &format!("{name:?} of the bundle"), file.path()).map_err(failed)?;
         if name == SYSTEM {
             provenance.system = Some((root, archive.field(SEARCH_PATH)?.unwrap_or_default()));
         } else {

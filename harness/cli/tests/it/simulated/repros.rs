@@ -90,6 +90,8 @@ fn a_regression_test_passes_only_after_a_fix_that_its_runs_reach() {
         here.text("suite suite.yaml", code);
         here.json(&format!("{HUNT} --shrink 0s"), code);
     }
+    here.shell("sed -i s/n1/n7/g duress-seeds/*.repros.jsonl");
+    assert!(here.text(&format!("{HUNT} --shrink 0s"), 2).contains("no longer fits"));
     here.write("damaged.yaml", &here.read("bug.repro.yaml").replace(r#""shown":"#, r#""shown":-"#));
     assert!(here.text("replay damaged.yaml --allow-programs", 255).contains("the record is damaged"));
     // A plain replay of a bundle runs the recorded program, and one of a repro the checkout's.
@@ -213,7 +215,22 @@ fn a_regression_test_sees_a_fix_in_the_configuration() {
     assert_eq!(here.json("replay bug.repro.yaml --allow-programs", 1)["same_run"], true);
     let (code, text) = transcript(here.command("replay bug.repro.yaml --allow-programs --check-fix"));
     assert!(code == Some(0) && text.contains("the checkout's new values of environment.LOST\n"), "{text}");
+    assert!(text.contains("overrides the checkout's values of environment.EXTRA\n"), "{text}");
     here.text("suite suite.yaml", 0);
+}
+
+#[requires("x86_64", "userns", "ptrace", "cc")]
+#[test]
+fn a_regression_test_sees_a_fix_in_the_compose_file() {
+    let reporter = checkout("[{at: 300ms, duration: 250ms, kill: n1}]");
+    build(&reporter, "-O2", &[]);
+    use_compose(&reporter, "command: [/usr/bin/store], tmpfs: [/data]");
+    reporter.json(&format!("{HUNT} --shrink 1m"), 1);
+    reporter.shell("cp duress-runs/*/latest/*.repro.yaml bug.repro.yaml");
+    let (here, check) = (copy(&reporter), "replay bug.repro.yaml --allow-programs --check-fix");
+    assert_eq!(here.json(check, 1)["fix"]["answer"], "broken");
+    here.write("compose.yaml", &here.read("compose.yaml").replace("tmpfs", "volumes"));
+    assert_eq!(here.json(check, 0)["fix"]["answer"], "fixed");
 }
 
 #[requires("x86_64", "userns", "ptrace", "cc")]

@@ -59,8 +59,8 @@ impl ProgramExecutor<'_> {
         let mut is_checked = false;
         for repro in stored {
             let Some(scenario) = repro.scenario(&run, &context) else {
-                self.engine
-                    .warn(&format!("warning: the repro of the regression with {name} no longer fits the scenario"));
+                let remedy = "Check the fix with the finding's repro file, and remove this regression.";
+                mark_unchecked(&mut passed, &name, &format!("its repro no longer fits the scenario. {remedy}"));
                 continue;
             };
             is_checked = true;
@@ -71,10 +71,7 @@ impl ProgramExecutor<'_> {
             }
             if FixAnswer::of(&findings, reproduction.rate) == FixAnswer::NotReached && !control.is_cancelled() {
                 let (summary, remedy) = describe_answer(FixAnswer::NotReached, &findings, (&scenario, &anomaly), None);
-                let reason =
-                    format!("The regression with {name} was not checked: {summary}. {}", remedy.unwrap_or_default());
-                passed.undecided = Some(Undecided::new(Class::Inconclusive, reason));
-                passed.is_unchecked_regression = true;
+                mark_unchecked(&mut passed, &name, &format!("{summary}. {}", remedy.unwrap_or_default()));
             }
         }
         // A regression of an earlier release has no record of its situation, so nearby runs can only find its bug again.
@@ -109,4 +106,11 @@ impl ProgramExecutor<'_> {
         lock(&self.failing_neighbours).push((origin.clone(), scenario.clone()));
         Some(outcome.result(origin.clone(), None))
     }
+}
+
+/// Keeps a hunt from being valid, although the regression's own run has passed.
+fn mark_unchecked(run: &mut RunResult, name: &str, why: &str) {
+    let reason = format!("The regression with {name} was not checked: {why}");
+    run.undecided = Some(Undecided::new(Class::Inconclusive, reason));
+    run.is_unchecked_regression = true;
 }
