@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
-"""Replays the bundles of `run.py --bundles` in a VM with an AMD CPU model, Debian's kernel, and no program but Duress and sh.
+"""Replays the bundles of `run.py --bundles` in a VM with an AMD CPU model, Debian's kernel, and none of their programs.
 
 It needs qemu-system-x86, kmod, e2fsprogs and linux-image-cloud-amd64, whose kernel mounts its root without an initramfs.
+Use QEMU 10, as in bookworm-backports. Under 7.2, Duress's own code takes another branch on the same input, so the run differs.
 """
 
 import argparse
@@ -15,11 +16,13 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 MODULES = ["fuse", "overlay", "tun", "veth"]
+BOOT_PROGRAMS = ["insmod", "ln", "mkdir", "mount", "sh"]
 RESULT = "result of "
 TIMEOUT_SECONDS = 3600
 INIT = f"""#!/usr/bin/sh
 export PATH=/usr/bin HOME=/root
 mount -t devtmpfs dev /dev && mount -t proc proc /proc && mount -t sysfs sys /sys && mount -t tmpfs tmp /tmp
+mkdir /dev/shm && ln -s /proc/self/fd /dev/fd && ln -s fd/0 /dev/stdin && ln -s fd/1 /dev/stdout && ln -s fd/2 /dev/stderr
 for module in /modules/*; do insmod "$module"; done
 cd /root
 for bundle in /bundles/*; do
@@ -41,7 +44,7 @@ def fill(tree: Path, duress: Path, kernel: Path, bundles: dict[str, Path]) -> No
         (tree / directory).mkdir(parents=True)
     (tree / "bin").symlink_to("usr/bin")
     (tree / "etc/hosts").write_text("127.0.0.1 localhost\n")
-    programs = {name: Path(shutil.which(name) or sys.exit(f"{name} is missing")) for name in ["sh", "mount", "insmod"]}
+    programs = {name: Path(shutil.which(name) or sys.exit(f"{name} is missing")) for name in BOOT_PROGRAMS}
     for name, program in (programs | {"duress": duress}).items():
         shutil.copy(program, tree / "usr/bin" / name)
         for library in re.findall(r"(/\S+) \(0x", output_of("ldd", program)):
