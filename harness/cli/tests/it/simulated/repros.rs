@@ -152,6 +152,16 @@ fn a_log_line_changes_no_decision() {
 
 #[requires("x86_64", "userns", "ptrace", "cc")]
 #[test]
+fn the_list_of_mappings_lacks_those_that_depend_on_the_kernel() {
+    let (here, command) = (checkout("none"), r#"[sh, -c, "cat /proc/self/maps; exec {here}/store"]"#);
+    here.write("store.yaml", &here.read("store.yaml").replace(r#"["{here}/store"]"#, command));
+    here.json(RUN, 0);
+    let maps = here.read("duress-runs/store/latest/nodes/n1/log");
+    assert!(maps.contains("[vdso]") && !maps.contains("[vvar"), "{maps}");
+}
+
+#[requires("x86_64", "userns", "ptrace", "cc")]
+#[test]
 fn a_replay_has_the_recorded_variables_but_no_credential() {
     let here = checkout(AT_RENAME);
     let command = r#"[sh, -c, "echo $FLAVOUR; test -n $API_TOKEN; exec {here}/store"]"#;

@@ -46,6 +46,9 @@ impl Context {
 
     /// The text of `/proc/PID/maps`, without the simulator's own mappings. [Replaced code](Self::replace_code) has
     /// its original path.
+    ///
+    /// The data pages of the vDSO are left out too. Their number of lines depends on the kernel, and would change the number
+    /// of reads with which every Rust program finds its stack.
     pub fn maps(&self, tid: Tid) -> String {
         let aliases = self.process(tid).map_or(&[][..], |process| &process.aliases);
         let restore = |line: &str| {
@@ -53,8 +56,9 @@ impl Context {
             let alias = aliases.iter().rfind(|alias| alias.copy == (mapping.device, mapping.inode))?;
             Some(format!("{}{}", &line[..line.find('/')?], alias.path))
         };
-        let is_visible =
-            |line: &&str| Mapping::parse(line).is_none_or(|mapping| !is_simulator_memory(mapping.range.start));
+        let is_hidden =
+            |mapping: Mapping| is_simulator_memory(mapping.range.start) || mapping.path.starts_with("[vvar");
+        let is_visible = |line: &&str| !Mapping::parse(line).is_some_and(is_hidden);
         let text = procfs::read(tid, "maps");
         text.lines().filter(is_visible).map(|line| restore(line).unwrap_or_else(|| line.into()) + "\n").collect()
     }
