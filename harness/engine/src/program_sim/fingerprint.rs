@@ -131,25 +131,24 @@ impl RunFingerprint {
     /// The differences between this environment and a recorded one, one per line, with those first that most likely change
     /// a run. A run that is not `complete` may not have reached all of its files.
     pub fn differences(&self, recorded: &RunFingerprint, complete: bool) -> Vec<String> {
-        let values = [
-            ("Duress", &self.version, &recorded.version),
-            ("kernel", &self.kernel, &recorded.kernel),
-            ("CPU", &self.cpu, &recorded.cpu),
-        ];
-        let values = values.into_iter().filter(|(_, now, then)| now != then);
-        let values = values.map(|(name, now, then)| format!("{name}: {now}, recorded with {then}"));
+        let value =
+            |name: &str, now: &str, then: &str| (now != then).then(|| format!("{name}: {now}, recorded with {then}"));
+        let list = |name: &str, items: BTreeSet<&str>| {
+            (!items.is_empty()).then(|| format!("{name}: {}", text::list(&Vec::from_iter(items), MAX_LISTED)))
+        };
         let [features, old_features] = [self, recorded].map(|one| BTreeSet::from_iter(one.cpu_features.split(' ')));
         let (new_files, old_files) = (self.files_not_in(recorded), recorded.files_not_in(self));
-        let lists = [
-            ("changed files", &new_files & &old_files),
-            ("additional files", &new_files - &old_files),
-            ("files no longer used", if complete { &old_files - &new_files } else { BTreeSet::new() }),
-            ("missing CPU features", &old_features - &features),
-            ("additional CPU features", &features - &old_features),
+        let others = [
+            list("changed files", &new_files & &old_files),
+            list("additional files", &new_files - &old_files),
+            list("files no longer used", &old_files - &new_files).filter(|_| complete),
+            value("Duress", &self.version, &recorded.version),
+            value("kernel", &self.kernel, &recorded.kernel),
+            list("missing CPU features", &old_features - &features),
+            list("additional CPU features", &features - &old_features),
+            value("CPU", &self.cpu, &recorded.cpu),
         ];
-        let lists = lists.into_iter().filter(|(_, items)| !items.is_empty());
-        let lists = lists.map(|(name, items)| format!("{name}: {}", text::list(&Vec::from_iter(items), MAX_LISTED)));
-        self.variable_differences(recorded).into_iter().chain(lists).chain(values).collect()
+        self.variable_differences(recorded).into_iter().chain(others.into_iter().flatten()).collect()
     }
 
     /// The paths of the files whose contents `other` lacks. Paths are not compared, because bundles mask some.
