@@ -138,7 +138,9 @@ impl Checker for Set {
                 format!("Cannot prove the loss of {missing}: {doubt}"),
             )
         } else if !lost.is_empty() || !unexpected.is_empty() || (self.require_convergence && stale_count > 0) {
-            Examination::invalid(self.name(), findings.summary(acknowledged))
+            let mut report = Examination::invalid(self.name(), findings.summary(acknowledged));
+            report.core = findings.core().unwrap_or_default();
+            report
         } else if let Some(first) = unsupported.first() {
             Examination::unknown(self.name(), Class::Inconclusive, text::unsupported("a set", unsupported.len(), first))
         } else if finals.is_empty() {
@@ -216,6 +218,20 @@ impl ReplicaFindings<'_, '_> {
             parts.push(format!("{} missing on some nodes", text::count(self.stale_count, "acknowledged element")));
         }
         format!("{}.", text::list(&parts, 3))
+    }
+
+    /// The operations that show one anomaly. Of the missing elements, the last one is closest to the event that lost it.
+    fn core(&self) -> Option<Vec<usize>> {
+        let (missing, read) = if !self.lost.is_empty() {
+            (self.lost, self.finals.values().next()?)
+        } else if let Some((_, read)) = self.unexpected.first() {
+            return Some(vec![*read]);
+        } else {
+            let (node, elements) = self.stale.first_key_value()?;
+            (&elements[..], &self.finals[node])
+        };
+        let (_, add) = missing.iter().filter_map(|element| self.added[element].acknowledged).max()?;
+        Some(vec![add, read.operation])
     }
 
     /// Why the final reads may be only one page of the set.
