@@ -80,12 +80,16 @@ class Trial:
         replay, cpu = self.duress(step, f"replay {REPRO} --allow-programs --check-fix --search {self.arguments.search}")
         return replay["fix"]["answer"], 1 + replay.get("search", {}).get("runs", 0), cpu
 
-    def run(self) -> dict[str, str]:
-        """The cells of the finding's row."""
+    def hunt(self) -> dict[str, Any]:
+        """Builds the project with its bug, and returns the JSON output of a hunt."""
         finding, arguments = self.finding, self.arguments
         self.build(finding.bug)
         options = f"--backend sim --no-report --jobs 1 --seed {arguments.seed} --time-limit 5m --shrink {arguments.shrink}"
-        hunt, _ = self.duress("hunt", f"hunt {options} {finding.project.scenario} {finding.options}")
+        return self.duress("hunt", f"hunt {options} {finding.project.scenario} {finding.options}")[0]
+
+    def run(self) -> dict[str, str]:
+        """The cells of the finding's row."""
+        finding, arguments, hunt = self.finding, self.arguments, self.hunt()
         if not hunt["findings"]:
             return {"rate": "not found"}
         text = (self.checkout / hunt["findings"][0]["repro"]).read_text()

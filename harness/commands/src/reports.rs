@@ -74,6 +74,7 @@ pub(crate) fn show_with(
             unmet: checked.unmet.clone(),
             caveat: caveat.as_ref().map(ToString::to_string),
             story: steps(checked),
+            excerpt: checked.opening().to_vec(),
             again: rerun_command.to_string(),
             report: page.map(Path::to_string_lossy).map(String::from),
             anomalies: checked.anomalies.clone(),
@@ -83,7 +84,7 @@ pub(crate) fn show_with(
     }
     let options = terminal::Options { verbose: explain || console::options().verbose, ..console::options() };
     let facts = if options.verbose { &checked.facts[..] } else { checked.notable_facts() };
-    print!("{}", terminal::summary(&checked.decision, facts, caveat.as_deref(), options));
+    print!("{}", terminal::explained_summary(&checked.decision, checked.opening(), facts, caveat.as_deref(), options));
     if explain {
         println!("\n{}", explanation(checked));
     }

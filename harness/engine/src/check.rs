@@ -1,6 +1,7 @@
 //! Checks a run directory. `duress run` and `duress check` share this code.
 
 mod blame;
+mod explanation;
 mod incidents;
 mod masking;
 #[cfg(feature = "check")]
@@ -9,6 +10,7 @@ mod recheck;
 use std::borrow::Cow;
 use std::fs::File;
 use std::io::BufReader;
+use std::path::PathBuf;
 use std::sync::OnceLock;
 
 use duress_checker_api::evidence::{Evidence, Examination};
@@ -16,10 +18,14 @@ use duress_checker_api::{Checker, Class, Decision, Obligation, Results, Run, Run
 use duress_core::history::Event;
 use duress_core::history::jsonl::{self, ReadError, StoredHistory};
 use duress_core::history::packed::PackedRun;
+use duress_explain::Explanation;
 pub use duress_hunt::budget_of;
 use duress_scenario::Scenario;
 use duress_secrets::Mask;
+use duress_stream::EventStream;
 
+#[cfg(feature = "run")]
+pub(crate) use self::explanation::violation_time;
 #[doc(hidden)]
 pub use self::incidents::{failed_checks, known_finding_warnings};
 #[doc(hidden)]
@@ -45,6 +51,10 @@ pub struct RunResults {
     #[doc(hidden)]
     pub mask: Mask,
     events: OnceLock<Vec<Event>>,
+    /// The run's directory. Holding a [`RunDir`] would keep the run marked as active.
+    directory: PathBuf,
+    stream: OnceLock<EventStream>,
+    explanation: OnceLock<Option<Explanation>>,
 }
 
 impl std::ops::Deref for RunResults {
@@ -68,6 +78,9 @@ impl RunResults {
             interrupted: false,
             mask,
             events: OnceLock::new(),
+            directory: directory.path().into(),
+            stream: OnceLock::new(),
+            explanation: OnceLock::new(),
         }
     }
 

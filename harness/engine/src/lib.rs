@@ -8,7 +8,7 @@
 //! | read a scenario | [`scenario`], [`project`], `maelstrom` (feature `run`) |
 //! | choose its generator, client policy and checkers | [`assemble`] |
 //! | execute it | [`simulation`], [`hunt`], [`replay`], `real` (feature `run`), `model_check` (feature `model-check`) |
-//! | store and check the run | [`run_dir`], [`check`], [`node_logs`], [`program_sim`] |
+//! | store and check the run | [`run_dir`], [`check`], [`node_logs`], [`event_stream`], [`program_sim`] |
 //! | decide whether a stored result still applies | [`fingerprint`] |
 
 pub mod assemble;
@@ -17,6 +17,7 @@ mod controller_failure;
 pub mod counterexample;
 mod engine;
 mod error;
+pub mod event_stream;
 pub mod exit;
 pub mod files;
 pub mod fingerprint;

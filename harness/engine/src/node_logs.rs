@@ -23,7 +23,7 @@ use crate::RunDir;
 const MAIN: &str = "log";
 /// The log of the harness's own process on a node, which says nothing about the target.
 const HARNESS: &str = "attendant.log";
-/// How much of the end of each log is loaded for the HTML report, in bytes.
+/// How much of the end of each log is loaded for reports, in bytes.
 const TAIL_BYTES: u64 = 16 << 20;
 
 /// One log of a run. The file may be missing.
@@ -37,8 +37,17 @@ pub struct LogFile {
 
 impl LogFile {
     /// `n1` for a node's main log, `n1/sentinel.log` for a sidecar's.
-    fn name(&self) -> String {
+    pub(crate) fn name(&self) -> String {
         if self.file == MAIN { self.node.clone() } else { format!("{}/{}", self.node, self.file) }
+    }
+
+    /// The end of the log and its position in the file, if that is readable.
+    pub(crate) fn tail(&self) -> Option<(u64, Vec<u8>)> {
+        let (mut file, mut bytes) = (open(&self.path).ok()?, Vec::new());
+        let start = file.limit().saturating_sub(TAIL_BYTES);
+        file.get_mut().seek(SeekFrom::Start(start)).ok()?;
+        file.take(TAIL_BYTES).read_to_end(&mut bytes).ok()?;
+        Some((start, bytes))
     }
 }
 
@@ -212,10 +221,7 @@ pub(crate) fn records(directory: &RunDir) -> impl Iterator<Item = duress_logs::R
 /// The name and the end of each readable log, without terminal escapes.
 pub fn tails(directory: &RunDir) -> Vec<(String, String)> {
     let tail = |log: &LogFile| {
-        let (mut file, mut bytes) = (open(&log.path).ok()?, Vec::new());
-        let start = file.limit().saturating_sub(TAIL_BYTES);
-        file.get_mut().seek(SeekFrom::Start(start)).ok()?;
-        file.take(TAIL_BYTES).read_to_end(&mut bytes).ok()?;
+        let (_, bytes) = log.tail()?;
         Some((log.name(), without_escapes(&String::from_utf8_lossy(&bytes)).into_owned()))
     };
     list(directory, []).iter().filter_map(tail).collect()

@@ -17,10 +17,10 @@ pub use self::fingerprint::RunFingerprint;
 #[cfg(feature = "run")]
 pub(crate) use self::progress::ISOLATED;
 pub use self::progress::progress;
-pub use self::stored::{CHECKER, configure, describe, executed, record};
-pub(crate) use self::stored::{early_end, storm};
 #[cfg(feature = "run")]
-pub(crate) use self::stored::{options, user_paths};
+pub(crate) use self::stored::options;
+pub use self::stored::{CHECKER, configure, describe, executed, record};
+pub(crate) use self::stored::{early_end, storm, user_paths};
 use crate::{Engine, SIM};
 
 /// Whether `--backend sim` stands for the program simulator, and not for the simulator of state machines.

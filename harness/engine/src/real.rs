@@ -19,7 +19,6 @@ pub mod online_checker;
 mod plan;
 pub(crate) mod pool;
 mod preflight;
-mod program_trace;
 mod project;
 mod self_tests;
 

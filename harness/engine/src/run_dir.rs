@@ -177,6 +177,16 @@ impl RunDir {
         self.path.join("report.html")
     }
 
+    /// Opens one of the run's files, if it is a regular one. A received run may hold links to this machine's files, or
+    /// pipes that never end.
+    pub(crate) fn open_file(&self, name: &str) -> Option<std::fs::File> {
+        let path = self.path.join(name);
+        if path.canonicalize().ok()? != path || !path.is_file() {
+            return None;
+        }
+        std::fs::File::open(path).ok()
+    }
+
     /// The name of the file that names the run's backend.
     pub const BACKEND: &str = "backend.txt";
 

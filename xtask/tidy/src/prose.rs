@@ -32,7 +32,7 @@ const EXCEPTIONS: &[(&str, &str)] = &[
     // These only choose the words and the lines to display.
     ("harness/core/src/history/fault_names.rs", "description"),
     ("harness/engine/hunt/src/totals.rs", "reason"),
-    ("harness/engine/src/hunt/programs/excerpt.rs", "summary"),
+    ("harness/engine/explain/src/context.rs", "summary"),
     ("harness/reports/artifacts/src/messages.rs", "description"),
 ];
 /// The folders that search other programs' logs, whose words may occur in any literal.

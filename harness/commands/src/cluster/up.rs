@@ -138,6 +138,6 @@ pub(crate) fn run_daemon(args: &DaemonArgs) -> Result<ExitCode, Failure> {
 fn run_until_stopped(directory: &RunDir, name: &str, backend: &str, mode: DaemonMode) -> Result<ExitCode, Failure> {
     let checked = daemon::run_cluster(engine(), directory, name, backend, mode)?;
     let facts = if console::options().verbose { &checked.facts[..] } else { checked.notable_facts() };
-    print!("{}", terminal::summary(&checked.decision, facts, None, console::options()));
+    print!("{}", terminal::explained_summary(&checked.decision, checked.opening(), facts, None, console::options()));
     Ok(exit::code_for(daemon::shutdown_verdict(&checked.decision)))
 }

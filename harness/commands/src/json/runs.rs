@@ -25,6 +25,10 @@ pub(crate) struct RunOutput {
     pub(crate) caveat: Option<String>,
     /// The counterexample, step by step.
     pub(crate) story: Vec<String>,
+    /// For processes, up to 14 lines: the broken promise, and the events that explain the violation.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[cfg_attr(test, schemars(default))]
+    pub(crate) excerpt: Vec<String>,
     /// The command that repeats the run.
     pub(crate) again: String,
     /// The HTML report.

@@ -115,6 +115,9 @@ pub(crate) struct MergedFindingRow {
     /// The counterexample, step by step.
     #[serde(rename = "story")]
     pub(crate) counterexample: Vec<String>,
+    /// For processes, up to 14 lines: the broken promise, and the events that explain the violation.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) excerpt: Vec<String>,
     /// The number of runs that showed the violation.
     pub(crate) runs: u64,
     /// The lowest seed of those runs.
@@ -251,6 +254,7 @@ impl MergedFindingRow {
             summary: finding.summary.clone(),
             explanation: finding.explanation.clone(),
             counterexample: finding.counterexample.clone(),
+            excerpt: finding.excerpt.clone(),
             runs: finding.runs,
             seed: finding.seed,
             repro_seed: finding.repro_seed,

@@ -178,6 +178,7 @@ impl<'a> Summary<'a> {
             property: title.clone(),
             summary: row.summary.clone(),
             remarks: remarks.clone(),
+            excerpt: row.excerpt.clone(),
             counterexample: row.counterexample.clone(),
             replay: row.replay.clone(),
             ..page::Finding::default()
@@ -203,7 +204,7 @@ impl<'a> Summary<'a> {
         for StoredFinding { cell, title, remarks, row } in &self.findings {
             let mut lines = vec![format!("FOUND {title}: {}", row.summary)];
             if cell.is_none() || console::options().verbose {
-                lines.extend(remarks.iter().chain(&row.counterexample).cloned());
+                lines.extend(row.excerpt.iter().chain(remarks).chain(&row.counterexample).cloned());
             }
             lines.extend(row.history.iter().map(|file| format!("History: {file}")));
             println!("{}\n  Replay: {}\n", lines.join("\n  "), row.replay);
@@ -239,6 +240,7 @@ impl<'a> Summary<'a> {
             attachments: vec![row.repro.clone()],
             ..run(CiCheck {
                 explanation: row.explanation.clone(),
+                opening: row.excerpt.clone(),
                 ..CiCheck::new(&row.property, Verdict::Invalid, Some(row.class), &row.summary)
             })
         };

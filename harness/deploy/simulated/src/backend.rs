@@ -118,7 +118,7 @@ impl Simulator {
         let options = options.map_or_else(|| Ok(SimulationOptions::default()), |json| serde_json::from_slice(&json))?;
         let original = fs::read_to_string(directory.join(SCENARIO_FILE))?;
         let mask = || Mask::for_scenario(&original);
-        let trace_mask = options.trace.then(mask);
+        let trace_mask = options.records_events().then(mask);
         let scenario = (self.relocate)(&original, BASE).map_err(io::Error::other)?;
         let yaml = scenario.yaml.clone();
         let Settings { seed, target } = duress_yaml::from_str(&yaml).map_err(io::Error::other)?;

@@ -35,6 +35,8 @@ mod process;
 mod process_control;
 #[cfg(target_arch = "x86_64")]
 mod progress;
+#[cfg(target_arch = "x86_64")]
+mod recorder;
 pub mod sandbox;
 #[cfg_attr(not(target_arch = "x86_64"), path = "unsupported.rs")]
 mod simulation;

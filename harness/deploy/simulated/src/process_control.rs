@@ -8,6 +8,8 @@ use duress_local::limits;
 use duress_supervisor::{Context, Errno, Host, Nanos, Pid, Rule, Subsystem, Tid, control};
 use serde::{Deserialize, Serialize};
 
+use crate::recorder::Recorder;
+
 const NAME: &str = "processes";
 /// A whole slice of a duty cycle, in parts per million.
 const WHOLE_SLICE: u32 = 1_000_000;
@@ -51,8 +53,8 @@ impl Request {
     }
 }
 
-#[derive(Debug, Default)]
 pub(crate) struct ProcessControl {
+    recorder: Option<Recorder>,
     /// The running time and period of each throttled process.
     duty_cycles: BTreeMap<Pid, (Nanos, Nanos)>,
     /// The soft limits before their first change.
@@ -60,6 +62,16 @@ pub(crate) struct ProcessControl {
 }
 
 impl ProcessControl {
+    pub(crate) fn new(recorder: Option<Recorder>) -> ProcessControl {
+        ProcessControl { recorder, duty_cycles: BTreeMap::new(), original_limits: BTreeMap::new() }
+    }
+
+    fn record_threads(&self, cx: &Context, root: Pid) {
+        if let Some(recorder) = &self.recorder {
+            recorder.add_threads(cx, root);
+        }
+    }
+
     fn apply(&mut self, cx: &mut Context, root: Pid, operation: Operation) -> io::Result<u64> {
         let mut tree = cx.family(root).into_iter();
         let program = || limits::program_of(root as u32);
@@ -77,7 +89,10 @@ impl ProcessControl {
                 cx.stall_at_call(pid, 0);
                 cx.threads(pid).into_iter().for_each(|tid| cx.set_stalled(tid, false));
             }),
-            Operation::Signal(signal) => cx.signal(root, signal),
+            Operation::Signal(signal) => {
+                self.record_threads(cx, root);
+                cx.signal(root, signal);
+            }
             Operation::SetPaused(paused) => tree.for_each(|pid| cx.set_paused(pid, paused)),
             Operation::Slow(cycle) => {
                 let cycle = cycle.filter(|cycle| cycle.share < WHOLE_SLICE).map(|DutyCycle { share, slice }| {
@@ -140,6 +155,7 @@ impl Subsystem for ProcessControl {
                 Ok(0)
             }
             Request::Kill(root) => {
+                self.record_threads(cx, root);
                 cx.family(root).into_iter().for_each(|pid| cx.kill(pid));
                 Ok(0)
             }

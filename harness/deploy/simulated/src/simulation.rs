@@ -22,9 +22,11 @@ pub(crate) use crate::deployment::deploy;
 use crate::loaded_files::LoadedFiles;
 use crate::locks::Locks;
 use crate::lookups::Lookups;
+use crate::origin::Origin;
 use crate::output_limit::OutputLimit;
 use crate::process_control::ProcessControl;
 use crate::progress::Progress;
+use crate::recorder::Recorder;
 use crate::sandbox::{RUN_DIRECTORY, Sandbox};
 use crate::storm_watch::StormWatch;
 use crate::traps::Traps;
@@ -38,7 +40,7 @@ pub(crate) fn check_machine() -> Result<(), Error> {
 }
 
 /// Runs a program and its descendants in virtual time, from within [`Sandbox::run`]. Returns the program's exit code,
-/// or 0 if the record says that the simulation ended first. `mask` applies to the trace.
+/// or 0 if the record says that the simulation ended first. The run's events are recorded if there is a `mask` for them.
 ///
 /// # Errors
 /// If the supervisor or the program cannot be started.
@@ -54,24 +56,32 @@ pub fn simulate(
     let mut network = Network::new(seed);
     let sockets = network.tables();
     let containers = Containers::default();
-    let (debugger, cores) = Debugger::new(options, mask, directory, &mut network, containers.clone());
+    let origin = Origin::default();
+    let recorder = mask.map(|mask| Recorder::new(origin.clone(), mask, &mut network));
+    let observers = (origin.clone(), recorder.clone());
+    let (debugger, cores) = Debugger::new(options, observers, directory, &mut network, containers.clone());
     let shared = sandbox.coverage.as_ref().map(File::try_clone).transpose()?;
-    let coverage = shared.map(|shared| Coverage::new(shared, debugger.shared_origin.clone(), containers.clone()));
+    let coverage = shared.map(|shared| Coverage::new(shared, origin.clone(), containers.clone()));
     let directory_for_gdb = sandbox.real_directory.as_ref().map(File::try_clone).transpose()?;
-    let gdb = options.gdb.clone().zip(directory_for_gdb).map(|(target, directory)| {
-        GdbServer::new(target, options.until_ns.unwrap_or(0), debugger.shared_origin.clone(), directory)
-    });
+    let gdb =
+        options.gdb.clone().zip(directory_for_gdb).map(|(target, directory)| {
+            GdbServer::new(target, options.until_ns.unwrap_or(0), origin.clone(), directory)
+        });
     let progress = sandbox.progress.as_ref().map(File::try_clone).transpose()?;
-    let progress = progress.map(|file| Progress::new(file, debugger.shared_origin.clone()));
+    let progress = progress.map(|file| Progress::new(file, origin.clone()));
     let loaded = LoadedFiles::new(containers.clone());
-    let traps = Traps::new(debugger.shared_origin.clone(), &mut network, options.callers);
+    let mut traps = Traps::new(origin, &mut network, options.callers);
+    traps.moved = options.moved_trap.clone().zip(recorder.clone());
+    let processes = ProcessControl::new(recorder.clone());
     let firings = traps.firings.clone();
     // The first subsystem that claims a call handles it, so generic I/O comes last.
     let mut subsystems: Vec<Box<dyn Subsystem>> =
-        vec![Box::new(debugger), Box::new(loaded.clone()), Box::new(ProcessControl::default()), Box::new(network)];
+        vec![Box::new(debugger), Box::new(loaded.clone()), Box::new(processes), Box::new(network)];
     // The network reports its packets before the traps settle.
     subsystems.push(Box::new(traps));
     subsystems.push(Box::new(Backtraces::default()));
+    // It writes its file after the debugger has read the last log lines.
+    subsystems.extend(recorder.map(|recorder| Box::new(recorder) as Box<dyn Subsystem>));
     if options.lookups {
         subsystems.push(Box::new(Lookups::new(containers.clone())));
     }
@@ -90,7 +100,7 @@ pub fn simulate(
     // The file exists with and without the option, so that descriptor and inode numbers do not depend on it.
     let stops = File::create(directory.join(STOPS_FILE))?;
     let (trace, _unused) = if options.stops { (Some(stops), None) } else { (None, Some(stops)) };
-    let (args, env, shim) = (args.into(), sandbox.environment(), !options.isolated && options.gdb.is_none());
+    let (args, env, shim) = (args.into(), sandbox.environment(), !options.is_isolated() && options.gdb.is_none());
     let config = Config { args, env, seed, cpus: sandbox.cpus, trace, shim, ..Config::new(program) };
     let report = duress_supervisor::run(config, subsystems)?;
     if !options.stops {

@@ -11,7 +11,7 @@ use std::rc::Rc;
 use duress_deploy_api::Error;
 use duress_deploy_api::traps::{DiskCall, HOLD, ProgramEvent, Trap};
 use duress_kernel::Maybe::Just;
-use duress_program_sim_api::TrapFiring;
+use duress_program_sim_api::{MovedTrap, TrapFiring};
 use duress_subsystems::disk::{CHANGING_CALLS, disk_change};
 use duress_subsystems::network::{Network, Packet, PacketKind};
 use duress_supervisor::{
@@ -22,6 +22,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::backtrace::{Callers, entries_of};
 use crate::origin::Origin;
+use crate::recorder::{OTHER_FILE_CALLS, Recorder};
 
 const NAME: &str = "traps";
 
@@ -118,6 +119,8 @@ pub(crate) struct Traps {
     /// Whether the firings name their functions.
     names_functions: bool,
     pub(crate) firings: Rc<RefCell<Vec<TrapFiring>>>,
+    /// The trap that ignores its own event, and the recorder that counts the calls for it.
+    pub(crate) moved: Option<(MovedTrap, Recorder)>,
 }
 
 impl Traps {
@@ -130,7 +133,7 @@ impl Traps {
             }
         }));
         let (traps, sprung, callers, firings) = Default::default();
-        Traps { origin, traps, arrivals, sprung, counter: None, callers, names_functions, firings }
+        Traps { origin, traps, arrivals, sprung, counter: None, callers, names_functions, firings, moved: None }
     }
 
     fn set(&mut self, cx: &mut Context, trap: Trap, function: Option<String>) -> Result<(), Error> {
@@ -184,6 +187,22 @@ impl Traps {
         until
     }
 
+    /// The ID of the moved trap, if it is set and this call springs it.
+    fn moved_trap_at(&self, call: &Call) -> Option<u64> {
+        let (moved, recorder) = self.moved.as_ref()?;
+        let is_due = self.traps.contains_key(&moved.fault)
+            && self.origin.host(&moved.host) == Some(call.host)
+            && call.woken.is_none()
+            && recorder.calls_before(call)? >= moved.after_calls;
+        is_due.then_some(moved.fault)
+    }
+
+    /// Springs a trap, and holds the thread before its call takes effect.
+    fn hold_call(&mut self, cx: &mut Context, id: u64, call: &Call) -> Outcome {
+        let deadline = Just(self.spring(cx, id, call.host, &[call.tid]));
+        Outcome::Park(Wait { deadline, interrupt: Interrupt::Never, ..Wait::default() })
+    }
+
     /// Counts an event on a host for each trap that `matches`, and returns the IDs of those that it springs.
     fn count(&mut self, host: Host, matches: impl Fn(&SetTrap) -> bool) -> Vec<u64> {
         let waiting = self.traps.iter_mut().filter(|(_, trap)| trap.awaits(host));
@@ -197,16 +216,23 @@ impl Subsystem for Traps {
     }
 
     fn rules(&self) -> Vec<Rule> {
-        CHANGING_CALLS.map(Rule::Stop).into()
+        let mut rules = Vec::from(CHANGING_CALLS.map(Rule::Stop));
+        if self.moved.is_some() {
+            rules.extend(OTHER_FILE_CALLS.map(Rule::Stop));
+        }
+        rules
     }
 
     fn syscall(&mut self, cx: &mut Context, call: &Call) -> Result<Outcome, Errno> {
+        if let Some(id) = self.moved_trap_at(call) {
+            return Ok(self.hold_call(cx, id, call));
+        }
         let change = cx.kernel().storage.inspects_changes.then(|| disk_change(cx, call)).flatten();
         let Some((kind, name)) = change else { return Ok(Outcome::Next) };
         let name = String::from_utf8_lossy(name.as_bytes());
-        let mut awaited = Vec::new();
+        let (moved, mut awaited) = (self.moved.as_ref().map(|(moved, _)| moved.fault), Vec::new());
         for (id, trap) in &mut self.traps {
-            if trap.count_call(cx, call, (kind, &name), &mut self.callers) {
+            if moved != Some(*id) && trap.count_call(cx, call, (kind, &name), &mut self.callers) {
                 awaited.push(*id);
             }
         }
@@ -218,10 +244,7 @@ impl Subsystem for Traps {
                     *caller = Some(call.tid);
                     cx.watch_next_call(call.tid);
                 }
-                _ => {
-                    let deadline = Just(self.spring(cx, id, call.host, &[call.tid]));
-                    outcome = Outcome::Park(Wait { deadline, interrupt: Interrupt::Never, ..Wait::default() });
-                }
+                _ => outcome = self.hold_call(cx, id, call),
             }
         }
         Ok(outcome)

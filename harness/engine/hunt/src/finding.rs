@@ -227,9 +227,12 @@ pub struct FindingRecord {
     /// The faults of a repro of processes, one per line. A counterexample of state machines has them among its steps.
     #[serde(default)]
     pub schedule: Vec<String>,
-    /// The faults, role changes, log lines and messages that led to a violation in processes, in the order of time.
+    /// For processes, the broken promise and the events that explain the violation, in the order of time.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub excerpt: Vec<String>,
+    /// The stack of the thread that crashed, hung or was struck by the fault, innermost frame first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub stack: Vec<StackFrame>,
     /// The violations that followed from this one.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub consequences: Vec<Consequence>,
@@ -309,6 +312,7 @@ impl FindingRecord {
             remarks: Vec::new(),
             schedule: Vec::new(),
             excerpt: Vec::new(),
+            stack: Vec::new(),
             consequences: Vec::new(),
             local: LocalDetails::default(),
         }
@@ -366,6 +370,7 @@ impl FindingRecord {
     /// The finding as plain text, without a final newline. The middle of a counterexample above `max_steps` is omitted.
     pub fn describe(&self, runs: u64, max_steps: usize) -> String {
         let mut lines = vec![format!("FOUND {}: {}", self.anomaly(), self.summary)];
+        lines.extend(self.excerpt.iter().cloned());
         lines.extend(self.all_remarks(runs));
         lines.extend(self.schedule.iter().map(|fault| format!("Fault {fault}")));
         let mut steps = self.counterexample.clone();
@@ -377,8 +382,6 @@ impl FindingRecord {
         // A counterexample without operations consists of the explanation.
         let is_new = |line: &&String| !self.counterexample.iter().any(|step| step == line.trim());
         lines.extend(self.explanation.iter().filter(is_new).take(max_steps).cloned());
-        lines.extend((!self.excerpt.is_empty()).then(|| "Leading up to the violation:".into()));
-        lines.extend(self.excerpt.iter().cloned());
         let LocalDetails { first_run, run, history_path, .. } = &self.local;
         let paths = match first_run {
             Some(_) => [("First run", first_run.as_ref()), ("Shrunk run", run.as_ref().filter(|_| run != first_run))],

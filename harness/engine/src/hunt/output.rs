@@ -217,7 +217,7 @@ pub struct FindingRow {
     pub explanation: Vec<String>,
     /// The counterexample, step by step.
     pub story: Vec<String>,
-    /// For processes, up to 20 faults, role changes, log lines and messages that led to the violation.
+    /// For processes, up to 14 lines: the broken promise, and the events that explain the violation.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub excerpt: Vec<String>,
     /// The number of runs that showed the violation.

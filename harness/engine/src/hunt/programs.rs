@@ -10,7 +10,6 @@ mod cluster;
 mod determinism;
 mod economy;
 mod events;
-mod excerpt;
 mod executor;
 mod experience;
 mod features;
@@ -36,6 +35,7 @@ mod swarm;
 #[cfg(test)]
 mod tests;
 mod trials;
+mod window;
 
 pub(super) use executor::ProgramExecutor;
 pub use fix_check::{FixAnswer, FixCheck, FixReport};

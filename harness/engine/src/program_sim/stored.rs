@@ -32,8 +32,7 @@ pub fn record(directory: &RunDir) -> Option<SimulationRecord> {
 }
 
 /// A function that replaces the simulation's paths in a text with those of this machine.
-#[cfg(feature = "run")]
-pub(crate) fn user_paths(directory: &RunDir) -> impl Fn(&str) -> String {
+pub(crate) fn user_paths(directory: &RunDir) -> impl Fn(&str) -> String + use<> {
     let with_run = |record: SimulationRecord| {
         record.files.into_iter().chain([(super::RUN_DIRECTORY.into(), directory.path().into())])
     };

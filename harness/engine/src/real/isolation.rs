@@ -3,7 +3,7 @@
 //! Programs share the simulator's state, so a wild write can corrupt it. An isolated run is slower and has no such
 //! exposure, nor coverage breakpoints, which a program that reads its own code would notice. It has the same trace hash
 //! unless one of these has changed the first run, and then it takes that run's place. A program that is not deterministic
-//! differs in every run, so its violation stands.
+//! differs in every run, so its violation stands. The isolated run also records the events that explain a violation.
 
 use std::path::Path;
 use std::{fs, io};
@@ -11,7 +11,7 @@ use std::{fs, io};
 use duress_checker_api::Verdict;
 
 use crate::program_sim::{self, SimulationOptions};
-use crate::{Engine, Failure, RunDir, RunResults};
+use crate::{Engine, Failure, RunDir, RunResults, event_stream};
 
 /// The protection of a run's result from a corrupted simulator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,8 +37,9 @@ pub(super) enum Repetition<T> {
 impl Confirmation {
     /// The state of a run that has not been repeated.
     pub(super) fn of(directory: &RunDir) -> Confirmation {
-        let SimulationOptions { isolated, stops, .. } = program_sim::options(directory);
-        if program_sim::executed(directory) && !isolated && !stops { Self::Missing } else { Self::Confirmed }
+        let options = program_sim::options(directory);
+        let is_exposed = program_sim::executed(directory) && !options.is_isolated() && !options.stops;
+        if is_exposed { Self::Missing } else { Self::Confirmed }
     }
 }
 
@@ -65,7 +66,9 @@ pub(super) fn repeat<T>(
     run: impl Fn(&RunDir) -> Result<T, Failure>,
 ) -> Result<Repetition<T>, Failure> {
     let failed = |e| Failure::infrastructure("cannot repeat the run in isolation", e);
-    let options = SimulationOptions { isolated: true, coverage: None, ..program_sim::options(directory) };
+    // The events of an aborted run explain nothing, and a storm has many.
+    let events = ending(directory).is_some_and(|(_, abort)| abort.is_none());
+    let options = SimulationOptions { isolated: true, events, coverage: None, ..program_sim::options(directory) };
     let path = directory.path().join(program_sim::ISOLATED);
     let isolate = || {
         let repetition = prepare(directory, &path).map_err(failed)?;
@@ -76,6 +79,7 @@ pub(super) fn repeat<T>(
     let (mut result, isolated) = isolate()?;
     if isolated.is_some() {
         if ending(directory) == isolated {
+            event_stream::take_over(&RunDir::open(&path).map_err(failed)?, directory);
             return discard().map(|()| Repetition::Kept(Confirmation::Confirmed));
         }
         if is_invalid {

@@ -14,10 +14,9 @@ use duress_health::maelstrom::has_uninitialized_node;
 use duress_scenario::Scenario;
 
 use super::isolation::{self, Confirmation, Repetition};
-use super::program_trace;
 use crate::assemble::Scope;
 use crate::program_sim::{self, RunFingerprint};
-use crate::{Engine, Failure, Interrupt, Interruption, RunDir, RunResults, SIM, check, exit};
+use crate::{Engine, Failure, Interrupt, Interruption, RunDir, RunResults, SIM, check, event_stream, exit};
 
 /// The options of a real run that are not part of its scenario.
 #[derive(Clone, Copy, Debug)]
@@ -123,7 +122,6 @@ impl Launch<'_> {
                 // `duress check` recognizes a run by its history.
                 _ = std::fs::File::create_new(directory.history());
             }
-            program_trace::merge(directory).map_err(|e| Failure::infrastructure("cannot write the trace", e))?;
         }
         if status.code() == Some(exit::USAGE.into()) {
             stops.finished();
@@ -136,6 +134,10 @@ impl Launch<'_> {
         let interrupted = stops.finished() > u32::from(options.control_socket.is_some());
         if let Ok(checked) = &mut checked {
             checked.interrupted = interrupted;
+            if program_sim::options(directory).trace {
+                event_stream::write_trace(checked.stream(), directory)
+                    .map_err(|e| Failure::infrastructure("cannot write the trace", e))?;
+            }
             if !status.success() && checked.run().is_some_and(|run| has_uninitialized_node(&run)) {
                 status = ExitStatus::default();
             }
@@ -171,7 +173,7 @@ impl Launch<'_> {
     /// Starts the controller in the backend's sandbox, and waits for it.
     fn run_controller(&self, directory: &RunDir) -> Result<Ended, Failure> {
         super::images::pin(self.engine, self.backend, self.scenario, directory)?;
-        let (&Launch { engine, backend, options, .. }, directory) = (self, directory.path());
+        let (&Launch { engine, backend, options, .. }, run, directory) = (self, directory, directory.path());
         crate::files::write(&directory.join(RunDir::BACKEND), format!("{}\n", backend.name()).as_bytes())?;
         let mut args: Vec<OsString> =
             vec!["inside".into(), "--run".into(), directory.into(), "--world".into(), backend.name().into()];
@@ -192,8 +194,9 @@ impl Launch<'_> {
         let stops =
             Arc::new(StopRequests { controller, count: 0.into(), checking: false.into(), finished: false.into() });
         engine.frontend().run_started(directory, stops.clone())?;
-        let status =
-            stops.controller.wait().map_err(|e| Failure::infrastructure("cannot wait for the controller", e))?;
+        let wait = || stops.controller.wait();
+        let status = if backend.name() == SIM { wait() } else { event_stream::stamp_logs_during(run, wait) };
+        let status = status.map_err(|e| Failure::infrastructure("cannot wait for the controller", e))?;
         stops.checking.store(true, Ordering::SeqCst);
         Ok((status, stops))
     }

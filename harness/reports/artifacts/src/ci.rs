@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use duress_core::history::fault_details::StackFrame;
 use duress_engine::{RunDir, RunResults, files};
 use duress_report::ci::{CiCheck, CiRun};
 use duress_scenario::Scenario;
@@ -18,7 +19,12 @@ pub fn summarize(
 ) -> CiRun {
     let stored = directory.scenario();
     let file = source.unwrap_or(&stored);
-    let guarantees = CiCheck::from_results(&checked.results);
+    let mut checks = CiCheck::from_results(&checked.results);
+    if let (Some(report), Some(explanation)) = (checked.explained_report(), checked.explanation())
+        && let Some(check) = checks.iter_mut().find(|check| check.name == report.checker)
+    {
+        (check.opening, check.source) = (explanation.lines.clone(), source_line(&explanation.stack));
+    }
     let worst = checked.results.reports.iter().find(|report| report.verdict == checked.results.verdict);
     let page = directory.report();
     CiRun {
@@ -27,7 +33,7 @@ pub fn summarize(
         file: relative_path(file),
         seed: scenario.seed,
         summary: checked.with_excused_exits(worst.map_or_else(String::new, |report| report.summary.clone())),
-        checks: guarantees,
+        checks,
         counterexample: steps(checked),
         replay: checked.mask.identifier(rerun_command),
         attachments: page.is_file().then(|| page.display().to_string()).into_iter().collect(),
@@ -62,6 +68,18 @@ pub fn relative_path(path: &Path) -> String {
     }
     let here = std::env::current_dir().unwrap_or_default();
     path.strip_prefix(&here).unwrap_or(path).display().to_string()
+}
+
+/// The file and the line of the innermost frame whose source is in the checkout.
+pub fn source_line(stack: &[StackFrame]) -> Option<(String, usize)> {
+    for frame in stack {
+        let Some((file, line)) = frame.source.as_ref().and_then(|source| source.rsplit_once(':')) else { continue };
+        let relative = relative_path(Path::new(file));
+        if Path::new(file).is_file() && Path::new(&relative).is_relative() {
+            return Some((relative, line.parse().ok()?));
+        }
+    }
+    None
 }
 
 /// The line number of a scenario's `target:` key, or 1 if there is none.

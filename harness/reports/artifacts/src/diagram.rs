@@ -9,6 +9,7 @@ use duress_engine::{Engine, Failure, RunDir, assemble, check, files, program, pr
 use duress_hunt::{Case, Repro, budget_of};
 use duress_machine_sim::SimRun;
 use duress_report::diagram::Diagram;
+use duress_stream::Recording;
 
 use crate::messages::{annotated_svg, draw, window_around};
 use crate::{counterexample, messages};
@@ -120,10 +121,8 @@ fn from_history(
     let run = checked.run().ok_or_else(|| Failure::Usage("the run's history is malformed".into()))?;
     let (from, to) = select_window(counterexample::window(&(&run).into(), &checked.results.reports));
     let mut diagram = messages::operations(scenario.host_names(), run.events);
-    let trace = directory.path().join(program_sim::TRACE_FILE);
-    if trace.is_file() {
-        crate::program_trace::draw(&trace, from, to, &mut diagram)
-            .map_err(|e| Failure::infrastructure("cannot read the trace", e))?;
+    if checked.stream().recording != Recording::Logs {
+        crate::program_trace::draw(checked.stream(), from, to, &mut diagram);
     } else {
         diagram.note(to, "Stored history only: no messages are shown");
         if program_sim::executed(directory) {

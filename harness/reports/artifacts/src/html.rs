@@ -7,16 +7,16 @@ use std::time::Duration;
 use duress_checker_api::{Run, RunView, Verdict, text};
 use duress_core::plugin::TargetFacts;
 use duress_engine::simulation::simulator;
-use duress_engine::{Engine, Failure, RunDir, RunResults, SIM, assemble, check, hunt, node_logs, program, scenario};
+use duress_engine::{Engine, Failure, RunDir, RunResults, SIM, assemble, check, hunt, program, program_sim, scenario};
 use duress_fault::Kind;
 use duress_report::ci::CiRun;
-use duress_report::html::{Finding, HtmlReport, counterexample_diagrams};
+use duress_report::html::{EventList, Finding, HtmlReport, counterexample_diagrams};
+use duress_report::terminal;
 use duress_report::text::{shell_path, shell_word};
-use duress_report::{logs, terminal};
 use duress_scenario::Scenario;
 use duress_secrets::Mask;
 
-use crate::counterexample::{steps_from_reports, window};
+use crate::counterexample::steps_from_reports;
 use crate::{ci, messages};
 
 /// The HTML report in a run's directory, if there is one. A full disk leaves an empty file, which does not count.
@@ -61,16 +61,20 @@ pub fn render_report(
         commands.push(("Find and shrink", format!("{name} hunt {stored} --backend sim")));
     }
     commands.push(("Check again", format!("{name} check {}", shell_path(directory.path()))));
-    let (from, to) = window(&run, reports);
-    let started_ms = run.header.as_ref().map_or(0, |header| header.started_unix_ms);
+    let mut debuggable = Vec::new();
+    if program_sim::executed(directory) {
+        debuggable = scenario.node_names();
+        commands.insert(0, ("Replay", format!("{name} replay {} --allow-programs", shell_path(directory.path()))));
+    }
+    let (stream, explanation) = (checked.stream(), checked.explanation());
+    let cursor = explanation.map_or(run.end, |explanation| explanation.time);
     let unmet = checked.unmet.iter().map(|one| ("unmet obligation".into(), format!("{}. {}", one.name, one.remedy)));
-    let tails = node_logs::tails(directory);
-    let texts = tails.iter().map(|(node, log)| (node.as_str(), log.as_str()));
     let page = HtmlReport {
         name: &scenario.name,
         verdict: terminal::headline(&checked.results),
         subject: if is_drill { describe_drill(scenario, &run) } else { scenario::describe(scenario) },
         guarantees: guarantees(facts),
+        explanation: checked.opening().to_vec(),
         counterexample: steps_from_reports(&run, reports),
         commands,
         facts: unmet.chain(checked.facts.clone()).collect(),
@@ -81,7 +85,8 @@ pub fn render_report(
         } else {
             String::new()
         },
-        logs: if started_ms > 0 { logs::merged(texts, started_ms, from, to) } else { Vec::new() },
+        events: (!stream.events().is_empty()).then_some(EventList { stream, cursor, debuggable: &debuggable }),
+        has_virtual_time: directory.has_virtual_time(),
         scenario: scenario.to_yaml(),
         ..HtmlReport::default()
     };

@@ -13,7 +13,7 @@ use duress_report::html::{Curve, Finding, HtmlReport, counterexample_diagrams};
 use duress_report::text::{shell_path, shell_word};
 use duress_scenario::format_duration;
 
-use crate::ci::{relative_path, target_line};
+use crate::ci::{relative_path, source_line, target_line};
 use crate::html;
 
 /// The shell command that repeats a hunt's search.
@@ -66,6 +66,7 @@ pub fn store_pages(engine: &Engine, hunt: &FinishedHunt) {
         curves: curves(hunt),
         results: Some(&results).filter(|results| !results.reports.is_empty()),
         run: run.as_ref().map(Into::into),
+        has_virtual_time: true,
         facts: [totals.overview(), totals.caveats()].concat(),
         scenario: scenario.to_yaml(),
         ..HtmlReport::default()
@@ -121,15 +122,15 @@ pub fn ci_report(hunt: &FinishedHunt) -> CiRun {
         class: Some(record.class),
         summary: record.summary.clone(),
         explanation: [remarks(record, totals.runs), record.explanation.clone()].concat(),
+        opening: record.excerpt.clone(),
+        source: source_line(&record.stack),
     };
     let mut checks: Vec<CiCheck> = totals.findings.iter().map(check).collect();
     if checks.is_empty() {
+        let summary = if conclusion.class.is_some() { hunt.headline() } else { totals.statistics() };
         checks.push(CiCheck {
-            name: "hunt".into(),
-            verdict: conclusion.verdict,
-            class: conclusion.class,
-            summary: if conclusion.class.is_some() { hunt.headline() } else { totals.statistics() },
             explanation: totals.caveats().into_iter().map(|(label, value)| format!("{label}: {value}")).collect(),
+            ..CiCheck::new("hunt", conclusion.verdict, conclusion.class, &summary)
         });
     }
     let stored = hunt.directory.as_ref().map(RunDir::scenario).unwrap_or_default();

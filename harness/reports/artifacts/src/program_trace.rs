@@ -1,34 +1,21 @@
-//! Draws the packets in the trace of a simulated run of programs.
+//! Draws the packets among the events of a simulated run of programs.
 
-use std::fs::File;
-use std::io::{self, BufRead, BufReader};
-use std::path::Path;
-
-use duress_core::history::{Host, Time};
+use duress_core::history::Time;
 use duress_report::diagram::Diagram;
+use duress_stream::{Detail, EventStream, Message};
 
-/// Adds the packets between `from` and `to`. A trace has no send times, so the arrows are horizontal.
-pub(crate) fn draw(file: &Path, from: Time, to: Time, diagram: &mut Diagram) -> io::Result<()> {
-    for line in BufReader::new(File::open(file)?).lines() {
-        let line = line?;
-        let Some((at, [sender, receiver], text)) = packet(&line).filter(|(at, ..)| (from..=to).contains(at)) else {
+/// Adds the packets between `from` and `to`. They have no send times, so the arrows are horizontal.
+pub(crate) fn draw(stream: &EventStream, from: Time, to: Time, diagram: &mut Diagram) {
+    for event in &stream.events()[stream.between(from, to)] {
+        let (Some(at), Detail::Message(Message { to, is_dropped, payload, .. })) = (event.time, &event.detail) else {
             continue;
         };
-        if let Some(text) = text.strip_prefix("dropped ") {
+        if *is_dropped {
             // The label differs from that of a retransmission, which would otherwise complete this arrow.
-            diagram.sent(at, &sender, &receiver, &format!("{text} (dropped)"));
+            diagram.sent(at, &event.host, to, &format!("{} (dropped)", payload.text()));
         } else {
-            diagram.sent(at, &sender, &receiver, text);
-            diagram.received(at, &sender, &receiver, text);
+            diagram.sent(at, &event.host, to, payload.text());
+            diagram.received(at, &event.host, to, payload.text());
         }
     }
-    Ok(())
-}
-
-/// Parses a line such as `1.500000s  n1:40000 -> n2:6379 tcp PING`. `None` for log lines and events of the history.
-fn packet(line: &str) -> Option<(Time, [Host; 2], &str)> {
-    let (seconds, rest) = line.trim_start().split_once("s  ")?;
-    let [from, "->", to, _protocol, text] = rest.splitn(5, ' ').collect::<Vec<_>>()[..] else { return None };
-    let host = |endpoint: &str| Some(Host::from(endpoint.split_once(':')?.0));
-    Some((Time((seconds.parse::<f64>().ok()? * 1e9) as u64), [host(from)?, host(to)?], text))
 }

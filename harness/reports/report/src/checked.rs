@@ -137,7 +137,8 @@ impl HistoryReport<'_> {
             Verdict::Valid => self.verdict(),
             _ => terminal::headline(self.results),
         };
-        Summary { results: self.results, unmet: &[], headline, caveat: None, details: &details, footer }.render(options)
+        Summary { results: self.results, unmet: &[], headline, opening: &[], caveat: None, details: &details, footer }
+            .render(options)
     }
 
     /// The timeline of a report's counterexample.

@@ -6,5 +6,5 @@ mod results;
 
 pub use excerpt::excerpt;
 pub use layout::{Options, fold, rendered};
-pub use results::{Fact, decisive, headline, summary};
+pub use results::{Fact, decisive, explained_summary, headline, summary};
 pub(crate) use results::{Summary, coverage, is_featured};

@@ -23,6 +23,8 @@ pub(crate) struct Contents {
     pub(crate) portable: Option<PortableScenario>,
     pub(crate) mask: Mask,
     pub(crate) simulated: bool,
+    /// The command with which a recipient replays the bundle.
+    pub(crate) command: String,
     /// Further fields of the manifest.
     pub(crate) manifest: serde_json::Map<String, Value>,
 }
@@ -125,7 +127,8 @@ impl Contents {
                 reader.read_to_end(&mut html)?;
                 let scenario = portable.as_ref().map(|portable| portable.scenario.as_str());
                 let (html, count) = self.mask.html(&String::from_utf8_lossy(&html), scenario);
-                return sink(html.as_bytes(), count);
+                // The page's own commands name paths of this machine.
+                return sink(duress_report::html::with_command(&html, &self.command).as_bytes(), count);
             }
             // Built-in targets have no credentials, and any change to these files would change the run. ISSUE.md was
             // masked before it was escaped.

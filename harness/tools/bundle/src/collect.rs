@@ -6,13 +6,11 @@ use std::io::{BufReader, Read};
 use std::path::{Path, PathBuf};
 
 use duress_checker_api::Verdict;
-use duress_core::history::Time;
-use duress_core::history::commands::{CommandRecord, CommandStatus};
 use duress_engine::program_sim::RECORD_FILE;
 use duress_engine::project::{self, Project};
 use duress_engine::replay::{ReproHeader, Reproduction};
 use duress_engine::simulation::{simulator, trace};
-use duress_engine::{Engine, Failure, RunDir, assemble, check, files, node_logs, program, scenario};
+use duress_engine::{Engine, Failure, RunDir, assemble, check, event_stream, files, node_logs, program, scenario};
 use duress_hunt::{Anomaly, Case, Repro, budget_of, check_run};
 use duress_scenario::Scenario;
 use serde::{Deserialize, Serialize};
@@ -21,8 +19,6 @@ use serde::{Deserialize, Serialize};
 const MAX_FILE_BYTES: u64 = 1 << 30;
 /// The same limit for each node's log.
 const MAX_LOG_BYTES: u64 = 16 << 20;
-/// The limit on the logs of test commands.
-const MAX_COMMAND_LOGS: usize = 200;
 
 /// The results of a shard or a merge.
 const SUMMARY: &str = "summary.json";
@@ -74,6 +70,9 @@ pub(crate) struct Violation {
     pub(crate) signature: String,
     pub(crate) summary: String,
     pub(crate) explanation: Vec<String>,
+    /// The promise and the events that explain it. Empty for state machines.
+    #[serde(default)]
+    pub(crate) excerpt: Vec<String>,
 }
 
 /// The stored files and facts of a run, a hunt or a finding.
@@ -149,6 +148,7 @@ fn process_finding(engine: &Engine, file: &Path, mut header: ReproHeader) -> Res
             property: header.checker.clone(),
             signature: header.signature.clone(),
             explanation: vec![summary.clone()],
+            excerpt: Vec::new(),
             summary,
         }
     };
@@ -251,6 +251,7 @@ fn whole_directory(
         signature: signature.unwrap_or_default(),
         summary: report.summary,
         explanation: report.explanation,
+        excerpt: opening(directory),
     });
     let simulated = directory.is_simulated() && engine.target_of(&scenario)?.machines().is_some();
     let header = (repro.is_none() && !simulated).then(|| {
@@ -261,6 +262,15 @@ fn whole_directory(
     Ok(Gathered { scenario, parts, repro, violation, header, simulated })
 }
 
+/// The lines that explain the violation of a run of processes.
+fn opening(directory: &RunDir) -> Vec<String> {
+    match check::recorded(directory) {
+        Ok(Some(checked)) => checked.opening().to_vec(),
+        // An unreadable history is packed as it is.
+        _ => Vec::new(),
+    }
+}
+
 /// The names of the logs of the test commands that did not succeed, the latest first.
 fn command_logs(directory: &RunDir) -> Vec<String> {
     if !directory.path().join("actions").is_dir() {
@@ -268,22 +278,7 @@ fn command_logs(directory: &RunDir) -> Vec<String> {
     }
     // The history itself is packed even if it is unreadable.
     let Ok(history) = check::history(directory) else { return Vec::new() };
-    let mut executions: Vec<CommandRecord> =
-        CommandRecord::all(&history.events).into_iter().map(|(_, one)| one).collect();
-    // Executions are numbered in the order of their starts. A command that never started has the time 0.
-    executions.retain(|execution| execution.started > Time(0));
-    executions.sort_by_key(|execution| execution.started);
-    let mut names = Vec::new();
-    for (index, execution) in executions.iter().enumerate().rev() {
-        if execution.status != CommandStatus::Succeeded {
-            names.push(format!("actions/{}/test-{}.log", execution.host, index + 1));
-        }
-    }
-    // A report quotes either the first failure or one after the last fault.
-    if names.len() > MAX_COMMAND_LOGS {
-        names.drain(MAX_COMMAND_LOGS / 2..names.len() - MAX_COMMAND_LOGS / 2);
-    }
-    names
+    event_stream::failed_test_logs(&history.events).into_iter().rev().map(|(.., log)| log).collect()
 }
 
 /// The history that a hunt stored beside the repro of a finding that is not repeatable. Links are not followed.

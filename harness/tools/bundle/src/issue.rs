@@ -80,7 +80,14 @@ impl Issue<'_> {
         text.push_str("## Actual behavior\n\n");
         match (repro, violation) {
             (Some(repro), _) => self.counterexample(&mut text, repro),
-            (None, Some(violation)) => self.block(&mut text, &violation.explanation),
+            (None, Some(violation)) => {
+                // The first line is the promise, which the previous section has stated.
+                if let [_, events @ ..] = &violation.excerpt[..] {
+                    self.block(&mut text, events);
+                    text.push_str("The checker's explanation:\n\n");
+                }
+                self.block(&mut text, &violation.explanation);
+            }
             (None, None) => text.push_str("The bundle records no violation.\n\n"),
         }
         self.instructions(&mut text, file);
@@ -97,7 +104,7 @@ impl Issue<'_> {
         };
         match (property == "invariant" && options.has(INVARIANTS.name)).then(violated).flatten() {
             Some(rule) => self.inline(&format!("The invariant {name} holds: {}", rule.statement())),
-            None => explain_property(property).into(),
+            None => duress_explain::promise(property).into(),
         }
     }
 
@@ -255,25 +262,4 @@ fn program_name<'a>(command: &[&'a str]) -> Option<&'a str> {
         !LAUNCHERS.contains(&name) && !word.starts_with('-') && (word.contains(' ') || !word.contains('='))
     })?;
     word.rsplit('/').next().filter(|_| !word.contains(char::is_whitespace))
-}
-
-/// Explains a property to readers who do not know its name.
-fn explain_property(property: &str) -> &'static str {
-    match property {
-        "linearizable" => {
-            "Linearizability: every operation takes effect atomically between its request and its response."
-        }
-        "split-brain" => "At most one node acts as leader at a time.",
-        "mutual-exclusion" => "At most one client holds a lock at a time.",
-        "unavailable" => "The cluster serves requests again after all faults are healed.",
-        "antithesis" => "The program's own assertions hold.",
-        "invariant" => "The invariants in the scenario hold for the values that the nodes report.",
-        "terms" => "No node's term decreases, and no node is elected twice in one term.",
-        "lost-writes" => "Every acknowledged write survives, unless a later write replaces it.",
-        "service-level" => "Availability, latency and the number of messages stay within the scenario's limits.",
-        "final-checks" => "The system's own checks pass after all faults are healed.",
-        "convergence" => "All replicas converge after all faults are healed.",
-        "node-ends" | "panic" | "log-patterns" => "No node crashes or exits unexpectedly.",
-        _ => "All responses satisfy the workload's consistency model.",
-    }
 }

@@ -102,13 +102,14 @@ impl BundleSource {
         };
         let attachment = output.file_name().filter(|_| !is_stdout).map_or(&*default_name, Path::new);
         let (command, text) = (issue.command(output), issue.text(attachment));
+        let recipient_command = issue.command(attachment);
         let has_results = parts.iter().any(|part| part.name == "results.json");
         let needs_property = !has_results || issue.simulated_programs;
         if let Some(violation) = violation.filter(|_| needs_property) {
             manifest.insert("violates".into(), json!([violation.property]));
         }
         parts.push(Part { name: "ISSUE.md".into(), from: PartSource::Text(text) });
-        let contents = Contents { parts, portable, mask, simulated, manifest };
+        let contents = Contents { parts, portable, mask, simulated, command: recipient_command, manifest };
         Ok(Bundle { scenario, replay_command: command, contents, _standalone: standalone })
     }
 }

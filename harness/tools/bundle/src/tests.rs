@@ -49,8 +49,14 @@ impl Fixture {
         let records = [("scenario.yaml", "")].iter().chain(records);
         let parts =
             records.map(|(name, text)| Part { name: (*name).into(), from: PartSource::Text((*text).into()) }).collect();
-        let contents =
-            Contents { parts, portable: Some(portable), mask, simulated: false, manifest: Default::default() };
+        let contents = Contents {
+            parts,
+            portable: Some(portable),
+            mask,
+            simulated: false,
+            command: "duress replay bug.zip".into(),
+            manifest: Default::default(),
+        };
         contents.write(File::create(self.root.join("b.zip")).unwrap()).unwrap();
         let mut zip = ZipArchive::new(File::open(self.root.join("b.zip")).unwrap()).unwrap();
         let read = |index| {

@@ -218,7 +218,9 @@ fn hunt(
         class: conclusion.class,
         summary,
         violated: distinct(properties.chain(consequences.map(|one| &one.property))),
-        counterexample: first.map(|finding| finding.counterexample.clone()).unwrap_or_default(),
+        counterexample: first
+            .map(|finding| [&finding.excerpt[..], &finding.counterexample].concat())
+            .unwrap_or_default(),
         rerun: first.map_or_else(|| rerun_command(&hunt), |finding| hunt.replay_command(finding)),
         report: hunt.directory.as_ref().and_then(html::stored_report),
         repro: first.map(|finding| finding.repro.clone()),
@@ -241,7 +243,7 @@ impl Outcome {
             class: Some(first.class),
             summary: first.summary.clone(),
             violated: distinct(report.violations.iter().map(|violation| &violation.property)),
-            counterexample: first.counterexample.clone(),
+            counterexample: [&first.excerpt[..], &first.counterexample].concat(),
             rerun: format!("{} replay {} --allow-programs", program::name(), shell_path(file)),
             report: None,
             repro: Some(first.repro.clone()),
@@ -274,7 +276,7 @@ impl Outcome {
             class,
             summary,
             violated: distinct(failed.iter().flat_map(FailedCheck::incident).map(|check| &check.checker)),
-            counterexample: counterexample::steps(checked),
+            counterexample: [checked.opening(), &counterexample::steps(checked)].concat(),
             rerun,
             report: html::stored_report(directory),
             repro: None,

@@ -40,7 +40,7 @@ pub struct EntryResult {
     /// The checkers that found a violation.
     #[serde(rename = "broken")]
     pub violated: Vec<String>,
-    /// The counterexample, one step per line.
+    /// The counterexample, one step per line. For processes, the lines that explain it come first.
     #[serde(rename = "story")]
     pub counterexample: Vec<String>,
     /// The command that repeats the run.
@@ -173,11 +173,8 @@ impl EntryResult {
             Expect::Known { .. } => "known-issue",
         };
         let guarantee = CiCheck {
-            name: name.into(),
-            verdict: self.verdict,
-            class: self.class,
-            summary: self.summary.clone(),
             explanation: self.counterexample.clone(),
+            ..CiCheck::new(name, self.verdict, self.class, &self.summary)
         };
         CiRun {
             name: self.name.clone(),

@@ -288,7 +288,7 @@ impl<'a> ConfigAssessment<'a> {
             file: relative_path(location.map_or(self.path, |location| &location.file)),
             line: location.map_or(1, |location| location.line),
             summary: summary.clone(),
-            checks: vec![CiCheck { name: name.into(), verdict, class, summary, explanation }],
+            checks: vec![CiCheck { explanation, ..CiCheck::new(name, verdict, class, &summary) }],
             counterexample: steps,
             ..CiRun::default()
         }

@@ -6,6 +6,7 @@ use std::path::Path;
 
 use duress_checker_api::{Results, Verdict, text};
 use duress_core::history::jsonl;
+use duress_engine::check::failed_checks;
 use duress_engine::{RunDir, versioned};
 use duress_report::html::ListedRun;
 use duress_report::terminal::decisive;
@@ -29,6 +30,8 @@ pub(crate) struct Details {
     pub(crate) seconds: Option<f64>,
     pub(crate) backend: String,
     pub(crate) checks: Vec<Check>,
+    /// The findings of a hunt, or the first violation of a run, from which the others usually follow.
+    pub(crate) violations: Vec<Finding>,
     /// Whether `checks` lists only violations, as for a hunt or a validation.
     pub(crate) only_failures: bool,
     /// Whether the verdict is about only some configurations or seeds, so that it resolves no failure.
@@ -65,7 +68,9 @@ fn read(directory: &Path, name: &str) -> Option<String> {
 }
 
 fn single_run(directory: &Path) -> Option<Details> {
-    let results: Results = serde_json::from_str(&read(directory, "results.json")?).ok()?;
+    let text = read(directory, "results.json")?;
+    let results: Results = serde_json::from_str(&text).ok()?;
+    let violations = first_violation(&text, &results).into_iter().collect();
     let stats = results.reports.iter().find(|report| report.checker == "stats");
     let summary = decisive(&results).or(stats).or(results.reports.first()).map(|report| report.summary.clone());
     let checks = results.reports.into_iter().map(|report| Check {
@@ -78,8 +83,20 @@ fn single_run(directory: &Path) -> Option<Details> {
         seconds: history_seconds(directory),
         backend: backend(directory),
         checks: checks.collect(),
+        violations,
         ..Details::default()
     })
+}
+
+/// The violation under which a hunt would count a run. Early releases stored no signatures.
+fn first_violation(text: &str, results: &Results) -> Option<Finding> {
+    let failed = serde_json::from_str(text).map(|decision| failed_checks(&decision)).unwrap_or_default();
+    if let Some(check) = failed.into_iter().next() {
+        let anomaly = check.anomaly();
+        return Some(Finding { property: anomaly.checker, signature: anomaly.signature, summary: check.summary });
+    }
+    let report = decisive(results)?;
+    Some(Finding { property: report.checker.to_string(), signature: String::new(), summary: report.summary.clone() })
 }
 
 /// The fields that `hunt.json` and `validate.json` share.
@@ -97,14 +114,17 @@ struct Search {
     real: serde_json::Value,
 }
 
-#[derive(Deserialize)]
-struct Finding {
-    property: String,
-    summary: String,
+/// A violation, as a hunt stores it.
+#[derive(Clone, Debug, Deserialize)]
+pub(crate) struct Finding {
+    pub(crate) property: String,
+    #[serde(default)]
+    pub(crate) signature: String,
+    pub(crate) summary: String,
 }
 
 impl From<Finding> for Check {
-    fn from(Finding { property, summary }: Finding) -> Check {
+    fn from(Finding { property, summary, .. }: Finding) -> Check {
         Check { name: property, verdict: Verdict::Invalid, summary }
     }
 }
@@ -120,6 +140,7 @@ fn search(directory: &Path) -> Option<Details> {
         summary: search.summary.or(first).or(search.statistics).unwrap_or_default(),
         seconds: search.elapsed_s,
         backend: search.real["backend"].as_str().unwrap_or("sim").into(),
+        violations: search.findings.clone(),
         checks: search.findings.into_iter().map(Check::from).collect(),
         only_failures: true,
         is_partial: search.survey,
@@ -139,10 +160,11 @@ pub(crate) struct Summary {
 fn merged(directory: &Path) -> Option<Details> {
     let Summary { summary, hunt, entries, .. } = serde_json::from_str(&read(directory, SUMMARY)?).ok()?;
     let (seconds, only_failures) = (hunt.as_ref().and_then(|hunt| hunt.elapsed_s), hunt.is_some());
-    let findings = hunt.into_iter().flat_map(|hunt| hunt.findings).map(Check::from);
+    let violations = hunt.map(|hunt| hunt.findings).unwrap_or_default();
+    let findings = violations.clone().into_iter().map(Check::from);
     let entry = |Entry { name, verdict, summary, .. }| Check { name, verdict, summary };
     let checks = findings.chain(entries.into_iter().flatten().map(entry)).collect();
-    Some(Details { summary, seconds, checks, only_failures, ..Details::default() })
+    Some(Details { summary, seconds, checks, violations, only_failures, ..Details::default() })
 }
 
 /// A line of `suite.jsonl`.

@@ -8,6 +8,7 @@ mod access;
 mod actions;
 mod browse;
 mod details;
+mod findings;
 mod live;
 mod pages;
 mod released;

@@ -1,7 +1,7 @@
 //! The pages that the server renders itself.
 
 use duress_checker_api::text;
-use duress_engine::{Engine, run_dir};
+use duress_engine::Engine;
 use duress_fault::Kind;
 use duress_report::ci::percent_encode;
 use duress_report::html::STYLE;
@@ -9,6 +9,7 @@ use maud::{DOCTYPE, Markup, PreEscaped, html};
 use rayon::prelude::*;
 
 use crate::details::Details;
+use crate::findings;
 use crate::state::ServerState;
 use crate::store::{RunQuery, RunStore, StoredRun, is_active};
 
@@ -56,6 +57,7 @@ pub(crate) fn list(state: &ServerState, runs: &[StoredRun], search: &RunQuery) -
         main {
             (navigation("Runs"))
             (search_form(&state.engine, search, true))
+            @if search.page == 0 { (findings::table(&state.store, runs)) }
             form action="/compare" {
                 table class="list" {
                     tr { @for name in COLUMNS { th { (name) } } }
@@ -100,13 +102,13 @@ fn row(store: &RunStore, run: &StoredRun) -> Markup {
     let place = format!("{scenario}/{time}");
     let details = Details::read(store, run);
     let (link, outcome, summary) = match run.verdict {
-        Some(_) => (report_url(run), &*run.outcome, &*details.summary),
+        Some(_) => (run.report_url(), &*run.outcome, &*details.summary),
         None if is_active(&store.path().join(&place)) => (format!("/live/{place}"), "running", &*details.summary),
         None => (format!("/live/{place}"), &*run.outcome, "The command ended without a verdict."),
     };
     html! {
         tr class=(verdict) {
-            td { (start_time(run)) }
+            td { (run.start_time()) }
             td { a href=(link) { (scenario) } }
             td { b class={ "badge " (verdict) } { (outcome) } }
             td.summary { (summary) }
@@ -130,18 +132,6 @@ fn row(store: &RunStore, run: &StoredRun) -> Markup {
             td { input type="radio" name="run" value=(place); " " input type="radio" name="with" value=(place); }
         }
     }
-}
-
-pub(crate) fn report_url(run: &StoredRun) -> String {
-    format!("/runs/{}/{}/report.html", run.scenario, run.time)
-}
-
-/// The start time as `2027-01-31 12:00:00`, or the name of a renamed run.
-pub(crate) fn start_time(StoredRun { time, .. }: &StoredRun) -> String {
-    if run_dir::started(time).is_none() {
-        return time.clone();
-    }
-    format!("{}-{}-{} {}:{}:{}", &time[..4], &time[4..6], &time[6..8], &time[9..11], &time[11..13], &time[13..15])
 }
 
 fn next_page_url(search: &RunQuery) -> String {

@@ -65,7 +65,10 @@ fn names_fault(text: &str, name: &str) -> bool {
 /// A run in the store.
 #[derive(Clone, Debug)]
 pub(crate) struct StoredRun {
+    /// The name of the folder.
     pub(crate) scenario: String,
+    /// The scenario's own name, which its runs, hunts and replays share.
+    pub(crate) name: String,
     /// The directory name, which is the start time in UTC.
     pub(crate) time: String,
     /// `None` while the run is active, or if it was killed.
@@ -84,6 +87,25 @@ pub(crate) struct StoredRun {
     faults: String,
     /// The lowercase text for full-text search.
     text: String,
+}
+
+impl StoredRun {
+    pub(crate) fn has_violation(&self) -> bool {
+        self.verdict == Some(Verdict::Invalid) || self.outcome == "unavailable"
+    }
+
+    pub(crate) fn report_url(&self) -> String {
+        format!("/runs/{}/{}/report.html", self.scenario, self.time)
+    }
+
+    /// The start time as `2027-01-31 12:00:00`, or the name of a renamed run.
+    pub(crate) fn start_time(&self) -> String {
+        let time = &self.time;
+        if run_dir::started(time).is_none() {
+            return time.clone();
+        }
+        format!("{}-{}-{} {}:{}:{}", &time[..4], &time[4..6], &time[6..8], &time[9..11], &time[11..13], &time[13..15])
+    }
 }
 
 /// The part of a run's results that the list shows.
@@ -260,6 +282,7 @@ fn load_run(store: &Path, scenario: &str, time: &str) -> Option<StoredRun> {
     let finding = if outcome == "bug" && (scenario.ends_with("-hunt") || !has_scenario) { finding() } else { None };
     Some(StoredRun {
         scenario: scenario.into(),
+        name: yaml.lines().find_map(|line| line.strip_prefix("name: ")).unwrap_or(scenario).into(),
         time: time.into(),
         verdict,
         outcome,

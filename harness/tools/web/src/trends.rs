@@ -158,7 +158,7 @@ fn table(trends: &[Trend<'_>]) -> Markup {
                     td { a href={ "/?q=" (since.scenario) } { (since.scenario) } }
                     td { (trend.checker) }
                     td.verdicts { @for (run, verdict) in trend.runs.iter().zip(&trend.verdicts) { (cell(run, *verdict)) } }
-                    td { a href=(pages::report_url(since)) { (pages::start_time(since)) } }
+                    td { a href=(since.report_url()) { (since.start_time()) } }
                     td.summary { (trend.summary) }
                 }
             }
@@ -173,7 +173,7 @@ fn cell(run: &StoredRun, verdict: Option<Verdict>) -> Markup {
         Some(Verdict::Unknown) => ("unknown", "?"),
         None => ("unchecked", "·"),
     };
-    html! { a class=(name) href=(pages::report_url(run)) title={ (pages::start_time(run)) ": " (name) } { (sign) } }
+    html! { a class=(name) href=(run.report_url()) title={ (run.start_time()) ": " (name) } { (sign) } }
 }
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
 //! The HTML pages load in a real browser without console errors, and their keys and buttons work.
 
+mod events;
 mod webdriver;
 
 use std::io::{BufRead, BufReader};
@@ -57,6 +58,8 @@ fn a_report_marks_the_impossible_operation_and_labels_its_plots() {
     // Record the text of the next frame.
     browser.value("(window.drawn = [], canvas.getContext('2d').fillText = (text) => drawn.push(text), null)");
     browser.press('0');
+    browser.until("drawn.includes('0 ops/s') && !drawn.includes('Latency: read')");
+    browser.click("#latency");
     browser
         .until("['Latency: read', 'Latency: write', '10 ms', '0 ops/s', 'p99'].every((text) => drawn.includes(text))");
     browser.until("[...document.querySelectorAll('text.process')].every((lane) => drawn.includes(lane.textContent))");
@@ -95,6 +98,11 @@ fn trends_follow_a_failure_from_new_to_resolved() {
         report(folder.path());
         assert_eq!(status(), expected);
     }
+    browser.open(&address);
+    browser.until(
+        r"/linearizable.*\d\d:\d\d\s+\S+ \S+\s+2$/s.test(document.querySelector('.findings').rows[1].innerText.trim())",
+    );
+    assert_eq!(browser.value("document.querySelector('.findings').rows.length"), 2, "two runs have one finding");
     let passing = "run examples/atc-split-brain.yaml --backend sim --seed 7 --duration 2s --faults none --runs-dir";
     assert!(binary().args(passing.split(' ')).arg(folder.path()).output().unwrap().status.success());
     assert_eq!(status(), "resolved");

@@ -44,7 +44,7 @@ fn a_finding_is_shrunk_and_replays_exactly_until_its_program_changes() {
     assert!(operations[1] < operations[0], "{finding:#}");
     let excerpt = finding["excerpt"].to_string();
     assert!(excerpt.contains("FAULT partition") && excerpt.contains(" -> n"), "{excerpt}");
-    assert!(workspace.read("duress-runs/lossy-hunt/latest/report.html").contains("Leading up to the violation"));
+    assert!(workspace.read("duress-runs/lossy-hunt/latest/report.html").contains("FAULT partition"));
     let repro = finding["repro"].as_str().unwrap();
     workspace.json(&format!("diagram {repro} --output lossy.svg"), 0);
 

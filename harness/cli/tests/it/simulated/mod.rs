@@ -10,6 +10,7 @@ mod coverage;
 mod crashes;
 mod debugging;
 mod disks;
+pub(crate) mod explanations;
 mod failures;
 mod findings;
 mod gdb;

@@ -246,8 +246,10 @@ impl RunReport<'_> {
         for result in self.results.checks.iter().filter(|result| result.required) {
             let (verdict, [name, _, summary, ..]) = (result.status.verdict(), row(result));
             let explanation = result.causes.iter().map(finding_text).chain(counterexample_lines(result)).collect();
-            let check =
-                CiCheck { name, verdict, class: Tally::of(verdict, None).conclusion().class, summary, explanation };
+            let check = CiCheck {
+                explanation,
+                ..CiCheck::new(&name, verdict, Tally::of(verdict, None).conclusion().class, &summary)
+            };
             reports.push(report(check, result.causes.first(), result.counterexample.as_ref()));
         }
         for other in &self.results.other_violations {

@@ -1,10 +1,14 @@
 //! The unwind tables, symbols and line numbers of an executable or a library.
 
+use std::cell::OnceCell;
+use std::collections::BTreeMap;
+use std::io::Read;
 use std::ops::Range;
 use std::path::Path;
 
 use duress_core::history::fault_details::StackFrame;
-use gimli::{BaseAddresses, Dwarf, EhFrame, EndianSlice, UnwindContext, UnwindSection as _, UnwindTableRow};
+use flate2::bufread::ZlibDecoder;
+use gimli::{BaseAddresses, Dwarf, EhFrame, EndianSlice, SectionId, UnwindContext, UnwindSection as _, UnwindTableRow};
 use object::LittleEndian as LE;
 use object::elf::{self, FileHeader64};
 use object::read::elf::{FileHeader as _, ProgramHeader as _, SectionHeader as _, SectionTable, Sym as _};
@@ -15,11 +19,28 @@ const PAGE: u64 = 4096;
 /// Names with many template arguments are cut off here.
 const MAX_NAME_CHARS: usize = 200;
 
+/// A larger section of debugging information is ignored.
+const MAX_INFLATED_BYTES: u64 = 512 << 20;
+/// The compressed sections that give functions and lines. Go's linker compresses them by default.
+const LINE_SECTIONS: [SectionId; 9] = [
+    SectionId::DebugAbbrev,
+    SectionId::DebugAddr,
+    SectionId::DebugInfo,
+    SectionId::DebugLine,
+    SectionId::DebugLineStr,
+    SectionId::DebugRanges,
+    SectionId::DebugRngLists,
+    SectionId::DebugStr,
+    SectionId::DebugStrOffsets,
+];
+
 type Section<'a> = EndianSlice<'a, gimli::LittleEndian>;
 
 pub(super) struct Binary {
     name: String,
     bytes: Vec<u8>,
+    /// The contents of the [`LINE_SECTIONS`] that are compressed in the file, once a frame has needed them.
+    inflated: OnceCell<BTreeMap<SectionId, Vec<u8>>>,
     /// The addresses of the executable segment.
     pub(super) code: Range<u64>,
     /// The position of that segment in the file.
@@ -38,7 +59,7 @@ impl Binary {
         let code_offset = code.p_offset(LE);
         let code = code.p_vaddr(LE)..code.p_vaddr(LE).checked_add(code.p_memsz(LE))?;
         let (name, data_start) = (path.file_name()?.to_string_lossy().into_owned(), data.p_vaddr(LE) / PAGE * PAGE);
-        Some(Binary { name, bytes, code, code_offset, data_start })
+        Some(Binary { name, bytes, inflated: OnceCell::new(), code, code_offset, data_start })
     }
 
     fn sections(&self) -> Option<SectionTable<'_, FileHeader64<LE>>> {
@@ -50,6 +71,27 @@ impl Binary {
         let (_, header) = self.sections()?.section_by_name(LE, name.as_bytes())?;
         let data = header.data(LE, &*self.bytes).ok().filter(|_| !header.sh_flags(LE).contains(elf::SHF_COMPRESSED))?;
         Some((header.sh_addr(LE), Section::new(data, gimli::LittleEndian)))
+    }
+
+    /// The contents of a section that is compressed with zlib.
+    fn inflate(&self, id: SectionId) -> Option<Vec<u8>> {
+        let (_, header) = self.sections()?.section_by_name(LE, id.name().as_bytes())?;
+        if !header.sh_flags(LE).contains(elf::SHF_COMPRESSED) {
+            return None;
+        }
+        let stream = header.data(LE, &*self.bytes).ok()?.get(size_of::<elf::CompressionHeader64<LE>>()..)?;
+        let mut contents = Vec::new();
+        let length = ZlibDecoder::new(stream).take(MAX_INFLATED_BYTES).read_to_end(&mut contents).ok()?;
+        if length as u64 == MAX_INFLATED_BYTES { None } else { Some(contents) }
+    }
+
+    /// A section of debugging information. It is empty if the file lacks it.
+    fn debug_section(&self, id: SectionId) -> Section<'_> {
+        let inflate_all = || LINE_SECTIONS.into_iter().filter_map(|id| Some((id, self.inflate(id)?))).collect();
+        match self.inflated.get_or_init(inflate_all).get(&id) {
+            Some(contents) => Section::new(contents, gimli::LittleEndian),
+            None => self.section(id.name()).map(|(_, data)| data).unwrap_or_default(),
+        }
     }
 
     fn unwind_table(&self) -> Option<(EhFrame<Section<'_>>, BaseAddresses)> {
@@ -81,8 +123,7 @@ impl Binary {
 
     /// The name and the source line of each frame, as far as the debugging information has them.
     fn described(&self, address: u64) -> Option<Vec<(Option<String>, Option<String>)>> {
-        let load =
-            |id: gimli::SectionId| Ok::<_, ()>(self.section(id.name()).map(|(_, data)| data).unwrap_or_default());
+        let load = |id: SectionId| Ok::<_, ()>(self.debug_section(id));
         let context = addr2line::Context::from_dwarf(Dwarf::load(load).ok()?).ok()?;
         let (mut frames, mut described) = (context.find_frames(address).skip_all_loads().ok()?, Vec::new());
         while let Ok(Some(frame)) = frames.next() {

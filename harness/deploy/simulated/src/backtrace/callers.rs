@@ -15,6 +15,9 @@ const RUNTIME_PREFIXES: [&str; 14] = [
     "_", "std::", "core::", "alloc::", "<std::", "<&std::", "<core::", "syscall.", "runtime.", "runtime/", "internal/",
     "os.", "io.", "bufio.",
 ];
+/// The executables whose frames say nothing about the program that they run.
+const INTERPRETERS: [&str; 11] =
+    ["bash", "beam.smp", "busybox", "dash", "java", "node", "nodejs", "perl", "php", "python", "ruby"];
 /// GCC appends these to the name of a function that it has split or specialized.
 const COMPILER_SUFFIXES: [&str; 5] = [".part.", ".constprop.", ".isra.", ".cold", ".lto_priv."];
 
@@ -33,12 +36,32 @@ impl Callers {
         self.stack(cx, tid).iter().any(|frame| has_name(source_name(&frame.function), function))
     }
 
+    /// The innermost frames of the program's own code that have names. A program in an interpreter has none.
+    pub(crate) fn own_frames(&mut self, cx: &Context, tid: Tid, count: usize) -> Vec<StackFrame> {
+        let executable = std::fs::read_link(format!("/proc/{tid}/exe")).unwrap_or_default();
+        if is_interpreter(&executable.file_name().unwrap_or_default().to_string_lossy()) {
+            return Vec::new();
+        }
+        let mut frames = self.stack(cx, tid);
+        frames.retain(|frame| !is_runtime(frame) && !is_unnamed(frame));
+        frames.truncate(count);
+        frames
+    }
+
     /// The innermost function of the program's own code, if it has a name.
     pub(crate) fn innermost(&mut self, cx: &Context, tid: Tid) -> Option<String> {
         let frame = self.stack(cx, tid).into_iter().find(|frame| !is_runtime(frame))?;
-        let is_unnamed = frame.function.starts_with(&format!("{}+0x", frame.binary));
-        if is_unnamed { None } else { Some(source_name(&frame.function).into()) }
+        if is_unnamed(&frame) { None } else { Some(source_name(&frame.function).into()) }
     }
+}
+
+/// Whether a file name is that of an interpreter, with or without its version.
+fn is_interpreter(name: &str) -> bool {
+    INTERPRETERS.contains(&name.trim_end_matches(|c: char| c.is_ascii_digit() || c == '.'))
+}
+
+fn is_unnamed(frame: &StackFrame) -> bool {
+    frame.function.starts_with(&format!("{}+0x", frame.binary))
 }
 
 fn is_runtime(frame: &StackFrame) -> bool {

@@ -1,11 +1,10 @@
-//! `replay --trace`, `replay --until` and the timeline of a hunt: a subsystem that observes a run without changing it.
+//! A subsystem that observes a run without changing it, for `replay --until`, a hunt's timeline and the times of log lines.
 //!
 //! It stops no additional system call, charges no time and writes its files only after the last stop.
 
 mod core_dump;
 mod gdb;
 mod timeline;
-mod trace;
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -16,8 +15,7 @@ use std::{fs, io};
 use duress_deploy_api::traps::DiskCall;
 use duress_kernel::{AccessKind, FileName, Inode};
 use duress_logs::Line;
-use duress_program_sim_api::{CoreDump, RAW_TRACE_FILE, SimulationOptions, TIMELINE_FILE};
-use duress_secrets::Mask;
+use duress_program_sim_api::{CoreDump, SimulationOptions, TIMELINE_FILE};
 use duress_subsystems::disk::{CHANGING_CALLS, disk_change};
 use duress_subsystems::network::Network;
 use duress_subsystems::syscalls::Containers;
@@ -25,9 +23,9 @@ use duress_supervisor::{Access, Call, Context, Errno, Host, Nanos, Outcome, Pid,
 
 pub(crate) use self::gdb::GdbServer;
 use self::timeline::Timeline;
-use self::trace::Trace;
 use crate::logs::Logs;
 use crate::origin::Origin;
+use crate::recorder::Recorder;
 
 const NAME: &str = "debugger";
 
@@ -48,7 +46,7 @@ pub(crate) struct Debugger {
     origin: Option<Nanos>,
     hosts: Vec<String>,
     logs: Logs,
-    trace: Rc<RefCell<Trace>>,
+    recorder: Option<Recorder>,
     timeline: Rc<RefCell<Timeline>>,
     /// The time and the log of a write that has passed the subsystems, and whose lines have not been read.
     pending_write: Option<(Nanos, Inode)>,
@@ -56,23 +54,19 @@ pub(crate) struct Debugger {
     names: BTreeMap<(u64, u64), FileName>,
     halted: bool,
     cores: CoreDumps,
-    pub(crate) shared_origin: Origin,
+    shared_origin: Origin,
 }
 
 impl Debugger {
     pub(crate) fn new(
         options: &SimulationOptions,
-        mask: Option<Mask>,
+        (shared_origin, recorder): (Origin, Option<Recorder>),
         directory: &Path,
         network: &mut Network,
         containers: Containers,
     ) -> (Debugger, CoreDumps) {
-        let (trace, cores) = (Rc::new(RefCell::new(Trace::new(mask))), CoreDumps::default());
+        let cores = CoreDumps::default();
         let timeline = Rc::<RefCell<Timeline>>::default();
-        if options.trace {
-            let trace = trace.clone();
-            network.add_tap(Box::new(move |packet| trace.borrow_mut().packet(packet)));
-        }
         if options.timeline {
             let timeline = timeline.clone();
             network.add_tap(Box::new(move |packet| timeline.borrow_mut().packet(packet)));
@@ -84,15 +78,19 @@ impl Debugger {
             origin: None,
             hosts: Vec::new(),
             logs: Logs::new(directory),
-            trace,
+            recorder,
             timeline,
             pending_write: None,
             names: BTreeMap::new(),
             halted: false,
             cores: cores.clone(),
-            shared_origin: Origin::default(),
+            shared_origin,
         };
         (debugger, cores)
+    }
+
+    fn follows_logs(&self) -> bool {
+        self.options.timeline || self.recorder.is_some()
     }
 
     fn halt_if_due(&mut self, cx: &mut Context) {
@@ -105,8 +103,8 @@ impl Debugger {
     /// Reads what a write at `time` has added to a log. Without a file and a length, reads the rest of all logs.
     fn read_logs(&mut self, cx: &mut Context, time: Nanos, write: Option<(Inode, u64)>) {
         let mut report = |source: &str, line: &Line, bytes: &[u8]| {
-            if self.options.trace {
-                self.trace.borrow_mut().log_line(time, source, bytes);
+            if let Some(recorder) = &self.recorder {
+                recorder.add_log_line(time, source, bytes);
             }
             if self.options.timeline {
                 self.timeline.borrow_mut().log_line(time, source, line);
@@ -175,7 +173,7 @@ impl Subsystem for Debugger {
     }
 
     fn rules(&self) -> Vec<Rule> {
-        CHANGING_CALLS.into_iter().filter(|_| self.options.timeline || self.options.trace).map(Rule::Stop).collect()
+        CHANGING_CALLS.into_iter().filter(|_| self.follows_logs()).map(Rule::Stop).collect()
     }
 
     fn start(&mut self, cx: &mut Context) {
@@ -228,7 +226,7 @@ impl Subsystem for Debugger {
 
     /// A program's log is created before the program starts.
     fn exec(&mut self, cx: &mut Context, _: Pid) {
-        if self.options.trace || self.options.timeline {
+        if self.follows_logs() {
             abort_on_error(cx, "open a log", self.logs.discover());
         }
     }
@@ -247,11 +245,9 @@ impl Subsystem for Debugger {
     }
 
     fn finish(&mut self, cx: &mut Context) {
-        if self.options.trace {
+        if self.recorder.is_some() {
             self.read_pending_write(cx);
             self.read_logs(cx, cx.now(), None);
-            let result = self.trace.take().write(self.origin.unwrap_or(0), &self.directory.join(RAW_TRACE_FILE));
-            abort_on_error(cx, "write the trace", result);
         }
         if self.options.timeline {
             let result = self.timeline.take().write(self.origin.unwrap_or(0), &self.directory.join(TIMELINE_FILE));

@@ -8,21 +8,20 @@ use duress_fault::TimedFault;
 use duress_hunt::{Anomaly, CaseSize, Example, FailedCheck, FindingRecord, KeptRun, Origin, Property, Purpose};
 use duress_scenario::{Scenario, format_duration};
 
-use super::excerpt::{self, Lines};
 use super::executor::ProgramExecutor;
 use super::journal::TrialKey;
-use super::landmarks::{Landmarks, violation_time};
+use super::landmarks::Landmarks;
 use super::nearby::Neighbourhood;
 use super::outcome::RunOutcome;
 use super::pin::schedule;
 use super::settings;
 use super::shrink::{Shrinker, ShrunkRun};
 use crate::hunt::HuntEvent;
-use crate::program_sim::{self, SimulationOptions, TRACE_FILE};
+use crate::program_sim::{self, SimulationOptions};
 use crate::project::Project;
 use crate::real::pool::lock;
 use crate::replay::{Rate, ReproHeader, TargetOrigin, runs_programs};
-use crate::{RunDir, SIM, check, counterexample};
+use crate::{RunDir, RunResults, SIM, check, counterexample, event_stream};
 
 /// The limit on the time for making a simulated repro robust and for measuring its rate.
 const MAX_HARDENING: Duration = Duration::from_secs(60);
@@ -64,7 +63,8 @@ impl ProgramExecutor<'_> {
         let time = if shrinks { self.request.options.shrink } else { Duration::ZERO };
         let (plugins, tries) = (&self.engine.definitions(), self.request.tries);
         let landmarks = &|scenario: &Scenario, outcome: &RunOutcome| {
-            let read = |run: &Run<'_>, _: &Report, time| Landmarks::new(run, time, &scenario.node_names());
+            let read =
+                |_: &RunResults, run: &Run<'_>, _: &Report, time| Landmarks::new(run, time, &scenario.node_names());
             self.directory(outcome).and_then(|run| examine(&run, outcome, anomaly, read)).unwrap_or_default()
         };
         let written = &self.swarm.written.target;
@@ -119,14 +119,10 @@ impl ProgramExecutor<'_> {
                 first.reproduction(None),
             );
         }
-        if let Some(directory) = self.directory(&shrunk.outcome).filter(|_| investigates) {
-            let mask = directory.mask();
-            let select = |run: &Run<'_>, report: &Report, time| {
-                excerpt::select(run, report, time, &Lines::read(&directory, run, &mask), &mask)
-            };
-            record.excerpt = examine(&directory, &shrunk.outcome, anomaly, select).unwrap_or_default();
-        }
         if let Some(directory) = self.directory(&shrunk.outcome) {
+            if shrinks {
+                self.measure_window(&shrunk, anomaly, &directory);
+            }
             explain(&mut record, &directory, &shrunk.outcome);
         }
         Some(record)
@@ -136,20 +132,18 @@ impl ProgramExecutor<'_> {
         self.opened().0.hunted_run(outcome.run.as_ref()?)
     }
 
-    /// Carries out the first rerun of a simulated finding in isolation, and with a trace, which then belongs to the shrunk
-    /// run too.
+    /// Carries out the first rerun of a simulated finding in isolation. Its events then belong to the shrunk run too.
     fn rerun_isolated(&self, shrunk: &ShrunkRun) -> Option<RunOutcome> {
         let (trials, runner, scenario) = (self.trials(), &self.opened().1, &shrunk.scenario);
         let recorded = || trials.recorded(Purpose::Confirm, scenario, 0);
         if !runner.batch.is_simulated() || recorded().is_some() {
             return recorded();
         }
-        let options = SimulationOptions { trace: true, isolated: true, ..SimulationOptions::default() };
+        let options = SimulationOptions { events: true, ..SimulationOptions::default() };
         let run = runner.batch.launch(scenario, RunDir::HUNT_RUNS, Some(&options), &|| false);
         let is_same = run.simulation.as_ref().map(|record| &*record.trace_hash) == shrunk.outcome.trace_hash();
         if let Some((from, to)) = run.directory.as_ref().zip(self.directory(&shrunk.outcome)).filter(|_| is_same) {
-            // Without the trace, the finding quotes the logs.
-            let _ = std::fs::rename(from.path().join(TRACE_FILE), to.path().join(TRACE_FILE));
+            event_stream::take_over(from, &to);
         }
         let outcome = runner.outcome(scenario, run, Purpose::Confirm)?;
         trials.record(Purpose::Confirm, scenario, 0, &outcome);
@@ -259,31 +253,38 @@ impl ProgramExecutor<'_> {
     }
 }
 
-/// Passes the history of a kept run to `read`, with the report and the time of its anomaly.
+/// Passes the results and the history of a kept run to `read`, with the report and the time of its anomaly.
 fn examine<T>(
     directory: &RunDir,
     outcome: &RunOutcome,
     anomaly: &Anomaly,
-    read: impl FnOnce(&Run<'_>, &Report, Option<Time>) -> T,
+    read: impl FnOnce(&RunResults, &Run<'_>, &Report, Option<Time>) -> T,
 ) -> Option<T> {
     let checked = check::recorded(directory).ok()??;
     let violation = checked.violations.iter().find(|violation| FailedCheck::from(*violation).shows(anomaly));
     let report = violation.and_then(|violation| checked.results.reports.get(violation.report));
     // A failure to recover has no report, and the report of the logs may cover several findings.
-    let summary = outcome.showing(anomaly)?.summary.clone();
-    let report = report.cloned().unwrap_or_else(|| Report::invalid(&anomaly.checker, ""));
+    let failed = outcome.showing(anomaly)?;
+    let report = report
+        .cloned()
+        .unwrap_or_else(|| Report { class: Some(failed.class), ..Report::invalid(&anomaly.checker, "") });
     let run = checked.run()?;
-    Some(read(&run, &Report { summary, ..report }, violation.and_then(|violation| violation_time(&run, violation))))
+    let time = violation.and_then(|violation| check::violation_time(&run.faults, violation));
+    Some(read(&checked, &run, &Report { summary: failed.summary.clone(), ..report }, time))
 }
 
 /// Adds the explanation and the steps of a finding's run, and gives all its texts the user's paths and no credentials.
 pub(super) fn explain(record: &mut FindingRecord, directory: &RunDir, outcome: &RunOutcome) {
-    let read = |run: &Run<'_>, report: &Report, _| {
-        (report.explanation.clone(), counterexample::steps_from_reports(&run.into(), std::slice::from_ref(report)))
-    };
-    (record.explanation, record.counterexample) =
-        examine(directory, outcome, &record.anomaly(), read).unwrap_or_default();
+    let anomaly = record.anomaly();
+    let explanation = examine(directory, outcome, &anomaly, |checked, run, report, time| {
+        record.explanation.clone_from(&report.explanation);
+        record.counterexample = counterexample::steps_from_reports(&run.into(), std::slice::from_ref(report));
+        checked.explain(report, time)
+    });
     record.rewrite(program_sim::user_paths(directory));
+    if let Some(explanation) = explanation.flatten() {
+        (record.excerpt, record.stack) = (explanation.lines, explanation.stack);
+    }
     // The steps come from the history, and the faults from the scenario.
     let mask = directory.mask();
     record.counterexample.iter_mut().chain(&mut record.schedule).for_each(|line| mask.rewrite(line));

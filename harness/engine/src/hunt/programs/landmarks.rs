@@ -3,11 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use duress_checker_api::evidence::Violation;
 use duress_checker_api::{Run, text};
 use duress_core::history::{Event, EventKind, Host, Phase, Stage, Time};
 use duress_fault::{Kind, TimedFault};
-use duress_health::log_patterns;
 use duress_hunt::aiming::{Span, opening};
 use duress_scheduler::TRIGGERS_FAULT;
 
@@ -119,10 +117,4 @@ impl Landmarks {
     pub(super) fn last_heal(&self, faults: &[TimedFault]) -> Duration {
         faults.iter().filter_map(|timed| Some(self.start(timed)? + timed.lasts)).max().unwrap_or_default()
     }
-}
-
-/// The time at which a violation was complete. A crash message has no time, so that of the first exit stands for it.
-pub(super) fn violation_time(run: &Run<'_>, violation: &Violation) -> Option<Time> {
-    let first_exit = || run.faults.iter().find(|fault| fault.kind == "exit")?.start;
-    violation.time.or_else(|| (violation.checker == log_patterns::NAME).then(first_exit)?)
 }

@@ -6,7 +6,6 @@ mod abort;
 mod coverage;
 mod relocated;
 mod timeline;
-mod trace;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -17,7 +16,6 @@ pub use abort::{Abort, AbortCause};
 pub use coverage::{BlockBurst, BlockCoverage, PATCHED_CODE_EXTENSION};
 pub use relocated::{RelocatedFile, RelocatedScenario};
 pub use timeline::{TIMELINE_FILE, TimelineEntry, TimelineEvent};
-pub use trace::{RAW_TRACE_FILE, trace_text};
 
 /// The run directory, as the simulated programs see it.
 pub const RUN_DIRECTORY: &str = "/duress/run";
@@ -29,7 +27,7 @@ pub const RECORD_FILE: &str = "simulation.json";
 pub const PROGRESS_FILE: &str = "progress.json";
 /// One line per stop of a thread, with everything that the trace hash covers.
 pub const STOPS_FILE: &str = "stops.log";
-/// One line per message and log entry, in virtual time.
+/// The stream of events as text, one line each. The engine writes it.
 pub const TRACE_FILE: &str = "trace.log";
 
 /// The Unix socket of [`SimulationOptions::gdb`]. It exists while the run waits for gdb.
@@ -40,14 +38,18 @@ pub const LOOKUPS_FILE: &str = "lookups.json";
 /// Stands for the value of a variable that holds a credential.
 pub const HIDDEN_VALUE: &str = "***";
 
-/// The options of a run. Only [`surroundings`](Self::surroundings) can change its course.
+/// The options of a run. Only [`surroundings`](Self::surroundings) and [`moved_trap`](Self::moved_trap) can change its course.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(default)]
 pub struct SimulationOptions {
     /// Whether to write [`STOPS_FILE`].
     pub stops: bool,
-    /// Whether to write [`TRACE_FILE`].
+    /// Whether to write [`TRACE_FILE`], which implies [`events`](Self::events).
     pub trace: bool,
+    /// Whether to store the run's events, which implies [`isolated`](Self::isolated).
+    pub events: bool,
+    /// A trap that springs at another call than its own. It needs [`events`](Self::events).
+    pub moved_trap: Option<MovedTrap>,
     /// Whether to write [`TIMELINE_FILE`].
     pub timeline: bool,
     /// The time at which to end the run, in nanoseconds on the clock of the history and of [`TRACE_FILE`].
@@ -66,6 +68,29 @@ pub struct SimulationOptions {
     pub lookups: bool,
     /// The inputs that a replay takes from the recorded run.
     pub surroundings: Surroundings,
+}
+
+impl SimulationOptions {
+    /// Whether the run stores its events.
+    pub fn records_events(&self) -> bool {
+        self.events || self.trace
+    }
+
+    /// Whether every call stops, so that programs cannot reach the simulator's state.
+    pub fn is_isolated(&self) -> bool {
+        self.isolated || self.records_events()
+    }
+}
+
+/// Another place for the trap of a fault that waits for a call on a file.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+pub struct MovedTrap {
+    /// The number of the fault.
+    pub fault: u64,
+    /// The name of the host.
+    pub host: String,
+    /// The trap holds the next call that changes a file, once the host has completed this many.
+    pub after_calls: u64,
 }
 
 /// The inputs of a run that otherwise come from the machine.

@@ -17,7 +17,7 @@ mod time;
 
 use std::rc::Rc;
 
-use duress_supervisor::{Context, Host, Subsystem};
+use duress_supervisor::{Context, FileId, Host, Subsystem};
 
 pub use containers::Containers;
 pub use files::follow_writes;
@@ -33,6 +33,9 @@ pub trait SocketTables {
 
     /// The inode number of the socket whose placeholder has this real device and inode.
     fn inode(&self, placeholder: (u64, u64)) -> Option<u64>;
+
+    /// The host's name and the port at the other end, if a file is a connection that its program has opened.
+    fn server(&self, file: FileId) -> Option<(duress_deploy_api::Host, u16)>;
 }
 
 impl std::fmt::Debug for dyn SocketTables {

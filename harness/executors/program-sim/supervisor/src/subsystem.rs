@@ -33,6 +33,15 @@ pub trait Subsystem {
         Ok(Outcome::Next)
     }
 
+    /// Precedes the dispatch of every call, after [`Context::report_calls`]. Returns whether the subsystem wants the result,
+    /// which then costs a stop.
+    fn watches(&mut self, cx: &Context, call: &Call) -> bool {
+        false
+    }
+
+    /// A [watched](Self::watches) call has returned this value, or a negated error number.
+    fn returned(&mut self, cx: &Context, call: &Call, result: i64) {}
+
     /// A signal interrupts a call that this subsystem has just parked.
     fn interrupted(&mut self, cx: &mut Context, call: &Call) {}
 

@@ -288,6 +288,7 @@ impl Supervisor {
         if self.cx.kernel.storage.is_journal_full() {
             self.publish_accesses();
         }
+        let watcher = self.watcher_of(call);
         let (outcome, handler) = match self.cx.dispatch_to_kernel(call) {
             Ok(Outcome::Next) => {
                 if is_status_call(call.number) {
@@ -300,17 +301,39 @@ impl Supervisor {
                 (outcome, None)
             }
         };
-        match outcome {
-            Ok(Outcome::Next | Outcome::Native) => self.cx.run_natively(call)?,
+        let result = match outcome {
+            Ok(Outcome::Next | Outcome::Native) if watcher.is_some() => self.cx.run_natively_at_once(call),
+            Ok(Outcome::Next | Outcome::Native) => return self.cx.run_natively(call),
             Ok(Outcome::Executed(value)) => {
                 self.cx.kernel.finish_call(call.thread);
                 self.cx.skip_call(call.tid, value);
+                value
             }
-            Ok(Outcome::Return(value)) => self.cx.complete(call, value),
-            Ok(Outcome::Park(wait)) => self.park(handler, call, wait),
-            Err(Errno(errno)) => self.cx.complete(call, (-errno).into()),
+            Ok(Outcome::Return(value)) => {
+                self.cx.complete(call, value);
+                value
+            }
+            Ok(Outcome::Park(wait)) => {
+                self.park(handler, call, wait);
+                return Ok(());
+            }
+            Err(Errno(errno)) => {
+                self.cx.complete(call, (-errno).into());
+                (-errno).into()
+            }
+        };
+        if let Some(index) = watcher {
+            self.subsystems[index].returned(&self.cx, call, result);
         }
         Ok(())
+    }
+
+    /// The index of the subsystem that wants the result of a call.
+    fn watcher_of(&mut self, call: &Call) -> Option<usize> {
+        if !self.cx.debugging.reports_calls {
+            return None;
+        }
+        self.subsystems.iter_mut().position(|subsystem| subsystem.watches(&self.cx, call))
     }
 
     /// Also returns the index of the subsystem that has decided.

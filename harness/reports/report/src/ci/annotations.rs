@@ -13,9 +13,10 @@ pub fn annotations(all: &[CiRun]) -> Vec<String> {
         let kind = if check.is_error() { "error" } else { "warning" };
         let title = format!("{}: {}", run.name, check.name);
         let replay = if run.replay.is_empty() { String::new() } else { format!("\n{}", run.replay) };
-        let message = format!("{}{replay}", check.summary);
-        let (file, title) = (escaped(&run.file, true), escaped(&title, true));
-        format!("::{kind} file={file},line={},title={title}::{}", run.line.max(1), escaped(&message, false))
+        let message = format!("{}{replay}", check.message());
+        let (file, line) = check.location(run);
+        let (file, title) = (escaped(file, true), escaped(&title, true));
+        format!("::{kind} file={file},line={line},title={title}::{}", escaped(&message, false))
     };
     let checks = all.iter().flat_map(|run| run.checks.iter().map(move |check| (run, check)));
     let failed = checks.filter(|(_, check)| check.verdict != Verdict::Valid);

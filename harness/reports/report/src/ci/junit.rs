@@ -75,8 +75,9 @@ fn case(xml: &mut Xml, run: &CiRun, check: &CiCheck, first: bool) -> io::Result<
         Verdict::Unknown => "error",
     };
     case.write_inner_content(|xml| {
-        element(xml, kind, &[("type", &outcome_name(check.class)), ("message", &check.summary)])
-            .write_text_content(BytesText::new(&sanitize(&check.explanation.join("\n"))))?;
+        element(xml, kind, &[("type", &outcome_name(check.class)), ("message", &check.summary)]).write_text_content(
+            BytesText::new(&sanitize(&[&check.opening[..], &check.explanation].concat().join("\n"))),
+        )?;
         xml.create_element("system-out").write_text_content(BytesText::new(&sanitize(&system_out(run)))).map(drop)
     })?;
     Ok(())

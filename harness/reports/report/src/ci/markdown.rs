@@ -67,6 +67,13 @@ fn render_run(run: &CiRun) -> String {
         outcome_name(run.class()),
         escaped(&run.summary)
     );
+    for check in run.checks.iter().filter(|check| !check.opening.is_empty()) {
+        // No content can close an indented code block.
+        for line in &check.opening {
+            let _ = writeln!(text, "    {}", line.replace(char::is_control, " "));
+        }
+        text.push('\n');
+    }
     for point in &run.counterexample {
         let _ = writeln!(text, "{}", escaped(point));
     }

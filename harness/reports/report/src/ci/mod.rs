@@ -51,12 +51,17 @@ pub struct CiCheck {
     pub summary: String,
     /// The detailed explanation.
     pub explanation: Vec<String>,
+    /// The opening lines of a violation in processes: the promise, and the events that explain it.
+    pub opening: Vec<String>,
+    /// The place in the program at which the thread crashed, hung or was struck: a file of the checkout, and a line.
+    pub source: Option<(String, usize)>,
 }
 
 impl CiCheck {
     /// A check without an explanation.
     pub fn new(name: &str, verdict: Verdict, class: Option<Class>, summary: &str) -> CiCheck {
-        CiCheck { name: name.into(), verdict, class, summary: summary.into(), explanation: Vec::new() }
+        let (name, summary) = (name.into(), summary.into());
+        CiCheck { name, verdict, class, summary, explanation: Vec::new(), opening: Vec::new(), source: None }
     }
 
     /// Whether code hosts show the check as an error rather than a warning.
@@ -64,14 +69,24 @@ impl CiCheck {
         self.verdict == Verdict::Invalid || self.class == Some(Class::Bug)
     }
 
+    /// The file and the line that code hosts annotate.
+    fn location<'a>(&'a self, run: &'a CiRun) -> (&'a str, usize) {
+        match &self.source {
+            Some((file, line)) => (file, *line),
+            None => (&run.file, run.line.max(1)),
+        }
+    }
+
+    /// The summary, followed by the opening lines.
+    fn message(&self) -> String {
+        [std::slice::from_ref(&self.summary), &self.opening].concat().join("\n")
+    }
+
     /// One entry for each checker report.
     pub fn from_results(results: &Results) -> Vec<CiCheck> {
         let check = |report: &duress_checker_api::Report| CiCheck {
-            name: report.checker.to_string(),
-            verdict: report.verdict,
-            class: report.class,
-            summary: report.summary.clone(),
             explanation: report.explanation.clone(),
+            ..CiCheck::new(&report.checker, report.verdict, report.class, &report.summary)
         };
         results.reports.iter().map(check).collect()
     }
@@ -107,11 +122,8 @@ pub fn percent_encode(text: &str) -> String {
 #[cfg(test)]
 fn examples() -> Vec<CiRun> {
     let check = |name: &str, verdict, class, summary: &str| CiCheck {
-        name: name.into(),
-        verdict,
-        class,
-        summary: summary.into(),
         explanation: vec!["  why | <so> & \u{1b}[31mred".into()],
+        ..CiCheck::new(name, verdict, class, summary)
     };
     let bad = CiRun {
         name: "atc".into(),

@@ -1,4 +1,4 @@
-//! SARIF 2.1.0 output, which code hosts show as findings on the scenario file.
+//! SARIF 2.1.0 output, which code hosts show as findings in the program's source or on the scenario file.
 
 use std::collections::BTreeMap;
 
@@ -46,10 +46,7 @@ pub fn sarif(all: &[CiRun], version: &str) -> Value {
 }
 
 fn results(ci_run: &CiRun, rules: &BTreeMap<&str, usize>) -> Vec<Value> {
-    let location = json!({
-        "artifactLocation": { "uri": uri(&ci_run.file) },
-        "region": { "startLine": ci_run.line.max(1) },
-    });
+    let location = physical_location((&ci_run.file, ci_run.line.max(1)));
     let step =
         |point: &String| json!({ "location": { "physicalLocation": location, "message": { "text": clip(point) } } });
     let steps: Vec<Value> = ci_run.counterexample.iter().map(step).collect();
@@ -60,8 +57,8 @@ fn results(ci_run: &CiRun, rules: &BTreeMap<&str, usize>) -> Vec<Value> {
             "ruleId": format!("duress/{}", check.name),
             "ruleIndex": rules[check.name.as_str()],
             "level": if check.is_error() { "error" } else { "warning" },
-            "message": { "text": format!("{}: {}{replay}", ci_run.name, clip(&check.summary)) },
-            "locations": [{ "physicalLocation": location }],
+            "message": { "text": format!("{}: {}{replay}", ci_run.name, clip(&check.message())) },
+            "locations": [{ "physicalLocation": physical_location(check.location(ci_run)) }],
             // A stable fingerprint deduplicates findings across runs.
             "partialFingerprints": { "duress/v1": format!("{}/{}", ci_run.name, check.name) },
             "properties": { "outcome": outcome_name(check.class), "seed": ci_run.seed },
@@ -72,6 +69,10 @@ fn results(ci_run: &CiRun, rules: &BTreeMap<&str, usize>) -> Vec<Value> {
         result
     };
     bad.map(result).collect()
+}
+
+fn physical_location((file, line): (&str, usize)) -> Value {
+    json!({ "artifactLocation": { "uri": uri(file) }, "region": { "startLine": line } })
 }
 
 fn clip(text: &str) -> String {

@@ -5,6 +5,7 @@
 
 mod chart;
 mod checks;
+mod events;
 mod graph;
 mod intervals;
 mod operations;
@@ -15,8 +16,9 @@ use maud::{DOCTYPE, Markup, PreEscaped, html};
 
 use self::chart::Chart;
 use self::chart::source::Source;
+pub use self::events::EventList;
+pub use self::sections::with_command;
 use crate::checked::HistoryReport;
-use crate::logs::MergedLogLine;
 pub use crate::markup::{escape, finish};
 use crate::terminal::decisive;
 
@@ -31,6 +33,8 @@ pub struct HtmlReport<'a> {
     pub guarantees: Vec<String>,
     /// A one-sentence description of the run.
     pub subject: String,
+    /// The lines that explain the violation.
+    pub explanation: Vec<String>,
     /// The steps of the counterexample. Leading numbers become list numbers.
     pub counterexample: Vec<String>,
     /// Commands to copy, as `(label, command)`.
@@ -51,8 +55,10 @@ pub struct HtmlReport<'a> {
     pub curves: Vec<Curve>,
     /// Messages between nodes, as a drawing of [`crate::diagram`].
     pub diagram: String,
-    /// Node log lines around the violation.
-    pub logs: Vec<MergedLogLine>,
+    /// The events of a run of processes.
+    pub events: Option<EventList<'a>>,
+    /// Whether the run's latencies are simulated.
+    pub has_virtual_time: bool,
     /// The scenario's text.
     pub scenario: String,
 }
@@ -83,7 +89,7 @@ pub struct Finding {
     pub remarks: Vec<String>,
     /// The steps of the counterexample.
     pub counterexample: Vec<String>,
-    /// The log lines, messages and events that led to the violation.
+    /// The lines that explain the violation.
     pub excerpt: Vec<String>,
     /// The HTML of [`counterexample_diagrams`].
     pub operations: String,
@@ -110,10 +116,12 @@ pub const STYLE: &str = include_str!("page.css");
 const SCRIPT: &str = concat!(
     "'use strict';\n",
     include_str!("script/copy.js"),
+    include_str!("script/events.js"),
     "if (document.getElementById('data')) {\n",
     include_str!("script/view.js"),
     include_str!("script/tracks.js"),
     include_str!("script/operations.js"),
+    include_str!("script/nodes.js"),
     include_str!("script/plots.js"),
     include_str!("script/draw.js"),
     include_str!("script/controls.js"),
@@ -153,7 +161,16 @@ impl HtmlReport<'_> {
                         @if !self.subject.is_empty() { p.subject { (self.subject) } }
                         @for guarantee in &self.guarantees { p.subject { (guarantee) } }
                     }
-                    main { (self.summary()) (self.details(chart.as_ref())) }
+                    main {
+                        // A run's explanation replaces its counterexample as the opening.
+                        @if self.explanation.is_empty() {
+                            (self.summary()) (self.timeline(chart.as_ref()))
+                        } @else {
+                            section #explanation { (sections::explanation(&self.explanation)) }
+                            (self.timeline(chart.as_ref())) (self.summary())
+                        }
+                        (self.details())
+                    }
                     script { (PreEscaped(SCRIPT)) }
                 }
             }
@@ -161,12 +178,19 @@ impl HtmlReport<'_> {
         })
     }
 
-    /// The sections after the summary.
-    fn details(&self, chart: Option<&Chart>) -> Markup {
+    /// The sections that show what happened over time.
+    fn timeline(&self, chart: Option<&Chart>) -> Markup {
         html! {
             @if !self.listed.is_empty() { (sections::list(&self.listed)) }
             (sections::curves(&self.curves))
-            @if let Some(chart) = chart { (sections::timeline(chart)) }
+            @if let Some(chart) = chart { (sections::timeline(chart, self.has_virtual_time)) }
+            @if let Some(list) = &self.events { (events::section(list)) }
+        }
+    }
+
+    /// The sections after the summary and the timeline.
+    fn details(&self) -> Markup {
+        html! {
             @if let Some(results) = self.results { (checks::featured_tables(results)) }
             @if !self.commands.is_empty() {
                 section #reproduce {
@@ -178,7 +202,6 @@ impl HtmlReport<'_> {
             @if !self.diagram.is_empty() {
                 section #messages { h2 { "Messages" } div.picture { (PreEscaped(&self.diagram)) } }
             }
-            @if !self.logs.is_empty() { (sections::logs(&self.logs)) }
             @if !self.facts.is_empty() {
                 section {
                     h2 { "Details" }

@@ -5,8 +5,7 @@ use maud::{Markup, PreEscaped, html};
 use super::chart::Chart;
 use super::chart::rates::round_width;
 use super::{Curve, Finding, ListedRun};
-use crate::logs::MergedLogLine;
-use crate::markup::{px, script_data};
+use crate::markup::{finish, px, script_data};
 
 /// Renders the steps of a counterexample, keeping any leading numbers.
 pub(super) fn counterexample(steps: &[String]) -> Markup {
@@ -26,18 +25,33 @@ pub(super) fn command(label: &str, command: &str) -> Markup {
     html! { p.command { span { (label) } code { (command) } button type="button" class="copy" { "Copy" } } }
 }
 
+/// Replaces all commands of a rendered page with the one that replays it, for a copy that leaves the run's directory.
+pub fn with_command(page: &str, replay: &str) -> String {
+    // Text and data are escaped, so only a command has this tag.
+    let mut parts = page.split(r#"<p class="command">"#);
+    let mut result = parts.next().unwrap_or_default().to_owned();
+    let mut replacement = Some(finish(command("Replay", replay)));
+    for part in parts {
+        result.extend(replacement.take());
+        result.push_str(part.split_once("</p>").map_or(part, |(_, rest)| rest));
+    }
+    result
+}
+
+/// The lines that explain a violation.
+pub(super) fn explanation(lines: &[String]) -> Markup {
+    html! { ul.explanation { @for line in lines { li { (line) } } } }
+}
+
 pub(super) fn finding(finding: &Finding) -> Markup {
     html! {
         section.finding {
             h2 { "Counterexample: " (finding.property) }
             p { (finding.summary) }
+            @if !finding.excerpt.is_empty() { (explanation(&finding.excerpt)) }
             (PreEscaped(&finding.operations))
             @if !finding.counterexample.is_empty() { (counterexample(&finding.counterexample)) }
-            @if !finding.excerpt.is_empty() {
-                h3 { "Leading up to the violation" }
-                pre { (finding.excerpt.join("\n")) }
-            }
-            @if !finding.page.is_empty() { p { a href=(finding.page) { "Timeline and logs of the failing run" } } }
+            @if !finding.page.is_empty() { p { a href=(finding.page) { "Timeline and events of the failing run" } } }
             @if !finding.replay.is_empty() { (command("Replay", &finding.replay)) }
             @for remark in &finding.remarks { p.remark { (remark) } }
             @if !finding.diagram.is_empty() {
@@ -92,11 +106,11 @@ fn plot(Curve { name, points }: &Curve) -> Markup {
 }
 
 /// Renders the timeline's container and embedded data.
-pub(super) fn timeline(chart: &Chart) -> Markup {
+pub(super) fn timeline(chart: &Chart, is_simulated: bool) -> Markup {
     // A chart holds only numbers, strings and lists, so serializing cannot fail.
     let data = serde_json::to_string(chart).unwrap_or_default();
     html! {
-        section #timeline {
+        section #timeline .simulated[is_simulated] {
             h2 { "Timeline" }
             noscript { p { "The timeline requires JavaScript." } }
             div #tools role="toolbar" aria-label="Timeline" {}
@@ -124,22 +138,6 @@ pub(super) fn list(runs: &[ListedRun]) -> Markup {
                         td { (run.outcome) }
                         td { (format_args!("{:.1} s", run.seconds)) }
                         td { (run.summary) }
-                    }
-                }
-            }
-        }
-    }
-}
-
-/// Renders the merged node logs.
-pub(super) fn logs(lines: &[MergedLogLine]) -> Markup {
-    html! {
-        section #logs {
-            h2 { "Node logs" }
-            div.picture {
-                table.logs {
-                    @for line in lines {
-                        tr { td { @if let Some(time) = line.at { (time) } } th { (line.node) } td { (line.text) } }
                     }
                 }
             }

@@ -28,6 +28,17 @@ pub(crate) fn is_featured(table: &Table) -> bool {
 
 /// Renders the summary of a run. `caveat` qualifies the verdict.
 pub fn summary(decision: &Decision, facts: &[Fact], caveat: Option<&str>, options: Options) -> String {
+    explained_summary(decision, &[], facts, caveat, options)
+}
+
+/// Like [`summary`], with the lines that explain the violation below the verdict.
+pub fn explained_summary(
+    decision: &Decision,
+    opening: &[String],
+    facts: &[Fact],
+    caveat: Option<&str>,
+    options: Options,
+) -> String {
     let Decision { results, unmet, caveats, .. } = decision;
     let mut headline = headline(results);
     if let Some(stats) = results.reports.iter().find(|report| report.checker == "stats")
@@ -38,7 +49,7 @@ pub fn summary(decision: &Decision, facts: &[Fact], caveat: Option<&str>, option
     let caveat = caveats.iter().map(String::as_str).chain(caveat).collect::<Vec<_>>().join(" ");
     let caveat = Some(caveat.as_str()).filter(|text| !text.is_empty());
     let footer = facts.iter().map(|(label, value)| format!("{label:<21}  {value}")).collect();
-    Summary { results, unmet, headline, caveat, details: &|_| Vec::new(), footer }.render(options)
+    Summary { results, unmet, headline, opening, caveat, details: &|_| Vec::new(), footer }.render(options)
 }
 
 /// The verdict of a run in one line, with the summary of the checker that decided it.
@@ -77,6 +88,8 @@ pub(crate) struct Summary<'a> {
     pub(crate) results: &'a Results,
     pub(crate) unmet: &'a [Unmet],
     pub(crate) headline: String,
+    /// The lines below the headline.
+    pub(crate) opening: &'a [String],
     pub(crate) caveat: Option<&'a str>,
     /// Further lines to print below a checker's explanation.
     pub(crate) details: &'a dyn Fn(&Report) -> Vec<String>,
@@ -90,6 +103,9 @@ impl Summary<'_> {
             options.width = Some(options.width.map_or(WIDTH, |width| width.min(WIDTH)));
         }
         let mut text = paint(self.results.verdict, &self.headline, options) + "\n";
+        for line in self.opening {
+            let _ = writeln!(text, "  {line}");
+        }
         let first = decisive(self.results);
         let is_first = |report: &Report| first.is_some_and(|first| std::ptr::eq(first, report));
         if let Some(report) = first {

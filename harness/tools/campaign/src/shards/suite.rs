@@ -38,13 +38,8 @@ impl SuiteEntry {
     pub fn ci_report(&self) -> CiRun {
         let EntryResult { name, verdict, class, summary, seconds, seed, counterexample, rerun, .. } =
             self.result.clone();
-        let check = CiCheck {
-            name: self.check.clone(),
-            verdict,
-            class,
-            summary: summary.clone(),
-            explanation: counterexample.clone(),
-        };
+        let check =
+            CiCheck { explanation: counterexample.clone(), ..CiCheck::new(&self.check, verdict, class, &summary) };
         CiRun {
             name,
             file: self.file.clone(),

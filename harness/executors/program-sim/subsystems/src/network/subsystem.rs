@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::rc::Rc;
 
 use duress_core::seed::Seed;
-use duress_supervisor::{Call, Context, Errno, Host, Nanos, Outcome, Rule, Subsystem, Tid};
+use duress_supervisor::{Call, Context, Errno, FileId, Host, Nanos, Outcome, Rule, Subsystem, Tid};
 
 use crate::network::bridge::Bridge;
 use crate::network::model::{Model, Packet};
@@ -45,6 +45,11 @@ impl SocketTables for RefCell<Bridge> {
 
     fn inode(&self, placeholder: (u64, u64)) -> Option<u64> {
         self.borrow().inode(placeholder)
+    }
+
+    fn server(&self, file: FileId) -> Option<(duress_deploy_api::Host, u16)> {
+        let bridge = self.borrow();
+        bridge.model.server_of(bridge.entry(file)?.id)
     }
 }
 

@@ -24,6 +24,8 @@ pub enum Pause {
 pub(crate) struct Debugging {
     /// Whether the subsystems are notified of pauses.
     pub is_enabled: bool,
+    /// Whether the subsystems may watch calls.
+    pub reports_calls: bool,
     /// The thread that must pause after one instruction, and the address of that instruction.
     step: Option<(Tid, u64)>,
 }
@@ -38,7 +40,13 @@ impl Context {
     /// Starts or stops the calls of [`Subsystem::pause`](crate::Subsystem::pause), and cancels any step.
     pub fn report_pauses(&mut self, is_enabled: bool) {
         assert!(!self.kernel.is_shim_enabled, "threads in the shim cannot be debugged");
-        self.debugging = Debugging { is_enabled, step: None };
+        (self.debugging.is_enabled, self.debugging.step) = (is_enabled, None);
+    }
+
+    /// Starts the calls of [`Subsystem::watches`](crate::Subsystem::watches).
+    pub fn report_calls(&mut self) {
+        assert!(!self.kernel.is_shim_enabled, "calls in the shim cannot be watched");
+        self.debugging.reports_calls = true;
     }
 
     /// Makes a thread pause after its next instruction. It still waits for its turn.

@@ -133,6 +133,14 @@ impl Context {
         Ok(())
     }
 
+    /// Like [`run_natively`](Self::run_natively), and returns the result.
+    pub(crate) fn run_natively_at_once(&mut self, call: &Call) -> i64 {
+        self.kernel.finish_call(call.thread);
+        let value = self.execute_call(call);
+        self.set_result(call, value);
+        value
+    }
+
     /// Gives a thread the result of a call that the kernel has run. Such results are not recorded.
     pub(crate) fn skip_call(&mut self, tid: Tid, value: i64) {
         self.set_registers(tid, Registers { rax: value as u64, orig_rax: NO_CALL, ..self.registers(tid) });

@@ -11,7 +11,7 @@ impl Context {
     }
 
     /// The kernel's record of a live thread.
-    pub(crate) fn scheduled(&self, tid: Tid) -> Option<&Thread> {
+    pub fn scheduled(&self, tid: Tid) -> Option<&Thread> {
         Some(self.kernel.thread(self.id(tid)?))
     }
 

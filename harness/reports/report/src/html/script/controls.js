@@ -49,6 +49,7 @@ const button = (label, title, act) => {
   Object.assign(element, { type: 'button', textContent: label, title });
   element.addEventListener('click', act);
   tools.append(element);
+  return element;
 };
 button('−', 'Zoom out (-)', () => zoom(2));
 button('+', 'Zoom in (+)', () => zoom(0.5));
@@ -56,6 +57,14 @@ button('All', 'Show the whole run (0)', () => show(0, data.end));
 button('◀', 'Earlier (←)', () => pan(-0.5));
 button('▶', 'Later (→)', () => pan(0.5));
 if (data.anomalies.length) button(`Next anomaly (${data.anomalies.length})`, 'Next anomaly (n); previous anomaly (p)', () => anomaly(1));
+if (!view.showsLatency) {
+  const toggle = button('Latency', 'Show or hide the plots of simulated latency', () => {
+    view.showsLatency = !view.showsLatency;
+    toggle.ariaPressed = view.showsLatency;
+    resize();
+  });
+  Object.assign(toggle, { id: 'latency', ariaPressed: false });
+}
 const box = document.createElement('input');
 Object.assign(box, { type: 'search', placeholder: 'Search: write x, p7, timeout', title: 'Search operations (/); Enter jumps to the next match' });
 box.setAttribute('aria-label', 'Search operations');
@@ -78,11 +87,13 @@ document.addEventListener('keydown', (event) => {
 
 // Dragging moves, two fingers zoom, the wheel zooms with Ctrl: without it the page scrolls.
 const pointers = new Map();
+let pressedAt = 0;
 const where = (event) => { const box = canvas.getBoundingClientRect(); return [event.clientX - box.left, event.clientY - box.top]; };
 const under = (px, py) => tracks.find((track) => py >= track.top && py < track.top + track.height && px >= left);
 canvas.addEventListener('pointerdown', (event) => {
   canvas.setPointerCapture(event.pointerId);
   pointers.set(event.pointerId, event.clientX);
+  pressedAt = event.clientX;
   hint.hidden = true;
 });
 canvas.addEventListener('pointermove', (event) => {
@@ -107,7 +118,12 @@ canvas.addEventListener('dblclick', (event) => zoom(0.33, atX(where(event)[0])))
 canvas.addEventListener('click', (event) => {
   const [px, py] = where(event);
   const track = under(px, py);
-  if (track) selection.textContent = track.hit(px, py - track.top);
+  if (!track) return;
+  selection.textContent = track.hit(px, py - track.top);
+  // A drag ends with a click too.
+  if (!eventList || Math.abs(event.clientX - pressedAt) > 3) return;
+  if (track.select) track.select(px, py - track.top);
+  else eventList.moveCursor(eventList.lastEventAt(atX(px)));
 });
 const explain = (event) => {
   const [px, py] = where(event);
@@ -134,3 +150,11 @@ matchMedia('(prefers-color-scheme: dark)').addEventListener('change', resize);
 addEventListener('beforeprint', () => { document.documentElement.classList.add('print'); resize(); });
 addEventListener('afterprint', () => { document.documentElement.classList.remove('print'); resize(); });
 resize();
+if (eventList) {
+  // The timeline follows the cursor, and opens at the violation.
+  eventList.onCursor(() => {
+    const [at, half] = [eventList.cursorTime(), (view.to - view.from) / 2];
+    if (at >= 0 && (at < view.from || at > view.to)) show(at - half, at + half); else redraw();
+  });
+  if (data.anomalies.length) goTo(data.anomalies[0].from, data.anomalies[0].to);
+}

@@ -1,16 +1,15 @@
 // The Copy buttons next to commands.
 
-for (const button of document.querySelectorAll('.copy')) {
-  button.addEventListener('click', async () => {
-    const code = button.parentElement.querySelector('code');
-    try {
-      await navigator.clipboard.writeText(code.textContent);
-      button.textContent = 'Copied';
-    } catch {
-      // A local file may lack clipboard access, so select the command for Ctrl-C.
-      getSelection().selectAllChildren(code);
-      button.textContent = 'Ctrl-C';
-    }
-    setTimeout(() => { button.textContent = 'Copy'; }, 1500);
-  });
-}
+document.addEventListener('click', async ({ target: button }) => {
+  if (!button.matches('.copy')) return;
+  const code = button.parentElement.querySelector('code');
+  try {
+    await navigator.clipboard.writeText(code.textContent);
+    button.textContent = 'Copied';
+  } catch {
+    // A local file may lack clipboard access, so select the command for Ctrl-C.
+    getSelection().selectAllChildren(code);
+    button.textContent = 'Ctrl-C';
+  }
+  setTimeout(() => { button.textContent = 'Copy'; }, 1500);
+});

@@ -10,8 +10,9 @@ const makeTracks = () => {
     Object.keys(data.roles).length && roleTrack(),
     data.facts.length && factTrack(),
     operationTrack(),
+    eventList && nodeTrack(),
     throughputTrack(),
-    ...data.latencies.series.map((series, index) => latencyTrack(series, index, scale)),
+    ...(view.showsLatency ? data.latencies.series : []).map((series, index) => latencyTrack(series, index, scale)),
     Object.keys(data.rates.nodes).length && countTrack('Successes by node', data.rates, (count) => `completed ${counted(count, 'operation')}`),
     data.syncs && countTrack('Disk syncs', data.syncs, (count) => `synced ${counted(count, 'time')}`),
     Object.keys(data.clocks).length && clockTrack(),
@@ -102,6 +103,10 @@ const draw = () => {
     context.strokeRect(x(item.from) - 3, 20, x(item.to) - x(item.from) + 6, height - 24);
     context.setLineDash([]);
   }
+  if (eventList?.cursorTime() >= 0) {
+    context.fillStyle = colours.lead;
+    context.fillRect(x(eventList.cursorTime()) - 1, 18, 2, height);
+  }
   context.restore();
   context.fillStyle = colours.paper;
   context.fillRect(0, 0, left, height);
@@ -117,7 +122,7 @@ const redraw = () => {
 
 const resize = () => {
   const style = getComputedStyle(document.documentElement);
-  for (const name of ['ink', 'soft', 'paper', 'card', 'line', 'ok', 'fail', 'info', 'bad', 'lead', 'band']) colours[name] = style.getPropertyValue(`--${name}`).trim();
+  for (const name of ['ink', 'soft', 'paper', 'card', 'line', 'ok', 'fail', 'info', 'bad', 'lead', 'band', 'link']) colours[name] = style.getPropertyValue(`--${name}`).trim();
   width = Math.max(canvas.clientWidth, 240);
   left = gutter();
   height = makeTracks();

@@ -111,6 +111,11 @@ const operationTrack = () => {
       }
       return best;
     },
+    select(px, py) {
+      const found = this.find(px, py);
+      if (found >= 0) eventList.selectOperation(ops.process[found], ops.start[found]);
+      else eventList.moveCursor(eventList.lastEventAt(atX(px)));
+    },
     hit(px, py) {
       const found = this.find(px, py);
       if (found >= 0) return operation(found);

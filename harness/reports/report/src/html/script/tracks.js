@@ -1,5 +1,6 @@
 // The tracks of faults, links, roles and node events. A track has a `name`, a `height`, `draw(top)`, and `hit(x, y)`,
-// which returns its tooltip. It may have row `labels`, y-axis `ticks` and a `legend`.
+// which returns its tooltip. It may have row `labels`, y-axis `ticks`, a `legend`, and `select(x, y)`, which moves the
+// cursor of the events.
 
 // Packs overlapping bars into as few rows as possible.
 const pack = (bars, max) => {

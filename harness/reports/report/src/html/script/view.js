@@ -13,6 +13,8 @@ const byName = (pairs) => [...pairs].sort(([a], [b]) => a.localeCompare(b, 'en',
 
 // The visible time range in µs, and the selection.
 const view = { from: 0, to: data.end, found: [], at: -1, anomaly: -1, marked: new Set(), query: '' };
+// Simulated latency says little about the program, so its plots start collapsed.
+view.showsLatency = !document.getElementById('timeline').classList.contains('simulated');
 const core = new Set(data.anomalies.flatMap((anomaly) => anomaly.operations));
 const impossible = new Set(data.anomalies.map((anomaly) => anomaly.impossible));
 let width = 0;

@@ -29,6 +29,15 @@ impl Model {
         self.sockets.get_mut(&id).ok_or(Errno::EINVAL)
     }
 
+    /// The host's name and the port to which a socket has connected. `None` for an accepted socket.
+    pub(crate) fn server_of(&self, id: SocketId) -> Option<(duress_deploy_api::Host, u16)> {
+        if id.is_accepted() {
+            return None;
+        }
+        let remote = self.sockets.get(&id)?.remote?;
+        Some((self.wire.name(remote.host)?.clone(), remote.address.port()))
+    }
+
     /// The sockets of a host that `/proc/net` lists.
     pub(crate) fn visible(&self, host: usize) -> impl Iterator<Item = (SocketId, &Socket)> {
         let is_visible = move |socket: &Socket| match socket.protocol {

@@ -352,6 +352,10 @@ impl Wire {
         (!dropped).then_some(frame)
     }
 
+    pub(super) fn name(&self, host: usize) -> Option<&Host> {
+        Some(&self.hosts.get(host)?.0)
+    }
+
     fn record(&mut self, time: u64, frame: &Frame, dropped: bool) {
         let Some((protocol, kind)) = frame.traced_as() else { return };
         let [from, to] = [frame.from, frame.to].map(|end| (self.hosts[end.host].0.clone(), end.address.port()));

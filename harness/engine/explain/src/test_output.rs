@@ -1,0 +1,50 @@
+//! Finds the failed assertion in the output of a test.
+
+use duress_checker_api::Report;
+use duress_core::history::Time;
+use duress_stream::Detail;
+
+use crate::selection::Selection;
+
+const MAX_LINES: usize = 4;
+/// The number of last lines that stand for an output without a known kind of assertion.
+const LAST_LINES: usize = 2;
+
+/// The starts of the lines with which pytest, unittest, `go test`, `cargo test` and Jest report a failure.
+#[rustfmt::skip]
+const STARTS: [&str; 10] = [
+    "E  ", "FAIL: ", "ERROR: ", "--- FAIL", "assertion ", "left:", "right:", "Expected:", "Received:", "● ",
+];
+/// The same for parts of lines.
+const PARTS: [&str; 5] = ["Error: ", "Exception: ", "AssertionError", "_test.go:", "panicked at"];
+
+/// Adds the assertion of the last test that failed before the violation.
+pub(crate) fn add(selection: &mut Selection<'_>, report: &Report) {
+    if report.checker != "commands" {
+        return;
+    }
+    let is_output = |detail: &Detail| matches!(detail, Detail::TestOutput { .. });
+    let Some((_, last)) = selection.between(Time(0), selection.end).rfind(|(_, event)| is_output(&event.detail)) else {
+        return;
+    };
+    let Some(ended) = last.time else { return };
+    let (mut all, mut assertions) = (Vec::new(), Vec::new());
+    for (position, event) in selection.between(ended, ended) {
+        let Detail::TestOutput { text, .. } = &event.detail else { continue };
+        all.push(position);
+        if is_assertion(text) {
+            assertions.push(position);
+        }
+    }
+    if assertions.is_empty() {
+        assertions = all.split_off(all.len().saturating_sub(LAST_LINES));
+    }
+    for position in assertions.into_iter().take(MAX_LINES) {
+        selection.add(position);
+    }
+}
+
+fn is_assertion(line: &str) -> bool {
+    let line = line.trim_start();
+    STARTS.iter().any(|start| line.starts_with(start)) || PARTS.iter().any(|part| line.contains(part))
+}

@@ -1,0 +1,62 @@
+//! Explanations of small streams. The end-to-end tests explain real programs.
+
+use duress_checker_api::{Report, Run};
+use duress_core::history::{Stage, Time, jsonl};
+use duress_stream::{Detail, EventStream, Recording, StreamEvent};
+
+use crate::{MAX_LINES, explain};
+
+const HISTORY: &str = r#"{"time":0,"type":"header","version":2,"scenario":"t","seed":1,"nodes":["n1","n2"],"clients":["c1"],"started_unix_ms":0}
+{"time":1000000,"type":"phase","phase":"main"}
+{"time":900000000,"type":"fault","fault":0,"stage":"start","kind":"exit","what":"n2 exited","hosts":["n2"]}
+"#;
+
+fn event(millis: u64, host: &str, detail: Detail) -> StreamEvent {
+    StreamEvent { time: Some(Time(millis * 1_000_000)), host: host.into(), detail }
+}
+
+fn log(millis: u64, host: &str, text: &str) -> StreamEvent {
+    event(millis, host, Detail::Log { sidecar: None, text: text.into() })
+}
+
+fn lines(report: &Report, events: Vec<StreamEvent>) -> Vec<String> {
+    let history = jsonl::read(HISTORY.as_bytes()).unwrap();
+    let (run, stream) = (Run::new(&history.events, false).unwrap(), EventStream::new(events, Recording::Logs, Time(0)));
+    let lines = explain(&(&run).into(), report, Some(Time(900_000_000)), &stream).lines;
+    assert!(lines.len() <= MAX_LINES, "{lines:#?}");
+    lines.iter().map(|line| line.trim().to_owned()).collect()
+}
+
+#[test]
+fn a_crash_shows_rare_lines_and_last_lines_but_no_banner() {
+    let name = |number: u64| String::from_iter([number % 5, number / 5 % 6].map(|at| char::from(b'a' + at as u8)));
+    let mut events: Vec<StreamEvent> = (1..900).map(|at| log(at, "n1", &format!("tick {} {at}", name(at)))).collect();
+    events.extend([
+        log(0, "n1", "fatal errors are logged to this file"),
+        log(300, "n1", r#"{"level":"info","ts":"x","msg":"installed \u001bsnapshot","index":7}"#),
+        log(899, "n2", "2030-01-01T00:00:00.899Z tick aa 1"),
+        event(900, "n2", Detail::Fault { number: 0, stage: Stage::Start, text: "FAULT n2 exited\x1b[2J".into() }),
+        log(950, "n1", "fatal: too late"),
+    ]);
+    let mut rare = lines(&Report::invalid("node-ends", "n2 exited"), events);
+    rare.retain(|line| !line.contains("n1 | tick"));
+    let expected = [
+        "Promise: No node crashes or exits unexpectedly.",
+        r"0.3000s n1 | info installed \x1bsnapshot index=7",
+        "0.8990s n2 | tick aa 1",
+        "0.9000s FAULT n2 exited [2J",
+    ];
+    assert_eq!(rare, expected);
+}
+
+#[test]
+fn a_failed_test_shows_its_assertion() {
+    let pytest = "    def test_sum():\n>       assert 4100 == 4200\nE       assert 4100 == 4200\n1 failed in 0.00s";
+    let go = "--- FAIL: TestSum (0.00s)\n    sum_test.go:9: got 4100, want 4200\nFAIL\nFAIL sum 0.002s";
+    let cargo = "thread 'sum' panicked at src/lib.rs:3:5:\nassertion `left == right` failed\n  left: 4100\n right: 4200\nfailures:\n sum";
+    for output in [pytest, go, cargo, "connecting\nchecking\nthe sum is 4100, not 4200"] {
+        let line = |text: &str| event(900, "c1", Detail::TestOutput { command: "sums".into(), text: text.into() });
+        let lines = lines(&Report::invalid("commands", "sums failed"), output.lines().map(line).collect()).join("\n");
+        assert!(lines.contains("4100") && lines.contains("4200") && !lines.contains("failures:"), "{lines}");
+    }
+}

@@ -1,0 +1,42 @@
+//! Shows what the threads of a hung program were waiting for when the run ended.
+
+use std::collections::BTreeSet;
+
+use duress_checker_api::{Class, Report, RunView};
+use duress_core::history::{Phase, Time};
+use duress_stream::{Detail, ThreadSnapshot, ThreadState};
+
+use crate::selection::Selection;
+
+const MAX_THREADS: usize = 2;
+/// A shorter wait is no hang, in nanoseconds.
+const MIN_WAIT_NS: u64 = 1_000_000_000;
+
+/// Adds the long waits without a timeout that began during the workload: for a server, and then for a lock or another
+/// thread. A thread that waits for clients is idle.
+pub(crate) fn add(selection: &mut Selection<'_>, run: &RunView<'_>, report: &Report) {
+    let may_hang = report.class == Some(Class::Unavailable) || report.checker == "commands";
+    let (Some(main), Some(healed)) = (run.phase_start(Phase::Main), run.phase_start(Phase::Recovery)) else { return };
+    if !may_hang {
+        return;
+    }
+    let (mut for_servers, mut for_threads, mut seen) = (Vec::new(), Vec::new(), BTreeSet::new());
+    for (position, event) in selection.between(healed, Time(u64::MAX)) {
+        let Detail::Thread(ThreadSnapshot { state, stack, .. }) = &event.detail else { continue };
+        let ThreadState::Waiting { call, since, has_timeout: false, server } = state else { continue };
+        let is_long = *since >= main && event.time >= Some(Time(since.0.saturating_add(MIN_WAIT_NS)));
+        let place = stack.first().map(|frame| (&frame.function, &frame.source));
+        if !is_long || !seen.insert((&event.host, call, server, place)) {
+            continue;
+        }
+        if server.is_some() {
+            for_servers.push((position, stack));
+        } else if call == "futex" && place.is_some() {
+            for_threads.push((position, stack));
+        }
+    }
+    for (position, stack) in for_servers.into_iter().chain(for_threads).take(MAX_THREADS) {
+        selection.add(position);
+        selection.add_stack(position, stack);
+    }
+}
