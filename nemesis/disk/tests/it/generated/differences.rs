@@ -1,7 +1,7 @@
 //! Compares the disk with a real file system. Each accepted difference is a row in the manual.
 
 use duress_disk::Model;
-use libc::{EEXIST, EIO, ENOSPC, ENOTEMPTY, O_DIRECT};
+use libc::{EEXIST, EIO, ENOSPC, ENOTEMPTY, O_DIRECT, O_DSYNC};
 
 use super::real::{BTRFS, EXT4, Kind};
 use super::reference::Part;
@@ -16,6 +16,7 @@ const FAILED_DATA: &str = "data after a failed sync";
 const FAILED_PAGE: &str = "page of a failed sync";
 const REPEATED_ERROR: &str = "error after a failed sync";
 const EARLY_ALLOCATION: &str = "rename after `sync_file_range`";
+const SYNCHRONOUS_ZEROING: &str = "zeroing with `O_DSYNC`";
 const JOURNAL_ERRORS: &str = "errors of the journal";
 const FULL_NAMES: &str = "names on a full disk";
 const FULL_BLOCKS: &str = "blocks on a full disk";
@@ -76,19 +77,21 @@ pub(super) fn compare(kind: Kind, model: Model, ours: &Outcome, theirs: &Outcome
         let mut since = ours.results.iter().skip_while(|(step, _)| !is_first(step));
         since.any(|(step, result)| *result >= 0 && is_second(step))
     };
-    let is_direct = |slot| {
+    let has_flag = |slot, flag: i32| {
         ours.results
             .iter()
-            .any(|one| matches!(one.0, Step::Open(opened, _, flags, _) if opened == slot && flags & O_DIRECT != 0))
+            .any(|one| matches!(one.0, Step::Open(opened, _, flags, _) if opened == slot && flags & flag != 0))
     };
     let bypasses_cache = |step: &Step| match step {
         Step::Allocate(.., mode) => kind != EXT4 && mode & !KEEP_SIZE != 0,
-        Step::Write(slot, ..) => is_direct(*slot),
+        Step::Write(slot, ..) => has_flag(*slot, O_DIRECT),
         _ => false,
     };
     let rewrites_failed_page = follows(|step| matches!(step, Step::Failing(_)), &bypasses_cache);
     let renames_after_allocation = model == Model::Ext4
         && follows(|step| matches!(step, Step::SyncFileRange(_)), &|step| matches!(step, Step::Rename(..)));
+    let zeroes_synchronously = |(step, result): &(Step, i64)| matches!(step, Step::Allocate(slot, _, mode) if *result == 0 && mode & !KEEP_SIZE != 0 && has_flag(*slot, O_DSYNC));
+    let commits_zeroing = model == Model::Ext4 && ours.results.iter().any(zeroes_synchronously);
     let kept = reference.older_parts(&their_state, &our_state);
     match kept.iter().find(|part| !reference.is_truncated_tail(part)) {
         // The test syncs a full disk after every step, to take the space that it has freed.
@@ -96,6 +99,7 @@ pub(super) fn compare(kind: Kind, model: Model, ours: &Outcome, theirs: &Outcome
         Some(_) if reference.has_partial_sync => Ok(STALE_LENGTH),
         Some(Part::Cell(..) | Part::Length(_)) if rewrites_failed_page => Ok(FAILED_PAGE),
         Some(_) if renames_after_allocation => Ok(EARLY_ALLOCATION),
+        Some(_) if commits_zeroing => Ok(SYNCHRONOUS_ZEROING),
         Some(_) if kind != EXT4 && kept.iter().all(|part| reference.changed_after_move(part)) => Ok(REUSED_NAME),
         Some(part) => Err(format!("{model:?} keeps {part:?}\n  ours {:?}\n  real {:?}", ours.left, theirs.left)),
         None if !kept.is_empty() => Ok(TRUNCATED_TAIL),

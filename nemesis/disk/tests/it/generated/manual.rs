@@ -5,6 +5,7 @@ use libc::{O_DIRECT, O_TRUNC};
 
 use super::PAUSE;
 use super::real::{EXT4, RealFileSystem};
+use super::reference::State;
 use super::run::{Interpreter, Outcome};
 use super::sequence::{KEEP_SIZE, PAGE, PUNCH, Step};
 
@@ -52,9 +53,10 @@ pub(crate) fn the_manual_describes_both_models_and_ext4_as_root() {
     let table = manual.lines().skip_while(|line| !line.starts_with("| change | followed by")).skip(2);
     let rows: Vec<&str> = table.take_while(|line| !line.is_empty()).collect();
     assert!(rows.len() > 20);
-    // The steps after a change sync their own writes, so any difference is a loss of the change.
+    // The steps after a change sync their own writes, so any difference is a loss of the change. After a failed sync,
+    // the cache may have dropped the change too.
     let fate = |outcome: Outcome| match outcome.left.unwrap() {
-        left if left == outcome.seen => "kept",
+        left if State::parse(&left) == outcome.reference.visible() => "kept",
         left if left == outcome.seen.replace('x', ".") => "zeros",
         _ => "lost",
     };
