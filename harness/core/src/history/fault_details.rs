@@ -11,7 +11,7 @@ use smol_str::SmolStr;
 
 use crate::history::{Event, EventKind, Fact, Host, Stage, Value};
 
-/// The details of one fault. A history stores them as a fact that follows the fault's start.
+/// The details of one fault. A history stores them as facts near the fault's start.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct FaultDetails {
@@ -21,6 +21,41 @@ pub struct FaultDetails {
     pub exit: Option<NodeExit>,
     /// The name of the disk model, if the fault is a power loss.
     pub disk_model: Option<SmolStr>,
+    /// The changes that a power loss has undone on the disks of programs. The list is bounded.
+    pub undone: Vec<UndoneChange>,
+}
+
+/// An unsynced change that a power loss has undone.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct UndoneChange {
+    /// The host of the disk.
+    pub host: Host,
+    /// Relative to the disk's root. A directory ends in a slash.
+    pub path: SmolStr,
+    /// The path and the change, as in `log (4 bytes)`.
+    pub description: SmolStr,
+}
+
+impl UndoneChange {
+    /// A change with these fields.
+    pub fn new(host: Host, path: SmolStr, description: SmolStr) -> UndoneChange {
+        UndoneChange { host, path, description }
+    }
+
+    fn to_value(&self) -> Value {
+        let UndoneChange { host, path, description } = self.clone();
+        Value::record([
+            ("description", Value::Text(description)),
+            ("host", Value::Text(host)),
+            ("path", Value::Text(path)),
+        ])
+    }
+
+    fn from_value(value: &Value) -> Option<UndoneChange> {
+        let text = |name| value.get(name).and_then(Value::as_text).cloned();
+        Some(UndoneChange::new(text("host")?, text("path")?, text("description")?))
+    }
 }
 
 /// An exit of a node that the harness did not request.
@@ -130,12 +165,17 @@ impl FaultDetails {
 
     /// The details of an unscheduled exit.
     pub fn of_exit(fault: u64, exit: NodeExit) -> FaultDetails {
-        FaultDetails { fault, exit: Some(exit), disk_model: None }
+        FaultDetails { fault, exit: Some(exit), disk_model: None, undone: Vec::new() }
     }
 
     /// The details of a power loss.
     pub fn of_power_loss(fault: u64, disk_model: &str) -> FaultDetails {
-        FaultDetails { fault, exit: None, disk_model: Some(disk_model.into()) }
+        FaultDetails { fault, exit: None, disk_model: Some(disk_model.into()), undone: Vec::new() }
+    }
+
+    /// The details of a power loss that are known once it has happened.
+    pub fn of_undone_changes(fault: u64, undone: Vec<UndoneChange>) -> FaultDetails {
+        FaultDetails { fault, exit: None, disk_model: None, undone }
     }
 
     /// The details as they are stored in a history. `node` is the first host that the fault hit.
@@ -148,12 +188,14 @@ impl FaultDetails {
         });
         let last_error = self.exit.as_ref().and_then(|exit| exit.last_error.clone());
         let frames: Vec<Value> = self.exit.iter().flat_map(|exit| &exit.backtrace).map(StackFrame::to_value).collect();
+        let undone: Vec<Value> = self.undone.iter().map(UndoneChange::to_value).collect();
         let fields = [
             Some(("fault", Value::Int(self.fault.try_into().unwrap_or(i64::MAX)))),
             ending,
             last_error.map(|error| ("last_error", Value::Text(error))),
             (!frames.is_empty()).then_some(("backtrace", Value::Vector(frames))),
             self.disk_model.clone().map(|model| ("disk_model", Value::Text(model))),
+            (!undone.is_empty()).then_some(("undone", Value::Vector(undone))),
         ];
         let fields = fields.into_iter().flatten().map(|(name, value)| (Value::keyword(name), value));
         Fact { node, what: FaultDetails::FACT.into(), value: Value::Map(fields.collect()) }
@@ -169,7 +211,9 @@ impl FaultDetails {
         let frames = value.get("backtrace").and_then(Value::as_sequence).unwrap_or_default();
         let backtrace = frames.iter().filter_map(StackFrame::from_value).collect();
         let exit = ending.map(|ending| NodeExit::new(ending, text("last_error")).with_backtrace(backtrace));
-        Some(FaultDetails { fault: value.get("fault")?.as_u64()?, exit, disk_model: text("disk_model") })
+        let undone = value.get("undone").and_then(Value::as_sequence).unwrap_or_default();
+        let undone = undone.iter().filter_map(UndoneChange::from_value).collect();
+        Some(FaultDetails { fault: value.get("fault")?.as_u64()?, exit, disk_model: text("disk_model"), undone })
     }
 
     /// The details of all faults that have any, in the order of a history.

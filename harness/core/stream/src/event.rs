@@ -88,6 +88,8 @@ pub struct Message {
     /// `tcp` or `udp`.
     pub protocol: SmolStr,
     pub is_dropped: bool,
+    /// The nanoseconds since it was sent. 0 if that was not recorded.
+    pub transit_ns: u64,
     pub payload: Payload,
 }
 
@@ -177,7 +179,7 @@ impl fmt::Display for StreamEvent {
             Detail::Log { sidecar: Some(source), text } | Detail::TestOutput { command: source, text } => {
                 write!(f, "{host}/{source} | {text}")
             }
-            Detail::Message(Message { to, ports, protocol, is_dropped, payload }) => {
+            Detail::Message(Message { to, ports, protocol, is_dropped, payload, .. }) => {
                 let dropped = if *is_dropped { " dropped" } else { "" };
                 write!(f, "{host}:{} -> {to}:{} {protocol}{dropped} {}", ports.0, ports.1, payload.text())
             }

@@ -13,13 +13,16 @@ use duress_stream::{Detail, EventStream, Message, Payload, StreamEvent};
 use crate::faults::last_exit;
 use crate::selection::Selection;
 use crate::values::{Marks, words};
-use crate::witness::{Witness, add_operation};
+use crate::witness::Witness;
 
 /// The limits on the lines of each kind.
 const MAX_ROLES: usize = 3;
 const MAX_OPERATIONS: usize = 3;
 const MAX_LOG_LINES: usize = 6;
 const MAX_MESSAGES: usize = 2;
+const MAX_QUOTES: usize = 3;
+/// A shorter line is part of a report by chance.
+const MIN_QUOTE_LENGTH: usize = 12;
 /// The number of a node's last log lines that count as the cause of its crash.
 const LINES_BEFORE_CRASH: usize = 4;
 /// Words that mark a log line as more than routine.
@@ -32,7 +35,7 @@ fn quoted_line(stream: &EventStream, report: &Report) -> Option<usize> {
         let Detail::Log { text, .. } = &event.detail else { return false };
         let text = text.trim();
         let start = &text[..text.floor_char_boundary(60)];
-        start.len() >= 12 && report.summary.contains(start)
+        start.len() >= MIN_QUOTE_LENGTH && report.summary.contains(start)
     })
 }
 
@@ -40,9 +43,22 @@ pub(crate) fn time_of_quoted_line(stream: &EventStream, report: &Report) -> Opti
     stream.events()[quoted_line(stream, report)?].time
 }
 
-pub(crate) fn add_quoted_line(selection: &mut Selection<'_>, report: &Report) {
+/// Adds the log lines that the report quotes: in its summary, or after the name of their node, as invariants do.
+pub(crate) fn add_quoted_lines(selection: &mut Selection<'_>, report: &Report) {
     if let Some(position) = quoted_line(selection.stream, report) {
         selection.add(position);
+    }
+    for quote in report.explanation.iter().take(MAX_QUOTES) {
+        for (position, event) in selection.between(Time(0), selection.end).rev() {
+            if let Detail::Log { text, .. } = &event.detail
+                && text.len() >= MIN_QUOTE_LENGTH
+                && quote.ends_with(text.as_str())
+                && words(quote).next() == Some(event.host.as_str())
+            {
+                selection.add(position);
+                break;
+            }
+        }
     }
 }
 
@@ -56,7 +72,7 @@ pub(crate) fn add(selection: &mut Selection<'_>, run: &RunView<'_>, report: &Rep
     // A race consists of its operations.
     if operations.len() <= MAX_OPERATIONS {
         for operation in operations {
-            add_operation(selection, operation);
+            selection.add_operation(operation);
         }
     }
     let mut log_lines = ranking.log_lines(selection).into_iter().take(MAX_LOG_LINES);

@@ -1,19 +1,21 @@
 //! Shows the faults before a violation, the place in the program at which each has struck, and a node's own crash.
 
 use duress_checker_api::{FaultSpan, RunView};
-use duress_core::history::fault_details::FaultDetails;
+use duress_core::history::fault_details::{FaultDetails, UndoneChange};
 use duress_core::history::{Host, Stage, Time, kills};
-use duress_stream::{Detail, EventStream, FileCall, ThreadState};
+use duress_stream::{Detail, EventStream, FileCall, FileChange, ThreadState};
 
 use crate::selection::Selection;
 
 const MAX_FAULTS: usize = 3;
 /// The history records a kill within this time, in nanoseconds. A power loss of several nodes takes longest.
 const KILL_DELAY_NS: u64 = 20_000_000;
-/// An earlier call has nothing to do with a kill that finds no thread in a call on a file.
+/// An earlier call has nothing to do with a crash, or with a kill that finds no thread in a call on a file.
 const RECENT_CALL_NS: u64 = 20_000_000;
 /// The kinds of faults that the harness records and does not inject.
 const UNSCHEDULED: [&str; 3] = ["exit", "halt", "fence"];
+/// The kinds of faults whose names say that they kill, unlike `failover` or `new-address`.
+const OBVIOUS_KILLS: [&str; 5] = ["kill", "crash", "crash-loop", "power-loss", "shutdown"];
 /// The errors of a disk, unlike those that programs expect, such as `ENOENT`.
 const DISK_ERRORS: [&str; 4] = ["EIO", "ENOSPC", "EROFS", "EDQUOT"];
 
@@ -41,7 +43,7 @@ fn position_of(selection: &Selection<'_>, fault: &FaultSpan, wanted: Stage) -> O
 }
 
 /// Adds the starts of the faults, and the details of one that kills.
-pub(crate) fn add_starts(selection: &mut Selection<'_>, faults: &[&FaultSpan]) {
+pub(crate) fn add_starts(selection: &mut Selection<'_>, run: &RunView<'_>, faults: &[&FaultSpan]) {
     for fault in faults {
         if let Some(position) = position_of(selection, fault, Stage::Start) {
             selection.add(position);
@@ -54,7 +56,7 @@ pub(crate) fn add_starts(selection: &mut Selection<'_>, faults: &[&FaultSpan]) {
         add_place(selection, fault);
     }
     for fault in killing {
-        add_losses(selection, fault);
+        add_losses(selection, run, fault);
     }
 }
 
@@ -119,25 +121,66 @@ fn add_place(selection: &mut Selection<'_>, fault: &FaultSpan) {
     {
         selection.add(position);
     }
-    let mut lines = selection.at(0..struck).rev().take_while(|(_, event)| event.time >= recent);
-    if let Some((position, _)) =
-        lines.find(|(_, event)| event.host == *host && matches!(event.detail, Detail::Log { .. }))
-    {
-        selection.add(position);
+    add_last_line(selection, host, struck);
+    if !OBVIOUS_KILLS.contains(&fault.kind.as_str()) {
+        add_first_exit(selection, fault, host);
     }
 }
 
-/// Adds the evidence of a power loss, which begins with the changes that were undone.
-fn add_losses(selection: &mut Selection<'_>, fault: &FaultSpan) {
-    let evidence = fault.evidence.iter().find(|evidence| evidence.measured.contains_key("paths_lost"));
-    if let Some(evidence) = evidence
-        && let Some(position) = position_of(selection, fault, Stage::Start)
-    {
-        selection.add_note(position, &evidence.what);
+/// Adds the first process of a host that fails or is killed during a fault.
+fn add_first_exit(selection: &mut Selection<'_>, fault: &FaultSpan, host: &Host) {
+    let Some(start) = fault.start else { return };
+    let during = selection.between(Time(start.0.saturating_sub(KILL_DELAY_NS)), fault.end.unwrap_or(selection.end));
+    for (position, event) in during {
+        if event.host == *host && matches!(event.detail, Detail::Exit { status, .. } if status != 0) {
+            return selection.add(position);
+        }
     }
 }
 
-/// Adds the last unscheduled exit before the violation, with its stack.
+/// Adds a host's last log line, if that comes shortly before the event at `before`.
+fn add_last_line(selection: &mut Selection<'_>, host: &Host, before: usize) {
+    let recent = selection.stream.events()[before].time.map(|time| Time(time.0.saturating_sub(RECENT_CALL_NS)));
+    for (position, event) in selection.at(0..before).rev() {
+        if event.time < recent {
+            return;
+        }
+        if event.host == *host && matches!(event.detail, Detail::Log { .. }) {
+            return selection.add(position);
+        }
+    }
+}
+
+/// The changes that a power loss has undone.
+pub(crate) fn undone_by(run: &RunView<'_>, fault: &FaultSpan) -> Vec<UndoneChange> {
+    let own = FaultDetails::all(run.events).into_iter().filter(|details| details.fault == fault.fault);
+    own.flat_map(|details| details.undone).collect()
+}
+
+/// Adds the changes that a power loss has undone, and the last rename to one of their paths.
+fn add_losses(selection: &mut Selection<'_>, run: &RunView<'_>, fault: &FaultSpan) {
+    let Some(start) = position_of(selection, fault, Stage::Start) else { return };
+    let undone = undone_by(run, fault);
+    if undone.is_empty() {
+        // Earlier releases list the changes only at the start of the evidence.
+        if let Some(evidence) = fault.evidence.iter().find(|evidence| evidence.measured.contains_key("paths_lost")) {
+            selection.add_note(start, &evidence.what);
+        }
+        return;
+    }
+    let list: Vec<String> = undone.iter().map(|change| format!("{}: {}", change.host, change.description)).collect();
+    selection.add_note(start, &format!("lost unsynced changes: {}", list.join(", ")));
+    for (position, event) in selection.at(0..start).rev() {
+        if let Detail::Disk { call: FileCall { change: FileChange::Rename(target), .. }, error: None, .. } =
+            &event.detail
+            && undone.iter().any(|change| change.host == event.host && change.path == target)
+        {
+            return selection.add(position);
+        }
+    }
+}
+
+/// Adds the last unscheduled exit before the violation, with its stack, its last log line and its last failed call.
 pub(crate) fn add_crash(selection: &mut Selection<'_>, run: &RunView<'_>) {
     let Some(exit) = last_exit(run, selection.end) else { return };
     let Some(position) = position_of(selection, exit, Stage::Start) else { return };
@@ -149,6 +192,36 @@ pub(crate) fn add_crash(selection: &mut Selection<'_>, run: &RunView<'_>) {
             frames.drain(..first);
         }
         selection.add_stack(position, &frames);
+    }
+    if let (Some(host), Some(time)) = (exit.hosts.first(), exit.start) {
+        add_last_line(selection, host, position);
+        add_failed_call(selection, host, time);
+    }
+}
+
+/// Adds a host's last failed call shortly before its crash. If that missed a file, also adds the call that took it away.
+fn add_failed_call(selection: &mut Selection<'_>, host: &Host, crashed: Time) {
+    let mut failed = None;
+    for (position, event) in selection.between(Time(crashed.0.saturating_sub(RECENT_CALL_NS)), crashed) {
+        if let Detail::Disk { call, error: Some(error), .. } = &event.detail
+            && event.host == *host
+        {
+            failed = Some((position, call, error));
+        }
+    }
+    let Some((failure, failed_call, error)) = failed else { return };
+    selection.add(failure);
+    if error != "ENOENT" {
+        return;
+    }
+    for (position, event) in selection.at(0..failure).rev() {
+        if let Detail::Disk { call, error: None, .. } = &event.detail
+            && event.host == *host
+            && call.path == failed_call.path
+            && matches!(call.change, FileChange::Rename(_) | FileChange::Remove)
+        {
+            return selection.add(position);
+        }
     }
 }
 

@@ -5,11 +5,13 @@
 
 mod context;
 mod faults;
+mod identifiers;
 mod promise;
 mod selection;
 mod test_output;
 #[cfg(test)]
 mod tests;
+mod trail;
 mod values;
 mod waits;
 mod witness;
@@ -55,14 +57,15 @@ pub fn explain(run: &RunView<'_>, report: &Report, time: Option<Time>, stream: &
     }
     let start = witness.as_ref().map(Witness::start);
     let faults = faults::relevant(run, start, end);
-    faults::add_starts(&mut selection, &faults);
+    faults::add_starts(&mut selection, run, &faults);
     faults::add_disk_error(&mut selection, start.unwrap_or_default());
     match &witness {
-        Some(witness) => witness.follow(&mut selection),
+        Some(witness) => witness.follow(&mut selection, run),
         None => {
-            context::add_quoted_line(&mut selection, report);
+            context::add_quoted_lines(&mut selection, report);
             faults::add_crash(&mut selection, run);
             waits::add(&mut selection, run, report);
+            identifiers::follow(&mut selection);
         }
     }
     faults::add_ends(&mut selection, &faults);

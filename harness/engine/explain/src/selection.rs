@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use duress_core::history::Time;
 use duress_core::history::fault_details::StackFrame;
+use duress_core::history::{Operation, Time};
 use duress_logs::one_line;
 use duress_stream::{Detail, EventStream, FileChange, Message, StreamEvent, ThreadSnapshot, legible};
 
@@ -61,11 +61,33 @@ impl<'a> Selection<'a> {
         self.chosen.contains_key(&position)
     }
 
+    /// The positions of the chosen events, in order.
+    pub(crate) fn positions(&self) -> Vec<usize> {
+        self.chosen.keys().copied().collect()
+    }
+
     /// Chooses an event, if there is room.
     pub(crate) fn add(&mut self, position: usize) {
         if self.room > 0 && !self.contains(position) {
             self.chosen.insert(position, Vec::new());
             self.room -= 1;
+        }
+    }
+
+    /// The position of an operation's completion, or else of its invocation.
+    pub(crate) fn position_of(&self, operation: &Operation) -> Option<usize> {
+        let time = operation.completed_at().unwrap_or(operation.invoked_at());
+        let found = self.between(time, time).find(|(_, event)| match &event.detail {
+            Detail::Completion { process, .. } => *process == operation.process && operation.completed.is_some(),
+            Detail::Invocation { process, .. } => *process == operation.process && operation.completed.is_none(),
+            _ => false,
+        });
+        Some(found?.0)
+    }
+
+    pub(crate) fn add_operation(&mut self, operation: &Operation) {
+        if let Some(position) = self.position_of(operation) {
+            self.add(position);
         }
     }
 
@@ -126,8 +148,12 @@ fn brief(event: &StreamEvent) -> String {
         Detail::Disk { call, .. } => {
             if let FileChange::Write { data, .. } = &mut call.change {
                 // The bytes of one number are easier to recognize than a dot.
-                let is_short = data.len() <= MAX_DATA_WIDTH / 2;
-                *data = if is_short { data.clone() } else { one_line(&legible(data), MAX_DATA_WIDTH) };
+                if data.len() > MAX_DATA_WIDTH / 2 {
+                    *data = one_line(&legible(data), MAX_DATA_WIDTH);
+                }
+                if !data.contains(char::is_alphanumeric) {
+                    data.clear();
+                }
             }
         }
         _ => {}
@@ -140,7 +166,7 @@ fn brief_log_line(text: &str) -> String {
     let Ok(mut fields) = serde_json::from_str::<serde_json::Map<_, _>>(text) else {
         return match duress_stream::Timestamp::find(text) {
             Some(stamp) if stamp.position.start <= 1 => {
-                text[stamp.position.end..].trim_start_matches(['Z', ']', ' ']).into()
+                text[stamp.position.end..].trim_start_matches(['Z', ']', ' ']).trim_start_matches("UTC ").into()
             }
             _ => text.into(),
         };

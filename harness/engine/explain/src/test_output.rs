@@ -28,11 +28,14 @@ pub(crate) fn add(selection: &mut Selection<'_>, report: &Report) {
         return;
     };
     let Some(ended) = last.time else { return };
-    let (mut all, mut assertions) = (Vec::new(), Vec::new());
+    let (mut all, mut assertions, mut is_in_traceback) = (Vec::new(), Vec::new(), false);
     for (position, event) in selection.between(ended, ended) {
         let Detail::TestOutput { text, .. } = &event.detail else { continue };
         all.push(position);
-        if is_assertion(text) {
+        // The frames of a Python traceback are indented, and its exception is not.
+        let is_exception = is_in_traceback && !text.starts_with(' ');
+        is_in_traceback = text.starts_with("Traceback ") || (is_in_traceback && !is_exception);
+        if is_exception || is_assertion(text) {
             assertions.push(position);
         }
     }

@@ -2,7 +2,7 @@
 
 use duress_checker_api::{Report, Run};
 use duress_core::history::{Stage, Time, jsonl};
-use duress_stream::{Detail, EventStream, Recording, StreamEvent};
+use duress_stream::{Detail, EventStream, FileCall, FileChange, Message, Payload, Recording, StreamEvent};
 
 use crate::{MAX_LINES, explain};
 
@@ -17,6 +17,18 @@ fn event(millis: u64, host: &str, detail: Detail) -> StreamEvent {
 
 fn log(millis: u64, host: &str, text: &str) -> StreamEvent {
     event(millis, host, Detail::Log { sidecar: None, text: text.into() })
+}
+
+fn message(millis: u64, from: &str, to: &str, data: &str) -> StreamEvent {
+    let payload = Payload::Data(data.into());
+    let message =
+        Message { to: to.into(), ports: (1, 2), protocol: "tcp".into(), is_dropped: false, transit_ns: 0, payload };
+    event(millis, from, Detail::Message(message))
+}
+
+fn rename(millis: u64, host: &str, path: &str, error: Option<&str>) -> StreamEvent {
+    let call = FileCall { name: "rename".into(), path: path.into(), change: FileChange::Rename("data".into()) };
+    event(millis, host, Detail::Disk { number: 1, call, error: error.map(Into::into), caller: None })
 }
 
 fn lines(report: &Report, events: Vec<StreamEvent>) -> Vec<String> {
@@ -54,9 +66,50 @@ fn a_failed_test_shows_its_assertion() {
     let pytest = "    def test_sum():\n>       assert 4100 == 4200\nE       assert 4100 == 4200\n1 failed in 0.00s";
     let go = "--- FAIL: TestSum (0.00s)\n    sum_test.go:9: got 4100, want 4200\nFAIL\nFAIL sum 0.002s";
     let cargo = "thread 'sum' panicked at src/lib.rs:3:5:\nassertion `left == right` failed\n  left: 4100\n right: 4200\nfailures:\n sum";
-    for output in [pytest, go, cargo, "connecting\nchecking\nthe sum is 4100, not 4200"] {
+    let unittest = "ERROR: test_sum\nTraceback (most recent call last):\n  File \"t.py\"\nshop.Mismatch: 4100 4200\n---\nRan 1 test\nFAILED";
+    for output in [pytest, go, cargo, unittest, "connecting\nchecking\nthe sum is 4100, not 4200"] {
         let line = |text: &str| event(900, "c1", Detail::TestOutput { command: "sums".into(), text: text.into() });
         let lines = lines(&Report::invalid("commands", "sums failed"), output.lines().map(line).collect()).join("\n");
         assert!(lines.contains("4100") && lines.contains("4200") && !lines.contains("failures:"), "{lines}");
     }
+}
+
+#[test]
+fn a_crash_shows_the_call_that_failed_and_the_one_that_took_its_file() {
+    let exit = Detail::Fault { number: 0, stage: Stage::Start, text: "FAULT n2 exited".into() };
+    let events = vec![
+        rename(100, "n2", "new", None),
+        rename(200, "n2", "new", None),
+        rename(300, "n1", "new", None),
+        rename(400, "n2", "other", None),
+        rename(899, "n2", "new", Some("ENOENT")),
+        event(900, "n2", exit),
+    ];
+    let expected =
+        ["0.2000s n2 rename(new, data)", "0.8990s n2 rename(new, data) fails with ENOENT", "0.9000s FAULT n2 exited"];
+    assert_eq!(lines(&Report::invalid("node-ends", "n2 exited"), events)[1..], expected);
+}
+
+#[test]
+fn an_id_in_a_failure_is_followed_through_the_messages() {
+    let text = "no invoice for ['f73fa61404cb4f40']".into();
+    let events = vec![
+        message(100, "api", "queue", "LPUSH jobs f73fa61404cb4f40"),
+        message(150, "api", "queue", "LPUSH jobs 0000000000000000"),
+        message(200, "queue", "worker", "jobs f73fa61404cb4f40"),
+        message(300, "api", "queue", "GET f73fa61404cb4f40"),
+        event(900, "c1", Detail::TestOutput { command: "audit".into(), text }),
+    ];
+    let expected =
+        ["0.1000s api -> queue: LPUSH jobs f73fa61404cb4f40", "0.2000s queue -> worker: jobs f73fa61404cb4f40"];
+    let lines = lines(&Report::invalid("commands", "audit failed"), events);
+    assert_eq!(lines[1..lines.len() - 1], expected);
+}
+
+#[test]
+fn an_invariant_shows_its_line_among_many_of_the_same_shape() {
+    let events = (1..900).map(|at| log(at, "n1", &format!("the commit index is {at}"))).collect();
+    let explanation = vec!["n1 at 0.5s (incarnation 1, log): the commit index is 500".into()];
+    let lines = lines(&Report { explanation, ..Report::invalid("invariant", "violated") }, events);
+    assert!(lines.contains(&"0.5000s n1 | the commit index is 500".into()), "{lines:#?}");
 }

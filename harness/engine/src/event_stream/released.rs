@@ -43,6 +43,7 @@ fn parse(line: &str) -> Option<StreamEvent> {
         ports: (from_port.parse().ok()?, to_port.parse().ok()?),
         protocol: protocol.into(),
         is_dropped: data.len() < contents.len(),
+        transit_ns: 0,
         payload: flag.unwrap_or_else(|| Payload::Data(data.into())),
     };
     Some(StreamEvent { time, host: from.into(), detail: Detail::Message(message) })

@@ -113,6 +113,18 @@ fn a_power_loss_lists_the_write_that_it_has_undone() {
 
 #[requires("userns", "cc", "fuse")]
 #[test]
+fn a_power_loss_shows_the_rename_that_it_has_undone() {
+    let edits = [(" && fsync(directory) == 0", ""), (TRUNCATE, r#"log_file = open("log", O_WRONLY);"#)];
+    let faults = "[{when: {renames: base}, after: 50ms, duration: 250ms, power-loss: n1}]";
+    let here = checkout("store.c", &edits, BUILD_C, faults);
+    assert_opens_with(
+        &here.json(RUN, 1),
+        &["n1 rename(base.tmp, base) in compact", "FAULT power-loss", "base (creation)"],
+    );
+}
+
+#[requires("userns", "cc", "fuse")]
+#[test]
 fn an_ignored_error_is_shown_before_its_acknowledgement() {
     let write = "write(log_file, &number, sizeof number)";
     let faults = "[{at: 30ms, duration: 100ms, write-error: n1}, {at: 150ms, duration: 250ms, kill: n1}]";
@@ -145,6 +157,17 @@ fn an_early_reply_is_shown_to_precede_any_write() {
     let here =
         checkout("store.js", &edits, "install store.js store", "[{when: {writes: log}, duration: 250ms, kill: n1}]");
     assert_opens_with(&here.json(RUN, 1), &["POST /add/", "ok add", "no write to a file", "FAULT kill", "ok read"]);
+}
+
+#[requires("userns", "cc", "fuse")]
+#[test]
+fn a_write_while_the_reply_is_in_transit_does_not_count_as_before_it() {
+    let late =
+        "sched_yield(); if (strncmp(request, \"POST /add/\", 10) == 0) add(atoi(request + 10));\nfree(response);";
+    let edits =
+        [("add(atoi(request + 10));", ""), ("free(response);", late), ("require(fdatasync(log_file) == 0);", "")];
+    let here = checkout("store.c", &edits, BUILD_C, "[{at: 100ms, duration: 250ms, power-loss: n1}]");
+    assert_opens_with(&here.json(RUN, 1), &["ok add", "no write to a file between the request and its reply"]);
 }
 
 #[requires("userns", "cc")]

@@ -11,9 +11,9 @@ use super::unwind::Unwinder;
 /// The starts of the names of the libraries and functions through which C, C++, Rust and Go programs reach a file.
 const RUNTIME_LIBRARIES: [&str; 4] = ["libc.so", "libc-", "libpthread", "libstdc++"];
 #[rustfmt::skip]
-const RUNTIME_PREFIXES: [&str; 14] = [
-    "_", "std::", "core::", "alloc::", "<std::", "<&std::", "<core::", "syscall.", "runtime.", "runtime/", "internal/",
-    "os.", "io.", "bufio.",
+const RUNTIME_PREFIXES: [&str; 15] = [
+    "_", "std::", "core::", "alloc::", "<std::", "<&std::", "<core::", "<alloc::", "syscall.", "runtime.", "runtime/",
+    "internal/", "os.", "io.", "bufio.",
 ];
 /// The executables whose frames say nothing about the program that they run.
 const INTERPRETERS: [&str; 11] =

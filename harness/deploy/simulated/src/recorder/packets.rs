@@ -7,7 +7,7 @@ use super::{MAX_DATA_BYTES, Record};
 
 impl Record {
     pub(super) fn add_packet(&mut self, packet: &Packet) {
-        let Packet { time, from, to, payload, dropped, .. } = packet;
+        let Packet { time, sent, from, to, payload, dropped, .. } = packet;
         let (protocol, parts) = match packet.protocol {
             Protocol::Tcp => ("tcp", None),
             Protocol::Udp => ("udp", json_lines(payload)),
@@ -19,8 +19,15 @@ impl Record {
                 PacketKind::Close => Payload::Close,
                 PacketKind::Reset => Payload::Reset,
             };
-            let (ports, text_bytes) = ((from.1, to.1), payload.text().len());
-            let message = Message { to: to.0.clone(), ports, protocol: protocol.into(), is_dropped: *dropped, payload };
+            let text_bytes = payload.text().len();
+            let message = Message {
+                to: to.0.clone(),
+                ports: (from.1, to.1),
+                protocol: protocol.into(),
+                is_dropped: *dropped,
+                transit_ns: time.saturating_sub(*sent),
+                payload,
+            };
             self.push(*time, from.0.clone(), Detail::Message(message), text_bytes);
         }
     }

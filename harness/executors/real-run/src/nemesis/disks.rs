@@ -128,6 +128,7 @@ impl Nemesis {
                 for host in resolved.hosts.iter().filter(|_| real) {
                     let (disk, seed) = (self.disk(host)?, self.seed_of("torn", number, host));
                     let loss = self.on_site(move || disk.cut_power(PowerCut { torn, reorder, seed: seed.0 })).await??;
+                    self.record_undone_changes(number, host, &loss);
                     state.disks.losses.insert((number, host.clone()), loss);
                     if self.disk(host)?.is_off() {
                         state.disks.off.insert((number, host.clone()));

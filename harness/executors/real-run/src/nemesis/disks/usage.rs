@@ -1,6 +1,7 @@
 //! Evidence about the target's own files: whether its data and calls meet a fault, and what a power loss destroyed.
 
-use duress_core::history::{Evidence, Host, Stage};
+use duress_core::history::fault_details::{FaultDetails, UndoneChange};
+use duress_core::history::{EventKind, Evidence, Host, Stage};
 use duress_deploy_api::disks::{DiskCounters, LossReport};
 use duress_fault::{DiskFault, HostFault};
 use duress_scheduler::{FaultCommand, FaultFindings};
@@ -58,6 +59,17 @@ impl Nemesis {
     }
 
     /// The modifications of all disks so far.
+    pub(super) fn record_undone_changes(&self, fault: u64, host: &Host, loss: &LossReport) {
+        let mut undone = Vec::new();
+        for lost in &loss.paths {
+            undone.push(UndoneChange::new(host.clone(), lost.path.as_str().into(), lost.to_string().into()));
+        }
+        if !undone.is_empty() {
+            let details = FaultDetails::of_undone_changes(fault, undone);
+            self.cluster.recorder.record(EventKind::Fact(details.to_fact(host.clone())));
+        }
+    }
+
     fn modifications(&self) -> u64 {
         let disks = (0..self.cluster.node_names.len()).filter_map(|node| self.cluster.disk(node));
         disks.map(|disk| disk.modifications()).sum()

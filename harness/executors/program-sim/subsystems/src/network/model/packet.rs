@@ -162,6 +162,8 @@ pub enum PacketKind {
 pub struct Packet {
     /// The virtual time, in nanoseconds.
     pub time: u64,
+    /// The time at which the packet left its sender.
+    pub sent: u64,
     /// The sender's host name and port.
     pub from: (duress_deploy_api::Host, u16),
     /// The receiver's host name and port.

@@ -89,8 +89,8 @@ pub(crate) struct Wire {
     latency_seed: Seed,
     hosts: Vec<(Host, Ipv4Addr)>,
     links: BTreeMap<(usize, usize), LinkState>,
-    /// Keyed by arrival time, then by order of sending.
-    in_flight: BTreeMap<(u64, u64), Frame>,
+    /// The frames with their times of sending. Keyed by arrival time, then by order of sending.
+    in_flight: BTreeMap<(u64, u64), (u64, Frame)>,
     bytes_in_flight: usize,
     queued: u64,
     /// The connecting ends of the connections that a rule has reset.
@@ -222,10 +222,10 @@ impl Wire {
     pub(super) fn send(&mut self, now: u64, frame: Frame) {
         let (from, to) = (frame.from.host, frame.to.host);
         if !self.owns(from, frame.from.address.ip()) {
-            return self.record(now, &frame, true);
+            return self.record_drop(now, &frame);
         }
         if from == to {
-            return self.queue(now, frame);
+            return self.queue(now, now, frame);
         }
         let link = self.links.entry((from, to)).or_default();
         let (number, rule) = (link.next_frame, link.rule_for(&frame));
@@ -246,7 +246,7 @@ impl Wire {
         match decide(&rule.active.rule, self.seed, ports, &info) {
             FrameAction::Drop(cause) => {
                 link.count_drop(cause);
-                self.record(now, &frame, true);
+                self.record_drop(now, &frame);
             }
             FrameAction::Reset => self.reset(now, arrival, &frame),
             FrameAction::Deliver(delivery) => match rule.reset_after.and_then(|limit| link.exceeds(&frame, limit)) {
@@ -269,7 +269,7 @@ impl Wire {
         if let Some(flip) = delivery.flip.filter(|_| !frame.payload.is_empty()) {
             counters.corrupted += 1;
             if !flip.unnoticed {
-                return self.record(now, &frame, true);
+                return self.record_drop(now, &frame);
             }
             let bit = flip.position.below(frame.payload.len() as u64 * 8) as usize;
             frame.payload[bit / 8] ^= 1 << (bit % 8);
@@ -281,13 +281,13 @@ impl Wire {
                 let Some(leaves) = link.shapers.entry(rule.shaper).or_default().admit(due, frame.wire_size(), rate)
                 else {
                     link.counters.tail_dropped += 1;
-                    self.record(now, &frame, true);
+                    self.record_drop(now, &frame);
                     continue;
                 };
                 link.counters.shaped += 1;
                 due = leaves;
             }
-            self.queue(due + nanos(delivery.after), frame);
+            self.queue(now, due + nanos(delivery.after), frame);
         }
     }
 
@@ -296,38 +296,38 @@ impl Wire {
         let (from, to) = (frame.from.host, frame.to.host);
         let rules = [(from, to), (to, from)].map(|ends| self.link(ends).rule_for(frame).active);
         if rules[0].rule.reset && FrameRule::resets_now(rules, now) {
-            self.forge_resets(now + 2 * LATENCY, frame);
+            self.forge_resets(now, now + 2 * LATENCY, frame);
         }
     }
 
     /// Answers a segment with resets to both ends.
     fn reset(&mut self, now: u64, due: u64, frame: &Frame) {
-        self.record(now, frame, true);
-        self.forge_resets(due, frame);
+        self.record_drop(now, frame);
+        self.forge_resets(now, due, frame);
     }
 
-    fn forge_resets(&mut self, due: u64, frame: &Frame) {
+    fn forge_resets(&mut self, now: u64, due: u64, frame: &Frame) {
         let Header::Tcp(socket, _) = frame.header else { return };
         let is_first = self.reset.insert(socket.min(socket.peer()));
         self.link((frame.from.host, frame.to.host)).counters.reset += u64::from(is_first);
         let to_sender = frame.reply(Header::Tcp(socket.peer(), Segment::default()));
-        self.queue(due, to_sender.reply(Header::Tcp(socket, Segment::default())));
-        self.queue(due, to_sender);
+        self.queue(now, due, to_sender.reply(Header::Tcp(socket, Segment::default())));
+        self.queue(now, due, to_sender);
     }
 
-    fn queue(&mut self, due: u64, frame: Frame) {
+    fn queue(&mut self, now: u64, due: u64, frame: Frame) {
         if self.bytes_in_flight > MAX_BYTES_IN_FLIGHT {
             self.link((frame.from.host, frame.to.host)).counters.overflowed += 1;
             return;
         }
         self.bytes_in_flight += frame.wire_size();
         self.queued += 1;
-        self.in_flight.insert((due, self.queued), frame);
+        self.in_flight.insert((due, self.queued), (now, frame));
     }
 
     /// The frames in flight with their times of arrival, from the earliest on.
     pub(super) fn arrivals(&self) -> impl Iterator<Item = (u64, &Frame)> {
-        self.in_flight.iter().map(|((due, _), frame)| (*due, frame))
+        self.in_flight.iter().map(|((due, _), (_, frame))| (*due, frame))
     }
 
     pub(super) fn next_arrival(&self) -> Option<u64> {
@@ -336,7 +336,7 @@ impl Wire {
 
     /// Removes the earliest frame, and returns it unless its link was cut or its destination renumbered meanwhile.
     pub(super) fn arrive(&mut self) -> Option<Frame> {
-        let ((now, _), frame) = self.in_flight.pop_first()?;
+        let ((now, _), (sent, frame)) = self.in_flight.pop_first()?;
         self.bytes_in_flight -= frame.wire_size();
         let link = self.link((frame.from.host, frame.to.host));
         let active = link.rule_for(&frame).active;
@@ -348,7 +348,7 @@ impl Wire {
             link.counters.bytes += frame.wire_size() as u64;
         }
         let dropped = is_cut || !(self.owns(frame.to.host, frame.to.address.ip()) || is_group(frame.to.address.ip()));
-        self.record(now, &frame, dropped);
+        self.record(sent, now, &frame, dropped);
         (!dropped).then_some(frame)
     }
 
@@ -356,9 +356,14 @@ impl Wire {
         Some(&self.hosts.get(host)?.0)
     }
 
-    fn record(&mut self, time: u64, frame: &Frame, dropped: bool) {
+    /// Records a frame that is dropped as it is sent.
+    fn record_drop(&mut self, now: u64, frame: &Frame) {
+        self.record(now, now, frame, true);
+    }
+
+    fn record(&mut self, sent: u64, time: u64, frame: &Frame, dropped: bool) {
         let Some((protocol, kind)) = frame.traced_as() else { return };
         let [from, to] = [frame.from, frame.to].map(|end| (self.hosts[end.host].0.clone(), end.address.port()));
-        self.trace.push(Packet { time, from, to, protocol, kind, dropped, payload: frame.payload.clone() });
+        self.trace.push(Packet { time, sent, from, to, protocol, kind, dropped, payload: frame.payload.clone() });
     }
 }
