@@ -6,8 +6,13 @@ import re
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from findings import FINDINGS
+from findings import ETCD_SCRIPT, FINDINGS, Finding, Project
 from run import PACKAGES, ROOT, Trial, install
+
+# This bug has no fix yet, so the benchmark of repros lacks it.
+ETCD_3_5 = Project(["etcd/lost-rename.yaml"], "lost-rename.yaml", ETCD_SCRIPT.replace("3.4.16", "3.5.30"), {}, ["etcd=3.5.30"])
+LOST_RENAME = Finding(ETCD_3_5, """--set 'target.command.0="{here}/etcd.sh"'""", bug=[], wrong_fix=[])
+ALL_FINDINGS = FINDINGS | {"etcd-lost-rename": LOST_RENAME}
 
 KILL = r"FAULT kill"
 POWER_LOSS = r"FAULT power-loss"
@@ -34,6 +39,7 @@ CAUSES = {
     "pysyncobj-167": [r"FAULT (reset|delay)", r"(?m)^ +\d.*next"],
     "pysyncobj-133": [r"FAULT remove-node", KILL, r"(?m)^ +\d.*member"],
     "etcd-14370": [r"ok (write|cas)", POWER_LOSS, r"\.wal"],
+    "etcd-lost-rename": [r"rename\w*\(\S*\.snap\.db, \S*db\)", POWER_LOSS, r"db \(replacement"],
     "late-go-unlocked-save": [r"renameat\(numbers\.tmp, numbers\) (in|$)", r"fails with ENOENT|no such file"],
     "late-node-unsynced-log": [r"write\(log", POWER_LOSS, r"log \((\d+ bytes|creation)"],
     "late-python-rewritten-reservation": [r"\(reserved, O_TRUNC", KILL, r"ValueError"],
@@ -44,7 +50,7 @@ CAUSES = {
 
 def opening(name: str, arguments: argparse.Namespace) -> str:
     """The summary and the explanation of a finding. Empty if the hunt misses it."""
-    trial = Trial(name, FINDINGS[name], arguments)
+    trial = Trial(name, ALL_FINDINGS[name], arguments)
     findings = trial.hunt()["findings"]
     return "\n".join([findings[0]["summary"], *findings[0].get("excerpt", [])]) if findings else ""
 
@@ -60,7 +66,7 @@ def main() -> None:
     arguments = parser.parse_args()
     arguments.duress, arguments.work = arguments.duress.resolve(), arguments.work.resolve()
     names = [name for name in CAUSES if name.startswith(tuple(arguments.names))] or parser.error("no such finding")
-    for package in sorted({package for name in names for package in FINDINGS[name].project.packages}):
+    for package in sorted({package for name in names for package in ALL_FINDINGS[name].project.packages}):
         install(package, arguments.duress)
 
     complete = 0
