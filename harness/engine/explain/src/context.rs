@@ -168,7 +168,12 @@ impl Ranking<'_> {
             best.offer((event.host.as_str(), sidecar, shape), score, position);
         }
         let mut ranked = best.ranked();
-        ranked.retain(|position| !selection.contains(*position));
+        // Several nodes often log the same warning.
+        let mut texts = BTreeSet::new();
+        ranked.retain(|position| match &selection.stream.events()[*position].detail {
+            Detail::Log { text, .. } => texts.insert(text) && !selection.contains(*position),
+            _ => false,
+        });
         ranked
     }
 }

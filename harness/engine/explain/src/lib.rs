@@ -16,7 +16,7 @@ mod values;
 mod waits;
 mod witness;
 
-use duress_checker_api::{Report, RunView};
+use duress_checker_api::{Report, RunView, Verdict};
 use duress_core::history::Time;
 use duress_core::history::fault_details::StackFrame;
 use duress_stream::EventStream;
@@ -52,6 +52,10 @@ pub fn explain(run: &RunView<'_>, report: &Report, time: Option<Time>, stream: &
         selection.add_closing_note(&window.to_string());
     }
     test_output::add(&mut selection, report);
+    if report.checker == test_output::CHECKER && report.verdict == Verdict::Unknown {
+        // The test was not shown to work, so the faults explain nothing.
+        return selection.finish(promise(&report.checker));
+    }
     if let Some(witness) = &witness {
         witness.add_operations(&mut selection);
     }

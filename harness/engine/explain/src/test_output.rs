@@ -6,6 +6,8 @@ use duress_stream::Detail;
 
 use crate::selection::Selection;
 
+/// The checker of test commands.
+pub(crate) const CHECKER: &str = "commands";
 const MAX_LINES: usize = 4;
 /// The number of last lines that stand for an output without a known kind of assertion.
 const LAST_LINES: usize = 2;
@@ -20,7 +22,7 @@ const PARTS: [&str; 5] = ["Error: ", "Exception: ", "AssertionError", "_test.go:
 
 /// Adds the assertion of the last test that failed before the violation.
 pub(crate) fn add(selection: &mut Selection<'_>, report: &Report) {
-    if report.checker != "commands" {
+    if report.checker != CHECKER {
         return;
     }
     let is_output = |detail: &Detail| matches!(detail, Detail::TestOutput { .. });

@@ -7,6 +7,7 @@ use duress_core::history::{Phase, Time};
 use duress_stream::{Detail, ThreadSnapshot, ThreadState};
 
 use crate::selection::Selection;
+use crate::test_output;
 
 const MAX_THREADS: usize = 2;
 /// A shorter wait is no hang, in nanoseconds.
@@ -15,7 +16,7 @@ const MIN_WAIT_NS: u64 = 1_000_000_000;
 /// Adds the long waits without a timeout that began during the workload: for a server, and then for a lock or another
 /// thread. A thread that waits for clients is idle.
 pub(crate) fn add(selection: &mut Selection<'_>, run: &RunView<'_>, report: &Report) {
-    let may_hang = report.class == Some(Class::Unavailable) || report.checker == "commands";
+    let may_hang = report.class == Some(Class::Unavailable) || report.checker == test_output::CHECKER;
     let (Some(main), Some(healed)) = (run.phase_start(Phase::Main), run.phase_start(Phase::Recovery)) else { return };
     if !may_hang {
         return;

@@ -4,9 +4,9 @@ use duress_checker_api::evidence::Violation;
 use duress_checker_api::{Class, FaultSpan, Report, Verdict};
 use duress_core::history::Time;
 use duress_explain::{Explanation, explain};
-use duress_health::log_patterns;
+use duress_health::{commands, log_patterns};
 use duress_hunt::Property;
-use duress_stream::{EventStream, file};
+use duress_stream::{Detail, EventStream, file};
 
 use super::RunResults;
 use crate::{RunDir, event_stream, program_sim};
@@ -37,13 +37,21 @@ impl RunResults {
         })
     }
 
-    /// The report of the violation or the outage that decides the verdict.
+    /// The report of the violation, the outage or the failing test that decides the verdict.
     #[doc(hidden)]
     pub fn explained_report(&self) -> Option<&Report> {
         let reports = self.results.reports.iter().filter(|report| report.verdict == self.results.verdict);
         let mut candidates: Vec<&Report> = reports.filter(|report| report.class == self.results.class).collect();
-        candidates.retain(|report| report.verdict == Verdict::Invalid || report.class == Some(Class::Unavailable));
+        candidates.retain(|report| match report.verdict {
+            Verdict::Invalid => true,
+            Verdict::Unknown if report.checker == commands::NAME => self.has_test_output(),
+            _ => report.class == Some(Class::Unavailable),
+        });
         candidates.into_iter().min_by_key(|report| report.core.is_empty())
+    }
+
+    fn has_test_output(&self) -> bool {
+        self.stream().events().iter().any(|event| matches!(event.detail, Detail::TestOutput { .. }))
     }
 
     /// The explanation of the [decisive report](Self::explained_report) of a run of processes.
@@ -53,7 +61,7 @@ impl RunResults {
             let mut report = self.explained_report()?.clone();
             let violation = self.violations.iter().find(|violation| violation.checker == report.checker);
             let time = violation.and_then(|violation| violation_time(&self.view()?.faults, violation));
-            if report.verdict != Verdict::Invalid {
+            if report.verdict != Verdict::Invalid && report.class == Some(Class::Unavailable) {
                 report.checker = Property::Unavailable.name().into();
             }
             self.explain(&report, time)

@@ -200,6 +200,12 @@ fn a_failed_test_shows_its_assertion_in_the_page_and_in_junit() {
     for report in ["junit.xml", "duress-runs/store/latest/report.html"] {
         assert!(here.read(report).contains(assertion), "{report}");
     }
+
+    // A test that fails before any fault is no finding, but its author needs the assertion too.
+    here.write("store.yaml", &here.read("store.yaml").replace("at: 0s", "at: 700ms"));
+    let run = here.json(RUN, 2);
+    assert_opens_with(&run, &[assertion]);
+    assert!(!run["excerpt"].to_string().contains("FAULT"), "{run:#}");
 }
 
 #[requires("userns", "cc")]
