@@ -20,9 +20,13 @@ fn log(millis: u64, host: &str, text: &str) -> StreamEvent {
 }
 
 fn message(millis: u64, from: &str, to: &str, data: &str) -> StreamEvent {
+    message_on(millis, (from, 1), (to, 2), data)
+}
+
+fn message_on(millis: u64, (from, from_port): (&str, u16), (to, to_port): (&str, u16), data: &str) -> StreamEvent {
+    let ports = (from_port, to_port);
     let payload = Payload::Data(data.into());
-    let message =
-        Message { to: to.into(), ports: (1, 2), protocol: "tcp".into(), is_dropped: false, transit_ns: 0, payload };
+    let message = Message { to: to.into(), ports, protocol: "tcp".into(), is_dropped: false, transit_ns: 0, payload };
     event(millis, from, Detail::Message(message))
 }
 
@@ -32,8 +36,13 @@ fn rename(millis: u64, host: &str, path: &str, error: Option<&str>) -> StreamEve
 }
 
 fn lines(report: &Report, events: Vec<StreamEvent>) -> Vec<String> {
-    let history = jsonl::read(HISTORY.as_bytes()).unwrap();
-    let (run, stream) = (Run::new(&history.events, false).unwrap(), EventStream::new(events, Recording::Logs, Time(0)));
+    lines_of(HISTORY, report, events)
+}
+
+fn lines_of(history: &str, report: &Report, events: Vec<StreamEvent>) -> Vec<String> {
+    let history = jsonl::read(history.as_bytes()).unwrap();
+    let (run, stream) =
+        (Run::new(&history.events, false).unwrap(), EventStream::new(events, Recording::Messages, Time(0)));
     let lines = explain(&(&run).into(), report, Some(Time(900_000_000)), &stream).lines;
     assert!(lines.len() <= MAX_LINES, "{lines:#?}");
     lines.iter().map(|line| line.trim().to_owned()).collect()
@@ -112,4 +121,27 @@ fn an_invariant_shows_its_line_among_many_of_the_same_shape() {
     let explanation = vec!["n1 at 0.5s (incarnation 1, log): the commit index is 500".into()];
     let lines = lines(&Report { explanation, ..Report::invalid("invariant", "violated") }, events);
     assert!(lines.contains(&"0.5000s n1 | the commit index is 500".into()), "{lines:#?}");
+}
+
+#[test]
+fn a_request_of_another_process_is_not_taken_for_that_of_the_value() {
+    let operations = r#"{"time":910000000,"type":"invoke","process":0,"host":"c1","node":"n1","f":"add","value":15}
+{"time":920000000,"type":"complete","process":0,"outcome":"ok","f":"add","value":15}
+{"time":930000000,"type":"invoke","process":0,"host":"c1","node":"n1","f":"read"}
+{"time":940000000,"type":"complete","process":0,"outcome":"ok","f":"read","result":[]}
+"#;
+    let (own, other, server) = (("c1", 7), ("c1", 8), ("n1", 80));
+    let explained = |request: &str| {
+        let events = vec![
+            message_on(910, own, server, "POST /add"),
+            message_on(911, other, server, "content-length: 15"),
+            message_on(912, own, server, request),
+            message_on(913, server, other, "200"),
+            message_on(919, server, own, "200"),
+        ];
+        let report = Report { core: vec![0, 1], ..Report::invalid("set", "lost") };
+        lines_of(&[HISTORY, operations].concat(), &report, events).split_off(1)
+    };
+    assert_eq!(explained("value=15"), ["0.9120s c1 -> n1: value=15"]);
+    assert_eq!(explained("MTU="), ["The value cannot be followed through the messages, as under TLS or an encoding."]);
 }

@@ -1,5 +1,7 @@
 //! Follows the value of an update through messages and files.
 
+use std::collections::BTreeMap;
+
 use duress_checker_api::RunView;
 use duress_core::history::{Host, Operation, Time, kills};
 use duress_stream::{Detail, FileCall, FileChange, Message, Payload, Recording};
@@ -32,26 +34,50 @@ impl<'a> Trail<'a> {
         self.update.node.as_ref().or(Some(&self.update.client.as_ref()?.node))
     }
 
-    /// Adds the first message with the value between the client's host and a node.
-    pub(crate) fn add_request(&self, selection: &mut Selection<'_>) {
-        let mut has_messages = false;
-        for (position, event) in selection.between(self.update.invoked_at(), self.acknowledged) {
-            let Detail::Message(Message { to, payload: Payload::Data(data), is_dropped: false, .. }) = &event.detail
-            else {
-                continue;
-            };
-            if self.client() != Some(&event.host) && self.client() != Some(to) {
-                continue;
+    /// The client's port, if a message is from or to the client's host.
+    fn client_port(&self, from: &Host, message: &Message) -> Option<u16> {
+        if self.client() == Some(from) {
+            Some(message.ports.0)
+        } else if self.client() == Some(&message.to) {
+            Some(message.ports.1)
+        } else {
+            None
+        }
+    }
+
+    /// The client's port of the update. Several processes share a host, so this takes the connection whose messages
+    /// best span the time from the invocation to the completion.
+    fn own_port(&self, selection: &Selection<'_>) -> Option<u16> {
+        let (mut first_sent, mut spans) = (BTreeMap::new(), BTreeMap::new());
+        for (_, event) in selection.between(self.update.invoked_at(), self.acknowledged) {
+            let (Detail::Message(message), Some(arrived)) = (&event.detail, event.time) else { continue };
+            let Some(port) = self.client_port(&event.host, message) else { continue };
+            let sent = arrived.0.saturating_sub(message.transit_ns);
+            if self.client() == Some(&event.host) {
+                if sent >= self.update.invoked_at().0 {
+                    first_sent.entry(port).or_insert(sent);
+                }
+            } else if let Some(first) = first_sent.get(&port) {
+                spans.insert(port, arrived.0.saturating_sub(*first));
             }
-            if self.marks.value_is_in(data) {
+        }
+        let (port, _) = spans.into_iter().max_by_key(|(_, span)| *span)?;
+        Some(port)
+    }
+
+    /// Adds the first message with the value on the update's connection.
+    pub(crate) fn add_request(&self, selection: &mut Selection<'_>) {
+        let Some(port) = self.own_port(selection).filter(|_| self.marks.has_value()) else { return };
+        for (position, event) in selection.between(self.update.invoked_at(), self.acknowledged) {
+            if let Detail::Message(message @ Message { payload: Payload::Data(data), is_dropped: false, .. }) =
+                &event.detail
+                && self.client_port(&event.host, message) == Some(port)
+                && self.marks.value_is_in(data)
+            {
                 return selection.add(position);
             }
-            has_messages = true;
         }
-        if has_messages && self.marks.has_value() {
-            selection
-                .add_closing_note("The value cannot be followed through the messages, as under TLS or an encoding.");
-        }
+        selection.add_closing_note("The value cannot be followed through the messages, as under TLS or an encoding.");
     }
 
     /// Adds the first delivered and the first dropped message with the value between two nodes.
