@@ -102,8 +102,21 @@ impl fmt::Display for HarmWindow {
                 write!(f, "does this before {end} and also {} earlier, but not just after.", calls(*earlier))
             }
             (WindowEdge::Beyond(earlier), WindowEdge::Beyond(later)) => {
-                write!(f, "does this at {} consecutive places between calls on files.", 1 + earlier + later)
+                let places = 1 + u64::from(*earlier) + u64::from(*later);
+                write!(f, "does this at {places} consecutive places between calls on files.")
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{HarmWindow, WindowEdge};
+
+    #[test]
+    fn a_stored_window_may_have_any_size() {
+        let edge = WindowEdge::Beyond(u32::MAX);
+        let window = HarmWindow { fault: "kill".into(), start: edge.clone(), end: edge };
+        assert!(window.to_string().contains("at 8589934591 consecutive places"), "{window}");
     }
 }

@@ -124,7 +124,7 @@ fn an_invariant_shows_its_line_among_many_of_the_same_shape() {
 }
 
 #[test]
-fn a_request_of_another_process_is_not_taken_for_that_of_the_value() {
+fn a_value_is_followed_through_its_own_request_and_its_own_log_line() {
     let operations = r#"{"time":910000000,"type":"invoke","process":0,"host":"c1","node":"n1","f":"add","value":15}
 {"time":920000000,"type":"complete","process":0,"outcome":"ok","f":"add","value":15}
 {"time":930000000,"type":"invoke","process":0,"host":"c1","node":"n1","f":"read"}
@@ -137,11 +137,19 @@ fn a_request_of_another_process_is_not_taken_for_that_of_the_value() {
             message_on(911, other, server, "content-length: 15"),
             message_on(912, own, server, request),
             message_on(913, server, other, "200"),
+            log(914, "n1", "stored 15"),
+            log(925, "n1", "stored 16"),
             message_on(919, server, own, "200"),
         ];
         let report = Report { core: vec![0, 1], ..Report::invalid("set", "lost") };
         lines_of(&[HISTORY, operations].concat(), &report, events).split_off(1)
     };
-    assert_eq!(explained("value=15"), ["0.9120s c1 -> n1: value=15"]);
-    assert_eq!(explained("MTU="), ["The value cannot be followed through the messages, as under TLS or an encoding."]);
+    assert_eq!(
+        explained("value=15"),
+        ["0.9120s c1 -> n1: value=15", "0.9140s n1 | stored 15", "0.9250s n1 | stored 16"]
+    );
+    assert_eq!(
+        explained("MTU=")[2..],
+        ["The value cannot be followed through the messages, as under TLS or an encoding."]
+    );
 }

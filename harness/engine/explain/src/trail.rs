@@ -12,6 +12,8 @@ use crate::values::Marks;
 
 /// The time after an acknowledgement within which a message with only the value still counts as its replication.
 const REPLICATION_DELAY_NS: u64 = 5_000_000;
+/// The precision of the times of a real process's log lines.
+const LOG_TIME_ERROR_NS: u64 = 10_000_000;
 
 /// An acknowledged update.
 pub(crate) struct Trail<'a> {
@@ -78,6 +80,20 @@ impl<'a> Trail<'a> {
             }
         }
         selection.add_closing_note("The value cannot be followed through the messages, as under TLS or an encoding.");
+    }
+
+    /// Adds the first line with the value that the answering node has logged during the update.
+    pub(crate) fn add_log_line(&self, selection: &mut Selection<'_>) {
+        let error = if selection.stream.recording == Recording::Logs { LOG_TIME_ERROR_NS } else { 0 };
+        let from = Time(self.update.invoked_at().0.saturating_sub(error));
+        for (position, event) in selection.between(from, Time(self.acknowledged.0.saturating_add(error))) {
+            if let Detail::Log { text, .. } = &event.detail
+                && Some(&event.host) == self.server()
+                && self.marks.value_is_named_in(text)
+            {
+                return selection.add(position);
+            }
+        }
     }
 
     /// Adds the first delivered and the first dropped message with the value between two nodes.

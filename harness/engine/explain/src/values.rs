@@ -39,6 +39,11 @@ impl Marks {
             || self.binary.as_ref().is_some_and(|bytes| text.contains(bytes))
     }
 
+    /// Whether a log line names the value as a word. A single digit would be in too many lines.
+    pub(crate) fn value_is_named_in(&self, line: &str) -> bool {
+        words(line).any(|word| word.len() > 1 && self.words.iter().any(|own| own == word))
+    }
+
     /// 2 if a text has the key and the value, and 1 if it has one of them that is hard to mistake.
     pub(crate) fn score(&self, text: &str) -> u8 {
         let has_key = self.key.as_ref().is_some_and(|key| carries(text, key));

@@ -54,6 +54,7 @@ impl Witness {
     pub(crate) fn follow(&self, selection: &mut Selection<'_>, run: &RunView<'_>) {
         let Some(update) = &self.update else { return };
         let Some(trail) = Trail::new(update) else { return };
+        trail.add_log_line(selection);
         if selection.stream.recording == Recording::Logs {
             return selection
                 .add_closing_note("This run has no record of messages and disk calls to follow the value by.");

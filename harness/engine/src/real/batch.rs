@@ -253,8 +253,8 @@ impl<'a> Batch<'a> {
         let (began, Confirmation::Missing, Some(directory)) = (Instant::now(), run.confirmation, &run.directory) else {
             return run;
         };
-        let is_invalid = run.is_invalid();
-        let repetition = self.supervise(scenario, directory, is_overdue, &|launch| launch.confirm(is_invalid));
+        let verdict = isolation::verdict(&run.outcome);
+        let repetition = self.supervise(scenario, directory, is_overdue, &|launch| launch.confirm(verdict));
         let elapsed = run.elapsed + began.elapsed();
         match repetition {
             Ok(Repetition::Kept(confirmation)) => BatchRun { confirmation, elapsed, ..run },

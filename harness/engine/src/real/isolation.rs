@@ -8,7 +8,7 @@
 use std::path::Path;
 use std::{fs, io};
 
-use duress_checker_api::Verdict;
+use duress_checker_api::{Class, Verdict};
 
 use crate::program_sim::{self, SimulationOptions};
 use crate::{Engine, Failure, RunDir, RunResults, event_stream};
@@ -43,9 +43,19 @@ impl Confirmation {
     }
 }
 
+/// The verdict of a run that was checked.
+pub(super) fn verdict(checked: &Result<RunResults, Failure>) -> Option<Verdict> {
+    Some(checked.as_ref().ok()?.results.verdict)
+}
+
 /// Whether a run has shown a violation.
 pub(super) fn is_invalid(checked: &Result<RunResults, Failure>) -> bool {
-    checked.as_ref().is_ok_and(|checked| checked.results.verdict == Verdict::Invalid)
+    verdict(checked) == Some(Verdict::Invalid)
+}
+
+/// Whether the target has stopped serving. Only the events of a repetition show what its threads wait for.
+pub(super) fn is_outage(checked: &Result<RunResults, Failure>) -> bool {
+    checked.as_ref().is_ok_and(|checked| !checked.interrupted && checked.results.class == Some(Class::Unavailable))
 }
 
 /// Whether a run has ended in a way that a corrupted simulator could cause: with a violation, or aborted for any reason.
@@ -62,12 +72,12 @@ pub(super) fn is_suspect(directory: &RunDir, checked: &Result<RunResults, Failur
 pub(super) fn repeat<T>(
     engine: &Engine,
     directory: &RunDir,
-    is_invalid: bool,
+    verdict: Option<Verdict>,
     run: impl Fn(&RunDir) -> Result<T, Failure>,
 ) -> Result<Repetition<T>, Failure> {
     let failed = |e| Failure::infrastructure("cannot repeat the run in isolation", e);
     // The events of an aborted run explain nothing, and a storm has many.
-    let events = ending(directory).is_some_and(|(_, abort)| abort.is_none());
+    let events = verdict != Some(Verdict::Valid) && ending(directory).is_some_and(|(_, abort)| abort.is_none());
     let options = SimulationOptions { isolated: true, events, coverage: None, ..program_sim::options(directory) };
     let path = directory.path().join(program_sim::ISOLATED);
     let isolate = || {
@@ -82,7 +92,7 @@ pub(super) fn repeat<T>(
             event_stream::take_over(&RunDir::open(&path).map_err(failed)?, directory);
             return discard().map(|()| Repetition::Kept(Confirmation::Confirmed));
         }
-        if is_invalid {
+        if verdict == Some(Verdict::Invalid) {
             discard()?;
             let (second_result, second) = isolate()?;
             if second.is_some() && second != isolated {

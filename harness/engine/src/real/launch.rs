@@ -59,8 +59,8 @@ pub fn execute(
     let launch = Launch { engine, backend, directory, scenario, options };
     let mut execution = launch.run()?;
     if execution.confirmation == Confirmation::Missing
-        && isolation::is_suspect(directory, &execution.checked)
-        && let Repetition::Replaced(isolated) = launch.confirm(isolation::is_invalid(&execution.checked))?
+        && (isolation::is_suspect(directory, &execution.checked) || isolation::is_outage(&execution.checked))
+        && let Repetition::Replaced(isolated) = launch.confirm(isolation::verdict(&execution.checked))?
     {
         execution = isolated;
     }
@@ -102,9 +102,9 @@ impl Launch<'_> {
     }
 
     /// Repeats a finished run in isolation, and checks the repetition if it replaces the run.
-    pub(super) fn confirm(&self, is_invalid: bool) -> Result<Repetition<Execution>, Failure> {
+    pub(super) fn confirm(&self, verdict: Option<Verdict>) -> Result<Repetition<Execution>, Failure> {
         let run = |repetition: &RunDir| self.run_controller(repetition).inspect(|(_, stops)| _ = stops.finished());
-        match isolation::repeat(self.engine, self.directory, is_invalid, run)? {
+        match isolation::repeat(self.engine, self.directory, verdict, run)? {
             Repetition::Kept(confirmation) => Ok(Repetition::Kept(confirmation)),
             Repetition::Replaced(ended) => self.check(ended, Confirmation::Replaced).map(Repetition::Replaced),
         }

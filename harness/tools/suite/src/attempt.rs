@@ -7,6 +7,7 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use duress_artifacts::ci::source_line;
 use duress_artifacts::hunt::{rerun_command, store_pages};
 use duress_artifacts::{counterexample, html};
 use duress_checker_api::{Class, Verdict};
@@ -44,6 +45,8 @@ pub(crate) struct Outcome {
     /// The checkers that found a violation.
     pub(crate) violated: Vec<String>,
     pub(crate) counterexample: Vec<String>,
+    /// The file and the line that the explanation points at.
+    pub(crate) source: Option<(String, usize)>,
     /// The command that repeats the run or the first finding.
     pub(crate) rerun: String,
     pub(crate) report: Option<PathBuf>,
@@ -221,6 +224,7 @@ fn hunt(
         counterexample: first
             .map(|finding| [&finding.excerpt[..], &finding.counterexample].concat())
             .unwrap_or_default(),
+        source: first.and_then(|finding| source_line(&finding.stack)),
         rerun: first.map_or_else(|| rerun_command(&hunt), |finding| hunt.replay_command(finding)),
         report: hunt.directory.as_ref().and_then(html::stored_report),
         repro: first.map(|finding| finding.repro.clone()),
@@ -244,6 +248,7 @@ impl Outcome {
             summary: first.summary.clone(),
             violated: distinct(report.violations.iter().map(|violation| &violation.property)),
             counterexample: [&first.excerpt[..], &first.counterexample].concat(),
+            source: source_line(&first.stack),
             rerun: format!("{} replay {} --allow-programs", program::name(), shell_path(file)),
             report: None,
             repro: Some(first.repro.clone()),
@@ -277,6 +282,7 @@ impl Outcome {
             summary,
             violated: distinct(failed.iter().flat_map(FailedCheck::incident).map(|check| &check.checker)),
             counterexample: [checked.opening(), &counterexample::steps(checked)].concat(),
+            source: checked.explanation().and_then(|explanation| source_line(&explanation.stack)),
             rerun,
             report: html::stored_report(directory),
             repro: None,

@@ -43,6 +43,9 @@ pub struct EntryResult {
     /// The counterexample, one step per line. For processes, the lines that explain it come first.
     #[serde(rename = "story")]
     pub counterexample: Vec<String>,
+    /// The file of the checkout and the line at which the program crashed, hung or was struck by the fault.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source: Option<(String, usize)>,
     /// The command that repeats the run.
     #[serde(rename = "again")]
     pub rerun: String,
@@ -100,6 +103,7 @@ fn evaluate(entry: &Entry, outcome: Outcome) -> EntryResult {
         class,
         violated: outcome.violated,
         counterexample: outcome.counterexample,
+        source: outcome.source,
         rerun: outcome.rerun,
         // JSON cannot hold a path that is not UTF-8.
         report: outcome.report.map(|path| path.to_string_lossy().into_owned().into()),
@@ -174,6 +178,7 @@ impl EntryResult {
         };
         let guarantee = CiCheck {
             explanation: self.counterexample.clone(),
+            source: self.source.clone(),
             ..CiCheck::new(name, self.verdict, self.class, &self.summary)
         };
         CiRun {
@@ -204,6 +209,7 @@ pub(crate) fn skipped(entry: &Entry, reason: &str) -> EntryResult {
         seed: entry.seed,
         violated: Vec::new(),
         counterexample: Vec::new(),
+        source: None,
         rerun: String::new(),
         report: None,
         repro: None,

@@ -74,17 +74,20 @@ fn a_kill_between_two_calls_is_shown_with_its_window_in_every_report() {
     ];
     assert_opens_with(finding, &events);
 
-    let sarif: Value = serde_json::from_str(&here.read("out.sarif")).unwrap();
-    let location = &sarif["runs"][0]["results"][0]["locations"][0]["physicalLocation"];
-    assert_eq!(
-        (&location["artifactLocation"]["uri"], &location["region"]["startLine"]),
-        (&"store.c".into(), &rename.into())
-    );
+    here.write("suite.yaml", "runs: [{scenario: store.yaml, backend: sim}]");
+    here.json("suite suite.yaml --sarif suite.sarif", 1);
+    for report in ["out.sarif", "suite.sarif"] {
+        let sarif: Value = serde_json::from_str(&here.read(report)).unwrap();
+        let location = &sarif["runs"][0]["results"][0]["locations"][0]["physicalLocation"];
+        let found = (&location["artifactLocation"]["uri"], &location["region"]["startLine"]);
+        assert_eq!(found, (&"store.c".into(), &rename.into()), "{report}");
+    }
     here.json(&format!("bundle {} --output bug.zip", finding["repro"].as_str().unwrap()), 0);
     here.shell("python3 -m zipfile -e bug.zip bug");
     for report in [
         "junit.xml",
         "out.sarif",
+        "suite.sarif",
         "out.md",
         "duress-runs/store-hunt/latest/report.html",
         "bug/ISSUE.md",
@@ -176,7 +179,9 @@ fn a_hang_shows_the_lock_that_threads_wait_for() {
     let edits = [("if (++logged % COMPACT_EVERY == 0) compact();", "if (++logged == 9) return;")];
     let here = checkout("store.c", &edits, BUILD_C, "none");
     let hunt = here.json("hunt store.yaml --backend sim --jobs 1 --runs 1 --shrink 0s --confirm 1", 1);
-    assert_opens_with(&hunt["findings"][0], &["has waited in futex since", " at store.c:"]);
+    for output in [&hunt["findings"][0], &here.json(RUN, 2)] {
+        assert_opens_with(output, &["has waited in futex since", " at store.c:"]);
+    }
 }
 
 #[requires("userns", "cc", "python3")]
@@ -211,13 +216,7 @@ fn a_failed_test_shows_its_assertion_in_the_page_and_in_junit() {
 #[requires("userns", "cc")]
 #[test]
 fn the_log_lines_of_real_processes_have_the_times_of_their_arrival() {
-    let edits = [
-        ("remember(number);\n    if", "remember(number); fprintf(stderr, \"kept %d\\n\", number);\n    if"),
-        ("    recover(\"base\");\n    recover(\"log\");", "fputs(\"starting empty\\n\", stderr);"),
-    ];
+    let edits = [("    recover(\"base\");\n    recover(\"log\");", "fputs(\"starting empty\\n\", stderr);")];
     let here = checkout("store.c", &edits, BUILD_C, "[{at: 500ms, duration: 250ms, kill: n1}]");
-    assert_opens_with(
-        &here.json("run store.yaml", 1),
-        &["s n1 | kept ", "FAULT kill", "s n1 | starting empty", "ok read"],
-    );
+    assert_opens_with(&here.json("run store.yaml", 1), &["ok add", "FAULT kill", "s n1 | starting empty", "ok read"]);
 }

@@ -36,10 +36,13 @@ pub struct SuiteEntry {
 impl SuiteEntry {
     /// Describes the entry for CI reports. CI systems upload attachments, so a result file cannot name any.
     pub fn ci_report(&self) -> CiRun {
-        let EntryResult { name, verdict, class, summary, seconds, seed, counterexample, rerun, .. } =
+        let EntryResult { name, verdict, class, summary, seconds, seed, counterexample, source, rerun, .. } =
             self.result.clone();
-        let check =
-            CiCheck { explanation: counterexample.clone(), ..CiCheck::new(&self.check, verdict, class, &summary) };
+        let check = CiCheck {
+            explanation: counterexample.clone(),
+            source,
+            ..CiCheck::new(&self.check, verdict, class, &summary)
+        };
         CiRun {
             name,
             file: self.file.clone(),
