@@ -13,7 +13,7 @@ use duress_hunt::{Anomaly, Property};
 use duress_scenario::{Faults, Scenario};
 
 use super::admission::{Admission, default_jobs, shares_hosts};
-use super::isolation::{self, Confirmation, Repetition};
+use super::isolation::{self, Confirmation, FirstResult, Repetition};
 use super::launch::{Execution, Launch, LaunchOptions};
 use super::pool::{self, lock};
 use super::preflight::check;
@@ -253,8 +253,8 @@ impl<'a> Batch<'a> {
         let (began, Confirmation::Missing, Some(directory)) = (Instant::now(), run.confirmation, &run.directory) else {
             return run;
         };
-        let verdict = isolation::verdict(&run.outcome);
-        let repetition = self.supervise(scenario, directory, is_overdue, &|launch| launch.confirm(verdict));
+        let first = FirstResult::of(&run.outcome);
+        let repetition = self.supervise(scenario, directory, is_overdue, &|launch| launch.confirm(first));
         let elapsed = run.elapsed + began.elapsed();
         match repetition {
             Ok(Repetition::Kept(confirmation)) => BatchRun { confirmation, elapsed, ..run },

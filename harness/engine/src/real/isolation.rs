@@ -22,7 +22,7 @@ pub(crate) enum Confirmation {
     Confirmed,
     /// An isolated run has replaced one that differed from it.
     Replaced,
-    /// The run is invalid, and stands because two isolated runs differ from each other as well.
+    /// The run has a violation or an outage, and stands because two isolated runs differ from each other as well.
     Unrepeatable,
 }
 
@@ -43,19 +43,30 @@ impl Confirmation {
     }
 }
 
-/// The verdict of a run that was checked.
-pub(super) fn verdict(checked: &Result<RunResults, Failure>) -> Option<Verdict> {
-    Some(checked.as_ref().ok()?.results.verdict)
+/// The result of the run that is repeated.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum FirstResult {
+    Valid,
+    /// The target has shown a violation, or has stopped serving.
+    Failed,
+    Undecided,
+}
+
+impl FirstResult {
+    pub(super) fn of(checked: &Result<RunResults, Failure>) -> FirstResult {
+        let Ok(checked) = checked else { return FirstResult::Undecided };
+        match checked.results.verdict {
+            Verdict::Valid => FirstResult::Valid,
+            Verdict::Invalid => FirstResult::Failed,
+            _ if !checked.interrupted && checked.results.class == Some(Class::Unavailable) => FirstResult::Failed,
+            _ => FirstResult::Undecided,
+        }
+    }
 }
 
 /// Whether a run has shown a violation.
 pub(super) fn is_invalid(checked: &Result<RunResults, Failure>) -> bool {
-    verdict(checked) == Some(Verdict::Invalid)
-}
-
-/// Whether the target has stopped serving. Only the events of a repetition show what its threads wait for.
-pub(super) fn is_outage(checked: &Result<RunResults, Failure>) -> bool {
-    checked.as_ref().is_ok_and(|checked| !checked.interrupted && checked.results.class == Some(Class::Unavailable))
+    checked.as_ref().is_ok_and(|checked| checked.results.verdict == Verdict::Invalid)
 }
 
 /// Whether a run has ended in a way that a corrupted simulator could cause: with a violation, or aborted for any reason.
@@ -72,12 +83,12 @@ pub(super) fn is_suspect(directory: &RunDir, checked: &Result<RunResults, Failur
 pub(super) fn repeat<T>(
     engine: &Engine,
     directory: &RunDir,
-    verdict: Option<Verdict>,
+    first: FirstResult,
     run: impl Fn(&RunDir) -> Result<T, Failure>,
 ) -> Result<Repetition<T>, Failure> {
     let failed = |e| Failure::infrastructure("cannot repeat the run in isolation", e);
     // The events of an aborted run explain nothing, and a storm has many.
-    let events = verdict != Some(Verdict::Valid) && ending(directory).is_some_and(|(_, abort)| abort.is_none());
+    let events = first != FirstResult::Valid && ending(directory).is_some_and(|(_, abort)| abort.is_none());
     let options = SimulationOptions { isolated: true, events, coverage: None, ..program_sim::options(directory) };
     let path = directory.path().join(program_sim::ISOLATED);
     let isolate = || {
@@ -92,12 +103,12 @@ pub(super) fn repeat<T>(
             event_stream::take_over(&RunDir::open(&path).map_err(failed)?, directory);
             return discard().map(|()| Repetition::Kept(Confirmation::Confirmed));
         }
-        if verdict == Some(Verdict::Invalid) {
+        if first == FirstResult::Failed {
             discard()?;
             let (second_result, second) = isolate()?;
             if second.is_some() && second != isolated {
                 engine.warn(
-                    "note: the violation cannot be replayed exactly, because a program has an input that the simulator \
+                    "note: the failure cannot be replayed exactly, because a program has an input that the simulator \
                      does not control",
                 );
                 return discard().map(|()| Repetition::Kept(Confirmation::Unrepeatable));

@@ -13,7 +13,7 @@ use duress_deploy_api::{Backend, SandboxHandle};
 use duress_health::maelstrom::has_uninitialized_node;
 use duress_scenario::Scenario;
 
-use super::isolation::{self, Confirmation, Repetition};
+use super::isolation::{self, Confirmation, FirstResult, Repetition};
 use crate::assemble::Scope;
 use crate::program_sim::{self, RunFingerprint};
 use crate::{Engine, Failure, Interrupt, Interruption, RunDir, RunResults, SIM, check, event_stream, exit};
@@ -58,9 +58,11 @@ pub fn execute(
     let _active = crate::run_dir::lock_active(directory.path());
     let launch = Launch { engine, backend, directory, scenario, options };
     let mut execution = launch.run()?;
+    // An outage is repeated too, because only the events of a repetition show what the threads wait for.
+    let first = FirstResult::of(&execution.checked);
     if execution.confirmation == Confirmation::Missing
-        && (isolation::is_suspect(directory, &execution.checked) || isolation::is_outage(&execution.checked))
-        && let Repetition::Replaced(isolated) = launch.confirm(isolation::verdict(&execution.checked))?
+        && (first == FirstResult::Failed || isolation::is_suspect(directory, &execution.checked))
+        && let Repetition::Replaced(isolated) = launch.confirm(first)?
     {
         execution = isolated;
     }
@@ -102,9 +104,9 @@ impl Launch<'_> {
     }
 
     /// Repeats a finished run in isolation, and checks the repetition if it replaces the run.
-    pub(super) fn confirm(&self, verdict: Option<Verdict>) -> Result<Repetition<Execution>, Failure> {
+    pub(super) fn confirm(&self, first: FirstResult) -> Result<Repetition<Execution>, Failure> {
         let run = |repetition: &RunDir| self.run_controller(repetition).inspect(|(_, stops)| _ = stops.finished());
-        match isolation::repeat(self.engine, self.directory, verdict, run)? {
+        match isolation::repeat(self.engine, self.directory, first, run)? {
             Repetition::Kept(confirmation) => Ok(Repetition::Kept(confirmation)),
             Repetition::Replaced(ended) => self.check(ended, Confirmation::Replaced).map(Repetition::Replaced),
         }

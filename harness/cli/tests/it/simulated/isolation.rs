@@ -41,6 +41,17 @@ fn the_violation_of_a_program_that_never_repeats_stands() {
 
 #[requires("userns")]
 #[test]
+fn the_outage_of_a_program_that_never_repeats_stands() {
+    let (workspace, outside) = (store(), Workspace::new());
+    outside.write("runs", "");
+    let line = format!("run store.yaml --set target.environment.RUNS={}", outside.path("").display());
+    let (run, was_replaced) = simulate(&workspace, &line, "freezes-once", 2);
+    assert!(run["outcome"] == "unavailable" && !was_replaced, "{run:#}");
+    assert!(outside.read("runs").len() >= 3);
+}
+
+#[requires("userns")]
+#[test]
 fn a_hunt_confirms_its_first_seed_and_its_violations() {
     let (workspace, hunt) = (store(), "hunt store.yaml --jobs 1 --shrink 0s --confirm 0");
     let (first_seed, was_replaced) = simulate(&workspace, &format!("{hunt} --runs 1"), "scribbles", 0);

@@ -92,6 +92,7 @@ int main(void) {
     if (has("scribbles") && overwrite(4 << 20, 1)) disk->count = 0;
     if (has("forgets")) disk->count = 0;
     if (has("varies") && count_runs() == 1) disk->count = 0;
+    if (has("freezes-once") && count_runs() == 1) pause();
     if (has("retries")) retry(-1, 0);
     if (has("catches-up")) retry(50, 0);
     if (strstr(getenv("DEFECT"), "chronic")) retry(-1, disk->starts > 1 ? 0 : 700000);
