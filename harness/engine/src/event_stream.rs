@@ -21,10 +21,10 @@ pub(crate) use self::arrivals::stamp_logs_during;
 pub use self::test_output::failed_test_logs;
 use crate::{RunDir, files};
 
-/// The [`HarmWindow`](duress_stream::HarmWindow) of a finding's run, as JSON.
+/// The [`FaultWindow`](duress_stream::FaultWindow) of a finding's run, as JSON.
 pub(crate) const WINDOW_FILE: &str = "window.json";
 
-/// The events of a run. Of the history and of each log, it has the last `limit`.
+/// Loads the events of a run. It keeps the last `limit` events of the history, and as many lines of each log.
 pub fn load(directory: &RunDir, run: &PackedRun, mask: &Mask, limit: usize) -> EventStream {
     let (mut events, history_from) = history::events(run, mask, limit);
     let recorded = recorded(directory).or_else(|| released::read_trace(directory));

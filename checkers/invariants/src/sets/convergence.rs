@@ -220,7 +220,7 @@ impl ReplicaFindings<'_, '_> {
         format!("{}.", text::list(&parts, 3))
     }
 
-    /// The operations that show one anomaly. Of the missing elements, the last one is closest to the event that lost it.
+    /// The operations that show one anomaly. The last missing element is chosen, because it is nearest to the loss.
     fn core(&self) -> Option<Vec<usize>> {
         let (missing, read) = if !self.lost.is_empty() {
             (self.lost, self.finals.values().next()?)

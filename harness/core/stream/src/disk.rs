@@ -1,4 +1,4 @@
-//! The calls that change files, and the ones between which a fault does harm.
+//! The calls that change files, and the ones between which a fault causes a violation.
 
 use std::fmt;
 
@@ -66,14 +66,14 @@ impl fmt::Display for FileCall {
 
 /// The result of moving a fault from one call on a file to the next, in repeated runs.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
-pub struct HarmWindow {
+pub struct FaultWindow {
     /// The kind of the fault, as in `kill`.
     pub fault: SmolStr,
     pub start: WindowEdge,
     pub end: WindowEdge,
 }
 
-/// One end of a [`HarmWindow`].
+/// One end of a [`FaultWindow`].
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum WindowEdge {
@@ -83,7 +83,7 @@ pub enum WindowEdge {
     Beyond(u32),
 }
 
-impl fmt::Display for HarmWindow {
+impl fmt::Display for FaultWindow {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let calls = |count: u32| if count == 1 { "1 call on a file".into() } else { format!("{count} calls on files") };
         write!(f, "In repeated runs, the {} ", self.fault)?;
@@ -111,12 +111,12 @@ impl fmt::Display for HarmWindow {
 
 #[cfg(test)]
 mod tests {
-    use super::{HarmWindow, WindowEdge};
+    use super::{FaultWindow, WindowEdge};
 
     #[test]
     fn a_stored_window_may_have_any_size() {
         let edge = WindowEdge::Beyond(u32::MAX);
-        let window = HarmWindow { fault: "kill".into(), start: edge.clone(), end: edge };
+        let window = FaultWindow { fault: "kill".into(), start: edge.clone(), end: edge };
         assert!(window.to_string().contains("at 8589934591 consecutive places"), "{window}");
     }
 }

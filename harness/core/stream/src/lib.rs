@@ -10,7 +10,7 @@ mod stream;
 mod text;
 mod timestamp;
 
-pub use disk::{FileCall, FileChange, HarmWindow, WindowEdge};
+pub use disk::{FaultWindow, FileCall, FileChange, WindowEdge};
 pub use event::{Detail, Message, Payload, StreamEvent, ThreadSnapshot, ThreadState};
 pub use stream::{EventStream, Recording};
 pub use text::{describe_stack, escape, legible};

@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use duress_core::history::Time;
 
-use crate::disk::HarmWindow;
+use crate::disk::FaultWindow;
 use crate::event::StreamEvent;
 
 /// The sources of a stream, besides the history and the output of tests.
@@ -28,7 +28,7 @@ pub struct EventStream {
     /// Events before this time may be missing, because a source has reached its bound.
     pub complete_from: Time,
     /// Present if a hunt has measured it.
-    pub window: Option<HarmWindow>,
+    pub window: Option<FaultWindow>,
 }
 
 impl EventStream {

@@ -81,9 +81,9 @@ impl Issue<'_> {
         match (repro, violation) {
             (Some(repro), _) => self.counterexample(&mut text, repro),
             (None, Some(violation)) => {
-                // The first line is the promise, which the previous section has stated.
-                if let [_, events @ ..] = &violation.excerpt[..] {
-                    self.block(&mut text, events);
+                // The excerpt keeps its promise, because it may explain another violation of the run.
+                if !violation.excerpt.is_empty() {
+                    self.block(&mut text, &violation.excerpt);
                     text.push_str("The checker's explanation:\n\n");
                 }
                 self.block(&mut text, &violation.explanation);

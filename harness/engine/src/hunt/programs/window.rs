@@ -1,4 +1,4 @@
-//! Finds the calls on files between which a finding's fault does harm, by moving it one call at a time.
+//! Finds the calls on files between which a finding's fault causes its violation, by moving it one call at a time.
 //!
 //! Each repeated run is the same as the finding's up to the fault. Its own events tell where the fault has struck.
 
@@ -9,7 +9,7 @@ use duress_explain::calls_before_fault;
 use duress_fault::{Kind, ProgramEvent, Trigger};
 use duress_hunt::{Anomaly, Purpose};
 use duress_program_sim_api::{MovedTrap, SimulationOptions};
-use duress_stream::{FileCall, HarmWindow, WindowEdge};
+use duress_stream::{FaultWindow, FileCall, WindowEdge};
 
 use super::executor::ProgramExecutor;
 use super::landmarks::FaultTimes;
@@ -68,26 +68,26 @@ impl ProgramExecutor<'_> {
         if start == WindowEdge::Beyond(0) && end == WindowEdge::Beyond(0) {
             return None;
         }
-        let window = HarmWindow { fault: Kind::standardize(&fault.kind).into(), start, end };
+        let window = FaultWindow { fault: Kind::standardize(&fault.kind).into(), start, end };
         files::write_json(&directory.path().join(event_stream::WINDOW_FILE), &window).ok()
     }
 }
 
 impl Search<'_> {
-    fn start(&self, mut harmful: Place) -> WindowEdge {
+    fn start(&self, mut failing: Place) -> WindowEdge {
         for moves in 0..MAX_MOVES {
-            match self.strike_after(harmful.calls - 1) {
-                Some((place, true)) => harmful = place,
-                Some((_, false)) => return WindowEdge::At(harmful.last_call),
+            match self.strike_after(failing.calls - 1) {
+                Some((place, true)) => failing = place,
+                Some((_, false)) => return WindowEdge::At(failing.last_call),
                 None => return WindowEdge::Beyond(moves),
             }
         }
         WindowEdge::Beyond(MAX_MOVES)
     }
 
-    fn end(&self, harmful: &Place) -> WindowEdge {
+    fn end(&self, failing: &Place) -> WindowEdge {
         for moves in 0..MAX_MOVES {
-            match self.strike_after(harmful.calls + u64::from(moves) + 1) {
+            match self.strike_after(failing.calls + u64::from(moves) + 1) {
                 Some((_, true)) => {}
                 Some((place, false)) => return WindowEdge::At(place.last_call),
                 None => return WindowEdge::Beyond(moves),
