@@ -83,7 +83,8 @@ pub struct Run<'a> {
     pub header: Option<Header>,
     /// The faults, in the order in which they first appear.
     pub faults: Vec<FaultSpan>,
-    /// Phase transitions in order, each with its time and event position.
+    /// Phase transitions in order, each with its time and event position. All rounds of a run form one main phase, which
+    /// includes the recoveries between them.
     pub phases: Vec<(Phase, Time, usize)>,
     /// Whether the run reached [`Phase::End`] and the history is not truncated.
     pub complete: bool,
@@ -154,12 +155,24 @@ impl<'a> Run<'a> {
                     run.fault(&mut known, evidence.fault, None);
                     run.faults[known[&evidence.fault]].evidence.push(evidence.clone());
                 }
-                EventKind::Phase { phase } => run.phases.push((*phase, event.time, at)),
+                EventKind::Phase { phase } => run.enter(*phase, event.time, at),
                 _ => {}
             }
         }
         run.complete = !truncated && run.phases.iter().any(|(phase, ..)| *phase == Phase::End);
         run
+    }
+
+    fn enter(&mut self, phase: Phase, time: Time, position: usize) {
+        // Only the recovery after the last round is a phase of its own.
+        let follows_round =
+            phase <= Phase::Recovery && matches!(self.phases[..], [.., (Phase::Main, ..), (Phase::Recovery, ..)]);
+        if follows_round {
+            self.phases.pop();
+        }
+        if !follows_round || phase != Phase::Main {
+            self.phases.push((phase, time, position));
+        }
     }
 
     fn fault(&mut self, known: &mut BTreeMap<u64, usize>, id: u64, event: Option<(Time, &FaultEvent)>) {

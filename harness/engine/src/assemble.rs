@@ -37,6 +37,9 @@ use self::workload_checkers::{Unchecked, declare_custom_operations, restrict};
 use crate::steps::{self, StepGenerator};
 use crate::{Engine, Failure};
 
+/// The time limit of a generator that also runs between rounds, for an unknown time. The end of the last round stops it.
+const TIME_OF_ROUNDS: Duration = Duration::from_hours(365 * 24);
+
 /// Permits the scenario's checker programs to run. Call this only for a scenario that the user has asked to run or has
 /// declared trusted: stored runs, repro files and bundles may come from anyone.
 pub fn allow_programs(scenario: &mut Scenario) {
@@ -47,6 +50,9 @@ pub fn allow_programs(scenario: &mut Scenario) {
 pub fn require_simulatable(engine: &Engine, scenario: &Scenario) -> Result<(), Failure> {
     if engine.target_of(scenario)?.machines().is_some() {
         require_plugins(engine, scenario)?;
+        if scenario.rounds().count() > 1 {
+            return Err(Failure::Usage("simulated state machines have one round; remove `limits.round`".into()));
+        }
         if let Some(refusal) = duress_hunt::unsupported_fault(scenario, &[]) {
             return Err(Failure::Usage(refusal));
         }
@@ -163,7 +169,7 @@ fn single_generator(
     let size = WorkloadSize {
         nodes: scenario.target.facts().serving_nodes().into(),
         concurrency: part.concurrency().into(),
-        time: scenario.time,
+        time: if scenario.rounds().count() > 1 { TIME_OF_ROUNDS } else { scenario.time },
     };
     let (workload, options) = (configure(engine, part), &part.options);
     let has_program =

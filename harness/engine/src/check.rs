@@ -181,6 +181,20 @@ fn check_in_scope(
     Ok(RunResults::new(directory, decision, facts(directory), history))
 }
 
+/// Whether the history and the logs of a run in progress have a violation already. This reads no other file, so that it does
+/// not make a simulated run depend on the length of its script.
+#[cfg(feature = "run")]
+pub(crate) fn has_violation(engine: &Engine, directory: &RunDir, scenario: &Scenario) -> bool {
+    let settings = Settings::from(budget_of(scenario));
+    let Ok(Some(history)) = packed_history(directory, settings.budget.history_bytes()) else { return false };
+    let Ok(run) = RunView::packed(&history) else { return false };
+    let mut examiner = assemble::examiner(engine, scenario, Scope::Varied);
+    for check in node_logs::examine(directory, scenario, &run.without_operations(), settings.budget.time) {
+        examiner = examiner.with(Box::new(check));
+    }
+    !examiner.decide_view(&run, &settings).violations.is_empty()
+}
+
 /// Reads all events of a run's history.
 pub fn history(directory: &RunDir) -> Result<StoredHistory, Failure> {
     read_history(

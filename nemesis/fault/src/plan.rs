@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use duress_core::seed::{Seed, shuffled};
 
-use crate::{AdminFault, DataFault, Effect, Fault, Grudge, Kind, Leeway, On, Schedule, Selector, Sides, TimedFault};
+use crate::{AdminFault, DataFault, Effect, Fault, Grudge, Kind, Leeway, On, Rounds, Schedule, Selector, Sides, TimedFault};
 
 /// The parameters of a random schedule.
 ///
@@ -76,6 +76,7 @@ const CHOICES: u64 = 2;
 const DURATION: u64 = 3;
 const STARTS: u64 = 4;
 const EFFECTS: u64 = 5;
+const ROUNDS: u64 = 6;
 
 /// The maximum number of faults in a schedule.
 const MAX_FAULTS: u64 = 100_000;
@@ -142,6 +143,21 @@ impl Plan {
         let mut additions = 0..self.spare_nodes;
         let faults = faults.filter(|timed| timed.fault.kind() != Kind::AddNode || additions.next().is_some());
         Schedule::new(faults.filter(|timed| timed.end() <= total).collect())
+    }
+
+    /// The schedule of several rounds, each of which draws its own faults.
+    pub fn schedule_in_rounds(&self, seed: Seed, rounds: Rounds) -> Schedule {
+        let (mut plan, mut all, mut numbers) = (self.clone(), Vec::new(), 1..);
+        for round in 0..rounds.count() {
+            let own_seed = Seed(seed.decide(&[ROUNDS, round as u64]).bits());
+            let mut faults = plan.schedule(own_seed, rounds.duration(round)).faults().to_vec();
+            for (timed, number) in faults.iter_mut().zip(&mut numbers) {
+                timed.number = number;
+                plan.spare_nodes -= usize::from(timed.fault.kind() == Kind::AddNode);
+            }
+            all.push(faults);
+        }
+        Schedule::new(rounds.join(all))
     }
 
     /// The kinds that a schedule can contain, each once.

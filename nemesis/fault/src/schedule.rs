@@ -56,6 +56,24 @@ impl TimedFault {
         self.when.as_ref().and_then(Trigger::window).is_some_and(|window| window.timeout.is_some())
     }
 
+    /// The time of the fault, or the opening of its window, if that counts from the start of the main phase.
+    pub fn fixed_time(&self) -> Option<Duration> {
+        match &self.when {
+            None => Some(self.at),
+            Some(when) if when.awaited().is_none() => when.window().map(|window| window.delay),
+            Some(_) => None,
+        }
+    }
+
+    /// The [fixed time](Self::fixed_time), for a change.
+    pub fn fixed_time_mut(&mut self) -> Option<&mut Duration> {
+        self.fixed_time()?;
+        match &mut self.when {
+            Some(Trigger::Within(window)) => Some(&mut window.delay),
+            _ => Some(&mut self.at),
+        }
+    }
+
     /// The heal time, relative to the start of the main phase or to the trigger.
     pub fn end(&self) -> Duration {
         self.at.saturating_add(self.lasts)

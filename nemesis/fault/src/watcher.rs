@@ -56,11 +56,21 @@ impl TriggerWatcher {
         let mut watcher = TriggerWatcher::default();
         for (number, trigger) in triggered {
             watcher.has_windows |= trigger.window().is_some();
-            if let Some(first) = trigger.window().map_or(Some(trigger), |window| window.since.as_ref()) {
-                watcher.watch(number, first.clone());
-            }
+            watcher.watch_from_start(number, trigger);
         }
         watcher
+    }
+
+    /// Adds the first part of a fault's trigger. For a window, that is the faults from which it counts.
+    pub fn watch_from_start(&mut self, number: u64, trigger: &Trigger) {
+        if let Some(first) = trigger.window().map_or(Some(trigger), |window| window.since.as_ref()) {
+            self.watch(number, first.clone());
+        }
+    }
+
+    /// Removes all triggers. The roles remain as the baseline of later ones.
+    pub fn clear(&mut self) {
+        self.waiting.clear();
     }
 
     /// Adds the trigger of a fault.

@@ -2,6 +2,7 @@
 
 mod membership;
 mod quiet;
+mod rounds;
 mod triggers;
 mod unscheduled;
 
@@ -42,6 +43,8 @@ pub struct FaultScheduler {
     unscheduled: Unscheduled,
     /// The end of the latest quiet period.
     quiet_until: Option<u64>,
+    /// The number of rounds that have begun.
+    begun_rounds: usize,
 }
 
 /// The progress of the run.
@@ -50,7 +53,7 @@ enum Phase {
     /// The cluster is starting. Only log lines and traps, and the faults that they trigger, start faults.
     Starting,
     Main,
-    /// No scheduled fault is injected any more.
+    /// No scheduled fault is injected, unless another round begins.
     Ended,
 }
 
@@ -74,6 +77,8 @@ impl ScheduledFault {
 /// The progress of a scheduled fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum ScheduleState {
+    /// The fault belongs to this later round.
+    InRound(usize),
     /// The trigger has not fired, or the main phase has not begun.
     Waiting,
     /// The trigger's window opens after its delay.
@@ -197,18 +202,21 @@ impl FaultScheduler {
             active_faults: Vec::new(),
             held: None,
             quiet_until: None,
+            begun_rounds: 0,
             phase: Phase::Starting,
             membership: Membership::new(config),
         }
     }
 
-    /// The main phase begins: the schedule's times are counted from now.
+    /// The main phase, or its next round, begins: the times of its faults are counted from now.
     pub fn begin(&mut self, now: u64) -> Vec<FaultCommand> {
         assert_ne!(self.phase, Phase::Main, "the main phase begins twice");
         self.phase = Phase::Main;
+        self.admit_next_round();
         self.triggers.begin();
         let count = self.planned.len();
         let start = |index: usize| match &self.planned[index].timed.when {
+            _ if self.planned[index].state != ScheduleState::Waiting => None,
             None => self.schedule_injection(index, now),
             Some(Trigger::Within(window)) if window.since.is_none() => self.schedule_opening(index, now),
             Some(_) => None,
@@ -536,7 +544,7 @@ impl FaultScheduler {
         self.repeat_interval(number).map(wait).into_iter().collect()
     }
 
-    /// Ends the main phase. Pending faults are recorded as not injected, except those that a plan could equally have
+    /// Ends the main phase or a round. Pending faults are recorded as not injected, except those that a plan could equally have
     /// left out. With `hold`, the nodes outside the quorum are made unavailable before anything is
     /// [healed](Self::heal_all), so that they are never reachable in between.
     pub fn end_main_phase(&mut self, hold: bool, now: u64) -> Vec<FaultCommand> {
@@ -567,16 +575,20 @@ impl FaultScheduler {
                 (ScheduleState::Waiting | ScheduleState::Opening | ScheduleState::Open, None, _) => {
                     unreachable!("the main phase schedules all untriggered faults")
                 }
-                (ScheduleState::Applied | ScheduleState::Abandoned, ..) => continue,
+                (ScheduleState::InRound(_) | ScheduleState::Applied | ScheduleState::Abandoned, ..) => continue,
             };
             commands.extend(self.abandon(index, &why, now));
         }
-        self.triggers = TriggerWatcher::default();
+        if self.has_later_faults() {
+            self.triggers.clear();
+        } else {
+            self.triggers = TriggerWatcher::default();
+        }
         // A membership change or an upgrade in progress could never finish with nodes held back.
         let hold = hold && self.exclusive_fault().is_none() && self.quiet_until.is_none_or(|end| end <= now);
         let members = self.members();
         let first = self.heal_first.filter(|_| hold).map(|first| self.membership.quorum(first, members.len()));
-        let held = first.and_then(|first| QuorumSplit::draw(&members, &self.clients, first, self.seed.derive("heal")));
+        let held = first.and_then(|first| QuorumSplit::draw(&members, &self.clients, first, self.quorum_seed()));
         if let Some(held) = held {
             let number = self.unscheduled.next();
             commands.push(self.apply(number, held.fault.clone(), None, Vec::new()));

@@ -65,6 +65,10 @@ impl Generator for CombinedGenerator {
         all.into_iter().map(|(_, operation)| operation).collect()
     }
 
+    fn round_reads(&self) -> Vec<FinalOp> {
+        self.parts.iter().flat_map(|part| part.generator.round_reads()).collect()
+    }
+
     fn follow_up(&mut self, node: usize, completion: &Completion) -> Option<Op> {
         self.parts.iter_mut().find(|part| part.scope.contains(&completion.op))?.generator.follow_up(node, completion)
     }

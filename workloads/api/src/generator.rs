@@ -68,6 +68,12 @@ pub trait Generator: Send {
         Vec::new()
     }
 
+    /// The reads that follow a round, if a run has several. They show the loss of an update before the next round
+    /// overwrites it, and must change nothing.
+    fn round_reads(&self) -> Vec<FinalOp> {
+        Vec::new()
+    }
+
     /// The operation that continues a final operation on the same `node`, for reads that take several requests.
     /// Called with each completion of the final phase. Every such chain must end with `None`.
     fn follow_up(&mut self, _node: usize, _completion: &Completion) -> Option<Op> {
@@ -106,6 +112,10 @@ impl<G: Generator + ?Sized> Generator for Box<G> {
 
     fn finale(&self) -> Vec<FinalOp> {
         (**self).finale()
+    }
+
+    fn round_reads(&self) -> Vec<FinalOp> {
+        (**self).round_reads()
     }
 
     fn follow_up(&mut self, node: usize, completion: &Completion) -> Option<Op> {

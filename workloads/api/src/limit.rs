@@ -22,6 +22,10 @@ macro_rules! forward_to_inner {
             self.inner.finale()
         }
 
+        fn round_reads(&self) -> Vec<FinalOp> {
+            self.inner.round_reads()
+        }
+
         fn follow_up(&mut self, node: usize, completion: &Completion) -> Option<Op> {
             self.inner.follow_up(node, completion)
         }

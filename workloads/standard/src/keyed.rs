@@ -96,6 +96,18 @@ impl<T: ObjectKind> Keyed<T> {
         let next = fresh(&self.kind, number);
         self.retired.push(std::mem::replace(&mut self.active[index], next));
     }
+
+    fn final_operations<'a>(&'a self, objects: impl Iterator<Item = &'a InUse<T::Object>>) -> Vec<FinalOp> {
+        let nodes = self.nodes.max(1);
+        let mut operations = Vec::new();
+        for op in objects.flat_map(|object| self.kind.final_ops(&object.state)) {
+            let times = if op.f.is_read() { nodes.min(2) } else { 1 };
+            for _ in 0..times {
+                operations.push(FinalOp { node: operations.len() % nodes, op: op.clone() });
+            }
+        }
+        operations
+    }
 }
 
 fn fresh<T: ObjectKind>(kind: &T, number: u64) -> InUse<T::Object> {
@@ -140,19 +152,17 @@ impl<T: ObjectKind> Generator for Keyed<T> {
     /// Reads back every object that was used, rotating through the nodes. The newest come first. The others follow
     /// in an order of which every prefix covers all ages, in case the read-back runs out of time.
     fn finale(&self) -> Vec<FinalOp> {
-        let nodes = self.nodes.max(1);
         let mut by_age = self.active.iter().chain(self.retired.iter().rev());
         let newest: Vec<_> = by_age.by_ref().take(NEWEST).collect();
         let older: Vec<_> = by_age.filter(|object| object.used > 0).collect();
-        let objects = newest.into_iter().chain(spread(older.len()).map(|index| older[index]));
-        let mut operations = Vec::new();
-        for op in objects.flat_map(|object| self.kind.final_ops(&object.state)) {
-            let times = if op.f.is_read() { nodes.min(2) } else { 1 };
-            for _ in 0..times {
-                operations.push(FinalOp { node: operations.len() % nodes, op: op.clone() });
-            }
-        }
-        operations
+        self.final_operations(newest.into_iter().chain(spread(older.len()).map(|index| older[index])))
+    }
+
+    /// Nothing overwrites a retired object, so only the active ones are read.
+    fn round_reads(&self) -> Vec<FinalOp> {
+        let mut reads = self.final_operations(self.active.iter().filter(|object| object.used > 0));
+        reads.retain(|read| read.op.f.is_read());
+        reads
     }
 
     /// A final proposal only asks for the decision.

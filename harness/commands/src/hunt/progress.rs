@@ -142,11 +142,15 @@ fn load(scenario: &Scenario) -> String {
     format!("{nodes}, {}{rate}", text::count(workload.concurrency().into(), "client"))
 }
 
-/// Summarizes a schedule, as in "2 partition + 1 kill".
+/// Summarizes a schedule, as in "3 rounds, 2 partition + 1 kill".
 fn faults(scenario: &Scenario) -> String {
     let schedule = scenario.schedule(Seed(scenario.seed.unwrap_or_default()));
     let mut kinds: Vec<_> = schedule.faults().iter().map(|timed| timed.fault.kind()).collect();
     kinds.sort_unstable();
     let counts: Vec<_> = kinds.chunk_by(|a, b| a == b).map(|same| format!("{} {:#}", same.len(), same[0])).collect();
-    if counts.is_empty() { "no faults".into() } else { counts.join(" + ") }
+    let faults = if counts.is_empty() { "no faults".into() } else { counts.join(" + ") };
+    match scenario.rounds().count() {
+        1 => faults,
+        rounds => format!("{rounds} rounds, {faults}"),
+    }
 }

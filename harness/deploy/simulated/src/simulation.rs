@@ -87,7 +87,9 @@ pub fn simulate(
     }
     subsystems.push(Box::new(Locks::new(containers.clone())));
     subsystems.push(Box::new(OutputLimit::new(directory)));
-    subsystems.push(Box::new(StormWatch::new(directory)));
+    let storm_watch = StormWatch::new(directory);
+    let main_began = storm_watch.main_began.clone();
+    subsystems.push(Box::new(storm_watch));
     subsystems.extend((!sandbox.images.0.is_empty()).then(|| Box::new(containers.clone()) as Box<dyn Subsystem>));
     subsystems.extend(duress_subsystems::syscalls::subsystems(sockets, containers));
     subsystems.push(Box::new(DiskSubsystem::default()));
@@ -112,6 +114,7 @@ pub fn simulate(
         message_hash: format!("{:016x}", report.message_hash),
         stops: report.stops,
         virtual_ns: report.virtual_time,
+        real_main_ns: main_began.get().map_or(0, |began| began.elapsed().as_nanos() as u64),
         cores: cores.take(),
         files: loaded.take().map(|path| (path.display().to_string(), path)).collect(),
         blocks: coverage.as_ref().map(Coverage::results),

@@ -4,10 +4,13 @@
 //! below it, and such a run would take minutes. The faults and the load are read from the history, and everything is
 //! counted in stops and virtual time, so a replay ends at the same point.
 
+use std::cell::OnceCell;
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::Read;
 use std::path::{Path, PathBuf};
+use std::rc::Rc;
+use std::time::Instant;
 
 use duress_core::history::{Event, EventKind, Phase, Stage};
 use duress_program_sim_api::{Abort, AbortCause};
@@ -50,6 +53,8 @@ pub(crate) struct StormWatch {
     /// The number of stops at which the next check is due.
     next_check: u64,
     main_phase: Point,
+    /// The real time at which the first round began. Only this subsystem follows the history, so it notes that too.
+    pub(crate) main_began: Rc<OnceCell<Instant>>,
     /// The rate before the first fault, once there has been one.
     healthy_rate: Option<u64>,
     active_faults: BTreeSet<u64>,
@@ -80,7 +85,10 @@ impl StormWatch {
 
     fn follow(&mut self, Event { kind, .. }: Event, now: Point) {
         match kind {
-            EventKind::Phase { phase: Phase::Main } => self.main_phase = now,
+            EventKind::Phase { phase: Phase::Main } => {
+                self.main_phase = now;
+                self.main_began.get_or_init(Instant::now);
+            }
             EventKind::Fault(fault) if !matches!(fault.kind.as_str(), "exit" | "halt") => {
                 let from = Some(self.main_phase).filter(|main| now.time - main.time >= MIN_HEALTHY);
                 self.healthy_rate.get_or_insert(now.rate_since(from.unwrap_or_default()));

@@ -101,7 +101,7 @@ impl Cursor {
         let (mut corpus, mut random) = (Corpus::default(), Random::new(Seed(0)));
         for StoredCase { case, feature: (bits, micros, events) } in &self.corpus {
             let (recipe, at) = (read(case, "corpus", format)?, Duration::from_micros(*micros));
-            let feature = Feature::from_bits(*bits).ok_or("cursor.corpus: unknown feature")?;
+            let feature = Feature::try_from(*bits).map_err(|problem| format!("cursor.corpus: {problem}"))?;
             corpus.add(&recipe, &[(feature, Moment { at: at.min(recipe.time), events: *events })], &mut random);
         }
         Ok(corpus)

@@ -15,7 +15,7 @@ use duress_scenario::KnownFinding;
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 
-use crate::aiming::{Knowledge, Lesson};
+use crate::aiming::{EventModel, ObservedRound};
 use crate::guided::{Checkpoint, Feature, Moment, Recipe, Root};
 use crate::{Anomaly, Case, FailedCheck, FindingRecord, Tuning, Undecided, Violation, remove_known};
 
@@ -49,7 +49,7 @@ pub struct Capabilities {
     /// A case always yields the same run. One run then clears a regression, and the findings do not depend on the number
     /// of threads.
     pub is_exact: bool,
-    /// It can return to a moment of a run and try several futures. Otherwise a branch runs from the start.
+    /// It can return to a moment of a run and try several futures.
     pub has_snapshots: bool,
     /// It can aim faults at the steps of a running case, so a guided search may start from cases without any.
     pub aims_faults: bool,
@@ -111,7 +111,7 @@ pub enum Task {
     Repeat(Vec<Arc<Recipe>>),
     /// Starts from a new case, and reports features.
     Fresh(Root),
-    /// Follows a case up to a moment, and continues differently.
+    /// Follows a case up to a moment, and continues differently. Only an executor with snapshots gets this task.
     Branch(Checkpoint),
 }
 
@@ -138,8 +138,8 @@ pub struct Control<'a> {
     pub attempt: usize,
     /// The source of the task's own random choices.
     pub seed: Seed,
-    /// The lessons of the runs that were counted before the task was planned.
-    pub(crate) knowledge: &'a Knowledge,
+    /// The events of the runs that were counted before the task was planned.
+    pub(crate) model: &'a EventModel,
     pub(crate) position: u64,
     /// Whether the search needs this task for any verdict, so that it starts even after the time limit.
     pub(crate) is_required: bool,
@@ -205,8 +205,12 @@ impl Control<'_> {
 
     /// The time for checking a run: all of `allowed`, unless that outlasts the search by more than [`GRACE`].
     pub(crate) fn check_time(&self, allowed: Duration) -> Duration {
-        let left = self.limits.deadline.map(|deadline| deadline.saturating_duration_since(Instant::now()));
-        left.map_or(allowed, |left| allowed.min(left.saturating_add(GRACE)))
+        self.time_left().map_or(allowed, |left| allowed.min(left.saturating_add(GRACE)))
+    }
+
+    /// The time until the search's limit, if it has one.
+    pub fn time_left(&self) -> Option<Duration> {
+        self.limits.deadline.map(|deadline| deadline.saturating_duration_since(Instant::now()))
     }
 
     /// Whether a run in progress can be abandoned without a result.
@@ -255,7 +259,7 @@ pub struct RunResult {
     /// The case with its faults spelled out, and the features that the run reached.
     pub features: Option<(Arc<Recipe>, Reached)>,
     /// The events of the run, if the search is to learn them for later tasks.
-    pub lesson: Option<Box<Lesson>>,
+    pub observed: Option<Box<ObservedRound>>,
     /// The data that is kept of the run.
     pub kept: KeptRun,
 }
@@ -331,7 +335,7 @@ impl RunResult {
             is_unchecked_regression: false,
             measured: Measurements::default(),
             features: None,
-            lesson: None,
+            observed: None,
             kept: KeptRun::Nothing,
         }
     }
@@ -363,9 +367,9 @@ mod tests {
         for (deadline, expected) in [(None, allowed), (Some(now + allowed * 100), allowed), (Some(now), GRACE)] {
             let limits =
                 &Limits { progress, deadline, keep_going: false, known: &[], is_exact: true, end: u64::MAX.into() };
-            let (purpose, knowledge) = (Purpose::Regression, &Knowledge::default());
+            let (purpose, model) = (Purpose::Regression, &EventModel::default());
             let control =
-                Control { purpose, attempt: 0, seed: Seed(1), knowledge, position: 0, is_required: true, limits };
+                Control { purpose, attempt: 0, seed: Seed(1), model, position: 0, is_required: true, limits };
             assert_eq!(control.check_time(allowed), expected);
         }
     }

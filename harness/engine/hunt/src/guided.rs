@@ -15,7 +15,7 @@ use duress_scenario::{Faults, Scenario};
 
 pub(crate) use self::corpus::Corpus;
 pub use self::corpus::{Checkpoint, Moment};
-pub use self::features::{Feature, ProgramFeature};
+pub use self::features::Feature;
 pub use self::store::CaseFormat;
 pub(crate) use self::task::{Explored, SearchSpace};
 use crate::ExtraFaults;

@@ -190,8 +190,8 @@ impl MachineWorker<'_> {
             Task::Fresh(root) => vec![space.fresh(*root)],
             Task::Branch(checkpoint) => vec![space.branch(checkpoint, &mut random)],
         };
-        space.run(&starts, (random, control.knowledge.clone()), runner.as_mut(), &mut |explored| {
-            let Explored { recipe, features, run, shared, lesson } = explored;
+        space.run(&starts, (random, control.model.clone()), runner.as_mut(), &mut |explored| {
+            let Explored { recipe, features, run, shared, observed } = explored;
             let (recipe, checked) = (Arc::new(recipe), check_run(run, varied, &machines.budget(control)));
             let origin = match task {
                 Task::Fresh(Root::Swarm(seed)) => Origin::Seed(*seed),
@@ -205,7 +205,7 @@ impl MachineWorker<'_> {
                 result.measured.events -= shared.0;
                 result.measured.simulated -= shared.1;
                 // The runs around one without a verdict would mostly have none either.
-                RunResult { features: result.undecided.is_none().then_some((recipe, features)), lesson, ..result }
+                RunResult { features: result.undecided.is_none().then_some((recipe, features)), observed, ..result }
             }));
             if control.is_wanted() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         });

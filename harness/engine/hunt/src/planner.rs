@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use duress_core::seed::Seed;
 use duress_scenario::KnownFinding;
 
-use crate::aiming::{Knowledge, Lesson};
+use crate::aiming::EventModel;
 use crate::budget::{Budget, Strategy};
 use crate::executor::{Capabilities, Origin, Purpose, RunResult, Task, Variation};
 use crate::guided::{Checkpoint, Corpus, Recipe, Root};
@@ -24,8 +24,6 @@ const GENERATION: usize = 64;
 const SEEDS_PER_GENERATION: usize = 4;
 /// The number of seeds that run before the first generation. They find the shallow bugs, and a seed repeats those.
 const OPENING_SEEDS: u64 = 64;
-/// Without snapshots: the number of seeds before the first branch.
-const WARM_UP: u64 = 4;
 /// During the head start, one in this many seeds also runs as written.
 const HEAD_START_STRIDE: u64 = 4;
 /// The number of runs before the first one without faults. A shorter search stays as quick as its runs.
@@ -67,7 +65,7 @@ pub(crate) struct Job {
     pub(crate) purpose: Purpose,
     pub(crate) attempt: usize,
     pub(crate) seed: Seed,
-    pub(crate) knowledge: Knowledge,
+    pub(crate) model: EventModel,
     /// The distance of a consecutive seed from the first.
     pub(crate) offset: Option<u64>,
     /// Whether the task's seed then runs without faults, unless it has failed already. Faults can keep a workload from
@@ -88,7 +86,7 @@ impl Job {
             purpose: Purpose::Search,
             attempt: 0,
             seed,
-            knowledge: Knowledge::default(),
+            model: EventModel::default(),
             offset: None,
             also_without_faults: false,
             also_as_written: false,
@@ -105,7 +103,7 @@ pub(crate) struct Planner<'a> {
     /// Cases from corpus files that have not run yet.
     pub(crate) stored: VecDeque<Arc<Recipe>>,
     pub(crate) corpus: Corpus,
-    knowledge: Knowledge,
+    model: EventModel,
     budget: Budget,
     random: Random,
     /// The offsets of seeds that an earlier attempt left out, and of the first seed that none has reached.
@@ -131,7 +129,7 @@ impl<'a> Planner<'a> {
             queue: VecDeque::new(),
             stored: options.stored.iter().cloned().collect(),
             corpus: Corpus::default(),
-            knowledge: Knowledge::default(),
+            model: EventModel::default(),
             budget: Budget::new(&capabilities.tuning),
             random: Random::new(seed),
             skipped: cursor.skipped.iter().copied().collect(),
@@ -184,7 +182,7 @@ impl<'a> Planner<'a> {
             let also_without_faults =
                 self.capabilities.variation.is_some_and(|variation| omits_faults(variation, position));
             self.planned += 1;
-            self.queue.push_back(Job { also_without_faults, knowledge: self.knowledge.clone(), ..job });
+            self.queue.push_back(Job { also_without_faults, model: self.model.clone(), ..job });
         }
     }
 
@@ -192,7 +190,7 @@ impl<'a> Planner<'a> {
         let opening = match self.capabilities.has_snapshots {
             _ if !self.options.stored.is_empty() => 0,
             true => OPENING_SEEDS.min(self.options.runs.map_or(u64::MAX, |runs| runs / 4)),
-            false => WARM_UP,
+            false => 1,
         };
         if !self.options.is_guided || self.planned < opening {
             let job = self.seed_job(self.planned);
@@ -224,19 +222,20 @@ impl<'a> Planner<'a> {
         Job { offset: Some(offset), also_as_written, ..Job::new(Task::Run(Origin::Seed(seed)), Seed(seed)) }
     }
 
-    /// The next job of an executor whose runs take too long to wait for a generation.
+    /// The next job of an executor without snapshots. It never branches, because a branch would repeat the whole start.
     fn single_job(&mut self) -> Job {
-        // Seeds fit the numbers of every JSON reader.
-        let seed = Seed(self.random.next().bits() >> 12);
-        let task = match self.random.chance(self.capabilities.tuning.branch_share) {
-            true => self.stored.pop_front().map(|recipe| Task::Repeat(vec![recipe])).or_else(|| {
-                let checkpoint = self.corpus.choose(1, &self.capabilities.tuning, &mut self.random).pop();
-                checkpoint.map(Task::Branch)
-            }),
-            false => (self.capabilities.aims_faults && self.random.chance(self.capabilities.tuning.informed_share))
-                .then_some(Task::Fresh(Root::Swarm(seed.0))),
-        };
-        task.map_or_else(|| self.seed_job(self.planned), |task| Job::new(task, seed))
+        let tuning = self.capabilities.tuning;
+        if self.random.chance(tuning.stored_share)
+            && let Some(recipe) = self.stored.pop_front()
+        {
+            let seed = Seed(recipe.seed());
+            return Job::new(Task::Repeat(vec![recipe]), seed);
+        }
+        let mut job = self.seed_job(self.planned);
+        if self.random.chance(tuning.informed_share) {
+            job.task = Task::Fresh(Root::Swarm(job.seed.0));
+        }
+        job
     }
 
     fn plan_generation(&mut self, runs: u64) {
@@ -274,10 +273,10 @@ impl<'a> Planner<'a> {
         }
     }
 
-    /// Adds the features of a run to the corpus, and its events to the knowledge.
+    /// Adds the features of a run to the corpus, and its events to the model.
     pub(crate) fn learn(&mut self, run: &RunResult) {
-        if let Some(Lesson { script, time, course }) = run.lesson.as_deref() {
-            self.knowledge.learn(script, *time, course);
+        if let Some(observed) = &run.observed {
+            self.model.learn(observed);
         }
         if let Some((recipe, features)) = run.features.as_ref().filter(|_| self.options.is_guided) {
             self.corpus.add(recipe, features, &mut self.random);

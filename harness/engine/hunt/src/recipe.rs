@@ -5,7 +5,7 @@ pub(crate) mod root;
 
 use std::time::Duration;
 
-use duress_fault::TimedFault;
+use duress_fault::{Rounds, TimedFault};
 
 use self::root::Root;
 
@@ -16,12 +16,36 @@ pub struct Recipe {
     /// The length of the main phase.
     pub(crate) time: Duration,
     pub(crate) schedule: Vec<TimedFault>,
+    /// The length of a round, if the case of programs has several.
+    pub(crate) round: Option<Duration>,
 }
 
 impl Recipe {
     /// The case of a seed, with another length and other faults.
     pub fn new(seed: u64, time: Duration, schedule: Vec<TimedFault>) -> Recipe {
-        Recipe { root: Root::Swarm(seed), time, schedule }
+        Recipe { root: Root::Swarm(seed), time, schedule, round: None }
+    }
+
+    /// The same case in rounds of this length. Without a schedule, each round draws its faults from the seed's plan.
+    #[doc(hidden)]
+    pub fn in_rounds(self, round: Option<Duration>) -> Recipe {
+        Recipe { round: round.filter(|round| *round < self.time), ..self }
+    }
+
+    /// The length of a round, if there are several.
+    #[doc(hidden)]
+    pub fn round(&self) -> Option<Duration> {
+        self.round
+    }
+
+    /// The case with at most this many rounds.
+    #[doc(hidden)]
+    pub fn first_rounds(&self, count: usize) -> Recipe {
+        let rounds = Rounds::new(self.round, self.time);
+        let mut faults = rounds.split(&self.schedule);
+        faults.truncate(count);
+        let time = self.time.min(rounds.start(count));
+        Recipe { time, schedule: rounds.join(faults), ..self.clone() }.in_rounds(self.round)
     }
 
     /// The seed of the case.

@@ -34,10 +34,10 @@ tuning! {
     major_weight: 3.0;
     /// The weight of delays.
     delay_weight: 1.0, machines: 3.0;
-    /// The lowest limit on the number of links in a run's chain.
-    min_links: 60.0, machines: 2.0;
+    /// The lowest limit on the number of faults in a round's chain.
+    min_faults: 60.0, machines: 2.0;
     /// The highest such limit.
-    max_links: 60.0, machines: 20.0;
+    max_faults: 60.0, machines: 20.0;
     /// The number of faults that may be active at once.
     max_active: 3.0;
     /// The share of the faults that are joined by one of the kind that has least often come during such a fault.
@@ -56,7 +56,7 @@ tuning! {
     /// Runs grow by the square root of that factor.
     success_share: 0.65, machines: 0.0;
     /// The largest factor by which that lengthens the rests.
-    max_room: 4.0;
+    max_rest_factor: 4.0;
     /// The weight of waiting for no event, so that a fault comes with the start or the end of another.
     fault_weight: 4.0, machines: 2.0;
     /// The same after a rest, except for crashes and stalls. Such a fault chooses its victim by role, which tells the search
@@ -78,9 +78,6 @@ tuning! {
     affinity: 3.0;
     /// A fault waits for one of this many first events of its class.
     max_nth: 3.0;
-    /// The share of the branches that begin with the fault that suits their event: a stall at rare code, and a power loss or
-    /// a kill at a disk operation. All do until a fault has struck at their class.
-    suited_share: 0.5;
     /// A fault waits for an event only if that has come in at least this share of the similar situations.
     min_likelihood: 0.4, machines: 0.2;
     /// The longest wait for an event.
@@ -117,7 +114,7 @@ tuning! {
     /// progress when other faults strike.
     background_share: 0.4;
     /// The largest latency of those disks. The smallest is a fifteenth of that.
-    max_background: 0.06;
+    max_disk_latency: 0.06;
     /// The same for that network. A round trip then outlasts a usual heartbeat interval, so that a reply can be outdated.
     /// With 0.06, a hunt of 120 s missed PySyncObj's decreasing match index; with 0.15, two of two found it.
     max_latency: 0.15;
@@ -132,23 +129,27 @@ tuning! {
     /// The share of the runs that pass the work from one bare majority to the next. Two planted bugs in
     /// `benchmarks/paxos` were found by 1 of 4 hunts of 40 s without such runs, and by 6 of 6 with them. In state
     /// machines, `benchmarks/ablate.py` finds planted bugs at two thirds of the rate without them.
-    handover_share: 0.3, machines: 0.5;
+    rotation_share: 0.3, machines: 0.5;
     /// The share of those runs that isolate each new leader. The others restart the nodes that two majorities share.
-    depose_share: 0.33, machines: 0.7;
+    isolate_leader_share: 0.33, machines: 0.7;
     /// The share of those runs that have a chain of other faults too.
     mixed_share: 0.0, machines: 0.7;
     /// The share of the runs with a fault while the cluster starts.
     startup_share: 0.15;
+    /// While the start-up has untried events, this share of the time goes to runs of one round with a fault at one of them.
+    startup_time_share: 0.3;
+    /// The share of the rounds of programs with a fault that waits throughout for a rare event.
+    rare_share: 0.6;
     /// The share of the runs that follow the plan, among those with faults that lose data.
     planned_share: 0.4;
     /// The shortest main phase of a new case.
     min_length: 7.0, machines: 4.0;
     /// The longest main phase of a new case.
     max_length: 16.0, machines: 12.0;
-    /// The shortest time for which a branch runs after its branch point.
-    min_continuation: 4.0, machines: 2.0;
+    /// The shortest time for which a branch of state machines runs after its branch point.
+    min_continuation: 2.0;
     /// The longest such time.
-    max_continuation: 9.0, machines: 7.0;
+    max_continuation: 7.0;
     /// The lowest number of operations per second of a program, or per failover of state machines.
     min_rate: 10.0, machines: 6.0;
     /// The highest such number.
@@ -167,10 +168,10 @@ tuning! {
     lossless_share: 0.7;
     /// The share of those cases in which fencing a node can take longer than detecting its failure.
     slow_fence_share: 0.6;
-    /// The share of the runs that branch from an earlier one. With snapshots, it is their least share of the work.
-    branch_share: 0.4, machines: 0.45;
-    /// The share of the branches of programs that begin at the least tried class of events. The others begin at a rare feature.
-    frontier_share: 0.6;
+    /// The least share of the work of state machines for branches from earlier runs.
+    branch_share: 0.45;
+    /// The share of the runs of programs that repeat a case from a corpus file, as long as one is left.
+    stored_share: 0.4;
     /// The share of the other runs that use the knowledge of earlier ones. With snapshots, it is their least share of all
     /// work.
     informed_share: 0.8, machines: 0.2;
@@ -185,7 +186,7 @@ tuning! {
     /// The share of the returns to a case that change its operations.
     operations_share: 0.12;
     /// The number of runs of state machines from which the search learns their events.
-    lessons: 150.0;
+    learning_runs: 150.0;
 }
 
 impl Tuning {

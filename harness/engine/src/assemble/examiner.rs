@@ -137,14 +137,14 @@ fn planned_faults(scenario: &Scenario) -> PlannedFaults {
     };
     let mut minimum = std::collections::BTreeMap::new();
     required.into_iter().for_each(|kind| *minimum.entry(kind.name()).or_default() += 1);
-    let (faults, time) = (scenario.faults.clone(), scenario.time);
+    let owned = scenario.clone();
     PlannedFaults {
         minimum,
         // A project's tests claim only that it recovers, whatever ran during a fault.
         has_operations: !scenario.workload.is_idle() && !scenario.workload.runs_project_tests(),
-        is_random: matches!(faults, Faults::Planned(_)),
+        is_random: matches!(scenario.faults, Faults::Planned(_)),
         schedule: Box::new(move |seed| {
-            faults.schedule(seed, time).faults().iter().map(|timed| timed.fault.kind().name()).collect()
+            owned.schedule(seed).faults().iter().map(|timed| timed.fault.kind().name()).collect()
         }),
     }
 }

@@ -6,6 +6,7 @@
 
 mod assumptions;
 mod blocks;
+mod clock;
 mod cluster;
 mod determinism;
 mod economy;
@@ -15,8 +16,8 @@ mod experience;
 mod features;
 mod finding;
 mod fix_check;
-mod frontier;
 mod implied;
+mod informed;
 mod journal;
 mod landmarks;
 mod liveness;
@@ -30,7 +31,6 @@ mod replacements;
 mod settings;
 mod shrink;
 mod sizes;
-mod splice;
 mod swarm;
 #[cfg(test)]
 mod tests;

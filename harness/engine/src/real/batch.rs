@@ -44,6 +44,8 @@ pub struct BatchRun {
     /// The supervisor's record, if the run was simulated.
     pub simulation: Option<SimulationRecord>,
     pub(crate) confirmation: Confirmation,
+    /// The part of `elapsed` that a repetition in isolation has taken.
+    pub(crate) confirming: Duration,
 }
 
 impl BatchRun {
@@ -59,7 +61,8 @@ impl BatchRun {
     fn new(directory: Option<RunDir>, execution: Result<Execution, Failure>, elapsed: Duration) -> BatchRun {
         let confirmation = execution.as_ref().map_or(Confirmation::Missing, |execution| execution.confirmation);
         let simulation = directory.as_ref().and_then(program_sim::record);
-        BatchRun { directory, outcome: execution.and_then(Execution::into_results), elapsed, simulation, confirmation }
+        let outcome = execution.and_then(Execution::into_results);
+        BatchRun { directory, outcome, elapsed, simulation, confirmation, confirming: Duration::ZERO }
     }
 }
 
@@ -257,7 +260,7 @@ impl<'a> Batch<'a> {
         let repetition = self.supervise(scenario, directory, is_overdue, &|launch| launch.confirm(first));
         let elapsed = run.elapsed + began.elapsed();
         match repetition {
-            Ok(Repetition::Kept(confirmation)) => BatchRun { confirmation, elapsed, ..run },
+            Ok(Repetition::Kept(confirmation)) => BatchRun { confirmation, elapsed, confirming: began.elapsed(), ..run },
             Ok(Repetition::Replaced(execution)) => BatchRun::new(run.directory, Ok(execution), elapsed),
             Err(failure) => BatchRun::new(run.directory, Err(failure), elapsed),
         }

@@ -7,14 +7,15 @@ use duress_core::seed::Seed;
 use duress_deploy_api::container::ContainerSpec;
 use duress_deploy_api::{HostImage, Placement};
 use duress_hunt::Case;
-use duress_real_run::{RunPlan, Target};
+use duress_real_run::{RoundCheck, RunPlan, Target};
 use duress_scenario::Scenario;
 use duress_workload_api::Generator;
 
 use super::external_target::ExternalTarget;
 use super::machine_target::MachineTarget;
 use crate::assemble::{generator, policy};
-use crate::{Engine, Failure};
+use crate::check::has_violation;
+use crate::{Engine, Failure, RunDir};
 
 /// Everything that a run needs.
 pub(super) struct RunInputs {
@@ -48,6 +49,8 @@ pub(super) fn assemble(engine: &Engine, scenario: &Scenario, directory: &Path) -
     let containers = containers(engine, scenario)?;
     let plan = RunPlan {
         config: course,
+        rounds: scenario.rounds(),
+        round_check: (scenario.rounds().count() > 1).then(|| round_check(engine, scenario, directory)),
         self_tests: super::self_tests::plan(engine, scenario)?,
         closing_tests: crate::assemble::self_tests::closing(engine, scenario),
         has_client: !options.has("client") || options.group("client").is_some(),
@@ -69,6 +72,13 @@ pub(super) fn assemble(engine: &Engine, scenario: &Scenario, directory: &Path) -
         None => Arc::new(MachineTarget::new(engine, scenario, seed.derive("target"), policy)?),
     };
     Ok(RunInputs { plan, target, generator })
+}
+
+/// Runs the scenario's checkers on a run that is in progress. Checker programs wait for its end.
+fn round_check(engine: &Engine, scenario: &Scenario, directory: &Path) -> RoundCheck {
+    let (engine, mut scenario, directory) = (engine.clone(), scenario.clone(), directory.to_owned());
+    scenario.checkers.iter_mut().for_each(|checkers| checkers.retain(|checker| !checker.is_program()));
+    Arc::new(move || RunDir::open(&directory).is_ok_and(|directory| has_violation(&engine, &directory, &scenario)))
 }
 
 /// The fault kinds that are recorded but not injected. Tests use this to show that verification detects it.

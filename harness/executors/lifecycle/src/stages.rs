@@ -12,10 +12,15 @@ use crate::{Profile, ReadBack};
 ///
 /// ```text
 /// Boot ─> Main ─> Healing ─> Draining ─> Recovery ─> Converging ─> ReadBack
-///                  │   ▲
-///                  ▼   │
-///                  Quorum
+///          ▲       │   ▲                                 │            ▲
+///          │       ▼   │                                 ▼            │
+///          │       Quorum                             Checking ───────┘
+///          │                                             │
+///          └─────────────────────────────────────────────┘
 /// ```
+///
+/// Only a run with several rounds has the stage `Checking`. If that times out, the run ends as after its last round,
+/// beginning with `Healing`.
 ///
 /// The discriminants are part of the simulator's trace hash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,7 +29,7 @@ pub enum Stage {
     Boot = 0,
     /// The workload runs and faults are injected.
     Main = 1,
-    /// Faults are being healed. This is the only stage that a run can enter twice.
+    /// Faults are being healed.
     Healing = 2,
     /// Only a quorum is healed, and its nodes are probed until all of them serve.
     Quorum = 3,
@@ -36,6 +41,8 @@ pub enum Stage {
     Converging = 6,
     /// The workload's final operations run, and then its closing self-test.
     ReadBack = 7,
+    /// Between two rounds, the history so far is checked, and the workload resumes without faults.
+    Checking = 8,
 }
 
 /// An event that a driver reports to the [`Lifecycle`].
@@ -45,7 +52,7 @@ pub enum Milestone {
     Serving,
     /// The main phase has reached its time or operation limit, or the workload has finished.
     MainOver,
-    /// An online checker has found a violation during the main phase.
+    /// A violation has shown during the main phase, or between two rounds.
     ViolationFound,
     /// All faults are healed, except for the one that keeps the nodes outside a quorum away.
     QuorumHealed(Box<QuorumSplit>),
@@ -91,6 +98,12 @@ pub enum Task {
     },
     /// Run [`Lifecycle::read_back`] and the [`ClosingTest`](crate::ClosingTest). Ends with [`Milestone::ReadBackOver`].
     ReadBack,
+    /// Read back what the next round would overwrite, and check the history. Then restart the client slots, and wait
+    /// until each kind of operation works again. Ends with [`Milestone::Serving`].
+    CheckRound {
+        /// The time after which to report [`Milestone::TimedOut`].
+        timeout: Duration,
+    },
     /// End the run. Unlike every other task, this one does not begin a new stage.
     Finish(Ending),
 }
@@ -100,7 +113,7 @@ pub enum Task {
 pub enum Ending {
     /// The cluster recovered and the read-back ran.
     Complete {
-        /// The time from healing all faults until every node had replied.
+        /// The time from healing all faults until every node had replied. Of several rounds, it is the longest.
         recovery: Duration,
     },
     /// No node served before the boot timeout.
@@ -127,6 +140,11 @@ pub struct Lifecycle<'a> {
     profile: Profile,
     stage: Stage,
     stage_began: Duration,
+    /// The number of the current round, starting at 0.
+    round: usize,
+    /// Invariant: `round <= last_round`.
+    last_round: usize,
+    /// The total time of the rounds that have ended.
     main_duration: Duration,
     healed_at: Duration,
     recovery: Duration,
@@ -144,6 +162,8 @@ impl<'a> Lifecycle<'a> {
             profile,
             stage: Stage::Boot,
             stage_began: Duration::ZERO,
+            round: 0,
+            last_round: 0,
             main_duration: Duration::ZERO,
             healed_at: Duration::ZERO,
             recovery: Duration::ZERO,
@@ -151,6 +171,26 @@ impl<'a> Lifecycle<'a> {
             quorum_failed: false,
             interrupted: false,
         }
+    }
+
+    /// The same run with this many rounds.
+    pub fn with_rounds(self, count: usize) -> Lifecycle<'a> {
+        Lifecycle { last_round: count.saturating_sub(1), ..self }
+    }
+
+    /// The number of the current round, starting at 0.
+    pub fn round(&self) -> usize {
+        self.round
+    }
+
+    /// Whether another round may follow the current one.
+    pub fn has_next_round(&self) -> bool {
+        self.round < self.last_round
+    }
+
+    /// Makes the current round the last.
+    pub fn skip_later_rounds(&mut self) {
+        self.last_round = self.round;
     }
 
     /// The same state, borrowing an equal configuration with another lifetime.
@@ -175,7 +215,10 @@ impl<'a> Lifecycle<'a> {
             (Stage::Boot, Milestone::TimedOut(_)) => return Some(finish(Ending::NeverServed)),
 
             (Stage::Main, end @ (Milestone::MainOver | Milestone::ViolationFound | Milestone::Interrupted)) => {
-                self.main_duration = self.elapsed(now);
+                self.main_duration += self.elapsed(now);
+                if end != Milestone::MainOver {
+                    self.skip_later_rounds();
+                }
                 self.interrupted = end == Milestone::Interrupted;
                 (Stage::Healing, Task::Heal { quorum_first: end == Milestone::MainOver })
             }
@@ -209,13 +252,28 @@ impl<'a> Lifecycle<'a> {
             }
 
             (Stage::Recovery, Milestone::Serving) => {
-                self.recovery = now.saturating_sub(self.healed_at);
+                self.recovery = self.recovery.max(now.saturating_sub(self.healed_at));
                 (Stage::Converging, Task::Converge { timeout })
             }
             (Stage::Recovery, Milestone::TimedOut(_)) => return Some(finish(Ending::Unavailable)),
 
+            (Stage::Converging, Milestone::Converged) if self.has_next_round() => {
+                (Stage::Checking, Task::CheckRound { timeout })
+            }
             // Replicas that have not converged are read as well, so that the checkers see the difference.
-            (Stage::Converging, Milestone::Converged | Milestone::TimedOut(_)) => (Stage::ReadBack, Task::ReadBack),
+            (Stage::Converging, Milestone::Converged | Milestone::TimedOut(_) | Milestone::ViolationFound)
+            | (Stage::Checking, Milestone::ViolationFound) => (Stage::ReadBack, Task::ReadBack),
+
+            (Stage::Checking, Milestone::Serving) => {
+                self.round += 1;
+                (Stage::Main, Task::RunWorkload)
+            }
+            // The closing self-test decides whether this is an outage.
+            (Stage::Checking, end @ (Milestone::TimedOut(_) | Milestone::Interrupted)) => {
+                self.skip_later_rounds();
+                self.interrupted = end == Milestone::Interrupted;
+                (Stage::Healing, Task::Heal { quorum_first: false })
+            }
 
             (Stage::ReadBack, Milestone::ReadBackOver) => {
                 return Some(finish(Ending::Complete { recovery: self.recovery }));
@@ -224,12 +282,15 @@ impl<'a> Lifecycle<'a> {
             (_, Milestone::Interrupted) => return Some(finish(Ending::Interrupted)),
             _ => return None,
         };
-        assert!(stage as u8 > self.stage as u8 || self.stage == Stage::Quorum, "{stage:?} follows {:?}", self.stage);
+        let may_go_back = matches!(self.stage, Stage::Quorum | Stage::Checking);
+        assert!(stage as u8 > self.stage as u8 || may_go_back, "{stage:?} follows {:?}", self.stage);
         (self.stage, self.stage_began) = (stage, now);
         let phase = match stage {
             Stage::Main => Some(Phase::Main),
             Stage::Draining => Some(Phase::Recovery),
-            Stage::Converging => Some(Phase::Final),
+            Stage::Converging if !self.has_next_round() => Some(Phase::Final),
+            // The round has turned out to be the last.
+            Stage::ReadBack if self.has_next_round() => Some(Phase::Final),
             _ => None,
         };
         Some(Transition { phase, task })

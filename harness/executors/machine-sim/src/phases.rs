@@ -69,6 +69,7 @@ impl ActiveRun<'_> {
                 self.s.repeats = Repeats::new(self.now());
                 self.start_final_reads();
             }
+            Task::CheckRound { .. } => unreachable!("a run of state machines has one round"),
             Task::Finish(ending) => self.s.ended = Some(self.describe(ending)),
         }
     }

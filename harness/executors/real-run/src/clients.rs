@@ -192,7 +192,7 @@ impl Clients {
 }
 
 /// Runs one slot until the generator is exhausted or `stop` is set. With `pace`, performs at most one operation per
-/// tick.
+/// tick. Returns the session, for the next round.
 pub(crate) async fn run_slot(
     clients: Arc<Clients>,
     generator: SharedGenerator,
@@ -201,26 +201,26 @@ pub(crate) async fn run_slot(
     mut pace: Option<tokio::time::Interval>,
     began: tokio::time::Instant,
     mut stop: watch::Receiver<bool>,
-) {
+) -> Session {
     loop {
         if let Some(pace) = &mut pace {
             tokio::select! {
                 _ = pace.tick() => {}
-                _ = stop.wait_for(|stop| *stop) => return,
+                _ = stop.wait_for(|stop| *stop) => return session,
             }
         }
         if *stop.borrow() {
-            return;
+            return session;
         }
         let caller = Slot { index: slot, process: session.process };
         let next = generator.lock().next(caller, began.elapsed());
         match next {
-            Next::Done => return,
+            Next::Done => return session,
             Next::Wait(until) => {
                 let at = (began + until).max(tokio::time::Instant::now() + MIN_SLOT_WAIT);
                 tokio::select! {
                     () = tokio::time::sleep_until(at) => {}
-                    _ = stop.wait_for(|stop| *stop) => return,
+                    _ = stop.wait_for(|stop| *stop) => return session,
                 }
             }
             Next::Op(op) => {

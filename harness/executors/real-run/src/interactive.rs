@@ -32,7 +32,7 @@ use crate::{Progress, RunPlan};
 struct RunningWorkload {
     rate: f64,
     halt: watch::Sender<bool>,
-    slots: JoinSet<()>,
+    slots: JoinSet<Session>,
 }
 
 /// Serves the requests of the control channel.

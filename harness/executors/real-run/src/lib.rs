@@ -29,6 +29,7 @@ mod probes;
 mod progress;
 mod read_back;
 mod recorder;
+mod rounds;
 mod scheduler;
 mod self_test;
 mod setup;
@@ -41,7 +42,7 @@ pub use control::{ControlChannel, ControlRequest, FaultEvidence, FaultStatus, Li
 pub use duress_core::plugin::admin::{MembershipPlan, NodeState};
 pub use error::RunError;
 pub use plan::{
-    CommandPlan, CommandSource, RealRunSummary, RegisterTest, RunPlan, SelfTest, StopSignal, TestCommand, UpdateTest,
+    CommandPlan, CommandSource, RealRunSummary, RegisterTest, RoundCheck, RunPlan, SelfTest, StopSignal, TestCommand, UpdateTest,
 };
 pub use progress::{NOTICES, Progress, Snapshot};
 pub use recorder::{OnlineCheck, Recorder};

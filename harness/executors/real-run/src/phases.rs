@@ -8,12 +8,11 @@ use duress_core::history::{EventKind, Fact, Phase, Value};
 use duress_deploy_api::Backend;
 use duress_lifecycle::{Ending, Lifecycle, Milestone, Task, Transition};
 use duress_scheduler::FaultTimer;
-use tokio::sync::{mpsc, watch};
-use tokio::task::JoinSet;
+use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 
 use crate::capabilities::is_simulated;
-use crate::clients::{Clients, SharedGenerator, run_slot};
+use crate::clients::{Clients, SharedGenerator};
 use crate::cluster::{Cluster, MemberStatus};
 use crate::commands::Commands;
 use crate::error::LogTail;
@@ -23,6 +22,7 @@ use crate::nemesis::Nemesis;
 use crate::probes::RequiredReplies::{All, Any};
 use crate::probes::wait_until_serving;
 use crate::read_back::{read_back, wait_for_replicas};
+use crate::rounds::MainPhase;
 use crate::self_test::closing;
 use crate::tasks;
 use crate::{CommandPlan, ControlChannel, Progress, RealRunSummary, RunError, RunPlan, StopSignal};
@@ -48,31 +48,6 @@ pub(crate) struct Driver<'a> {
     pub(crate) progress: Progress,
     pub(crate) stop: StopSignal,
     pub(crate) summary: RealRunSummary,
-}
-
-/// The slots of the main phase, and the clock and CPU readings at its start.
-struct MainPhase {
-    slots: JoinSet<()>,
-    halt: watch::Sender<bool>,
-    began: Instant,
-    harness_cpu: Duration,
-    clients_cpu: Duration,
-}
-
-impl MainPhase {
-    fn begin(cluster: &Cluster) -> MainPhase {
-        MainPhase {
-            slots: JoinSet::new(),
-            halt: watch::Sender::new(false),
-            harness_cpu: cluster.site.cpu_time(),
-            clients_cpu: cluster.cpu_times().1,
-            began: Instant::now(),
-        }
-    }
-
-    async fn join_slots(&mut self) {
-        while self.slots.join_next().await.is_some() {}
-    }
 }
 
 impl Driver<'_> {
@@ -265,12 +240,19 @@ impl Driver<'_> {
                     // The final reads can end a loop, so they come later. Idle time is cheap only in the simulator.
                     if is_simulated(self.backend) {
                         let logs = tasks::boxed(self.cluster.watch_for_retry_loops(timeout));
-                        tokio::join!(logs, tasks::boxed(self.cluster.watch_for_heavy_work(timeout)));
+                        let work = tasks::boxed(self.cluster.watch_for_heavy_work(timeout));
+                        let (keeps_logging, keeps_working) = tokio::join!(logs, work);
+                        if keeps_logging || keeps_working {
+                            return Milestone::ViolationFound;
+                        }
                     }
-                    agree
+                    if agree { Milestone::Converged } else { timed_out }
                 };
-                let agree = unless_stopped(&mut self.stop, settle).await;
-                agree.map(|agree| if agree { Milestone::Converged } else { timed_out })
+                unless_stopped(&mut self.stop, settle).await
+            }
+            Task::CheckRound { timeout } => {
+                let mut stop = self.stop.clone();
+                unless_stopped(&mut stop, Box::pin(self.check_round(main, timeout))).await
             }
             Task::ReadBack => {
                 let reads = async {
@@ -293,18 +275,16 @@ impl Driver<'_> {
     }
 
     async fn run_workload(&mut self, main: &mut MainPhase) -> Milestone {
-        let over = self.cluster.scheduler.begin(self.plan.config.time);
+        let round = self.lifecycle.round();
+        let over = self.cluster.scheduler.begin(self.plan.rounds.duration(round));
         if let Some(control) = self.control.take() {
             return self.run_interactively(control, main.began).await;
         }
-        for slot in 0..self.plan.config.concurrency {
-            let session = self.clients.sessions().slot(slot);
-            let (clients, generator) = (self.clients.clone(), self.generator.clone());
-            let slot = run_slot(clients, generator, slot, session, None, main.began, main.halt.subscribe());
-            main.slots.spawn(tasks::boxed(slot));
+        if round == 0 {
+            self.start_slots(main);
         }
         if let Some(commands) = self.commands.clone() {
-            main.slots.spawn(tasks::boxed(commands.drive(main.halt.subscribe())));
+            main.start_commands(commands, round);
         }
         let idle = async {
             main.join_slots().await;
@@ -316,6 +296,9 @@ impl Driver<'_> {
             () = self.progress.wait_for_completed(self.plan.config.max_operations) => self.summary.history_full = true,
             () = self.cluster.recorder.stop_requested() => self.summary.seen_enough = true,
             () = stopped(&mut self.stop) => return Milestone::Interrupted,
+        }
+        if self.summary.history_full {
+            self.lifecycle.skip_later_rounds();
         }
         if self.summary.seen_enough { Milestone::ViolationFound } else { Milestone::MainOver }
     }
@@ -338,7 +321,7 @@ impl Driver<'_> {
         Milestone::MainOver
     }
 
-    async fn heal(&mut self, main: &MainPhase, quorum_first: bool) -> Result<Milestone, RunError> {
+    async fn heal(&mut self, main: &mut MainPhase, quorum_first: bool) -> Result<Milestone, RunError> {
         // A quorum is defined only while the membership is known and no task may restart a node.
         let is_known = |node| self.cluster.member_status(node) != MemberStatus::Unconfirmed;
         let quorum_first = quorum_first && !self.nemesis.has_tasks() && (0..self.cluster.serving_nodes).all(is_known);
@@ -346,7 +329,7 @@ impl Driver<'_> {
         let quorum_first = quorum_first && !(0..self.cluster.serving_nodes).any(|n| self.cluster.has_data_fault(n));
         // This precedes all heals, so that the nodes outside the quorum are never reachable in between.
         self.nemesis.end_main_phase(quorum_first).await;
-        main.halt.send_replace(true);
+        main.halt();
         self.summary.main = main.began.elapsed();
         self.summary.harness_cpu = self.cluster.site.cpu_time().saturating_sub(main.harness_cpu);
         self.summary.clients_cpu = self.cluster.cpu_times().1.saturating_sub(main.clients_cpu);

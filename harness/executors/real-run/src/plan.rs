@@ -4,12 +4,13 @@ mod commands;
 mod self_tests;
 
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use duress_core::history::Host;
 use duress_deploy_api::Placement;
 use duress_deploy_api::container::ContainerSpec;
-use duress_fault::{DiskModel, Fault, HostFault, TimedFault};
+use duress_fault::{DiskModel, Fault, HostFault, Rounds, TimedFault};
 use duress_lifecycle::{TestedWorkload, TrackerFactory};
 use duress_scheduler::RunConfig;
 use serde::{Deserialize, Serialize};
@@ -21,10 +22,17 @@ pub use self::self_tests::{RegisterTest, SelfTest, UpdateTest};
 use crate::capabilities::needs_disk;
 use crate::{ControlChannel, OnlineCheck};
 
+/// Reads the run directory, and returns whether it shows a violation already.
+pub type RoundCheck = Arc<dyn Fn() -> bool + Send + Sync>;
+
 /// The input of a run on real processes.
 pub struct RunPlan {
     /// The configuration shared with the simulator.
     pub config: RunConfig,
+    /// The rounds of the main phase.
+    pub rounds: Rounds,
+    /// Decides after each round but the last whether to end the run.
+    pub round_check: Option<RoundCheck>,
     /// The tests of the client that precede the workload.
     pub self_tests: Vec<SelfTest>,
     /// The workloads that end with a self-test.
@@ -93,7 +101,7 @@ pub struct RealRunSummary {
     pub deployed: Duration,
     /// From the start of deployment until a client got its first answer.
     pub serving: Duration,
-    /// How long the main phase lasted.
+    /// How long the main phase lasted, including the time between its rounds.
     pub main: Duration,
     /// From the healing of all faults until every node answered; `None` if that never came.
     pub recovery: Option<Duration>,

@@ -36,20 +36,10 @@ pub(crate) async fn read_back(
         tracker.lock().record(&EventKind::Phase { phase: Phase::Final });
     }
     let perform = |reads| perform_all(lifecycle.read_back(reads, origin.elapsed()), origin, clients, generator, nodes);
-    let (began, mut round) = (Instant::now(), perform(operations.collect()).await);
-    // A probe can succeed before the cluster serves, as when it only connects.
-    let mut served_from = Duration::ZERO;
-    while !round.refused.is_empty() && (round.has_success || began.elapsed() < config.recovery) {
-        let was_serving = round.has_success;
-        sleep(Profile::REAL.probe_backoff(began.elapsed())).await;
-        served_from = began.elapsed();
-        round = perform(round.refused).await;
-        if was_serving {
-            break;
-        }
-    }
-    let Some(tracker) = &clients.write_tracker else { return round.refused.is_empty() };
-    let mut repeats = Repeats::new(began - origin + served_from);
+    let began = origin.elapsed();
+    let (is_served, waited) = perform_when_served(operations.collect(), config.recovery, perform).await;
+    let Some(tracker) = &clients.write_tracker else { return is_served };
+    let mut repeats = Repeats::new(began + waited);
     loop {
         let Some((pause, reads)) = repeats.next_round(&**tracker.lock(), config, origin.elapsed()) else { break };
         sleep(pause).await;
@@ -58,12 +48,47 @@ pub(crate) async fn read_back(
     if let Some(backlog) = repeats.backlog() {
         clients.cluster.recorder.record(backlog.about(&config.clients[0]));
     }
-    round.refused.is_empty() && repeats.is_current()
+    is_served && repeats.is_current()
+}
+
+/// Reads the objects that the next round would overwrite. Returns whether the target has served those reads.
+pub(crate) async fn read_after_round(
+    lifecycle: &Lifecycle<'_>,
+    origin: Instant,
+    clients: &Arc<Clients>,
+    generator: &SharedGenerator,
+    config: &RunConfig,
+) -> bool {
+    let (nodes, reads) = (config.serving_nodes, generator.lock().round_reads());
+    let perform = |reads| perform_all(lifecycle.read_back(reads, origin.elapsed()), origin, clients, generator, nodes);
+    let (is_served, _) = perform_when_served(reads, config.recovery, perform).await;
+    is_served
+}
+
+/// Performs operations, and for up to `limit` repeats those that fail before any has succeeded. A probe can succeed before
+/// the cluster serves, as when it only connects. Returns whether none is left, and the time until the last repetition.
+async fn perform_when_served<F: Future<Output = Batch>>(
+    operations: Vec<FinalOp>,
+    limit: Duration,
+    perform: impl Fn(Vec<FinalOp>) -> F,
+) -> (bool, Duration) {
+    let (began, mut batch) = (Instant::now(), perform(operations).await);
+    let mut waited = Duration::ZERO;
+    while !batch.refused.is_empty() && (batch.has_success || began.elapsed() < limit) {
+        let was_serving = batch.has_success;
+        sleep(Profile::REAL.probe_backoff(began.elapsed())).await;
+        waited = began.elapsed();
+        batch = perform(batch.refused).await;
+        if was_serving {
+            break;
+        }
+    }
+    (batch.refused.is_empty(), waited)
 }
 
 /// The result of performing some final operations.
 #[derive(Default)]
-struct Round {
+struct Batch {
     has_success: bool,
     /// The repeatable operations that failed before any had succeeded.
     refused: Vec<FinalOp>,
@@ -75,8 +100,8 @@ async fn perform_all(
     clients: &Arc<Clients>,
     generator: &SharedGenerator,
     nodes: usize,
-) -> Round {
-    let (mut running, mut round) = (JoinSet::new(), Round::default());
+) -> Batch {
+    let (mut running, mut batch) = (JoinSet::new(), Batch::default());
     loop {
         while let Some((index, operation)) = queue.start_next(origin.elapsed()) {
             let read = read(clients.clone(), generator.clone(), index, operation.clone(), nodes);
@@ -85,13 +110,13 @@ async fn perform_all(
         let Some(ended) = running.join_next().await else { break };
         let ((outcome, has_success), operation) = ended.unwrap_or(((Outcome::Info, false), None));
         queue.finished(outcome, origin.elapsed());
-        round.has_success |= has_success;
-        round.refused.extend(operation.filter(|one| !round.has_success && is_repeatable(&one.op, &**generator.lock())));
+        batch.has_success |= has_success;
+        batch.refused.extend(operation.filter(|one| !batch.has_success && is_repeatable(&one.op, &**generator.lock())));
     }
     if let Some(number) = queue.timed_out_after() {
         tracing::warn!("the read-back ran out of time after {number} operations; raise `limits.recovery`");
     }
-    round
+    batch
 }
 
 /// Performs one final operation and those that continue it. Returns the outcome of the last one, and whether any

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread::JoinHandle;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use duress_core::history::{Event, EventKind, Time, jsonl};
 use parking_lot::Mutex;
@@ -21,6 +21,7 @@ pub type OnlineCheck = Box<dyn FnMut(&Event) -> bool + Send>;
 /// How many events may wait for the writer. A disk that falls further behind ends the run, because neither
 /// dropping events nor delaying clients and faults would leave a truthful history.
 const MAX_QUEUED: usize = 500_000;
+const FLUSH_POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 /// Records events in the order in which they happen and streams them to a file.
 ///
@@ -156,6 +157,18 @@ impl Recorder {
             }
         }
         time
+    }
+
+    /// Hands the events so far to the file, for a reader that tolerates a history without its end.
+    pub(crate) async fn flush(&self) {
+        if let Some(Sink::File(Ok(file))) = &mut *self.shared.queue.lock() {
+            // The events stay in the batch, so the next write reports the error.
+            let _ = file.flush();
+            return;
+        }
+        while self.shared.queued.load(Ordering::Relaxed) > 0 && !*self.shared.broken.borrow() {
+            tokio::time::sleep(FLUSH_POLL_INTERVAL).await;
+        }
     }
 
     /// Waits until everything is in the file.

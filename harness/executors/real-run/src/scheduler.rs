@@ -90,7 +90,7 @@ impl SchedulerHandle {
         self.origin + Duration::from_nanos(at).min(FOREVER)
     }
 
-    /// Begins the main phase. The receiver completes after `duration`.
+    /// Begins the main phase, or its next round. The receiver completes after `duration`.
     pub(crate) fn begin(&self, duration: Duration) -> oneshot::Receiver<()> {
         self.begun.store(true, Ordering::SeqCst);
         let (over, receiver) = oneshot::channel();

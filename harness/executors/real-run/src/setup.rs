@@ -113,7 +113,7 @@ async fn deploy_and_run(
         control: plan.control.take(),
         plan,
         backend,
-        lifecycle: Lifecycle::new(&plan.config, Profile::REAL),
+        lifecycle: Lifecycle::new(&plan.config, Profile::REAL).with_rounds(plan.rounds.count()),
         began,
         nemesis,
         cluster: cluster.clone(),

@@ -98,6 +98,11 @@ impl Spool {
         Ok(())
     }
 
+    /// Writes the batch.
+    pub(crate) fn flush(&mut self) -> io::Result<()> {
+        self.flush_with(&[])
+    }
+
     /// Writes the last batch.
     pub(crate) fn finish(mut self) -> io::Result<()> {
         self.flush_with(&[])?;

@@ -40,6 +40,7 @@ mod origin;
 mod overrides;
 mod plugin_options;
 mod reference;
+mod rounds;
 mod scenario;
 mod spelling;
 mod steps;

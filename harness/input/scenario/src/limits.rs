@@ -9,7 +9,7 @@ use crate::error::Problem;
 use crate::fields::{Field, Fields};
 use crate::origin::Origin;
 use crate::plugin_options::OptionReader;
-use crate::yaml::{map, optional, time};
+use crate::yaml::{map_of, optional, time};
 use crate::{Heal, KnownFinding, Target};
 
 const MAX_EVENTS: u64 = 50_000_000;
@@ -30,6 +30,9 @@ pub struct Limits {
     /// The order of healing. By default a run heals everything at once, and a hunt chooses per run if the target has a
     /// [quorum](Target::quorum).
     pub heal: Option<Heal>,
+    /// The length of a round, after which all faults are healed and the target must recover. By default the main phase
+    /// is one round.
+    pub round: Option<Duration>,
     /// How long checking may take.
     pub check_time: Duration,
     /// How much memory checking may take, in MiB.
@@ -83,6 +86,14 @@ pub(crate) static LIMITS: &[Opt] = &[
     )
     .unset(),
     Opt::millis(
+        "round",
+        1_000..=86_400_000,
+        10_000,
+        "Divides the main phase into rounds of this length. After each, all faults are healed and the target must \
+         recover. By default there is one round.",
+    )
+    .unset(),
+    Opt::millis(
         "check_time",
         1_000..=86_400_000,
         60_000,
@@ -118,6 +129,7 @@ impl Limits {
                 }
                 _ => None,
             },
+            round: options.maybe_duration("round"),
             check_time: options.duration("check_time"),
             check_memory_mb: options.integer("check_memory_mb"),
             history_events: options.integer("history_events"),
@@ -141,17 +153,20 @@ impl Limits {
     }
 
     pub(crate) fn write(&self) -> Value {
-        map([
+        let entries = [
             ("min_ok", self.min_ok.into()),
             ("min_available", optional(self.min_available)),
             ("max_latency", optional(self.max_latency.map(time))),
             ("max_messages", optional(self.max_messages)),
             ("recovery", time(self.recovery)),
             ("heal", optional(self.heal.map(Heal::name))),
+            ("round", optional(self.round.map(time))),
             ("check_time", time(self.check_time)),
             ("check_memory_mb", self.check_memory_mb.into()),
             ("history_events", self.history_events.into()),
-        ])
+        ];
+        // Fingerprints and journals hash this text, and those of earlier releases have no `round`.
+        map_of(entries.into_iter().filter(|(key, value)| *key != "round" || !value.is_null()))
     }
 }
 

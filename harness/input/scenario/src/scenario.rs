@@ -206,7 +206,10 @@ impl Scenario {
 
     /// The schedule of this scenario's faults, every choice drawn from `seed`.
     pub fn schedule(&self, seed: Seed) -> Schedule {
-        self.faults.schedule(seed, self.time)
+        match &self.faults {
+            Faults::Planned(plan) if self.rounds().count() > 1 => plan.schedule_in_rounds(seed, self.rounds()),
+            faults => faults.schedule(seed, self.time),
+        }
     }
 
     /// The kinds of faults that the scenario can schedule. A kind may occur several times.
@@ -340,6 +343,7 @@ impl Scenario {
         let log_patterns = log_patterns.map(|field| LogPatterns::read(&field, origin)).transpose()?.unwrap_or_default();
         let has_min_ok =
             limits.as_ref().is_some_and(|field| field.fields("a map").is_ok_and(|mut all| all.get("min_ok").is_some()));
+        let round = limits.as_ref().and_then(|field| field.fields("a map").ok()?.get("round"));
         let mut limits = match limits {
             Some(field) => Limits::read(field.fields("a map")?, &target, plugins, origin)?,
             None => Limits::default(),
@@ -352,7 +356,7 @@ impl Scenario {
         }
         limits.known_findings = known_findings.as_ref().map_or(Ok(Vec::new()), KnownFinding::read_all)?;
         let seed = seed.and_then(Field::non_null).map(|field| field.integer(0..=u64::MAX)).transpose()?;
-        Ok(Scenario {
+        let scenario = Scenario {
             name,
             target,
             workload,
@@ -365,7 +369,11 @@ impl Scenario {
             log_patterns,
             limits,
             seed,
-        })
+        };
+        if let Some(round) = round.filter(|_| origin == Origin::User) {
+            scenario.check_rounds(&round)?;
+        }
+        Ok(scenario)
     }
 
     /// The scenario as a file, with every default spelled out. Reading it gives this scenario.

@@ -226,6 +226,19 @@ impl Workload {
         self.each().any(|part| is_for_project(part.kind(), &part.options))
     }
 
+    /// Whether the workload checks a project only with commands that may run any number of times.
+    pub(crate) fn has_repeatable_tests(&self) -> bool {
+        if !self.runs_project_tests() {
+            return false;
+        }
+        let has_tests = self.options.maybe_text("service").is_some() || !self.options.words("command").is_empty();
+        match self.options.choice("when") {
+            "always" => true,
+            "trial" => false,
+            _ => !has_tests,
+        }
+    }
+
     /// Whether the workload sends nothing, and so needs no client.
     #[doc(hidden)]
     pub fn is_idle(&self) -> bool {

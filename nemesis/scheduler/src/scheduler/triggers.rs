@@ -40,10 +40,13 @@ impl FaultScheduler {
 
     /// Whether a fault waits for a log line, now or later, so that the driver must follow the logs.
     pub fn awaits_logs(&self) -> bool {
-        let is_pending = |state| matches!(state, ScheduleState::Waiting | ScheduleState::Opening | ScheduleState::Open);
-        let mut pending = self.planned.iter().filter(|planned| is_pending(planned.state));
-        self.phase != Phase::Ended
-            && pending.any(|one| matches!(one.timed.when.as_ref().map(Trigger::event), Some(Trigger::Logs { .. })))
+        let is_pending = |planned: &&ScheduledFault| match planned.state {
+            ScheduleState::InRound(_) => true,
+            ScheduleState::Waiting | ScheduleState::Opening | ScheduleState::Open => self.phase != Phase::Ended,
+            ScheduleState::Due { .. } | ScheduleState::Applied | ScheduleState::Abandoned => false,
+        };
+        let mut pending = self.planned.iter().filter(is_pending);
+        pending.any(|one| matches!(one.timed.when.as_ref().map(Trigger::event), Some(Trigger::Logs { .. })))
     }
 
     /// Whether a log line can fire a trigger at this moment.

@@ -36,7 +36,8 @@ impl EventCoverage {
         kinds.is_some_and(|kinds| !kinds.is_empty())
     }
 
-    pub(crate) fn add(&mut self, other: EventCoverage) {
+    /// Adds the events and the faults of other runs.
+    pub fn add(&mut self, other: EventCoverage) {
         for (category, events) in other.0 {
             let own = self.0.entry(category).or_default();
             events.into_iter().for_each(|(event, kinds)| own.entry(event).or_default().extend(kinds));

@@ -13,7 +13,7 @@ const SHAPE_WORDS: usize = 12;
 const MAX_MAGNITUDE: u32 = 24;
 
 /// Events that a trigger does not tell apart.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum EventClass {
     /// A node takes a role.
     Role(TriggerRole),

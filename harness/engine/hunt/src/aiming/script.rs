@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use duress_fault::{FaultTransition, Host, TimedFault, Trigger, Window};
+use duress_fault::{FaultTransition, TimedFault, Trigger, Window};
 
 use super::{EventClass, Span};
 
 /// One fault of a script.
-pub(crate) struct Link {
+pub(crate) struct ChainedFault {
     /// Its trigger names the earlier faults that it follows, and its time counts from the event.
     pub(crate) timed: TimedFault,
     pub(crate) wait: Option<Wait>,
@@ -22,20 +22,18 @@ pub(crate) struct Wait {
     pub(crate) delay: Duration,
     /// `None` stands for the end of an operation.
     pub(crate) class: Option<EventClass>,
-    /// `None` matches any node.
-    pub(crate) node: Option<Host>,
     /// The occurrence, starting at 1.
     pub(crate) nth: u32,
     /// The time after which the fault starts without its event.
     pub(crate) timeout: Duration,
 }
 
-impl Link {
-    /// The fault with a trigger for programs.
-    pub(super) fn into_fault(self) -> TimedFault {
-        let Link { mut timed, wait, .. } = self;
-        if let Some(Wait { delay, class, node, nth, timeout }) = wait {
-            let event = class.and_then(|class| class.trigger(node, nth)).unwrap_or(Trigger::Operations(1));
+impl ChainedFault {
+    /// The fault with a trigger for programs, which cannot end other faults.
+    pub(super) fn into_program_fault(self) -> TimedFault {
+        let ChainedFault { mut timed, wait, .. } = self;
+        if let Some(Wait { delay, class, nth, timeout }) = wait {
+            let event = class.and_then(|class| class.trigger(None, nth)).unwrap_or(Trigger::Operations(1));
             let window = Window { since: timed.when.take(), delay, event, timeout: Some(timeout) };
             timed.when = Some(Trigger::Within(Box::new(window)));
         }
@@ -55,8 +53,10 @@ pub(crate) fn transition_time(trigger: &Trigger, spans: &BTreeMap<u64, Span>) ->
 
 /// The time from which a trigger waited for an event in a run whose faults had these spans. `None` if it never did.
 pub fn opening(trigger: &Trigger, spans: &BTreeMap<u64, Span>) -> Option<Duration> {
-    let Some(Window { since, delay, .. }) = trigger.window() else {
-        return trigger.awaited().is_none().then_some(Duration::ZERO);
-    };
-    since.as_ref().map_or(Some(Duration::ZERO), |since| transition_time(since, spans)).map(|since| since + *delay)
+    match trigger.window() {
+        Some(Window { since: Some(since), delay, .. }) => Some(transition_time(since, spans)? + *delay),
+        Some(Window { since: None, delay, .. }) => Some(*delay),
+        None if trigger.awaited().is_some() => None,
+        None => Some(Duration::ZERO),
+    }
 }

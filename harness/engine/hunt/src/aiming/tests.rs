@@ -18,26 +18,23 @@ fn parse(text: &str) -> Scenario {
 
 fn writer(faults: &str) -> (Scenario, ScriptWriter) {
     let scenario = parse(&format!("{{target: paxos, duration: {TIME:?}, faults: {faults}}}"));
-    // Handovers have fixed times.
-    let writer = ScriptWriter::new(&scenario, true, Tuning::PROGRAMS.with("handover_share=0").unwrap()).unwrap();
+    // Rotations have fixed times, and a fault at a rare event may overlap any other.
+    let writer = ScriptWriter::new(&scenario, true, Tuning::PROGRAMS.with("rotation_share=0,rare_share=0").unwrap()).unwrap();
     (scenario, writer)
 }
 
-fn frame(seed: u64) -> Frame {
-    Frame { seed: Seed(seed), failover: FAILOVER, time: TIME }
+fn input(seed: u64) -> ScriptInput {
+    ScriptInput { seed: Seed(seed), failover: FAILOVER, time: TIME, strikes_startup: false }
 }
 
-/// The knowledge of a run that syncs each of these files all the time, and logs a line while it starts.
-fn knowing(files: &[&str]) -> Knowledge {
+/// The model of a run that syncs each of these files all the time, and logs a line while it starts.
+fn knowing(files: &[&str]) -> EventModel {
     let classes: Vec<_> = files.iter().flat_map(|file| EventClass::disk(DiskCall::Sync, file, None)).collect();
     let events = (0..400).map(|step| (TIME / 400 * step, classes[step as usize % classes.len()].clone())).collect();
-    let mut knowledge = Knowledge::default();
-    knowledge.learn(
-        &[],
-        TIME,
-        &Course { startup: Vec::from_iter(EventClass::log("starting")), events, ..Course::default() },
-    );
-    knowledge
+    let mut model = EventModel::default();
+    let startup = Vec::from_iter(EventClass::log("starting"));
+    model.learn(&ObservedRound { duration: TIME, startup, events, ..ObservedRound::default() });
+    model
 }
 
 /// For each fault, the earlier ones that have certainly ended when it starts.
@@ -76,15 +73,15 @@ fn classes_ignore_numbers_and_survive_their_triggers() {
 
 #[test]
 fn every_pair_of_a_kind_and_a_class_is_tried_equally_often() {
-    let ((scenario, writer), mut knowledge) =
+    let ((scenario, writer), mut model) =
         (writer("[partition, kill, power-loss]"), knowing(&["a.wal", "b.wal", "meta"]));
     let (mut tries, mut at_startup) = (BTreeMap::<_, u32>::new(), 0);
     for seed in 0..200 {
-        let faults = writer.start(&mut knowledge, frame(seed));
+        let faults = writer.script(&mut model, input(seed), 1).0;
         let script = Scenario { faults: Faults::Scripted(faults.clone()), ..scenario.clone() };
         assert!(faults.is_empty() || parse(&script.to_yaml()).faults == script.faults, "{}", script.to_yaml());
         for timed in faults.iter().filter(|timed| timed.fault.kind() == Kind::Crash) {
-            match knowledge.awaited(timed).cloned() {
+            match model.awaited(timed).cloned() {
                 Some(class @ EventClass::Disk(..)) => *tries.entry(class).or_default() += 1,
                 Some(EventClass::Log(_)) => at_startup += 1,
                 _ => {}
@@ -100,15 +97,15 @@ fn every_pair_of_a_kind_and_a_class_is_tried_equally_often() {
 fn every_kind_soon_comes_during_a_partition_of_the_leader() {
     let (_, writer) =
         writer("{kinds: [partition, kill, power-loss, pause, loss, reset, duplicate, full-disk], overlap: 2}");
-    let (mut knowledge, mut seconds) = (knowing(&["a.wal"]), BTreeSet::new());
+    let (mut model, mut seconds) = (knowing(&["a.wal"]), BTreeSet::new());
     for seed in 0..100 {
-        let faults = writer.start(&mut knowledge, frame(seed));
+        let faults = writer.script(&mut model, input(seed), 1).0;
         for timed in &faults {
             let Some((numbers, FaultTransition::Starts)) = timed.when.as_ref().and_then(Trigger::awaited) else {
                 continue;
             };
             let first = &faults[*numbers.first().unwrap() as usize - 1].fault;
-            let is_of_leader = first.kind() == Kind::Partition && moves::Victim::of(first) == moves::Victim::Leader;
+            let is_of_leader = first.kind() == Kind::Partition && fault_space::Victim::of(first) == fault_space::Victim::Leader;
             seconds.extend(is_of_leader.then(|| timed.fault.kind()));
         }
     }
@@ -118,9 +115,9 @@ fn every_kind_soon_comes_during_a_partition_of_the_leader() {
 #[test]
 fn faults_that_the_plan_keeps_apart_never_overlap() {
     let (_, writer) = writer("{kinds: [partition, power-loss, kill, pause, sync-lies, loss], kill: [one]}");
-    let (mut knowledge, mut seen) = (knowing(&["a.wal"]), BTreeSet::new());
+    let (mut model, mut seen) = (knowing(&["a.wal"]), BTreeSet::new());
     for seed in 0..500 {
-        let faults = writer.start(&mut knowledge, frame(seed));
+        let faults = writer.script(&mut model, input(seed), 1).0;
         let ended = certainly_ended(&faults);
         for (later, earlier) in (0..faults.len()).flat_map(|later| (0..later).map(move |earlier| (later, earlier))) {
             let kinds = [earlier, later].map(|index| faults[index].fault.kind());
@@ -148,9 +145,10 @@ fn coverage_counts_faults_that_hit_the_node_of_their_event_at_once() {
             Fault::crash(duress_fault::Selector::TriggerNode),
         )
     };
-    let schedule = [fault(1, &before, 0), fault(2, &after, 5), fault(3, &after, 0)];
-    let course = Course { startup: vec![before, after], hits: [1, 2].into(), ..Course::default() };
-    let lines = Knowledge::default().learn(&schedule, TIME, &course).lines();
+    let faults = vec![fault(1, &before, 0), fault(2, &after, 5), fault(3, &after, 0)];
+    let (startup, hits) = (vec![before, after], [1, 2].into());
+    let round = ObservedRound { duration: TIME, faults, startup, hits, ..ObservedRound::default() };
+    let lines = EventModel::default().learn(&round).lines();
     let lines: Vec<String> = lines.iter().map(|(label, text)| format!("{label}: {text}")).collect();
     assert_eq!(lines, ["Faults at disk operations: at 1 of 2 (kill at 1)", "No fault when a node: has synced `*.wal`"]);
 }
@@ -171,21 +169,18 @@ fn an_event_is_not_attributed_to_the_calm_before_its_fault() {
     let election = EventClass::Role(duress_fault::TriggerRole::Primary);
     let (spans, events) =
         ([(1, Span { start: second, end: Some(2 * second) })].into(), vec![(second + FAILOVER, election)]);
-    let mut knowledge = Knowledge::default();
-    knowledge.learn(
-        &[TimedFault::new(1, second, second, crash.clone())],
-        TIME,
-        &Course { spans, events, ..Course::default() },
-    );
-    let waits = |situation| Vec::from_iter(knowledge.prospects(situation, 0.01, second).iter().map(|one| one.wait));
-    assert_eq!(waits(knowledge::Situation::after(&crash, FaultTransition::Starts)), [FAILOVER]);
-    assert_eq!(waits(knowledge::Situation::Calm), []);
+    let mut model = EventModel::default();
+    let faults = vec![TimedFault::new(1, second, second, crash.clone())];
+    model.learn(&ObservedRound { duration: TIME, faults, spans, events, ..ObservedRound::default() });
+    let waits = |situation| Vec::from_iter(model.expected(situation, 0.01, second).iter().map(|one| one.wait));
+    assert_eq!(waits(observed::Situation::after(&crash, FaultTransition::Starts)), [FAILOVER]);
+    assert_eq!(waits(observed::Situation::Calm), []);
 }
 
 #[test]
-fn handovers_always_cut_off_a_minority_and_restart_only_nodes_of_both_quorums() {
+fn rotations_always_cut_off_a_minority_and_restart_only_nodes_of_both_quorums() {
     let scenario = parse(&format!("{{target: paxos, duration: {TIME:?}, faults: [partition, kill]}}"));
-    let tuning = Tuning::PROGRAMS.with("handover_share=1,depose_share=0,background_share=0").unwrap();
+    let tuning = Tuning::PROGRAMS.with("rotation_share=1,isolate_leader_share=0,background_share=0").unwrap();
     let writer = ScriptWriter::new(&scenario, true, tuning).unwrap();
     let names =
         |selector: &Selector| if let Selector::Names(names) = selector { names.clone() } else { panic!("{selector}") };
@@ -194,7 +189,7 @@ fn handovers_always_cut_off_a_minority_and_restart_only_nodes_of_both_quorums() 
         other => panic!("{other:?}"),
     };
     for seed in 0..50 {
-        let faults = writer.start(&mut Knowledge::default(), frame(seed));
+        let faults = writer.script(&mut EventModel::default(), input(seed), 1).0;
         let (cuts, kills): (Vec<_>, Vec<_>) = faults.iter().partition(|timed| timed.fault.kind() == Kind::Partition);
         assert!(cuts.len() > 2 && kills.len() == cuts.len() - 1, "{faults:#?}");
         for (pair, kill) in cuts.windows(2).zip(kills) {
@@ -204,4 +199,40 @@ fn handovers_always_cut_off_a_minority_and_restart_only_nodes_of_both_quorums() 
             assert!(pair[1].at < pair[0].end() && kill.at == pair[1].at);
         }
     }
+}
+
+#[test]
+fn the_rounds_of_a_script_are_independent_and_survive_a_scenario_file() {
+    let ((scenario, writer), mut model) = (writer("[partition, kill, power-loss]"), knowing(&["a.wal"]));
+    for seed in 0..30 {
+        let (faults, rounds) = writer.script(&mut model, ScriptInput { strikes_startup: true, ..input(seed) }, 5);
+        assert_eq!((rounds.count(), rounds.length), (5, TIME));
+        let mut script = Scenario { faults: Faults::Scripted(faults.clone()), time: rounds.total, ..scenario.clone() };
+        script.limits.round = Some(TIME);
+        assert_eq!(parse(&script.to_yaml()).faults, script.faults);
+        // No trigger loses a fault of another round.
+        let split = rounds.split(&faults);
+        assert_eq!(rounds.join(split.clone()), faults);
+        let at_startup = |faults: &[TimedFault]| faults.iter().filter(|one| matches!(one.when, Some(Trigger::Logs { .. }))).count();
+        assert_eq!(Vec::from_iter(split.iter().map(|faults| at_startup(faults))), [1, 0, 0, 0, 0]);
+        assert!(split.iter().all(|faults| !faults.is_empty()), "{split:#?}");
+    }
+}
+
+#[test]
+fn each_rare_event_gets_a_fault_that_waits_for_a_whole_round() {
+    let scenario = parse(&format!("{{target: paxos, duration: {TIME:?}, faults: [partition, kill]}}"));
+    let writer = ScriptWriter::new(&scenario, true, Tuning::PROGRAMS.with("rare_share=1").unwrap()).unwrap();
+    let (mut model, rare) = (knowing(&["a.wal"]), EventClass::disk(DiskCall::Rename, "7.snap", None));
+    let events = rare.iter().map(|class| (TIME / 2, class.clone())).collect();
+    model.learn(&ObservedRound { duration: TIME, events, ..ObservedRound::default() });
+    let mut awaited = Vec::new();
+    for seed in 0..2 {
+        let (faults, _) = writer.script(&mut model, input(seed), 1);
+        let last = faults.last().unwrap();
+        assert_eq!((last.fault.kind(), last.fixed_time(), last.has_timeout()), (Kind::Crash, Some(Duration::ZERO), false));
+        awaited.extend(model.awaited(last).cloned());
+    }
+    awaited.sort();
+    assert_eq!(awaited, rare);
 }

@@ -12,7 +12,7 @@ use duress_fault::{ClusterView, Fault, Kind, Leeway, Selector, Sides, TimedFault
 use duress_machine_sim::{Cause, Controls, NodeStep};
 
 use super::cluster::{Changes, Cluster, classify};
-use crate::aiming::{Link, Span, transition_time};
+use crate::aiming::{ChainedFault, Span, transition_time};
 use crate::case::grudge_of;
 use crate::recipe::random::Random;
 use crate::{Case, Tuning};
@@ -40,7 +40,7 @@ struct Open {
 
 /// The nemesis of one run.
 pub(super) struct Explorer<'a> {
-    pub(super) links: Vec<Link>,
+    pub(super) links: Vec<ChainedFault>,
     /// The times of the links that have started, by number. One that found no victim has no duration.
     pub(super) spans: BTreeMap<u64, Span>,
     /// The node of each of those links, and its position in `schedule`.
@@ -65,7 +65,7 @@ impl<'a> Explorer<'a> {
     /// the `adopted` positions of that schedule.
     pub(super) fn new(
         (case, tuning): (&'a Case, &'a Tuning),
-        (links, adopted): (Vec<Link>, &[usize]),
+        (links, adopted): (Vec<ChainedFault>, &[usize]),
         span: Range<Duration>,
         random: Random,
     ) -> Explorer<'a> {
@@ -91,7 +91,7 @@ impl<'a> Explorer<'a> {
     }
 
     fn open_links(&mut self) {
-        for (index, Link { timed, wait, .. }) in self.links.iter().enumerate() {
+        for (index, ChainedFault { timed, wait, .. }) in self.links.iter().enumerate() {
             if self.spans.contains_key(&timed.number) || self.open.iter().any(|open| open.index == index) {
                 continue;
             }

@@ -8,6 +8,9 @@
 use std::hash::{Hash, Hasher};
 
 use duress_machine_sim::Digest;
+use serde::{Deserialize, Serialize};
+
+use crate::aiming::EventClass;
 
 /// A kind of feature. Each kind gets a share of the search, so that a large one cannot crowd out the others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -58,55 +61,36 @@ impl Family {
     pub(super) const COUNT: usize = Family::Backlog as usize + 1;
 }
 
-/// The kinds of features that can be seen from outside a program.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Deserialize, serde::Serialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum ProgramFeature {
-    /// A combination of the nodes' roles and the faults on them.
-    ClusterState,
-    /// A kind of log line, or a mark.
-    LogLine,
-    /// Two consecutive kinds of log lines.
-    LogSequence,
-    /// A file that a node writes, syncs or renames in some role.
-    Sync,
-    /// The size of a message between two roles.
-    Message,
-    /// Code that no earlier run reached.
-    Code,
-    /// A change of an observed value in some role, with its size.
-    Value,
-}
-
 /// A hash whose lowest bits name its kind.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Deserialize, Serialize)]
+#[serde(try_from = "u64")]
 pub struct Feature(u64);
+
+impl TryFrom<u64> for Feature {
+    type Error = &'static str;
+
+    fn try_from(bits: u64) -> Result<Feature, Self::Error> {
+        if Feature(bits).family() < Family::COUNT { Ok(Feature(bits)) } else { Err("unknown feature") }
+    }
+}
 
 impl Feature {
     pub(super) fn new(family: Family, contents: impl Hash) -> Feature {
         Feature(hash(contents) << Family::BITS | family as u64)
     }
 
-    /// A feature of a run of programs. Each kind takes the place of one family of state machines.
-    pub fn of_program(kind: ProgramFeature, hash: u32) -> Feature {
-        let family = match kind {
-            ProgramFeature::ClusterState => Family::Cluster,
-            ProgramFeature::LogLine => Family::Mark,
-            ProgramFeature::LogSequence => Family::Sequence,
-            ProgramFeature::Sync => Family::Replacement,
-            ProgramFeature::Message => Family::Transition,
-            ProgramFeature::Code => Family::Reaction,
-            ProgramFeature::Value => Family::Backlog,
-        };
-        Feature::new(family, hash)
+    /// The feature of a program that has an event of this class.
+    pub fn of_class(class: &EventClass) -> Feature {
+        Feature::new(Family::Reaction, class)
+    }
+
+    /// The feature of a program that reaches a mark.
+    pub fn of_mark(name: &str) -> Feature {
+        Feature::new(Family::Mark, name)
     }
 
     pub(crate) fn bits(self) -> u64 {
         self.0
-    }
-
-    pub(crate) fn from_bits(bits: u64) -> Option<Feature> {
-        Some(Feature(bits)).filter(|feature| feature.family() < Family::COUNT)
     }
 
     pub(super) fn family(self) -> usize {

@@ -1,6 +1,6 @@
 //! Corpus files, which carry the cases of a guided search to other shards and to later hunts.
 //!
-//! A file is untrusted, and holds no scenario: each case is a seed, a duration and a list of faults.
+//! A file is untrusted, and holds no scenario: each case is a seed, a duration, a list of faults and the length of its rounds.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -17,6 +17,7 @@ use crate::repro::{self, Span, TimedRow};
 use crate::{ExtraFaults, Tuning};
 
 const FORMAT: u32 = 1;
+const MAX_ROUNDS: usize = 1_000;
 
 /// One line of a corpus file.
 #[derive(Deserialize, Serialize)]
@@ -29,6 +30,9 @@ struct Line {
     /// The variation of the seed's case for the explorer. Absent for a case of a random search.
     genes: Option<u64>,
     duration: Span,
+    /// The length of a round. Absent if there is only one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    round: Option<Span>,
     schedule: Vec<TimedRow>,
 }
 
@@ -78,6 +82,7 @@ impl<'a> CaseFormat<'a> {
             seed: recipe.root.seed(),
             genes: if let Root::Blank { genes, .. } = recipe.root { Some(genes) } else { None },
             duration: Span(recipe.time),
+            round: recipe.round.map(Span),
             schedule: recipe.schedule.iter().map(repro::write_timed).collect(),
         };
         serde_json::to_string(&line).expect("a schedule can be written as JSON")
@@ -119,8 +124,16 @@ impl<'a> CaseFormat<'a> {
     fn recipe(&self, line: &Line) -> Result<Recipe, String> {
         let scenario = self.scenario;
         let root = line.genes.map_or(Root::Swarm(line.seed), |genes| Root::Blank { seed: line.seed, genes });
-        if !(MIN_TIME.min(scenario.time)..=scenario.time).contains(&line.duration.0) {
-            return Err(format!("duration must be from 1s to the scenario's {:?}", scenario.time));
+        let (time, round) = (line.duration.0, line.round.as_ref().map(|round| round.0));
+        if !(MIN_TIME.min(scenario.time)..=scenario.time).contains(&round.unwrap_or(time)) {
+            let field = if round.is_some() { "round" } else { "duration" };
+            return Err(format!("{field} must be from 1s to the scenario's {:?}", scenario.time));
+        }
+        if round.is_some() && self.extras.is_some() {
+            return Err("a case of state machines has one round".into());
+        }
+        if !(1..=MAX_ROUNDS).contains(&(time.div_duration_f64(round.unwrap_or(time)).ceil() as usize)) {
+            return Err(format!("a case must have 1 to {MAX_ROUNDS} rounds"));
         }
         let drawn = self.extras.map(|extras| root.case(scenario, extras, &Tuning::MACHINES).scenario);
         let drawn = drawn.as_ref().unwrap_or(scenario);
@@ -137,7 +150,7 @@ impl<'a> CaseFormat<'a> {
             Some(timed) => {
                 Err(format!("the schedule has a {:#} fault, which is not among the hunt's faults", timed.fault.kind()))
             }
-            None => Ok(Recipe { root, time: line.duration.0, schedule }),
+            None => Ok(Recipe { root, time, schedule, round }),
         }
     }
 

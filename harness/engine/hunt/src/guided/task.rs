@@ -14,7 +14,7 @@ use super::explorer::{Explorer, FIRST_NUMBER, INTERCEPT_WINDOW};
 use super::features::Feature;
 use super::tracker::Tracker;
 use super::watcher::Watcher;
-use crate::aiming::{Course, Frame, Knowledge, Lesson, ScriptWriter, Span};
+use crate::aiming::{EventModel, ObservedRound, ScriptInput, ScriptWriter, Span};
 use crate::recipe::Recipe;
 use crate::recipe::random::Random;
 use crate::recipe::root::{MAX_TIMEOUTS, MIN_TIME, Root};
@@ -27,7 +27,7 @@ pub(crate) struct Explored<'a> {
     pub(crate) run: &'a SimRun,
     /// The events and the virtual time that the run shares with an earlier one.
     pub(crate) shared: (u64, Duration),
-    pub(crate) lesson: Option<Box<Lesson>>,
+    pub(crate) observed: Option<Box<ObservedRound>>,
 }
 
 /// Receives each run of a task. `Break` ends the task.
@@ -58,7 +58,7 @@ impl Start {
 
     fn recipe(&self, mut schedule: Vec<TimedFault>) -> Recipe {
         schedule.sort_by_key(|timed| (timed.at, timed.number));
-        Recipe { root: self.root, time: self.case.scenario.time, schedule }
+        Recipe { root: self.root, time: self.case.scenario.time, schedule, round: None }
     }
 }
 
@@ -90,18 +90,18 @@ impl SearchSpace<'_> {
     pub(crate) fn run(
         &self,
         starts: &[Start],
-        (mut random, mut knowledge): (Random, Knowledge),
+        (mut random, mut model): (Random, EventModel),
         runner: &mut dyn CaseRunner,
         finished: Finished<'_>,
     ) {
         let _ =
-            starts.iter().try_for_each(|start| self.explore(start, (&mut random, &mut knowledge), runner, finished));
+            starts.iter().try_for_each(|start| self.explore(start, (&mut random, &mut model), runner, finished));
     }
 
     fn explore(
         &self,
         start: &Start,
-        (random, knowledge): (&mut Random, &mut Knowledge),
+        (random, model): (&mut Random, &mut EventModel),
         runner: &mut dyn CaseRunner,
         finished: Finished<'_>,
     ) -> ControlFlow<()> {
@@ -114,13 +114,13 @@ impl SearchSpace<'_> {
                 ControlFlow::Continue(pause) => pause,
                 ControlFlow::Break(run) => {
                     let (recipe, run) = (start.recipe(case.schedule.clone()), &*last.insert(run));
-                    let (features, shared, lesson) = (prefix.features, Default::default(), None);
-                    flow = finished(Explored { recipe, features, run, shared, lesson });
+                    let (features, shared, observed) = (prefix.features, Default::default(), None);
+                    flow = finished(Explored { recipe, features, run, shared, observed });
                     return;
                 }
             };
             execution.save();
-            let writer = ScriptWriter::for_machines((self.scenario, self.extras), &case.scenario, *tuning);
+            let writer = ScriptWriter::for_machines(self.scenario, self.extras, &case.scenario, *tuning);
             let (writer, origin) = (writer.expect("only a hunt that can aim faults pauses a run"), pause.moment.at);
             // A fault that outlasts the run only accompanies the others.
             let is_active = |(_, timed): &(usize, &TimedFault)| {
@@ -136,24 +136,24 @@ impl SearchSpace<'_> {
                     Cause::Message { from, .. } if random.uses(tuning.sender_share) => Some(from),
                     _ => Some(pause.step.node),
                 };
-                let frame = Frame { seed: Seed(random.next().bits()), failover, time };
+                let input = ScriptInput { seed: Seed(random.next().bits()), failover, time, strikes_startup: false };
                 let (links, span) = (
-                    writer.resume(knowledge, frame, (origin, &active), struck),
+                    writer.resume(model, input, origin, &active, struck),
                     origin..time.saturating_sub(failover / 2),
                 );
                 let mut explorer = Explorer::new((case, tuning), (links, &adopted), span, random.fork());
                 let mut watcher = Watcher::new(prefix.tracker.clone());
-                watcher.events = (is_calm && (knowledge.runs as f64) < tuning.lessons).then(Vec::new);
+                watcher.events = (is_calm && (model.rounds as f64) < tuning.learning_runs).then(Vec::new);
                 let run = watcher.explore(execution, &mut explorer, &pause.step);
                 let shared = if future == 0 { Default::default() } else { (pause.moment.events, pause.simulated) };
-                let lesson = watcher.events.map(|events| {
+                let observed = watcher.events.map(|events| {
                     let mut spans = explorer.spans;
                     spans.values_mut().for_each(|Span { end, .. }| *end = end.filter(|end| *end < time));
-                    let script = explorer.links.into_iter().map(|link| link.timed).collect();
-                    Box::new(Lesson { script, time, course: Course { events, spans, ..Course::default() } })
+                    let faults = explorer.links.into_iter().map(|link| link.timed).collect();
+                    Box::new(ObservedRound { duration: time, faults, spans, events, ..ObservedRound::default() })
                 });
                 let (recipe, run) = (start.recipe(explorer.schedule), &*last.insert(run));
-                flow = finished(Explored { recipe, features: watcher.features, run, shared, lesson });
+                flow = finished(Explored { recipe, features: watcher.features, run, shared, observed });
                 if flow.is_break() {
                     break;
                 }

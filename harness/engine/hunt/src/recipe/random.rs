@@ -67,6 +67,12 @@ impl Random {
         })
     }
 
+    /// One of the items with the lowest count. `None` if there are none.
+    pub(crate) fn least<T>(&mut self, items: impl IntoIterator<Item = T>, count: impl Fn(&T) -> u32) -> Option<T> {
+        let ranked = items.into_iter().map(|item| ((count(&item), self.next().bits()), item));
+        Some(ranked.min_by_key(|(rank, _)| *rank)?.1)
+    }
+
     /// `unit` times a log-uniform factor, in whole milliseconds and at least one.
     pub(crate) fn scaled(&mut self, unit: Duration, low: f64, high: f64) -> Duration {
         let factor = self.next().log_uniform(low.max(f64::EPSILON), high.max(f64::EPSILON));

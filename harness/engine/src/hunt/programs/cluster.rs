@@ -6,21 +6,24 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use duress_checker_api::text::without_numbers;
 use duress_checker_api::{Class, Verdict};
-use duress_core::history::Host;
+use duress_core::history::{Event, Host};
 use duress_health::antithesis::Assertions;
 use duress_health::liveness::is_reported;
-use duress_hunt::aiming::{Knowledge, ScriptWriter};
+use duress_hunt::aiming::{EventModel, ScriptWriter, StartupFaults};
+use duress_hunt::guided::Feature;
 use duress_hunt::{Anomaly, FailedCheck, Purpose, Undecided};
 use duress_scenario::{Faults, Scenario};
 
 use super::blocks::BlockDirectory;
+use super::clock::ScheduleClock;
 use super::events::{RunEvents, take_timeline};
-use super::features::RunFeatures;
+use super::experience::RunCost;
+use super::features::RunRecords;
 use super::outcome::RunOutcome;
-use super::pin::schedule;
 use super::trials::{IsOverdue, Runner};
 use super::{assumptions, liveness};
 use crate::check::{failed_checks, masked};
@@ -52,7 +55,7 @@ pub(super) struct ClusterRunner<'a> {
     /// The nodes whose first start that includes; `None` for all. Other events of the start-up are no gap that a longer
     /// hunt could close.
     startup_nodes: Option<Vec<Host>>,
-    pub(super) knowledge: Mutex<Knowledge>,
+    pub(super) model: Mutex<EventModel>,
 }
 
 impl<'a> ClusterRunner<'a> {
@@ -68,7 +71,7 @@ impl<'a> ClusterRunner<'a> {
             misconfigured: Mutex::default(),
             is_aiming: false,
             startup_nodes: Some(Vec::new()),
-            knowledge: Mutex::default(),
+            model: Mutex::default(),
         }
     }
 
@@ -79,7 +82,10 @@ impl<'a> ClusterRunner<'a> {
         }
         if let Some(writer) = writer {
             self.is_aiming = true;
-            self.startup_nodes = if writer.may_disturb_startup { None } else { Some(writer.interruptible.clone()) };
+            self.startup_nodes = match writer.startup() {
+                StartupFaults::Any => None,
+                StartupFaults::KillsOf(nodes) => Some(nodes.clone()),
+            };
         }
         self
     }
@@ -149,7 +155,7 @@ impl<'a> ClusterRunner<'a> {
         let timeline = run.directory.as_ref().zip(checked).and_then(|(run, checked)| take_timeline(run, checked));
         let events = match (&timeline, checked) {
             (Some(timeline), Some(checked)) if !failed.is_empty() || purpose == Purpose::Regression => {
-                Some(Arc::new(RunEvents::new(timeline, checked, &scenario.node_names())))
+                Some(Arc::new(RunEvents::new(timeline, checked, scenario)))
             }
             _ => None,
         };
@@ -157,18 +163,15 @@ impl<'a> ClusterRunner<'a> {
         let blocks = run.simulation.as_ref().and_then(|record| record.blocks.as_ref());
         let bursts = blocks.map_or(&[][..], |blocks| &blocks.bursts);
         let features = checked.map(|checked| {
-            let (mut features, course) = RunFeatures::new(
-                scenario,
-                checked,
-                (timeline.as_deref(), bursts),
-                run.directory.as_ref(),
-                self.startup_nodes.as_deref(),
-            );
-            if self.is_aiming {
-                features.aimed = lock(&self.knowledge).learn(&schedule(scenario), scenario.time, &course);
+            let (history, timeline, directory) = (checked.events(), timeline.as_deref(), run.directory.as_ref());
+            let records = RunRecords { scenario, history, timeline, bursts, directory };
+            let (mut features, rounds) = records.read(self.startup_nodes.as_deref());
+            for round in rounds.iter().filter(|_| self.is_aiming) {
+                features.aimed.add(lock(&self.model).learn(round));
             }
             features
         });
+        let cost = checked.and_then(|checked| cost(scenario, &run, checked.events()));
         let assertions =
             checked.and(run.directory.as_ref()).and_then(|run| node_logs::assertions(run, scenario.limits.check_time));
         // A run whose only violation is a loop has a valid verdict, but its files are needed.
@@ -199,9 +202,10 @@ impl<'a> ClusterRunner<'a> {
             }
         };
         outcome.features = features.unwrap_or_default();
+        outcome.cost = cost;
         outcome.assertions = assertions.map(Assertions::into_marks).unwrap_or_default();
         let reached = outcome.assertions.iter().filter(|(_, is_reached)| **is_reached);
-        reached.for_each(|(name, _)| outcome.features.add_assertion(name));
+        reached.for_each(|(name, _)| outcome.features.add(Feature::of_mark(name)));
         outcome.simulation = run.simulation.map(|record| SimulationRecord { files: BTreeMap::new(), ..record });
         if let Some(directory) = &run.directory {
             self.prune(directory, &mut outcome, purpose);
@@ -268,6 +272,20 @@ impl Runner for ClusterRunner<'_> {
     fn is_deterministic(&self) -> bool {
         self.batch.is_simulated()
     }
+}
+
+/// Divides the wall-clock time of a run between its start and its rounds. `None` if it had no round.
+fn cost(scenario: &Scenario, run: &BatchRun, history: &[Event]) -> Option<RunCost> {
+    let clock = ScheduleClock::new(history, scenario.rounds());
+    if clock.begun_rounds() == 0 {
+        return None;
+    }
+    let rounds = Duration::from_nanos(match &run.simulation {
+        Some(record) => record.real_main_ns,
+        None => history.last()?.time.0.saturating_sub(clock.on_history(Duration::ZERO)),
+    });
+    let start = run.elapsed.saturating_sub(run.confirming + rounds);
+    Some(RunCost { start, rounds, scheduled: clock.scheduled_end() })
 }
 
 /// Whether a run had native code with coverage breakpoints.

@@ -1,6 +1,6 @@
 //! Runs the first seed of a simulated hunt twice, to learn whether its findings will replay exactly.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use duress_hunt::Purpose;
 use duress_scenario::Scenario;
@@ -12,13 +12,23 @@ use crate::hunt::HuntEvent;
 use crate::program_sim::{self, SimulationOptions, StopDivergence};
 use crate::real::{BatchRun, Confirmation};
 
+/// A first run is repeated if it takes no longer than this, or than this fraction of the hunt. An isolated run costs about
+/// twice as much, so the repetition then takes less than a tenth of a hunt.
+const CHEAP_RUN: Duration = Duration::from_secs(3);
+const HUNT_FRACTION: u32 = 30;
+
+/// The longest first run that a hunt with this time limit repeats. Findings are repeated in any case.
+pub(super) fn max_first_run(time_limit: Option<Duration>) -> Duration {
+    time_limit.map_or(Duration::MAX, |limit| (limit / HUNT_FRACTION).max(CHEAP_RUN))
+}
+
 /// Compares a run of `scenario` with an isolated one, as `replay` would make. Returns their difference if the programs
 /// are not deterministic. One of the runs becomes the first of the search if they are, or if it is invalid. The
-/// first one is abandoned if it `is_runaway`, given its start.
+/// first one is abandoned if it `is_runaway`, given its start, and is not repeated if it takes longer than `max_elapsed`.
 pub(super) fn check(
     runner: &ClusterRunner<'_>,
     trials: &Trials<'_>,
-    scenario: &Scenario,
+    (scenario, max_elapsed): (&Scenario, Duration),
     is_overdue: IsOverdue<'_>,
     is_runaway: &(dyn Fn(Instant) -> bool + Sync),
 ) -> Option<StopDivergence> {
@@ -30,7 +40,7 @@ pub(super) fn check(
     let mut run = batch.launch(scenario, RunDir::HUNT_RUNS, Some(&options), &|| is_overdue() || is_runaway(began));
     let (first_hash, had_coverage) = (hash(&run), has_breakpoints(&run));
     // Some simulations are aborted by the real clock, so they are not compared.
-    if first_hash.is_some() {
+    if first_hash.is_some() && run.elapsed <= max_elapsed {
         run = batch.confirm(scenario, run, is_overdue);
     }
     if is_cancelled() {
@@ -56,7 +66,7 @@ pub(super) fn check(
                 .options(Purpose::Search)
                 .coverage
                 .is_none()
-                .then(|| check(runner, trials, scenario, is_overdue, is_runaway))?;
+                .then(|| check(runner, trials, (scenario, max_elapsed), is_overdue, is_runaway))?;
         }
         (Confirmation::Replaced | Confirmation::Unrepeatable, _) => {
             runner.isolate();

@@ -8,7 +8,7 @@ use std::time::Duration;
 use duress_core::seed::Seed;
 use duress_fault::{Kind, Plan};
 use duress_hunt::Tuning;
-use duress_hunt::aiming::Knowledge;
+use duress_hunt::aiming::EventModel;
 use duress_scenario::{Heal, Load, Scenario, Step, StepAction};
 
 use super::pin::whole_millis;
@@ -67,8 +67,8 @@ pub(super) fn guess_failover(plan: &Plan, seed: Seed) -> Duration {
 }
 
 /// The unit of a run's length. Longer rests would otherwise leave no time for faults.
-pub(super) fn stretched(failover: Duration, knowledge: &Knowledge, tuning: &Tuning) -> Duration {
-    failover.mul_f64(knowledge.room(tuning).sqrt())
+pub(super) fn stretched(failover: Duration, model: &EventModel, tuning: &Tuning) -> Duration {
+    failover.mul_f64(model.rest_factor(tuning).sqrt())
 }
 
 /// The length of a run. Steps and workloads with their own pace need the time that the user gave them.

@@ -3,11 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use duress_core::history::{EventKind, Host, Phase};
+use duress_core::history::Host;
 use duress_core::seed::Seed;
 use duress_fault::DiskCall;
 use duress_hunt::aiming::EventClass;
+use duress_scenario::Scenario;
 
+use super::clock::ScheduleClock;
 use super::landmarks::FaultTimes;
 use crate::program_sim::{TIMELINE_FILE, TimelineEntry, TimelineEvent};
 use crate::{RunDir, RunResults, files};
@@ -49,34 +51,26 @@ pub(super) fn class_hash(class: &EventClass, sites: usize) -> u32 {
 }
 
 /// The events on the nodes, up to the end of the main phase.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct RunEvents {
-    /// The start of the main phase. Like all times here, it is in nanoseconds on the clock of the history.
-    main: u64,
-    /// The ascending times of the events of each class.
+    clock: ScheduleClock,
+    /// The ascending times of the events of each class, in nanoseconds on the clock of the history.
     times: BTreeMap<(Host, EventClass), Vec<u64>>,
     pub(super) faults: FaultTimes,
 }
 
 impl RunEvents {
-    pub(super) fn new(timeline: &[TimelineEntry], checked: &RunResults, nodes: &[Host]) -> RunEvents {
-        let (mut main, mut end) = (None, u64::MAX);
-        for event in checked.events() {
-            match event.kind {
-                EventKind::Phase { phase: Phase::Main } => main = Some(event.time.0),
-                EventKind::Phase { .. } if main.is_some() => end = end.min(event.time.0),
-                _ => {}
-            }
-        }
+    pub(super) fn new(timeline: &[TimelineEntry], checked: &RunResults, scenario: &Scenario) -> RunEvents {
+        let (clock, nodes) = (ScheduleClock::new(checked.events(), scenario.rounds()), scenario.node_names());
         let mut times: BTreeMap<_, Vec<u64>> = BTreeMap::new();
-        for entry in timeline.iter().filter(|entry| entry.at_ns < end) {
+        for entry in timeline.iter().filter(|entry| entry.at_ns < clock.end()) {
             let (host, classes) = classify(entry);
             let Some(node) = nodes.iter().find(|node| *node == host) else { continue };
             for class in classes {
                 times.entry((node.clone(), class)).or_default().push(entry.at_ns);
             }
         }
-        RunEvents { main: main.unwrap_or(end), times, faults: FaultTimes::new(checked.events()) }
+        RunEvents { faults: FaultTimes::new(checked.events(), &clock), clock, times }
     }
 
     /// The number of call sites of each class. Other events than calls have one.
@@ -108,7 +102,7 @@ impl RunEvents {
         from: Option<Duration>,
         until: Option<Duration>,
     ) -> BTreeMap<EventClass, u32> {
-        let period = from.map_or(0, |from| self.on_clock(from))..until.map_or(u64::MAX, |until| self.on_clock(until));
+        let period = from.map_or(0, |from| self.clock.on_history(from))..until.map_or(u64::MAX, |until| self.clock.on_history(until));
         let mut counts = BTreeMap::new();
         for ((host, class), times) in &self.times {
             let count = times.iter().filter(|time| period.contains(time)).count();
@@ -121,17 +115,13 @@ impl RunEvents {
 
     /// The class and the start of the last call on a file that a node has made in the main phase, before `until`.
     pub(super) fn last_call(&self, node: &Host, until: Duration) -> Option<(EventClass, Duration)> {
-        let mut last = None;
+        let (mut last, end) = (None, self.clock.on_history(until));
         for ((host, class), times) in &self.times {
             if host == node && matches!(class, EventClass::Disk(_, _, true, _)) {
-                let time = times.iter().rfind(|time| (self.main..self.on_clock(until)).contains(time));
+                let time = times.iter().rfind(|time| **time < end && self.clock.round_at(**time).is_some());
                 last = last.max(time.map(|time| (*time, class)));
             }
         }
-        last.map(|(time, class)| (class.clone(), Duration::from_nanos(time - self.main)))
-    }
-
-    fn on_clock(&self, time: Duration) -> u64 {
-        self.main.saturating_add(time.as_nanos().try_into().unwrap_or(u64::MAX))
+        last.map(|(time, class)| (class.clone(), self.clock.on_schedule(time)))
     }
 }

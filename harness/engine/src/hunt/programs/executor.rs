@@ -6,10 +6,9 @@ use std::sync::{Arc, Mutex, Once, OnceLock};
 use std::time::{Duration, Instant};
 
 use duress_checker_api::Class;
-use duress_core::seed::Seed;
 use duress_deploy_api::{Backend, FaultFamily};
 use duress_fault::Kind;
-use duress_hunt::guided::{CaseFormat, Checkpoint, Recipe};
+use duress_hunt::guided::{CaseFormat, Recipe};
 use duress_hunt::{
     Capabilities, Control, Divergence, Example, Executor, FindingRecord, Origin, ProcessCounts, Purpose, RunResult,
     Task, Totals, Tuning, Undecided, Variation, Worker,
@@ -18,15 +17,12 @@ use duress_scenario::{Faults, Scenario};
 
 use super::cluster::ClusterRunner;
 use super::experience::{Experience, default_run_limit};
-use super::frontier::Frontier;
 use super::journal::{Journal, TrialKey};
 use super::outcome::RunOutcome;
-use super::pin::schedule;
 use super::regressions::ReproStore;
-use super::splice::BranchPoint;
-use super::swarm::Swarm;
+use super::swarm::{Swarm, recipe_of};
 use super::trials::Trials;
-use super::{determinism, economy, implied, settings, splice};
+use super::{determinism, economy, implied, settings};
 use crate::hunt::executor::{HuntExecutor, Investigation, tuned};
 use crate::hunt::{HuntRequest, Notify, seeds};
 use crate::real::pool::lock;
@@ -47,8 +43,7 @@ pub(in crate::hunt) struct ProgramExecutor<'a> {
     opened: Option<(RunDir, ClusterRunner<'a>)>,
     /// Set if two simulations of one seed have differed.
     has_diverged: AtomicBool,
-    experience: Mutex<Experience>,
-    frontier: Mutex<Frontier>,
+    pub(super) experience: Mutex<Experience>,
     rejection_warning: Once,
     /// The run that was abandoned while determinism was checked. It would only be abandoned again.
     abandoned: OnceLock<TrialKey>,
@@ -80,7 +75,7 @@ impl<'a> ProgramExecutor<'a> {
             swarm.spare_startup();
         }
         let jobs = real::max_jobs(backend, scenario, request.options.jobs)?;
-        let (journal, has_diverged, experience, frontier) = Default::default();
+        let (journal, has_diverged, experience) = Default::default();
         Ok(ProgramExecutor {
             engine,
             request,
@@ -92,7 +87,6 @@ impl<'a> ProgramExecutor<'a> {
             opened: None,
             has_diverged,
             experience,
-            frontier,
             rejection_warning: Once::new(),
             abandoned: OnceLock::new(),
             repros: None,
@@ -121,12 +115,9 @@ impl<'a> ProgramExecutor<'a> {
             let mut origin = Origin::Seed(trial.seed);
             if TrialKey::new(Purpose::Search, &self.scenario(&origin), 0) != *trial {
                 let run = outcome.run.as_ref().and_then(|name| self.opened().0.hunted_run(name));
-                let faults = run.and_then(|run| scenario::stored(self.engine, &run).ok()).map(|run| schedule(&run));
-                origin = Origin::Derived(Arc::new(Recipe::new(
-                    trial.seed,
-                    self.swarm.base.time,
-                    faults.unwrap_or_default(),
-                )));
+                let stored = run.and_then(|run| scenario::stored(self.engine, &run).ok());
+                let unknown = || Recipe::new(trial.seed, self.swarm.base.time, Vec::new());
+                origin = Origin::Derived(Arc::new(stored.as_ref().map_or_else(unknown, recipe_of)));
             }
             outcome.result(origin, None)
         };
@@ -134,41 +125,6 @@ impl<'a> ProgramExecutor<'a> {
         let mut runs: Vec<RunResult> = searched.map(result).collect();
         runs.sort_by_key(|run| run.origin.seed().wrapping_sub(first));
         runs
-    }
-
-    /// A new case that suits the target's failover time and events. A plan has safeguards that its script would lack, so it runs only
-    /// as the case of a seed.
-    fn informed(&self, seed: Seed) -> Option<Recipe> {
-        let (failover, knowledge) = (lock(&self.experience).failover(seed), &self.opened().1.knowledge);
-        let scenario = self.swarm.draw_for(seed.0, (failover, &mut lock(knowledge)), &self.engine.definitions());
-        matches!(scenario.faults, Faults::Scripted(_)).then(|| Recipe::new(seed.0, scenario.time, schedule(&scenario)))
-    }
-
-    /// A branch at a class of events that has had few faults, or else at the corpus's `checkpoint`.
-    fn branch(&self, checkpoint: &Checkpoint, seed: Seed) -> Option<Recipe> {
-        let (tuning, knowledge, choices) = (&self.swarm.tuning, &self.opened().1.knowledge, seed.derive("frontier"));
-        let untried = || lock(&self.frontier).choose(&lock(knowledge), tuning, choices.derive("class"));
-        let (checkpoint, point) = match choices.decide(&[0]).chance(tuning.frontier_share).then(untried).flatten() {
-            Some((checkpoint, point)) => (checkpoint, Some(point)),
-            None => (checkpoint.clone(), self.branch_point(checkpoint)),
-        };
-        let (swarm, failover) = (self.swarm.sized(checkpoint.recipe.seed()), lock(&self.experience).failover(seed));
-        splice::branch(
-            swarm,
-            (&checkpoint, point),
-            seed.0,
-            (failover, &mut lock(knowledge)),
-            &self.engine.definitions(),
-        )
-    }
-
-    fn branch_point(&self, Checkpoint { recipe, moment }: &Checkpoint) -> Option<BranchPoint> {
-        let (parent, journal) = (self.scenario(&Origin::Derived(recipe.clone())), lock(&self.journal));
-        // The runs of a seed and of its scenario as written are not the runs of their recipes.
-        let own = journal.outcomes.get(&TrialKey::new(Purpose::Search, &parent, 0));
-        own.into_iter()
-            .chain(journal.searched(recipe.seed()))
-            .find_map(|outcome| outcome.features.branch_point(moment.at))
     }
 
     /// The limit on a run for which there is no other.
@@ -183,10 +139,9 @@ impl<'a> ProgramExecutor<'a> {
             self.rejection_warning.call_once(|| self.engine.warn(&format!("{warning}: {error}")));
         }
         // Runs as written and runs without faults last longer than the others.
-        let is_long =
-            matches!(origin, Origin::Written(_)) || origin.recipe().is_some_and(|recipe| recipe.schedule().is_empty());
-        let is_varied = self.swarm.is_simulated && !is_long;
-        let (began, limit) = (Instant::now(), lock(&self.experience).run_limit().filter(|_| is_varied));
+        let is_long = matches!(origin, Origin::Written(_)) || (origin.recipe().is_some() && scenario.faults == Faults::None);
+        let (is_varied, rounds) = (self.swarm.is_simulated && !is_long, scenario.rounds().count());
+        let (began, limit) = (Instant::now(), lock(&self.experience).run_limit(rounds).filter(|_| is_varied));
         if self.abandoned.get().is_some_and(|key| *key == TrialKey::new(control.purpose, &scenario, control.attempt)) {
             return Some(runaway(origin, false));
         }
@@ -202,21 +157,19 @@ impl<'a> ProgramExecutor<'a> {
             (&wanted, &|| control.is_overdue() || is_runaway()),
             &|outcome| {
                 control.report_violations(&outcome.failed);
-                lock(&self.experience).add_failovers(&outcome.features.failovers);
+                let mut experience = lock(&self.experience);
+                experience.add_failovers(&outcome.features.failovers);
+                if let Some(cost) = outcome.cost.filter(|_| scenario.faults != Faults::None) {
+                    experience.add_cost(cost);
+                }
                 // A run from the journal took no time.
                 if is_varied && started.get() {
-                    lock(&self.experience).add_run(began.elapsed());
+                    experience.add_run(began.elapsed(), rounds);
                 }
+                drop(experience);
                 let mut run = outcome.result(origin.clone(), Some(&scenario));
-                // A branch would not repeat a plan.
-                let is_repeatable = !matches!(scenario.faults, Faults::Planned(_));
-                if let Some((recipe, _)) =
-                    run.features.as_ref().filter(|_| is_repeatable && self.swarm.writer.is_some())
-                {
-                    lock(&self.frontier).add(recipe, &outcome.features, &lock(&self.opened().1.knowledge));
-                }
                 // The first to see an event may have been a run that the totals leave out.
-                run.measured.aimed = lock(&self.opened().1.knowledge).coverage().clone();
+                run.measured.aimed = lock(&self.opened().1.model).coverage().clone();
                 result.set(Some(run));
             },
         );
@@ -256,15 +209,13 @@ fn runaway(origin: Origin, was_compared: bool) -> RunResult {
 
 impl Worker for &ProgramExecutor<'_> {
     fn execute(&mut self, task: &Task, control: &Control<'_>) -> Result<Vec<RunResult>, String> {
-        let derived = |recipe: Option<Recipe>| {
-            vec![recipe.map_or(Origin::Seed(control.seed.0), |recipe| Origin::Derived(Arc::new(recipe)))]
-        };
+        let derived = |recipe: Recipe| Origin::Derived(Arc::new(recipe));
         let origins = match task {
             Task::Run(origin) => vec![origin.clone()],
-            Task::WithoutFaults => derived(Some(Recipe::new(control.seed.0, self.swarm.base.time, Vec::new()))),
-            Task::Repeat(recipes) => recipes.iter().cloned().map(Origin::Derived).collect(),
-            Task::Fresh(_) => derived(self.informed(control.seed)),
-            Task::Branch(checkpoint) => derived(self.branch(checkpoint, control.seed)),
+            Task::WithoutFaults => vec![derived(Recipe::new(control.seed.0, self.swarm.base.time, Vec::new()))],
+            Task::Repeat(recipes) => recipes.iter().map(|recipe| derived(self.fitted(recipe, control))).collect(),
+            Task::Fresh(_) => vec![self.informed(control).map_or(Origin::Seed(control.seed.0), derived)],
+            Task::Branch(_) => unreachable!("processes have no snapshots"),
         };
         let results = origins.into_iter().filter_map(|origin| self.run(origin, control)).collect();
         lock(&self.opened().1.misconfigured).as_ref().map_or(Ok(results), |failure| Err(failure.to_string()))
@@ -369,7 +320,9 @@ impl HuntExecutor for ProgramExecutor<'_> {
             let exceeded = self.default_limit(&scenario).filter(|limit| began.elapsed() > *limit);
             exceeded.inspect(|_| _ = self.abandoned.set(TrialKey::new(Purpose::Search, &scenario, 0))).is_some()
         };
-        let divergence = determinism::check(&self.opened().1, &self.trials(), &scenario, is_overdue, &is_runaway)?;
+        let max_elapsed = determinism::max_first_run(self.request.time_limit());
+        let (runner, trials) = (&self.opened().1, self.trials());
+        let divergence = determinism::check(runner, &trials, (&scenario, max_elapsed), is_overdue, &is_runaway)?;
         self.engine.warn(&format!("warning: {divergence}"));
         self.has_diverged.store(true, Ordering::Relaxed);
         let (event, lines) = divergence.first.unzip();

@@ -64,7 +64,7 @@ impl ProgramExecutor<'_> {
         let (plugins, tries) = (&self.engine.definitions(), self.request.tries);
         let landmarks = &|scenario: &Scenario, outcome: &RunOutcome| {
             let read =
-                |_: &RunResults, run: &Run<'_>, _: &Report, time| Landmarks::new(run, time, &scenario.node_names());
+                |_: &RunResults, run: &Run<'_>, _: &Report, time| Landmarks::new(run, time, scenario);
             self.directory(outcome).and_then(|run| examine(&run, outcome, anomaly, read)).unwrap_or_default()
         };
         let written = &self.swarm.written.target;
@@ -294,7 +294,11 @@ fn describe_size(scenario: &Scenario, outcome: &RunOutcome) -> String {
     let CaseSize { faults, nodes, operations, .. } = size(scenario, outcome);
     let clients = scenario.workload.concurrency().into();
     let counts = [(faults, "fault"), (nodes.into(), "node"), (clients, "client"), (operations, "operation")];
-    format!("{} in {}", counts.map(|(count, noun)| text::count(count, noun)).join(", "), format_duration(scenario.time))
+    let length = match scenario.rounds() {
+        rounds if rounds.count() > 1 => format!("{} rounds of {}", rounds.count(), format_duration(rounds.length)),
+        _ => format_duration(scenario.time),
+    };
+    format!("{} in {length}", counts.map(|(count, noun)| text::count(count, noun)).join(", "))
 }
 
 fn size(scenario: &Scenario, outcome: &RunOutcome) -> CaseSize {

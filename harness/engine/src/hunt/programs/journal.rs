@@ -69,13 +69,6 @@ impl Journal {
         Ok(Journal { file: Some(file), outcomes: outcomes.collect() })
     }
 
-    /// The runs of the search with this seed.
-    pub(super) fn searched(&self, seed: u64) -> impl Iterator<Item = &RunOutcome> {
-        let first = TrialKey { purpose: Purpose::Search, seed, scenario_hash: 0, attempt: 0 };
-        let last = TrialKey { scenario_hash: u64::MAX, attempt: usize::MAX, ..first };
-        self.outcomes.range(first..=last).map(|(_, outcome)| outcome)
-    }
-
     pub(super) fn record(&mut self, trial: TrialKey, outcome: &RunOutcome) -> io::Result<()> {
         self.outcomes.insert(trial, outcome.clone());
         let line = serde_json::to_string(&JournalLine { trial, outcome: outcome.clone() })? + "\n";

@@ -3,11 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use duress_checker_api::{Run, text};
-use duress_core::history::{Event, EventKind, Host, Phase, Stage, Time};
+use duress_checker_api::Run;
+use duress_core::history::{Event, EventKind, Host, Stage, Time};
 use duress_fault::{Kind, TimedFault};
 use duress_hunt::aiming::{Span, opening};
+use duress_scenario::Scenario;
 use duress_scheduler::TRIGGERS_FAULT;
+
+use super::clock::ScheduleClock;
 
 /// A fault that started later than this after its time had to wait for a victim.
 const MAX_LATENESS: Duration = Duration::from_millis(50);
@@ -25,14 +28,14 @@ pub(super) struct FaultTimes {
 }
 
 impl FaultTimes {
-    pub(super) fn new(events: &[Event]) -> FaultTimes {
-        let (mut times, mut began) = (FaultTimes::default(), None);
+    pub(super) fn new(events: &[Event], clock: &ScheduleClock) -> FaultTimes {
+        let mut times = FaultTimes::default();
         for Event { time, kind } in events {
-            // Scenario files have microseconds.
-            let at = Duration::from_micros(began.map_or(0, |began| time.0.saturating_sub(began) / 1_000));
+            if clock.round_at(time.0).is_none() && !clock.is_startup(time.0) {
+                continue;
+            }
+            let at = clock.on_schedule(time.0);
             match kind {
-                EventKind::Phase { phase: Phase::Main } => began = Some(time.0),
-                EventKind::Phase { .. } if began.is_some() => break,
                 EventKind::Fact(fact) if fact.what == TRIGGERS_FAULT => {
                     times.trigger_nodes.extend(fact.value.as_u64().map(|number| (number, fact.node.clone())));
                 }
@@ -52,7 +55,7 @@ impl FaultTimes {
     }
 }
 
-/// The course of a run. Times count from the start of the main phase.
+/// The course of a run, on the clock of its schedule.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Landmarks {
     /// The time at which the violation was complete, if that is known and lies in the main phase.
@@ -64,17 +67,19 @@ pub(super) struct Landmarks {
     pub(super) elections: Vec<Duration>,
     /// The largest number of nodes that had a fault of their own at once. `None` if the run is not on record.
     pub(super) max_affected: Option<usize>,
+    /// `None` if the run is not on record.
+    pub(super) clock: Option<ScheduleClock>,
 }
 
 impl Landmarks {
     /// The landmarks of a run, whose violation was complete at the given time.
-    pub(super) fn new(run: &Run<'_>, violation: Option<Time>, nodes: &[Host]) -> Landmarks {
-        let [main, recovery] = [Phase::Main, Phase::Recovery].map(|phase| run.phase_start(phase).unwrap_or(run.end));
-        let violation = violation.filter(|at| (main..recovery).contains(at));
-        let mut landmarks = Landmarks { violation: violation.map(|at| text::between(main, at)), ..Default::default() };
+    pub(super) fn new(run: &Run<'_>, violation: Option<Time>, scenario: &Scenario) -> Landmarks {
+        let (clock, nodes) = (ScheduleClock::new(run.events, scenario.rounds()), scenario.node_names());
+        let violation = violation.filter(|at| at.0 < clock.end() && clock.round_at(at.0).is_some());
+        let mut landmarks = Landmarks { violation: violation.map(|at| clock.on_schedule(at.0)), ..Default::default() };
         let (mut active, mut terms, mut max_affected) = (BTreeMap::new(), BTreeMap::new(), 0);
         for event in run.events {
-            let at = Duration::from_nanos(event.time.0.saturating_sub(main.0));
+            let at = clock.on_schedule(event.time.0);
             match &event.kind {
                 EventKind::Fault(fault) if Kind::named(&fault.kind).is_none() => {}
                 EventKind::Fault(fault) if fault.stage == Stage::Start => {
@@ -88,14 +93,15 @@ impl Landmarks {
                 EventKind::Fault(fault) => _ = active.remove(&fault.fault),
                 EventKind::Observation(report) if report.role.is_some() => {
                     let term = report.leads.then_some(report.term);
-                    if terms.insert(&report.node, term) != Some(term) && report.leads && event.time >= main {
+                    if terms.insert(&report.node, term) != Some(term) && report.leads && !clock.is_startup(event.time.0) {
                         landmarks.elections.push(at);
                     }
                 }
                 _ => {}
             }
         }
-        Landmarks { max_affected: Some(max_affected), faults: FaultTimes::new(run.events), ..landmarks }
+        let faults = FaultTimes::new(run.events, &clock);
+        Landmarks { max_affected: Some(max_affected), faults, clock: Some(clock), ..landmarks }
     }
 
     /// The time at which a fault started, or should have. `None` if its trigger is not known to have fired.
@@ -105,6 +111,13 @@ impl Landmarks {
             None => actual.filter(|actual| *actual > timed.at + MAX_LATENESS).or(Some(timed.at)),
             Some(_) => actual,
         }
+    }
+
+    /// Whether a fault has started without the event that it waited for. Only a fault with a timeout waits until a
+    /// membership change is safe, so administrative faults do not count.
+    pub(super) fn has_timed_out(&self, timed: &TimedFault) -> bool {
+        let has_fired = self.faults.trigger_nodes.contains_key(&timed.number);
+        timed.has_timeout() && !has_fired && self.start(timed).is_some() && !timed.fault.kind().is_admin()
     }
 
     /// The time from which a fault affected the run. A trap changes a run as soon as it is set.

@@ -83,10 +83,12 @@ impl Neighbourhood {
         let extra_time = if repro.faults == Faults::None { EXTRA_TIME.min(repro.time / 4) } else { EXTRA_TIME };
         let mut scenario = Scenario { time: whole_millis(repro.time + extra_time), ..reseeded.clone() };
         if let Faults::Scripted(faults) = &repro.faults {
-            if !repro.steps.is_empty() {
+            if !repro.steps.is_empty() || repro.rounds().count() > 1 {
                 neighbour.delay = Duration::ZERO;
             }
-            let mut faults = neighbour.moved(faults);
+            let rounds = repro.rounds();
+            let mut faults = rounds.join(rounds.split(faults).iter().map(|faults| neighbour.moved(faults)).collect());
+            faults.sort_by_key(|timed| timed.number);
             shift_occurrence(&mut faults, number as usize);
             if neighbour.has_load {
                 faults.iter_mut().for_each(extend_timeout);

@@ -9,13 +9,14 @@ use duress_checker_api::{Class, Decision};
 use duress_core::history::{Event, EventKind, Outcome};
 use duress_fault::Kind;
 use duress_health::excused_exits;
-use duress_hunt::guided::Recipe;
+use duress_hunt::guided::{Moment, Recipe};
 use duress_hunt::{Anomaly, FailedCheck, KeptRun, Origin, RunResult, Undecided};
 use duress_scenario::Scenario;
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 
 use super::events::RunEvents;
+use super::experience::RunCost;
 use super::features::RunFeatures;
 use super::pin::{Injection, injections, pinned, schedule};
 use crate::check::failed_checks;
@@ -60,6 +61,9 @@ pub(super) struct RunOutcome {
     /// The events of a simulated run that has failed or is a regression.
     #[serde(skip)]
     pub(super) events: Option<Arc<RunEvents>>,
+    /// The cost of a run of the search, unless it comes from a journal.
+    #[serde(skip)]
+    pub(super) cost: Option<RunCost>,
     /// The coverage of a run of the search.
     #[serde(default)]
     pub(super) features: RunFeatures,
@@ -108,8 +112,10 @@ impl RunOutcome {
             // A simulated run makes the same choices again.
             let faults =
                 if self.simulation.is_some() { schedule(scenario) } else { pinned(scenario, &self.injections) };
-            let recipe = Recipe::new(origin.seed(), scenario.time, faults);
-            (Arc::new(recipe), self.features.moments(scenario.time))
+            let recipe = Recipe::new(origin.seed(), scenario.time, faults).in_rounds(scenario.limits.round);
+            // Nothing branches from the case. The corpus prefers the shortest one for each feature.
+            let moment = Moment { at: Duration::ZERO, events: scenario.time.as_millis() as u64 };
+            (Arc::new(recipe), self.features.reached.iter().map(|feature| (*feature, moment)).collect())
         });
         let kept = self.run.clone().map(|name| KeptRun::Directory { name, has_data: self.has_data });
         let [ok, fail, info] = self.operations.map(u64::from);

@@ -9,13 +9,12 @@ use std::sync::Arc;
 
 use duress_core::plugin::PluginCatalog;
 use duress_core::seed::Seed;
-use duress_hunt::guided::{CaseFormat, Recipe};
+use duress_hunt::guided::CaseFormat;
 use duress_hunt::{Anomaly, Origin};
 use duress_scenario::Scenario;
 use serde::{Deserialize, Serialize};
 
-use super::pin::schedule;
-use super::swarm::{in_order, validated};
+use super::swarm::{in_order, recipe_of, validated};
 use super::{settings, sizes};
 use crate::hunt::store;
 use crate::replay::Reproduction;
@@ -62,9 +61,8 @@ pub(super) struct Context<'a> {
 
 impl ShrunkCase {
     fn new(repro: &Scenario, context: &Context<'_>) -> Option<ShrunkCase> {
-        let recipe = Recipe::new(repro.seed?, repro.time, schedule(repro));
         Some(ShrunkCase {
-            case: serde_json::from_str(&context.format.write(&[Arc::new(recipe)])).ok()?,
+            case: serde_json::from_str(&context.format.write(&[Arc::new(recipe_of(repro))])).ok()?,
             nodes: repro.target.nodes(),
             clients: repro.clients,
             concurrency: repro.workload.concurrency(),
@@ -81,6 +79,7 @@ impl ShrunkCase {
         let (faults, time) = (in_order(recipe.schedule().to_vec()), recipe.time());
         let mut repro = Scenario { seed: Some(recipe.seed()), time, faults, ..run.clone() };
         repro.steps.retain(|step| step.at < time);
+        repro.limits.round = recipe.round();
         let written = &context.written.target;
         for name in settings::changed(&run.target, written) {
             if !self.settings.iter().any(|kept| kept == name) {

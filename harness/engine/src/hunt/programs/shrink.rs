@@ -1,4 +1,4 @@
-//! Shrinks a failing run of programs: its length, faults, settings, nodes, clients and operations.
+//! Shrinks a failing run of programs: its rounds, length, faults, settings, nodes, clients and operations.
 //!
 //! Every candidate is run, and runs are expensive, so the passes come in the order of their gain per run. A simulated
 //! run repeats up to its first difference, so cutting off everything after the violation takes one run. Any other change
@@ -11,6 +11,7 @@ mod candidate;
 mod hardening;
 mod nodes;
 mod passes;
+mod rounds;
 #[cfg(test)]
 mod tests;
 
@@ -27,7 +28,6 @@ use self::candidate::{Aim, Candidate};
 use super::journal::TrialKey;
 use super::landmarks::Landmarks;
 use super::outcome::RunOutcome;
-use super::pin::schedule;
 use super::swarm::validated;
 use super::trials::Trials;
 use crate::real::pool::{self, lock};
@@ -136,7 +136,8 @@ impl Severity {
 
 /// The time from the last heal to the end of the main phase.
 fn quiet_time(scenario: &Scenario, landmarks: &Landmarks) -> Duration {
-    scenario.time.saturating_sub(landmarks.last_heal(&schedule(scenario)))
+    let Candidate { scenario, faults } = Candidate::new(scenario, landmarks);
+    scenario.time.saturating_sub(landmarks.last_heal(&faults))
 }
 
 /// The properties of the original run that a smaller one must keep, in order to be the same finding.

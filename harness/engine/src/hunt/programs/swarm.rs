@@ -11,19 +11,17 @@ use std::time::Duration;
 use duress_core::plugin::PluginCatalog;
 use duress_core::seed::Seed;
 use duress_fault::{Kind, Plan, Schedule, TimedFault, Trigger};
-use duress_hunt::aiming::{Frame, Knowledge, ScriptWriter};
+use duress_hunt::aiming::{ScriptInput, EventModel, ScriptWriter};
+use duress_hunt::guided::Recipe;
 use duress_hunt::{Origin, Tuning, subset};
 use duress_scenario::{Faults, Override, Scenario};
 
-use super::pin::whole_millis;
+use super::pin::{schedule, whole_millis};
 use super::{economy, settings, sizes};
 use crate::Failure;
 
 /// The range of the factor by which a plan's interval and duration are multiplied.
 const PACE: (f64, f64) = (0.6, 2.5);
-
-/// The lessons of earlier runs: the time that the target takes to replace a leader, and its events.
-pub(super) type Hindsight<'a> = (Option<Duration>, &'a mut Knowledge);
 
 /// The scenarios that a hunt can draw.
 pub(super) struct Swarm {
@@ -58,6 +56,11 @@ fn reparse(scenario: &Scenario, overrides: &[Override], plugins: &PluginCatalog<
     // The text does not carry the permission to run checker programs.
     let Scenario { target, faults, .. } = parsed.map_err(|error| Failure::Usage(error.to_string()))?;
     Ok(Scenario { target, faults, ..scenario.clone() })
+}
+
+/// The seed, the length and the faults of a scenario.
+pub(super) fn recipe_of(scenario: &Scenario) -> Recipe {
+    Recipe::new(scenario.seed.unwrap_or_default(), scenario.time, schedule(scenario)).in_rounds(scenario.limits.round)
 }
 
 /// A script of these faults.
@@ -162,7 +165,7 @@ impl Swarm {
     /// Aims no fault at the first start of the nodes.
     pub(super) fn spare_startup(&mut self) {
         if let Some(writer) = &mut self.writer {
-            writer.may_disturb_startup = false;
+            writer.spare_startup();
         }
         self.resized.values_mut().for_each(Swarm::spare_startup);
     }
@@ -177,33 +180,48 @@ impl Swarm {
 
     /// The scenario of a run. A derived case that is not a valid scenario is replaced by that of its seed.
     pub(super) fn scenario(&self, origin: &Origin, plugins: &PluginCatalog<'_>) -> Scenario {
-        let derived = origin.recipe().and_then(|recipe| {
-            let mut faults = recipe.schedule().to_vec();
-            faults.sort_by_key(|timed| timed.number);
-            self.sized(origin.seed()).complete(origin.seed(), in_order(faults), recipe.time(), plugins)
-        });
-        match origin {
-            Origin::Written(seed) => Scenario { seed: Some(*seed), ..self.written.clone() },
-            _ => derived.unwrap_or_else(|| self.draw(origin.seed(), plugins)),
-        }
+        let (seed, swarm) = (origin.seed(), self.sized(origin.seed()));
+        let recipe = match origin {
+            Origin::Written(_) => return Scenario { seed: Some(seed), ..self.written.clone() },
+            Origin::Seed(_) => return self.draw(seed, plugins),
+            Origin::Derived(recipe) => recipe,
+        };
+        let mut faults = recipe.schedule().to_vec();
+        faults.sort_by_key(|timed| timed.number);
+        let faults = match recipe.round() {
+            Some(_) if faults.is_empty() => swarm.faults_of(seed).0,
+            _ => in_order(faults),
+        };
+        let derived = swarm.complete(seed, faults, (recipe.time(), recipe.round()), plugins);
+        derived.unwrap_or_else(|| self.draw(seed, plugins))
     }
 
     /// The scenario of a seed. A variation that is not a valid scenario is replaced by the unchanged one.
     pub(super) fn draw(&self, seed: u64, plugins: &PluginCatalog<'_>) -> Scenario {
-        self.draw_for(seed, (None, &mut Knowledge::default()), plugins)
+        let swarm = self.sized(seed);
+        let (faults, time) = swarm.faults_of(seed);
+        let varied = swarm.complete(seed, faults, (time, swarm.base.limits.round), plugins);
+        varied.unwrap_or_else(|| Scenario { seed: Some(seed), ..swarm.base.clone() })
     }
 
-    /// Like [`draw`](Self::draw), but after other runs.
-    pub(super) fn draw_for(&self, seed: u64, hindsight: Hindsight<'_>, plugins: &PluginCatalog<'_>) -> Scenario {
-        self.sized(seed).vary(seed, hindsight, plugins)
-    }
-
-    /// The same, but with the nodes of this swarm.
-    pub(super) fn vary(&self, seed: u64, hindsight: Hindsight<'_>, plugins: &PluginCatalog<'_>) -> Scenario {
+    /// The faults and the length of a seed's run.
+    fn faults_of(&self, seed: u64) -> (Faults, Duration) {
         let (choices, time) = (Seed(seed).derive("swarm"), self.base.time);
-        let (faults, time) = match (&self.base.faults, &self.extra) {
-            (Faults::Planned(plan), _) if self.is_simulated => self.dense(plan, seed, hindsight),
-            (Faults::Planned(plan), _) => (Faults::Planned(pace(subset(plan, choices), choices, time)), time),
+        let round = self.base.rounds().length;
+        match (&self.base.faults, &self.extra) {
+            (Faults::Planned(plan), _) if self.is_simulated => {
+                let (plan, input) = self.script_input(plan, seed, None, &EventModel::default());
+                match self.writer_for(&plan, input) {
+                    Some(writer) => (in_order(writer.script(&mut EventModel::default(), input, 1).0), input.time),
+                    None => {
+                        // A shorter run would compress the plan further.
+                        let kinds = plan.drawable_kinds().len().max(2) as u32;
+                        let time = input.time.max(plan.interval * kinds).min(round);
+                        (Faults::Planned(plan), time)
+                    }
+                }
+            }
+            (Faults::Planned(plan), _) => (Faults::Planned(pace(subset(plan, choices), choices, round)), time),
             (Faults::Scripted(own), Some(extra)) => {
                 let added = pace(subset(extra, choices), choices, time).schedule(choices, time);
                 let after_own =
@@ -211,11 +229,35 @@ impl Swarm {
                 (script(own.iter().cloned().chain(added.faults().iter().map(after_own)).collect()), time)
             }
             (faults, _) => (faults.clone(), time),
-        };
-        self.complete(seed, faults, time, plugins).unwrap_or_else(|| Scenario { seed: Some(seed), ..self.base.clone() })
+        }
     }
 
-    /// The scenario with the load of a seed. A branch shares it with its parent.
+    /// The case of a seed after other runs. `count_rounds` gives the number of rounds of some length, and with
+    /// `strikes_startup` a fault comes while the cluster starts. `None` if the case would be the seed's own.
+    pub(super) fn informed(
+        &self,
+        seed: u64,
+        failover: Option<Duration>,
+        model: &mut EventModel,
+        count_rounds: &dyn Fn(Duration) -> usize,
+        strikes_startup: bool,
+    ) -> Option<Recipe> {
+        let Faults::Planned(plan) = &self.base.faults else { return None };
+        let may_have_rounds = self.with_load(seed).obstacle_to_rounds().is_none();
+        let count_rounds = |length: Duration| if may_have_rounds { count_rounds(length) } else { 1 };
+        let (plan, input) = self.script_input(plan, seed, failover, model);
+        if let Some(writer) = self.writer_for(&plan, input) {
+            let (faults, rounds) = writer.script(model, ScriptInput { strikes_startup, ..input }, count_rounds(input.time));
+            let Faults::Scripted(faults) = in_order(faults) else { return None };
+            return Some(Recipe::new(seed, rounds.total, faults).in_rounds(Some(rounds.length)));
+        }
+        // A plan has safeguards that its script would lack, so the rounds repeat the seed's plan.
+        let (_, length) = self.faults_of(seed);
+        let rounds = if self.base.rounds().count() == 1 { count_rounds(length) } else { 1 };
+        (rounds > 1).then(|| Recipe::new(seed, length * rounds as u32, Vec::new()).in_rounds(Some(length)))
+    }
+
+    /// The scenario with the load of a seed.
     fn with_load(&self, seed: u64) -> Scenario {
         let scenario = Scenario { seed: Some(seed), ..self.base.clone() };
         match scenario.faults {
@@ -226,8 +268,16 @@ impl Swarm {
         }
     }
 
-    fn complete(&self, seed: u64, faults: Faults, time: Duration, plugins: &PluginCatalog<'_>) -> Option<Scenario> {
+    /// The scenario with these faults, this length and this length of its rounds.
+    fn complete(
+        &self,
+        seed: u64,
+        faults: Faults,
+        (time, round): (Duration, Option<Duration>),
+        plugins: &PluginCatalog<'_>,
+    ) -> Option<Scenario> {
         let mut scenario = Scenario { faults, time, ..self.with_load(seed) };
+        scenario.limits.round = round.filter(|round| *round < time);
         scenario.steps.retain(|step| step.at < time);
         // Healing only a quorum injects faults of its own.
         scenario.limits.heal.take_if(|_| scenario.faults == Faults::None && self.base.faults != Faults::None);
@@ -235,23 +285,19 @@ impl Swarm {
         reparse(&scenario, &settings, plugins).inspect_err(|error| _ = self.rejected.set(error.to_string())).ok()
     }
 
-    /// The faults and the length of a simulated run.
-    fn dense(&self, plan: &Plan, seed: u64, (failover, knowledge): Hindsight<'_>) -> (Faults, Duration) {
-        let choices = Seed(seed).derive("swarm");
-        let failover = failover.unwrap_or_else(|| economy::guess_failover(plan, choices)).min(self.base.time / 6);
-        let (plan, time) = (
-            economy::compress(subset(plan, choices), failover, choices),
-            economy::length(&self.base, economy::stretched(failover, knowledge, &self.tuning), choices, &self.tuning),
-        );
-        match self.writer.as_ref().filter(|writer| !writer.defers_to(&plan, choices)) {
-            Some(writer) => (in_order(writer.start(knowledge, Frame { seed: choices, failover, time })), time),
-            None => {
-                // A shorter run would compress the plan further.
-                let kinds = plan.drawable_kinds().len().max(2) as u32;
-                let time = time.max(plan.interval * kinds).min(self.base.time);
-                (Faults::Planned(plan), time)
-            }
-        }
+    /// The plan of a simulated run, and the input of its script.
+    fn script_input(&self, plan: &Plan, seed: u64, failover: Option<Duration>, model: &EventModel) -> (Plan, ScriptInput) {
+        let (choices, longest) = (Seed(seed).derive("swarm"), self.base.rounds().length);
+        let failover = failover.unwrap_or_else(|| economy::guess_failover(plan, choices)).min(longest / 6);
+        let unit = economy::stretched(failover, model, &self.tuning);
+        let time = economy::length(&self.base, unit, choices, &self.tuning).min(longest);
+        let plan = economy::compress(subset(plan, choices), failover, choices);
+        (plan, ScriptInput { seed: choices, failover, time, strikes_startup: false })
+    }
+
+    /// The writer of a run's script, unless the run follows its plan.
+    fn writer_for(&self, plan: &Plan, input: ScriptInput) -> Option<&ScriptWriter> {
+        self.writer.as_ref().filter(|writer| !writer.defers_to(plan, input.seed))
     }
 }
 

@@ -10,8 +10,8 @@ use duress_core::history::{FaultEvent, Stage};
 use duress_core::plugin::PluginCatalog;
 use duress_fault::{Fault, Kind, Selector};
 use duress_hunt::Tuning;
-use duress_hunt::aiming::{Course, Knowledge, Landmark, Span};
-use duress_hunt::guided::{CaseFormat, Checkpoint, Moment, Recipe};
+use duress_hunt::aiming::{EventModel, ObservedRound};
+use duress_hunt::guided::{CaseFormat, Recipe};
 use duress_hunt::{Anomaly, Origin, Purpose};
 use duress_scenario::Scenario;
 
@@ -21,7 +21,6 @@ use super::nearby::Neighbourhood;
 use super::outcome::RunOutcome;
 use super::pin::{Injection, pinned, schedule};
 use super::shrink::{Shrinker, ShrunkRun};
-use super::splice::branch;
 use super::swarm::Swarm;
 use super::trials::{IsOverdue, Runner, Trials};
 use crate::{Engine, Registry};
@@ -109,28 +108,24 @@ impl FakeCluster {
 }
 
 #[test]
-fn branches_keep_the_limits_of_the_plan_and_survive_a_corpus_file() {
-    let (plugins, at) = (&plugins(), Duration::from_secs(15));
-    let swarm =
-        &Swarm::new(&scenario("{kinds: [kill, pause, partition], interval: 5s, duration: 3s}"), &[], plugins).unwrap();
-    let early = |scenario: &Scenario| -> Vec<_> {
-        let faults = schedule(scenario).into_iter().filter(|timed| timed.at < at);
-        faults.map(|timed| (timed.at.as_secs(), timed.fault.kind())).collect()
-    };
-    let (parent, format) = (swarm.draw(2, plugins), CaseFormat::new(&swarm.base, None));
-    let recipe = Arc::new(Recipe::new(2, parent.time, pinned(&parent, &[])));
-    let checkpoint = Checkpoint { recipe, moment: Moment { at, events: 0 } };
-    let branches: Vec<_> = (10..40)
-        .filter_map(|seed| {
-            branch(swarm, (&checkpoint, None), seed, (None, &mut Knowledge::default()), plugins).map(Arc::new)
-        })
-        .collect();
-    assert!(branches.len() > 20);
-    assert_eq!(format.read(&format.write(&branches), usize::MAX).unwrap(), (branches.clone(), 0));
-    for recipe in branches {
-        let scenario = swarm.scenario(&Origin::Derived(recipe), plugins);
-        assert!(schedule(&scenario).windows(2).all(|pair| pair[0].end() <= pair[1].at), "{}", scenario.to_yaml());
-        assert_eq!(early(&scenario), early(&parent));
+fn rounds_keep_the_limits_of_the_plan_and_survive_a_corpus_file() {
+    let plugins = &plugins();
+    let real = Swarm::new(&scenario("{kinds: [kill, pause, partition], interval: 5s, duration: 3s}"), &[], plugins).unwrap();
+    for swarm in [real, simulated("{kinds: [partition, kill], keep_majority: true}")] {
+        let (format, mut counted) = (CaseFormat::new(&swarm.base, None), 0);
+        for seed in 0..20 {
+            // A burst of load rules out rounds.
+            let Some(recipe) = swarm.informed(seed, None, &mut EventModel::default(), &|_| 4, false) else { continue };
+            let recipes = vec![Arc::new(recipe)];
+            assert_eq!(format.read(&format.write(&recipes), 1).unwrap(), (recipes.clone(), 0));
+            let (single, long) = (swarm.draw(seed, plugins), swarm.scenario(&Origin::Derived(recipes[0].clone()), plugins));
+            assert_eq!((&long.faults, long.limits.round, long.time), (&single.faults, Some(single.time), single.time * 4));
+            assert!(schedule(&long).windows(2).all(|pair| pair[0].end() <= pair[1].at), "{}", long.to_yaml());
+            let rounds = long.rounds().split(&schedule(&long));
+            assert!(rounds.iter().all(|faults| faults.last().is_some_and(|last| last.end() <= single.time)));
+            counted += 1;
+        }
+        assert!(counted >= 10, "{counted}");
     }
 }
 
@@ -180,50 +175,17 @@ fn most_simulated_runs_have_one_of_several_workloads() {
 #[test]
 fn runs_get_longer_rests_while_few_operations_succeed() {
     let swarm = simulated("[partition, kill]");
-    let faults_per_minute = |operations| {
-        let (mut knowledge, first) = (Knowledge::default(), swarm.draw(0, &plugins()));
-        knowledge.learn(&schedule(&first), first.time, &Course { operations, ..Course::default() });
-        let draw = |seed| swarm.draw_for(seed, (Some(Duration::from_secs(1)), &mut knowledge), &plugins());
-        let runs: Vec<Scenario> = (0..60).map(draw).collect();
-        let seconds = runs.iter().map(|run| run.time.as_secs()).sum::<u64>() as usize;
-        (runs.iter().map(|run| schedule(run).len()).sum::<usize>() * 60 / seconds, seconds)
+    let faults_per_minute = |successes| {
+        let (mut model, first) = (EventModel::default(), swarm.draw(0, &plugins()));
+        let (duration, faults) = (first.time, schedule(&first));
+        model.learn(&ObservedRound { duration, faults, operations: 100, successes, ..ObservedRound::default() });
+        let draw = |seed| swarm.informed(seed, Some(Duration::from_secs(1)), &mut model, &|_| 1, false);
+        let runs: Vec<Recipe> = (0..60).filter_map(draw).collect();
+        let seconds = runs.iter().map(|run| run.time().as_secs()).sum::<u64>() as usize;
+        (runs.iter().map(|run| run.schedule().len()).sum::<usize>() * 60 / seconds, seconds)
     };
-    let (healthy, starved) = (faults_per_minute((90, 10)), faults_per_minute((10, 90)));
+    let (healthy, starved) = (faults_per_minute(90), faults_per_minute(10));
     assert!(starved.0 * 3 < healthy.0 * 2 && starved.1 > healthy.1, "{healthy:?} {starved:?}");
-}
-
-#[test]
-fn a_simulated_branch_differs_from_its_parent_only_after_the_landmark() {
-    let (swarm, plugins, at) =
-        (simulated("[partition, kill, power-loss]"), &plugins(), Duration::from_micros(1_500_250));
-    let (format, mut branches) = (CaseFormat::new(&swarm.base, None).implying(swarm.kinds()), 0);
-    for seed in 0..30 {
-        let parent = swarm.draw(seed, plugins);
-        // Every event comes at once.
-        let (faults, earliest) = (schedule(&parent), parent.schedule(duress_core::seed::Seed(seed)).earliest());
-        let span = |timed: &duress_fault::TimedFault| {
-            let start = earliest[&timed.number];
-            (timed.number, Span { start, end: Some(start + timed.lasts).filter(|end| *end < parent.time) })
-        };
-        let point = (Landmark { at, node: 1, class: None }, faults.iter().map(span).collect());
-        let checkpoint =
-            Checkpoint { recipe: Arc::new(Recipe::new(seed, parent.time, faults)), moment: Moment { at, events: 0 } };
-        let hindsight = (None, &mut Knowledge::default());
-        let Some(recipe) = branch(&swarm, (&checkpoint, Some(point)), 100 + seed, hindsight, plugins) else { continue };
-        let recipes = vec![Arc::new(recipe)];
-        assert_eq!(format.read(&format.write(&recipes), 1).unwrap().0, recipes);
-        let past = |run: &Scenario| {
-            let earliest = run.schedule(duress_core::seed::Seed(seed)).earliest();
-            let faults = schedule(run).into_iter().filter(|timed| earliest[&timed.number] < at);
-            let faults: BTreeSet<_> =
-                faults.map(|timed| format!("{:?} {}", earliest[&timed.number], timed.fault)).collect();
-            let has_disk_faults = kinds(run).iter().any(|kind| matches!(kind, Kind::PowerLoss | Kind::SlowDisk));
-            (run.seed, run.workload.clone(), faults, has_disk_faults)
-        };
-        assert_eq!(past(&swarm.scenario(&Origin::Derived(recipes[0].clone()), plugins)), past(&parent), "seed {seed}");
-        branches += 1;
-    }
-    assert!(branches > 20, "{branches} branches");
 }
 
 /// Loses data in every third run with a kill and a pause. A kill alone causes another anomaly.

@@ -11,6 +11,7 @@ use duress_hunt::{Anomaly, Purpose};
 use duress_program_sim_api::{MovedTrap, SimulationOptions};
 use duress_stream::{FaultWindow, FileCall, WindowEdge};
 
+use super::clock::ScheduleClock;
 use super::executor::ProgramExecutor;
 use super::landmarks::FaultTimes;
 use super::pin::schedule;
@@ -52,7 +53,8 @@ impl ProgramExecutor<'_> {
             return None;
         }
         let checked = check::recorded(directory).ok()??;
-        let (run, times) = (checked.view()?, FaultTimes::new(checked.events()));
+        let clock = ScheduleClock::new(checked.events(), shrunk.scenario.rounds());
+        let (run, times) = (checked.view()?, FaultTimes::new(checked.events(), &clock));
         let kills = run.faults.iter().filter(|fault| aimed.contains(&fault.fault) && kills(&fault.kind));
         let fault = kills.filter(|fault| times.hits.contains(&fault.fault)).max_by_key(|fault| fault.start)?;
         let search = Search {

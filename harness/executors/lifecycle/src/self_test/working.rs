@@ -17,6 +17,9 @@ const MAX_REFUSALS: usize = 50;
 /// How often each node may refuse an operation of unknown meaning before the test moves on.
 const MAX_UNCLEAR_REFUSALS: usize = 10;
 
+/// After a round, a kind of operation is not waited for if the workload has not drawn it among this many operations.
+const MAX_RESUMED_OPERATIONS: usize = 20;
+
 /// The bounds of the test.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Limits {
@@ -39,6 +42,8 @@ pub(super) struct Kind {
     /// The unsuccessful attempts of the test, and those among them that began after the deadline.
     failures: usize,
     late_failures: usize,
+    /// Whether it has been answered since the workload resumed after a round. `None` if it has not been attempted.
+    is_resumed: Option<bool>,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -71,7 +76,7 @@ pub(super) fn is_answered(Completion { op, outcome, error, .. }: &Completion) ->
 
 impl Kind {
     fn new(workload: usize, sample: Op, slot: usize, node: usize) -> Kind {
-        Kind { workload, sample, slot, node, state: State::Open, failures: 0, late_failures: 0 }
+        Kind { workload, sample, slot, node, state: State::Open, failures: 0, late_failures: 0, is_resumed: None }
     }
 
     pub(super) fn is_open(&self) -> bool {
@@ -116,6 +121,8 @@ pub struct WorkingOperations {
     locks: BTreeMap<Value, Kind>,
     /// For each slot that holds a lock, the release.
     releases: BTreeMap<usize, Request>,
+    /// The number of operations since the workload resumed after a round.
+    resumed_operations: usize,
 }
 
 impl WorkingOperations {
@@ -144,12 +151,34 @@ impl WorkingOperations {
         if self.workloads[workload].lease.is_some() && !self.record_lock(workload, slot, session, completion) {
             return;
         }
+        self.record_resumption(workload, completion);
         if completion.outcome != Outcome::Ok {
             return;
         }
         match self.find(workload, &completion.op) {
             Some(index) => (self.kinds[index].slot, self.kinds[index].node) = (slot, session.contact),
             None => self.kinds.push(Kind::new(workload, completion.op.clone(), slot, session.contact)),
+        }
+    }
+
+    /// Notes that the workload resumes after a round.
+    pub fn resume(&mut self) {
+        self.resumed_operations = 0;
+        self.kinds.iter_mut().for_each(|kind| kind.is_resumed = None);
+    }
+
+    /// Whether each kind of operation has worked since the workload [resumed](Self::resume).
+    pub fn all_work_again(&self) -> bool {
+        let skips_rare_kinds = self.resumed_operations >= MAX_RESUMED_OPERATIONS;
+        self.kinds.iter().all(|kind| kind.is_resumed.unwrap_or(skips_rare_kinds))
+    }
+
+    fn record_resumption(&mut self, workload: usize, completion: &Completion) {
+        self.resumed_operations += 1;
+        let may_refuse = !self.workloads[workload].is_refusal_an_outage;
+        let has_worked = is_answered(completion) || (may_refuse && completion.outcome == Outcome::Fail);
+        if let Some(index) = self.find(workload, &completion.op) {
+            *self.kinds[index].is_resumed.get_or_insert(false) |= has_worked;
         }
     }
 

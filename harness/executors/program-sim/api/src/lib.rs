@@ -145,6 +145,8 @@ pub struct SimulationRecord {
     pub virtual_ns: u64,
     /// The real CPU time of the supervisor and all programs, in nanoseconds.
     pub cpu_ns: u64,
+    /// The real time from the start of the main phase to the end of the run, in nanoseconds.
+    pub real_main_ns: u64,
     /// The reason why the simulation could not continue.
     #[serde(flatten, with = "abort")]
     pub aborted: Option<Abort>,

@@ -100,10 +100,10 @@ impl Cluster {
     }
 
     /// Records an error that no node logged before the first fault, and that one keeps repeating for all of `limit`.
-    /// Returns at once if no log ends with repeated errors.
-    pub(crate) async fn watch_for_retry_loops(&self, limit: Duration) {
+    /// Returns whether there is one, which takes no time if no log ends with repeated errors.
+    pub(crate) async fn watch_for_retry_loops(&self, limit: Duration) -> bool {
         let is_whole = || self.is_whole();
-        let Some(healthy) = self.healthy_log_lengths.get().filter(|_| is_whole()) else { return };
+        let Some(healthy) = self.healthy_log_lengths.get().filter(|_| is_whole()) else { return false };
         let mut lengths = self.log_lengths();
         let mut suspects: Vec<Suspect> = (0..self.nodes.len()).flat_map(|n| self.repeats(n, lengths[n])).collect();
         for (node, length) in healthy.iter().enumerate() {
@@ -123,11 +123,11 @@ impl Cluster {
             suspects.retain(|suspect| logged[suspect.node].contains(&suspect.template));
         }
         // The choice must not depend on the node or on the phase of the loop, because it names the finding.
-        if let Some(Suspect { node, line, .. }) = suspects.iter().min_by_key(|one| &one.template).filter(|_| is_whole())
-        {
-            let (node, value) = (self.node_names[*node].clone(), line.as_str().into());
-            self.recorder.record(EventKind::Fact(Fact { node, what: "keeps-logging".into(), value }));
-        }
+        let first = suspects.iter().min_by_key(|one| &one.template).filter(|_| is_whole());
+        let Some(Suspect { node, line, .. }) = first else { return false };
+        let (node, value) = (self.node_names[*node].clone(), line.as_str().into());
+        self.recorder.record(EventKind::Fact(Fact { node, what: "keeps-logging".into(), value }));
+        true
     }
 
     /// The errors that the end of a node's log repeats.

@@ -261,7 +261,7 @@ impl Cluster {
         if plan.disk_model() == DiskModel::Posix {
             disks.iter().try_for_each(|disk| disk.set_model(Model::Posix))?;
         }
-        let fault_scheduler = FaultScheduler::new(&plan.config);
+        let fault_scheduler = FaultScheduler::new(&plan.config).in_rounds(plan.rounds);
         let (traps, is_precise) =
             (fault_scheduler.initial_traps(), plan.config.schedule.iter().any(duress_scheduler::is_precise));
         let scheduler = SchedulerHandle::new(fault_scheduler, recorder.clone(), wakeups, is_precise);

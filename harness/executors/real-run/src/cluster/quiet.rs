@@ -38,22 +38,23 @@ impl Cluster {
     }
 
     /// Records a node that stays busy for all of `limit`. A run without faults records the work of its idle nodes, as
-    /// the measure for others.
-    pub(crate) async fn watch_for_heavy_work(&self, limit: Duration) {
+    /// the measure for others. Returns whether a node stayed busy.
+    pub(crate) async fn watch_for_heavy_work(&self, limit: Duration) -> bool {
         let deadline = Instant::now() + limit;
-        let Some((mut node, mut work)) = self.busiest(INTERVALS[0]).await else { return };
+        let Some((mut node, mut work)) = self.busiest(INTERVALS[0]).await else { return false };
         let Some(healthy) = self.healthy_work.get() else {
             let sample = Sample { host: self.node_names[node].clone(), what: "idle_cpu".into(), value: work };
             self.recorder.record(EventKind::Sample(sample));
-            return;
+            return false;
         };
         while work > BUSY_FACTOR * healthy && self.is_whole() {
             if Instant::now() >= deadline {
                 let (node, value) = (self.node_names[node].clone(), Value::Int((work * 1e6) as i64));
                 self.recorder.record(EventKind::Fact(Fact { node, what: "keeps-working".into(), value }));
-                return;
+                return true;
             }
             (node, work) = self.busiest(INTERVALS[1]).await.unwrap_or_default();
         }
+        false
     }
 }

@@ -15,6 +15,8 @@ use crate::tasks;
 
 /// Timers round up to a millisecond, and an aimed start must precede its fault.
 const MIN_LEAD: Duration = Duration::from_millis(2);
+/// A turn's number keys its random choices, so each round has a range of its own.
+const TURNS_PER_ROUND: u64 = 1 << 32;
 pub(super) const MIN_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// An additional execution of a short command, timed so that a fault strikes during it.
@@ -26,13 +28,15 @@ struct AimedStart {
 }
 
 impl Commands {
-    /// Runs drivers until `halt` is set, and then waits for them or kills them.
-    pub(crate) async fn drive(self: Arc<Self>, mut halt: watch::Receiver<bool>) {
+    /// Runs the drivers of a round until `halt` is set, and then waits for them or kills them.
+    pub(crate) async fn drive(self: Arc<Self>, round: usize, mut halt: watch::Receiver<bool>) {
         let kinds: Vec<CommandKind> = self.all.iter().map(|command| command.kind).collect();
         let mut schedule = Schedule::new(&kinds, self.plan.concurrency, self.seed.derive("schedule"));
-        schedule.commands().for_each(|command| self.record(&self.planned(command)));
+        if round == 0 {
+            schedule.commands().for_each(|command| self.record(&self.planned(command)));
+        }
         let (mut running, end) = (JoinSet::new(), watch::Sender::new(None));
-        let (mut turn, mut turn_at, mut aimed_until) = (0, Instant::now(), 0);
+        let (mut turn, mut turn_at, mut aimed_until) = (round as u64 * TURNS_PER_ROUND, Instant::now(), 0);
         let is_available = |command| !self.available_nodes(command).is_empty();
         loop {
             let aimed = self.aim(aimed_until).filter(|aimed| aimed.at < turn_at);

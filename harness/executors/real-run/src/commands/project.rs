@@ -6,12 +6,12 @@ use std::time::Duration;
 use duress_core::history::TypedFact;
 use duress_core::history::commands::{CommandKind, CommandRecord, CommandStatus, UnrepeatableTests};
 use duress_core::plugin::admin::Step;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::drivers::MIN_RETRY_DELAY;
 use super::{Commands, log_name};
-use crate::RunError;
 use crate::error::LogTail;
+use crate::{RunError, TestCommand, tasks};
 
 /// Even tests that take longer than `limits.recovery` get this many attempts.
 const MIN_ATTEMPTS: u32 = 3;
@@ -85,6 +85,30 @@ impl Commands {
             self.record(&self.planned(*command));
         }
         self.passes_again(&finals).await;
+    }
+
+    /// Whether the final commands pass between two rounds. Only their last executions decide the verdict, so these are
+    /// not recorded.
+    pub(crate) async fn pass_after_round(&self) -> bool {
+        let (cluster, began) = (&self.cluster, Instant::now());
+        let limit = self.time_limit_of_tests().unwrap_or(cluster.scaled(self.plan.timeout));
+        for command in self.of_kind(CommandKind::is_final) {
+            let TestCommand { step, nodes, .. } = &self.all[command];
+            let host = if step.runs_on_client() { &cluster.client_names[0] } else { &cluster.node_names[nodes[0]] };
+            let log = format!("actions/{host}/after-round.log");
+            loop {
+                cluster.wait_for_delayed_starts().await;
+                let result = timeout(limit, tasks::boxed(cluster.run_test(step.clone(), nodes[0], host, &log))).await;
+                if matches!(result, Ok(Some(result)) if result.is_success()) {
+                    break;
+                }
+                if began.elapsed() > cluster.scaled(cluster.recovery) {
+                    return false;
+                }
+                sleep((began.elapsed() / 4).max(MIN_RETRY_DELAY)).await;
+            }
+        }
+        true
     }
 
     /// The time after which the tests hang, if they have passed before the faults.

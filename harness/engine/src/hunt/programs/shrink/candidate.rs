@@ -50,6 +50,13 @@ impl Candidate {
             timed.at = landmarks.start(timed).map_or(timed.at, |start| start.min(latest));
         }
         let mut scenario = scenario.clone();
+        // A violation or an outage ends a run, and its later rounds never begin.
+        if let Some(clock) = landmarks.clock.as_ref().filter(|clock| clock.rounds.count() > 1) {
+            let mut rounds = clock.rounds.split(&faults);
+            rounds.truncate(clock.begun_rounds().max(1));
+            (faults, scenario.time) = (clock.rounds.join(rounds), clock.scheduled_end());
+            faults.sort_by_key(|timed| timed.number);
+        }
         // A smaller run must still get a verdict once the bug is fixed.
         scenario.limits.min_ok = scenario.limits.min_ok.min(1);
         Candidate { scenario, faults }
@@ -85,13 +92,13 @@ impl Candidate {
     /// A copy that starts its faults earlier, and ends earlier, by the same amount.
     pub(super) fn shifted(&self, by: Duration) -> Candidate {
         let mut candidate = self.edited(|scenario| scenario.time = scenario.time.saturating_sub(by).max(MIN_TIME));
-        candidate.faults.iter_mut().filter_map(fixed_time).for_each(|at| *at = at.saturating_sub(by));
+        candidate.faults.iter_mut().filter_map(TimedFault::fixed_time_mut).for_each(|at| *at = at.saturating_sub(by));
         candidate
     }
 
     /// The first of the times that count from the start of the main phase.
     pub(super) fn first_fixed_time(&self) -> Option<Duration> {
-        self.faults.iter().cloned().filter_map(|mut timed| fixed_time(&mut timed).copied()).min()
+        self.faults.iter().filter_map(TimedFault::fixed_time).min()
     }
 
     /// Gives fixed times to the faults that wait for removed ones, and to those that `is_timed` selects.
@@ -175,15 +182,14 @@ impl Candidate {
         let is_timed = |timed: &TimedFault| match aim {
             // A fault in the start-up has no time in the main phase.
             Aim::Timed => landmarks.start(timed).is_some_and(|start| !start.is_zero()),
-            Aim::Pinned | Aim::Triggered => {
-                let has_timed_out = timed.has_timeout() && !landmarks.faults.trigger_nodes.contains_key(&timed.number);
-                has_timed_out && landmarks.start(timed).is_some() && !timed.fault.kind().is_admin()
-            }
+            Aim::Pinned | Aim::Triggered => landmarks.has_timed_out(timed),
             Aim::Unchanged | Aim::Rounded => false,
         };
         let faults: Vec<TimedFault> = self.detached(landmarks, is_timed).faults.iter().map(build).collect();
         let faults = if faults.is_empty() { Faults::None } else { Faults::Scripted(faults) };
-        Scenario { faults, ..self.scenario.clone() }
+        let mut scenario = Scenario { faults, ..self.scenario.clone() };
+        scenario.limits.round.take_if(|round| *round >= scenario.time);
+        scenario
     }
 
     /// Makes a fault that came just after an election wait for that election.
@@ -199,16 +205,5 @@ impl Candidate {
             let trigger = Trigger::Becomes { node: None, role: TriggerRole::Primary, nth: elections.len() as u32 };
             (timed.when, timed.at) = (Some(trigger), Duration::from_millis(delay.as_millis() as u64));
         }
-    }
-}
-
-/// The time of a fault, or of its window, if that counts from the start of the main phase.
-fn fixed_time(timed: &mut TimedFault) -> Option<&mut Duration> {
-    match &mut timed.when {
-        None => Some(&mut timed.at),
-        Some(Trigger::Within(window)) if window.since.is_none() && window.event.awaited().is_none() => {
-            Some(&mut window.delay)
-        }
-        Some(_) => None,
     }
 }

@@ -25,6 +25,7 @@ const FEW_OPERATIONS: u32 = 12;
 
 impl Reduction<'_> {
     pub(super) fn run_passes(&mut self) {
+        self.reduce_rounds();
         self.cut_end();
         if self.is_exact && self.operations() > MANY_OPERATIONS {
             self.lower_rate(BUSY_RATE);
@@ -81,7 +82,7 @@ impl Reduction<'_> {
     }
 
     /// Removes the faults and the time after the violation.
-    fn cut_end(&mut self) {
+    pub(super) fn cut_end(&mut self) {
         if self.cut_at_violation() {
             return;
         }
@@ -125,26 +126,33 @@ impl Reduction<'_> {
     }
 
     /// The best run as a candidate whose faults name their victims.
-    fn pinned(&self) -> Candidate {
+    pub(super) fn pinned(&self) -> Candidate {
         let (mut current, names) = (self.current(), self.best.scenario.node_names());
         current.faults.iter_mut().for_each(|timed| pin_victims(timed, &self.best.outcome.injections, &names));
         current
     }
 
+    /// Adapts a candidate that lacks the earlier faults. In a simulated run, the first leader is then still in place, so it
+    /// swaps names with the leader that the candidate's first fault has met.
+    pub(super) fn with_first_leader(&self, candidate: Candidate) -> Candidate {
+        let injections = &self.best.outcome.injections;
+        let first_kept = injections.iter().find(|one| candidate.faults.iter().any(|timed| timed.number == one.event.fault));
+        let leaders = [injections.first(), first_kept].map(|injection| injection.and_then(|one| one.leader.as_ref()));
+        let ([Some(one), Some(other)], true) = (leaders, self.is_exact) else { return candidate };
+        candidate.renamed(|host| match host {
+            _ if host == one => Some(other.clone()),
+            _ if host == other => Some(one.clone()),
+            _ => Some(host.clone()),
+        })
+    }
+
     /// Tries only the last few faults, at the start of the run. They often suffice, and such runs are short.
     fn keep_last_faults(&mut self) {
-        let (pinned, order, injections) = (self.pinned(), self.order(), &self.best.outcome.injections);
-        let leader = |number: &u64| injections.iter().find(|one| one.event.fault == *number)?.leader.as_ref();
+        let (pinned, order) = (self.pinned(), self.order());
         let candidate = |count: usize| {
             let last = &order[order.len() - count..];
-            // Without the earlier faults, the first leader of a simulated run is still in place.
-            let leaders = leader(&order[0]).zip(leader(&last[0])).filter(|_| self.is_exact);
             let kept = pinned.with_faults(|timed| last.contains(&timed.number));
-            let kept = kept.detached(&self.landmarks, |_| false).renamed(|host| match leaders {
-                Some((one, other)) if host == one => Some(other.clone()),
-                Some((one, other)) if host == other => Some(one.clone()),
-                _ => Some(host.clone()),
-            });
+            let kept = self.with_first_leader(kept.detached(&self.landmarks, |_| false));
             kept.shifted(self.idle_time(&kept))
         };
         let candidates = [1, 2, 4, 8].into_iter().filter(|count| count * 2 < order.len()).map(candidate).collect();

@@ -1,0 +1,106 @@
+//! Faults at the events of programs that a chain cannot wait for: those of the start-up, and rare ones.
+//!
+//! Such a fault is not part of the chain. Its event may come at any time, so it may overlap any other fault.
+
+use std::time::Duration;
+
+use duress_fault::{Fault, HostFault, Kind, Selector, Trigger, Window};
+use tracing::trace;
+
+use super::anchors::holds_threads;
+use super::{Chain, Start};
+use crate::aiming::events::CATEGORIES;
+use crate::aiming::fault_space::Focus;
+use crate::aiming::observed::Situation;
+use crate::aiming::{EventClass, StartupFaults};
+
+/// A kill during the start-up only has to last until the process is gone.
+const STARTUP_KILL: Duration = Duration::from_millis(100);
+/// Hits the node of the event.
+const TRIGGER_NODE: Focus = Focus { node: Selector::TriggerNode, share: 1.0 };
+
+impl Chain<'_> {
+    /// Gives some runs a fault at an event of the start-up.
+    pub(in crate::aiming) fn add_startup_fault(&mut self, allowed: &StartupFaults) {
+        match allowed {
+            StartupFaults::Any => self.disturb_startup(),
+            StartupFaults::KillsOf(nodes) if nodes.is_empty() => {}
+            StartupFaults::KillsOf(_) => self.interrupt_startup(),
+        }
+    }
+
+    fn disturb_startup(&mut self) {
+        let mut kinds = self.space.kinds.iter().zip(&self.weights);
+        if kinds.any(|(kind, weight)| *weight > 0.0 && self.space.is_exclusive(*kind)) {
+            return;
+        }
+        if !self.input.strikes_startup && !self.random.chance(self.space.tuning.startup_share) {
+            return;
+        }
+        let Some(kind) = self.choose_kind(|chain, kind| chain.space.is_free(kind) && kind != Kind::Pause) else { return };
+        let Some(event) = self.choose_event(kind, Situation::Startup, Duration::MAX, 0.0) else { return };
+        let nodes = &self.space.nodes;
+        let nth = 1 + self.random.below((event.count as usize / nodes.len()).max(1)) as u32;
+        let Some(trigger) = event.class.trigger(self.random.next().pick(nodes).cloned(), nth) else { return };
+        let Some((fault, lasts)) = self.draw_fault(kind, TRIGGER_NODE) else { return };
+        self.push(Start { when: Some(trigger), ..Start::default() }, fault, lasts);
+    }
+
+    /// Kills a node at an event of its first start. The model has only the events of the nodes that allow that.
+    fn interrupt_startup(&mut self) {
+        if self.space.kinds.iter().any(|kind| self.space.is_exclusive(*kind)) {
+            return;
+        }
+        let Some(event) = self.choose_event(Kind::Crash, Situation::Startup, Duration::MAX, 0.0) else { return };
+        let nth = 1 + self.random.below(event.count.max(1) as usize) as u32;
+        let Some(trigger) = event.class.trigger(None, nth) else { return };
+        let kill = Fault::Hosts { selector: Selector::TriggerNode, effect: HostFault::Kill };
+        self.push(Start { when: Some(trigger), ..Start::default() }, kill, STARTUP_KILL);
+    }
+
+    /// Gives some rounds a fault that waits throughout for the least tried rare event, such as a step of a snapshot.
+    pub(in crate::aiming) fn await_rare_event(&mut self) {
+        let kinds: Vec<Kind> = self.faults.iter().map(|one| one.timed.fault.kind()).collect();
+        let must_not_overlap = kinds.iter().any(|kind| kind.is_admin() || self.space.is_exclusive(*kind));
+        if must_not_overlap || !self.random.uses(self.space.tuning.rare_share) {
+            return;
+        }
+        let Some(class) = self.choose_rare_class() else { return };
+        let Some(kind) = self.kind_for(&class, &kinds) else { return };
+        self.model.count_attempt(kind, &class);
+        let Some(event) = class.trigger(None, 1) else { return };
+        let Some((fault, lasts)) = self.draw_fault(kind, TRIGGER_NODE) else { return };
+        trace!(%kind, %class, "aimed a fault at a rare event");
+        let window = Window { since: None, delay: Duration::ZERO, event, timeout: None };
+        self.push(Start { when: Some(Trigger::Within(Box::new(window))), ..Start::default() }, fault, lasts);
+    }
+
+    /// The least tried rare class of a random category. A class that a fault has hit comes after those that were missed once.
+    fn choose_rare_class(&mut self) -> Option<EventClass> {
+        let mut classes = self.model.rare_classes(self.space.tuning.min_likelihood);
+        let mut weights = [0.0; CATEGORIES.len()];
+        for class in &classes {
+            weights[class.category()] = class.weight(&self.space.tuning);
+        }
+        let category = self.random.weighted(&weights)?;
+        classes.retain(|class| class.category() == category);
+        let model = &*self.model;
+        self.random.least(classes, |class| model.attempts_of_any_kind(class) + u32::from(model.coverage().has_fault(class)))
+    }
+
+    /// The kind whose effect depends most on the very moment of an event, or else any that may overlap the `others`.
+    fn kind_for(&mut self, class: &EventClass, others: &[Kind]) -> Option<Kind> {
+        let space = self.space;
+        let may_stall = space.kinds.contains(&Kind::Stall)
+            && !others.iter().any(|other| holds_threads(*other) || !space.is_free(*other));
+        let suited: Vec<Kind> = match class {
+            EventClass::Code(_) if may_stall => vec![Kind::Stall],
+            EventClass::Disk(..) => [Kind::PowerLoss, Kind::Crash].into_iter().filter(|kind| space.is_free(*kind)).collect(),
+            _ => Vec::new(),
+        };
+        if suited.is_empty() {
+            return self.choose_kind(|_, kind| space.is_free(kind) && kind != Kind::Pause);
+        }
+        self.random.least(suited, |kind| self.model.attempts(*kind, class))
+    }
+}

@@ -1,0 +1,250 @@
+//! The victims, effects and durations that a scenario's plan allows for each kind of fault.
+
+use std::time::Duration;
+
+use duress_fault::{
+    DelayDistribution, DiskFault, Effect, Fault, Grudge, Host, HostFault, Kind, LinkFault, Plan, Selector, Sides,
+};
+use duress_scenario::{Scenario, Target};
+
+use crate::Tuning;
+use crate::recipe::random::Random;
+
+/// The longest brief fault is this many times the shortest.
+const BRIEF_RANGE: f64 = 50.0;
+
+/// The nodes of a fault, as far as they decide which events follow it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Victim {
+    Leader,
+    Follower,
+    /// So many nodes that no quorum may be left.
+    Many,
+    Other,
+}
+
+impl Victim {
+    pub(super) fn of(fault: &Fault) -> Victim {
+        match fault {
+            Fault::Hosts { selector, .. } | Fault::Admin { selector, .. } => match selector {
+                Selector::Primary => Victim::Leader,
+                Selector::Backup => Victim::Follower,
+                Selector::All | Selector::Majority | Selector::Backups | Selector::PrimaryAndBackup => Victim::Many,
+                _ => Victim::Other,
+            },
+            Fault::Links { grudge: Grudge::Between { groups, .. }, .. } => match &groups[..] {
+                [(Selector::Backup, _) | (_, Selector::Backup)] => Victim::Follower,
+                [(Selector::Primary, _) | (_, Selector::Primary)] => Victim::Leader,
+                _ => Victim::Other,
+            },
+            Fault::Links { grudge, .. } if grudge.needs_primary() => Victim::Leader,
+            Fault::Links { .. } => Victim::Other,
+        }
+    }
+}
+
+/// A node that a fault should hit, such as that of its event.
+pub(super) struct Focus {
+    pub(super) node: Selector,
+    /// The probability that the fault hits that node, if its kind allows it.
+    pub(super) share: f64,
+}
+
+/// Whether a kind of fault can destroy data that a node has synced.
+pub(super) fn loses_data(kind: Kind) -> bool {
+    use Kind::{BitFlip, Damage, Restore, SyncFails, SyncLies, Wipe};
+    matches!(kind, BitFlip | SyncLies | SyncFails | Wipe | Restore | Damage)
+}
+
+pub(super) struct FaultSpace {
+    pub(super) tuning: Tuning,
+    pub(super) plan: Plan,
+    /// Every kind that can be aimed.
+    pub(super) kinds: Vec<Kind>,
+    /// The kinds that may hit any nodes at any time. The others keep the plan's victims, effects and overlap.
+    free: Vec<Kind>,
+    pub(super) nodes: Vec<Host>,
+    /// The nodes that serve clients from the start.
+    pub(super) members: Vec<Host>,
+    target: Target,
+    /// The error of a clock's rate that the target tolerates, in parts per million. Zero if hunts leave the clocks alone.
+    pub(super) max_drift: i32,
+    /// Whether the plan's overlap also keeps free faults away from administrative ones, whose commands they could break.
+    pub(super) limits_admin: bool,
+}
+
+impl FaultSpace {
+    pub(super) fn new(scenario: &Scenario, plan: &Plan, free: Vec<Kind>, tuning: Tuning) -> FaultSpace {
+        let mut kinds = free.clone();
+        // A restore needs a copy from before its event.
+        kinds.extend(plan.drawable_kinds().into_iter().filter(|kind| !free.contains(kind) && *kind != Kind::Restore));
+        let (nodes, target) = (scenario.node_names(), scenario.target.clone());
+        let serving = nodes.iter().take(target.facts().serving_nodes().into());
+        let members = serving.filter(|node| !target.administration().absent.contains(node)).cloned().collect();
+        FaultSpace { tuning, plan: plan.clone(), kinds, free, nodes, members, target, max_drift: 0, limits_admin: true }
+    }
+
+    pub(super) fn is_free(&self, kind: Kind) -> bool {
+        self.free.contains(&kind)
+    }
+
+    /// Whether faults of this kind need a rest before and after them.
+    pub(super) fn is_exclusive(&self, kind: Kind) -> bool {
+        loses_data(kind) || (self.limits_admin && kind.is_admin() && self.plan.overlap == 1)
+    }
+
+    pub(super) fn needs_disk(&self, kind: Kind) -> bool {
+        self.plan.effects(kind).iter().any(|effect| matches!(effect, Effect::Hosts(effect) if effect.needs_disk()))
+    }
+
+    pub(super) fn has_leader(&self) -> bool {
+        self.target.has_leader() && self.members.len() > 1
+    }
+
+    /// The weight of each kind in one round. Each round leaves out other kinds, as in swarm testing.
+    pub(super) fn draw_weights(&self, random: &mut Random) -> Vec<f64> {
+        let mut all = Vec::new();
+        for kind in &self.kinds {
+            all.push(match kind {
+                Kind::Partition | Kind::PowerLoss | Kind::LostReply => self.tuning.major_weight,
+                Kind::Delay => self.tuning.delay_weight,
+                _ => 1.0,
+            });
+        }
+        // Kinds are drawn by weight, so the major ones are in more rounds.
+        let mut used = vec![0.0; all.len()];
+        for _ in 0..=(all.len() as f64 * self.tuning.kind_share).ceil() as usize {
+            if let Some(index) = random.weighted(&all) {
+                used[index] = all[index];
+            }
+        }
+        used
+    }
+
+    /// A fault and its duration. `None` if the plan has no victim or no effect for its kind.
+    pub(super) fn draw(&self, kind: Kind, focus: Focus, failover: Duration, random: &mut Random) -> Option<(Fault, Duration)> {
+        let focus = if random.chance(focus.share) { Some(focus.node) } else { None };
+        let fault = match self.draw_effect(kind, failover, random)? {
+            Effect::Links(effect) => {
+                let grudge = self.draw_grudge(kind, focus, random)?;
+                let clients = if !grudge.has_sides() {
+                    Sides::Stay
+                } else if self.is_free(kind) && random.uses(self.tuning.client_share) {
+                    Sides::Split
+                } else {
+                    self.plan.clients
+                };
+                Fault::Links { grudge, clients, effect, port: self.plan.port }
+            }
+            Effect::Hosts(effect) => Fault::Hosts { selector: self.draw_selector(kind, focus, random)?, effect },
+            Effect::Admin(effect) => Fault::Admin { selector: self.draw_selector(kind, focus, random)?, effect },
+        };
+        let lasts = self.draw_duration(&fault, failover, random);
+        Some((fault, lasts))
+    }
+
+    fn draw_duration(&self, fault: &Fault, failover: Duration, random: &mut Random) -> Duration {
+        let (kind, tuning) = (fault.kind(), &self.tuning);
+        let is_brief = random.chance(match (kind, Victim::of(fault)) {
+            // A brief one would meet hardly any request.
+            (Kind::LostReply, _) => 0.0,
+            (Kind::Crash | Kind::PowerLoss, _) | (_, Victim::Many) => tuning.brief_outage_share,
+            (Kind::Delay, _) => tuning.brief_delay_share,
+            _ => tuning.brief_share,
+        });
+        if kind.is_permanent() || kind == Kind::ReplaceNode {
+            Duration::ZERO
+        } else if kind == Kind::Action && !self.target.needs_duration(fault) {
+            Duration::from_millis(1)
+        } else if is_brief {
+            self.brief_duration(failover, random)
+        } else {
+            random.scaled(failover, tuning.min_lasting, tuning.max_lasting)
+        }
+    }
+
+    /// A duration that ends before a failure detector notices.
+    pub(super) fn brief_duration(&self, failover: Duration, random: &mut Random) -> Duration {
+        random.scaled(failover, self.tuning.max_brief / BRIEF_RANGE, self.tuning.max_brief)
+    }
+
+    fn draw_effect(&self, kind: Kind, failover: Duration, random: &mut Random) -> Option<Effect> {
+        // A free latency ranges from that of the background to one that outlasts a failover.
+        let latency = random.scaled(failover, self.tuning.max_disk_latency, self.tuning.max_lasting);
+        match kind {
+            Kind::Delay if self.is_free(kind) => Some(Effect::Links(constant_delay(latency))),
+            Kind::SlowDisk if self.is_free(kind) => Some(Effect::Hosts(HostFault::Disk(DiskFault::Slow(latency)))),
+            _ => random.next().pick(&self.plan.effects(kind)).cloned(),
+        }
+    }
+
+    fn draw_selector(&self, kind: Kind, focus: Option<Selector>, random: &mut Random) -> Option<Selector> {
+        use Selector::{All, Backup, Backups, Majority, Minority, One, Primary, PrimaryAndBackup};
+        let (planned, is_free) = (self.plan.victims(kind), self.is_free(kind) && kind != Kind::Pause);
+        // The node of an event may be one that an administrative fault cannot select.
+        if focus.is_some() && (is_free || planned.contains(&One)) && !kind.is_admin() {
+            return focus;
+        }
+        let choices: &[Selector] = if !is_free {
+            planned
+        } else if self.has_leader() {
+            &[Primary, Primary, Backup, Backups, PrimaryAndBackup, All, All]
+        } else if self.nodes.len() > 2 {
+            &[One, Minority, Majority, All]
+        } else {
+            &[One, All]
+        };
+        random.next().pick(choices).cloned()
+    }
+
+    fn draw_grudge(&self, kind: Kind, focus: Option<Selector>, random: &mut Random) -> Option<Grudge> {
+        use Selector::{All, Backup, Backups, Majority, Minority, One, Primary};
+        let (is_free, choice) = (self.is_free(kind), random.below(8));
+        if let Some(node) = focus
+            && (is_free || self.plan.grudges.contains(&Grudge::IsolateOne))
+        {
+            let is_partial = is_free && self.nodes.len() >= 3 && random.uses(self.tuning.partial_share);
+            let others = if is_partial { [One, One, Minority, Majority][choice % 4].clone() } else { All };
+            return Some(self.draw_direction(kind, node, others, random));
+        }
+        if !is_free || !self.has_leader() || choice >= 6 {
+            return random.next().pick(&self.plan.grudges).cloned();
+        }
+        Some(match choice {
+            0 | 1 => self.leader_in_minority(),
+            2 => self.draw_direction(kind, Primary, Backups, random),
+            3 => self.draw_direction(kind, Primary, Backup, random),
+            _ if self.nodes.len() < 5 => Grudge::Between { groups: vec![(Backup, All)], one_way: false },
+            _ => Grudge::BareMajority,
+        })
+    }
+
+    /// The links between a node and others. For a free kind, half of the grudges have only one direction.
+    fn draw_direction(&self, kind: Kind, node: Selector, others: Selector, random: &mut Random) -> Grudge {
+        let (group, one_way) = match random.below(4) {
+            0 if self.is_free(kind) => ((node, others), true),
+            1 if self.is_free(kind) => ((others, node), true),
+            _ => ((node, others), false),
+        };
+        Grudge::Between { groups: vec![group], one_way }
+    }
+
+    /// A partition that leaves the leader in a minority, and the others with a bare majority.
+    pub(super) fn leader_in_minority(&self) -> Grudge {
+        if self.nodes.len() < 5 { Grudge::PrimaryAlone } else { Grudge::PrimaryMinority }
+    }
+
+    /// A fault on links in one direction.
+    pub(super) fn one_way(&self, from: Selector, to: Selector, effect: LinkFault) -> Fault {
+        let grudge = Grudge::Between { groups: vec![(from, to)], one_way: true };
+        Fault::Links { grudge, clients: Sides::Stay, effect, port: self.plan.port }
+    }
+}
+
+pub(super) fn slow_disk(selector: Selector, by: Duration) -> Fault {
+    Fault::Hosts { selector, effect: HostFault::Disk(DiskFault::Slow(by)) }
+}
+
+pub(super) fn constant_delay(by: Duration) -> LinkFault {
+    LinkFault::Delay { by, jitter: Duration::ZERO, shape: DelayDistribution::Constant }
+}

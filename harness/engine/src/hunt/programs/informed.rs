@@ -1,0 +1,33 @@
+//! The cases of a guided search of processes. They suit the events and the costs that earlier runs have shown.
+
+use duress_hunt::Control;
+use duress_hunt::guided::Recipe;
+
+use super::executor::ProgramExecutor;
+use crate::real::pool::lock;
+
+impl ProgramExecutor<'_> {
+    /// A new case for the task's seed. `None` if it would be the case that the seed has anyway.
+    pub(super) fn informed(&self, control: &Control<'_>) -> Option<Recipe> {
+        let (experience, mut model) = (lock(&self.experience), lock(&self.opened().1.model));
+        let swarm = self.swarm.sized(control.seed.0);
+        // A cluster starts only once in each run, so many rounds would leave few runs for faults during the start.
+        let tests_startup = swarm.writer.as_ref().is_some_and(|writer| writer.has_untested_startup(&model))
+            && experience.single_round_share() < swarm.tuning.startup_time_share;
+        // The user who asks for a number of runs does not expect each to take ten times as long.
+        let time_left = control.time_left().filter(|_| self.request.options.seeds.is_none() && !tests_startup);
+        let count_rounds = |length| time_left.map_or(1, |left| experience.rounds(length, left));
+        let failover = experience.failover(control.seed);
+        let recipe = swarm.informed(control.seed.0, failover, &mut model, &count_rounds, tests_startup);
+        tracing::debug!(seed = control.seed.0, ?failover, tests_startup, "drew an informed case");
+        recipe
+    }
+
+    /// A stored case, without the rounds for which the search has no time.
+    pub(super) fn fitted(&self, recipe: &Recipe, control: &Control<'_>) -> Recipe {
+        match recipe.round().zip(control.time_left()) {
+            Some((length, left)) => recipe.first_rounds(lock(&self.experience).affordable_rounds(length, left)),
+            None => recipe.clone(),
+        }
+    }
+}
