@@ -36,6 +36,9 @@ pub(crate) struct ControllerArgs {
     /// Capture every frame
     #[arg(long)]
     pub(crate) pcap: bool,
+    /// Only run the nodes' `prepare` steps
+    #[arg(long)]
+    pub(crate) prepare: bool,
     /// Serve the control protocol of a long-running cluster on this socket
     #[arg(long)]
     pub(crate) hand: Option<PathBuf>,
@@ -57,6 +60,9 @@ pub(crate) fn run_controller(args: &ControllerArgs) -> Result<ExitCode, Failure>
     });
     let prepared = prepared.map_err(|e| Failure::infrastructure("cannot start a thread", e))?;
     let mut controller = prepared.unwrap_or_else(|panic| std::panic::resume_unwind(panic))?;
+    if args.prepare {
+        return controller.prepare_nodes(backend).map(|()| ExitCode::SUCCESS);
+    }
     let progress = Progress::default();
     // A long-running cluster has no planned duration.
     let time = args.hand.is_none().then_some(controller.scenario().time);

@@ -6,6 +6,7 @@ mod incidents;
 mod masking;
 #[cfg(feature = "check")]
 mod recheck;
+mod rounds;
 
 use std::borrow::Cow;
 use std::fs::File;
@@ -177,6 +178,7 @@ fn check_in_scope(
     }));
     let examiner = files.into_iter().fold(examiner, |examiner, check| examiner.with(Box::new(check)));
     let decision = blame::assign(examiner.decide_view(&run, settings), &run);
+    let decision = rounds::require_all(decision, &run, scenario.rounds().count());
     drop(run);
     Ok(RunResults::new(directory, decision, facts(directory), history))
 }

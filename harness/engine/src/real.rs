@@ -19,6 +19,7 @@ pub mod online_checker;
 mod plan;
 pub(crate) mod pool;
 mod preflight;
+mod prepared;
 mod project;
 mod self_tests;
 

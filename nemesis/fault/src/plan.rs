@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use duress_core::seed::{Seed, shuffled};
 
-use crate::{AdminFault, DataFault, Effect, Fault, Grudge, Kind, Leeway, On, Rounds, Schedule, Selector, Sides, TimedFault};
+use crate::{
+    AdminFault, DataFault, Effect, Fault, Grudge, Kind, Leeway, On, Rounds, Schedule, Selector, Sides, TimedFault,
+};
 
 /// The parameters of a random schedule.
 ///

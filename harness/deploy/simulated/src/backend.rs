@@ -123,7 +123,16 @@ impl Simulator {
         let yaml = scenario.yaml.clone();
         let Settings { seed, target } = duress_yaml::from_str(&yaml).map_err(io::Error::other)?;
 
+        let prepared = match &options.prepared {
+            Some(prepared) if self.has_same_target(prepared, &yaml)? => Some(prepared),
+            _ => None,
+        };
+
         let mut sandbox = Sandbox::create(scenario, &options.surroundings)?;
+        sandbox.is_preparation = options.is_preparation;
+        if let Some(prepared) = prepared {
+            sandbox.add_prepared(prepared)?;
+        }
         sandbox.add_containers(&directory)?;
         sandbox.cpus = target.cpus.unwrap_or(1).clamp(1, MAX_CPUS);
         sandbox.coverage = options.coverage.as_ref().and_then(|shared| File::open(shared).ok());
@@ -134,6 +143,15 @@ impl Simulator {
             sandbox.add_input(SCRIPT_FILE, &script)?;
         }
         sandbox.run(&directory, mask, || simulation::simulate(&sandbox, EXECUTABLE, &args, seed, &options, trace_mask))
+    }
+
+    /// Whether the preparation in `directory` saw the target's files at the same paths as a relocated scenario does. The
+    /// files of the workload can change the layout.
+    fn has_same_target(&self, directory: &Path, relocated: &str) -> io::Result<bool> {
+        let original = fs::read_to_string(directory.join(SCENARIO_FILE))?;
+        let preparation = (self.relocate)(&original, BASE).map_err(io::Error::other)?;
+        let parse = |yaml| duress_yaml::from_str::<serde_json::Value>(yaml).map_err(io::Error::other);
+        Ok(parse(&preparation.yaml)?["target"] == parse(relocated)?["target"])
     }
 }
 
@@ -146,5 +164,6 @@ fn prepare_controller() -> io::Result<()> {
     let _ = File::open("/dev/null")?.into_raw_fd();
     // Under a lower hard limit, runs are still repeatable for this user.
     let _ = setrlimit(Resource::RLIMIT_NOFILE, MAX_OPEN_FILES, MAX_OPEN_FILES);
+    sandbox::wait_for_preparation();
     Ok(())
 }

@@ -39,6 +39,7 @@ mod progress;
 mod recorder;
 pub mod sandbox;
 #[cfg_attr(not(target_arch = "x86_64"), path = "unsupported.rs")]
+mod side_effects;
 mod simulation;
 #[cfg(target_arch = "x86_64")]
 mod storm_watch;

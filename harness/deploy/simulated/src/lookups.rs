@@ -29,8 +29,9 @@ pub(crate) struct Lookups {
 }
 
 impl Lookups {
-    pub(crate) fn new(containers: Containers) -> Lookups {
-        Lookups { containers, paths: BTreeSet::new() }
+    /// `earlier` are the lookups of the preparation from which the run starts.
+    pub(crate) fn new(containers: Containers, earlier: &[PathBuf]) -> Lookups {
+        Lookups { containers, paths: earlier.iter().cloned().collect() }
     }
 
     fn add(&mut self, cx: &mut Context, path: PathBuf) {
@@ -43,10 +44,14 @@ impl Lookups {
 
 /// The absolute path that a call names, without following links.
 fn named_path(cx: &Context, call: &Call) -> Option<PathBuf> {
-    let (directory, name) = match call.number {
-        number if PLAIN_CALLS.contains(&number) => (libc::AT_FDCWD, call.args[0]),
-        _ => (call.args[0] as i32, call.args[1]),
-    };
+    match call.number {
+        number if PLAIN_CALLS.contains(&number) => path_argument(cx, call, libc::AT_FDCWD, call.args[0]),
+        _ => path_argument(cx, call, call.args[0] as i32, call.args[1]),
+    }
+}
+
+/// The absolute form of the path at the address `name`, which is relative to a descriptor.
+pub(crate) fn path_argument(cx: &Context, call: &Call, directory: i32, name: u64) -> Option<PathBuf> {
     let name = PathBuf::from(OsString::from_vec(cx.read_string(call.tid, name).ok()?));
     if name.is_absolute() {
         return Some(name);

@@ -28,6 +28,7 @@ use crate::process_control::ProcessControl;
 use crate::progress::Progress;
 use crate::recorder::Recorder;
 use crate::sandbox::{RUN_DIRECTORY, Sandbox};
+use crate::side_effects::SideEffects;
 use crate::storm_watch::StormWatch;
 use crate::traps::Traps;
 
@@ -74,16 +75,21 @@ pub fn simulate(
     traps.moved = options.moved_trap.clone().zip(recorder.clone());
     let processes = ProcessControl::new(recorder.clone());
     let firings = traps.firings.clone();
+    let side_effects = SideEffects::default();
+    let side_effect = side_effects.first.clone();
     // The first subsystem that claims a call handles it, so generic I/O comes last.
     let mut subsystems: Vec<Box<dyn Subsystem>> =
         vec![Box::new(debugger), Box::new(loaded.clone()), Box::new(processes), Box::new(network)];
+    if options.is_preparation {
+        subsystems.insert(0, Box::new(side_effects));
+    }
     // The network reports its packets before the traps settle.
     subsystems.push(Box::new(traps));
     subsystems.push(Box::new(Backtraces::default()));
     // It writes its file after the debugger has read the last log lines.
     subsystems.extend(recorder.map(|recorder| Box::new(recorder) as Box<dyn Subsystem>));
     if options.lookups {
-        subsystems.push(Box::new(Lookups::new(containers.clone())));
+        subsystems.push(Box::new(Lookups::new(containers.clone(), &sandbox.prepared.lookups)));
     }
     subsystems.push(Box::new(Locks::new(containers.clone())));
     subsystems.push(Box::new(OutputLimit::new(directory)));
@@ -119,6 +125,7 @@ pub fn simulate(
         files: loaded.take().map(|path| (path.display().to_string(), path)).collect(),
         blocks: coverage.as_ref().map(Coverage::results),
         firings: firings.take(),
+        side_effect: side_effect.get().cloned(),
         ..SimulationRecord::default()
     };
     let mut status = ExitStatus::default();

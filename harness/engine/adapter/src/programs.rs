@@ -170,6 +170,20 @@ pub trait ProgramAdapter: Send + Sync {
         self.node(options, placement)
     }
 
+    /// Whether any node has a [`preparation`](Self::preparation).
+    fn has_preparation(&self, _options: &Opts) -> bool {
+        false
+    }
+
+    /// The program that prepares a node's directory for its first start and then exits, if it needs no other node. The
+    /// simulator runs it once for many runs, and the node's own program must then notice that its work is done.
+    ///
+    /// # Errors
+    /// If the files cannot be created.
+    fn preparation(&self, _options: &Opts, _placement: &NodePlacement<'_>) -> Result<Option<Program>, String> {
+        Ok(None)
+    }
+
     /// The nodes for which the first start of `nodes[node]` waits. There must be no cycle.
     fn prerequisites(&self, _options: &Opts, _nodes: &[Host], _node: usize) -> Vec<Prerequisite> {
         Vec::new()

@@ -167,7 +167,13 @@ impl ScriptWriter {
         (all.join(rounds), all)
     }
 
-    fn round(&self, model: &mut EventModel, mut input: ScriptInput, round: usize, spare_nodes: usize) -> Vec<TimedFault> {
+    fn round(
+        &self,
+        model: &mut EventModel,
+        mut input: ScriptInput,
+        round: usize,
+        spare_nodes: usize,
+    ) -> Vec<TimedFault> {
         if round > 0 {
             input.seed = Seed(input.seed.derive("round").decide(&[round as u64]).bits());
         }

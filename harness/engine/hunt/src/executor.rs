@@ -368,8 +368,7 @@ mod tests {
             let limits =
                 &Limits { progress, deadline, keep_going: false, known: &[], is_exact: true, end: u64::MAX.into() };
             let (purpose, model) = (Purpose::Regression, &EventModel::default());
-            let control =
-                Control { purpose, attempt: 0, seed: Seed(1), model, position: 0, is_required: true, limits };
+            let control = Control { purpose, attempt: 0, seed: Seed(1), model, position: 0, is_required: true, limits };
             assert_eq!(control.check_time(allowed), expected);
         }
     }

@@ -17,6 +17,7 @@ use super::isolation::{self, Confirmation, FirstResult, Repetition};
 use super::launch::{Execution, Launch, LaunchOptions};
 use super::pool::{self, lock};
 use super::preflight::check;
+use super::prepared::PreparedDisks;
 use crate::assemble::Scope;
 use crate::program_sim::{self, SimulationOptions, SimulationRecord, Surroundings};
 use crate::{Engine, Failure, Frontend, Interrupt, Interruption, RunDir, RunResults, SIM, files};
@@ -97,6 +98,7 @@ pub struct Batch<'a> {
     surroundings: Surroundings,
     admission: Arc<Admission>,
     active: Arc<ActiveRuns>,
+    prepared: Arc<PreparedDisks>,
 }
 
 impl<'a> Batch<'a> {
@@ -115,12 +117,13 @@ impl<'a> Batch<'a> {
             surroundings: Surroundings::default(),
             admission: Arc::new(Admission::new(jobs.is_none() && backend.name() != SIM)),
             active,
+            prepared: Arc::new(PreparedDisks::new(out)),
         }
     }
 
     /// The batch whose simulated runs take these inputs from a recorded run.
     pub fn within(self, surroundings: Surroundings) -> Batch<'a> {
-        Batch { surroundings, ..self }
+        Batch { surroundings, prepared: Arc::new(PreparedDisks::new(&self.out)), ..self }
     }
 
     /// The batch that checks runs with other faults than these as [varied](Scope::Varied) ones.
@@ -260,7 +263,9 @@ impl<'a> Batch<'a> {
         let repetition = self.supervise(scenario, directory, is_overdue, &|launch| launch.confirm(first));
         let elapsed = run.elapsed + began.elapsed();
         match repetition {
-            Ok(Repetition::Kept(confirmation)) => BatchRun { confirmation, elapsed, confirming: began.elapsed(), ..run },
+            Ok(Repetition::Kept(confirmation)) => {
+                BatchRun { confirmation, elapsed, confirming: began.elapsed(), ..run }
+            }
             Ok(Repetition::Replaced(execution)) => BatchRun::new(run.directory, Ok(execution), elapsed),
             Err(failure) => BatchRun::new(run.directory, Err(failure), elapsed),
         }
@@ -288,7 +293,8 @@ impl<'a> Batch<'a> {
                 }
             });
             // A sandbox dies with the thread that started it, so this thread waits for it.
-            work(&Launch { engine: &self.engine, backend: self.backend, directory, scenario, options })
+            let (engine, backend, prepared) = (&self.engine, self.backend, &*self.prepared);
+            work(&Launch { engine, backend, directory, scenario, options, prepared })
         });
         lock(&self.active.runs).retain(|own, _| !own.starts_with(path));
         result

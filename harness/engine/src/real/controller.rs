@@ -57,6 +57,14 @@ impl Controller {
         self.assembled.generator = assemble::unpaced_generator(engine, &self.scenario, seed, directory);
     }
 
+    /// Runs only the commands that prepare the nodes' directories.
+    #[doc(hidden)]
+    pub fn prepare_nodes(self, backend: &dyn Backend) -> Result<(), Failure> {
+        let RunInputs { plan, target, .. } = self.assembled;
+        duress_real_run::prepare_nodes(&plan, backend, &*target)
+            .map_err(|error| record_failure(&self.directory, &error))
+    }
+
     /// Executes the run and writes `run.json`. Setting `stop` ends the run early.
     pub async fn run(
         self,

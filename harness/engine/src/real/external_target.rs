@@ -140,6 +140,31 @@ impl Target for ExternalTarget {
         Ok(ProcessPlan { program, args, env, working_dir: Some(working_dir), monitor, observer, checks_output, stop })
     }
 
+    fn preparation(
+        &self,
+        node: usize,
+        addresses: &[Ipv4Addr],
+        data_dir: &Path,
+    ) -> Result<Option<ProcessPlan>, TargetError> {
+        let nodes = self.nodes(addresses);
+        let hosts = HostAddresses { nodes: &nodes, clients: &addresses[nodes.len()..] };
+        let program = self.adapter.preparation(&self.options, &NodePlacement { hosts, node, data: data_dir });
+        let Some(Program { program, args, env, working_dir, stop, stops_within, .. }) = program.map_err(TargetError)?
+        else {
+            return Ok(None);
+        };
+        Ok(Some(ProcessPlan {
+            program: Some(program),
+            args,
+            env,
+            working_dir: Some(working_dir),
+            monitor: None,
+            observer: None,
+            checks_output: false,
+            stop: GracefulStop { signal: stop, timeout: stops_within },
+        }))
+    }
+
     fn prerequisites(&self, node: usize) -> Vec<Prerequisite> {
         self.adapter.prerequisites(&self.options, &self.names, node)
     }

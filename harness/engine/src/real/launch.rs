@@ -14,8 +14,9 @@ use duress_health::maelstrom::has_uninitialized_node;
 use duress_scenario::Scenario;
 
 use super::isolation::{self, Confirmation, FirstResult, Repetition};
+use super::prepared::{Prepared, PreparedDisks};
 use crate::assemble::Scope;
-use crate::program_sim::{self, RunFingerprint};
+use crate::program_sim::{self, RunFingerprint, SimulationOptions};
 use crate::{Engine, Failure, Interrupt, Interruption, RunDir, RunResults, SIM, check, event_stream, exit};
 
 /// The options of a real run that are not part of its scenario.
@@ -56,7 +57,8 @@ pub fn execute(
 ) -> Result<RunResults, Failure> {
     // The daemon of a long-running cluster did not create its directory, so it holds no lock yet.
     let _active = crate::run_dir::lock_active(directory.path());
-    let launch = Launch { engine, backend, directory, scenario, options };
+    let prepared = &PreparedDisks::new(directory.path());
+    let launch = Launch { engine, backend, directory, scenario, options, prepared };
     let mut execution = launch.run()?;
     // An outage is repeated too, because only the events of a repetition show what the threads wait for.
     let first = FirstResult::of(&execution.checked);
@@ -77,6 +79,7 @@ pub(super) struct Launch<'a> {
     pub(super) directory: &'a RunDir,
     pub(super) scenario: &'a Scenario,
     pub(super) options: LaunchOptions<'a>,
+    pub(super) prepared: &'a PreparedDisks,
 }
 
 /// A run that has ended.
@@ -172,14 +175,45 @@ impl Launch<'_> {
         Ok(Execution { checked, failure, confirmation })
     }
 
-    /// Starts the controller in the backend's sandbox, and waits for it.
+    /// Carries out the run in `directory`, from prepared disks if it can have some.
     fn run_controller(&self, directory: &RunDir) -> Result<Ended, Failure> {
         super::images::pin(self.engine, self.backend, self.scenario, directory)?;
-        let (&Launch { engine, backend, options, .. }, run, directory) = (self, directory, directory.path());
+        if self.backend.name() != SIM {
+            return self.enter(directory, directory, false);
+        }
+        let options = program_sim::options(directory);
+        let prepare = |preparation: &RunDir| {
+            let (status, stops) = self.enter(preparation, directory, true)?;
+            if stops.count.load(Ordering::SeqCst) > 0 {
+                return Ok(Err((status, stops)));
+            }
+            stops.finished();
+            Ok(Ok(status.success()))
+        };
+        let preparation = match self.prepared.get(self.engine, (self.scenario, &options), prepare)? {
+            Prepared::Ready(preparation) => preparation,
+            Prepared::InPlace => return self.enter(directory, directory, false),
+            Prepared::Interrupted(ended) => return Ok(ended),
+        };
+        let prepared = Some(preparation.path().to_owned());
+        program_sim::configure(directory, &SimulationOptions { prepared, ..options.clone() })?;
+        let ended = self.enter(directory, directory, false);
+        // The stored run outlasts the preparation.
+        program_sim::configure(directory, &options)?;
+        ended
+    }
+
+    /// Starts the controller of `run` in the backend's sandbox, and waits for it. Requests to stop `owner` reach it.
+    fn enter(&self, run: &RunDir, owner: &RunDir, is_preparation: bool) -> Result<Ended, Failure> {
+        let (&Launch { engine, backend, options, .. }, directory) = (self, run.path());
         crate::files::write(&directory.join(RunDir::BACKEND), format!("{}\n", backend.name()).as_bytes())?;
         let mut args: Vec<OsString> =
             vec!["inside".into(), "--run".into(), directory.into(), "--world".into(), backend.name().into()];
-        if options.stop_on_violation {
+        if is_preparation {
+            args.push("--prepare".into());
+        }
+        // A preparation must not depend on the options of the run that needs it first.
+        if options.stop_on_violation && !is_preparation {
             args.push("--stop-on-violation".into());
         }
         if options.pcap {
@@ -195,7 +229,7 @@ impl Launch<'_> {
         let controller = backend.enter(&args).map_err(|e| Failure::Infrastructure(e.to_string()))?;
         let stops =
             Arc::new(StopRequests { controller, count: 0.into(), checking: false.into(), finished: false.into() });
-        engine.frontend().run_started(directory, stops.clone())?;
+        engine.frontend().run_started(owner.path(), stops.clone())?;
         let wait = || stops.controller.wait();
         let status = if backend.name() == SIM { wait() } else { event_stream::stamp_logs_during(run, wait) };
         let status = status.map_err(|e| Failure::infrastructure("cannot wait for the controller", e))?;

@@ -44,7 +44,9 @@ impl ProgramRepro {
         let Some(anomaly) = &self.anomaly().filter(|anomaly| shows(&replay.checked, anomaly)) else { return Ok(None) };
         let (scenario, events) = (&self.scenario, replay.checked.events());
         if scenario.rounds().count() > 1 {
-            return Err(Failure::Usage("--branch needs a repro with one round, and this one has `limits.round`".into()));
+            return Err(Failure::Usage(
+                "--branch needs a repro with one round, and this one has `limits.round`".into(),
+            ));
         }
         let main = events.iter().find(|event| matches!(event.kind, EventKind::Phase { phase: Phase::Main }));
         let last = main.map_or(0, |main| main.time.0 + scenario.time.saturating_sub(LAST_MOMENT).as_nanos() as u64);

@@ -24,4 +24,4 @@ pub use read_back::{CONVERGENCE_POLL_INTERVAL, FinalRead, ReadBack, ReadStep, is
 pub use repeats::{Repeats, TrackerFactory, WriteTracker};
 pub use self_test::{ClosingTest, Request, TestedObject, TestedWorkload, WorkingOperations, stored_elements};
 pub use session::{Done, MIN_SLOT_WAIT, Session, Sessions, lock_holder};
-pub use stages::{Ending, Lifecycle, Milestone, Stage, Task, Transition, header};
+pub use stages::{Ending, LAST_ROUND_FACT, Lifecycle, Milestone, Stage, Task, Transition, header};

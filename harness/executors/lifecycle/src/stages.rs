@@ -8,6 +8,9 @@ use duress_workload_api::FinalOp;
 
 use crate::{Profile, ReadBack};
 
+/// The name of the fact that a run has no further round, although its scenario has. Its value is the reason.
+pub const LAST_ROUND_FACT: &str = "last-round";
+
 /// A stage of a run. Stages subdivide the [`Phase`]s that the history records.
 ///
 /// ```text

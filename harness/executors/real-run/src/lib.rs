@@ -25,6 +25,7 @@ mod nemesis;
 mod panics;
 mod phases;
 mod plan;
+mod preparation;
 mod probes;
 mod progress;
 mod read_back;
@@ -42,8 +43,10 @@ pub use control::{ControlChannel, ControlRequest, FaultEvidence, FaultStatus, Li
 pub use duress_core::plugin::admin::{MembershipPlan, NodeState};
 pub use error::RunError;
 pub use plan::{
-    CommandPlan, CommandSource, RealRunSummary, RegisterTest, RoundCheck, RunPlan, SelfTest, StopSignal, TestCommand, UpdateTest,
+    CommandPlan, CommandSource, RealRunSummary, RegisterTest, RoundCheck, RunPlan, SelfTest, StopSignal, TestCommand,
+    UpdateTest,
 };
+pub use preparation::prepare_nodes;
 pub use progress::{NOTICES, Progress, Snapshot};
 pub use recorder::{OnlineCheck, Recorder};
 pub use setup::run;

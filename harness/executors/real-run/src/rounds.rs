@@ -3,7 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use duress_lifecycle::{Milestone, Session, Stage};
+use duress_core::history::{EventKind, Fact};
+use duress_lifecycle::{LAST_ROUND_FACT, Milestone, Session, Stage};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
@@ -81,32 +82,38 @@ impl Driver<'_> {
 
     /// Decides whether the next round may begin. If not, the end of the run finds and reports the cause.
     pub(crate) async fn check_round(&self, main: &mut MainPhase, timeout: Duration) -> Milestone {
-        let (round, timed_out) = (self.lifecycle.round() + 1, Milestone::TimedOut(Stage::Checking));
         if !read_after_round(&self.lifecycle, self.began, &self.clients, &self.generator, &self.plan.config).await {
-            tracing::info!("round {round} is the last: the reads after it failed");
-            return timed_out;
+            return self.give_up("the reads after it failed");
         }
         if self.has_violation().await {
-            tracing::info!("round {round} is the last: it has a violation");
+            self.record_last_round("its history seemed to have a violation");
             return Milestone::ViolationFound;
         }
         if let Some(commands) = &self.commands
             && !commands.pass_after_round().await
         {
-            tracing::info!("round {round} is the last: a final command failed after it");
-            return timed_out;
+            return self.give_up("a final command failed after it");
         }
         self.clients.working.lock().resume();
         self.start_slots(main);
         let deadline = Instant::now() + timeout;
         while !self.clients.working.lock().all_work_again() {
             if Instant::now() >= deadline {
-                tracing::info!("round {round} is the last: a kind of operation has not worked since");
-                return timed_out;
+                return self.give_up("a kind of operation failed after it");
             }
             sleep(RESUMPTION_POLL_INTERVAL).await;
         }
         Milestone::Serving
+    }
+
+    fn give_up(&self, failure: &str) -> Milestone {
+        self.record_last_round(&format!("{failure} for all of `limits.recovery`"));
+        Milestone::TimedOut(Stage::Checking)
+    }
+
+    fn record_last_round(&self, reason: &str) {
+        let (node, what) = ("controller".into(), LAST_ROUND_FACT.into());
+        self.cluster.recorder.record(EventKind::Fact(Fact { node, what, value: reason.into() }));
     }
 
     async fn has_violation(&self) -> bool {

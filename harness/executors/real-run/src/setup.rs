@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use duress_core::history::recovery::LowDiskSpace;
 use duress_core::history::{EventKind, TypedFact};
-use duress_deploy_api::{Backend, DeployOptions, HostSpec};
+use duress_deploy_api::{Backend, DeployOptions, Deployment, HostSpec};
 use duress_lifecycle::{Lifecycle, Profile, header};
 use duress_workload_api::Generator;
 use parking_lot::Mutex;
@@ -89,16 +89,7 @@ async fn deploy_and_run(
     stop: StopSignal,
 ) -> Result<RealRunSummary, RunError> {
     let began = Instant::now();
-    let nodes = plan.config.nodes.iter().map(|name| HostSpec::node(name.as_str()));
-    let hosts: Vec<_> = nodes.chain(plan.config.clients.iter().map(|name| HostSpec::new(name.as_str()))).collect();
-    let options = DeployOptions {
-        seed: plan.config.seed.derive("fabric"),
-        capture: plan.capture.clone(),
-        directory: plan.directory.clone(),
-        places: plan.placement.clone(),
-        disks: plan.control.is_some() || plan.has_disk_faults(),
-    };
-    let site = backend.up_containers(&hosts, &options, &plan.containers)?;
+    let site = deploy(plan, backend)?;
     let (client_frames, frames) = mpsc::channel(MAX_QUEUED_REPLIES);
     let (waker, wakeups) = mpsc::unbounded_channel();
     let cluster = Cluster::start(site, target, recorder.clone(), plan, client_frames, waker, is_simulated(backend))?;
@@ -130,6 +121,20 @@ async fn deploy_and_run(
         lost = wait_for_lost_host(&cluster), if !is_simulated(backend) => Err(lost),
         ended = driver.run(wakeups) => ended,
     }
+}
+
+/// Creates the hosts of a run.
+pub(crate) fn deploy(plan: &RunPlan, backend: &dyn Backend) -> Result<Box<dyn Deployment>, RunError> {
+    let nodes = plan.config.nodes.iter().map(|name| HostSpec::node(name.as_str()));
+    let hosts: Vec<_> = nodes.chain(plan.config.clients.iter().map(|name| HostSpec::new(name.as_str()))).collect();
+    let options = DeployOptions {
+        seed: plan.config.seed.derive("fabric"),
+        capture: plan.capture.clone(),
+        directory: plan.directory.clone(),
+        places: plan.placement.clone(),
+        disks: plan.control.is_some() || plan.has_disk_faults(),
+    };
+    Ok(backend.up_containers(&hosts, &options, &plan.containers)?)
 }
 
 /// Waits until the site loses a host, which may never happen.

@@ -214,6 +214,19 @@ pub trait Target: Send + Sync {
         self.node(node, addresses, data_dir)
     }
 
+    /// The process that only prepares a node's directory, if the node has one that needs no other node.
+    ///
+    /// # Errors
+    /// When the node's configuration can't be written.
+    fn preparation(
+        &self,
+        _node: usize,
+        _addresses: &[Ipv4Addr],
+        _data_dir: &Path,
+    ) -> Result<Option<ProcessPlan>, TargetError> {
+        Ok(None)
+    }
+
     /// The nodes for which a node's first start waits. There are no cycles.
     fn prerequisites(&self, _node: usize) -> Vec<Prerequisite> {
         Vec::new()

@@ -21,15 +21,12 @@ pub(crate) fn command(node: &NodePlan, folder: &Path, exits: &ExitFile) -> Vec<S
     if node.prepare.is_empty() && node.sidecars.is_empty() {
         return wrapped(&node.command);
     }
-    let line = |command: &[String]| wrapped(command).iter().map(|word| quoted(word)).collect::<Vec<_>>().join(" ");
+    let line = |command: &[String]| shell_line(node, command);
     let quoted_path = |name: &str| quoted(&folder.join(name).to_string_lossy());
     let mut script = String::new();
     if !node.prepare.is_empty() {
-        let prepared = quoted_path("prepared");
         // Sync the prepared files, so that a simulated power loss can only lose later writes.
-        let steps: String = node.prepare.iter().map(|step| format!("{} </dev/null && ", line(step))).collect();
-        let sync = r"find . \( -type f -o -type d \) -exec sync {} +";
-        script += &format!("[ -e {prepared} ] || {{ {steps}{sync} && : >{prepared}; }} || exit 1\n");
+        script += &preparation_script(node, folder, r"find . \( -type f -o -type d \) -exec sync {} + && ");
     }
     // A missing program is a mistake in the scenario, so it stops the node before anything is tested.
     for (name, program) in &node.sidecars {
@@ -47,6 +44,22 @@ pub(crate) fn command(node: &NodePlan, folder: &Path, exits: &ExitFile) -> Vec<S
     }
     script += &format!("exec {}\n", line(&node.command));
     ["sh".into(), "-c".into(), script].into()
+}
+
+/// The program and arguments that only prepare a node. A copy of their results is durable without a sync.
+pub(crate) fn preparation(node: &NodePlan, folder: &Path) -> Vec<String> {
+    ["sh".into(), "-c".into(), preparation_script(node, folder, "")].into()
+}
+
+/// Shell code that runs the `prepare` steps and then `last`, unless they have run already.
+fn preparation_script(node: &NodePlan, folder: &Path, last: &str) -> String {
+    let prepared = quoted(&folder.join("prepared").to_string_lossy());
+    let steps: String = node.prepare.iter().map(|step| format!("{} </dev/null && ", shell_line(node, step))).collect();
+    format!("[ -e {prepared} ] || {{ {steps}{last}: >{prepared}; }} || exit 1\n")
+}
+
+fn shell_line(node: &NodePlan, command: &[String]) -> String {
+    as_node_user(node, command).iter().map(|word| quoted(word)).collect::<Vec<_>>().join(" ")
 }
 
 /// Wraps a command so that it runs as the same user as the node.

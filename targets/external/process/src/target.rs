@@ -173,6 +173,32 @@ impl ProgramAdapter for Exec {
         })
     }
 
+    /// A container has a writable layer and owners of files, which a copy would lack.
+    fn has_preparation(&self, options: &Opts) -> bool {
+        let mut programs = options.groups("groups").iter().map(|(_, group)| group).chain([options]);
+        let has_images = !images::of_nodes(options).is_ok_and(|images| images.is_empty());
+        !has_images && programs.any(|program| !program.list("prepare").is_empty() && program.words("after").is_empty())
+    }
+
+    fn preparation(&self, options: &Opts, placement: &NodePlacement<'_>) -> Result<Option<Program>, String> {
+        let (state, folder) =
+            (initial_state(options, placement.hosts.nodes), placement.data.parent().unwrap_or(placement.data));
+        let (data, files) = directories(options, placement, &state);
+        let placeholders = plan::placeholders(placement.hosts.nodes, placement.node, options, &state, (&data, &files));
+        let node = plan::node(&placeholders, options, &state).map_err(|problem| problem.message)?;
+        let names: Vec<Host> = placement.hosts.nodes.iter().map(|(name, _)| name.clone()).collect();
+        let starts_at_once =
+            state.members.contains(&placement.node) && order::prerequisites(options, &names, placement.node).is_empty();
+        if node.prepare.is_empty() || !starts_at_once {
+            return Ok(None);
+        }
+        let mut program = self.incarnation(options, placement, &state)?;
+        let mut argv = launch::preparation(&node, folder).into_iter();
+        program.program = argv.next().unwrap_or_default().into();
+        program.args = argv.map(Into::into).collect();
+        Ok(Some(program))
+    }
+
     fn prerequisites(&self, options: &Opts, nodes: &[Host], node: usize) -> Vec<Prerequisite> {
         let others = order::prerequisites(options, nodes, node).into_iter();
         others.map(|other| Prerequisite::new(other, StartCondition::Ready).excusing_exits()).collect()

@@ -152,7 +152,8 @@ pub(super) fn on_machine(scenario: &RelocatedScenario, system: &Path, path: &Pat
     }
 }
 
-/// Copies a tree without its pipes and sockets. Existing files are kept, and symbolic links are not followed.
+/// Copies a tree without its pipes and sockets, in the order of names. Existing files are kept, and symbolic links are not
+/// followed.
 pub(super) fn copy_tree(
     source: &Path,
     target: &Path,
@@ -160,20 +161,19 @@ pub(super) fn copy_tree(
 ) -> io::Result<()> {
     let mut pending = vec![(source.to_owned(), target.to_owned())];
     while let Some((source, target)) = pending.pop() {
-        for entry in fs::read_dir(source)? {
-            let entry = entry?;
-            let (kind, copy) = (entry.file_type()?, target.join(entry.file_name()));
-            if !is_wanted(&entry.path())? {
+        for entry in sorted_entries(&source)? {
+            let (file, copy) = (entry.symlink_metadata()?, target.join(entry.file_name().unwrap_or_default()));
+            if !is_wanted(&entry)? {
                 continue;
-            } else if kind.is_dir() {
+            } else if file.is_dir() {
                 fs::create_dir_all(&copy)?;
-                pending.push((entry.path(), copy));
+                pending.push((entry, copy));
             } else if copy.symlink_metadata().is_ok() {
                 continue;
-            } else if kind.is_symlink() {
-                symlink(entry.path().read_link()?, copy)?;
-            } else if kind.is_file() {
-                copy_sparse(&entry.path(), &copy)?;
+            } else if file.is_symlink() {
+                symlink(entry.read_link()?, copy)?;
+            } else if file.is_file() {
+                copy_sparse(&entry, &copy)?;
             }
         }
     }

@@ -10,6 +10,7 @@ mod environment;
 mod files;
 mod kernel;
 mod mounted_files;
+mod prepared;
 mod root;
 
 use std::collections::BTreeMap;
@@ -37,6 +38,8 @@ use nix::unistd::{ForkResult, Pid, dup2_stderr, dup2_stdin, dup2_stdout, fork};
 use parking_lot::Mutex;
 
 pub(crate) use environment::CPU_VARIABLES;
+use prepared::PreparationInputs;
+pub(crate) use prepared::wait_for_preparation;
 pub(crate) use root::{BASE, IMAGE_CACHE, MASKS, SPARE_LAYER};
 pub use root::{EXECUTABLE, RUN_DIRECTORY};
 
@@ -107,6 +110,9 @@ pub struct Sandbox {
     pub(crate) real_directory: Option<File>,
     /// The file in the real run directory that shows the progress.
     pub(crate) progress: Option<File>,
+    /// Whether the run only prepares the nodes' directories.
+    pub(crate) is_preparation: bool,
+    pub(crate) prepared: PreparationInputs,
 }
 
 impl Sandbox {
@@ -137,6 +143,8 @@ impl Sandbox {
             coverage: None,
             real_directory: None,
             progress: None,
+            is_preparation: false,
+            prepared: PreparationInputs::default(),
         })
     }
 
@@ -191,17 +199,21 @@ impl Sandbox {
             // An error may quote logs, and the controller cannot see all files that hold credentials.
             mask().rewrite(&mut output);
         }
-        // The reader of standard error may be gone.
-        let _ = io::stderr().write_all(output.as_bytes());
+        // After a failed preparation, the run itself reports the error.
+        if !self.is_preparation {
+            // The reader of standard error may be gone.
+            let _ = io::stderr().write_all(output.as_bytes());
+        }
         // An interrupted supervisor leaves its socket behind.
         let _ = fs::remove_file(directory.join(GDB_SOCKET));
         let _ = fs::remove_file(directory.join(PROGRESS_FILE));
         umask(self.umask);
         files::copy_tree(&root::staged(RUN_DIRECTORY), directory, &mut |_| Ok(true))?;
-        fs::write(
-            directory.join(RECORD_FILE),
-            serde_json::to_string_pretty(&self.record(code, &directory.canonicalize()?)?)? + "\n",
-        )?;
+        let mut record = self.record(code, &directory.canonicalize()?)?;
+        if self.is_preparation && code == 0 && record.side_effect.is_none() {
+            record.side_effect = prepared::complete_copy(&root::staged(RUN_DIRECTORY), directory)?;
+        }
+        fs::write(directory.join(RECORD_FILE), serde_json::to_string_pretty(&record)? + "\n")?;
         Ok(code)
     }
 
@@ -228,6 +240,7 @@ impl Sandbox {
                 .files
                 .insert(format!("the image {image}"), UnpackedImage::in_cache(&cache_directory()?, digest).config());
         }
+        record.files.extend(self.prepared.record.files.clone());
         record.files.extend(mounted_files::list(&self.scenario, run));
         for core in &mut record.cores {
             core.executable = on_machine(&core.executable).unwrap_or_else(|| core.executable.clone());

@@ -77,7 +77,12 @@ pub(super) struct Chain<'a> {
 }
 
 impl<'a> Chain<'a> {
-    pub(super) fn new(space: &'a FaultSpace, model: &'a mut EventModel, input: ScriptInput, spare_nodes: usize) -> Self {
+    pub(super) fn new(
+        space: &'a FaultSpace,
+        model: &'a mut EventModel,
+        input: ScriptInput,
+        spare_nodes: usize,
+    ) -> Self {
         let mut random = Random::new(input.seed);
         let weights = space.draw_weights(&mut random);
         let (faults, origin, active, ended) = Default::default();

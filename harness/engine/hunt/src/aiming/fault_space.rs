@@ -122,7 +122,13 @@ impl FaultSpace {
     }
 
     /// A fault and its duration. `None` if the plan has no victim or no effect for its kind.
-    pub(super) fn draw(&self, kind: Kind, focus: Focus, failover: Duration, random: &mut Random) -> Option<(Fault, Duration)> {
+    pub(super) fn draw(
+        &self,
+        kind: Kind,
+        focus: Focus,
+        failover: Duration,
+        random: &mut Random,
+    ) -> Option<(Fault, Duration)> {
         let focus = if random.chance(focus.share) { Some(focus.node) } else { None };
         let fault = match self.draw_effect(kind, failover, random)? {
             Effect::Links(effect) => {

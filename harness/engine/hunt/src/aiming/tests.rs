@@ -19,7 +19,8 @@ fn parse(text: &str) -> Scenario {
 fn writer(faults: &str) -> (Scenario, ScriptWriter) {
     let scenario = parse(&format!("{{target: paxos, duration: {TIME:?}, faults: {faults}}}"));
     // Rotations have fixed times, and a fault at a rare event may overlap any other.
-    let writer = ScriptWriter::new(&scenario, true, Tuning::PROGRAMS.with("rotation_share=0,rare_share=0").unwrap()).unwrap();
+    let writer =
+        ScriptWriter::new(&scenario, true, Tuning::PROGRAMS.with("rotation_share=0,rare_share=0").unwrap()).unwrap();
     (scenario, writer)
 }
 
@@ -105,7 +106,8 @@ fn every_kind_soon_comes_during_a_partition_of_the_leader() {
                 continue;
             };
             let first = &faults[*numbers.first().unwrap() as usize - 1].fault;
-            let is_of_leader = first.kind() == Kind::Partition && fault_space::Victim::of(first) == fault_space::Victim::Leader;
+            let is_of_leader =
+                first.kind() == Kind::Partition && fault_space::Victim::of(first) == fault_space::Victim::Leader;
             seconds.extend(is_of_leader.then(|| timed.fault.kind()));
         }
     }
@@ -213,7 +215,8 @@ fn the_rounds_of_a_script_are_independent_and_survive_a_scenario_file() {
         // No trigger loses a fault of another round.
         let split = rounds.split(&faults);
         assert_eq!(rounds.join(split.clone()), faults);
-        let at_startup = |faults: &[TimedFault]| faults.iter().filter(|one| matches!(one.when, Some(Trigger::Logs { .. }))).count();
+        let at_startup =
+            |faults: &[TimedFault]| faults.iter().filter(|one| matches!(one.when, Some(Trigger::Logs { .. }))).count();
         assert_eq!(Vec::from_iter(split.iter().map(|faults| at_startup(faults))), [1, 0, 0, 0, 0]);
         assert!(split.iter().all(|faults| !faults.is_empty()), "{split:#?}");
     }
@@ -230,7 +233,10 @@ fn each_rare_event_gets_a_fault_that_waits_for_a_whole_round() {
     for seed in 0..2 {
         let (faults, _) = writer.script(&mut model, input(seed), 1);
         let last = faults.last().unwrap();
-        assert_eq!((last.fault.kind(), last.fixed_time(), last.has_timeout()), (Kind::Crash, Some(Duration::ZERO), false));
+        assert_eq!(
+            (last.fault.kind(), last.fixed_time(), last.has_timeout()),
+            (Kind::Crash, Some(Duration::ZERO), false)
+        );
         awaited.extend(model.awaited(last).cloned());
     }
     awaited.sort();

@@ -94,8 +94,7 @@ impl SearchSpace<'_> {
         runner: &mut dyn CaseRunner,
         finished: Finished<'_>,
     ) {
-        let _ =
-            starts.iter().try_for_each(|start| self.explore(start, (&mut random, &mut model), runner, finished));
+        let _ = starts.iter().try_for_each(|start| self.explore(start, (&mut random, &mut model), runner, finished));
     }
 
     fn explore(
@@ -137,10 +136,8 @@ impl SearchSpace<'_> {
                     _ => Some(pause.step.node),
                 };
                 let input = ScriptInput { seed: Seed(random.next().bits()), failover, time, strikes_startup: false };
-                let (links, span) = (
-                    writer.resume(model, input, origin, &active, struck),
-                    origin..time.saturating_sub(failover / 2),
-                );
+                let (links, span) =
+                    (writer.resume(model, input, origin, &active, struck), origin..time.saturating_sub(failover / 2));
                 let mut explorer = Explorer::new((case, tuning), (links, &adopted), span, random.fork());
                 let mut watcher = Watcher::new(prefix.tracker.clone());
                 watcher.events = (is_calm && (model.rounds as f64) < tuning.learning_runs).then(Vec::new);

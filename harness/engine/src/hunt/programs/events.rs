@@ -102,7 +102,8 @@ impl RunEvents {
         from: Option<Duration>,
         until: Option<Duration>,
     ) -> BTreeMap<EventClass, u32> {
-        let period = from.map_or(0, |from| self.clock.on_history(from))..until.map_or(u64::MAX, |until| self.clock.on_history(until));
+        let period = from.map_or(0, |from| self.clock.on_history(from))
+            ..until.map_or(u64::MAX, |until| self.clock.on_history(until));
         let mut counts = BTreeMap::new();
         for ((host, class), times) in &self.times {
             let count = times.iter().filter(|time| period.contains(time)).count();

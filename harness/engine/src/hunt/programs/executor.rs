@@ -139,7 +139,8 @@ impl<'a> ProgramExecutor<'a> {
             self.rejection_warning.call_once(|| self.engine.warn(&format!("{warning}: {error}")));
         }
         // Runs as written and runs without faults last longer than the others.
-        let is_long = matches!(origin, Origin::Written(_)) || (origin.recipe().is_some() && scenario.faults == Faults::None);
+        let is_long =
+            matches!(origin, Origin::Written(_)) || (origin.recipe().is_some() && scenario.faults == Faults::None);
         let (is_varied, rounds) = (self.swarm.is_simulated && !is_long, scenario.rounds().count());
         let (began, limit) = (Instant::now(), lock(&self.experience).run_limit(rounds).filter(|_| is_varied));
         if self.abandoned.get().is_some_and(|key| *key == TrialKey::new(control.purpose, &scenario, control.attempt)) {

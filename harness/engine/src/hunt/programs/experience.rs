@@ -177,7 +177,11 @@ mod tests {
         let (length, seconds) = (Duration::from_secs(4), Duration::from_secs);
         let rounds = |start_ms, left_s| {
             let mut experience = Experience::default();
-            experience.add_cost(RunCost { start: Duration::from_millis(start_ms), rounds: seconds(1), scheduled: length });
+            experience.add_cost(RunCost {
+                start: Duration::from_millis(start_ms),
+                rounds: seconds(1),
+                scheduled: length,
+            });
             experience.rounds(length, seconds(left_s))
         };
         assert_eq!(Experience::default().rounds(length, seconds(600)), 1);

@@ -223,7 +223,8 @@ impl<'a> Reader<'a> {
         }
         self.first_fault.get_or_insert(time);
         let Some(leader) = self.leader else { return };
-        let stops = matches!(Kind::named(&fault.kind), Some(Kind::Partition | Kind::Crash | Kind::Pause | Kind::PowerLoss));
+        let stops =
+            matches!(Kind::named(&fault.kind), Some(Kind::Partition | Kind::Crash | Kind::Pause | Kind::PowerLoss));
         if stops && (fault.hosts.contains(leader) || fault.links.iter().any(|(from, _)| from == leader)) {
             self.fault_on_leader.get_or_insert((fault.fault, time));
         }

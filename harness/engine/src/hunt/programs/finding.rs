@@ -63,8 +63,7 @@ impl ProgramExecutor<'_> {
         let time = if shrinks { self.request.options.shrink } else { Duration::ZERO };
         let (plugins, tries) = (&self.engine.definitions(), self.request.tries);
         let landmarks = &|scenario: &Scenario, outcome: &RunOutcome| {
-            let read =
-                |_: &RunResults, run: &Run<'_>, _: &Report, time| Landmarks::new(run, time, scenario);
+            let read = |_: &RunResults, run: &Run<'_>, _: &Report, time| Landmarks::new(run, time, scenario);
             self.directory(outcome).and_then(|run| examine(&run, outcome, anomaly, read)).unwrap_or_default()
         };
         let written = &self.swarm.written.target;

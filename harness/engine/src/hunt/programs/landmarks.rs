@@ -93,7 +93,8 @@ impl Landmarks {
                 EventKind::Fault(fault) => _ = active.remove(&fault.fault),
                 EventKind::Observation(report) if report.role.is_some() => {
                     let term = report.leads.then_some(report.term);
-                    if terms.insert(&report.node, term) != Some(term) && report.leads && !clock.is_startup(event.time.0) {
+                    if terms.insert(&report.node, term) != Some(term) && report.leads && !clock.is_startup(event.time.0)
+                    {
                         landmarks.elections.push(at);
                     }
                 }

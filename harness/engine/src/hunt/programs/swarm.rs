@@ -11,7 +11,7 @@ use std::time::Duration;
 use duress_core::plugin::PluginCatalog;
 use duress_core::seed::Seed;
 use duress_fault::{Kind, Plan, Schedule, TimedFault, Trigger};
-use duress_hunt::aiming::{ScriptInput, EventModel, ScriptWriter};
+use duress_hunt::aiming::{EventModel, ScriptInput, ScriptWriter};
 use duress_hunt::guided::Recipe;
 use duress_hunt::{Origin, Tuning, subset};
 use duress_scenario::{Faults, Override, Scenario};
@@ -247,7 +247,8 @@ impl Swarm {
         let count_rounds = |length: Duration| if may_have_rounds { count_rounds(length) } else { 1 };
         let (plan, input) = self.script_input(plan, seed, failover, model);
         if let Some(writer) = self.writer_for(&plan, input) {
-            let (faults, rounds) = writer.script(model, ScriptInput { strikes_startup, ..input }, count_rounds(input.time));
+            let (faults, rounds) =
+                writer.script(model, ScriptInput { strikes_startup, ..input }, count_rounds(input.time));
             let Faults::Scripted(faults) = in_order(faults) else { return None };
             return Some(Recipe::new(seed, rounds.total, faults).in_rounds(Some(rounds.length)));
         }
@@ -286,7 +287,13 @@ impl Swarm {
     }
 
     /// The plan of a simulated run, and the input of its script.
-    fn script_input(&self, plan: &Plan, seed: u64, failover: Option<Duration>, model: &EventModel) -> (Plan, ScriptInput) {
+    fn script_input(
+        &self,
+        plan: &Plan,
+        seed: u64,
+        failover: Option<Duration>,
+        model: &EventModel,
+    ) -> (Plan, ScriptInput) {
         let (choices, longest) = (Seed(seed).derive("swarm"), self.base.rounds().length);
         let failover = failover.unwrap_or_else(|| economy::guess_failover(plan, choices)).min(longest / 6);
         let unit = economy::stretched(failover, model, &self.tuning);

@@ -110,7 +110,8 @@ impl FakeCluster {
 #[test]
 fn rounds_keep_the_limits_of_the_plan_and_survive_a_corpus_file() {
     let plugins = &plugins();
-    let real = Swarm::new(&scenario("{kinds: [kill, pause, partition], interval: 5s, duration: 3s}"), &[], plugins).unwrap();
+    let real =
+        Swarm::new(&scenario("{kinds: [kill, pause, partition], interval: 5s, duration: 3s}"), &[], plugins).unwrap();
     for swarm in [real, simulated("{kinds: [partition, kill], keep_majority: true}")] {
         let (format, mut counted) = (CaseFormat::new(&swarm.base, None), 0);
         for seed in 0..20 {
@@ -118,8 +119,12 @@ fn rounds_keep_the_limits_of_the_plan_and_survive_a_corpus_file() {
             let Some(recipe) = swarm.informed(seed, None, &mut EventModel::default(), &|_| 4, false) else { continue };
             let recipes = vec![Arc::new(recipe)];
             assert_eq!(format.read(&format.write(&recipes), 1).unwrap(), (recipes.clone(), 0));
-            let (single, long) = (swarm.draw(seed, plugins), swarm.scenario(&Origin::Derived(recipes[0].clone()), plugins));
-            assert_eq!((&long.faults, long.limits.round, long.time), (&single.faults, Some(single.time), single.time * 4));
+            let (single, long) =
+                (swarm.draw(seed, plugins), swarm.scenario(&Origin::Derived(recipes[0].clone()), plugins));
+            assert_eq!(
+                (&long.faults, long.limits.round, long.time),
+                (&single.faults, Some(single.time), single.time * 4)
+            );
             assert!(schedule(&long).windows(2).all(|pair| pair[0].end() <= pair[1].at), "{}", long.to_yaml());
             let rounds = long.rounds().split(&schedule(&long));
             assert!(rounds.iter().all(|faults| faults.last().is_some_and(|last| last.end() <= single.time)));

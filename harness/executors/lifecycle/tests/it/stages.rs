@@ -76,6 +76,29 @@ fn timeouts_and_interruptions() {
 }
 
 #[test]
+fn only_the_last_round_has_a_final_phase() {
+    use Phase::{End, Final, Main, Recovery};
+    let round = [MainOver, Healed, Drained, Serving];
+    let cases: &[(&[&[Milestone]], &[Phase])] = &[
+        (&[&round, &[Converged, Serving], &round, &[Converged]], &[Main, Recovery, Main, Recovery, Final, End]),
+        (&[&round, &[Converged, ViolationFound]], &[Main, Recovery, Final, End]),
+        (&[&round, &[TimedOut(Stage::Converging)]], &[Main, Recovery, Final, End]),
+        (&[&[ViolationFound], &round[1..], &[Converged]], &[Main, Recovery, Final, End]),
+        (
+            &[&round, &[Converged, TimedOut(Stage::Checking)], &round[1..], &[Converged]],
+            &[Main, Recovery, Recovery, Final, End],
+        ),
+    ];
+    let course = course();
+    for (parts, expected) in cases {
+        let mut lifecycle = Lifecycle::new(&course, Profile::REAL).with_rounds(2);
+        let milestones = [&[Serving][..], &parts.concat(), &[ReadBackOver]].concat();
+        let phases = milestones.iter().filter_map(|one| lifecycle.advance(one.clone(), secs(1)).unwrap().phase);
+        assert_eq!(Vec::from_iter(phases), *expected, "{milestones:?}");
+    }
+}
+
+#[test]
 fn stale_milestones_are_ignored() {
     let stale = [Serving, Serving, Healed, MainOver, MainOver, Healed, Drained, TimedOut(Stage::Boot), Drained];
     assert_eq!(drive(Profile::SIMULATED, &stale), drive(Profile::SIMULATED, &[Serving, MainOver, Healed, Drained]));

@@ -38,7 +38,8 @@ pub const LOOKUPS_FILE: &str = "lookups.json";
 /// Stands for the value of a variable that holds a credential.
 pub const HIDDEN_VALUE: &str = "***";
 
-/// The options of a run. Only [`surroundings`](Self::surroundings) and [`moved_trap`](Self::moved_trap) can change its course.
+/// The options of a run. Only [`surroundings`](Self::surroundings), [`moved_trap`](Self::moved_trap) and
+/// [`prepared`](Self::prepared) can change its course.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(default)]
 pub struct SimulationOptions {
@@ -66,6 +67,10 @@ pub struct SimulationOptions {
     pub callers: bool,
     /// Whether to write [`LOOKUPS_FILE`].
     pub lookups: bool,
+    /// Whether the run only prepares the nodes' directories. Its record then names any other effect.
+    pub is_preparation: bool,
+    /// The directory of such a run, from whose results this one starts.
+    pub prepared: Option<PathBuf>,
     /// The inputs that a replay takes from the recorded run.
     pub surroundings: Surroundings,
 }
@@ -165,6 +170,10 @@ pub struct SimulationRecord {
     /// The events that have sprung traps on calls or on code.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub firings: Vec<TrapFiring>,
+    /// An effect of a [preparation](SimulationOptions::is_preparation) that a copy of the nodes' directories would lack, as
+    /// in "uses the network".
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub side_effect: Option<String>,
 }
 
 /// Describes the event that has sprung a trap, in terms that survive a rebuild of the program.

@@ -457,7 +457,7 @@ impl Cluster {
 }
 
 /// The data directory of a node.
-fn data_directory(directory: &Path, name: &Host) -> PathBuf {
+pub(crate) fn data_directory(directory: &Path, name: &Host) -> PathBuf {
     directory.join("nodes").join(name.as_str()).join("data")
 }
 

@@ -37,7 +37,9 @@ impl Chain<'_> {
         if !self.input.strikes_startup && !self.random.chance(self.space.tuning.startup_share) {
             return;
         }
-        let Some(kind) = self.choose_kind(|chain, kind| chain.space.is_free(kind) && kind != Kind::Pause) else { return };
+        let Some(kind) = self.choose_kind(|chain, kind| chain.space.is_free(kind) && kind != Kind::Pause) else {
+            return;
+        };
         let Some(event) = self.choose_event(kind, Situation::Startup, Duration::MAX, 0.0) else { return };
         let nodes = &self.space.nodes;
         let nth = 1 + self.random.below((event.count as usize / nodes.len()).max(1)) as u32;
@@ -85,7 +87,8 @@ impl Chain<'_> {
         let category = self.random.weighted(&weights)?;
         classes.retain(|class| class.category() == category);
         let model = &*self.model;
-        self.random.least(classes, |class| model.attempts_of_any_kind(class) + u32::from(model.coverage().has_fault(class)))
+        self.random
+            .least(classes, |class| model.attempts_of_any_kind(class) + u32::from(model.coverage().has_fault(class)))
     }
 
     /// The kind whose effect depends most on the very moment of an event, or else any that may overlap the `others`.
@@ -95,7 +98,9 @@ impl Chain<'_> {
             && !others.iter().any(|other| holds_threads(*other) || !space.is_free(*other));
         let suited: Vec<Kind> = match class {
             EventClass::Code(_) if may_stall => vec![Kind::Stall],
-            EventClass::Disk(..) => [Kind::PowerLoss, Kind::Crash].into_iter().filter(|kind| space.is_free(*kind)).collect(),
+            EventClass::Disk(..) => {
+                [Kind::PowerLoss, Kind::Crash].into_iter().filter(|kind| space.is_free(*kind)).collect()
+            }
             _ => Vec::new(),
         };
         if suited.is_empty() {

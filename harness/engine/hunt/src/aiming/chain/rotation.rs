@@ -76,7 +76,8 @@ impl Chain<'_> {
             if at + self.input.failover > self.input.time {
                 break;
             }
-            let partition = Fault::Links { grudge, clients: Sides::Stay, effect: LinkFault::Cut, port: space.plan.port };
+            let partition =
+                Fault::Links { grudge, clients: Sides::Stay, effect: LinkFault::Cut, port: space.plan.port };
             // The partitions overlap, so that no message slips through between them.
             if self.push(Start::at(at), partition, lasts + MILLISECOND).is_none() {
                 break;
@@ -94,7 +95,9 @@ impl Chain<'_> {
 
     /// Briefly stops nodes `at` this time. A power loss finds their last writes unsynced.
     fn restart(&mut self, nodes: &[Host], at: Duration) {
-        let Some(kind) = [Kind::PowerLoss, Kind::Crash].into_iter().find(|kind| self.space.is_free(*kind)) else { return };
+        let Some(kind) = [Kind::PowerLoss, Kind::Crash].into_iter().find(|kind| self.space.is_free(*kind)) else {
+            return;
+        };
         let selector = Selector::Names(nodes.to_vec());
         let Some((fault, _)) = self.draw_fault(kind, Focus { node: selector.clone(), share: 1.0 }) else { return };
         if kind == Kind::PowerLoss && self.space.is_free(Kind::SlowDisk) {

@@ -136,7 +136,8 @@ impl Reduction<'_> {
     /// swaps names with the leader that the candidate's first fault has met.
     pub(super) fn with_first_leader(&self, candidate: Candidate) -> Candidate {
         let injections = &self.best.outcome.injections;
-        let first_kept = injections.iter().find(|one| candidate.faults.iter().any(|timed| timed.number == one.event.fault));
+        let first_kept =
+            injections.iter().find(|one| candidate.faults.iter().any(|timed| timed.number == one.event.fault));
         let leaders = [injections.first(), first_kept].map(|injection| injection.and_then(|one| one.leader.as_ref()));
         let ([Some(one), Some(other)], true) = (leaders, self.is_exact) else { return candidate };
         candidate.renamed(|host| match host {

@@ -39,7 +39,8 @@ impl Reduction<'_> {
     fn keep_last_round(&mut self) -> bool {
         let (last, movable) = ([self.last_round()], self.movable());
         // A fault in the start-up has no time in the main phase.
-        let timed = movable.detached(&self.landmarks, |timed| self.landmarks.start(timed).is_some_and(|at| !at.is_zero()));
+        let timed =
+            movable.detached(&self.landmarks, |timed| self.landmarks.start(timed).is_some_and(|at| !at.is_zero()));
         let mut candidates = Vec::new();
         for candidate in [timed, movable] {
             candidates.push(self.with_first_leader(candidate.with_rounds(&last)));
