@@ -4,6 +4,7 @@
 //! - [`guided`] has the features and the corpus by which a search derives cases from earlier runs.
 //! - [`aiming`] writes the faults of a run, each aimed at a class of events.
 //! - [`Tuning`] has the numbers of both.
+//! - [`reduce`] has the shrinking passes that every executor uses.
 //! - [`Envelope`] is the first line of every repro file.
 //!
 //! The rest serves the simulator of state machines. The caller provides the [`CaseRunner`], so this crate knows no
@@ -35,6 +36,7 @@ mod nearby;
 mod padding;
 mod planner;
 mod recipe;
+pub mod reduce;
 mod repro;
 mod search;
 mod shrink;

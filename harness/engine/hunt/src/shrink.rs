@@ -25,9 +25,10 @@ use std::time::{Duration, Instant};
 
 use duress_core::ddmin;
 use duress_core::history::{EventKind, Phase};
-use duress_machine_sim::{Network, Numbered, RandomizedMessages, SimRun};
+use duress_machine_sim::{Network, Numbered, RandomizedMessages, SimRun, TimedFault};
 use duress_scenario::Scenario;
 
+use crate::reduce::{Input, Reducer};
 use crate::{Anomaly, Case, CaseSize, RunnerFactory, Violation};
 use workers::WorkerPool;
 
@@ -184,6 +185,53 @@ fn fingerprint(case: &Case) -> u64 {
     hasher.finish()
 }
 
+impl Input for Case {
+    fn scenario_mut(&mut self) -> &mut Scenario {
+        &mut self.scenario
+    }
+
+    fn faults_mut(&mut self) -> &mut Vec<TimedFault> {
+        &mut self.schedule
+    }
+}
+
+impl Reducer for Shrinker<'_> {
+    type Input = Case;
+
+    const HAS_CHEAP_RUNS: bool = true;
+
+    fn smallest(&self) -> Case {
+        self.best.clone()
+    }
+
+    fn adopt(&mut self, candidates: &mut dyn Iterator<Item = Case>) -> Option<usize> {
+        let mut candidates = candidates.enumerate();
+        // Batches grow while nothing is found, which reduces the time that threads wait for each other.
+        let mut size = self.workers.size();
+        loop {
+            let (mut indexes, mut batch) = (Vec::new(), Vec::new());
+            for (index, candidate) in candidates.by_ref() {
+                if self.worth_trying(&candidate) {
+                    indexes.push(index);
+                    batch.push(candidate);
+                    if batch.len() == size {
+                        break;
+                    }
+                }
+            }
+            if batch.is_empty() || self.is_past_deadline() {
+                return None;
+            }
+            if let Some(at) = self.workers.first(&batch) {
+                self.best = batch.swap_remove(at);
+                return Some(indexes[at]);
+            }
+            self.failed.extend(batch.iter().map(fingerprint));
+            size = (size * 2).min(MAX_BATCH.max(self.workers.size()));
+        }
+    }
+}
+
 impl Shrinker<'_> {
     fn is_past_deadline(&self) -> bool {
         Instant::now() >= self.deadline
@@ -233,36 +281,8 @@ impl Shrinker<'_> {
         self.serializable.1
     }
 
-    /// Adopts the first candidate that violates the property, and returns its index.
-    fn take_first(&mut self, candidates: &mut dyn Iterator<Item = Case>) -> Option<usize> {
-        let mut candidates = candidates.enumerate();
-        // Batches grow while nothing is found, which reduces the time that threads wait for each other.
-        let mut size = self.workers.size();
-        loop {
-            let (mut indexes, mut batch) = (Vec::new(), Vec::new());
-            for (index, candidate) in candidates.by_ref() {
-                if self.worth_trying(&candidate) {
-                    indexes.push(index);
-                    batch.push(candidate);
-                    if batch.len() == size {
-                        break;
-                    }
-                }
-            }
-            if batch.is_empty() || self.is_past_deadline() {
-                return None;
-            }
-            if let Some(at) = self.workers.first(&batch) {
-                self.best = batch.swap_remove(at);
-                return Some(indexes[at]);
-            }
-            self.failed.extend(batch.iter().map(fingerprint));
-            size = (size * 2).min(MAX_BATCH.max(self.workers.size()));
-        }
-    }
-
     fn try_case(&mut self, candidate: Case) -> bool {
-        self.take_first(&mut std::iter::once(candidate)).is_some()
+        self.adopt(&mut std::iter::once(candidate)).is_some()
     }
 
     fn attempt(&mut self, change: impl FnOnce(&mut Case)) -> bool {
@@ -281,7 +301,7 @@ impl Shrinker<'_> {
         }
         let own = candidate.seed().0;
         let seeds = std::iter::once(own).chain((1..=SEEDS).filter(|seed| *seed != own));
-        self.take_first(&mut seeds.map(|seed| {
+        self.adopt(&mut seeds.map(|seed| {
             let mut candidate = candidate.clone();
             candidate.scenario.seed = Some(seed);
             candidate
@@ -291,6 +311,6 @@ impl Shrinker<'_> {
 
     /// Minimizes `all` by delta debugging. `with` builds the case for a subset.
     fn minimize<T: Clone>(&mut self, all: &[T], with: impl Fn(&[T]) -> Case) -> Vec<T> {
-        ddmin::minimize(all.to_vec(), |cuts| self.take_first(&mut cuts.map(|cut| with(&cut.rest()))))
+        ddmin::minimize(all.to_vec(), |cuts| self.adopt(&mut cuts.map(|cut| with(&cut.rest()))))
     }
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use duress_core::history::{Event, EventKind, FaultEvent, Host, Phase, Stage};
+use duress_core::history::{Event, EventKind, FaultEvent, Phase, Stage};
 use duress_fault::{Fault, Grudge, Selector, Sides, Trigger};
 use duress_machine_sim::TimedFault;
 use duress_scenario::Workload;
@@ -14,36 +14,6 @@ pub(super) fn set_concurrency(workload: &mut Workload, count: u16) {
     let before = f64::from(workload.concurrency());
     workload.set_rate(workload.rate().map(|rate| rate * f64::from(count) / before));
     workload.set_concurrency(count);
-}
-
-/// Removes hosts that no longer exist from a fault. Returns whether the fault still has an effect.
-pub(super) fn keep_hosts(timed: &mut TimedFault, exists: impl Fn(&Host) -> bool) -> bool {
-    if let Some(Trigger::Becomes { node: Some(node), .. }) = &timed.when
-        && !exists(node)
-    {
-        return false;
-    }
-    match &mut timed.fault {
-        Fault::Links { grudge: Grudge::Links { links, .. }, .. } => {
-            links.retain(|(from, to)| exists(from) && exists(to));
-            !links.is_empty()
-        }
-        Fault::Links { grudge: Grudge::Between { groups, .. }, .. } => {
-            let keep = |selector: &mut Selector| {
-                let Selector::Names(names) = selector else { return true };
-                names.retain(&exists);
-                !names.is_empty()
-            };
-            groups.retain_mut(|(from, to)| keep(from) && keep(to));
-            !groups.is_empty()
-        }
-        Fault::Hosts { selector: Selector::Names(names), .. }
-        | Fault::Admin { selector: Selector::Names(names), .. } => {
-            names.retain(exists);
-            !names.is_empty()
-        }
-        _ => true,
-    }
 }
 
 /// Merges two untriggered, lasting faults that are equal or differ only in their links.
@@ -138,7 +108,7 @@ fn name_victims(fault: &mut Fault, hit: &FaultEvent) {
 
 #[cfg(test)]
 mod tests {
-    use duress_core::history::Time;
+    use duress_core::history::{Host, Time};
     use duress_fault::FaultTransition;
 
     use super::*;

@@ -10,6 +10,7 @@ use duress_scenario::Heal;
 use smol_str::SmolStr;
 
 use super::{Shrinker, dimensions, resolve_selectors};
+use crate::reduce::{self, Count, Input};
 use crate::{Case, WallClocks};
 
 impl Shrinker<'_> {
@@ -50,15 +51,13 @@ impl Shrinker<'_> {
 
     /// Removes faults.
     pub(super) fn remove_faults(&mut self) {
-        let (all, base) = (self.best.schedule.clone(), self.best.clone());
-        self.minimize(&all, |kept| Case { schedule: kept.to_vec(), ..base.clone() });
+        reduce::remove_faults(self);
         // A fault that only triggers others can be removed once those have fixed start times.
         let run = self.workers.simulate(&self.best);
         let resolved = dimensions::resolve_triggers(&self.best.schedule, &run.events, dimensions::waits_for_faults);
         self.workers.recycle(run);
         if self.attempt(|case| case.schedule = resolved) {
-            let (all, base) = (self.best.schedule.clone(), self.best.clone());
-            self.minimize(&all, |kept| Case { schedule: kept.to_vec(), ..base.clone() });
+            reduce::remove_faults(self);
         }
     }
 
@@ -148,22 +147,8 @@ impl Shrinker<'_> {
             case.operations.skipped.retain(|(slot, _)| *slot < usize::from(count));
             case.operations.gaps.retain(|(slot, _), _| *slot < usize::from(count));
         });
-        let base = self.best.clone();
-        self.take_first(&mut (1..base.scenario.clients).map(|clients| {
-            let mut candidate = base.clone();
-            candidate.scenario.clients = clients;
-            let hosts = candidate.scenario.host_names();
-            candidate.schedule.retain_mut(|timed| dimensions::keep_hosts(timed, |host| hosts.contains(host)));
-            candidate
-        }));
-        let base = self.best.clone();
-        self.take_first(&mut [1, 2].into_iter().map(|keys| {
-            let mut candidate = base.clone();
-            for (name, count) in base.scenario.workload.object_counts() {
-                candidate.scenario.workload.set_clamped(name, count.min(keys));
-            }
-            candidate
-        }));
+        reduce::lower(self, &[Count::ClientHosts], 1..self.best.scenario.clients);
+        reduce::lower(self, &[Count::Keys], [1, 2]);
     }
 
     /// Reduces the number of nodes.
@@ -180,12 +165,9 @@ impl Shrinker<'_> {
             if target.facts().caveat().is_some() && self.best.scenario.target.facts().caveat().is_none() {
                 continue;
             }
-            let kept = target.facts().names();
-            let removed: Vec<Host> =
-                self.best.scenario.node_names().into_iter().filter(|name| !kept.contains(name)).collect();
             let fewer = self.attempt_with_seeds(|case| {
                 case.scenario.target = target.clone();
-                case.schedule.retain_mut(|timed| dimensions::keep_hosts(timed, |host| !removed.contains(host)));
+                *case = case.clone().without_missing_hosts();
             });
             if fewer || self.is_past_deadline() {
                 break;

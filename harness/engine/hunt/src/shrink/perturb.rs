@@ -13,6 +13,7 @@ use duress_fault::{Fault, Grudge, LinkFault, TimedFault};
 use super::operations::replace_with_gap;
 use super::{CaseSize, Shrinker, dimensions};
 use crate::case::new_duration;
+use crate::reduce::Reducer;
 use crate::{Case, ExecutedOp};
 
 /// The number of candidates per step.
@@ -78,7 +79,7 @@ impl Shrinker<'_> {
             case.schedule.sort_by_key(|timed| (timed.at, timed.number));
             case
         });
-        self.take_first(&mut candidates).is_some()
+        self.adopt(&mut candidates).is_some()
     }
 }
 

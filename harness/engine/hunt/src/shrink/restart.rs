@@ -12,6 +12,7 @@ use duress_machine_sim::{Clocks, Disk, Latency, Network, Numbering, RandomizedMe
 
 use super::{CaseSize, Shrinker};
 use crate::case::new_duration;
+use crate::reduce::Reducer;
 use crate::{Case, Selection};
 
 /// The number of runs per round.
@@ -45,7 +46,7 @@ impl Shrinker<'_> {
             self.rounds += 1;
             let before = self.best.clone();
             let shape = shape(&before, original, round);
-            if self.take_first(&mut (0..TRIES).map(|number| variant(&shape, round * TRIES + number))).is_none() {
+            if self.adopt(&mut (0..TRIES).map(|number| variant(&shape, round * TRIES + number))).is_none() {
                 continue;
             }
             self.all_passes();

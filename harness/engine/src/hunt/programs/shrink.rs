@@ -21,6 +21,7 @@ use std::time::{Duration, Instant};
 
 use duress_checker_api::Class;
 use duress_core::plugin::PluginCatalog;
+use duress_hunt::reduce::Reducer;
 use duress_hunt::{Anomaly, FailedCheck, GRACE, Purpose};
 use duress_scenario::{Scenario, Target};
 
@@ -178,6 +179,34 @@ struct Reduction<'a> {
     /// The current pass starts no run after this time.
     time: Duration,
     tried: BTreeSet<TrialKey>,
+}
+
+impl Reducer for Reduction<'_> {
+    type Input = Candidate;
+
+    const HAS_CHEAP_RUNS: bool = false;
+
+    fn smallest(&self) -> Candidate {
+        self.current()
+    }
+
+    fn adopt(&mut self, candidates: &mut dyn Iterator<Item = Candidate>) -> Option<usize> {
+        self.improve(candidates.collect())
+    }
+
+    /// On real processes, a candidate must also fail in its next run.
+    fn adopt_lighter(&mut self, candidates: Vec<Candidate>) -> bool {
+        let before = (self.best.scenario.clone(), self.best.outcome.clone(), self.landmarks.clone());
+        if self.improve(candidates).is_none() {
+            return false;
+        }
+        let (again, tries) = (self.best.scenario.clone(), self.shrinker.tries);
+        let is_reliable = self.is_exact || tries == 1 || !self.run(&[&(again, tries)]).is_empty();
+        if !is_reliable {
+            (self.best.scenario, self.best.outcome, self.landmarks) = before;
+        }
+        is_reliable
+    }
 }
 
 impl Reduction<'_> {

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use duress_core::history::Host;
-use duress_fault::{Fault, Grudge, Leeway, Selector, TimedFault, Trigger, TriggerRole, Window};
+use duress_fault::{Leeway, Selector, TimedFault, Trigger, TriggerRole, Window};
+use duress_hunt::reduce::Input;
 use duress_scenario::{Faults, Scenario};
 
 use crate::hunt::programs::landmarks::{FaultTimes, Landmarks};
@@ -37,6 +37,16 @@ pub(super) struct Candidate {
     pub(super) scenario: Scenario,
     /// The faults, in the order of their numbers.
     pub(super) faults: Vec<TimedFault>,
+}
+
+impl Input for Candidate {
+    fn scenario_mut(&mut self) -> &mut Scenario {
+        &mut self.scenario
+    }
+
+    fn faults_mut(&mut self) -> &mut Vec<TimedFault> {
+        &mut self.faults
+    }
 }
 
 impl Candidate {
@@ -126,33 +136,6 @@ impl Candidate {
             }
         };
         Candidate { faults: self.faults.iter().map(detach).collect(), ..self.clone() }
-    }
-
-    /// Renames the hosts that faults name. A host without a new name is left out, as is a fault that has none left.
-    pub(super) fn renamed(mut self, rename: impl Fn(&Host) -> Option<Host>) -> Candidate {
-        let names = |selector: &mut Selector| {
-            let Selector::Names(names) = selector else { return true };
-            *names = names.iter().filter_map(&rename).collect();
-            !names.is_empty()
-        };
-        self.faults.retain_mut(|timed| {
-            if let Some((node, _)) = timed.when.as_mut().and_then(Trigger::node_and_nth_mut) {
-                *node = node.as_ref().and_then(&rename);
-            }
-            match &mut timed.fault {
-                Fault::Links { grudge: Grudge::Links { links, .. }, .. } => {
-                    *links = links.iter().filter_map(|(from, to)| rename(from).zip(rename(to))).collect();
-                    !links.is_empty()
-                }
-                Fault::Links { grudge: Grudge::Between { groups, .. }, .. } => {
-                    groups.retain_mut(|(from, to)| names(from) && names(to));
-                    !groups.is_empty()
-                }
-                Fault::Links { .. } => true,
-                Fault::Hosts { selector, .. } | Fault::Admin { selector, .. } => names(selector),
-            }
-        });
-        self
     }
 
     /// The scenario to run. `injections` and `landmarks` are those of the failing run.

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use duress_core::history::Host;
 use duress_fault::{Fault, Selector};
+use duress_hunt::reduce::Input;
 use duress_scenario::Scenario;
 
 use super::candidate::Candidate;

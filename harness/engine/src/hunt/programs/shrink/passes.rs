@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use duress_core::ddmin;
-use duress_scenario::Scenario;
+use duress_hunt::reduce::{self, Count, Input, Reducer};
 
 use super::candidate::{Aim, Candidate};
 use super::{Reduction, Severity, nodes};
@@ -34,7 +33,7 @@ impl Reduction<'_> {
         let has_time = self.best.complete;
         self.time = self.shrinker.time / 3 * 2;
         self.keep_last_faults();
-        self.remove_faults();
+        reduce::remove_faults(self);
         let has_more_faults = !self.best.complete;
         (self.time, self.best.complete) = (self.shrinker.time, has_time);
         self.cut_end();
@@ -44,7 +43,7 @@ impl Reduction<'_> {
         self.remove_clients();
         self.lower_rate(if self.is_exact { MIN_EXACT_RATE } else { MIN_RATE });
         if has_more_faults {
-            self.remove_faults();
+            reduce::remove_faults(self);
         }
         self.cut_at_violation();
     }
@@ -160,33 +159,14 @@ impl Reduction<'_> {
         self.improve_with(candidates, &[Aim::Pinned, Aim::Triggered], self.shrinker.tries.min(2));
     }
 
-    fn remove_faults(&mut self) {
-        // An accepted candidate has new numbers, so a fault is known by its original position.
-        let mut left: Vec<usize> = (0..self.current().faults.len()).collect();
-        // A failure rarely needs no fault at all, and showing that takes every try, so that candidate comes last.
-        ddmin::minimize(left.clone(), |cuts| {
-            let current = self.current();
-            let mut rests: Vec<Vec<usize>> = cuts.map(|cut| cut.rest()).filter(|rest| !rest.is_empty()).collect();
-            let candidate = |rest: &Vec<usize>| {
-                let kept =
-                    current.faults.iter().zip(&left).filter(|(_, position)| rest.binary_search(position).is_ok());
-                Candidate { faults: kept.map(|(timed, _)| timed.clone()).collect(), ..current.clone() }
-            };
-            let index = self.improve(rests.iter().map(candidate).collect())?;
-            left = rests.swap_remove(index);
-            Some(index)
-        });
-        if left.len() == 1 {
-            self.improve(vec![self.current().with_faults(|_| false)]);
-        }
-    }
-
     /// Returns each varied setting to its value in the scenario, unless the violation needs the change.
     fn restore_settings(&mut self) {
         let written = self.shrinker.written;
         for name in settings::changed(&self.best.scenario.target, written) {
             let (current, target) = (self.current(), settings::restored(&self.best.scenario.target, written, name));
-            self.thin(Vec::from_iter(target.map(|target| current.edited(|scenario| scenario.target = target))));
+            self.adopt_lighter(Vec::from_iter(
+                target.map(|target| current.edited(|scenario| scenario.target = target)),
+            ));
         }
     }
 
@@ -196,7 +176,7 @@ impl Reduction<'_> {
             let affected = self.landmarks.max_affected.unwrap_or(usize::MAX / 2);
             let smaller =
                 nodes::smaller(&self.pinned()).filter(|one| Severity::of(affected, &one.scenario) <= severity);
-            if !self.thin(smaller.into_iter().collect()) {
+            if !self.adopt_lighter(smaller.into_iter().collect()) {
                 break;
             }
         }
@@ -204,23 +184,9 @@ impl Reduction<'_> {
 
     /// Reduces the client hosts, the concurrency and the keys: all at once, or else one by one.
     fn remove_clients(&mut self) {
-        type Edit = fn(&mut Scenario, u16);
-        let hosts: Edit = |scenario, max| scenario.clients = scenario.clients.min(max);
-        let slots: Edit = |scenario, max| scenario.workload.set_concurrency(scenario.workload.concurrency().min(max));
-        let keys: Edit = |scenario, max| {
-            for (name, count) in scenario.workload.object_counts() {
-                scenario.workload.set_clamped(name, count.min(max.into()));
-            }
-        };
-        for edits in [&[hosts, slots, keys][..], &[keys], &[slots], &[hosts]] {
-            let current = self.current();
-            let candidate = |max| {
-                let edited = current.edited(|scenario| edits.iter().for_each(|edit| edit(scenario, max)));
-                let names = edited.scenario.host_names();
-                edited.renamed(|host| names.contains(host).then(|| host.clone()))
-            };
-            let candidates = [1, 2].map(candidate).into_iter();
-            self.thin(candidates.filter(|candidate| candidate.scenario != current.scenario).collect());
+        use Count::{ClientHosts, Concurrency, Keys};
+        for counts in [&[ClientHosts, Concurrency, Keys][..], &[Keys], &[Concurrency], &[ClientHosts]] {
+            reduce::lower(self, counts, [1, 2]);
         }
     }
 
@@ -234,24 +200,9 @@ impl Reduction<'_> {
             rates.retain(|lower| *lower <= rate * 0.75);
             let candidate = |rate| current.edited(|scenario| scenario.workload.set_rate(Some(rate)));
             // Steps and final reads do not follow the rate.
-            if !self.thin(rates.into_iter().map(candidate).collect()) || self.operations() >= operations {
+            if !self.adopt_lighter(rates.into_iter().map(candidate).collect()) || self.operations() >= operations {
                 break;
             }
         }
-    }
-
-    /// Tries candidates with less activity, and returns whether one was accepted. In a real run that can make a race
-    /// rare without ruling it out, so a candidate must also fail in its next run.
-    fn thin(&mut self, candidates: Vec<Candidate>) -> bool {
-        let before = (self.best.scenario.clone(), self.best.outcome.clone(), self.landmarks.clone());
-        if self.improve(candidates).is_none() {
-            return false;
-        }
-        let (again, tries) = (self.best.scenario.clone(), self.shrinker.tries);
-        let is_reliable = self.is_exact || tries == 1 || !self.run(&[&(again, tries)]).is_empty();
-        if !is_reliable {
-            (self.best.scenario, self.best.outcome, self.landmarks) = before;
-        }
-        is_reliable
     }
 }

@@ -71,6 +71,7 @@ fn shrink(faults: &str, class: Class, fails: fn(&Scenario) -> Option<Duration>) 
     let original = Scenario::parse(&yaml, "t", &[], plugins).unwrap();
     let runner = &FakeSimulator { class, fails, executed: Mutex::default() };
     let landmarks = &|scenario: &Scenario, _: &RunOutcome| Landmarks {
+        clock: None,
         faults: Default::default(),
         violation: fails(scenario).filter(|at| *at < scenario.time),
         starts: schedule(scenario).iter().map(|timed| (timed.number, start(timed))).collect(),
