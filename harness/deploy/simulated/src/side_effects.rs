@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
 use duress_program_sim_api::RUN_DIRECTORY;
-use duress_supervisor::{Call, Context, Errno, Outcome, Rule, Subsystem};
+use duress_supervisor::{Call, Context, Errno, Outcome, Pid, Rule, Subsystem};
 
 use crate::lookups::path_argument;
 
@@ -148,12 +148,15 @@ impl Subsystem for SideEffects {
         Ok(Outcome::Next)
     }
 
-    fn finish(&mut self, cx: &mut Context) {
+    fn exit(&mut self, cx: &mut Context, pid: Pid, _status: i32) {
+        if cx.family(pid).iter().any(|descendant| *descendant != pid) {
+            self.report("leaves a process running".into());
+        }
+    }
+
+    fn finish(&mut self, _: &mut Context) {
         if let Some(path) = self.temporary.first() {
             self.report(format!("creates {}", path.display()));
-        }
-        if cx.processes().into_iter().any(|pid| cx.host(pid) != CONTROLLER) {
-            self.report("leaves a process running".into());
         }
     }
 }

@@ -179,10 +179,20 @@ impl ScriptWriter {
         }
         let mut chain = Chain::new(&self.space, model, input, spare_nodes);
         chain.add_background();
-        if round == 0 {
-            chain.add_startup_fault(&self.startup);
+        let may_disturb_startup = round == 0 && self.startup == StartupFaults::Any;
+        if round == 0 && matches!(&self.startup, StartupFaults::KillsOf(nodes) if !nodes.is_empty()) {
+            chain.interrupt_startup();
         }
-        if !chain.rotate_quorums() {
+        if may_disturb_startup && input.strikes_startup {
+            chain.disturb_startup();
+            chain.extend();
+        } else if chain.begin_at_missed_event() {
+            chain.extend();
+        } else if !chain.rotate_quorums() {
+            // A rotation needs a whole cluster at fixed times, which a fault in the start-up would upset.
+            if may_disturb_startup {
+                chain.disturb_startup();
+            }
             chain.extend();
         }
         chain.await_rare_event();

@@ -34,8 +34,6 @@ pub fn prepare_nodes(plan: &RunPlan, backend: &dyn Backend, target: &dyn Target)
         if status != Some(Exit(0)) {
             return Err(RunError::Harness(format!("the `prepare` steps of {name} failed")));
         }
-        // Dropping the handle would kill the processes that the steps have left, before the simulator sees them.
-        std::mem::forget(process);
     }
     Ok(())
 }

@@ -73,7 +73,7 @@ fn a_trigger_can_still_strike_during_the_steps() {
 #[test]
 fn the_copy_survives_a_power_loss_and_a_wipe_repeats_the_steps() {
     let faults = "[{at: 100ms, duration: 100ms, power-loss: n1}, {at: 500ms, duration: 100ms, wipe: n1}]";
-    let log = log(&workspace(":", ":", faults), 1);
+    let log = log(&workspace(":", "date >started", faults), 1);
     let lines: Vec<&str> = log.lines().filter(|line| line.starts_with("id") || *line == "preparing").collect();
     assert!(matches!(lines[..], ["preparing", one, same, "preparing", other] if one == same && one != other), "{log}");
 }

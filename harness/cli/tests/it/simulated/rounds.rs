@@ -72,7 +72,7 @@ fn a_round_does_not_depend_on_later_ones() {
 #[test]
 fn a_loss_shows_before_the_next_round_overwrites_it_and_ends_the_run() {
     let here = redis("[ $n = 3 ] && rm -r appendonly*", REGISTERS, 5, &kills(5));
-    here.json(&format!("{RUN} --set workload.reads=0"), 1);
+    here.json(&format!("{RUN} --set workload.mix.write=1"), 1);
     assert_eq!(stored_results(&here.latest("case"))["violations"][0]["checker"], "linearizable");
     assert_eq!(outline(&stored_history(&here.latest("case"))), "main kill recovery main kill recovery final end");
 }

@@ -15,6 +15,8 @@ use crate::Tuning;
 /// The maximum number of classes in each category, which is more than a hunt can try. The start-up may take only half,
 /// because the set-up of a database alone can have hundreds.
 const MAX_CLASSES: usize = 300;
+/// A class that more faults have missed probably needs a rare state, and no longer delays the faults of a round.
+const MAX_MISSES: u32 = 5;
 /// The number of rounds whose operations decide the length of the rests.
 const RECENT_ROUNDS: usize = 20;
 
@@ -176,6 +178,16 @@ impl EventModel {
                 classes.remove(&common.class);
             }
         }
+        classes
+    }
+
+    /// The rare classes that have occurred while it was calm, and that some but not many faults have waited for in vain.
+    pub(super) fn missed_calm_classes(&self, likelihood: f64) -> BTreeSet<EventClass> {
+        let Some(calm) = self.followers.get(&Situation::Calm) else { return BTreeSet::new() };
+        let mut classes = self.rare_classes(likelihood);
+        classes.retain(|class| calm.sums.contains_key(class) && !matches!(class, EventClass::Code(_)));
+        classes.retain(|class| (1..=MAX_MISSES).contains(&self.attempts_of_any_kind(class)));
+        classes.retain(|class| !self.coverage.has_fault(class));
         classes
     }
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use duress_core::plugin::PluginCatalog;
-use duress_fault::{DiskCall, FaultTransition, Grudge, ProgramEvent, Selector, Trigger};
+use duress_fault::{DiskCall, Fault, FaultTransition, Grudge, ProgramEvent, Selector, Trigger};
 
 use super::*;
 
@@ -140,12 +140,7 @@ fn coverage_counts_faults_that_hit_the_node_of_their_event_at_once() {
     let [before, after] = EventClass::disk(DiskCall::Sync, "7.wal", None);
     let fault = |number, class: &EventClass, delay| TimedFault {
         when: class.trigger(None, 1),
-        ..TimedFault::new(
-            number,
-            Duration::from_millis(delay),
-            FAILOVER,
-            Fault::crash(duress_fault::Selector::TriggerNode),
-        )
+        ..TimedFault::new(number, Duration::from_millis(delay), FAILOVER, Fault::crash(Selector::TriggerNode))
     };
     let faults = vec![fault(1, &before, 0), fault(2, &after, 5), fault(3, &after, 0)];
     let (startup, hits) = (vec![before, after], [1, 2].into());
@@ -167,7 +162,7 @@ fn tuning_refuses_what_it_would_ignore() {
 
 #[test]
 fn an_event_is_not_attributed_to_the_calm_before_its_fault() {
-    let (crash, second) = (Fault::crash(duress_fault::Selector::Primary), Duration::from_secs(1));
+    let (crash, second) = (Fault::crash(Selector::Primary), Duration::from_secs(1));
     let election = EventClass::Role(duress_fault::TriggerRole::Primary);
     let (spans, events) =
         ([(1, Span { start: second, end: Some(2 * second) })].into(), vec![(second + FAILOVER, election)]);

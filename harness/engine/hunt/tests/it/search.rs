@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use duress_checker_api::{Class, Verdict};
-use duress_hunt::guided::{CaseFormat, Feature, Moment, ProgramFeature, Recipe};
+use duress_hunt::guided::{CaseFormat, Feature, Moment, Recipe};
 use duress_hunt::{
     Capabilities, Control, Example, Executor, FailedCheck, FindingRecord, HuntProgress, Observer, Origin,
     ProcessCounts, RunResult, SearchOptions, Task, Totals, Undecided, Variation, Worker, search,
@@ -107,10 +107,8 @@ impl Worker for &Table {
         let mut run = RunResult::new(origin);
         match result {
             "valid" => {
-                let feature = (
-                    Feature::of_program(ProgramFeature::ClusterState, run.origin.seed() as u32),
-                    Moment { at: Duration::ZERO, events: 0 },
-                );
+                let feature =
+                    (Feature::of_mark(&run.origin.seed().to_string()), Moment { at: Duration::ZERO, events: 0 });
                 run.features = Some((recipe(run.origin.seed()), vec![feature]));
             }
             "unknown" => run.undecided = Some(Undecided::new(Class::Inconclusive, "No input.")),

@@ -9,10 +9,11 @@ use tracing::trace;
 
 use super::anchors::holds_threads;
 use super::{Chain, Start};
+use crate::aiming::EventClass;
 use crate::aiming::events::CATEGORIES;
 use crate::aiming::fault_space::Focus;
 use crate::aiming::observed::Situation;
-use crate::aiming::{EventClass, StartupFaults};
+use crate::aiming::script::Wait;
 
 /// A kill during the start-up only has to last until the process is gone.
 const STARTUP_KILL: Duration = Duration::from_millis(100);
@@ -21,25 +22,12 @@ const TRIGGER_NODE: Focus = Focus { node: Selector::TriggerNode, share: 1.0 };
 
 impl Chain<'_> {
     /// Gives some runs a fault at an event of the start-up.
-    pub(in crate::aiming) fn add_startup_fault(&mut self, allowed: &StartupFaults) {
-        match allowed {
-            StartupFaults::Any => self.disturb_startup(),
-            StartupFaults::KillsOf(nodes) if nodes.is_empty() => {}
-            StartupFaults::KillsOf(_) => self.interrupt_startup(),
-        }
-    }
-
-    fn disturb_startup(&mut self) {
+    pub(in crate::aiming) fn disturb_startup(&mut self) {
         let mut kinds = self.space.kinds.iter().zip(&self.weights);
-        if kinds.any(|(kind, weight)| *weight > 0.0 && self.space.is_exclusive(*kind)) {
-            return;
-        }
-        if !self.input.strikes_startup && !self.random.chance(self.space.tuning.startup_share) {
-            return;
-        }
-        let Some(kind) = self.choose_kind(|chain, kind| chain.space.is_free(kind) && kind != Kind::Pause) else {
-            return;
-        };
+        let is_safe = !kinds.any(|(kind, weight)| *weight > 0.0 && self.space.is_exclusive(*kind));
+        let is_wanted = is_safe && (self.input.strikes_startup || self.random.chance(self.space.tuning.startup_share));
+        let kind = self.choose_kind(|chain, kind| is_wanted && chain.space.is_free(kind) && kind != Kind::Pause);
+        let Some(kind) = kind else { return };
         let Some(event) = self.choose_event(kind, Situation::Startup, Duration::MAX, 0.0) else { return };
         let nodes = &self.space.nodes;
         let nth = 1 + self.random.below((event.count as usize / nodes.len()).max(1)) as u32;
@@ -49,7 +37,7 @@ impl Chain<'_> {
     }
 
     /// Kills a node at an event of its first start. The model has only the events of the nodes that allow that.
-    fn interrupt_startup(&mut self) {
+    pub(in crate::aiming) fn interrupt_startup(&mut self) {
         if self.space.kinds.iter().any(|kind| self.space.is_exclusive(*kind)) {
             return;
         }
@@ -60,6 +48,22 @@ impl Chain<'_> {
         self.push(Start { when: Some(trigger), ..Start::default() }, kill, STARTUP_KILL);
     }
 
+    /// Begins some rounds with a fault at a rare event that has been missed, although it needs no fault. The chain's earlier
+    /// faults may have prevented it, as a kill prevents a checkpoint. Returns whether it did.
+    pub(in crate::aiming) fn begin_at_missed_event(&mut self) -> bool {
+        let missed = self.model.missed_calm_classes(self.space.tuning.min_likelihood);
+        if missed.is_empty() || !self.random.uses(self.space.tuning.rare_share / 2.0) {
+            return false;
+        }
+        let Some(class) = self.random.least(missed, |class| self.model.attempts_of_any_kind(class)) else {
+            return false;
+        };
+        let Some((fault, lasts)) = self.draw_fault_for(&class, &[]) else { return false };
+        let timeout = Duration::from_millis(self.input.time.as_millis() as u64 * 3 / 4);
+        let wait = Some(Wait { delay: Duration::ZERO, class: Some(class), nth: 1, timeout });
+        self.append(Start { wait, estimate: timeout / 2, ..Start::default() }, fault, lasts).is_some()
+    }
+
     /// Gives some rounds a fault that waits throughout for the least tried rare event, such as a step of a snapshot.
     pub(in crate::aiming) fn await_rare_event(&mut self) {
         let kinds: Vec<Kind> = self.faults.iter().map(|one| one.timed.fault.kind()).collect();
@@ -68,13 +72,18 @@ impl Chain<'_> {
             return;
         }
         let Some(class) = self.choose_rare_class() else { return };
-        let Some(kind) = self.kind_for(&class, &kinds) else { return };
-        self.model.count_attempt(kind, &class);
+        let Some((fault, lasts)) = self.draw_fault_for(&class, &kinds) else { return };
         let Some(event) = class.trigger(None, 1) else { return };
-        let Some((fault, lasts)) = self.draw_fault(kind, TRIGGER_NODE) else { return };
-        trace!(%kind, %class, "aimed a fault at a rare event");
         let window = Window { since: None, delay: Duration::ZERO, event, timeout: None };
         self.push(Start { when: Some(Trigger::Within(Box::new(window))), ..Start::default() }, fault, lasts);
+    }
+
+    /// A fault on the node of a rare event, and its duration. This counts as an attempt.
+    fn draw_fault_for(&mut self, class: &EventClass, others: &[Kind]) -> Option<(Fault, Duration)> {
+        let kind = self.kind_for(class, others)?;
+        self.model.count_attempt(kind, class);
+        trace!(%kind, %class, "aimed a fault at a rare event");
+        self.draw_fault(kind, TRIGGER_NODE)
     }
 
     /// The least tried rare class of a random category. A class that a fault has hit comes after those that were missed once.
