@@ -183,10 +183,12 @@ impl ScriptWriter {
         if round == 0 && matches!(&self.startup, StartupFaults::KillsOf(nodes) if !nodes.is_empty()) {
             chain.interrupt_startup();
         }
+        let mut rare = chain.choose_rare_class();
         if may_disturb_startup && input.strikes_startup {
             chain.disturb_startup();
             chain.extend();
-        } else if chain.begin_at_missed_event() {
+        } else if let Some(class) = rare.take_if(|class| chain.needs_calm(class)) {
+            chain.begin_at(class);
             chain.extend();
         } else if !chain.rotate_quorums() {
             // A rotation needs a whole cluster at fixed times, which a fault in the start-up would upset.
@@ -195,7 +197,9 @@ impl ScriptWriter {
             }
             chain.extend();
         }
-        chain.await_rare_event();
+        if let Some(class) = rare {
+            chain.await_rare_event(class);
+        }
         chain.faults.into_iter().map(ChainedFault::into_program_fault).collect()
     }
 

@@ -15,8 +15,6 @@ use crate::Tuning;
 /// The maximum number of classes in each category, which is more than a hunt can try. The start-up may take only half,
 /// because the set-up of a database alone can have hundreds.
 const MAX_CLASSES: usize = 300;
-/// A class that more faults have missed probably needs a rare state, and no longer delays the faults of a round.
-const MAX_MISSES: u32 = 5;
 /// The number of rounds whose operations decide the length of the rests.
 const RECENT_ROUNDS: usize = 20;
 
@@ -181,14 +179,8 @@ impl EventModel {
         classes
     }
 
-    /// The rare classes that have occurred while it was calm, and that some but not many faults have waited for in vain.
-    pub(super) fn missed_calm_classes(&self, likelihood: f64) -> BTreeSet<EventClass> {
-        let Some(calm) = self.followers.get(&Situation::Calm) else { return BTreeSet::new() };
-        let mut classes = self.rare_classes(likelihood);
-        classes.retain(|class| calm.sums.contains_key(class) && !matches!(class, EventClass::Code(_)));
-        classes.retain(|class| (1..=MAX_MISSES).contains(&self.attempts_of_any_kind(class)));
-        classes.retain(|class| !self.coverage.has_fault(class));
-        classes
+    pub(super) fn has_occurred_while_calm(&self, class: &EventClass) -> bool {
+        self.followers.get(&Situation::Calm).is_some_and(|calm| calm.sums.contains_key(class))
     }
 
     /// Whether the start-up has a class at which no fault has been aimed.

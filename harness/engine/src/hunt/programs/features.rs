@@ -26,7 +26,8 @@ const MAX_FEATURES: usize = 1_000;
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 #[serde(default)]
 pub(super) struct RunFeatures {
-    /// One feature for each class of events and each mark that the run has reached.
+    /// One feature for each class of events and each mark that the run has reached. Older journals have other data as `reached`.
+    #[serde(rename = "hashes")]
     pub(super) reached: BTreeSet<Feature>,
     /// The names of the scenario's marks that a log line matched.
     pub(super) marks: BTreeSet<String>,

@@ -13,12 +13,20 @@ use crate::aiming::EventClass;
 use crate::aiming::events::CATEGORIES;
 use crate::aiming::fault_space::Focus;
 use crate::aiming::observed::Situation;
-use crate::aiming::script::Wait;
 
 /// A kill during the start-up only has to last until the process is gone.
 const STARTUP_KILL: Duration = Duration::from_millis(100);
 /// Hits the node of the event.
 const TRIGGER_NODE: Focus = Focus { node: Selector::TriggerNode, share: 1.0 };
+
+/// A class that more faults have missed probably needs a rare state, so the faults of a round no longer wait for it.
+const MAX_MISSES: u32 = 8;
+
+/// The first event of a class in the round.
+fn whenever(class: &EventClass) -> Option<Start> {
+    let window = Window { since: None, delay: Duration::ZERO, event: class.trigger(None, 1)?, timeout: None };
+    Some(Start { when: Some(Trigger::Within(Box::new(window))), ..Start::default() })
+}
 
 impl Chain<'_> {
     /// Gives some runs a fault at an event of the start-up.
@@ -48,47 +56,13 @@ impl Chain<'_> {
         self.push(Start { when: Some(trigger), ..Start::default() }, kill, STARTUP_KILL);
     }
 
-    /// Begins some rounds with a fault at a rare event that has been missed, although it needs no fault. The chain's earlier
-    /// faults may have prevented it, as a kill prevents a checkpoint. Returns whether it did.
-    pub(in crate::aiming) fn begin_at_missed_event(&mut self) -> bool {
-        let missed = self.model.missed_calm_classes(self.space.tuning.min_likelihood);
-        if missed.is_empty() || !self.random.uses(self.space.tuning.rare_share / 2.0) {
-            return false;
-        }
-        let Some(class) = self.random.least(missed, |class| self.model.attempts_of_any_kind(class)) else {
-            return false;
-        };
-        let Some((fault, lasts)) = self.draw_fault_for(&class, &[]) else { return false };
-        let timeout = Duration::from_millis(self.input.time.as_millis() as u64 * 3 / 4);
-        let wait = Some(Wait { delay: Duration::ZERO, class: Some(class), nth: 1, timeout });
-        self.append(Start { wait, estimate: timeout / 2, ..Start::default() }, fault, lasts).is_some()
-    }
-
-    /// Gives some rounds a fault that waits throughout for the least tried rare event, such as a step of a snapshot.
-    pub(in crate::aiming) fn await_rare_event(&mut self) {
-        let kinds: Vec<Kind> = self.faults.iter().map(|one| one.timed.fault.kind()).collect();
-        let must_not_overlap = kinds.iter().any(|kind| kind.is_admin() || self.space.is_exclusive(*kind));
-        if must_not_overlap || !self.random.uses(self.space.tuning.rare_share) {
-            return;
-        }
-        let Some(class) = self.choose_rare_class() else { return };
-        let Some((fault, lasts)) = self.draw_fault_for(&class, &kinds) else { return };
-        let Some(event) = class.trigger(None, 1) else { return };
-        let window = Window { since: None, delay: Duration::ZERO, event, timeout: None };
-        self.push(Start { when: Some(Trigger::Within(Box::new(window))), ..Start::default() }, fault, lasts);
-    }
-
-    /// A fault on the node of a rare event, and its duration. This counts as an attempt.
-    fn draw_fault_for(&mut self, class: &EventClass, others: &[Kind]) -> Option<(Fault, Duration)> {
-        let kind = self.kind_for(class, others)?;
-        self.model.count_attempt(kind, class);
-        trace!(%kind, %class, "aimed a fault at a rare event");
-        self.draw_fault(kind, TRIGGER_NODE)
-    }
-
-    /// The least tried rare class of a random category. A class that a fault has hit comes after those that were missed once.
-    fn choose_rare_class(&mut self) -> Option<EventClass> {
+    /// In some rounds, the least tried rare class of a random category, such as a step of a snapshot. A class that a fault has
+    /// hit comes after those that were missed once.
+    pub(in crate::aiming) fn choose_rare_class(&mut self) -> Option<EventClass> {
         let mut classes = self.model.rare_classes(self.space.tuning.min_likelihood);
+        if classes.is_empty() || !self.random.uses(self.space.tuning.rare_share) {
+            return None;
+        }
         let mut weights = [0.0; CATEGORIES.len()];
         for class in &classes {
             weights[class.category()] = class.weight(&self.space.tuning);
@@ -98,6 +72,39 @@ impl Chain<'_> {
         let model = &*self.model;
         self.random
             .least(classes, |class| model.attempts_of_any_kind(class) + u32::from(model.coverage().has_fault(class)))
+    }
+
+    /// Whether earlier faults may have prevented an event, as kills prevent a checkpoint.
+    pub(in crate::aiming) fn needs_calm(&self, class: &EventClass) -> bool {
+        let was_missed = (1..=MAX_MISSES).contains(&self.model.attempts_of_any_kind(class))
+            && !self.model.coverage().has_fault(class);
+        was_missed && self.model.has_occurred_while_calm(class) && !matches!(class, EventClass::Code(_))
+    }
+
+    /// Makes a fault at a rare event the first of the chain, so that the others wait for it.
+    pub(in crate::aiming) fn begin_at(&mut self, class: EventClass) {
+        let Some((fault, lasts)) = self.draw_fault_for(&class, &[]) else { return };
+        let Some(start) = whenever(&class) else { return };
+        self.append(Start { estimate: self.input.time / 2, ..start }, fault, lasts);
+    }
+
+    /// Adds a fault that waits throughout the round for a rare event, beside the chain.
+    pub(in crate::aiming) fn await_rare_event(&mut self, class: EventClass) {
+        let kinds: Vec<Kind> = self.faults.iter().map(|one| one.timed.fault.kind()).collect();
+        if kinds.iter().any(|kind| kind.is_admin() || self.space.is_exclusive(*kind)) {
+            return;
+        }
+        let Some((fault, lasts)) = self.draw_fault_for(&class, &kinds) else { return };
+        let Some(start) = whenever(&class) else { return };
+        self.push(start, fault, lasts);
+    }
+
+    /// A fault on the node of a rare event, and its duration. This counts as an attempt.
+    fn draw_fault_for(&mut self, class: &EventClass, others: &[Kind]) -> Option<(Fault, Duration)> {
+        let kind = self.kind_for(class, others)?;
+        self.model.count_attempt(kind, class);
+        trace!(%kind, %class, "aimed a fault at a rare event");
+        self.draw_fault(kind, TRIGGER_NODE)
     }
 
     /// The kind whose effect depends most on the very moment of an event, or else any that may overlap the `others`.
