@@ -4,7 +4,7 @@
 //! time. A field of such a type, or a pointer, is therefore a compile error.
 #![expect(unsafe_code, reason = "the marker trait is a safety condition")]
 
-use core::sync::atomic::{AtomicI32, AtomicU32};
+use core::sync::atomic::{AtomicI32, AtomicU32, AtomicU64};
 
 /// A type that means the same in every process. Use `shared!` to define one.
 ///
@@ -51,7 +51,7 @@ macro_rules! primitives {
         }
     )*};
 }
-primitives!(bool, u8, u16, u32, u64, i32, i64, AtomicI32, AtomicU32);
+primitives!(bool, u8, u16, u32, u64, i32, i64, AtomicI32, AtomicU32, AtomicU64);
 
 // SAFETY: an array is its elements in order.
 unsafe impl<T: Shared, const N: usize> Shared for [T; N] {

@@ -1,6 +1,8 @@
 //! The start and the end of calls: the virtual time that they take, the hash that identifies a run, and the limits on
 //! programs that never wait.
 
+use core::sync::atomic::{AtomicU64, Ordering};
+
 use crate::Maybe::{Just, Nothing};
 use crate::abi::{self, EAGAIN};
 use crate::event::mix;
@@ -41,8 +43,8 @@ shared! {
     pub struct Trace {
         /// A hash of every stop's thread, time, cause and simulated result. It has no addresses, which depend on the host.
         pub hash: u64,
-        /// The number of stops.
-        pub stops: u64,
+        /// The number of stops. The supervisor also reads it while a thread runs.
+        pub stops: AtomicU64,
         /// The number of those that were calls in the shim.
         pub shim_calls: u64,
         /// The largest number of stops by which the programs have exceeded the [`SUSTAINABLE_RATE`]. Idle time saves none.
@@ -53,8 +55,18 @@ shared! {
 }
 
 impl Trace {
+    /// The number of stops.
+    pub fn stops(&self) -> u64 {
+        self.stops.load(Ordering::Relaxed)
+    }
+
+    /// Only the holder of the turn writes, so the addition needs no lock.
+    fn add_stop(&mut self) {
+        self.stops.store(self.stops() + 1, Ordering::Relaxed);
+    }
+
     fn count(&mut self, now: Nanos) {
-        self.stops += 1;
+        self.add_stop();
         self.repaid_at = self.repaid_at.max(now).saturating_add(STOP_INTERVAL);
         self.excess = self.excess.max((self.repaid_at - now) / STOP_INTERVAL);
     }
@@ -115,7 +127,7 @@ impl Kernel {
     fn record_free_stop(&mut self, id: ThreadId) {
         let cost = self.collect_reads(id);
         self.now = self.now.saturating_add(cost);
-        self.trace.stops += 1;
+        self.trace.add_stop();
         let thread = &mut self.threads[id];
         thread.cpu_time += cost;
         thread.free_writes += 1;
@@ -178,7 +190,7 @@ mod tests {
     #[test]
     fn only_a_sustained_rate_is_an_excess() {
         let first_excess = |time_of: fn(u64) -> Nanos| {
-            let mut trace = Trace { hash: 0, stops: 0, shim_calls: 0, excess: 0, repaid_at: 0 };
+            let mut trace = Trace { hash: 0, stops: 0.into(), shim_calls: 0, excess: 0, repaid_at: 0 };
             (0..10_000).find(|stop| {
                 trace.count(time_of(*stop));
                 trace.excess > 100

@@ -5,14 +5,16 @@
 use std::io;
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
 use duress_kernel::{Kernel, shim};
 
+use crate::context::thread::Thread;
+use crate::sys::Resume;
 use crate::{Nanos, Tid, sys};
 
-/// The supervisor's mapping of the segment. It may be dereferenced only while no simulated thread runs.
+/// The supervisor's mapping of the segment. The programs change the kernel only while [`Running`] borrows this value.
 pub(crate) struct SharedKernel {
     pub segment: i32,
     attachment: Arc<Attachment>,
@@ -65,19 +67,76 @@ impl SharedKernel {
     /// Reads the virtual time. It stands still while a program or the supervisor waits for the reader.
     pub(crate) fn clock(&self) -> impl Fn() -> Nanos + Send + Sync + use<> {
         let attachment = self.attachment.clone();
-        // SAFETY: the field is an aligned word, and no reference to the whole kernel is made.
-        move || unsafe { (&raw const (*attachment.kernel()).now).read_volatile() }
+        move || {
+            // SAFETY: the field is an aligned word that stays mapped, and no reference to the whole kernel is made.
+            let now = unsafe { AtomicU64::from_ptr(&raw mut (*attachment.kernel()).now) };
+            now.load(Ordering::Relaxed)
+        }
     }
 
     pub(crate) fn relay(&self) -> Relay {
         Relay(self.attachment.clone())
     }
 
-    /// The thread that is running, or 0, and the number of stops so far. A thread may be running.
-    pub(crate) fn progress(&self) -> (Tid, u64) {
-        let kernel = self.pointer();
-        // SAFETY: both fields are aligned words, and no reference to the whole kernel is made.
-        unsafe { ((*kernel).running.load(Ordering::Acquire), (&raw const (*kernel).trace.stops).read_volatile()) }
+    /// Lets a thread run its own code. It may hand its turn to other threads.
+    pub(crate) fn run(&mut self, thread: &mut Thread) -> Running<'_> {
+        self.running.store(thread.tid, Ordering::Relaxed);
+        if self.thread(thread.id).frame.is_some() {
+            return self.wake(thread);
+        }
+        thread.resume(Resume::Continue);
+        Running { kernel: self, first: thread.tid }
+    }
+
+    /// Wakes a thread that sleeps in the shim. Unless it has the turn, it leaves the shim and stops at its call.
+    pub(crate) fn wake(&mut self, thread: &Thread) -> Running<'_> {
+        let word: *const AtomicU32 = self.turn_word(thread.id);
+        // SAFETY: the word is mapped and atomic.
+        unsafe {
+            (*word).store(1, Ordering::Release);
+            libc::syscall(libc::SYS_futex, word, libc::FUTEX_WAKE, 1);
+        }
+        Running { kernel: self, first: thread.tid }
+    }
+}
+
+/// The kernel while a simulated thread runs and may change it. This value borrows the [`SharedKernel`] exclusively, and
+/// offers only atomic fields. Unless it ends with [`stopped`](Self::stopped), it interrupts the running thread.
+#[must_use = "dropping it interrupts the running thread"]
+pub(crate) struct Running<'a> {
+    kernel: &'a mut SharedKernel,
+    /// The thread that the supervisor has resumed.
+    first: Tid,
+}
+
+/// The thread that is running, or 0 if the supervisor has the turn, and the number of stops so far.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Activity {
+    pub tid: Tid,
+    stops: u64,
+}
+
+impl Running<'_> {
+    pub(crate) fn activity(&self) -> Activity {
+        let kernel = self.kernel.pointer();
+        // SAFETY: both fields are atomic, and no reference to the whole kernel is made.
+        let (running, stops) = unsafe { (&(*kernel).running, &(*kernel).trace.stops) };
+        Activity { tid: running.load(Ordering::Acquire), stops: stops.load(Ordering::Relaxed) }
+    }
+
+    /// Returns the kernel, after the running thread has stopped or has handed its turn to the supervisor.
+    pub(crate) fn stopped(self) {
+        std::mem::forget(self);
+    }
+}
+
+impl Drop for Running<'_> {
+    /// An interrupted thread may still be blocked in Linux, but it stops before its next instruction.
+    fn drop(&mut self) {
+        match self.activity().tid {
+            0 => sys::interrupt(self.first),
+            tid => sys::interrupt(tid),
+        }
     }
 }
 
@@ -96,18 +155,11 @@ impl Relay {
     }
 }
 
-/// Wakes the thread that sleeps on a word of the kernel.
-pub(crate) fn wake(word: &AtomicU32) {
-    word.store(1, Ordering::Release);
-    // SAFETY: the word is mapped.
-    unsafe { libc::syscall(libc::SYS_futex, word.as_ptr(), libc::FUTEX_WAKE, 1) };
-}
-
 impl Deref for SharedKernel {
     type Target = Kernel;
 
     fn deref(&self) -> &Kernel {
-        // SAFETY: the mapping is aligned, zeros are a valid kernel, and no thread runs.
+        // SAFETY: the mapping is aligned, and zeros are a valid kernel. No thread runs, or `Running` would borrow `self`.
         unsafe { &*self.pointer() }
     }
 }

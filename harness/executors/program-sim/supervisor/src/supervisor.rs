@@ -52,7 +52,8 @@ pub fn run(mut config: Config, mut subsystems: Vec<Box<dyn Subsystem>>) -> io::R
     let end = cx.end.take().filter(|_| !matches!(end, End::Aborted(_))).unwrap_or(end);
     cx.kill_all();
     cx.trace.flush()?;
-    let duress_kernel::Trace { hash: stop_hash, stops, shim_calls, .. } = cx.kernel.trace;
+    let duress_kernel::Trace { hash: stop_hash, shim_calls, .. } = cx.kernel.trace;
+    let stops = cx.stops();
     let (message_hash, messages) = (cx.trace.message_hash, cx.trace.messages);
     Ok(Report { end, stop_hash, message_hash, stops, shim_calls, messages, virtual_time: cx.now() })
 }

@@ -74,19 +74,19 @@ impl Context {
 
     /// Continues the requested step of the thread that has the turn. A simulated instruction takes two attempts: the
     /// first ends at its stop, and the second finds it done.
-    pub(super) fn continue_step(&mut self, tid: Tid) -> Result<Option<Stop>, Errno> {
+    pub(super) fn continue_step(&mut self, tid: Tid) -> Result<Stop, Errno> {
         let thread = self.thread(tid)?;
         let status = if thread.at_entry {
             // Linux has yet to run or skip the call.
             Some(self.resume_and_wait(tid, Resume::UntilSyscall)?).filter(|status| *status != Status::Syscall)
         } else if self.debugging.step != Some((tid, thread.registers.rip)) {
-            return Ok(Some(Stop::Stepped));
+            return Ok(Stop::Stepped);
         } else {
             self.step_any(tid)?
         };
         match status {
             Some(status) => self.accept_stop(tid, status, false),
-            None => self.load_registers(tid, false).map(|()| Some(Stop::Stepped)),
+            None => self.load_registers(tid, false).map(|()| Stop::Stepped),
         }
     }
 }

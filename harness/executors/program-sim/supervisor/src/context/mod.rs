@@ -172,7 +172,7 @@ impl Context {
 
     /// The number of stops so far, including the calls in the shim.
     pub fn stops(&self) -> u64 {
-        self.kernel.trace.stops
+        self.kernel.trace.stops()
     }
 
     /// The simulation's seed.

@@ -11,8 +11,9 @@ use super::patch::is_shim_code;
 use super::spin::probe_time;
 use super::walk::Progress;
 use super::watchdog::Waited;
-use crate::sys::{self, Resume, Status};
-use crate::{Context, Errno, Pid, Tid, shared};
+use crate::shared::Activity;
+use crate::sys::{self, Status};
+use crate::{Context, Errno, Pid, Tid};
 
 /// The reason why a thread stopped running its own code.
 #[derive(Clone, Copy)]
@@ -29,50 +30,73 @@ pub(crate) enum Stop {
 }
 
 /// A thread that has made no call for at least a tick of the watchdog.
+#[derive(Default)]
 struct Computation {
-    /// The thread, and the number of all stops.
-    progress: (Tid, u64),
+    /// `None` before the first tick.
+    activity: Option<Activity>,
     /// The real CPU time of its process at the first tick.
     started: Duration,
+    /// The real CPU time from then until the latest tick.
+    used: Duration,
     /// The number of probes so far.
     probes: u32,
+}
+
+impl Computation {
+    /// Notes a tick, and returns whether the thread has computed for long enough to be probed for a spin loop.
+    fn tick(&mut self, activity: Activity, pid: Pid, spin_limit: Duration) -> bool {
+        let cpu_time = sys::cpu_time(pid);
+        if self.activity != Some(activity) {
+            *self = Computation { activity: Some(activity), started: cpu_time, ..Computation::default() };
+        }
+        self.used = cpu_time.saturating_sub(self.started);
+        self.used >= probe_time(self.probes).min(spin_limit)
+    }
 }
 
 impl Context {
     /// Resumes the thread that has the turn, and waits until it or a successor stops. Returns `None` if the shim hands
     /// the turn to the supervisor instead.
-    pub(crate) fn run_until_stop(&mut self, tid: Tid) -> Result<Option<(Tid, Stop)>, Errno> {
+    pub(crate) fn run_until_stop(&mut self, mut tid: Tid) -> Result<Option<(Tid, Stop)>, Errno> {
         self.replace_lifted();
         if self.debugging.is_stepping(tid) {
-            return Ok(self.continue_step(tid)?.map(|stop| (tid, stop)));
+            return Ok(Some((tid, self.continue_step(tid)?)));
         }
-        let id = self.thread(tid)?.id;
-        let may_hand_over = self.kernel.is_shim_enabled && self.process(tid)?.patches.borrow().has_stubs();
-        self.kernel.running.store(tid, Ordering::Relaxed);
-        match self.kernel.thread(id).frame.get() {
-            Some(_) => shared::wake(self.kernel.turn_word(id)),
-            None => self.thread_mut(tid)?.resume(Resume::Continue),
-        }
-        let (mut blocked, mut computation) = (Duration::ZERO, None);
-        let stop = loop {
-            let (tid, status, is_interrupting) = match self.wait_for_programs(may_hand_over, &mut blocked)? {
+        let (mut computation, spin_limit) = (Computation::default(), self.spin_limit);
+        let (status, is_interrupting) = loop {
+            match self.run_programs(tid, |activity, pid| computation.tick(activity, pid, spin_limit))? {
                 Waited::HandedOver => return Ok(None),
-                Waited::Stopped(tid, Status::Interrupted) => {
-                    sys::resume(tid, Resume::Continue, 0);
-                    continue;
+                Waited::Stopped { tid: stopped, status, is_interruption_pending } => {
+                    tid = stopped;
+                    if !self.skip_failed_copy(tid, status)? {
+                        break (status, is_interruption_pending);
+                    }
                 }
-                Waited::Stopped(tid, status) => (tid, status, false),
-                Waited::Tick => match self.inspect(&mut computation)? {
-                    Some(stop) => stop,
-                    None => continue,
-                },
-            };
-            if let Some(stop) = self.accept_stop(tid, status, is_interrupting)? {
-                break (tid, stop);
+                Waited::Interrupted(interrupted) => {
+                    tid = interrupted;
+                    match self.probe(tid, computation.probes) {
+                        Ok(()) => break (Status::Interrupted, false),
+                        Err(Progress::Stopped(status)) => break (status, true),
+                        Err(Progress::Failed(errno)) => return Err(errno),
+                        Err(Progress::Computing) if computation.used >= spin_limit => return Err(self.abort_spin(tid)),
+                        Err(Progress::Computing) => computation.probes += 1,
+                    }
+                }
             }
         };
         self.kernel.running.store(0, Ordering::Relaxed);
-        Ok(Some(stop))
+        Ok(Some((tid, self.accept_stop(tid, status, is_interrupting)?)))
+    }
+
+    /// If the shim has faulted at a bad address of the program, makes its copy fail and returns true.
+    fn skip_failed_copy(&mut self, tid: Tid, status: Status) -> Result<bool, Errno> {
+        if !matches!(status, Status::Signal(libc::SIGSEGV | libc::SIGBUS)) || sys::registers(tid).rip != shim::COPY {
+            return Ok(false);
+        }
+        self.load_registers(tid, false)?;
+        self.set_registers(tid, sys::Registers { rip: shim::COPY_FAULT, ..self.registers(tid) });
+        self.undo_fault(tid)?;
+        Ok(true)
     }
 
     /// Like [`run_until_stop`](Self::run_until_stop), for a thread that has hit a breakpoint.
@@ -88,47 +112,13 @@ impl Context {
                 if status == Status::Seccomp {
                     self.replace_lifted();
                 }
-                Ok(self.accept_stop(tid, status, false)?.map(|stop| (tid, stop)))
+                Ok(Some((tid, self.accept_stop(tid, status, false)?)))
             }
         }
     }
 
-    /// Probes the running thread for a spin loop if it has computed for long. Returns the thread and its status if it
-    /// is stopped afterwards, and whether an interruption is still pending.
-    fn inspect(&mut self, computation: &mut Option<Computation>) -> Result<Option<(Tid, Status, bool)>, Errno> {
-        let progress @ (tid, _) = self.kernel.progress();
-        let Some(cpu_time) = self.pid(tid).map(sys::cpu_time) else { return Ok(None) };
-        computation.take_if(|computation| computation.progress != progress);
-        let computation = computation.get_or_insert(Computation { progress, started: cpu_time, probes: 0 });
-        let used = cpu_time.saturating_sub(computation.started);
-        if used < probe_time(computation.probes).min(self.spin_limit) {
-            return Ok(None);
-        }
-        sys::interrupt(tid);
-        match self.wait_in_kernel(tid, tid)?.1 {
-            Status::Interrupted => {}
-            status => return Ok(Some((tid, status, true))),
-        }
-        if self.kernel.progress() == progress && !is_shim_code(sys::registers(tid).rip) {
-            match self.probe(tid, computation.probes) {
-                Ok(()) => return Ok(Some((tid, Status::Interrupted, false))),
-                Err(Progress::Stopped(status)) => return Ok(Some((tid, status, true))),
-                Err(Progress::Failed(errno)) => return Err(errno),
-                Err(Progress::Computing) if used >= self.spin_limit => return Err(self.abort_spin(tid)),
-                Err(Progress::Computing) => computation.probes += 1,
-            }
-        }
-        sys::resume(tid, Resume::Continue, 0);
-        Ok(None)
-    }
-
-    /// Records the registers of a thread that has stopped. Returns `None` if the thread has been resumed.
-    pub(super) fn accept_stop(
-        &mut self,
-        tid: Tid,
-        status: Status,
-        is_interrupting: bool,
-    ) -> Result<Option<Stop>, Errno> {
+    /// Records the registers of a thread that has stopped.
+    pub(super) fn accept_stop(&mut self, tid: Tid, status: Status, is_interrupting: bool) -> Result<Stop, Errno> {
         self.load_registers(tid, status == Status::Seccomp)?;
         let ip = self.thread(tid)?.registers.rip;
         match status {
@@ -137,13 +127,7 @@ impl Context {
                     // The interruption came too late, and could make the call fail with EINTR. Any stop clears it.
                     self.leave_entry(tid);
                 }
-                Ok(Some(Stop::Call))
-            }
-            Status::Signal(libc::SIGSEGV | libc::SIGBUS) if ip == shim::COPY => {
-                self.set_registers(tid, sys::Registers { rip: shim::COPY_FAULT, ..self.registers(tid) });
-                self.undo_fault(tid)?;
-                self.thread_mut(tid)?.resume(Resume::Continue);
-                Ok(None)
+                Ok(Stop::Call)
             }
             Status::Signal(signal) if is_shim_code(ip) => {
                 let predicate =
@@ -152,10 +136,10 @@ impl Context {
             }
             Status::Signal(libc::SIGSEGV) if self.has_hit_breakpoint(tid, ip) => {
                 self.undo_fault(tid)?;
-                Ok(Some(Stop::Breakpoint))
+                Ok(Stop::Breakpoint)
             }
-            Status::Signal(signal) => Ok(Some(Stop::Signal(signal))),
-            Status::Interrupted => Ok(Some(Stop::Spin)),
+            Status::Signal(signal) => Ok(Stop::Signal(signal)),
+            Status::Interrupted => Ok(Stop::Spin),
             Status::Dead(status) if libc::WTERMSIG(status) == libc::SIGSYS => {
                 Err(self.abort_thread(tid, "made an unsupported 32-bit system call"))
             }
@@ -179,14 +163,7 @@ impl Context {
         if self.kernel.thread(id).frame.is_none() {
             return Ok(());
         }
-        shared::wake(self.kernel.turn_word(id));
-        loop {
-            match self.wait_in_kernel(tid, tid)?.1 {
-                Status::Seccomp => break,
-                Status::Interrupted => sys::resume(tid, Resume::Continue, 0),
-                _ => return Err(self.lost(tid)),
-            }
-        }
+        self.wake_to_stop(tid)?;
         self.load_registers(tid, true)?;
         if let duress_kernel::Thread { call: Nothing, result, .. } = *self.kernel.thread(id) {
             self.skip_call(tid, result);

@@ -11,7 +11,7 @@ use super::breakpoint::{Owner, PUSHF};
 use super::patch::is_simulator_memory;
 use super::spinner::Position;
 use super::watchdog::Waited;
-use crate::sys::{self, Registers, Resume, SYSCALL, Status};
+use crate::sys::{self, Registers, SYSCALL, Status};
 use crate::{Context, Errno, Tid};
 
 /// The number of consecutive steps at hot addresses after which a loop runs at full speed.
@@ -176,25 +176,19 @@ impl Walk {
     }
 
     fn await_exit(&mut self, cx: &mut Context, exits: &BTreeSet<u64>) -> Result<(), Progress> {
-        let (tid, pid, mut blocked) = (self.tid, cx.thread(self.tid)?.pid, Duration::ZERO);
+        let (tid, pid) = (self.tid, cx.thread(self.tid)?.pid);
         let deadline = sys::cpu_time(pid) + self.remaining.time;
-        sys::resume(tid, Resume::Continue, 0);
         loop {
-            let waited = cx.wait_for_programs(false, &mut blocked)?;
+            let waited = cx.run_programs(tid, |_, pid| sys::cpu_time(pid) >= deadline)?;
             self.remaining.time = deadline.saturating_sub(sys::cpu_time(pid));
-            let Waited::Stopped(_, status) = waited else {
-                if self.remaining.time.is_zero() {
-                    sys::interrupt(tid);
-                }
-                continue;
-            };
-            let ip = sys::registers(tid).rip;
-            match status {
-                Status::Signal(libc::SIGSEGV) if exits.contains(&ip) => return Ok(()),
+            let is_at_exit = exits.contains(&sys::registers(tid).rip);
+            match waited {
+                Waited::Stopped { status: Status::Signal(libc::SIGSEGV), .. } if is_at_exit => return Ok(()),
+                Waited::Stopped { status, .. } => return Err(Progress::Stopped(status)),
                 // The fault may be pending already.
-                Status::Interrupted if exits.contains(&ip) => sys::resume(tid, Resume::Continue, 0),
-                Status::Interrupted => return Err(Progress::Computing),
-                status => return Err(Progress::Stopped(status)),
+                Waited::Interrupted(_) if is_at_exit => {}
+                Waited::Interrupted(_) => return Err(Progress::Computing),
+                Waited::HandedOver => unreachable!("the shim is disabled"),
             }
         }
     }
