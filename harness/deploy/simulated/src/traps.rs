@@ -105,7 +105,7 @@ impl SetTrap {
     }
 }
 
-/// The receiver, the two ports and the size of each packet since the last settling.
+/// The receiver, the two ports and the size of each packet that has not been counted yet.
 type Arrivals = Vec<(duress_deploy_api::Host, [u16; 2], usize)>;
 
 pub(crate) struct Traps {
@@ -168,6 +168,7 @@ impl Traps {
         cx.kernel_mut().storage.inspects_changes = self.traps.values().any(|trap| trap.files.is_some());
         let awaits_messages = self.traps.values().any(|trap| matches!(trap.event, ProgramEvent::Message { .. }));
         *self.arrivals.borrow_mut() = awaits_messages.then(Vec::new);
+        cx.kernel_mut().messages.inspects_deliveries = awaits_messages;
     }
 
     /// Records that the event of a trap has come in this thread.
@@ -201,6 +202,23 @@ impl Traps {
     fn hold_call(&mut self, cx: &mut Context, id: u64, call: &Call) -> Outcome {
         let deadline = Just(self.spring(cx, id, call.host, &[call.tid]));
         Outcome::Park(Wait { deadline, interrupt: Interrupt::Never, ..Wait::default() })
+    }
+
+    /// Counts the messages that the network has reported, and holds the hosts at which they spring a trap.
+    fn count_arrivals(&mut self, cx: &mut Context) {
+        let arrivals = self.arrivals.borrow_mut().as_mut().map(std::mem::take).unwrap_or_default();
+        for (name, ports, size) in arrivals {
+            let Some(host) = self.origin.host(&name) else { continue };
+            let matches = |trap: &SetTrap| {
+                matches!(trap.event, ProgramEvent::Message { port, bytes: (min, max) }
+                    if port.is_none_or(|port| ports.contains(&port)) && (min as usize..=max as usize).contains(&size))
+            };
+            for id in self.count(host, matches) {
+                let processes = cx.processes().into_iter().filter(|pid| cx.host(*pid) == host);
+                let threads: Vec<Tid> = processes.flat_map(|pid| cx.threads(pid)).collect();
+                self.spring(cx, id, host, &threads);
+            }
+        }
     }
 
     /// Counts an event on a host for each trap that `matches`, and returns the IDs of those that it springs.
@@ -269,19 +287,11 @@ impl Subsystem for Traps {
                 _ => {}
             }
         }
-        let arrivals = self.arrivals.borrow_mut().as_mut().map(std::mem::take).unwrap_or_default();
-        for (name, ports, size) in arrivals {
-            let Some(host) = self.origin.host(&name) else { continue };
-            let matches = |trap: &SetTrap| {
-                matches!(trap.event, ProgramEvent::Message { port, bytes: (min, max) }
-                    if port.is_none_or(|port| ports.contains(&port)) && (min as usize..=max as usize).contains(&size))
-            };
-            for id in self.count(host, matches) {
-                let processes = cx.processes().into_iter().filter(|pid| cx.host(*pid) == host);
-                let threads: Vec<Tid> = processes.flat_map(|pid| cx.threads(pid)).collect();
-                self.spring(cx, id, host, &threads);
-            }
-        }
+        self.count_arrivals(cx);
+    }
+
+    fn delivered(&mut self, cx: &mut Context) {
+        self.count_arrivals(cx);
     }
 
     fn control(&mut self, cx: &mut Context, tid: Tid, request: &[u8]) -> Result<Vec<u8>, Errno> {

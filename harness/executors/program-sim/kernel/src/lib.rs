@@ -1,5 +1,5 @@
 //! The hot part of the simulated kernel: the scheduler, virtual time, futexes, descriptor tables, pipes, eventfds,
-//! epoll, the buffers of sockets, and the common calls on regular files.
+//! epoll, the buffers of sockets, messages on healthy connections, and the common calls on regular files.
 //!
 //! A [`Kernel`] holds no pointers and lives in memory that the supervisor shares with all simulated processes. The same
 //! code therefore runs in two places. The *shim* runs it inside the calling process, and hands the turn directly to the
@@ -35,7 +35,7 @@ pub use calls::{
 };
 pub use clock::{ClockPage, EPOCH_NS, HostClock, MAX_READS, READ_COST, UPTIME};
 pub use event::mix;
-pub use files::{Channel, Epoll, File, Kind, MAX_DESCRIPTORS, Socket};
+pub use files::{Channel, Delivery, Epoll, File, Kind, MAX_DESCRIPTORS, Messages, Route, Socket};
 pub use inode::{Inode, Stored};
 pub use machine::Machine;
 pub use plain::{Plain, bytes_of, bytes_of_mut, zeroed};
@@ -98,6 +98,8 @@ shared! {
         futexes: [Option<ThreadId>; 256],
         /// The clocks of each host.
         pub hosts: [HostClock; MAX_HOSTS],
+        /// The writes to sockets that are delivered directly.
+        pub messages: Messages,
         /// The regular files and directories.
         pub storage: Storage,
         /// The futex words on which threads sleep in the shim, by the index of the thread.

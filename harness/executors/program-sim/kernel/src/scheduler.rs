@@ -45,6 +45,8 @@ pub enum Next {
     Thread(ThreadId),
     /// The supervisor must fire due timers and catch up with the programs, starting with [`Kernel::begin_settling`].
     Settle,
+    /// The supervisor must [report](Kernel::report_delivery) the latest deliveries. This step does not change the run.
+    Report,
     /// All threads wait without a timeout.
     Deadlock,
 }
@@ -183,6 +185,12 @@ impl Kernel {
             if is_urgent || is_behind || self.alarm <= self.now || unsupervised_stops >= MAX_UNSUPERVISED_STOPS {
                 return Next::Settle;
             }
+            if self.deliver_due_messages() {
+                continue;
+            }
+            if self.messages.inspects_deliveries && self.messages.has_unreported() {
+                return Next::Report;
+            }
             while let Some((_, id)) = self.deadlines.first().filter(|(at, _)| *at <= self.now) {
                 self.unpark(id, Wake::Deadline);
                 self.release_thread(id);
@@ -191,11 +199,18 @@ impl Kernel {
                 self.begin_turn(id);
                 continue;
             }
-            match self.deadlines.first().map_or(self.alarm, |(at, _)| at.min(self.alarm)) {
+            match self.next_event() {
                 Nanos::MAX => return Next::Deadlock,
                 next => (self.now, self.scheduler.settled_at) = (next, next),
             }
         }
+    }
+
+    /// The instant to which time jumps when all threads wait.
+    fn next_event(&self) -> Nanos {
+        let deadline = self.deadlines.first().map_or(Nanos::MAX, |(at, _)| at);
+        let arrival = self.messages.next_arrival().unwrap_or(Nanos::MAX);
+        deadline.min(arrival).min(self.alarm)
     }
 
     fn begin_turn(&mut self, id: ThreadId) {

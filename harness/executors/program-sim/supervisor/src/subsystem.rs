@@ -21,6 +21,11 @@ pub trait Subsystem {
     /// method has run since the first.
     fn accessed(&mut self, cx: &mut Context, accesses: &[Access]) {}
 
+    /// The kernel has delivered messages directly, which the network must [report](duress_kernel::Kernel::report_delivery).
+    /// The moment depends on where calls run, unless deliveries are
+    /// [inspected](duress_kernel::Messages::inspects_deliveries).
+    fn delivered(&mut self, cx: &mut Context) {}
+
     /// Precedes each call that reaches the subsystems. Linux has finished the previous one.
     fn before_call(&mut self, cx: &mut Context, call: &Call) {}
 

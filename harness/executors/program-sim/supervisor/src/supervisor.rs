@@ -46,6 +46,7 @@ pub fn run(mut config: Config, mut subsystems: Vec<Box<dyn Subsystem>>) -> io::R
     let end = supervisor.simulate();
     switching::share_traps(false);
     supervisor.publish_accesses();
+    supervisor.publish_deliveries();
     supervisor.each(|subsystem, cx| subsystem.finish(cx));
     let cx = &mut supervisor.cx;
     // A subsystem may abort while it finishes.
@@ -106,8 +107,10 @@ impl Supervisor {
             let deadlines = self.subsystems.iter().filter_map(|subsystem| subsystem.next_deadline());
             self.cx.kernel.alarm = deadlines.min().unwrap_or(Nanos::MAX);
             let next = self.cx.kernel.schedule();
+            self.publish_deliveries();
             self.pause(Pause::Idle);
             match next {
+                Next::Report => {}
                 Next::Settle => self.settle(),
                 Next::Deadlock => self.abort_deadlock(),
                 Next::Thread(id) => {
@@ -177,6 +180,13 @@ impl Supervisor {
             let accesses = self.cx.kernel.storage.journal().to_vec();
             self.cx.kernel.storage.clear_journal();
             self.each(|subsystem, cx| subsystem.accessed(cx, &accesses));
+        }
+    }
+
+    fn publish_deliveries(&mut self) {
+        if self.cx.kernel.messages.has_unreported() {
+            self.each(|subsystem, cx| subsystem.delivered(cx));
+            assert!(!self.cx.kernel.messages.has_unreported(), "no subsystem reports deliveries");
         }
     }
 

@@ -174,7 +174,7 @@ impl Kernel {
     }
 
     /// Makes the network notice a change of a socket's buffers.
-    fn report_socket(&mut self, id: FileId) {
+    pub(crate) fn report_socket(&mut self, id: FileId) {
         self.mark_changed(id);
         match self.files[id].kind {
             Kind::Socket(socket) if socket.is_local => self.request_supervisor(),
@@ -224,8 +224,9 @@ impl Kernel {
                     let (address, length) = buffer?;
                     self.append_output(id, length, fill(address))
                 });
-                self.report_socket(id);
-                partial(self.files[id].unsent() - before, result)
+                let done = self.files[id].unsent() - before;
+                self.transmit(id, done as u32);
+                partial(done, result)
             }
             _ => Ok(Outcome::Next),
         }

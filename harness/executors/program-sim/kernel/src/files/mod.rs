@@ -4,10 +4,12 @@
 //! file, the real one is a placeholder that carries no data. A table has entries only for simulated files and for those
 //! real ones that a program has read, written or polled.
 
+mod direct;
 mod queue;
 mod table;
 mod watch;
 
+pub use direct::{Delivery, Messages, Route};
 pub(crate) use queue::Chunk;
 use queue::Queue;
 pub use table::MAX_DESCRIPTORS;
@@ -37,7 +39,7 @@ shared! {
         references: u32,
         /// The bytes that the program has yet to read.
         pub(crate) input: Queue,
-        /// The bytes of a socket that the network has yet to take.
+        /// The bytes of a socket that the network has yet to take, or that are in flight on its route.
         pub(crate) output: Queue,
         /// The start of the list of the file's watches.
         pub(crate) watches: Option<Id<Watch>>,
@@ -119,6 +121,8 @@ shared! {
         pub send_buffer: u32,
         /// The bytes that the network has taken and the peer has not acknowledged.
         pub unacknowledged: u32,
+        /// Present while writes can be delivered directly.
+        pub route: Maybe<Route>,
     }
 }
 

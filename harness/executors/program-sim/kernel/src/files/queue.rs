@@ -1,6 +1,5 @@
 //! Queues of bytes, as lists of chunks.
 
-use crate::Maybe::{self, Just};
 use crate::shared::shared;
 use crate::slab::Id;
 use crate::{Errno, FileId, Kernel};
@@ -20,8 +19,9 @@ shared! {
 shared! {
     #[derive(Clone, Copy, Default)]
     pub(crate) struct Queue {
-        /// The first and the last chunk.
-        ends: Maybe<[Id<Chunk>; 2]>,
+        /// Invariant: both chunks are present, or neither.
+        first: Option<Id<Chunk>>,
+        last: Option<Id<Chunk>>,
         length: u32,
     }
 }
@@ -42,7 +42,7 @@ impl Kernel {
     ) -> Result<(), Errno> {
         let mut done = 0;
         while done < length {
-            let last = queue.ends.get().map(|[_, last]| last);
+            let last = queue.last;
             let open = last.filter(|last| usize::from(self.chunks[*last].end) < CHUNK_BYTES);
             let id =
                 open.or_else(|| self.chunks.insert(Chunk { next: None, start: 0, end: 0, bytes: [0; CHUNK_BYTES] }));
@@ -58,7 +58,7 @@ impl Kernel {
             if let (None, Some(last)) = (open, last) {
                 self.chunks[last].next = Some(id);
             }
-            queue.ends = Just([queue.ends.get().map_or(id, |[first, _]| first), id]);
+            (queue.first, queue.last) = (queue.first.or(Some(id)), Some(id));
             queue.length += count as u32;
             done += count;
         }
@@ -67,23 +67,64 @@ impl Kernel {
 
     /// Removes up to `count` bytes from the front.
     fn discard(&mut self, queue: &mut Queue, mut count: usize) {
-        while let Some([first, last]) = queue.ends.get().filter(|_| count > 0) {
+        while let Some(first) = queue.first
+            && count > 0
+        {
             let chunk = &mut self.chunks[first];
             let part = count.min((chunk.end - chunk.start).into());
             chunk.start += part as u16;
             queue.length -= part as u32;
             count -= part;
             if chunk.start == chunk.end {
-                queue.ends = chunk.next.map(|next| [next, last]).into();
+                (queue.first, queue.last) = (chunk.next, chunk.next.and(queue.last));
                 self.chunks.remove(first);
             }
         }
     }
 
     fn pieces(&self, queue: Queue) -> impl Iterator<Item = &[u8]> {
-        let first = queue.ends.get().map(|[first, _]| &self.chunks[first]);
+        let first = queue.first.map(|first| &self.chunks[first]);
         let chunks = core::iter::successors(first, |chunk| Some(&self.chunks[chunk.next?]));
         chunks.map(|chunk| &chunk.bytes[chunk.start.into()..chunk.end.into()])
+    }
+
+    /// Removes up to `count` bytes from the front, and passes them to `take` in pieces.
+    pub(super) fn take(&mut self, queue: &mut Queue, count: usize, mut take: impl FnMut(&[u8])) {
+        let mut left = count;
+        for piece in self.pieces(*queue) {
+            if left == 0 {
+                break;
+            }
+            let length = piece.len().min(left);
+            take(&piece[..length]);
+            left -= length;
+        }
+        self.discard(queue, count);
+    }
+
+    /// Removes `count` bytes from the front of `source`, and appends them to both `targets`.
+    pub(super) fn transfer(
+        &mut self,
+        source: &mut Queue,
+        count: usize,
+        mut targets: [&mut Queue; 2],
+    ) -> Result<(), Errno> {
+        assert!(count <= source.len(), "a queue lacks the bytes of a message");
+        let mut buffer = [0; CHUNK_BYTES];
+        for start in (0..count).step_by(CHUNK_BYTES) {
+            let mut length = 0;
+            self.take(source, CHUNK_BYTES.min(count - start), |piece| {
+                buffer[length..][..piece.len()].copy_from_slice(piece);
+                length += piece.len();
+            });
+            for target in &mut targets {
+                self.append(target, length, |at, piece| {
+                    piece.copy_from_slice(&buffer[at..][..piece.len()]);
+                    Ok(())
+                })?;
+            }
+        }
+        Ok(())
     }
 
     /// Appends to a file's unread bytes. `fill` gets the position and the destination of each piece.
@@ -124,10 +165,13 @@ impl Kernel {
         self.files[id].input = queue;
     }
 
-    /// Removes the bytes that a program has written to a socket, and passes them to `take` in pieces.
+    /// Removes the bytes that a program has written to a socket, including those of its messages in flight, and passes them
+    /// to `take` in pieces.
     pub fn take_output(&mut self, id: FileId, take: impl FnMut(&[u8])) {
         let mut queue = core::mem::take(&mut self.files[id].output);
-        self.pieces(queue).for_each(take);
-        self.discard(&mut queue, usize::MAX);
+        if queue.len() > 0 {
+            self.messages.cancel(id);
+            self.take(&mut queue, usize::MAX, take);
+        }
     }
 }

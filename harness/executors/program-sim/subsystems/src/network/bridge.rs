@@ -1,11 +1,11 @@
 //! Keeps the kernel's socket files in step with the model's sockets.
 //!
 //! The bytes that a stream has received wait in its file, and so do the bytes that the program has written until the
-//! supervisor's next turn. Everything else about a socket is in the model.
+//! supervisor's next turn or their direct delivery. Everything else about a socket is in the model.
 
 use std::collections::BTreeMap;
 
-use duress_kernel::Kind;
+use duress_kernel::{Kind, Route};
 use duress_supervisor::{Context, Errno, FileId, Host};
 
 use crate::network::model::{Model, Phase, Protocol, SocketId};
@@ -71,6 +71,8 @@ impl Bridge {
     pub(super) fn renew(&mut self, file: FileId) -> Result<SocketId, Errno> {
         let entry = self.entries.get_mut(&file).ok_or(Errno(libc::ENOTSOCK))?;
         let known = self.files.remove(&entry.id);
+        // The peer loses its route.
+        self.model.changed.insert(entry.id.peer());
         entry.id = self.model.disconnect(entry.id)?;
         self.files.extend(known.map(|known| (entry.id, known)));
         Ok(entry.id)
@@ -98,8 +100,21 @@ impl Bridge {
         rows.collect()
     }
 
+    /// Adds the kernel's latest deliveries to the model's trace. This does not change the run.
+    pub(super) fn report_deliveries(&mut self, cx: &mut Context) {
+        let mut payload = Vec::new();
+        while let Some(delivery) = cx.kernel_mut().report_delivery(|piece| payload.extend_from_slice(piece)) {
+            self.model.record_delivery(self.entries[&delivery.sender].id, &delivery, std::mem::take(&mut payload));
+        }
+    }
+
     /// Advances the model, and exchanges all changes with the kernel.
     pub(super) fn synchronize(&mut self, cx: &mut Context) -> Result<(), Errno> {
+        self.report_deliveries(cx);
+        for delivery in cx.kernel().messages.journal() {
+            self.model.account_for(self.entries[&delivery.sender].id, delivery);
+        }
+        cx.kernel_mut().messages.clear_journal();
         self.model.advance(cx.now());
         for file in cx.take_changed_sockets() {
             self.pull(cx, file);
@@ -108,25 +123,39 @@ impl Bridge {
         self.model.advance(cx.now());
         while let Some(id) = self.model.changed.pop_first() {
             self.push(cx, id)?;
+            if !self.model.changed.contains(&id.peer()) {
+                self.update_route(cx, id.peer());
+            }
         }
         Ok(())
+    }
+
+    /// Passes the bytes that a program has written to the model, including those that are in flight in the kernel.
+    pub(super) fn take_output(&mut self, cx: &mut Context, file: FileId, id: SocketId) {
+        let mut written = Vec::new();
+        cx.kernel_mut().take_output(file, |bytes| written.extend_from_slice(bytes));
+        if written.is_empty() {
+            return;
+        }
+        // The file's events must not change before `push`, which would then miss that it becomes writable.
+        if let Kind::Socket(socket) = &mut cx.kernel_mut().file_mut(file).kind {
+            socket.unacknowledged += written.len() as u32;
+        }
+        self.model.write(id, &written);
     }
 
     /// Passes a program's reads, writes and `close` on to the model.
     fn pull(&mut self, cx: &mut Context, file: FileId) {
         let Some(&Entry { id, placeholder, .. }) = self.entries.get(&file) else { return };
-        let mut written = Vec::new();
-        cx.kernel_mut().take_output(file, |bytes| written.extend_from_slice(bytes));
-        // The file's events must not change before `push`, which would then miss that it becomes writable.
-        if let Kind::Socket(socket) = &mut cx.kernel_mut().file_mut(file).kind {
-            socket.unacknowledged += written.len() as u32;
-        }
+        let is_closed = cx.kernel().file(file).is_closed();
         self.model.set_unread(id, cx.kernel().file(file).unread());
-        if !written.is_empty() {
-            self.model.write(id, &written);
+        if is_closed || !cx.kernel().messages.is_sending(file) {
+            self.take_output(cx, file, id);
         }
-        if cx.kernel().file(file).is_closed() {
+        if is_closed {
             self.model.close(id, false);
+            // The peer loses its route.
+            self.model.changed.insert(id.peer());
             self.entries.remove(&file);
             self.files.remove(&id);
             self.inodes.remove(&placeholder);
@@ -134,9 +163,28 @@ impl Bridge {
         }
     }
 
+    /// The route of a socket. Without one, the model takes over the socket's messages in flight.
+    fn route_or_take_over(&mut self, cx: &mut Context, file: FileId, id: SocketId) -> Option<Route> {
+        let route = self.files.get(&id.peer()).and_then(|&(peer, _)| self.model.direct_route(id, peer));
+        if route.is_none() {
+            self.take_output(cx, file, id);
+        }
+        route
+    }
+
+    /// A route depends on both ends of its connection.
+    fn update_route(&mut self, cx: &mut Context, id: SocketId) {
+        let Some(&(file, _)) = self.files.get(&id) else { return };
+        let route = self.route_or_take_over(cx, file, id);
+        if let Kind::Socket(socket) = &mut cx.kernel_mut().file_mut(file).kind {
+            socket.route = route.into();
+        }
+    }
+
     /// Updates a socket's file, and notifies its watchers.
     fn push(&mut self, cx: &mut Context, id: SocketId) -> Result<(), Errno> {
         let Some(&(file, _)) = self.files.get(&id) else { return Ok(()) };
+        let route = self.route_or_take_over(cx, file, id);
         let (socket, kernel) = (self.model.socket(id)?, cx.kernel_mut());
         let before = kernel.file(file).events().unwrap_or(0);
         let received = socket.take_received();
@@ -146,7 +194,7 @@ impl Bridge {
         })?;
         let state = kernel.file_mut(file);
         (state.kind, state.receive_timeout) =
-            (Kind::Socket(socket.summary()), socket.options.timeout(libc::SO_RCVTIMEO).into());
+            (Kind::Socket(socket.summary(route)), socket.options.timeout(libc::SO_RCVTIMEO).into());
         let (events, current) = (state.events().unwrap_or(0), (socket.phase, socket.arrivals));
         let Some(entry) = self.entries.get_mut(&file) else { return Ok(()) };
         let (phase, arrivals) = std::mem::replace(&mut entry.announced, current);

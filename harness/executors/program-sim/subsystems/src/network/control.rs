@@ -33,6 +33,12 @@ pub(crate) enum Request {
     Close(SocketId),
 }
 
+impl Request {
+    fn changes_links(&self) -> bool {
+        matches!(self, Request::SetRules(_) | Request::SetFlows(_) | Request::LoseReplies(..) | Request::Renumber(_))
+    }
+}
+
 /// Untagged, so that the stub can deserialize the one type that it expects.
 #[derive(Serialize)]
 #[serde(untagged)]
@@ -58,6 +64,9 @@ pub(crate) struct SocketStatus {
 }
 
 pub(crate) fn serve(model: &mut Model, request: Request) -> Result<Reply, Error> {
+    if request.changes_links() {
+        model.review_routes();
+    }
     let (now, wire) = (model.now, &mut model.wire);
     let ends =
         |links: &mut dyn Iterator<Item = &Link>| links.map(|link| wire.ends(link)).collect::<Result<Vec<_>, _>>();

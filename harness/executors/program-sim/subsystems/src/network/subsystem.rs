@@ -34,6 +34,20 @@ impl Network {
     pub fn tables(&self) -> Rc<dyn SocketTables> {
         self.bridge.clone()
     }
+
+    /// Passes the packets in the model's trace to the message hash and the taps.
+    fn publish_packets(&mut self, cx: &mut Context) {
+        let wire = &mut self.bridge.borrow_mut().model.wire;
+        for packet in std::mem::take(&mut wire.trace) {
+            if !packet.dropped {
+                let [from, to] = [&packet.from, &packet.to].map(|(name, _)| wire.host(name).unwrap_or(0) as u32);
+                cx.message(packet.time, from, to, &packet.payload);
+            }
+            for tap in &mut self.taps {
+                tap(&packet);
+            }
+        }
+    }
 }
 
 impl SocketTables for RefCell<Bridge> {
@@ -68,9 +82,16 @@ impl Subsystem for Network {
 
     fn control(&mut self, cx: &mut Context, _: Tid, request: &[u8]) -> Result<Vec<u8>, Errno> {
         self.settle(cx);
-        duress_supervisor::control::serve(request, |request| {
-            control::serve(&mut self.bridge.borrow_mut().model, request)
-        })
+        let mut bridge = self.bridge.borrow_mut();
+        let reply = duress_supervisor::control::serve(request, |request| control::serve(&mut bridge.model, request));
+        // No message may be delivered directly once a fault has started.
+        bridge.synchronize(cx)?;
+        reply
+    }
+
+    fn delivered(&mut self, cx: &mut Context) {
+        self.bridge.borrow_mut().report_deliveries(cx);
+        self.publish_packets(cx);
     }
 
     fn next_deadline(&self) -> Option<Nanos> {
@@ -78,17 +99,13 @@ impl Subsystem for Network {
     }
 
     fn settle(&mut self, cx: &mut Context) {
-        let mut bridge = self.bridge.borrow_mut();
-        if let Err(error) = bridge.synchronize(cx) {
+        if let Err(error) = self.bridge.borrow_mut().synchronize(cx) {
             cx.abort(format!("the virtual network failed: {error}"));
         }
-        let wire = &mut bridge.model.wire;
-        for packet in std::mem::take(&mut wire.trace) {
-            if !packet.dropped {
-                let [from, to] = [&packet.from, &packet.to].map(|(name, _)| wire.host(name).unwrap_or(0) as u32);
-                cx.message(from, to, &packet.payload);
-            }
-            self.taps.iter_mut().for_each(|tap| tap(&packet));
-        }
+        self.publish_packets(cx);
+    }
+
+    fn finish(&mut self, cx: &mut Context) {
+        self.publish_packets(cx);
     }
 }

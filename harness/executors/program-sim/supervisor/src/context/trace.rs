@@ -9,7 +9,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::thread::arguments;
 use crate::sys::Registers;
-use crate::{Call, Context, Errno, Host, Tid, syscall_name};
+use crate::{Call, Context, Errno, Host, Nanos, Tid, syscall_name};
 
 #[derive(Default)]
 pub(crate) struct Trace {
@@ -29,11 +29,11 @@ impl Trace {
 }
 
 impl Context {
-    /// Adds a message between two hosts to the message hash.
-    pub fn message(&mut self, from: Host, to: Host, bytes: &[u8]) {
+    /// Adds a message between two hosts, which arrived at `time`, to the message hash.
+    pub fn message(&mut self, time: Nanos, from: Host, to: Host, bytes: &[u8]) {
         let digest = xxh3_64(bytes);
         self.trace.messages += 1;
-        self.trace.message_hash = mix(self.trace.message_hash, [self.now(), from.into(), to.into(), digest]);
+        self.trace.message_hash = mix(self.trace.message_hash, [time, from.into(), to.into(), digest]);
         self.note(format_args!("message from host {from} to host {to}: {} bytes, hash {digest:016x}", bytes.len()));
     }
 

@@ -85,6 +85,8 @@ pub(crate) fn handle(bridge: &mut Bridge, cx: &mut Context, call: &Call) -> Call
     let Ok(file) = cx.file(call, index) else { return Ok(Outcome::Next) };
     let Some(&super::bridge::Entry { id, netlink, .. }) = bridge.entry(file) else { return Ok(Outcome::Next) };
     bridge.synchronize(cx)?;
+    // The call may write to the stream or end it.
+    bridge.take_output(cx, file, id);
     let mut call = SocketCall { bridge, cx, call, file, id, netlink };
     let outcome = handler(&mut call);
     call.synchronize().and(outcome)

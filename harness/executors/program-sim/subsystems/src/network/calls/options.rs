@@ -116,7 +116,7 @@ impl SocketCall<'_> {
         let [_, level, name, address, length, _] = self.call.args;
         let (level, name) = (level as i32, name as i32);
         let socket = self.socket()?;
-        let (protocol, is_local) = (socket.protocol, socket.summary().is_local);
+        let (protocol, is_local) = (socket.protocol, socket.is_local());
         let value = match (level, name) {
             (SOL_SOCKET, SO_ERROR) => number(socket.error.take().map_or(0, |error| error as i32)),
             (SOL_SOCKET, SO_ACCEPTCONN) => number((socket.phase == Phase::Listening).into()),

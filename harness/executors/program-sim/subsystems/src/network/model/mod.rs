@@ -1,6 +1,7 @@
 //! The network as a pure state machine: links, UDP and TCP. Times are virtual nanoseconds.
 
 mod burst;
+mod direct;
 mod groups;
 mod operations;
 mod options;

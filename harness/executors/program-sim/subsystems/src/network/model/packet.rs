@@ -17,7 +17,7 @@ impl SocketId {
     }
 
     /// The other end of this socket's TCP connection.
-    pub(super) fn peer(self) -> SocketId {
+    pub(crate) fn peer(self) -> SocketId {
         SocketId(self.0 ^ 1)
     }
 }

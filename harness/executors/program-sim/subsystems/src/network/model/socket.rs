@@ -132,6 +132,11 @@ impl Socket {
         self.remote.map(|remote| remote.address)
     }
 
+    /// Whether the peer is on the same host.
+    pub(crate) fn is_local(&self) -> bool {
+        self.remote.is_some_and(|remote| remote.host == self.host)
+    }
+
     pub(super) fn is_ipv6_only(&self) -> bool {
         self.options.is_on(libc::IPPROTO_IPV6, libc::IPV6_V6ONLY)
     }
@@ -232,19 +237,25 @@ impl Socket {
         }
     }
 
-    /// The state that the kernel needs for reads, writes and polls.
-    pub(crate) fn summary(&self) -> duress_kernel::Socket {
+    /// Whether this is an established stream that the kernel can read and write.
+    pub(super) fn is_open(&self) -> bool {
         let is_shut = self.is_shut_for_reading() || self.shut_write;
+        self.phase == Phase::Connected && !is_shut && self.options.low_water() == 1
+    }
+
+    /// The state that the kernel needs for reads, writes and polls.
+    pub(crate) fn summary(&self, route: Option<duress_kernel::Route>) -> duress_kernel::Socket {
         duress_kernel::Socket {
             events: self.events() as u32,
-            is_open: self.phase == Phase::Connected && !is_shut && self.options.low_water() == 1,
+            is_open: self.is_open(),
             has_ended: self.peer_finished(),
             is_listening: self.phase == Phase::Listening,
             is_datagram: self.protocol == Protocol::Udp,
-            is_local: self.remote.is_some_and(|remote| remote.host == self.host),
+            is_local: self.is_local(),
             is_congested: self.unread() >= self.options.buffer(libc::SO_RCVBUF) as usize / 4,
             send_buffer: self.options.buffer(libc::SO_SNDBUF),
             unacknowledged: self.unacknowledged() as u32,
+            route: route.into(),
         }
     }
 

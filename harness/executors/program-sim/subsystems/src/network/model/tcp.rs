@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use duress_kernel::Delivery;
 use nix::errno::Errno;
 
 use super::packet::{Segment, SegmentKind};
@@ -107,6 +108,33 @@ impl Connection {
         self.held + self.received.len()
     }
 
+    /// The position behind the last byte that the program has written.
+    pub(super) fn stream_end(&self) -> u64 {
+        self.acknowledged + self.unacknowledged.len() as u64
+    }
+
+    /// Whether exactly the bytes before `position` have arrived.
+    pub(super) fn has_received(&self, position: u64) -> bool {
+        self.expected == position
+    }
+
+    /// The most bytes that an idle connection sends in one frame.
+    pub(super) fn largest_segment(&self) -> u64 {
+        self.congestion_window.min(MAX_SEGMENT)
+    }
+
+    /// Moves past incoming bytes that the kernel has delivered, and returns their acknowledgement.
+    pub(super) fn skip_delivered(&mut self, now: u64, delivery: &Delivery) -> Segment {
+        assert!(self.state == State::Established && self.received.is_empty(), "a message has overtaken the model");
+        self.expected += u64::from(delivery.length);
+        (self.held, self.last_heard) = (delivery.unread as usize, now);
+        if self.retransmit_at.is_none() {
+            self.retries = 0;
+        }
+        let round_trip = 2 * (delivery.arrived - delivery.sent);
+        self.segment(now, SegmentKind::Ack, Some(now.saturating_sub(round_trip)))
+    }
+
     /// Whether both ends have ended their streams, and everything has arrived.
     pub(super) fn is_finished(&self) -> bool {
         self.peer_finished() && self.fin.is_some_and(|fin| self.acknowledged > fin)
@@ -114,7 +142,7 @@ impl Connection {
 
     /// Whether a segment would only free a small part of the send buffer.
     pub(super) fn barely_notices(&self, segment: &Segment, send_buffer: usize) -> bool {
-        let end = self.acknowledged + self.unacknowledged.len() as u64;
+        let end = self.stream_end();
         let is_plain = self.state == State::Established && self.fin.is_none() && segment.kind == SegmentKind::Ack;
         is_plain && (self.next, segment.acknowledged) == (end, end) && self.unacknowledged.len() < send_buffer / 4
     }
@@ -155,7 +183,7 @@ impl Connection {
     /// Ends the outgoing stream. If the program `refuses_data` too, any that arrives causes a reset.
     pub(super) fn finish(&mut self, now: u64, refuses_data: bool) {
         self.refuses_data = refuses_data;
-        self.fin.get_or_insert(self.acknowledged + self.unacknowledged.len() as u64);
+        self.fin.get_or_insert(self.stream_end());
         self.transmit(now);
     }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use duress_core::seed::Seed;
 use duress_deploy_api::flows::{FlowRule, ReplyLoss};
-use duress_deploy_api::links::{Link, LinkCounters};
+use duress_deploy_api::links::{Link, LinkCounters, Rule};
 use duress_deploy_api::{Error, Host};
 use duress_network::{
     ActiveFlow, ActiveRule, Delivery, DropCause, FrameAction, FrameInfo, FrameRule, PortId, Shaper, decide, loses_reply,
@@ -42,7 +42,7 @@ pub(crate) struct LinkState {
     pub(crate) flows: Vec<ActiveFlow>,
     pub(crate) counters: LinkCounters,
     next_frame: u64,
-    /// When the latest frame would arrive without faults. A healthy link never reorders.
+    /// When the latest frame would arrive without faults. A healthy link keeps the order of its frames.
     last_arrival: u64,
     shapers: BTreeMap<Option<u16>, Shaper>,
     /// The stream position from which each connection's byte limit counts.
@@ -71,6 +71,11 @@ impl LinkState {
         }
         let end = self.limit_starts.entry(socket).or_insert(segment.sequence).saturating_add(limit);
         Some(end.saturating_sub(segment.sequence) as usize).filter(|left| *left < frame.payload.len())
+    }
+
+    fn count_arrival(&mut self, frame: &Frame) {
+        self.counters.frames += 1;
+        self.counters.bytes += frame.wire_size() as u64;
     }
 
     fn count_drop(&mut self, cause: DropCause) {
@@ -218,6 +223,28 @@ impl Wire {
         Some(usize::from(host)).filter(|host| [a, b] == PREFIX && *host < self.hosts.len())
     }
 
+    /// The least latency of the frames of a connection and the key of their decisions, unless a fault could affect this
+    /// frame or its acknowledgement.
+    pub(super) fn healthy_latency(&self, frame: &Frame) -> Option<(u64, u64)> {
+        let (from, to) = (frame.from.host, frame.to.host);
+        if !self.owns(from, frame.from.address.ip()) || !self.owns(to, frame.to.address.ip()) {
+            return None;
+        }
+        if from == to {
+            return Some((0, 0));
+        }
+        if self.reply_losses.get(&from).is_some_and(|loss| loss.share > 0) {
+            return None;
+        }
+        for ends in [(from, to), (to, from)] {
+            let rule = self.links.get(&ends)?.rule_for(frame);
+            if rule.active.rule != Rule::OPEN || rule.reset_after.is_some() {
+                return None;
+            }
+        }
+        Some((LATENCY, self.latency_seed.decide(&frame.key(0)).below(u64::MAX)))
+    }
+
     /// Applies the link's rule to a frame and queues the result.
     pub(super) fn send(&mut self, now: u64, frame: Frame) {
         let (from, to) = (frame.from.host, frame.to.host);
@@ -344,12 +371,17 @@ impl Wire {
         if is_cut {
             link.count_drop(if active.rule.drop { DropCause::Cut } else { DropCause::Flap });
         } else {
-            link.counters.frames += 1;
-            link.counters.bytes += frame.wire_size() as u64;
+            link.count_arrival(&frame);
         }
         let dropped = is_cut || !(self.owns(frame.to.host, frame.to.address.ip()) || is_group(frame.to.address.ip()));
         self.record(sent, now, &frame, dropped);
         (!dropped).then_some(frame)
+    }
+
+    /// Counts and records a frame that the kernel has carried.
+    pub(super) fn record_arrival(&mut self, sent: u64, now: u64, frame: &Frame) {
+        self.link((frame.from.host, frame.to.host)).count_arrival(frame);
+        self.record(sent, now, frame, false);
     }
 
     pub(super) fn name(&self, host: usize) -> Option<&Host> {
