@@ -57,6 +57,39 @@ def timerfd_absolute():
         yield C.timerfd_settime(fd, TFD_TIMER_ABSTIME, longs(0, 0, 0, 1), None), _count(fd)
 
 
+def timerfd_settings():
+    fd, setting = C.timerfd_create(time.CLOCK_MONOTONIC, os.O_NONBLOCK), longs(0, 0, 0, 0)
+    yield _count(fd), C.timerfd_settime(fd, 4, setting, None), C.timerfd_settime(CLOSED, 0, setting, None)
+    yield C.timerfd_settime(fd, 0, longs(3, 0, 0, 0), None), C.timerfd_gettime(fd, setting), list(setting)
+    yield C.timerfd_settime(fd, 0, longs(100, 0, 0, MS), BAD_POINTER), wait_for(fd), C.timerfd_gettime(fd, BAD_POINTER)
+    yield C.timerfd_gettime(fd, setting), setting[0], 60 < setting[2] < 100, ready(fd)
+    first, second = bytearray(3), bytearray(9)
+    yield os.readv(fd, [first, second]), bytes(first + second), _count(fd)
+    yield C.timerfd_settime(fd, 0, longs(0, 0, 0, MS), None), wait_for(fd), os.preadv(fd, [second], -1), ready(fd)
+
+
+def timerfd_before_every_wait():
+    """Erlang's event loop arms a timer for each wait, and disarms it afterwards."""
+    fd, results = timerfd(), set()
+    epoll = watching(fd)
+    for index in range(50):
+        expires = index % 2 == 0
+        C.timerfd_settime(fd, 0, longs(0, 0, 0 if expires else 100, 1000), None)
+        events = reported(epoll, 60 if expires else 0)
+        C.timerfd_settime(fd, 0, longs(0, 0, 0, 0), None)
+        results.add((expires, *events, *reported(epoll)))
+    yield sorted(results)
+
+
+def timerfd_sent_to_a_socket():
+    left, right = socket.socketpair()
+    fd = timerfd(100 * 1000 * MS)
+    socket.send_fds(left, [b"x"], [fd])
+    os.close(fd)
+    _, (received,), *_ = socket.recv_fds(right, 1, 1)
+    yield ready(received), C.timerfd_settime(received, 0, longs(0, 0, 0, MS), None), _count(received)
+
+
 def signalfd():
     block_signals(signal.SIGUSR1, signal.SIGUSR2, signal.SIGRTMIN)
     fd = C.signalfd(-1, signal_set(signal.SIGUSR1, signal.SIGRTMIN), os.O_NONBLOCK)

@@ -45,6 +45,8 @@ pub(crate) const NEWFSTATAT: i64 = 262;
 pub(crate) const PSELECT6: i64 = 270;
 pub(crate) const PPOLL: i64 = 271;
 pub(crate) const EPOLL_PWAIT: i64 = 281;
+pub(crate) const TIMERFD_SETTIME: i64 = 286;
+pub(crate) const TIMERFD_GETTIME: i64 = 287;
 pub(crate) const ACCEPT4: i64 = 288;
 pub(crate) const PREADV: i64 = 295;
 pub(crate) const PWRITEV: i64 = 296;
@@ -99,6 +101,8 @@ pub(crate) const MSG_CMSG_CLOEXEC: u32 = 0x4000_0000;
 pub(crate) const CLOCK_REALTIME: i32 = 0;
 pub(crate) const CLOCK_MONOTONIC: i32 = 1;
 pub(crate) const CLOCK_BOOTTIME: i32 = 7;
+pub(crate) const CLOCK_REALTIME_ALARM: i32 = 8;
+pub(crate) const CLOCK_BOOTTIME_ALARM: i32 = 9;
 pub(crate) const CLOCK_TAI: i32 = 11;
 
 pub(crate) const PAGE: u64 = 4096;

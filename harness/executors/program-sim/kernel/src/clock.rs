@@ -3,7 +3,7 @@
 use crate::abi::{CLOCK_BOOTTIME, CLOCK_MONOTONIC, CLOCK_REALTIME, SECOND};
 use crate::event::Family;
 use crate::shared::shared;
-use crate::{Call, Errno, Kernel, Machine, Nanos, ThreadId};
+use crate::{Call, Errno, Host, Kernel, Machine, Nanos, ThreadId};
 
 /// The wall-clock time at which every simulation starts: 2030-01-01 00:00:00 UTC, in nanoseconds.
 pub const EPOCH_NS: u64 = 1_893_456_000 * SECOND;
@@ -107,7 +107,33 @@ impl Kernel {
         delay
     }
 
-    /// The instant at which the caller's `clock` reads `reading` nanoseconds.
+    /// The nanoseconds on `clock` of a host, which is `CLOCK_REALTIME`, `CLOCK_MONOTONIC` or `CLOCK_BOOTTIME`.
+    pub(crate) fn reading(&self, machine: &impl Machine, host: Host, clock: i32) -> Result<u64, Errno> {
+        let HostClock { offsets: [realtime, monotonic, boottime], is_drifting, .. } = self.hosts[host as usize];
+        if is_drifting {
+            return machine.reading(host, clock, self.now);
+        }
+        let (start, offset) = match clock {
+            CLOCK_REALTIME => (EPOCH_NS, realtime),
+            CLOCK_MONOTONIC => (UPTIME, monotonic),
+            _ => (UPTIME, boottime),
+        };
+        Ok(self.now.saturating_add(start).saturating_add_signed(offset))
+    }
+
+    /// The instant at which `clock` of a host reads `reading` nanoseconds.
+    pub(crate) fn instant(&self, machine: &impl Machine, host: Host, clock: i32, reading: u64) -> Result<Nanos, Errno> {
+        let state = &self.hosts[host as usize];
+        let (start, slot) = match clock {
+            CLOCK_REALTIME if !state.was_changed => (EPOCH_NS, 0),
+            CLOCK_MONOTONIC if !state.is_drifting => (UPTIME, 1),
+            CLOCK_BOOTTIME if !state.is_drifting => (UPTIME, 2),
+            _ => return machine.instant(host, clock, reading, self.now),
+        };
+        Ok(reading.saturating_sub(start.saturating_add_signed(state.offsets[slot])))
+    }
+
+    /// The deadline of a call that waits until the caller's `clock` reads `reading` nanoseconds.
     pub fn deadline_at(
         &mut self,
         machine: &impl Machine,
@@ -115,14 +141,7 @@ impl Kernel {
         clock: i32,
         reading: u64,
     ) -> Result<Nanos, Errno> {
-        let host = &self.hosts[call.host as usize];
-        let instant = |start: u64, slot: usize| reading.saturating_sub(start.saturating_add_signed(host.offsets[slot]));
-        let deadline = match clock {
-            CLOCK_REALTIME if !host.was_changed => instant(EPOCH_NS, 0),
-            CLOCK_MONOTONIC if !host.is_drifting => instant(UPTIME, 1),
-            CLOCK_BOOTTIME if !host.is_drifting => instant(UPTIME, 2),
-            _ => machine.instant(call.host, clock, reading, self.now)?,
-        };
+        let deadline = self.instant(machine, call.host, clock, reading)?;
         self.threads[call.thread].wall_deadline = (clock == CLOCK_REALTIME).then_some(reading).into();
         Ok(deadline)
     }

@@ -1,5 +1,5 @@
 //! The hot part of the simulated kernel: the scheduler, virtual time, futexes, descriptor tables, pipes, eventfds,
-//! epoll, the buffers of sockets, messages on healthy connections, and the common calls on regular files.
+//! timerfds, epoll, the buffers of sockets, messages on healthy connections, and the common calls on regular files.
 //!
 //! A [`Kernel`] holds no pointers and lives in memory that the supervisor shares with all simulated processes. The same
 //! code therefore runs in two places. The *shim* runs it inside the calling process, and hands the turn directly to the
@@ -31,7 +31,7 @@ use core::sync::atomic::{AtomicI32, AtomicU32};
 
 pub use call::{Call, Errno, FutexKey, Host, Interrupt, Nanos, Outcome, Pid, Tid, Wait, Wake};
 pub use calls::{
-    AioEvent, AioRing, CALLS, COMMANDS, SHIM_CALLS, is_status_call, may_enter_kernel_files, message_flags,
+    AioEvent, AioRing, CALLS, COMMANDS, SHIM_CALLS, Timer, is_status_call, may_enter_kernel_files, message_flags,
 };
 pub use clock::{ClockPage, EPOCH_NS, HostClock, MAX_READS, READ_COST, UPTIME};
 pub use event::mix;
@@ -59,6 +59,7 @@ pub type FileId = Id<File>;
 pub const MAX_HOSTS: usize = 256;
 const MAX_THREADS: usize = 16_384;
 const MAX_PROCESSES: usize = 4_096;
+const MAX_FILES: usize = 131_072;
 
 shared! {
     /// The state that all simulated processes share. All zeros are a valid kernel without threads. The submodules add
@@ -106,11 +107,13 @@ shared! {
         turns: [AtomicU32; MAX_THREADS],
         ready: Ranking<Thread, MAX_THREADS>,
         deadlines: Ranking<Thread, MAX_THREADS>,
+        /// The armed timer descriptors.
+        timers: Ranking<File, MAX_FILES>,
         threads: Slab<Thread, MAX_THREADS>,
         processes: Slab<Process, MAX_PROCESSES>,
         tables: Slab<files::Table, MAX_PROCESSES>,
         leaves: Slab<files::Leaf, 16_384>,
-        files: Slab<File, 131_072>,
+        files: Slab<File, MAX_FILES>,
         watches: Slab<files::Watch, 262_144>,
         chunks: Slab<files::Chunk, 65_536>,
     }

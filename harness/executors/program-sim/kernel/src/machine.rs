@@ -58,6 +58,11 @@ pub trait Machine {
         Err(Errno::DEFERRED)
     }
 
+    /// The nanoseconds on a drifting `clock` of `host`.
+    fn reading(&self, host: Host, clock: i32, now: Nanos) -> Result<u64, Errno> {
+        Err(Errno::DEFERRED)
+    }
+
     /// Reads a value.
     fn get<T: Plain>(&self, address: u64) -> Result<T, Errno> {
         let mut value = zeroed();

@@ -191,6 +191,7 @@ impl Kernel {
             if self.messages.inspects_deliveries && self.messages.has_unreported() {
                 return Next::Report;
             }
+            self.fire_due_timers();
             while let Some((_, id)) = self.deadlines.first().filter(|(at, _)| *at <= self.now) {
                 self.unpark(id, Wake::Deadline);
                 self.release_thread(id);
@@ -210,7 +211,8 @@ impl Kernel {
     fn next_event(&self) -> Nanos {
         let deadline = self.deadlines.first().map_or(Nanos::MAX, |(at, _)| at);
         let arrival = self.messages.next_arrival().unwrap_or(Nanos::MAX);
-        deadline.min(arrival).min(self.alarm)
+        let timer = self.timers.first().map(|(at, _)| at).filter(|at| *at < FOREVER).unwrap_or(Nanos::MAX);
+        deadline.min(arrival).min(timer).min(self.alarm)
     }
 
     fn begin_turn(&mut self, id: ThreadId) {

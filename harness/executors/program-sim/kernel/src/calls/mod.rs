@@ -11,10 +11,12 @@ mod lookup;
 mod poll;
 mod sleep;
 mod stored;
+mod timer;
 mod transfer;
 
 pub use aio::{AioEvent, AioRing};
 pub use lookup::{is_status_call, may_enter_kernel_files};
+pub use timer::Timer;
 pub use transfer::message_flags;
 
 use crate::abi::*;
@@ -22,10 +24,11 @@ use crate::{Call, Errno, Kernel, Machine, Outcome};
 
 /// The calls that [`Kernel::dispatch`] handles.
 #[rustfmt::skip]
-pub const CALLS: [i64; 35] = [
+pub const CALLS: [i64; 37] = [
     READ, WRITE, FUTEX, EPOLL_PWAIT, EPOLL_WAIT, NANOSLEEP, RECVFROM, SENDTO, EPOLL_CTL, CLOSE, WRITEV, READV, POLL,
     SCHED_YIELD, CLOCK_NANOSLEEP, RECVMSG, SENDMSG, PPOLL, SELECT, PSELECT6, EPOLL_PWAIT2, ACCEPT, ACCEPT4,
     PREAD64, PWRITE64, PREADV, PWRITEV, FSYNC, FDATASYNC, OPENAT, NEWFSTATAT, STATX, STAT, LSTAT, IO_GETEVENTS,
+    TIMERFD_SETTIME, TIMERFD_GETTIME,
 ];
 /// The calls that the shim makes, the most frequent first. The seccomp filter must let those pass.
 #[rustfmt::skip]
@@ -60,6 +63,8 @@ impl Kernel {
             POLL | PPOLL => self.poll(machine, call),
             SELECT | PSELECT6 => self.select(machine, call),
             NANOSLEEP | CLOCK_NANOSLEEP => self.sleep(machine, call),
+            TIMERFD_SETTIME => self.set_timer(machine, call),
+            TIMERFD_GETTIME => self.get_timer(machine, call),
             SCHED_YIELD => Ok(self.yield_turn(call)),
             CLOSE => self.close(machine, call),
             FCNTL | IOCTL => self.control(machine, call),

@@ -57,6 +57,17 @@ impl Buffers {
         Ok(Some(buffers).filter(|buffers| buffers.length <= isize::MAX as usize))
     }
 
+    /// Copies `bytes`, which must fit, to the buffers.
+    pub(super) fn scatter(self, machine: &impl Machine, mut bytes: &[u8]) -> Result<(), Errno> {
+        for buffer in self.iter(machine) {
+            let (address, length) = buffer?;
+            let (piece, rest) = bytes.split_at(length.min(bytes.len()));
+            machine.write(address, piece)?;
+            bytes = rest;
+        }
+        Ok(())
+    }
+
     /// The address and the length of each buffer.
     fn iter(self, machine: &impl Machine) -> impl Iterator<Item = Result<(u64, usize), Errno>> {
         (0..self.count.unwrap_or(1)).map(move |index| match self.count {
@@ -80,7 +91,7 @@ impl Kernel {
         let is_socket = match self.files[id].kind {
             Kind::Channel(end) => end.is_socket(),
             Kind::Socket(socket) if socket.is_open || socket.has_ended => true,
-            Kind::Counter { .. } => false,
+            Kind::Counter { .. } | Kind::Timer(_) => false,
             _ => return Ok(None),
         };
         if message_flags(call).is_some_and(|flags| !is_socket || flags as u32 & !SIMPLE_FLAGS != 0) {
@@ -109,6 +120,9 @@ impl Kernel {
                 self.notify(id, POLLOUT);
                 machine.put(buffers.address, &taken).map(|()| Outcome::Return(8))
             }
+            Kind::Timer(_) if buffers.length < 8 => Ok(Outcome::Next),
+            Kind::Timer(timer) if !timer.has_expired() => self.wait_for_input(call, id),
+            &mut Kind::Timer(timer) => self.read_timer(machine, id, timer, buffers),
             Kind::Channel(end) if !end.is_readable => Err(EBADF),
             _ if buffers.length == 0 => {
                 Ok(if message_flags(call).is_some() { Outcome::Next } else { Outcome::Return(0) })

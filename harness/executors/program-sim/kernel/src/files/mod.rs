@@ -20,7 +20,7 @@ use crate::Maybe::{self, Just, Nothing};
 use crate::abi::{POLLIN, POLLOUT, POLLWRBAND, READABLE, WRITABLE};
 use crate::shared::shared;
 use crate::slab::Id;
-use crate::{Errno, FileId, Kernel, Machine, Nanos, Stored};
+use crate::{Errno, FileId, Kernel, Machine, Nanos, Stored, Timer};
 
 shared! {
     /// An open file description.
@@ -60,6 +60,8 @@ shared! {
         Channel(Channel),
         /// An eventfd.
         Counter { value: u64, is_semaphore: bool },
+        /// A timerfd.
+        Timer(Timer),
         /// An epoll instance.
         Epoll(Epoll),
         /// A socket of the simulated network.
@@ -149,7 +151,7 @@ impl File {
 
     /// Whether the supervisor must hear of it when the file is closed.
     pub(crate) fn is_supervised(&self) -> bool {
-        !matches!(self.kind, Kind::Plain | Kind::Epoll(_))
+        !matches!(self.kind, Kind::Plain | Kind::Timer(_) | Kind::Epoll(_))
     }
 
     pub(crate) fn has_one_holder(&self) -> bool {
@@ -165,6 +167,7 @@ impl File {
             Kind::Foreign | Kind::Epoll(_) => return None,
             Kind::Channel(end) => input | when(end.capacity > 0, WRITABLE) | when(end.is_socket(), POLLWRBAND),
             Kind::Counter { value, .. } => POLLOUT | when(*value > 0, POLLIN),
+            Kind::Timer(timer) => when(timer.has_expired(), POLLIN),
             // As in Linux, a stream is writable while a third of its send buffer is free.
             Kind::Socket(socket) if socket.is_open => {
                 input | when(self.room(socket) * 3 >= socket.send_buffer as usize, WRITABLE)
@@ -214,6 +217,7 @@ impl Kernel {
         if file.is_closed() {
             let is_supervised = file.is_supervised();
             self.detach_watches(id);
+            self.cancel_timer(id);
             if is_supervised {
                 self.mark_changed(id);
                 self.request_supervisor();

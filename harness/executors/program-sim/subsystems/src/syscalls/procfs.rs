@@ -12,12 +12,6 @@ pub(crate) fn auxiliary_value(pid: Pid, key: u64) -> Result<u64, Errno> {
     entry.map(|[_, value]| u64::from_ne_bytes(*value)).ok_or(Errno(libc::ENOENT))
 }
 
-/// The open descriptors of a thread, in ascending order.
-pub(crate) fn descriptors(tid: Tid) -> impl Iterator<Item = i32> {
-    let entries = fs::read_dir(format!("/proc/{tid}/fd")).into_iter().flatten().flatten();
-    entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok())
-}
-
 /// Whether a signal (1 to 64) is in any of the named sets of a thread's `status` file.
 pub(crate) fn is_in_signal_sets(tid: Tid, names: &[&str], signal: i32) -> bool {
     let status = fs::read(format!("/proc/{tid}/status")).unwrap_or_default();

@@ -12,8 +12,8 @@ pub trait HostClocks {
     /// The instant at which `clock` (a `libc::CLOCK_*`) of `host` reads `reading` nanoseconds.
     fn instant(&self, host: Host, clock: i32, reading: u64, now: Nanos) -> Nanos;
 
-    /// The nanoseconds on the wall clock of `host`.
-    fn wall_clock(&self, host: Host, now: Nanos) -> u64;
+    /// The nanoseconds on `clock` of `host`, which must be one that can be skewed.
+    fn reading(&self, host: Host, clock: i32, now: Nanos) -> u64;
 
     /// Sets the times and steps of the clocks that can be skewed.
     fn fill(&self, host: Host, now: Nanos, page: &mut ClockPage);
@@ -32,7 +32,10 @@ impl Context {
 
     /// The nanoseconds on a host's wall clock at an instant since its clocks were last changed.
     pub fn wall_clock_at(&self, host: Host, instant: Nanos) -> u64 {
-        self.clocks.as_ref().map_or(duress_kernel::EPOCH_NS + instant, |clocks| clocks.wall_clock(host, instant))
+        match &self.clocks {
+            Some(clocks) => clocks.reading(host, libc::CLOCK_REALTIME, instant),
+            None => duress_kernel::EPOCH_NS + instant,
+        }
     }
 
     /// The deadline of a call's relative timeout, which no skew affects.
@@ -40,10 +43,11 @@ impl Context {
         call.started.saturating_add(duration)
     }
 
-    /// The readings of a host's wall clock for which its threads wait.
+    /// The readings of a host's wall clock for which its threads and timer descriptors wait.
     pub fn wall_deadlines(&self, host: Host) -> impl Iterator<Item = u64> {
         let threads = self.threads.values().filter(move |thread| self.host(thread.tid) == host);
-        threads.filter_map(|thread| self.kernel.thread(thread.id).wall_deadline.get())
+        let waits = threads.filter_map(|thread| self.kernel.thread(thread.id).wall_deadline.get());
+        waits.chain(self.kernel.wall_timers(host))
     }
 
     /// Follows a change of a host's clocks. `offsets` are those of the realtime, monotonic and boottime clocks, if they
@@ -54,6 +58,10 @@ impl Context {
         (clock.offsets, clock.is_drifting) = (offsets.unwrap_or_default(), offsets.is_none());
         if offsets.is_none() {
             self.select_processes(|pid, _| self.host(pid) == host).into_iter().for_each(|pid| self.stop_threads(pid));
+        }
+        if let Some(clocks) = &self.clocks {
+            let now = self.now();
+            self.kernel.reschedule_timers(host, |clock, reading| clocks.instant(host, clock, reading, now));
         }
         self.recheck(|thread, call| {
             call.host == host && matches!(thread.state(), State::Parked(Wait { deadline: Just(_), .. }))

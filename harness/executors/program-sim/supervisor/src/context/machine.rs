@@ -65,6 +65,10 @@ impl Machine for Remote<'_> {
     fn instant(&self, host: Host, clock: i32, reading: u64, now: Nanos) -> Result<Nanos, Errno> {
         self.clocks.map(|clocks| clocks.instant(host, clock, reading, now)).ok_or(Errno(libc::EINVAL))
     }
+
+    fn reading(&self, host: Host, clock: i32, now: Nanos) -> Result<u64, Errno> {
+        self.clocks.map(|clocks| clocks.reading(host, clock, now)).ok_or(Errno(libc::EINVAL))
+    }
 }
 
 impl Context {

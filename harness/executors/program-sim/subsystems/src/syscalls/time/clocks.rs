@@ -152,6 +152,8 @@ impl ClockTable {
             .into_iter()
             .try_for_each(|clock| state.models[clock as usize].change(restart, changes, true_time(clock, now)));
         let [realtime, monotonic, boottime] = state.models.each_ref().map(ClockModel::constant_offset);
+        // The kernel asks for the new deadlines of its timers.
+        drop(state);
         cx.clocks_changed(host, realtime.zip(monotonic).zip(boottime).map(|((a, b), c)| [a, b, c]));
         result
     }
@@ -170,8 +172,9 @@ impl HostClocks for ClockTable {
         skewable(clock).map_or(reading.saturating_sub(EPOCH_NS), |clock| self.skewed_expiry(host, clock, reading, now))
     }
 
-    fn wall_clock(&self, host: Host, now: Nanos) -> u64 {
-        self.host(host).models[Clock::Realtime as usize].time(true_time(Clock::Realtime, now)) as u64
+    fn reading(&self, host: Host, clock: i32, now: Nanos) -> u64 {
+        let clock = skewable(clock).expect("the clock can be skewed");
+        self.host(host).models[clock as usize].time(true_time(clock, now)) as u64
     }
 
     fn fill(&self, host: Host, now: Nanos, page: &mut ClockPage) {

@@ -3,7 +3,6 @@
 pub(crate) mod clocks;
 pub(crate) mod control;
 mod posix_timer;
-mod timerfd;
 mod timers;
 pub(crate) mod tsc;
 pub(crate) mod units;
@@ -12,6 +11,7 @@ mod vdso;
 use std::rc::Rc;
 
 use duress_clock::Clock;
+use duress_kernel::Kind;
 use duress_supervisor::{Call, Context, Errno, Nanos, Outcome, Pid, Rule, Subsystem, Tid};
 
 use self::clocks::{ClockTable, Source, UPTIME};
@@ -20,7 +20,7 @@ use self::units::{Format, SECOND, TICK};
 use crate::syscalls::machine::RESIDENT_KB;
 use crate::syscalls::results::put_optional;
 
-const CALLS: [i64; 9] = [
+const CALLS: [i64; 10] = [
     libc::SYS_adjtimex,
     libc::SYS_clock_adjtime,
     libc::SYS_clock_getres,
@@ -28,6 +28,7 @@ const CALLS: [i64; 9] = [
     libc::SYS_clock_nanosleep,
     libc::SYS_getrusage,
     libc::SYS_gettimeofday,
+    libc::SYS_preadv2,
     libc::SYS_time,
     libc::SYS_times,
 ];
@@ -68,6 +69,15 @@ fn getrusage(cx: &Context, call: &Call) -> Result<(), Errno> {
     // The fields `ru_utime`, `ru_stime` and `ru_maxrss`.
     usage[..5].copy_from_slice(&[seconds, micros, 0, 0, RESIDENT_KB]);
     cx.put(call.tid, call.args[1], &usage)
+}
+
+/// The kernel has no `preadv2`, and the placeholder of a timerfd never expires. C libraries fall back to `readv`.
+fn refuse_timer_read(cx: &mut Context, call: &Call) -> Result<Outcome, Errno> {
+    let reads_at_position = call.args[3] == u64::MAX;
+    match cx.kernel().file_of(call).map(|file| cx.kernel().file(file).kind) {
+        Some(Kind::Timer(_)) if reads_at_position => Err(cx.refuse(call, "a timerfd", libc::ENOSYS)),
+        _ => Ok(Outcome::Next),
+    }
 }
 
 impl Subsystem for Time {
@@ -114,6 +124,7 @@ impl Subsystem for Time {
                 put_optional(cx, call, first, &[cx.cpu_time(call.pid) / TICK, 0, 0, 0])?;
                 return Ok(Outcome::Return((UPTIME / TICK + cx.now() / TICK) as i64));
             }
+            libc::SYS_preadv2 => return refuse_timer_read(cx, call),
             libc::SYS_getrusage => getrusage(cx, call)?,
             libc::SYS_adjtimex => self.adjtimex(cx, call, first)?,
             libc::SYS_clock_adjtime => self.adjtimex(cx, call, second)?,

@@ -1,4 +1,4 @@
-//! Interval timers, POSIX timers and timer descriptors.
+//! Interval timers and POSIX timers, which send signals. The kernel has the timer descriptors.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -7,12 +7,10 @@ use duress_supervisor::{Call, Context, Errno, Nanos, Outcome, Pid};
 
 use super::clocks::{ClockTable, Source};
 use super::posix_timer::PosixTimer;
-use super::timerfd::{Tag, TimerFd};
 use super::units::{Format, SECOND};
-use crate::syscalls::procfs;
-use crate::syscalls::results::{checked, put_optional};
+use crate::syscalls::results::put_optional;
 
-pub(super) const CALLS: [i64; 11] = [
+pub(super) const CALLS: [i64; 8] = [
     libc::SYS_alarm,
     libc::SYS_getitimer,
     libc::SYS_setitimer,
@@ -21,9 +19,6 @@ pub(super) const CALLS: [i64; 11] = [
     libc::SYS_timer_getoverrun,
     libc::SYS_timer_gettime,
     libc::SYS_timer_settime,
-    libc::SYS_timerfd_create,
-    libc::SYS_timerfd_gettime,
-    libc::SYS_timerfd_settime,
 ];
 
 /// The maximum number of POSIX timers per process.
@@ -38,8 +33,6 @@ enum Key {
     Interval(Pid, i32),
     /// A POSIX timer, by its ID.
     Posix(Pid, i32),
-    /// A timerfd, by its serial number.
-    Descriptor(u64),
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -51,8 +44,6 @@ struct Armed {
     interval: Nanos,
     /// The instant of the next expiration.
     due: Nanos,
-    /// For a timerfd, the process and descriptor where it was last seen.
-    location: (Pid, i32),
 }
 
 /// The timers of all processes.
@@ -61,7 +52,6 @@ pub(super) struct Timers {
     clocks: Rc<ClockTable>,
     armed: BTreeMap<Key, Armed>,
     posix: BTreeMap<(Pid, i32), PosixTimer>,
-    last_serial: u64,
 }
 
 impl Timers {
@@ -82,15 +72,15 @@ impl Timers {
             libc::SYS_alarm => {
                 let key = Key::Interval(call.pid, libc::SIGALRM);
                 let [_, left] = self.setting(cx, key);
-                self.arm(cx, call, (key, Source::True(0)), false, [0, u64::from(first as u32) * SECOND]);
+                self.arm(cx, (key, Source::True(0)), false, [0, u64::from(first as u32) * SECOND]);
                 return Ok(Outcome::Return(left.div_ceil(SECOND) as i64));
             }
-            libc::SYS_getitimer | libc::SYS_timer_gettime | libc::SYS_timerfd_gettime => {
-                let (key, _) = self.find(cx, call)?;
+            libc::SYS_getitimer | libc::SYS_timer_gettime => {
+                let (key, _) = self.find(call)?;
                 cx.put(call.tid, second, &encode(self.setting(cx, key)))?;
             }
-            libc::SYS_setitimer | libc::SYS_timer_settime | libc::SYS_timerfd_settime => {
-                let (key, source) = self.find(cx, call)?;
+            libc::SYS_setitimer | libc::SYS_timer_settime => {
+                let (key, source) = self.find(call)?;
                 let (flags, [interval, value], old) = match key {
                     Key::Interval(..) if second == 0 => (0, [[0; 2]; 2], third),
                     Key::Interval(..) => (0, cx.get(call.tid, second)?, third),
@@ -98,11 +88,7 @@ impl Timers {
                 };
                 let new = [format.decode(interval)?, format.decode(value)?];
                 put_optional(cx, call, old, &encode(self.setting(cx, key)))?;
-                if let Key::Descriptor(_) = key {
-                    let timer = TimerFd::borrow(cx, call.tid, id)?;
-                    timer.reset(timer.tag()?)?;
-                }
-                self.arm(cx, call, (key, source), flags & libc::TIMER_ABSTIME != 0, new);
+                self.arm(cx, (key, source), flags & libc::TIMER_ABSTIME != 0, new);
             }
             libc::SYS_timer_create => {
                 let free = (0..MAX_POSIX_TIMERS).find(|id| !self.posix.contains_key(&(call.pid, *id)));
@@ -118,27 +104,17 @@ impl Timers {
             libc::SYS_timer_getoverrun => {
                 return Ok(Outcome::Return(self.posix.get(&(call.pid, id)).ok_or(INVALID)?.overruns.into()));
             }
-            libc::SYS_timerfd_create => {
-                let fd = checked(cx.execute_call(call))?;
-                self.last_serial += 1;
-                TimerFd::borrow(cx, call.tid, fd as i32)?.reset(Tag { serial: self.last_serial, clock: id })?;
-                return Ok(Outcome::Return(fd));
-            }
             _ => return Ok(Outcome::Next),
         }
         Ok(Outcome::Return(0))
     }
 
     /// The timer that a call's first argument names, and its clock.
-    fn find(&self, cx: &Context, call: &Call) -> Result<(Key, Source), Errno> {
+    fn find(&self, call: &Call) -> Result<(Key, Source), Errno> {
         let (pid, id) = (call.pid, call.args[0] as i32);
         match (call.number, id) {
             (libc::SYS_timer_gettime | libc::SYS_timer_settime, _) => {
                 Ok((Key::Posix(pid, id), self.posix.get(&(pid, id)).ok_or(INVALID)?.source))
-            }
-            (libc::SYS_timerfd_gettime | libc::SYS_timerfd_settime, _) => {
-                let tag = TimerFd::borrow(cx, call.tid, id)?.tag()?;
-                Ok((Key::Descriptor(tag.serial), Source::of(cx, call, tag.clock)?))
             }
             (_, libc::ITIMER_REAL) => Ok((Key::Interval(pid, libc::SIGALRM), Source::True(0))),
             (_, libc::ITIMER_VIRTUAL) => Ok((Key::Interval(pid, libc::SIGVTALRM), Source::ProcessCpu(pid))),
@@ -153,7 +129,7 @@ impl Timers {
         self.armed.get(&key).map_or([0; 2], |timer| [timer.interval, left(timer)])
     }
 
-    fn arm(&mut self, cx: &Context, call: &Call, timer: (Key, Source), absolute: bool, setting: [Nanos; 2]) {
+    fn arm(&mut self, cx: &Context, timer: (Key, Source), absolute: bool, setting: [Nanos; 2]) {
         let ((key, mut source), [interval, mut value]) = (timer, setting);
         if value == 0 {
             self.armed.remove(&key);
@@ -163,8 +139,8 @@ impl Timers {
             source = source.relative();
             value = value.saturating_add(self.clocks.time(cx, source));
         }
-        let (due, location) = (self.clocks.expiry(cx, source, value), (call.pid, call.args[0] as i32));
-        self.armed.insert(key, Armed { source, value, interval, due, location });
+        let due = self.clocks.expiry(cx, source, value);
+        self.armed.insert(key, Armed { source, value, interval, due });
     }
 
     /// Recomputes all expirations after a clock has changed.
@@ -184,7 +160,7 @@ impl Timers {
             let time = self.clocks.time(cx, timer.source);
             if !timer.source.is_cpu() || time >= timer.value {
                 let count = 1 + time.saturating_sub(timer.value).checked_div(timer.interval).unwrap_or(0);
-                if !self.notify(cx, key, &mut timer, count) || timer.interval == 0 {
+                if !self.notify(cx, key, &timer, count) || timer.interval == 0 {
                     continue;
                 }
                 // The clock is behind the value if a heal has moved the deadline.
@@ -196,25 +172,18 @@ impl Timers {
     }
 
     /// Delivers `count` expirations. Returns whether the timer still exists.
-    fn notify(&mut self, cx: &mut Context, key: Key, timer: &mut Armed, count: u64) -> bool {
+    fn notify(&mut self, cx: &mut Context, key: Key, timer: &Armed, count: u64) -> bool {
         match key {
             Key::Interval(pid, signal) => cx.signal(pid, signal),
             Key::Posix(pid, id) => {
                 let Some(posix) = self.posix.get_mut(&(pid, id)) else { return false };
                 posix.expire(cx, pid, id, count, timer.interval != 0);
             }
-            Key::Descriptor(serial) => {
-                let Some((location, mut descriptor)) = locate(cx, serial, timer.location) else { return false };
-                timer.location = location;
-                if let Err(error) = descriptor.expire(count) {
-                    cx.abort(format!("timerfd needs a kernel with CONFIG_CHECKPOINT_RESTORE: {error}"));
-                }
-            }
         }
         true
     }
 
-    /// Deletes the POSIX timers of a process. The other kinds survive `exec`.
+    /// Deletes the POSIX timers of a process. Interval timers survive `exec`.
     pub(super) fn exec(&mut self, pid: Pid) {
         self.posix.retain(|(owner, _), _| *owner != pid);
         self.armed.retain(|key, _| !matches!(key, Key::Posix(owner, _) if *owner == pid));
@@ -224,14 +193,4 @@ impl Timers {
         self.exec(pid);
         self.armed.retain(|key, _| !matches!(key, Key::Interval(owner, _) if *owner == pid));
     }
-}
-
-/// Finds a timerfd, which may have been duplicated, inherited or closed since it was last seen.
-fn locate(cx: &Context, serial: u64, last_seen: (Pid, i32)) -> Option<((Pid, i32), TimerFd)> {
-    let probe = |(pid, fd)| {
-        let timer = TimerFd::borrow(cx, pid, fd).ok()?;
-        (timer.tag().ok()?.serial == serial).then_some(((pid, fd), timer))
-    };
-    let descriptors = |pid| procfs::descriptors(pid).map(move |fd| (pid, fd));
-    probe(last_seen).or_else(|| cx.processes().into_iter().flat_map(descriptors).find_map(probe))
 }

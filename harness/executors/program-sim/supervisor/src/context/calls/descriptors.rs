@@ -1,6 +1,6 @@
 //! Calls that create, copy or send descriptors, and so change the kernel's tables.
 
-use duress_kernel::{Channel, Epoll, Kind};
+use duress_kernel::{Channel, Epoll, Kind, Timer};
 use nix::fcntl::{FcntlArg, fcntl};
 
 use crate::context::files::pipe_capacity;
@@ -21,7 +21,7 @@ pub(super) fn rules() -> impl Iterator<Item = Rule> {
     let stopped = [
         libc::SYS_dup, libc::SYS_dup2, libc::SYS_dup3, libc::SYS_close_range, libc::SYS_pipe, libc::SYS_pipe2,
         libc::SYS_socketpair, libc::SYS_eventfd, libc::SYS_eventfd2, libc::SYS_epoll_create, libc::SYS_epoll_create1,
-        libc::SYS_setsockopt, libc::SYS_shutdown,
+        libc::SYS_timerfd_create, libc::SYS_setsockopt, libc::SYS_shutdown,
     ];
     #[rustfmt::skip]
     let commands = [
@@ -59,6 +59,12 @@ pub(super) fn handle(cx: &mut Context, call: &Call) -> Result<Outcome, Errno> {
         }
         libc::SYS_eventfd => counter(cx, call, 0),
         libc::SYS_eventfd2 => counter(cx, call, second),
+        libc::SYS_timerfd_create => {
+            let fd = result(cx.execute_call(call))?;
+            let is_nonblocking = second as i32 & libc::TFD_NONBLOCK != 0;
+            cx.simulate_descriptor(call, fd as i32, Kind::Timer(Timer::new(first as i32)), is_nonblocking)?;
+            Ok(Outcome::Return(fd))
+        }
         libc::SYS_signalfd | libc::SYS_signalfd4 => {
             let fd = result(cx.execute_call(call))?;
             cx.set_signalfd(call, fd as i32, cx.get(call.tid, second)?).map(|()| Outcome::Return(fd))
@@ -218,7 +224,7 @@ impl Context {
 
     fn prepare_to_send(&mut self, call: &Call, fd: i32, file: FileId) {
         let kept = match self.kernel.file(file).kind {
-            Kind::Epoll(_) => self.borrow(call.tid, fd).and_then(|real| self.keep_sent_instance(file, real)),
+            Kind::Epoll(_) | Kind::Timer(_) => self.borrow(call.tid, fd).and_then(|real| self.keep_sent_instance(file, real)),
             Kind::Socket(_) => self.borrow(call.tid, fd).and_then(|real| self.keep_sent_socket(file, &real)),
             _ => return self.hand_over(file),
         };

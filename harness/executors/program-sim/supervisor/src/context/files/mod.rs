@@ -105,7 +105,7 @@ impl Context {
         Ok(())
     }
 
-    /// Keeps an epoll instance open, because a program is sending it to another.
+    /// Keeps an epoll instance or a timerfd open, because a program is sending it to another.
     pub(super) fn keep_sent_instance(&mut self, file: FileId, real: OwnedFd) -> Result<(), Errno> {
         sys::is_same_file(&real, &real)?;
         if self.files.sent_instances.iter().all(|(other, _)| *other != file) {

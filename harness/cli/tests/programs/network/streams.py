@@ -1,0 +1,98 @@
+"""n1 sends generated streams to n2 and to itself, which echo them. It prints how each stream came back.
+
+The writes have all sizes and pauses, so a stream keeps changing between direct delivery and the TCP model. With `ticks`, n1
+sends numbered messages instead, and n2 prints each one that it reads.
+
+Usage: streams.py streams|ticks NAME ADDRESS_OF_N2
+"""
+
+import os
+import random
+import socket
+import sys
+import threading
+import time
+
+MODE, NAME, PEER = sys.argv[1:]
+PORT, SECONDS, TICK_BYTES = 7000, 9, 77
+
+
+def say(line):
+    os.write(1, f"{line}\n".encode())
+
+
+def connect(address):
+    for _ in range(600):
+        try:
+            return socket.create_connection((address, PORT))
+        except ConnectionRefusedError:
+            time.sleep(0.01)
+    sys.exit(f"{address} does not listen")
+
+
+def write(connection, choices, written):
+    for _ in range(choices.randrange(1, 40)):
+        data = choices.randbytes(choices.choice([1, 100, 100, 1448, 2036, 5000, 11_584, 11_585, 70_000]))
+        written.append(data)
+        connection.sendall(data)
+        # `sleep` takes at least a millisecond, by when a message has arrived.
+        if choices.random() < 0.5:
+            time.sleep(choices.choice([0.001, 0.01]))
+    connection.shutdown(socket.SHUT_WR)
+
+
+def exchange(address, seed):
+    choices, written, read = random.Random(seed), [], []
+    read_pause = choices.choice([0, 0, 0.02])
+    with connect(address) as connection:
+        if choices.random() < 0.25:
+            connection.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 8192)
+        writer = threading.Thread(target=write, args=(connection, choices, written))
+        writer.start()
+        while data := connection.recv(1 << 16):
+            read.append(data)
+            if read_pause:
+                time.sleep(read_pause)
+        writer.join()
+    return "intact" if b"".join(read) == b"".join(written) else "damaged"
+
+
+def keep_exchanging(address, first_seed):
+    end = time.monotonic() + SECONDS
+    for seed in range(first_seed, first_seed + 1000):
+        try:
+            ending = exchange(address, seed)
+        except OSError as error:
+            ending = type(error).__name__
+        say(f"stream {ending}")
+        if time.monotonic() > end:
+            break
+    say("finished")
+
+
+def send_ticks():
+    connection = connect(PEER)
+    time.sleep(1)
+    for number in range(1, 41):
+        connection.send(f"tick {number}".ljust(TICK_BYTES).encode())
+        time.sleep(0.01)
+
+
+def serve(connection):
+    with connection:
+        while data := connection.recv(1 << 16):
+            if MODE == "ticks":
+                say(data.decode().strip())
+            else:
+                connection.sendall(data)
+
+
+listener = socket.create_server(("", PORT))
+if (MODE, NAME) == ("ticks", "n1"):
+    threading.Thread(target=send_ticks).start()
+if (MODE, NAME) == ("streams", "n1"):
+    for index, address in enumerate([PEER, PEER, PEER, "127.0.0.1"]):
+        threading.Thread(target=keep_exchanging, args=(address, index * 1000)).start()
+say("listening")
+while True:
+    threading.Thread(target=serve, args=(listener.accept()[0],)).start()
