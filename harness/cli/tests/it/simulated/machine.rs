@@ -56,6 +56,23 @@ fn clock_faults_are_verified_and_reach_child_processes() {
     assert_eq!(days, ["2030-01-01", "2030-01-03", "2030-01-01"]);
 }
 
+/// As timerfd_create(2) says, an absolute timer follows its clock, and a relative one ignores a jump.
+#[requires("userns", "redis-server", "/usr/bin/python3")]
+#[test]
+fn timer_descriptors_follow_skewed_clocks() {
+    let faults = "duration: 8s\nfaults:
+      - {at: 1s, duration: 1500ms, clock-jump: {hosts: n1, by: 1h}}
+      - {at: 3s, duration: 4s, clock-rate: {hosts: n1, by: 2x, clocks: all}}";
+    let workspace = Workspace::new();
+    workspace.write("timers.py", include_str!("../../programs/skewed_timers.py"));
+    workspace.write("s.yaml", &redis_scenario("(/usr/bin/python3 -S {here}/timers.py &)", faults));
+    let log = simulate(&workspace, 1);
+    let expirations: Vec<_> = log.lines().filter_map(|line| line.strip_prefix("timer ")).collect();
+    let expected =
+        ["wall at 1 s, count 1", "periodic at 1 s, count 36", "relative at 2 s, count 1", "monotonic at 5 s, count 1"];
+    assert_eq!(expirations, expected, "{log}");
+}
+
 /// The outside file stands for any input that the simulator does not control, such as `rdrand`.
 #[requires("userns", "redis-server")]
 #[test]

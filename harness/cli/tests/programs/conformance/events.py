@@ -82,11 +82,11 @@ def timerfd_before_every_wait():
 
 
 def timerfd_sent_to_a_socket():
-    left, right = socket.socketpair()
+    left, right = socketpair()
     fd = timerfd(100 * 1000 * MS)
-    socket.send_fds(left, [b"x"], [fd])
+    send_fds(left, [b"x"], [fd])
     os.close(fd)
-    _, (received,), *_ = socket.recv_fds(right, 1, 1)
+    _, (received,), *_ = recv_fds(right, 1, 1)
     yield ready(received), C.timerfd_settime(received, 0, longs(0, 0, 0, MS), None), _count(received)
 
 
