@@ -43,6 +43,7 @@ pub(crate) const STORAGE_CALLS: &[i64] = &[
     SYS_statx, SYS_newfstatat, SYS_stat, SYS_lstat, SYS_fstat, SYS_access, SYS_faccessat, SYS_faccessat2, SYS_readlink,
     SYS_readlinkat, SYS_mkdir, SYS_mkdirat, SYS_rename, SYS_renameat, SYS_renameat2, SYS_unlink, SYS_unlinkat,
     SYS_ftruncate, SYS_fallocate, SYS_io_setup, SYS_io_destroy, SYS_mmap, SYS_socket, SYS_eventfd2,
+    SYS_utimensat, SYS_getdents64, SYS_timerfd_create,
 ];
 
 pub(crate) fn rules() -> Vec<Rule> {
