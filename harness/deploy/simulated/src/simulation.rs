@@ -111,6 +111,7 @@ pub fn simulate(
         trace_hash: format!("{:016x}", crate::output_hash::fold_output(report.stop_hash, directory)?),
         message_hash: format!("{:016x}", report.message_hash),
         stops: report.stops,
+        direct_messages: report.direct_messages,
         virtual_ns: report.virtual_time,
         cores: cores.take(),
         files: loaded.take().map(|path| (path.display().to_string(), path)).collect(),

@@ -131,6 +131,28 @@ def delivery_within_a_node_is_immediate():
     yield attempt(server.recv, 1, MSG_DONTWAIT), os.get_blocking(server.fileno())
 
 
+def small_writes_keep_their_order():
+    a, b = tcp_pair()
+    pieces = [bytes([index]) * size for index, size in enumerate([1, 2036, 2037, 20_000, 5, 11_584, 11_585, 7] * 2)]
+    for piece in pieces:
+        a.sendall(piece)
+    a.shutdown(SHUT_WR)
+    yield read_all(b) == b"".join(pieces), _state(b)
+
+
+def small_writes_fill_the_window():
+    a, b = tcp_pair()
+    a.setblocking(False)
+    yield [read(b) for _ in range(3) if write(a, b"ping")], fill(a, 100) > 100_000, ready(a)
+
+
+def each_small_write_is_an_edge():
+    a, b = tcp_pair()
+    epoll = watching(b, IN | EDGE)
+    yield [(write(a), reported(epoll, 60), reported(epoll)) for _ in range(3)], ioctl_int(b, FIONREAD)
+    yield b.close(), wait_for(a, RDHUP), read(a)
+
+
 def accept_queue():
     listener = listening(backlog=1)
     address = listener.getsockname()

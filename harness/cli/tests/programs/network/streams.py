@@ -30,7 +30,14 @@ def connect(address):
     sys.exit(f"{address} does not listen")
 
 
-def write(connection, choices, written):
+def write(connection, choices, written, errors):
+    try:
+        write_all(connection, choices, written)
+    except OSError as error:
+        errors.append(error)
+
+
+def write_all(connection, choices, written):
     for _ in range(choices.randrange(1, 40)):
         data = choices.randbytes(choices.choice([1, 100, 100, 1448, 2036, 5000, 11_584, 11_585, 70_000]))
         written.append(data)
@@ -42,18 +49,21 @@ def write(connection, choices, written):
 
 
 def exchange(address, seed):
-    choices, written, read = random.Random(seed), [], []
+    choices, written, read, errors = random.Random(seed), [], [], []
     read_pause = choices.choice([0, 0, 0.02])
     with connect(address) as connection:
         if choices.random() < 0.25:
             connection.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 8192)
-        writer = threading.Thread(target=write, args=(connection, choices, written))
+        writer = threading.Thread(target=write, args=(connection, choices, written, errors))
         writer.start()
         while data := connection.recv(1 << 16):
             read.append(data)
             if read_pause:
                 time.sleep(read_pause)
         writer.join()
+    # An error is reported once, so the reader may have seen only the end of the stream.
+    if errors:
+        raise ConnectionResetError
     return "intact" if b"".join(read) == b"".join(written) else "damaged"
 
 
@@ -62,8 +72,8 @@ def keep_exchanging(address, first_seed):
     for seed in range(first_seed, first_seed + 1000):
         try:
             ending = exchange(address, seed)
-        except OSError as error:
-            ending = type(error).__name__
+        except ConnectionError:
+            ending = "reset"
         say(f"stream {ending}")
         if time.monotonic() > end:
             break

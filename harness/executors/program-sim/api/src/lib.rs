@@ -141,6 +141,8 @@ pub struct SimulationRecord {
     pub message_hash: String,
     /// The number of stops.
     pub stops: u64,
+    /// The number of messages that the shared kernel has delivered without the supervisor.
+    pub direct_messages: u64,
     /// The virtual duration of the run, including start-up, in nanoseconds.
     pub virtual_ns: u64,
     /// The real CPU time of the supervisor and all programs, in nanoseconds.

@@ -77,6 +77,8 @@ pub struct Report {
     pub shim_calls: u64,
     /// The number of messages.
     pub messages: u64,
+    /// The number of those that the kernel has delivered without the supervisor.
+    pub direct_messages: u64,
     /// The virtual time at the end.
     pub virtual_time: Nanos,
 }

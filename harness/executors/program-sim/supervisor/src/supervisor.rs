@@ -54,9 +54,9 @@ pub fn run(mut config: Config, mut subsystems: Vec<Box<dyn Subsystem>>) -> io::R
     cx.kill_all();
     cx.trace.flush()?;
     let duress_kernel::Trace { hash: stop_hash, shim_calls, .. } = cx.kernel.trace;
-    let stops = cx.stops();
+    let (stops, direct_messages) = (cx.stops(), cx.kernel.messages.delivered);
     let (message_hash, messages) = (cx.trace.message_hash, cx.trace.messages);
-    Ok(Report { end, stop_hash, message_hash, stops, shim_calls, messages, virtual_time: cx.now() })
+    Ok(Report { end, stop_hash, message_hash, stops, shim_calls, messages, direct_messages, virtual_time: cx.now() })
 }
 
 fn is_protection_fault(info: &sys::SignalInfo) -> bool {

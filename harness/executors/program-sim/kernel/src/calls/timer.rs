@@ -16,6 +16,7 @@ const MIN_PERIOD: Nanos = 50_000;
 shared! {
     /// The state of a timerfd.
     #[derive(Clone, Copy, Debug)]
+    #[non_exhaustive]
     pub struct Timer {
         /// `CLOCK_REALTIME`, `CLOCK_MONOTONIC` or `CLOCK_BOOTTIME`.
         clock: i32,

@@ -19,6 +19,7 @@ const MAX_DELIVERIES: usize = 1_024;
 shared! {
     /// The permission to deliver a socket's writes directly.
     #[derive(Clone, Copy, Debug)]
+    #[non_exhaustive]
     pub struct Route {
         /// The other end of the connection.
         pub peer: FileId,
@@ -32,6 +33,13 @@ shared! {
         pub key: u64,
         /// The position in the stream of the next byte to arrive.
         pub position: u64,
+    }
+}
+
+impl Route {
+    /// A route without latency, whose limits let nothing pass.
+    pub fn new(peer: FileId, position: u64) -> Route {
+        Route { peer, window: 0, capacity: 0, latency: 0, key: 0, position }
     }
 }
 
@@ -49,6 +57,7 @@ shared! {
 shared! {
     /// A write that has arrived.
     #[derive(Clone, Copy, Debug)]
+    #[non_exhaustive]
     pub struct Delivery {
         /// The socket that was written to.
         pub sender: FileId,
@@ -65,10 +74,13 @@ shared! {
 
 shared! {
     /// The messages of all sockets.
+    #[non_exhaustive]
     pub struct Messages {
         /// Whether the supervisor must see each delivery between hosts before another thread starts its turn.
         pub inspects_deliveries: bool,
-        /// Invariant: the messages of a socket are exactly its output queue, and the socket has a route.
+        /// The number of deliveries so far.
+        pub delivered: u64,
+        /// Invariant: a socket with messages has a route, and they make up its whole output queue.
         in_flight: Slab<Message, MAX_IN_FLIGHT>,
         arrivals: Ranking<Message, MAX_IN_FLIGHT>,
         /// The deliveries that the model has yet to account for.
@@ -195,6 +207,7 @@ impl Kernel {
         }
         let unread = self.files[peer].unread() as u32 + length;
         self.messages.journal.push(Delivery { sender, length, unread, sent, arrived: due })?;
+        self.messages.delivered += 1;
         let (mut output, mut input) = (self.files[sender].output, self.files[peer].input);
         let mut payloads = self.messages.payloads;
         // A failure ends the simulation.

@@ -108,8 +108,18 @@ impl Bridge {
         }
     }
 
-    /// Advances the model, and exchanges all changes with the kernel.
+    /// Like [`exchange`](Self::exchange), during a call. A trigger must see a packet from another host before its receiver
+    /// runs, so such a packet makes the subsystems settle.
     pub(super) fn synchronize(&mut self, cx: &mut Context) -> Result<(), Errno> {
+        self.exchange(cx)?;
+        if self.model.wire.trace.iter().any(|packet| packet.from.0 != packet.to.0) {
+            cx.kernel_mut().request_supervisor();
+        }
+        Ok(())
+    }
+
+    /// Advances the model, and exchanges all changes with the kernel.
+    pub(super) fn exchange(&mut self, cx: &mut Context) -> Result<(), Errno> {
         self.report_deliveries(cx);
         for delivery in cx.kernel().messages.journal() {
             self.model.account_for(self.entries[&delivery.sender].id, delivery);
@@ -132,11 +142,15 @@ impl Bridge {
 
     /// Passes the bytes that a program has written to the model, including those that are in flight in the kernel.
     pub(super) fn take_output(&mut self, cx: &mut Context, file: FileId, id: SocketId) {
-        let mut written = Vec::new();
-        cx.kernel_mut().take_output(file, |bytes| written.extend_from_slice(bytes));
-        if written.is_empty() {
+        let bytes = cx.kernel().file(file).unsent();
+        if bytes == 0 {
             return;
         }
+        if cx.kernel().messages.is_sending(file) {
+            cx.note(format_args!("the model takes over {bytes} bytes in flight from socket {}", id.0));
+        }
+        let mut written = Vec::new();
+        cx.kernel_mut().take_output(file, |bytes| written.extend_from_slice(bytes));
         // The file's events must not change before `push`, which would then miss that it becomes writable.
         if let Kind::Socket(socket) = &mut cx.kernel_mut().file_mut(file).kind {
             socket.unacknowledged += written.len() as u32;

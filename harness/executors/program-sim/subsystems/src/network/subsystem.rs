@@ -99,7 +99,7 @@ impl Subsystem for Network {
     }
 
     fn settle(&mut self, cx: &mut Context) {
-        if let Err(error) = self.bridge.borrow_mut().synchronize(cx) {
+        if let Err(error) = self.bridge.borrow_mut().exchange(cx) {
             cx.abort(format!("the virtual network failed: {error}"));
         }
         self.publish_packets(cx);

@@ -33,10 +33,11 @@ impl Model {
         if sending.unacknowledged() >= send_quarter as usize {
             return None;
         }
-        let frame = self.data_frame(id, Vec::new())?;
-        let (latency, key) = self.wire.healthy_latency(&frame)?;
-        let window = send_quarter.min(sending.largest_segment() as u32);
-        Some(Route { peer, window, capacity: receive_quarter.saturating_sub(1), latency, key, position })
+        let mut route = Route::new(peer, position);
+        (route.latency, route.key) = self.wire.healthy_latency(&self.data_frame(id, Vec::new())?)?;
+        route.window = send_quarter.min(sending.largest_segment() as u32);
+        route.capacity = receive_quarter.saturating_sub(1);
+        Some(route)
     }
 
     /// Adds a message that the kernel has delivered to the trace and to the counters of its link.

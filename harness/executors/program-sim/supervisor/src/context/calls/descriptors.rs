@@ -224,7 +224,9 @@ impl Context {
 
     fn prepare_to_send(&mut self, call: &Call, fd: i32, file: FileId) {
         let kept = match self.kernel.file(file).kind {
-            Kind::Epoll(_) | Kind::Timer(_) => self.borrow(call.tid, fd).and_then(|real| self.keep_sent_instance(file, real)),
+            Kind::Epoll(_) | Kind::Timer(_) => {
+                self.borrow(call.tid, fd).and_then(|real| self.keep_sent_instance(file, real))
+            }
             Kind::Socket(_) => self.borrow(call.tid, fd).and_then(|real| self.keep_sent_socket(file, &real)),
             _ => return self.hand_over(file),
         };
