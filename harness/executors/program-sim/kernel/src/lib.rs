@@ -31,11 +31,11 @@ use core::sync::atomic::{AtomicI32, AtomicU32};
 
 pub use call::{Call, Errno, FutexKey, Host, Interrupt, Nanos, Outcome, Pid, Tid, Wait, Wake};
 pub use calls::{
-    AioEvent, AioRing, CALLS, COMMANDS, SHIM_CALLS, Timer, is_status_call, may_enter_kernel_files, message_flags,
+    AioEvent, AioRing, CALLS, COMMANDS, SHIM_CALLS, is_status_call, may_enter_kernel_files, message_flags,
 };
 pub use clock::{ClockPage, EPOCH_NS, HostClock, MAX_READS, READ_COST, UPTIME};
 pub use event::mix;
-pub use files::{Channel, Delivery, Epoll, File, Kind, MAX_DESCRIPTORS, Messages, Route, Socket};
+pub use files::{Channel, Delivery, Epoll, File, Kind, MAX_DESCRIPTORS, Messages, Route, Socket, Timer};
 pub use inode::{Inode, Stored};
 pub use machine::Machine;
 pub use plain::{Plain, bytes_of, bytes_of_mut, zeroed};

@@ -8,10 +8,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
-use duress_kernel::{Kernel, shim};
+use duress_kernel::{Kernel, ThreadId, shim};
 
-use crate::context::thread::Thread;
-use crate::sys::Resume;
 use crate::{Nanos, Tid, sys};
 
 /// The supervisor's mapping of the segment. The programs change the kernel only while [`Running`] borrows this value.
@@ -78,25 +76,27 @@ impl SharedKernel {
         Relay(self.attachment.clone())
     }
 
-    /// Lets a thread run its own code. It may hand its turn to other threads.
-    pub(crate) fn run(&mut self, thread: &mut Thread) -> Running<'_> {
-        self.running.store(thread.tid, Ordering::Relaxed);
-        if self.thread(thread.id).frame.is_some() {
-            return self.wake(thread);
+    /// Lets a thread run its own code, and hand its turn to other threads. `resume` continues it if ptrace has stopped it.
+    pub(crate) fn run(&mut self, id: ThreadId, resume: impl FnOnce()) -> Running<'_> {
+        let first = self.thread(id).tid;
+        self.running.store(first, Ordering::Relaxed);
+        if self.thread(id).frame.is_some() {
+            return self.wake(id);
         }
-        thread.resume(Resume::Continue);
-        Running { kernel: self, first: thread.tid }
+        resume();
+        Running { kernel: self, first }
     }
 
     /// Wakes a thread that sleeps in the shim. Unless it has the turn, it leaves the shim and stops at its call.
-    pub(crate) fn wake(&mut self, thread: &Thread) -> Running<'_> {
-        let word: *const AtomicU32 = self.turn_word(thread.id);
+    pub(crate) fn wake(&mut self, id: ThreadId) -> Running<'_> {
+        let first = self.thread(id).tid;
+        let word: *const AtomicU32 = self.turn_word(id);
         // SAFETY: the word is mapped and atomic.
         unsafe {
             (*word).store(1, Ordering::Release);
             libc::syscall(libc::SYS_futex, word, libc::FUTEX_WAKE, 1);
         }
-        Running { kernel: self, first: thread.tid }
+        Running { kernel: self, first }
     }
 }
 

@@ -16,7 +16,6 @@ mod transfer;
 
 pub use aio::{AioEvent, AioRing};
 pub use lookup::{is_status_call, may_enter_kernel_files};
-pub use timer::Timer;
 pub use transfer::message_flags;
 
 use crate::abi::*;

@@ -7,6 +7,7 @@
 mod direct;
 mod queue;
 mod table;
+mod timer;
 mod watch;
 
 pub use direct::{Delivery, Messages, Route};
@@ -14,13 +15,14 @@ pub(crate) use queue::Chunk;
 use queue::Queue;
 pub use table::MAX_DESCRIPTORS;
 pub(crate) use table::{Leaf, Table};
+pub use timer::Timer;
 pub(crate) use watch::{EDGE_TRIGGERED, EXCLUSIVE, ONE_SHOT, Owner, WAKEUP, Watch};
 
 use crate::Maybe::{self, Just, Nothing};
 use crate::abi::{POLLIN, POLLOUT, POLLWRBAND, READABLE, WRITABLE};
 use crate::shared::shared;
 use crate::slab::Id;
-use crate::{Errno, FileId, Kernel, Machine, Nanos, Stored, Timer};
+use crate::{Errno, FileId, Kernel, Machine, Nanos, Stored};
 
 shared! {
     /// An open file description.

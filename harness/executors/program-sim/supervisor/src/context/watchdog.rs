@@ -240,7 +240,8 @@ impl Context {
         should_interrupt: impl FnMut(Activity, Pid) -> bool,
     ) -> Result<Waited, Errno> {
         let may_hand_over = self.kernel.is_shim_enabled && self.process(tid)?.patches.borrow().has_stubs();
-        let running = self.kernel.run(self.threads.get_mut(&tid).ok_or(Errno(libc::ESRCH))?);
+        let thread = self.threads.get_mut(&tid).ok_or(Errno(libc::ESRCH))?;
+        let running = self.kernel.run(thread.id, || thread.resume(Resume::Continue));
         let pid_of = |tid| self.threads.get(&tid).map(|thread| thread.pid);
         let waited = self.watchdog.wait_for_programs(running, may_hand_over, pid_of, should_interrupt);
         waited.map_err(|failure| self.give_up(failure))
@@ -248,7 +249,8 @@ impl Context {
 
     /// Brings a thread that sleeps in the shim to the seccomp stop of its call.
     pub(super) fn wake_to_stop(&mut self, tid: Tid) -> Result<(), Errno> {
-        let running = self.kernel.wake(self.threads.get(&tid).ok_or(Errno(libc::ESRCH))?);
+        let id = self.thread(tid)?.id;
+        let running = self.kernel.wake(id);
         self.watchdog.wait_for_call(running, tid).map_err(|failure| self.give_up(failure))
     }
 
