@@ -119,6 +119,7 @@ pub fn simulate(
         trace_hash: format!("{:016x}", crate::output_hash::fold_output(report.stop_hash, directory)?),
         message_hash: format!("{:016x}", report.message_hash),
         stops: report.stops,
+        direct_messages: report.direct_messages,
         virtual_ns: report.virtual_time,
         real_main_ns: main_began.get().map_or(0, |began| began.elapsed().as_nanos() as u64),
         cores: cores.take(),

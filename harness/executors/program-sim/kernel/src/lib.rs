@@ -1,5 +1,5 @@
 //! The hot part of the simulated kernel: the scheduler, virtual time, futexes, descriptor tables, pipes, eventfds,
-//! epoll, the buffers of sockets, and the common calls on regular files.
+//! timerfds, epoll, the buffers of sockets, messages on healthy connections, and the common calls on regular files.
 //!
 //! A [`Kernel`] holds no pointers and lives in memory that the supervisor shares with all simulated processes. The same
 //! code therefore runs in two places. The *shim* runs it inside the calling process, and hands the turn directly to the
@@ -35,7 +35,7 @@ pub use calls::{
 };
 pub use clock::{ClockPage, EPOCH_NS, HostClock, MAX_READS, READ_COST, UPTIME};
 pub use event::mix;
-pub use files::{Channel, Epoll, File, Kind, MAX_DESCRIPTORS, Socket};
+pub use files::{Channel, Delivery, Epoll, File, Kind, MAX_DESCRIPTORS, Messages, Route, Socket, Timer};
 pub use inode::{Inode, Stored};
 pub use machine::Machine;
 pub use plain::{Plain, bytes_of, bytes_of_mut, zeroed};
@@ -59,6 +59,7 @@ pub type FileId = Id<File>;
 pub const MAX_HOSTS: usize = 256;
 const MAX_THREADS: usize = 16_384;
 const MAX_PROCESSES: usize = 4_096;
+const MAX_FILES: usize = 131_072;
 
 shared! {
     /// The state that all simulated processes share. All zeros are a valid kernel without threads. The submodules add
@@ -98,17 +99,21 @@ shared! {
         futexes: [Option<ThreadId>; 256],
         /// The clocks of each host.
         pub hosts: [HostClock; MAX_HOSTS],
+        /// The writes to sockets that are delivered directly.
+        pub messages: Messages,
         /// The regular files and directories.
         pub storage: Storage,
         /// The futex words on which threads sleep in the shim, by the index of the thread.
         turns: [AtomicU32; MAX_THREADS],
         ready: Ranking<Thread, MAX_THREADS>,
         deadlines: Ranking<Thread, MAX_THREADS>,
+        /// The armed timer descriptors.
+        timers: Ranking<File, MAX_FILES>,
         threads: Slab<Thread, MAX_THREADS>,
         processes: Slab<Process, MAX_PROCESSES>,
         tables: Slab<files::Table, MAX_PROCESSES>,
         leaves: Slab<files::Leaf, 16_384>,
-        files: Slab<File, 131_072>,
+        files: Slab<File, MAX_FILES>,
         watches: Slab<files::Watch, 262_144>,
         chunks: Slab<files::Chunk, 65_536>,
     }

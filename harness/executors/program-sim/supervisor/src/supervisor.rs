@@ -46,15 +46,17 @@ pub fn run(mut config: Config, mut subsystems: Vec<Box<dyn Subsystem>>) -> io::R
     let end = supervisor.simulate();
     switching::share_traps(false);
     supervisor.publish_accesses();
+    supervisor.publish_deliveries();
     supervisor.each(|subsystem, cx| subsystem.finish(cx));
     let cx = &mut supervisor.cx;
     // A subsystem may abort while it finishes.
     let end = cx.end.take().filter(|_| !matches!(end, End::Aborted(_))).unwrap_or(end);
     cx.kill_all();
     cx.trace.flush()?;
-    let duress_kernel::Trace { hash: stop_hash, stops, shim_calls, .. } = cx.kernel.trace;
+    let duress_kernel::Trace { hash: stop_hash, shim_calls, .. } = cx.kernel.trace;
+    let (stops, direct_messages) = (cx.stops(), cx.kernel.messages.delivered);
     let (message_hash, messages) = (cx.trace.message_hash, cx.trace.messages);
-    Ok(Report { end, stop_hash, message_hash, stops, shim_calls, messages, virtual_time: cx.now() })
+    Ok(Report { end, stop_hash, message_hash, stops, shim_calls, messages, direct_messages, virtual_time: cx.now() })
 }
 
 fn is_protection_fault(info: &sys::SignalInfo) -> bool {
@@ -105,8 +107,10 @@ impl Supervisor {
             let deadlines = self.subsystems.iter().filter_map(|subsystem| subsystem.next_deadline());
             self.cx.kernel.alarm = deadlines.min().unwrap_or(Nanos::MAX);
             let next = self.cx.kernel.schedule();
+            self.publish_deliveries();
             self.pause(Pause::Idle);
             match next {
+                Next::Report => {}
                 Next::Settle => self.settle(),
                 Next::Deadlock => self.abort_deadlock(),
                 Next::Thread(id) => {
@@ -176,6 +180,13 @@ impl Supervisor {
             let accesses = self.cx.kernel.storage.journal().to_vec();
             self.cx.kernel.storage.clear_journal();
             self.each(|subsystem, cx| subsystem.accessed(cx, &accesses));
+        }
+    }
+
+    fn publish_deliveries(&mut self) {
+        if self.cx.kernel.messages.has_unreported() {
+            self.each(|subsystem, cx| subsystem.delivered(cx));
+            assert!(!self.cx.kernel.messages.has_unreported(), "no subsystem reports deliveries");
         }
     }
 

@@ -4,14 +4,18 @@
 //! file, the real one is a placeholder that carries no data. A table has entries only for simulated files and for those
 //! real ones that a program has read, written or polled.
 
+mod direct;
 mod queue;
 mod table;
+mod timer;
 mod watch;
 
+pub use direct::{Delivery, Messages, Route};
 pub(crate) use queue::Chunk;
 use queue::Queue;
 pub use table::MAX_DESCRIPTORS;
 pub(crate) use table::{Leaf, Table};
+pub use timer::Timer;
 pub(crate) use watch::{EDGE_TRIGGERED, EXCLUSIVE, ONE_SHOT, Owner, WAKEUP, Watch};
 
 use crate::Maybe::{self, Just, Nothing};
@@ -37,7 +41,7 @@ shared! {
         references: u32,
         /// The bytes that the program has yet to read.
         pub(crate) input: Queue,
-        /// The bytes of a socket that the network has yet to take.
+        /// The bytes of a socket that the network has yet to take, or that are in flight on its route.
         pub(crate) output: Queue,
         /// The start of the list of the file's watches.
         pub(crate) watches: Option<Id<Watch>>,
@@ -58,6 +62,8 @@ shared! {
         Channel(Channel),
         /// An eventfd.
         Counter { value: u64, is_semaphore: bool },
+        /// A timerfd.
+        Timer(Timer),
         /// An epoll instance.
         Epoll(Epoll),
         /// A socket of the simulated network.
@@ -119,6 +125,8 @@ shared! {
         pub send_buffer: u32,
         /// The bytes that the network has taken and the peer has not acknowledged.
         pub unacknowledged: u32,
+        /// Present while writes can be delivered directly.
+        pub route: Maybe<Route>,
     }
 }
 
@@ -145,7 +153,7 @@ impl File {
 
     /// Whether the supervisor must hear of it when the file is closed.
     pub(crate) fn is_supervised(&self) -> bool {
-        !matches!(self.kind, Kind::Plain | Kind::Epoll(_))
+        !matches!(self.kind, Kind::Plain | Kind::Timer(_) | Kind::Epoll(_))
     }
 
     pub(crate) fn has_one_holder(&self) -> bool {
@@ -161,6 +169,7 @@ impl File {
             Kind::Foreign | Kind::Epoll(_) => return None,
             Kind::Channel(end) => input | when(end.capacity > 0, WRITABLE) | when(end.is_socket(), POLLWRBAND),
             Kind::Counter { value, .. } => POLLOUT | when(*value > 0, POLLIN),
+            Kind::Timer(timer) => when(timer.has_expired(), POLLIN),
             // As in Linux, a stream is writable while a third of its send buffer is free.
             Kind::Socket(socket) if socket.is_open => {
                 input | when(self.room(socket) * 3 >= socket.send_buffer as usize, WRITABLE)
@@ -210,6 +219,7 @@ impl Kernel {
         if file.is_closed() {
             let is_supervised = file.is_supervised();
             self.detach_watches(id);
+            self.cancel_timer(id);
             if is_supervised {
                 self.mark_changed(id);
                 self.request_supervisor();
