@@ -6,8 +6,8 @@
 //! their effects as evidence. [Rules](FuseDisk::set_rules) limit a fault to some files or a share of the calls.
 //!
 //! A [`Model`] decides when a change becomes durable: like ext4, or only as POSIX guarantees. Renames are atomic;
-//! permissions and owners are durable at once. Since Linux 6.6 only mapped files go through the kernel's page cache; on
-//! older kernels all files do, write-through.
+//! permissions and owners are durable at once. The kernel caches names and attributes. Since Linux 6.6 only mapped files
+//! go through its page cache; on older kernels all files do, write-through.
 //!
 //! Limits: 64 MiB of unsynced bytes, beyond which files are made durable; no device nodes and no extended attributes,
 //! apart from those that overlayfs needs for a container's writable [`LAYER`].

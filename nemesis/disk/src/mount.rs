@@ -1,5 +1,6 @@
 //! Mounts a disk and controls its faults.
 
+mod caches;
 mod calls;
 
 use std::collections::BTreeMap;
@@ -277,11 +278,14 @@ impl FuseDisk {
     /// If the backing directory fails.
     pub fn cut_power(&self, cut: PowerCut) -> Result<LossReport, DiskError> {
         let lose = |volume: &mut Volume| {
-            let report = volume.power_loss(cut)?;
-            Ok((report, volume.tree.inodes.keys().copied().collect::<Vec<_>>()))
+            // The kernel may also cache the inodes that the power loss removes.
+            let inodes: Vec<u64> = volume.tree.inodes.keys().copied().collect();
+            let (report, entries) = volume.power_loss(cut)?;
+            Ok((report, entries, inodes))
         };
-        let (report, inodes) = self.with_volume("simulate a power loss on", lose)?.unwrap_or_default();
-        inodes.into_iter().for_each(|inode| self.invalidate(inode));
+        let (report, entries, inodes) = self.with_volume("simulate a power loss on", lose)?.unwrap_or_default();
+        self.invalidate_entries(&entries);
+        self.invalidate_inodes(&inodes);
         Ok(report)
     }
 
@@ -291,7 +295,9 @@ impl FuseDisk {
     /// If the backing directory fails.
     pub fn flip(&self, seed: Seed) -> Result<Option<FlippedBit>, DiskError> {
         let flipped = self.with_volume("flip a bit of", |volume| volume.flip(seed))?.flatten();
-        self.invalidate_flipped(flipped.as_ref());
+        if let Some(flip) = &flipped {
+            self.invalidate_inodes(&[flip.inode]);
+        }
         Ok(flipped)
     }
 
@@ -302,7 +308,7 @@ impl FuseDisk {
     pub fn restore_bit(&self, flip: &FlippedBit) -> Result<bool, DiskError> {
         let restored =
             self.with_volume("restore a flipped bit of", |volume| volume.restore_bit(flip))?.unwrap_or_default();
-        self.invalidate_flipped(Some(flip));
+        self.invalidate_inodes(&[flip.inode]);
         Ok(restored)
     }
 
@@ -338,30 +344,6 @@ impl FuseDisk {
         }
         volume.close().map_err(|error| self.error("write back", error))?;
         unmounted.map_err(|errno| self.error("unmount", errno.into()))
-    }
-
-    /// Invalidates a file's cached pages. The kernel may write them back first, so the volume must not be locked.
-    fn invalidate(&self, inode: u64) {
-        wire::invalidate(&self.shared.device, inode);
-    }
-
-    /// Makes the kernel write back and drop its pages of all open files, including mapped ones.
-    pub fn drop_cached_pages(&self) {
-        let open = |volume: &Volume| {
-            let open = volume.tree.inodes.iter().filter(|(_, inode)| inode.opens > 0);
-            open.map(|(number, _)| *number).collect::<Vec<_>>()
-        };
-        let inodes = self.shared.lock().as_ref().map(open).unwrap_or_default();
-        inodes.into_iter().for_each(|inode| self.invalidate(inode));
-        if let Some(volume) = self.shared.lock().as_mut() {
-            volume.apply_all_pages();
-        }
-    }
-
-    fn invalidate_flipped(&self, flip: Option<&FlippedBit>) {
-        if let Some(flip) = flip {
-            self.invalidate(flip.inode);
-        }
     }
 
     fn error(&self, operation: &'static str, error: io::Error) -> DiskError {

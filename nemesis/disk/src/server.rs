@@ -1,22 +1,23 @@
 //! The FUSE server: turns each request of the kernel into a call on the [`Volume`].
 
+mod lookups;
 mod simulated;
 mod transfer;
 
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
 use std::fs::File;
-use std::os::unix::ffi::OsStringExt;
 use std::sync::Arc;
 
 use nix::errno::Errno;
 use parking_lot::{Mutex, MutexGuard};
 
+use self::lookups::{attributes, entry};
 use crate::content::FileContent;
 use crate::delay::{Delays, Latency, Release};
 use crate::tree::{Directory, InodeKind, Owner, file_time, is_probe_name};
 use crate::volume::Volume;
-use crate::wire::{self, Attributes, Body, MAX_WRITE, Request, op};
+use crate::wire::{self, Body, MAX_WRITE, Request, op};
 
 /// The state that the server's threads share with the [`FuseDisk`](crate::FuseDisk).
 #[derive(Debug)]
@@ -74,6 +75,9 @@ impl Server {
 
     /// Returns the reply to a request, unless a slow disk delays it.
     fn serve(&mut self, volume: &mut Volume, mut request: Request<'_>, message: &[u8]) -> nix::Result<Option<Body>> {
+        if lookups::OPCODES.contains(&request.opcode) {
+            return lookups::answer(volume, request).map(Some);
+        }
         if let Some(pages) = transfer::Write::parse(request.clone()).ok().filter(|write| write.is_writeback) {
             volume.receive_pages(request.inode, pages.handle, pages.offset, pages.data);
             return Ok(Some(Body::written(pages.data.len() as u64)));
@@ -122,13 +126,7 @@ impl Server {
                 self.cached |= !maps_direct_files;
                 body
             }),
-            op::LOOKUP => entry(volume, volume.tree.lookup(inode, request.name()?)?),
-            op::GETATTR => Ok(Body::status(&attributes(volume, inode)?)),
             op::SETATTR => set_attributes(volume, request),
-            op::READLINK => match &volume.tree.inode(inode)?.kind {
-                InodeKind::Link(target) => Ok(Body(target.clone().into_os_string().into_vec())),
-                _ => Err(Errno::EINVAL),
-            },
             op::SYMLINK | op::MKNOD | op::MKDIR => make(volume, request),
             op::UNLINK | op::RMDIR => volume.unlink(inode, request.name()?, request.opcode == op::RMDIR).map(done),
             op::RENAME | op::RENAME2 => {
@@ -300,28 +298,4 @@ fn set_attributes(volume: &mut Volume, request: &mut Request<'_>) -> nix::Result
         set.modified = if has(MODIFIED_NOW) { file_time() } else { wire::time(modified, modified_nanos)? };
     }
     Ok(Body::status(&attributes(volume, inode)?))
-}
-
-fn entry(volume: &Volume, inode: u64) -> nix::Result<Body> {
-    Ok(Body::entry(&attributes(volume, inode)?))
-}
-
-fn attributes(volume: &Volume, number: u64) -> nix::Result<Attributes> {
-    let inode = volume.tree.inode(number)?;
-    let size = match &inode.kind {
-        InodeKind::File(content) => content.size(),
-        InodeKind::Link(target) => target.as_os_str().len() as u64,
-        InodeKind::Directory(_) => 4096,
-        InodeKind::Special(_) => 0,
-    };
-    Ok(Attributes {
-        inode: number,
-        size,
-        times: [inode.accessed, inode.modified, inode.changed],
-        mode: inode.kind.file_type() | inode.owner.mode,
-        // For a directory this is 1, which tells `find` and others that subdirectories are not counted.
-        links: inode.names,
-        user: inode.owner.user,
-        group: inode.owner.group,
-    })
 }

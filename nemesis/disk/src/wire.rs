@@ -20,6 +20,10 @@ pub(crate) const MAX_WRITE: u32 = 1 << 20;
 /// An `ioctl` without arguments, which fails with the error that a `syncfs` on its descriptor has yet to report.
 pub(crate) const TAKE_DISK_ERROR: u32 = 0xd5_01;
 
+/// The seconds for which the kernel may cache a name, its absence or the attributes of an inode: ten years. The kernel
+/// tracks the changes that it requests itself, and is notified of the others.
+const CACHE_TIMEOUT: u64 = 10 * 365 * 24 * 3600;
+
 /// Request opcodes.
 pub(crate) mod op {
     pub(crate) const LOOKUP: u32 = 1;
@@ -57,6 +61,7 @@ pub(crate) mod op {
     pub(crate) const RENAME2: u32 = 45;
     pub(crate) const LSEEK: u32 = 46;
     pub(crate) const TMPFILE: u32 = 51;
+    pub(crate) const STATX: u32 = 52;
 }
 
 /// A request: the fields of its header, and its unread arguments.
@@ -138,14 +143,22 @@ impl Body {
         self
     }
 
-    /// `fuse_entry_out`. All cache timeouts are zero, so the kernel never shows a name that a power loss removed.
+    /// `fuse_entry_out`.
     pub(crate) fn entry(attributes: &Attributes) -> Body {
-        Body::default().u64s(&[attributes.inode, 0, 0, 0]).u32s(&[0, 0]).attributes(attributes)
+        Body::default().u64s(&[attributes.inode, 0, CACHE_TIMEOUT, CACHE_TIMEOUT]).u32s(&[0, 0]).attributes(attributes)
     }
 
-    /// `fuse_attr_out`, with a cache timeout of zero.
+    /// The `fuse_entry_out` of a name that does not exist. Unlike `ENOENT`, this reply is cached.
+    pub(crate) fn missing_entry() -> Body {
+        const ENTRY_BYTES: usize = 128;
+        let mut body = Body::default().u64s(&[0, 0, CACHE_TIMEOUT]);
+        body.0.resize(ENTRY_BYTES, 0);
+        body
+    }
+
+    /// `fuse_attr_out`.
     pub(crate) fn status(attributes: &Attributes) -> Body {
-        Body::default().u64s(&[0]).u32s(&[0, 0]).attributes(attributes)
+        Body::default().u64s(&[CACHE_TIMEOUT]).u32s(&[0, 0]).attributes(attributes)
     }
 
     fn attributes(self, attributes: &Attributes) -> Body {
@@ -213,9 +226,19 @@ pub(crate) fn reply(device: &File, unique: u64, result: nix::Result<Body>) {
     }
 }
 
-/// Makes the kernel write back and drop the pages that it caches of a file. Blocks until they are written, so
+/// Makes the kernel drop its entry for a name. Blocks until the pending requests for the directory are answered, so
 /// the caller must not hold the volume's lock.
-pub(crate) fn invalidate(device: &File, inode: u64) {
+pub(crate) fn invalidate_entry(device: &File, directory: u64, name: &OsStr) {
+    const NOTIFY_INVAL_ENTRY: i32 = 3;
+    let mut body = Body::default().u64s(&[directory]).u32s(&[name.len() as u32, 0]);
+    body.0.extend_from_slice(name.as_bytes());
+    body.0.push(0);
+    send(device, 0, NOTIFY_INVAL_ENTRY, &body);
+}
+
+/// Makes the kernel drop the attributes of an inode, and write back and drop its pages. Blocks until they are written,
+/// so the caller must not hold the volume's lock.
+pub(crate) fn invalidate_inode(device: &File, inode: u64) {
     const NOTIFY_INVAL_INODE: i32 = 2;
     send(device, 0, NOTIFY_INVAL_INODE, &Body::default().u64s(&[inode, 0, 0]));
 }

@@ -8,7 +8,7 @@ use std::ffi::{OsStr, OsString};
 use std::mem::take;
 use std::path::{Path, PathBuf};
 
-use super::{Entry, Inode, InodeKind, InodeTree, ROOT, is_probe_name};
+use super::{Entry, Inode, InodeKind, InodeTree, ROOT};
 
 /// Beyond this many unsynced entries, a rename makes all of them durable.
 const MAX_CHANGED: usize = 1 << 18;
@@ -149,20 +149,23 @@ impl InodeTree {
         Some(names.into_iter().rev().collect())
     }
 
-    /// Reverts to the durable state and closes all files. Returns the number of names that vanished or reappeared.
-    pub(crate) fn revert_to_durable(&mut self) -> nix::Result<u64> {
-        let mut lost = 0;
+    /// Reverts to the durable state and closes all files. Returns the entries that this has changed.
+    pub(crate) fn revert_to_durable(&mut self) -> nix::Result<Vec<Entry>> {
+        let mut reverted = Vec::new();
         self.changed.clear();
-        for inode in self.inodes.values_mut() {
+        for (number, inode) in &mut self.inodes {
             (inode.names, inode.durable_names, inode.opens) = (0, 0, 0);
             (inode.object, inode.errors) = Default::default();
             inode.links.clear();
             match &mut inode.kind {
                 InodeKind::File(content) => content.discard_unsynced(),
                 InodeKind::Directory(directory) => {
-                    let differs = |name: &&OsString| directory.entries.get(*name) != directory.durable.get(*name);
                     let all: BTreeSet<&OsString> = directory.entries.keys().chain(directory.durable.keys()).collect();
-                    lost += all.iter().filter(|name| differs(name) && !is_probe_name(name)).count() as u64;
+                    for name in all {
+                        if directory.entries.get(name) != directory.durable.get(name) {
+                            reverted.push((*number, name.clone()));
+                        }
+                    }
                     directory.entries = directory.durable.clone();
                 }
                 InodeKind::Link(_) | InodeKind::Special(_) => {}
@@ -189,7 +192,7 @@ impl InodeTree {
                 self.backing.remove(inode)?;
             }
         }
-        Ok(lost)
+        Ok(reverted)
     }
 
     /// The inodes of all durably named files, by path.

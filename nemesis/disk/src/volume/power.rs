@@ -10,7 +10,7 @@ use duress_core::seed::Seed;
 use super::durability::Write;
 use super::{LossReport, LostChange, LostPath, Model, Pending, PowerCut, SyncBehavior, Volume};
 use crate::content::{FileContent, PAGE, SECTOR, WHOLE_FILE, pages};
-use crate::tree::{InodeKind, ROOT, is_probe_name};
+use crate::tree::{Entry, InodeKind, ROOT, is_probe_name};
 
 /// A report lists at most this many paths.
 const MAX_PATHS: usize = 10;
@@ -37,8 +37,9 @@ fn torn_parts(content: &FileContent, write: Range<u64>, is_ordered: bool, seed: 
 }
 
 impl Volume {
-    /// Discards everything that is not durable, except what `cut` lets survive, and invalidates all open files.
-    pub(crate) fn power_loss(&mut self, cut: PowerCut) -> nix::Result<LossReport> {
+    /// Discards everything that is not durable, except what `cut` lets survive, and invalidates all open files. Also
+    /// returns the directory entries that have changed.
+    pub(crate) fn power_loss(&mut self, cut: PowerCut) -> nix::Result<(LossReport, Vec<Entry>)> {
         self.tick(self.now())?;
         take(&mut self.pending.interrupted).into_iter().for_each(|write| self.resume_write(&write));
         let mut report = LossReport::default();
@@ -52,7 +53,8 @@ impl Volume {
         }
         report.loss.bytes = lost.values().sum();
         self.list_lost_paths(&lost, &mut report)?;
-        report.loss.names = self.tree.revert_to_durable()?;
+        let reverted = self.tree.revert_to_durable()?;
+        report.loss.names = reverted.iter().filter(|(_, name)| !is_probe_name(name)).count() as u64;
         self.flips.retain(|flip| self.tree.inodes.contains_key(&flip.inode));
         self.pending = Pending::default();
         self.handles.clear();
@@ -61,7 +63,7 @@ impl Volume {
         self.counters.bytes_lost += report.loss.bytes;
         self.counters.names_lost += report.loss.names;
         self.counters.bytes_torn += report.loss.torn;
-        Ok(report)
+        Ok((report, reverted))
     }
 
     /// Makes the unsynced data durable that a torn or reordered write leaves behind.

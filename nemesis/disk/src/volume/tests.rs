@@ -97,7 +97,7 @@ fn a_power_loss_names_the_lost_paths() {
     for step in [Put("log", "abc"), Remove("old"), Put("a\u{1b}", ""), Put(".duress-probe", "x")] {
         apply(&mut volume, step).unwrap();
     }
-    let paths = volume.power_loss(PowerCut::default()).unwrap().paths;
+    let paths = volume.power_loss(PowerCut::default()).unwrap().0.paths;
     let paths: Vec<String> = paths.iter().map(ToString::to_string).collect();
     assert_eq!(paths, ["a\\u{1b} (creation)", "log (3 bytes)", "member/ (creation)", "old (removal)"]);
 }
@@ -110,7 +110,7 @@ fn reordering_keeps_the_latest_write_and_loses_the_one_before() {
         for page in 0..20 {
             volume.write(log, handle, page * 4096, &[1; 4096]).unwrap();
         }
-        let report = volume.power_loss(PowerCut { torn: false, reorder: true, seed }).unwrap();
+        let (report, _) = volume.power_loss(PowerCut { torn: false, reorder: true, seed }).unwrap();
         let left = volume.durable("log".as_ref()).unwrap().unwrap();
         assert!(left.chunks(4096).all(|page| page.iter().all(|byte| *byte == page[0])), "pages are atomic");
         assert_eq!((left[18 * 4096], left[19 * 4096]), (0, 1));

@@ -23,6 +23,9 @@ use nix::unistd::{linkat, mkfifo};
 const SEEDS: u64 = 12;
 const STEPS: u64 = 500;
 
+/// Few names, so that operations collide.
+pub(crate) const PATHS: [&str; 10] = ["a", "b", "c", "d", "e", "a/a", "a/b", "b/a", "b/b", "a/a/a"];
+
 const OPERATIONS: &[&str] = &[
     "create",
     "create",
@@ -61,7 +64,7 @@ const OPERATIONS: &[&str] = &[
 ];
 
 /// A directory, and the files that are open in it.
-struct Side {
+pub(crate) struct Side {
     root: PathBuf,
     files: BTreeMap<u64, File>,
     listeners: Vec<UnixListener>,
@@ -69,7 +72,7 @@ struct Side {
 
 /// The arguments of one operation.
 #[derive(Debug)]
-struct Step {
+pub(crate) struct Step {
     operation: &'static str,
     paths: [String; 2],
     slot: u64,
@@ -79,10 +82,9 @@ struct Step {
 }
 
 impl Step {
-    fn draw(seed: Seed, number: u64) -> Step {
+    pub(crate) fn draw(seed: Seed, number: u64) -> Step {
         let below = |key: u64, bound: u64| seed.decide(&[number, key]).below(bound);
-        // Few names, so that operations collide.
-        let path = |key| ["a", "b", "c", "d", "e", "a/a", "a/b", "b/a", "b/b", "a/a/a"][below(key, 10) as usize].into();
+        let path = |key| PATHS[below(key, PATHS.len() as u64) as usize].into();
         Step {
             operation: OPERATIONS[below(0, OPERATIONS.len() as u64) as usize],
             paths: [path(1), path(2)],
@@ -95,7 +97,7 @@ impl Step {
 }
 
 impl Side {
-    fn new(root: PathBuf) -> Side {
+    pub(crate) fn new(root: PathBuf) -> Side {
         Side { root, files: BTreeMap::new(), listeners: Vec::new() }
     }
 
@@ -108,7 +110,7 @@ impl Side {
     }
 
     /// Runs an operation and describes its result.
-    fn apply(&mut self, step: &Step) -> io::Result<String> {
+    pub(crate) fn apply(&mut self, step: &Step) -> io::Result<String> {
         let [path, other] = step.paths.each_ref().map(|path| self.root.join(path));
         match step.operation {
             "create" => self.open(step.slot, &path, libc::O_CREAT | libc::O_TRUNC)?,
@@ -194,7 +196,7 @@ fn runs(bytes: &[u8]) -> String {
 }
 
 /// The attributes that all file systems agree on.
-fn describe(metadata: &fs::Metadata) -> String {
+pub(crate) fn describe(metadata: &fs::Metadata) -> String {
     let size_and_links = (!metadata.is_dir()).then(|| (metadata.len(), metadata.nlink()));
     format!("{:o} {size_and_links:?}", metadata.mode())
 }

@@ -10,8 +10,11 @@ use std::time::{Duration, Instant};
 use duress_core::seed::Seed;
 use duress_deploy_api::data::DataOperation;
 use duress_disk::{DiskConditions, DiskCounters, FuseDisk, LossTotals, SyncBehavior, change_data};
+use nix::errno::Errno;
+use nix::fcntl::AtFlags;
 use nix::sched::{CloneFlags, unshare};
 use nix::sys::mman::{MapFlags, ProtFlags, mmap, munmap};
+use nix::sys::stat::fstatat;
 
 use crate::{Mounted, sync};
 
@@ -294,13 +297,20 @@ pub(crate) fn a_killed_server_leaves_only_what_is_durable() {
     let inside = Path::new("/proc").join(server.id().to_string()).join("root").join(root.strip_prefix("/").unwrap());
     assert_eq!(fs::read(inside.join("unsynced")).unwrap(), b"unsynced");
     let open = File::open(inside.join("synced")).unwrap();
+    let directory = File::open(&inside).unwrap();
+    let size_of = |name: &str| fstatat(&directory, name, AtFlags::empty()).map(|status| status.st_size);
+    let sizes = [size_of("unsynced"), size_of("missing")];
     server.kill().unwrap();
     server.wait().unwrap();
     assert_eq!(fs::read(root.join("synced")).unwrap(), b"synced");
     assert!(!root.join("unsynced").exists());
     let error = open.read_at(&mut [0], 0).expect_err("the server is dead");
     assert_eq!(error.kind(), ErrorKind::NotConnected, "{error}");
-    drop(open);
+    assert_eq!(sizes, [Ok(8), Err(Errno::ENOENT)]);
+    // Repeated lookups need no server.
+    assert_eq!([size_of("unsynced"), size_of("missing")], sizes);
+    assert_eq!(size_of("unknown"), Err(Errno::ENOTCONN));
+    drop((open, directory));
     // The next mount starts from the durable state, and removes the killed server's object store.
     let disk = FuseDisk::mount(&root).unwrap();
     assert_eq!(fs::read(root.join("synced")).unwrap(), b"synced");

@@ -3,6 +3,7 @@
 //! This uses a custom test harness, because only a single-threaded process can enter the required namespaces. Without
 //! user namespaces and /dev/fuse the tests are skipped, or fail if `CI` is set.
 
+mod caches;
 mod differential;
 mod faults;
 mod generated;
@@ -34,6 +35,11 @@ const TESTS: &[(&str, fn())] = &[
         "a_listing_has_every_entry_once_while_the_directory_changes",
         differential::a_listing_has_every_entry_once_while_the_directory_changes,
     ),
+    (
+        "cached_names_and_attributes_follow_changes_and_power_losses",
+        caches::cached_names_and_attributes_follow_changes_and_power_losses,
+    ),
+    ("lookups_do_not_advance_a_simulated_disk", caches::lookups_do_not_advance_a_simulated_disk),
     ("sync_and_syncfs_make_everything_durable", syncs::sync_and_syncfs_make_everything_durable),
     ("a_heal_releases_stalled_calls", syncs::a_heal_releases_stalled_calls),
     ("the_page_cache_hides_no_fault", syncs::the_page_cache_hides_no_fault),
