@@ -10,7 +10,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::mem::take;
 use std::ops::Range;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use super::{Model, SyncBehavior, Volume};
 use crate::content::{FileContent, WHOLE_FILE, pages};
@@ -52,18 +52,18 @@ pub struct InterruptedWrite {
 }
 
 /// The changes to files that are not durable yet. Changed names are tracked by the tree. The harness's own files are
-/// never listed; removed files may be.
+/// never listed; removed files may be. Times are those of [`Volume::now`].
 #[derive(Debug, Default)]
 pub(super) struct Pending {
     /// When the oldest uncommitted change of a name or a layout was made.
-    uncommitted_since: Option<Instant>,
+    uncommitted_since: Option<Duration>,
     /// The inodes in the journal's transaction, each with its greatest change.
     pub(super) transaction: BTreeMap<u64, Metadata>,
     /// The lengths in the transaction that do not wait for their data. A power loss leaves zeros in its place, except in
     /// the page at the optional offset, which the commit writes back.
     pub(super) early_lengths: BTreeMap<u64, (u64, Option<u64>)>,
     /// The files with unsynced data, and since when.
-    dirty: BTreeMap<u64, Instant>,
+    dirty: BTreeMap<u64, Duration>,
     /// The files that were truncated to zero and not closed since.
     pub(super) emptied: BTreeSet<u64>,
     /// The latest unsynced writes, oldest first.
@@ -71,15 +71,15 @@ pub(super) struct Pending {
     pub(super) interrupted: Vec<InterruptedWrite>,
     /// For each thread, the files and ranges of the syncs that its current call is about to make.
     pub(super) sync_ranges: BTreeMap<u32, VecDeque<(u64, Range<u64>)>>,
-    next_scan: Option<Instant>,
+    next_scan: Option<Duration>,
 }
 
 impl Pending {
-    pub(super) fn metadata_changed(&mut self, now: Instant) {
+    pub(super) fn metadata_changed(&mut self, now: Duration) {
         self.uncommitted_since.get_or_insert(now);
     }
 
-    pub(super) fn dirtied(&mut self, inode: u64, now: Instant) {
+    pub(super) fn dirtied(&mut self, inode: u64, now: Duration) {
         self.dirty.entry(inode).or_insert(now);
     }
 
@@ -186,7 +186,7 @@ impl Volume {
 
     /// Does the background work that ext4 would have done by `now`. Called before every request and power loss,
     /// which is equivalent to a timer because nothing changes in between.
-    pub(crate) fn tick(&mut self, now: Instant) -> nix::Result<()> {
+    pub(crate) fn tick(&mut self, now: Duration) -> nix::Result<()> {
         if self.maintenance || self.model != Model::Ext4 || self.conditions.syncs != SyncBehavior::Work {
             return Ok(());
         }

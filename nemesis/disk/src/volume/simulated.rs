@@ -9,7 +9,9 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::{Range, RangeBounds};
-use std::time::{Duration, Instant};
+use std::time::Duration;
+
+use nix::time::ClockId;
 
 use super::Volume;
 use crate::content::PAGE;
@@ -34,32 +36,35 @@ impl fmt::Debug for VirtualClock {
 #[derive(Debug)]
 pub(super) struct Simulation {
     clock: VirtualClock,
-    /// The instant that stands for the start of the simulation.
-    origin: Instant,
     /// The latest reading of the clock.
-    now: Instant,
+    now: Duration,
     /// The handle and the content of each page that was set aside, by inode and offset.
     pages: BTreeMap<(u64, u64), (u64, Vec<u8>)>,
 }
 
 impl Volume {
     pub(crate) fn simulate(&mut self, clock: VirtualClock) {
-        let origin = Instant::now();
-        self.simulation = Some(Simulation { clock, origin, now: origin, pages: BTreeMap::new() });
+        self.simulation = Some(Simulation { clock, now: Duration::ZERO, pages: BTreeMap::new() });
     }
 
     pub(crate) fn is_simulated(&self) -> bool {
         self.simulation.is_some()
     }
 
-    /// The real time, or the latest reading of the virtual clock.
-    pub(crate) fn now(&self) -> Instant {
-        self.simulation.as_ref().map_or_else(Instant::now, |simulation| simulation.now)
+    /// The real monotonic time, or the latest reading of the virtual clock.
+    ///
+    /// A simulated volume must never read the real clock. `rdtsc` traps in the supervisor's threads, and a thread that
+    /// turns the trap off makes every context switch to it or its children more expensive.
+    pub(crate) fn now(&self) -> Duration {
+        match &self.simulation {
+            Some(simulation) => simulation.now,
+            None => ClockId::CLOCK_MONOTONIC.now().expect("Linux has a monotonic clock").into(),
+        }
     }
 
     pub(crate) fn read_clock(&mut self) {
         if let Some(simulation) = &mut self.simulation {
-            simulation.now = simulation.origin + Duration::from_nanos(simulation.clock.0());
+            simulation.now = Duration::from_nanos(simulation.clock.0());
         }
     }
 

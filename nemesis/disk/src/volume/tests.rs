@@ -1,6 +1,6 @@
 //! The parts of the durability models that the generated tests do not reach, on a volume without a mount.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use super::*;
 use crate::content::WHOLE_FILE;
@@ -57,7 +57,7 @@ fn apply(volume: &mut Volume, step: Step) -> nix::Result<()> {
         Rename(from, to) => volume.rename((ROOT, from.as_ref()), (ROOT, to.as_ref()), 0),
         Remove(name) => volume.unlink(ROOT, name.as_ref(), false),
         SyncAll => volume.sync_all(true),
-        Wait(seconds) => volume.tick(Instant::now() + Duration::from_secs(seconds)),
+        Wait(seconds) => volume.tick(volume.now() + Duration::from_secs(seconds)),
     }
 }
 

@@ -31,4 +31,5 @@ pub use names::syscall_name;
 pub use rule::Rule;
 pub use subsystem::{Emulated, Subsystem};
 pub use supervisor::run;
+pub use switching::share_traps;
 pub use sys::{Identity, control_messages};

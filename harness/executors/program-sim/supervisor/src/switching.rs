@@ -25,7 +25,7 @@ pub(crate) fn prepare() {
 /// They do in traced threads. A switch between threads with different settings writes CR4 and a model-specific
 /// register, each of which exits to the hypervisor. A thread of the supervisor therefore shares the settings, until it
 /// needs one of the instructions.
-pub(crate) fn share_traps(shares: bool) {
+pub fn share_traps(shares: bool) {
     if HAS_TRAPS.get() != shares {
         set_traps(shares);
     }

@@ -11,6 +11,7 @@ use std::thread;
 use duress_core::seed::Seed;
 use duress_deploy_api::Error;
 use duress_disk::{FuseDisk, VirtualClock, on_isolated_thread};
+use duress_supervisor::share_traps;
 use nix::sys::signal::{SigSet, Signal};
 use nix::sys::statfs::statfs;
 use serde::Serialize;
@@ -33,6 +34,8 @@ impl Worker {
         let ((jobs, queue), (report, mounted)) = (mpsc::channel::<Job>(), mpsc::channel());
         let path = directory.to_owned();
         let serve = move || {
+            // The server inherits this setting, and takes turns with the programs at every request.
+            share_traps(true);
             let disk = FuseDisk::mount_simulated(&path, clock).map(Arc::new);
             if let (Ok(()), Ok(disk)) = (report.send(disk.as_ref().map(Arc::downgrade).map_err(Error::failed)), disk) {
                 queue.into_iter().for_each(|job| job(&disk));
