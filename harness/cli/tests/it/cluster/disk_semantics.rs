@@ -228,7 +228,7 @@ faults: [{at: 2s, duration: 100ms, power-loss: n1}]";
         let summary = report(&stored_results(&here.latest("s")), "faults-proven")["summary"].to_string();
         let names: Vec<_> =
             summary.split("/tmp/").skip(1).filter_map(|path| path.split([',', ';', '/']).next()).collect();
-        assert_eq!(names, ["appended", "keys", "mapped", "replaced"], "{backend}: {summary}");
+        assert_eq!(names, ["appended", "keys", "mapped", "reopened", "replaced"], "{backend}: {summary}");
     }
 }
 

@@ -97,3 +97,17 @@ fn blocking_calls_on_a_faulty_disk_conform_and_repeat() {
     suite.settings.push("faults=[{at: 200ms, duration: 400ms, slow-disk: {hosts: n1, by: 1ms}}]".to_owned());
     assert_eq!(suite.assert_conforms(), suite.run("sim").0);
 }
+
+/// The kernel caches the disk's names and attributes, and the shim opens its files. A replay is isolated, and is valid
+/// only with the same trace hash.
+#[requires("userns", "fuse", "redis-server", "python3", "cc")]
+#[test]
+fn lookups_on_a_faulty_disk_conform_and_repeat_in_isolation() {
+    let mut suite = Suite::new(
+        "shortcuts.lookups shortcuts.opens_for_writing shortcuts.opens_of_a_named_pipe shortcuts.opens_of_the_log \
+         files.offsets files.directory_entries files.timestamps",
+    );
+    suite.settings.push("faults=[{at: 200ms, duration: 400ms, slow-disk: {hosts: n1, by: 1ms}}]".to_owned());
+    suite.assert_conforms();
+    suite.workspace.json("replay duress-runs/scenario/latest --allow-programs", 0);
+}

@@ -67,6 +67,42 @@ def lookups():
     yield _repeat(lambda: os.stat("file").st_ino) == {os.fstat(create()).st_ino}
 
 
+def _append(path, flags=os.O_RDWR, directory=None):
+    fd = os.open(path, flags, dir_fd=directory)
+    try:
+        os.lseek(fd, 0, os.SEEK_END)
+        return os.write(fd, b"x")
+    finally:
+        os.close(fd)
+
+
+def opens_for_writing():
+    create()
+    os.symlink("file", "link")
+    os.symlink("missing", "dangling")
+    yield _repeat(_append, "file"), _repeat(_append, "link"), _repeat(_append, "file", os.O_WRONLY), _size("file")
+    yield _repeat(_append, "file", os.O_RDWR, os.open(".", os.O_RDONLY)), _repeat(_append, "file", os.O_RDWR, CLOSED)
+    yield _repeat(_append, "missing"), _repeat(_append, "dangling"), _repeat(_append, "."), _repeat(_append, "")
+    yield _repeat(_append, "link", os.O_RDWR | os.O_NOFOLLOW), _repeat(_append, "file", os.O_RDWR | os.O_DIRECTORY)
+    yield _repeat(_append, "file", os.O_RDWR | os.O_TRUNC), _size("file")
+
+
+def opens_of_a_named_pipe():
+    create()
+    os.mkfifo("pipe")
+    os.symlink("pipe", "link")
+    _repeat(_append, "file")
+    for path in "pipe", "link":
+        yield blocks(lambda path=path: os.close(os.open(path, os.O_WRONLY)), lambda: os.close(os.open("pipe", 0)))
+
+
+def opens_of_the_log():
+    """A write at the start of the log would destroy the results of the earlier checks."""
+    create()
+    _repeat(_append, "file")
+    yield os.write(os.open("/dev/stdout", os.O_WRONLY), b"a line through a link\n")
+
+
 def lookups_in_proc():
     create(data=b"a word")
     _repeat(_first_word, "file")

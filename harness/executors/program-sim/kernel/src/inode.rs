@@ -1,6 +1,8 @@
 //! The identity of regular files and directories.
 
+use crate::abi::STATX;
 use crate::shared::shared;
+use crate::{Call, Machine};
 
 shared! {
     /// The real numbers of a file. They differ between runs, so only their equality may affect one.
@@ -28,4 +30,37 @@ shared! {
         /// Whether the file is the log of a program.
         pub is_log: bool,
     }
+}
+
+/// Looks up a regular file or a directory in the process that makes `call`, if that takes no stop. `path` is the
+/// address of a path relative to the descriptor `directory`. The empty path stands for that descriptor, and a symbolic
+/// link at the end is not followed. The result has only the inode and the type.
+///
+/// Cached attributes suffice, which saves a request to a disk with faults.
+pub(crate) fn identify(machine: &impl Machine, call: &Call, directory: i32, path: u64) -> Option<Stored> {
+    const AT_SYMLINK_NOFOLLOW: u64 = 0x100;
+    const AT_EMPTY_PATH: u64 = 0x1000;
+    const AT_STATX_DONT_SYNC: u64 = 0x4000;
+    const STATX_TYPE_AND_INO: u64 = 0x101;
+    const S_IFMT: u32 = 0o170_000;
+    const S_IFREG: u32 = 0o100_000;
+    const S_IFDIR: u32 = 0o040_000;
+
+    // A `struct statx`.
+    let mut words = [0_u32; 64];
+    let flags = AT_SYMLINK_NOFOLLOW | AT_EMPTY_PATH | AT_STATX_DONT_SYNC;
+    let args = [directory as u64, path, flags, STATX_TYPE_AND_INO, words.as_mut_ptr() as u64, 0];
+    if machine.execute(&Call { number: STATX, args, ..*call })? != 0 {
+        return None;
+    }
+    let is_directory = match words[7] & S_IFMT {
+        S_IFREG => false,
+        S_IFDIR => true,
+        _ => return None,
+    };
+    // As in `makedev`.
+    let [major, minor] = [words[34], words[35]].map(u64::from);
+    let device = (major & !0xfff) << 32 | (major & 0xfff) << 8 | (minor & !0xff) << 12 | minor & 0xff;
+    let number = u64::from(words[9]) << 32 | u64::from(words[8]);
+    Some(Stored { inode: Inode { device, number }, is_directory, syncs_writes: false, is_named: false, is_log: false })
 }

@@ -90,7 +90,7 @@ shared! {
         pub memfd_device: u64,
         /// The name of the directories with the harness's own files, in a container's root and on its disk.
         pub harness_directory: FileName,
-        /// Whether the supervisor must see every `open`, including those that only read.
+        /// Whether the supervisor inspects the calls of `open` that only read, like those that write.
         pub inspects_opens: bool,
         /// Whether a program uses inotify, so that any call on a file may be an event of a foreign file.
         pub is_watched: bool,
@@ -98,6 +98,8 @@ shared! {
         pub records_syncs: bool,
         /// Whether the supervisor must see every write and sync, because a trap waits for one.
         pub inspects_changes: bool,
+        /// The `st_dev` of each host's disk with faults, or 0.
+        disks: [u64; MAX_HOSTS],
         /// The disks whose faults delay calls.
         slow_devices: List<u64, MAX_HOSTS>,
         followers: List<Follower, MAX_HOSTS>,
@@ -113,6 +115,19 @@ impl Storage {
         // The shim has no `memcmp`.
         let is_own = parts.any(|part| !part.is_empty() && part.iter().eq(self.harness_directory.as_bytes()));
         FileName::new(if is_own { &[] } else { name })
+    }
+
+    /// Records the `st_dev` of a host's disk. The supervisor then sees the host open any other file for writing.
+    pub fn set_disk(&mut self, host: Host, device: u64) {
+        assert_ne!(device, 0, "no file system has device 0");
+        self.disks[host as usize] = device;
+    }
+
+    pub(crate) fn disk_of(&self, host: Host) -> Option<u64> {
+        match self.disks[host as usize] {
+            0 => None,
+            device => Some(device),
+        }
     }
 
     /// Leaves all calls on these devices to the supervisor, and takes over those on other devices.

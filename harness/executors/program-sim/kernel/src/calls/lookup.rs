@@ -1,6 +1,7 @@
-//! Calls that look up a path outside `/proc` and `/sys`, and change nothing.
+//! Calls that look up a path outside `/proc` and `/sys`, and change no file.
 
 use crate::abi::*;
+use crate::inode::identify;
 use crate::{Call, Errno, Kernel, Machine, Outcome};
 
 /// A longer path is left to the supervisor.
@@ -13,7 +14,7 @@ pub fn may_enter_kernel_files(path: &[u8]) -> bool {
 
 /// Whether the shim can save a stop of a call, although the kernel leaves the call to a subsystem.
 pub fn is_status_call(number: i64) -> bool {
-    matches!(number, STAT | LSTAT | NEWFSTATAT | STATX)
+    matches!(number, STAT | LSTAT | NEWFSTATAT | STATX | OPENAT)
 }
 
 impl Kernel {
@@ -32,12 +33,30 @@ impl Kernel {
     }
 
     pub(super) fn open(&mut self, machine: &impl Machine, call: &Call) -> Outcome {
-        let only_reads = call.args[2] & (O_ACCMODE | O_CREAT | O_TRUNC | O_TMPFILE) == 0;
-        if !only_reads || self.storage.inspects_opens || !self.is_ordinary_path(machine, call, call.args[1]) {
+        let [_, path, flags, ..] = call.args;
+        if flags & (O_CREAT | O_TRUNC | O_TMPFILE) != 0 || !self.is_ordinary_path(machine, call, path) {
             return Outcome::Next;
         }
-        self.disturb_storage();
-        Outcome::Native
+        if flags & O_ACCMODE == 0 && !self.storage.inspects_opens {
+            self.disturb_storage();
+            return Outcome::Native;
+        }
+        if self.opens_ordinary_file(machine, call) {
+            // Without the shim, the call passes all subsystems, and the supervisor then does the same.
+            self.disturb();
+            return Outcome::Native;
+        }
+        Outcome::Next
+    }
+
+    /// Whether the shim can see that an `openat` concerns no subsystem. They look for named pipes, for links to a log,
+    /// and on a host with a disk for files outside that disk.
+    fn opens_ordinary_file(&self, machine: &impl Machine, call: &Call) -> bool {
+        let Some(file) = identify(machine, call, call.args[0] as i32, call.args[1]) else { return false };
+        match self.storage.disk_of(call.host) {
+            Some(disk) => file.inode.device == disk,
+            None => true,
+        }
     }
 
     /// Runs a call of the `stat` family in the shim. A failure is final, and a subsystem rewrites any other result.

@@ -2,8 +2,9 @@
 
 use core::arch::asm;
 
-use crate::abi::{FCNTL, READLINK, STATX};
-use crate::{Call, Errno, FileId, Inode, Kernel, Machine, Stored};
+use crate::abi::{FCNTL, READLINK};
+use crate::inode::identify;
+use crate::{Call, Errno, FileId, Kernel, Machine, Stored};
 
 unsafe extern "C" {
     /// Returns 0 or an error number.
@@ -35,33 +36,20 @@ unsafe fn syscall(mut number: i64, [rdi, rsi, rdx, r10, r8, r9]: [u64; 6]) -> i6
     number
 }
 
-/// Lets Linux run a program's call.
+/// Lets Linux run a call of the program, or the `statx` of [`identify`].
 pub(super) fn execute(call: &Call) -> i64 {
-    // SAFETY: the program has made this call itself.
+    // SAFETY: the program has made this call itself, or it writes only to a buffer that `identify` holds.
     unsafe { syscall(call.number, call.args) }
 }
 
-/// Describes a descriptor if it is a stored file. Its file system is not asked, because it may be a disk with faults.
-fn stored(fd: i32) -> Option<Stored> {
-    // `AT_EMPTY_PATH | AT_STATX_DONT_SYNC`, and `STATX_TYPE | STATX_INO`.
-    const FLAGS_AND_MASK: [u64; 2] = [0x5000, 0x101];
+/// Describes a descriptor if it is a stored file.
+fn stored(call: &Call, fd: i32) -> Option<Stored> {
     const F_GETFL: u64 = 3;
     const O_DSYNC: i64 = 0x1000;
-    let (mut words, [flags, mask]) = ([0u32; 64], FLAGS_AND_MASK);
-    let args = [fd as u64, c"".as_ptr() as u64, flags, mask, words.as_mut_ptr() as u64, 0];
-    // SAFETY: the path is terminated, and `words` has the size of a `struct statx`.
-    let is_directory = match (unsafe { syscall(STATX, args) }, words[7] & 0o170_000) {
-        (0, 0o100_000) => false,
-        (0, 0o040_000) => true,
-        _ => return None,
-    };
-    // As in `makedev`.
-    let [major, minor] = [words[34], words[35]].map(u64::from);
-    let device = (major & !0xfff) << 32 | (major & 0xfff) << 8 | (minor & !0xff) << 12 | minor & 0xff;
-    let inode = Inode { device, number: u64::from(words[9]) << 32 | u64::from(words[8]) };
+    let file = identify(&Local, call, fd, c"".as_ptr() as u64)?;
     // SAFETY: the call takes no pointers.
-    let syncs_writes = !is_directory && unsafe { syscall(FCNTL, [fd as u64, F_GETFL, 0, 0, 0, 0]) } & O_DSYNC != 0;
-    Some(Stored { inode, is_directory, syncs_writes, is_named: false, is_log: false })
+    let syncs_writes = !file.is_directory && unsafe { syscall(FCNTL, [fd as u64, F_GETFL, 0, 0, 0, 0]) } & O_DSYNC != 0;
+    Some(Stored { syncs_writes, ..file })
 }
 
 impl Machine for Local {
@@ -74,7 +62,7 @@ impl Machine for Local {
     }
 
     fn adopt(&mut self, kernel: &mut Kernel, call: &Call, fd: i32) -> Result<FileId, Errno> {
-        kernel.adopt_stored(call, fd, stored(fd).ok_or(Errno::DEFERRED)?)
+        kernel.adopt_stored(call, fd, stored(call, fd).ok_or(Errno::DEFERRED)?)
     }
 
     fn execute(&self, call: &Call) -> Option<i64> {

@@ -145,6 +145,7 @@ impl DiskSubsystem {
             (None, Operation::Mount(directory)) => {
                 let worker = Worker::mount(directory, VirtualClock::new(cx.clock()))?;
                 let device = stat(directory).map_err(Error::failed)?.st_dev;
+                cx.kernel_mut().storage.set_disk(host, device);
                 self.mounts.insert(
                     host,
                     Mount {
