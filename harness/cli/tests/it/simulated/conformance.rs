@@ -37,7 +37,9 @@ impl Suite {
         command.args(self.settings.iter().flat_map(|setting| ["--set", setting]));
         let output = finish(command);
         let log = self.workspace.read("duress-runs/scenario/latest/nodes/n1/log");
-        let complete = output.status.success() && log.contains("all checks ran");
+        // An isolated run replaces one that a bug in the shim has aborted, and would hide that bug.
+        let was_replaced = printed(&output).contains("repetition in isolation");
+        let complete = output.status.success() && log.contains("all checks ran") && !was_replaced;
         (log, (!complete).then(|| printed(&output)))
     }
 
