@@ -37,7 +37,9 @@ impl Suite {
         command.args(self.settings.iter().flat_map(|setting| ["--set", setting]));
         let output = finish(command);
         let log = self.workspace.read("duress-runs/scenario/latest/nodes/n1/log");
-        let complete = output.status.success() && log.contains("all checks ran");
+        // An isolated run replaces one that a bug in the shim has aborted, and would hide that bug.
+        let was_replaced = printed(&output).contains("repetition in isolation");
+        let complete = output.status.success() && log.contains("all checks ran") && !was_replaced;
         (log, (!complete).then(|| printed(&output)))
     }
 
@@ -96,4 +98,18 @@ fn blocking_calls_on_a_faulty_disk_conform_and_repeat() {
     );
     suite.settings.push("faults=[{at: 200ms, duration: 400ms, slow-disk: {hosts: n1, by: 1ms}}]".to_owned());
     assert_eq!(suite.assert_conforms(), suite.run("sim").0);
+}
+
+/// The kernel caches the disk's names and attributes, and the shim opens its files. A replay is isolated, and is valid
+/// only with the same trace hash.
+#[requires("userns", "fuse", "redis-server", "python3", "cc")]
+#[test]
+fn lookups_on_a_faulty_disk_conform_and_repeat_in_isolation() {
+    let mut suite = Suite::new(
+        "shortcuts.lookups shortcuts.opens_for_writing shortcuts.opens_of_a_named_pipe shortcuts.opens_of_the_log \
+         files.offsets files.directory_entries files.timestamps",
+    );
+    suite.settings.push("faults=[{at: 200ms, duration: 400ms, slow-disk: {hosts: n1, by: 1ms}}]".to_owned());
+    suite.assert_conforms();
+    suite.workspace.json("replay duress-runs/scenario/latest --allow-programs", 0);
 }
