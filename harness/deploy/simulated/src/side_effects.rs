@@ -118,6 +118,10 @@ impl Subsystem for SideEffects {
         PATH_CALLS.iter().map(|(number, _)| *number).chain(by_argument).chain(ATTRIBUTE_CALLS).map(Rule::Stop).collect()
     }
 
+    fn start(&mut self, cx: &mut Context) {
+        cx.kernel_mut().storage.reports_writable_opens = true;
+    }
+
     fn syscall(&mut self, cx: &mut Context, call: &Call) -> Result<Outcome, Errno> {
         if call.host == CONTROLLER {
             return Ok(Outcome::Next);

@@ -53,6 +53,7 @@ fn steps_with_other_effects_are_repeated_in_each_run() {
         ("echo 1 >/tmp/kept", "cat /tmp/kept"),
         ("echo 1 >$HOME/kept", "cat $HOME/kept"),
         ("ln -s /tmp out; echo 1 >out/kept", "cat /tmp/kept"),
+        ("for i in $(seq 200); do cat id; done; dd of={here}/case.yaml conv=nocreat,notrunc count=0", ":"),
         ("ln id twin", "echo 1 >>twin; cmp id twin"),
         ("mkfifo pipe", "test -p pipe"),
         ("sleep 1000 & echo $! >pid", "kill -0 $(cat pid)"),

@@ -13,7 +13,7 @@ pub fn may_enter_kernel_files(path: &[u8]) -> bool {
 }
 
 /// Whether the shim can save a stop of a call, although the kernel leaves the call to a subsystem.
-pub fn is_status_call(number: i64) -> bool {
+pub fn is_lookup_call(number: i64) -> bool {
     matches!(number, STAT | LSTAT | NEWFSTATAT | STATX | OPENAT)
 }
 
@@ -41,7 +41,8 @@ impl Kernel {
             self.disturb_storage();
             return Outcome::Native;
         }
-        if self.opens_ordinary_file(machine, call) {
+        let is_reported = flags & O_ACCMODE != 0 && self.storage.reports_writable_opens;
+        if !is_reported && self.opens_ordinary_file(machine, call) {
             // Without the shim, the call passes all subsystems, and the supervisor then does the same.
             self.disturb();
             return Outcome::Native;

@@ -15,7 +15,7 @@ mod timer;
 mod transfer;
 
 pub use aio::{AioEvent, AioRing};
-pub use lookup::{is_status_call, may_enter_kernel_files};
+pub use lookup::{is_lookup_call, may_enter_kernel_files};
 pub use transfer::message_flags;
 
 use crate::abi::*;
