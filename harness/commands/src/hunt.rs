@@ -159,6 +159,7 @@ impl HuntArgs {
 
 pub(crate) fn hunt(args: &HuntArgs) -> Result<ExitCode, Failure> {
     crate::report_files::begin(&args.reports, None);
+    crate::log_filter::print_search_log();
     let scenario_args = &args.scenario_args;
     let as_json = scenario_args.json;
     let mut scenario = args.project.scenario(scenario_args, args.duration.as_deref())?;

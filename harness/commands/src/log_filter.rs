@@ -1,10 +1,14 @@
-//! `DURESS_LOG`, which selects the lines of the controller's log.
+//! `DURESS_LOG`, which selects the lines of the controller's log, and of a hunt's.
 
 use std::env;
 
-use tracing_subscriber::filter::{LevelFilter, Targets};
+use tracing::Metadata;
+use tracing_subscriber::filter::{LevelFilter, Targets, filter_fn};
+use tracing_subscriber::layer::SubscriberExt;
+use tracing_subscriber::util::SubscriberInitExt;
 
 const VARIABLE: &str = "DURESS_LOG";
+const SEARCH_MODULES: [&str; 2] = ["duress_hunt", "duress_engine::hunt"];
 
 /// The requested filter, or `info` if there is none that can be parsed.
 pub(crate) fn current() -> Targets {
@@ -14,6 +18,17 @@ pub(crate) fn current() -> Targets {
         return filter;
     }
     Targets::new().with_default(LevelFilter::INFO)
+}
+
+/// Prints the requested lines about a search's choices on standard error.
+pub(crate) fn print_search_log() {
+    if env::var_os(VARIABLE).is_none() {
+        return;
+    }
+    let is_of_search = |line: &Metadata<'_>| SEARCH_MODULES.iter().any(|module| line.target().starts_with(module));
+    let lines = tracing_subscriber::fmt::layer().with_writer(std::io::stderr).with_ansi(false).without_time();
+    // A program that embeds the commands may have its own subscriber.
+    _ = tracing_subscriber::registry().with(lines).with(filter_fn(is_of_search)).with(current()).try_init();
 }
 
 /// The log cannot affect a verdict, so a mistake in its filter is not an error.

@@ -21,6 +21,7 @@ mod error;
 mod final_checks;
 mod frames;
 mod interactive;
+mod main_phase;
 mod nemesis;
 mod panics;
 mod phases;

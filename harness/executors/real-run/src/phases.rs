@@ -18,11 +18,11 @@ use crate::commands::Commands;
 use crate::error::LogTail;
 use crate::final_checks::run_final_checks;
 use crate::interactive::ControlHandler;
+use crate::main_phase::MainPhase;
 use crate::nemesis::Nemesis;
 use crate::probes::RequiredReplies::{All, Any};
 use crate::probes::wait_until_serving;
 use crate::read_back::{read_back, wait_for_replicas};
-use crate::rounds::MainPhase;
 use crate::self_test::closing;
 use crate::tasks;
 use crate::{CommandPlan, ControlChannel, Progress, RealRunSummary, RunError, RunPlan, StopSignal};
@@ -281,7 +281,7 @@ impl Driver<'_> {
             return self.run_interactively(control, main.began).await;
         }
         if round == 0 {
-            self.start_slots(main);
+            main.start_slots(&self.clients, &self.generator, self.plan.config.concurrency);
         }
         if let Some(commands) = self.commands.clone() {
             main.start_commands(commands, round);

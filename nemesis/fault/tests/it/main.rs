@@ -3,4 +3,5 @@
 mod kinds;
 mod plan;
 mod resolve;
+mod rounds;
 mod trigger;

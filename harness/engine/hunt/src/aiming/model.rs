@@ -48,8 +48,8 @@ pub(super) struct ExpectedEvent {
 /// The default has seen no run. A copy is cheap unless it has aimed faults.
 #[derive(Clone, Default)]
 pub struct EventModel {
-    /// The classes of each category.
-    classes: Arc<[BTreeSet<EventClass>; CATEGORIES.len()]>,
+    /// The classes of each category, with the earliest time at which a round has had each.
+    classes: Arc<[BTreeMap<EventClass, Duration>; CATEGORIES.len()]>,
     followers: Arc<BTreeMap<Situation, Followers>>,
     /// The number of faults of each kind that were aimed at each class.
     attempts: BTreeMap<EventClass, BTreeMap<Kind, u32>>,
@@ -67,10 +67,10 @@ impl EventModel {
     pub fn learn(&mut self, round: &ObservedRound) -> EventCoverage {
         let mut coverage = EventCoverage::default();
         for class in &round.startup {
-            self.add_class(class, MAX_CLASSES / 2, &mut coverage);
+            self.add_class(class, Duration::MAX, MAX_CLASSES / 2, &mut coverage);
         }
-        for (_, class) in &round.events {
-            self.add_class(class, MAX_CLASSES, &mut coverage);
+        for (at, class) in &round.events {
+            self.add_class(class, *at, MAX_CLASSES, &mut coverage);
         }
         for timed in round.faults.iter().filter(|timed| timed.at.is_zero() && round.hits.contains(&timed.number)) {
             if let Some(class) = self.awaited(timed) {
@@ -95,12 +95,15 @@ impl EventModel {
         coverage
     }
 
-    fn add_class(&mut self, class: &EventClass, max: usize, coverage: &mut EventCoverage) {
+    fn add_class(&mut self, class: &EventClass, at: Duration, max: usize, coverage: &mut EventCoverage) {
         let known = &self.classes[class.category()];
-        if known.len() < max && !known.contains(class) {
-            Arc::make_mut(&mut self.classes)[class.category()].insert(class.clone());
-            coverage.insert(class, None);
+        match known.get(class) {
+            Some(earliest) if *earliest <= at => return,
+            Some(_) => {}
+            None if known.len() >= max => return,
+            None => coverage.insert(class, None),
         }
+        Arc::make_mut(&mut self.classes)[class.category()].insert(class.clone(), at);
     }
 
     /// Counts one occurrence of a situation, with the time from its start to each of its events.
@@ -118,7 +121,7 @@ impl EventModel {
         let followers = Arc::make_mut(&mut self.followers).entry(situation).or_default();
         followers.lengths.insert(followers.lengths.partition_point(|other| *other < length), length);
         for (class, (wait, count)) in firsts {
-            if self.classes[class.category()].contains(class) {
+            if self.classes[class.category()].contains_key(class) {
                 let sums = followers.sums.entry(class.clone()).or_default();
                 sums.occurrences += 1;
                 sums.wait += wait;
@@ -130,7 +133,7 @@ impl EventModel {
     /// The class for which a fault waits.
     pub(super) fn awaited(&self, timed: &TimedFault) -> Option<&EventClass> {
         let trigger = timed.when.as_ref()?;
-        self.classes.iter().flatten().find(|class| class.is_awaited_by(trigger))
+        self.classes.iter().flat_map(BTreeMap::keys).find(|class| class.is_awaited_by(trigger))
     }
 
     /// The factor by which rests are longer, so that most operations succeed.
@@ -163,12 +166,12 @@ impl EventModel {
         expected
     }
 
-    /// The classes that have occurred in a round, but not with this likelihood while it was calm.
-    pub(super) fn rare_classes(&self, likelihood: f64) -> BTreeSet<EventClass> {
+    /// The classes that have occurred within this time of a round, but not with this likelihood while it was calm.
+    pub(super) fn rare_classes(&self, within: Duration, likelihood: f64) -> BTreeSet<EventClass> {
         let mut classes = BTreeSet::new();
-        for (situation, followers) in self.followers.iter() {
-            if *situation != Situation::Startup {
-                classes.extend(followers.sums.keys().cloned());
+        for (class, earliest) in self.classes.iter().flatten() {
+            if *earliest < within {
+                classes.insert(class.clone());
             }
         }
         for common in self.expected(Situation::Calm, likelihood, Duration::ZERO) {

@@ -211,6 +211,6 @@ fn a_resumed_search_runs_each_seed_once_and_keeps_its_findings() {
 fn a_guided_search_bounds_the_rate_by_its_independent_runs() {
     let totals = Table::new(|_, _| "valid").search(&SearchOptions { is_guided: true, ..options(100, 1, false) });
     let independent = totals.independent.unwrap().valid;
-    assert!(totals.guided && totals.runs == 100 && (30..80).contains(&independent), "{totals:?}");
+    assert!(totals.guided && totals.runs == 100 && (60..95).contains(&independent), "{totals:?}");
     assert_eq!(totals.failure_rate_at_most(), Some(duress_hunt::statistics::upper_bound(0, independent)));
 }

@@ -29,7 +29,7 @@ fn reference_lists_exactly_the_scenario_keys() {
         judges: &[],
     };
     let scenario = "{target: paxos, hosts: {image: any}, log_patterns: {add: [corrupt]}, steps: [{at: 1s, load: stop}], \
-         known_findings: [{property: panic, reason: open}], faults: {kinds: [partition, wipe], port: 80}}";
+         known_findings: [{property: panic, reason: open}], faults: {kinds: [partition, wipe], port: 80}, limits: {round: 5s}}";
     let written = Scenario::parse(scenario, "", &[], &plugins).unwrap().to_yaml();
     let written: Value = serde_yaml::from_str(&written).unwrap();
     let keys = |value: &Value| -> Vec<String> {

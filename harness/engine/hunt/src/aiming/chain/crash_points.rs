@@ -59,7 +59,7 @@ impl Chain<'_> {
     /// In some rounds, the least tried rare class of a random category, such as a step of a snapshot. A class that a fault has
     /// hit comes after those that were missed once.
     pub(in crate::aiming) fn choose_rare_class(&mut self) -> Option<EventClass> {
-        let mut classes = self.model.rare_classes(self.space.tuning.min_likelihood);
+        let mut classes = self.model.rare_classes(self.input.time, self.space.tuning.min_likelihood);
         if classes.is_empty() || !self.random.uses(self.space.tuning.rare_share) {
             return None;
         }
