@@ -25,7 +25,8 @@ fn to_full_disk(args: &[&str]) -> Output {
 fn a_hunt_logs_its_choices_on_request() {
     for (filter, logs) in [("info", false), ("duress_hunt=trace", true)] {
         let here = Workspace::new();
-        let mut hunt = here.command("hunt --target paxos --duration 3s --seed 1 --runs 200 --no-report");
+        let mut hunt =
+            here.command("hunt --target paxos --duration 3s --seed 1 --search guided --runs 200 --no-report");
         let output = hunt.env("DURESS_LOG", filter).output().unwrap();
         assert!(output.status.success(), "{output:?}");
         assert_eq!(lossy_text(&output.stderr).contains("aimed a fault"), logs, "{filter}");

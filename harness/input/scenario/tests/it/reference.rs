@@ -29,7 +29,7 @@ fn reference_lists_exactly_the_scenario_keys() {
         judges: &[],
     };
     let scenario = "{target: paxos, hosts: {image: any}, log_patterns: {add: [corrupt]}, steps: [{at: 1s, load: stop}], \
-         known_findings: [{property: panic, reason: open}], faults: {kinds: [partition, wipe], port: 80}, limits: {round: 5s}}";
+         known_findings: [{property: panic, reason: open}], faults: {kinds: [partition, wipe], port: 80}}";
     let written = Scenario::parse(scenario, "", &[], &plugins).unwrap().to_yaml();
     let written: Value = serde_yaml::from_str(&written).unwrap();
     let keys = |value: &Value| -> Vec<String> {
@@ -39,5 +39,8 @@ fn reference_lists_exactly_the_scenario_keys() {
     assert_eq!(keys(&written), documented_keys(&reference, "## Scenario"));
     assert_eq!(keys(&written["faults"]), documented_keys(&reference, "### faults, planned"));
     assert_eq!(keys(&written["hosts"]), documented_keys(&reference, "### hosts"));
+    // A scenario with steps cannot have rounds.
+    let written = Scenario::parse("{target: paxos, limits: {round: 5s}}", "", &[], &plugins).unwrap().to_yaml();
+    let written: Value = serde_yaml::from_str(&written).unwrap();
     assert_eq!(keys(&written["limits"]), documented_keys(&reference, "### limits"));
 }

@@ -19,8 +19,8 @@ const STARTUP_KILL: Duration = Duration::from_millis(100);
 /// Hits the node of the event.
 const TRIGGER_NODE: Focus = Focus { node: Selector::TriggerNode, share: 1.0 };
 
-/// A class that more faults have missed probably needs a rare state, so the faults of a round no longer wait for it.
-const MAX_MISSES: u32 = 8;
+/// A class that this many faults have missed probably needs a rare state, and must not keep the others waiting.
+const MAX_MISSES: u32 = 5;
 
 /// The first event of a class in the round.
 fn whenever(class: &EventClass) -> Option<Start> {
@@ -56,12 +56,15 @@ impl Chain<'_> {
         self.push(Start { when: Some(trigger), ..Start::default() }, kill, STARTUP_KILL);
     }
 
-    /// In some rounds, the least tried rare class of a random category, such as a step of a snapshot. A class that a fault has
-    /// hit comes after those that were missed once.
+    /// In some rounds, the least tried rare class of a random category, such as a step of a snapshot. Classes that no fault
+    /// has hit come first.
     pub(in crate::aiming) fn choose_rare_class(&mut self) -> Option<EventClass> {
         let mut classes = self.model.rare_classes(self.input.time, self.space.tuning.min_likelihood);
         if classes.is_empty() || !self.random.uses(self.space.tuning.rare_share) {
             return None;
+        }
+        if classes.iter().any(|class| self.is_pending(class)) {
+            classes.retain(|class| self.is_pending(class));
         }
         let mut weights = [0.0; CATEGORIES.len()];
         for class in &classes {
@@ -69,15 +72,17 @@ impl Chain<'_> {
         }
         let category = self.random.weighted(&weights)?;
         classes.retain(|class| class.category() == category);
-        let model = &*self.model;
-        self.random
-            .least(classes, |class| model.attempts_of_any_kind(class) + u32::from(model.coverage().has_fault(class)))
+        self.random.least(classes, |class| self.model.attempts_of_any_kind(class))
+    }
+
+    /// Whether no fault has hit a class, and further attempts are worthwhile.
+    fn is_pending(&self, class: &EventClass) -> bool {
+        !self.model.coverage().has_fault(class) && self.model.attempts_of_any_kind(class) < MAX_MISSES
     }
 
     /// Whether earlier faults may have prevented an event, as kills prevent a checkpoint.
     pub(in crate::aiming) fn needs_calm(&self, class: &EventClass) -> bool {
-        let was_missed = (1..=MAX_MISSES).contains(&self.model.attempts_of_any_kind(class))
-            && !self.model.coverage().has_fault(class);
+        let was_missed = self.is_pending(class) && self.model.attempts_of_any_kind(class) > 0;
         was_missed && self.model.has_occurred_while_calm(class) && !matches!(class, EventClass::Code(_))
     }
 
