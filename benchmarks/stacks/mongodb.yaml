@@ -1,4 +1,5 @@
-# A correct MongoDB replica set, which takes long to start.
+# A MongoDB replica set, which takes long to start. A hunt may find an outage: by default, a new primary waits without a
+# timeout to catch up with a node that is ahead.
 target:
   kind: exec
   nodes: 3
