@@ -85,7 +85,7 @@ pub fn lower<R: Reducer>(reducer: &mut R, counts: &[Count], limits: impl IntoIte
 
 /// Removes faults by delta debugging.
 pub fn remove_faults<R: Reducer>(reducer: &mut R) {
-    // An adopted candidate may number its faults anew, so a fault is known by its original position.
+    // Adopting a candidate can renumber its faults, so track them by their original indexes.
     let mut left: Vec<usize> = (0..reducer.smallest().faults_mut().len()).collect();
     ddmin::minimize(left.clone(), |cuts| {
         let smallest = reducer.smallest();

@@ -61,7 +61,7 @@ impl Reduction<'_> {
     }
 
     fn remove_earlier_rounds(&mut self) {
-        // An accepted candidate numbers its rounds anew, so a round is known by its original position.
+        // Accepting a candidate renumbers its rounds, so track them by their original indexes.
         let mut left: Vec<usize> = (0..self.round_count() - 1).collect();
         ddmin::minimize(left.clone(), |cuts| {
             let mut rests: Vec<Vec<usize>> = cuts.map(|cut| cut.rest()).filter(|rest| !rest.is_empty()).collect();
