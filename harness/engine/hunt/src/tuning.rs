@@ -189,6 +189,17 @@ tuning! {
     learning_runs: 150.0;
 }
 
+/// Released names, with the current name of each.
+const ALIASES: [(&str, &str); 7] = [
+    ("min_links", "min_faults"),
+    ("max_links", "max_faults"),
+    ("max_room", "max_rest_factor"),
+    ("max_background", "max_disk_latency"),
+    ("handover_share", "rotation_share"),
+    ("depose_share", "isolate_leader_share"),
+    ("lessons", "learning_runs"),
+];
+
 impl Tuning {
     /// These values with changes such as `log_weight=0,max_rest=4`.
     ///
@@ -198,6 +209,7 @@ impl Tuning {
         let mut tuning = self;
         for change in changes.split(',').filter(|change| !change.is_empty()) {
             let (name, value) = change.split_once('=').unwrap_or((change, ""));
+            let name = ALIASES.iter().find(|(alias, _)| *alias == name).map_or(name, |(_, current)| *current);
             let unknown = || format!("unknown name {name:?}; the names are {}", Tuning::NAMES.join(", "));
             let (field, max) =
                 (tuning.field(name).ok_or_else(unknown)?, if name.ends_with("_share") { 1.0 } else { 1000.0 });
@@ -205,5 +217,19 @@ impl Tuning {
             *field = number.ok_or_else(|| format!("{name} must be a number from 0 to {max}, not {value:?}"))?;
         }
         Ok(tuning)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn released_names_change_the_same_numbers() {
+        for (alias, name) in ALIASES {
+            let changed = Tuning::PROGRAMS.with(&format!("{name}=1")).unwrap();
+            assert_ne!(changed, Tuning::PROGRAMS, "{name}");
+            assert_eq!(Tuning::PROGRAMS.with(&format!("{alias}=1")), Ok(changed));
+        }
     }
 }
