@@ -69,6 +69,7 @@ pub(crate) const PACKAGED: &[(&str, &str)] = &[
     ("ssh-keygen", "openssh-client"),
     ("sshd", "openssh-server"),
     ("static-libc", "libc6-dev"),
+    ("strace", "strace"),
     ("tmux", "tmux"),
     ("tshark", "tshark"),
 ];

@@ -1,9 +1,11 @@
 //! The processes of a container: their IDs, signals, output and limits. The `local` backend shows what Linux does.
 
+use std::process::Command;
+
 use duress_testkit::requires;
 use serde_json::{Value, json};
 
-use crate::support::{Workspace, root};
+use crate::support::{Workspace, binary_path, root, transcript};
 
 const BACKENDS: [&str; 2] = ["local", "sim"];
 const LOG: &str = "duress-runs/s/latest/nodes/app1/log";
@@ -115,6 +117,21 @@ fn every_incarnation_is_pid_1_and_commands_join_it() {
     }
     // A replay is isolated, and compares the hashes of the calls and of the logs.
     workspace.text("replay duress-runs/s/latest --allow-programs", 0);
+}
+
+#[requires("userns", "ptrace", "strace")]
+#[test]
+fn the_end_of_a_command_does_not_kill_its_service_on_a_busy_machine() {
+    let workspace = project(":>/dev/shm/up; exec sleep infinity", json!({}), "sleep 0.4");
+    // The controller falls behind each process that it starts, so a command has joined the service by then.
+    let mut command = Command::new("strace");
+    command.args("-f --seccomp-bpf -o delays -e trace=pidfd_open -e inject=pidfd_open:delay_exit=200ms".split(' '));
+    command.arg(binary_path()).args("run s.yaml --seed 1 --faults none --duration 1s".split(' '));
+    command.current_dir(workspace.path("")).env("DURESS_IMAGE_CACHE", workspace.path("image-cache"));
+    let (code, output) = transcript(command);
+    assert_eq!(code, Some(0), "{output}");
+    assert!(workspace.read("delays").contains("(DELAYED)"));
+    workspace.assert_verdict("s", "node-ends", "valid");
 }
 
 #[requires("x86_64", "userns", "ptrace")]

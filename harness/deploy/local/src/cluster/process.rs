@@ -25,7 +25,7 @@ use super::hosts::HostNamespace;
 use super::limits;
 use super::output::OutputPipe;
 use super::pid_namespace::{self, AbortWatch};
-use super::process_tree::ProcessTree;
+use super::process_tree::{ProcessTree, UtsNamespace};
 use super::procfs;
 use crate::DeployError;
 use crate::pidfd::PidFd;
@@ -84,6 +84,7 @@ impl LocalProcess {
     /// Takes ownership of a child that has just been started. If that fails, the child is killed.
     pub(super) fn adopt(
         mut child: Child,
+        uts: UtsNamespace,
         host: &str,
         namespace: &HostNamespace,
         control: Option<UnixStream>,
@@ -95,7 +96,7 @@ impl LocalProcess {
             // A failure to kill it would be one more symptom of the error that is returned.
             let _ = child.kill().and_then(|()| child.wait());
         })?;
-        let (tree, paused) = (ProcessTree::new(pid), Mutex::new(false));
+        let (tree, paused) = (ProcessTree::new(pid, uts), Mutex::new(false));
         Ok(LocalProcess {
             target: Arc::new(SignalTarget { host: host.into(), pid, handle, tree, paused }),
             namespace: namespace.clone(),

@@ -6,7 +6,7 @@
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
-use std::os::fd::{AsRawFd, OwnedFd};
+use std::os::fd::{AsRawFd, OwnedFd, RawFd};
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
@@ -24,6 +24,7 @@ use super::executable::{THIS_PROGRAM, program_name};
 use super::hosts::HostNamespace;
 use super::output::OutputPipe;
 use super::process::LocalProcess;
+use super::process_tree::UtsNamespace;
 use super::tmp::{Mounts, PrivateTmp};
 use super::{line_buffering, pid_namespace};
 use crate::{DeployError, advice};
@@ -60,7 +61,11 @@ impl Spawner {
         // The node monitor is part of the harness. Its timeouts and polls must follow the true clock.
         let is_monitor = spec.program.is_none() && spec.data_dir.is_none() && self.has_node.load(Ordering::Relaxed);
         let clock = self.clocks.started().filter(|_| !is_monitor);
-        let network = namespace.descriptor().map(|namespace| namespace.as_raw_fd());
+        let uts = UtsNamespace::create().map_err(|source| spawn_error(program_of(&spec), host, source))?;
+        let namespaces = Namespaces {
+            network: namespace.descriptor().map(|namespace| namespace.as_raw_fd()),
+            uts: Some(uts.as_raw_fd()),
+        };
         let log = open_log(&spec.log)?;
         let (pipe, output) = if spec.program.is_some() || pid_namespace::is_requested(&spec) {
             let (pipe, writer) = OutputPipe::open(log).map_err(|e| DeployError::kernel("create a pipe", e))?;
@@ -68,10 +73,19 @@ impl Spawner {
         } else {
             (None, log.into())
         };
-        let (child, control) = self.launcher.launch_in(host, &spec, output, network, clock.map(AsRef::as_ref))?;
-        LocalProcess::adopt(child, host, namespace, control, clock.cloned(), pipe)
+        let (child, control) = self.launcher.launch_in(host, &spec, output, namespaces, clock.map(AsRef::as_ref))?;
+        LocalProcess::adopt(child, uts, host, namespace, control, clock.cloned(), pipe)
             .map_err(|source| spawn_error(program_of(&spec), host, source))
     }
+}
+
+/// The existing namespaces that a new process joins.
+#[derive(Clone, Copy, Default)]
+struct Namespaces {
+    /// Without one, the process stays in the caller's.
+    network: Option<RawFd>,
+    /// Without one, the process creates its own.
+    uts: Option<RawFd>,
 }
 
 /// Starts the processes of one host, each in its own session, with the host's name and private `/tmp`.
@@ -102,7 +116,7 @@ impl HostLauncher {
     /// # Errors
     /// If the log can't be opened or the program can't be executed.
     pub fn launch(&self, host: &str, spec: &ProcessSpec) -> Result<(Child, Option<UnixStream>), DeployError> {
-        self.launch_in(host, spec, open_log(&spec.log)?.into(), None, None)
+        self.launch_in(host, spec, open_log(&spec.log)?.into(), Namespaces::default(), None)
     }
 
     fn launch_in(
@@ -110,7 +124,7 @@ impl HostLauncher {
         host: &str,
         spec: &ProcessSpec,
         output: OwnedFd,
-        network: Option<i32>,
+        namespaces: Namespaces,
         clock: Option<&HostClock>,
     ) -> Result<(Child, Option<UnixStream>), DeployError> {
         let errors = output.try_clone().map_err(|e| DeployError::kernel("duplicate a descriptor", e))?;
@@ -126,7 +140,7 @@ impl HostLauncher {
         let theirs_raw = theirs.as_ref().map(AsRawFd::as_raw_fd);
         let enter_host = move || {
             mounts.as_ref().map_or(Ok(()), Mounts::enter)?;
-            move_to_host(network, &host_name, theirs_raw)
+            move_to_host(namespaces, &host_name, theirs_raw)
         };
         let configure = |command: &mut Command| {
             // SAFETY: `enter_host` makes only system calls, on memory and descriptors that are the
@@ -212,13 +226,16 @@ fn open_log(path: &Path) -> Result<File, DeployError> {
 }
 
 /// Runs in the child between fork and exec. Async-signal-safe: system calls only.
-fn move_to_host(network: Option<i32>, host_name: &[u8], control: Option<i32>) -> io::Result<()> {
+fn move_to_host(namespaces: Namespaces, host_name: &[u8], control: Option<i32>) -> io::Result<()> {
     // SAFETY: system calls on an open descriptor, and on a name that is borrowed for the call.
     unsafe {
-        if let Some(network) = network {
+        if let Some(network) = namespaces.network {
             Errno::result(libc::setns(network, libc::CLONE_NEWNET))?;
         }
-        Errno::result(libc::unshare(libc::CLONE_NEWUTS))?;
+        match namespaces.uts {
+            Some(uts) => Errno::result(libc::setns(uts, libc::CLONE_NEWUTS))?,
+            None => Errno::result(libc::unshare(libc::CLONE_NEWUTS))?,
+        };
         Errno::result(libc::sethostname(host_name.as_ptr().cast(), host_name.len()))?;
         Errno::result(libc::setsid())?;
         // Other code may have opened descriptors without close-on-exec. They cannot simply be closed, because std's
