@@ -91,6 +91,16 @@ faults: [{when: {node: n2, receives: {port: 7000, min_bytes: 77, max_bytes: 77},
     }
 }
 
+#[requires("userns", "/usr/bin/python3")]
+#[test]
+fn directly_delivered_messages_keep_the_order_of_their_link() {
+    let workspace = Workspace::new();
+    let record = simulate_streams(&workspace, "pairs", 1, "duration: 2s\nfaults: none");
+    assert_eq!(record["direct_messages"], 100, "{record:#}");
+    let log = workspace.read("duress-runs/s/latest/nodes/n2/log");
+    assert_eq!(log.matches("in order").count(), 50, "{log}");
+}
+
 /// The supervisor takes a turn after each delivery while a trigger waits for a message, but not for a sync.
 #[requires("userns", "/usr/bin/python3")]
 #[test]

@@ -1,13 +1,15 @@
 """n1 sends generated streams to n2 and to itself, which echo them. It prints how each stream came back.
 
 The writes have all sizes and pauses, so a stream keeps changing between direct delivery and the TCP model. With `ticks`, n1
-sends numbered messages instead, and n2 prints each one that it reads.
+sends numbered messages instead, and n2 prints each one that it reads. With `pairs`, n1 writes to two connections in turn,
+and n2 prints whether the first message of each pair has arrived by the time of the second.
 
-Usage: streams.py streams|ticks NAME ADDRESS_OF_N2
+Usage: streams.py streams|ticks|pairs NAME ADDRESS_OF_N2
 """
 
 import os
 import random
+import select
 import socket
 import sys
 import threading
@@ -88,6 +90,20 @@ def send_ticks():
         time.sleep(0.01)
 
 
+def send_pairs():
+    connections = [connect(PEER), connect(PEER)]
+    for _ in range(50):
+        time.sleep(0.01)
+        for connection in connections:
+            connection.send(b"x")
+
+
+def receive_pairs(first, second):
+    while second.recv(1):
+        say("in order" if select.select([first], [], [], 0)[0] else "overtaken")
+        first.recv(1)
+
+
 def serve(connection):
     with connection:
         while data := connection.recv(1 << 16):
@@ -103,6 +119,10 @@ if (MODE, NAME) == ("ticks", "n1"):
 if (MODE, NAME) == ("streams", "n1"):
     for index, address in enumerate([PEER, PEER, PEER, "127.0.0.1"]):
         threading.Thread(target=keep_exchanging, args=(address, index * 1000)).start()
+if (MODE, NAME) == ("pairs", "n1"):
+    threading.Thread(target=send_pairs).start()
 say("listening")
+if (MODE, NAME) == ("pairs", "n2"):
+    receive_pairs(listener.accept()[0], listener.accept()[0])
 while True:
     threading.Thread(target=serve, args=(listener.accept()[0],)).start()

@@ -29,6 +29,8 @@ shared! {
         pub capacity: u32,
         /// A message takes between this and twice this. Zero within a host.
         pub latency: Nanos,
+        /// The numbers of the sending and of the receiving host.
+        pub link: [u16; 2],
         /// The source of the latencies.
         pub key: u64,
         /// The position in the stream of the next byte to arrive.
@@ -39,7 +41,7 @@ shared! {
 impl Route {
     /// A route without latency, whose limits let nothing pass.
     pub fn new(peer: FileId, position: u64) -> Route {
-        Route { peer, window: 0, capacity: 0, latency: 0, key: 0, position }
+        Route { peer, window: 0, capacity: 0, latency: 0, link: [0; 2], key: 0, position }
     }
 }
 
@@ -48,6 +50,7 @@ shared! {
     #[derive(Clone, Copy)]
     struct Message {
         sender: FileId,
+        link: [u16; 2],
         length: u32,
         sent: Nanos,
         due: Nanos,
@@ -112,15 +115,15 @@ impl Messages {
 
     /// Whether a socket has messages in flight.
     pub fn is_sending(&self, sender: FileId) -> bool {
-        self.sent_by(sender).next().is_some()
+        self.all().any(|message| message.sender == sender)
     }
 
     pub(crate) fn next_arrival(&self) -> Option<Nanos> {
         self.arrivals.first().map(|(due, _)| due)
     }
 
-    fn sent_by(&self, sender: FileId) -> impl Iterator<Item = &Message> {
-        self.in_flight.keys().filter_map(|id| self.in_flight.get(id)).filter(move |message| message.sender == sender)
+    fn all(&self) -> impl Iterator<Item = &Message> {
+        self.in_flight.keys().filter_map(|id| self.in_flight.get(id))
     }
 
     fn remove(&mut self, id: Id<Message>) {
@@ -168,15 +171,20 @@ impl Kernel {
         if in_flight > route.window as usize || in_flight + self.files[route.peer].unread() > route.capacity as usize {
             return None;
         }
-        let mut message = Message { sender, length, sent: self.now, due: self.now };
+        let mut message = Message { sender, link: route.link, length, sent: self.now, due: self.now };
         if route.latency == 0 {
             // An overdue event of the model may end the connection.
             return if self.now < self.alarm { self.deliver(message) } else { None };
         }
         let end = route.position + in_flight as u64;
         message.due += route.latency + mix(route.key, [end]) % route.latency;
-        for earlier in self.messages.sent_by(sender) {
-            message.due = message.due.max(earlier.due + 1);
+        for earlier in self.messages.all() {
+            if earlier.sender == sender {
+                message.due = message.due.max(earlier.due + 1);
+            } else if earlier.link == route.link {
+                // A link keeps its order. Requests then often arrive together, which races between threads need.
+                message.due = message.due.max(earlier.due);
+            }
         }
         let id = self.messages.in_flight.insert(message)?;
         self.messages.arrivals.insert(message.due, id);
@@ -200,7 +208,7 @@ impl Kernel {
     }
 
     /// Moves a message to the peer's input queue. Returns `None` if that needs the supervisor.
-    fn deliver(&mut self, Message { sender, length, sent, due }: Message) -> Option<()> {
+    fn deliver(&mut self, Message { sender, length, sent, due, .. }: Message) -> Option<()> {
         let peer = self.route(sender).expect("a socket with a message has a route").peer;
         if self.files[peer].is_asynchronous || self.files[peer].is_closed() {
             return None;

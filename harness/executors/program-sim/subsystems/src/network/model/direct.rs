@@ -35,6 +35,7 @@ impl Model {
         }
         let mut route = Route::new(peer, position);
         (route.latency, route.key) = self.wire.healthy_latency(&self.data_frame(id, Vec::new())?)?;
+        route.link = [sender.host as u16, receiver.host as u16];
         route.window = send_quarter.min(sending.largest_segment() as u32);
         route.capacity = receive_quarter.saturating_sub(1);
         Some(route)
