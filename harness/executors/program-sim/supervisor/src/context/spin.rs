@@ -31,8 +31,9 @@ const FIRST_PROBE: (Duration, usize) = (Duration::from_millis(20), 128);
 const MAX_PERIOD: Duration = Duration::from_secs(1);
 /// A breakpoint is removed after this many hits without a spin, because other code may share its place.
 const MAX_WASTE: u32 = 256;
-/// The number of hits for which a hash of the memory counts.
-const HASH_WASTE: u32 = 16;
+/// The number of hits for which a hash of the memory counts. One takes 25 ms in MongoDB, and a usual spin needs up to four
+/// before its state repeats.
+const HASH_WASTE: u32 = 48;
 const PAUSE: [u8; 2] = [0xf3, 0x90];
 
 /// The CPU time of a computation at which the probe with this index is due.
