@@ -183,8 +183,10 @@ fn check_in_scope(
     Ok(RunResults::new(directory, decision, facts(directory), history))
 }
 
-/// Whether the history and the logs of a run in progress have a violation already. This reads no other file, so that it does
-/// not make a simulated run depend on the length of its script.
+/// Whether the history and the logs of a run in progress have a violation already. A known one does not count, or it would
+/// keep a hunt from all later rounds.
+///
+/// This reads no other file, so that it does not make a simulated run depend on the length of its script.
 #[cfg(feature = "run")]
 pub(crate) fn has_violation(engine: &Engine, directory: &RunDir, scenario: &Scenario) -> bool {
     let settings = Settings::from(budget_of(scenario));
@@ -194,7 +196,9 @@ pub(crate) fn has_violation(engine: &Engine, directory: &RunDir, scenario: &Scen
     for check in node_logs::examine(directory, scenario, &run.without_operations(), settings.budget.time) {
         examiner = examiner.with(Box::new(check));
     }
-    !examiner.decide_view(&run, &settings).violations.is_empty()
+    let mut failed = failed_checks(&examiner.decide_view(&run, &settings));
+    duress_hunt::remove_known(&scenario.limits.known_findings, &mut failed);
+    !failed.is_empty()
 }
 
 /// Reads all events of a run's history.

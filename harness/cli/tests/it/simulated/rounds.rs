@@ -79,6 +79,16 @@ fn a_loss_shows_before_the_next_round_overwrites_it_and_ends_the_run() {
 
 #[requires("x86_64", "userns", "ptrace", "redis-server")]
 #[test]
+fn a_known_finding_does_not_end_the_run() {
+    let here = redis("[ $n = 2 ] && rm -r appendonly*", REGISTERS, 3, &kills(3));
+    here.write("case.yaml", &(here.read("case.yaml") + "known_findings: [{property: linearizable, reason: open}]"));
+    here.json(&format!("{RUN} --set workload.mix.write=1"), 1);
+    assert_eq!(stored_results(&here.latest("case"))["violations"][0]["checker"], "linearizable");
+    assert_eq!(outline(&stored_history(&here.latest("case"))).matches("main").count(), 3);
+}
+
+#[requires("x86_64", "userns", "ptrace", "redis-server")]
+#[test]
 fn an_outage_is_found_although_the_next_kill_would_end_it() {
     let here = redis("[ $n = 2 ] && limit=1", SET, 4, &kills(4));
     let hunt = here.json(&format!("{HUNT} --runs 1 --shrink 0s"), 1);
