@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """Estimates how changes to the search affect the rate at which it finds bugs.
 
-    ablate.py --jobs 2 rotation_share=0 heal_share=0,intercept_share=0   the hardest planted bugs in state machines
-    ablate.py rotation_share=0 max_rest_factor=1 --programs libraft paxos       the witnessed bugs whose names start with a word
+    ablate.py --jobs 2 rotation_share=0 mixed_share=0,intercept_share=0   the hardest planted bugs in state machines
+    ablate.py rotation_share=0 max_rest=1.5 --programs libraft paxos     the witnessed bugs whose names start with a word
 
 Each hunt gets a random half of the changes, so every hunt tests all of them. A Poisson regression then separates the
 effects of the changes from the difficulty of the bugs.

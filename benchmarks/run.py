@@ -3,7 +3,7 @@
 
     run.py pysyncobj=0.3.11 libraft                   one version, and all listed versions
     run.py etcd=3.4.16 -- --nodes 1 --time-limit 1m   with more options for `duress hunt`
-    run.py paxos --compare default random log_weight=0   the cost of the first finding with each search
+    run.py paxos --compare default random rare_share=0   the cost of the first finding with each search
 """
 
 import argparse
@@ -324,7 +324,7 @@ def main() -> None:
     parser.add_argument("libraries", nargs="+", metavar="LIBRARY[=VERSION,...]", help=", ".join(LIBRARIES))
     add_common_options(parser)
     parser.add_argument("--install-only", action="store_true", help="print each hunt's command instead of running it")
-    searches = "`default`, `random`, or changes to the search's numbers such as `log_weight=0`"
+    searches = "`default`, `random`, or changes to the search's numbers such as `rare_share=0`"
     parser.add_argument("--compare", nargs="+", metavar="SEARCH", help=f"stop at the first finding, with {searches}")
     parser.add_argument("--seeds", nargs="+", type=int, default=[1, 2, 3], help="for --compare [default: 1 2 3]")
     end = sys.argv.index("--") if "--" in sys.argv else len(sys.argv)

@@ -2,7 +2,7 @@
 """Hunts with each library's general scenario, and prints the CPU seconds until each bug in witnesses.toml showed.
 
     score.py --jobs 2                              the bugs that are not set aside
-    score.py libraft --search default code_weight=0   those whose names start with a word, with two searches
+    score.py libraft --search default rare_share=0    those whose names start with a word, with two searches
     score.py --aside --search default random       all bugs; use it for the final figures, never for tuning
     score.py --aside --fixed                       whatever equal hunts find in the versions with the fixes
 """

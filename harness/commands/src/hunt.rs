@@ -74,8 +74,8 @@ pub(crate) struct HuntArgs {
     /// Number of runs
     #[arg(long = "runs", alias = "seeds", value_name = "N", value_parser = seeds)]
     pub(crate) seeds: Option<u64>,
-    /// Search strategy: guided varies the runs that reached rare states, and random draws independent seeds [default:
-    /// guided, or random with --runs or a script of faults]
+    /// Search strategy: guided learns from earlier runs where to inject faults, and random draws independent seeds
+    /// [default: guided, or random with --runs or a script of faults]
     #[arg(long, value_name = "guided|random")]
     pub(crate) search: Option<Search>,
     /// Directory in which guided searches share their most promising cases

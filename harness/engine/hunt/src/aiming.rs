@@ -1,9 +1,12 @@
 //! Writes scripts whose faults are aimed at the events of programs and of state machines.
 //!
-//! An [`EventModel`] learns from earlier runs which [classes of events](EventClass) follow the start-up, a calm period, and
-//! the start or the end of each kind of fault. A script is a chain of faults. Each waits for an earlier one, and then for an
-//! event that is likely to follow. Among those events it takes the class that its kind of fault has tried least often,
-//! which for calls on files is crash-point testing (Pillai et al., OSDI 2014).
+//! A script is a chain of faults. Each waits for an earlier one, and then for an event that is likely to follow. At first,
+//! that is only the election after the loss of a leader.
+//!
+//! For programs, an [`EventModel`] learns from earlier runs which [classes of events](EventClass) follow the start-up, a calm
+//! period, and the start or the end of each kind of fault. A fault takes the class that its kind has tried least often,
+//! which for calls on files is crash-point testing (Pillai et al., OSDI 2014). State machines need no model, because a
+//! search can [branch](crate::guided) at any of their steps.
 
 mod chain;
 mod coverage;
@@ -207,13 +210,13 @@ impl ScriptWriter {
     /// strikes the `victim` at once, if there is one.
     pub(crate) fn resume(
         &self,
-        model: &mut EventModel,
         input: ScriptInput,
         origin: Duration,
         active: &[&TimedFault],
         victim: Option<usize>,
     ) -> Vec<ChainedFault> {
-        let mut chain = Chain::new(&self.space, model, input, self.space.plan.spare_nodes);
+        let mut model = EventModel::default();
+        let mut chain = Chain::new(&self.space, &mut model, input, self.space.plan.spare_nodes);
         chain.resume_at(origin, active);
         chain.add_background();
         if let Some(node) = victim {

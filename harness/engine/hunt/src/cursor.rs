@@ -73,7 +73,7 @@ impl Cursor {
         };
         let case = |(recipe, (feature, moment)): &(Arc<Recipe>, (Feature, Moment))| StoredCase {
             case: format.write_line(recipe),
-            feature: (feature.bits(), moment.at.as_micros() as u64, moment.events),
+            feature: (feature.0, moment.at.as_micros() as u64, moment.events),
         };
         Cursor {
             examples: examples.iter().map(origin).collect(),
@@ -101,8 +101,8 @@ impl Cursor {
         let (mut corpus, mut random) = (Corpus::default(), Random::new(Seed(0)));
         for StoredCase { case, feature: (bits, micros, events) } in &self.corpus {
             let (recipe, at) = (read(case, "corpus", format)?, Duration::from_micros(*micros));
-            let feature = Feature::try_from(*bits).map_err(|problem| format!("cursor.corpus: {problem}"))?;
-            corpus.add(&recipe, &[(feature, Moment { at: at.min(recipe.time), events: *events })], &mut random);
+            let moment = Moment { at: at.min(recipe.time), events: *events };
+            corpus.add(&recipe, &[(Feature(*bits), moment)], &mut random);
         }
         Ok(corpus)
     }

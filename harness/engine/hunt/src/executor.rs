@@ -15,9 +15,8 @@ use duress_scenario::KnownFinding;
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 
-use crate::aiming::{EventModel, ObservedRound};
 use crate::guided::{Checkpoint, Feature, Moment, Recipe, Root};
-use crate::{Anomaly, Case, FailedCheck, FindingRecord, Tuning, Undecided, Violation, remove_known};
+use crate::{Anomaly, Case, FailedCheck, FindingRecord, Undecided, Violation, remove_known};
 
 /// The time for which a simulated run may continue after the time limit, before it is abandoned.
 pub const GRACE: Duration = Duration::from_secs(15);
@@ -55,8 +54,6 @@ pub struct Capabilities {
     pub aims_faults: bool,
     /// How the case of a seed differs from the scenario. `None` if every run is the scenario as written.
     pub variation: Option<Variation>,
-    /// The numbers of a guided search.
-    pub tuning: Tuning,
 }
 
 /// The difference between the cases of seeds and the scenario as written.
@@ -107,8 +104,8 @@ pub enum Task {
     Run(Origin),
     /// Runs the load and the settings of the task's seed for the scenario's whole duration, without faults.
     WithoutFaults,
-    /// Runs cases unchanged, and reports their features.
-    Repeat(Vec<Arc<Recipe>>),
+    /// Runs a case unchanged, and reports its features.
+    Repeat(Arc<Recipe>),
     /// Starts from a new case, and reports features.
     Fresh(Root),
     /// Follows a case up to a moment, and continues differently. Only an executor with snapshots gets this task.
@@ -138,8 +135,6 @@ pub struct Control<'a> {
     pub attempt: usize,
     /// The source of the task's own random choices.
     pub seed: Seed,
-    /// The events of the runs that were counted before the task was planned.
-    pub(crate) model: &'a EventModel,
     pub(crate) position: u64,
     /// Whether the search needs this task for any verdict, so that it starts even after the time limit.
     pub(crate) is_required: bool,
@@ -258,8 +253,6 @@ pub struct RunResult {
     pub measured: Measurements,
     /// The case with its faults spelled out, and the features that the run reached.
     pub features: Option<(Arc<Recipe>, Reached)>,
-    /// The events of the run, if the search is to learn them for later tasks.
-    pub observed: Option<Box<ObservedRound>>,
     /// The data that is kept of the run.
     pub kept: KeptRun,
 }
@@ -335,7 +328,6 @@ impl RunResult {
             is_unchecked_regression: false,
             measured: Measurements::default(),
             features: None,
-            observed: None,
             kept: KeptRun::Nothing,
         }
     }
@@ -367,8 +359,8 @@ mod tests {
         for (deadline, expected) in [(None, allowed), (Some(now + allowed * 100), allowed), (Some(now), GRACE)] {
             let limits =
                 &Limits { progress, deadline, keep_going: false, known: &[], is_exact: true, end: u64::MAX.into() };
-            let (purpose, model) = (Purpose::Regression, &EventModel::default());
-            let control = Control { purpose, attempt: 0, seed: Seed(1), model, position: 0, is_required: true, limits };
+            let purpose = Purpose::Regression;
+            let control = Control { purpose, attempt: 0, seed: Seed(1), position: 0, is_required: true, limits };
             assert_eq!(control.check_time(allowed), expected);
         }
     }

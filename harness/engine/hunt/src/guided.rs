@@ -5,7 +5,6 @@ mod cluster;
 mod corpus;
 mod explorer;
 mod features;
-mod margins;
 mod store;
 mod task;
 mod tracker;

@@ -18,7 +18,6 @@
 
 pub mod aiming;
 mod branch;
-mod budget;
 mod case;
 pub mod counterexample;
 pub mod coverage;

@@ -84,13 +84,7 @@ impl Machines {
             can_omit_faults: false,
         };
         let aims_faults = self.repertoire.disrupts() && matches!(scenario.faults, Faults::Planned(_));
-        Capabilities {
-            is_exact: true,
-            has_snapshots: true,
-            aims_faults,
-            variation: Some(variation),
-            tuning: self.tuning,
-        }
+        Capabilities { is_exact: true, has_snapshots: true, aims_faults, variation: Some(variation) }
     }
 
     /// The complete input of a run.
@@ -184,14 +178,13 @@ impl MachineWorker<'_> {
         let MachineWorker { machines, runner, varied } = self;
         let (mut results, mut suspect) = (Vec::new(), None);
         let (space, mut random) = (machines.space(), Random::new(control.seed));
-        let starts = match task {
-            Task::Run(_) | Task::WithoutFaults => Vec::new(),
-            Task::Repeat(recipes) => recipes.iter().map(|recipe| space.repeat(recipe)).collect(),
-            Task::Fresh(root) => vec![space.fresh(*root)],
-            Task::Branch(checkpoint) => vec![space.branch(checkpoint, &mut random)],
+        let start = match task {
+            Task::Run(_) | Task::WithoutFaults => return Ok(Vec::new()),
+            Task::Repeat(recipe) => space.repeat(recipe),
+            Task::Fresh(root) => space.fresh(*root),
+            Task::Branch(checkpoint) => space.branch(checkpoint, &mut random),
         };
-        space.run(&starts, (random, control.model.clone()), runner.as_mut(), &mut |explored| {
-            let Explored { recipe, features, run, shared, observed } = explored;
+        space.run(&start, &mut random, runner.as_mut(), &mut |Explored { recipe, features, run, shared }| {
             let (recipe, checked) = (Arc::new(recipe), check_run(run, varied, &machines.budget(control)));
             let origin = match task {
                 Task::Fresh(Root::Swarm(seed)) => Origin::Seed(*seed),
@@ -205,7 +198,7 @@ impl MachineWorker<'_> {
                 result.measured.events -= shared.0;
                 result.measured.simulated -= shared.1;
                 // The runs around one without a verdict would mostly have none either.
-                RunResult { features: result.undecided.is_none().then_some((recipe, features)), observed, ..result }
+                RunResult { features: result.undecided.is_none().then_some((recipe, features)), ..result }
             }));
             if control.is_wanted() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         });

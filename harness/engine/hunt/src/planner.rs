@@ -11,17 +11,19 @@ use std::time::{Duration, Instant};
 use duress_core::seed::Seed;
 use duress_scenario::KnownFinding;
 
-use crate::aiming::EventModel;
-use crate::budget::{Budget, Strategy};
 use crate::executor::{Capabilities, Origin, Purpose, RunResult, Task, Variation};
-use crate::guided::{Checkpoint, Corpus, Recipe, Root};
+use crate::guided::{Corpus, Recipe, Root};
 use crate::recipe::random::Random;
-use crate::{Cursor, Totals, Tuning};
+use crate::{Cursor, Totals};
 
-/// The number of guided tasks in a generation. The [`Budget`] divides them among the strategies.
-const GENERATION: usize = 64;
-/// The number of consecutive seeds that run beside each generation.
-const SEEDS_PER_GENERATION: usize = 4;
+/// The number of branches in a generation. They take about half of its work. Without them, `benchmarks/ablate.py` finds
+/// planted bugs at 0.8 of the rate.
+const BRANCHES: usize = 28;
+/// The number of new cases in a generation that get aimed faults. They keep one configuration from filling the corpus.
+const BLANK_CASES: usize = 20;
+/// The number of independent seeds in a generation. Some bugs lie near no rare feature, so these bound the factor by which a
+/// guided search can be slower than a random one. They also give the bound on the failure rate.
+const SEEDS: usize = 16;
 /// The number of seeds that run before the first generation. They find the shallow bugs, and a seed repeats those.
 const OPENING_SEEDS: u64 = 64;
 /// During the head start, one in this many seeds also runs as written.
@@ -65,7 +67,6 @@ pub(crate) struct Job {
     pub(crate) purpose: Purpose,
     pub(crate) attempt: usize,
     pub(crate) seed: Seed,
-    pub(crate) model: EventModel,
     /// The distance of a consecutive seed from the first.
     pub(crate) offset: Option<u64>,
     /// Whether the task's seed then runs without faults, unless it has failed already. Faults can keep a workload from
@@ -75,8 +76,6 @@ pub(crate) struct Job {
     pub(crate) also_as_written: bool,
     /// Whether the search has no verdict without this job.
     pub(crate) is_required: bool,
-    /// The strategy that pays for a job of a generation.
-    strategy: Option<Strategy>,
 }
 
 impl Job {
@@ -86,12 +85,10 @@ impl Job {
             purpose: Purpose::Search,
             attempt: 0,
             seed,
-            model: EventModel::default(),
             offset: None,
             also_without_faults: false,
             also_as_written: false,
             is_required: false,
-            strategy: None,
         }
     }
 }
@@ -103,8 +100,6 @@ pub(crate) struct Planner<'a> {
     /// Cases from corpus files that have not run yet.
     pub(crate) stored: VecDeque<Arc<Recipe>>,
     pub(crate) corpus: Corpus,
-    model: EventModel,
-    budget: Budget,
     random: Random,
     /// The offsets of seeds that an earlier attempt left out, and of the first seed that none has reached.
     skipped: VecDeque<u64>,
@@ -129,8 +124,6 @@ impl<'a> Planner<'a> {
             queue: VecDeque::new(),
             stored: options.stored.iter().cloned().collect(),
             corpus: Corpus::default(),
-            model: EventModel::default(),
-            budget: Budget::new(&capabilities.tuning),
             random: Random::new(seed),
             skipped: cursor.skipped.iter().copied().collect(),
             next_offset: cursor.next_offset,
@@ -182,7 +175,7 @@ impl<'a> Planner<'a> {
             let also_without_faults =
                 self.capabilities.variation.is_some_and(|variation| omits_faults(variation, position));
             self.planned += 1;
-            self.queue.push_back(Job { also_without_faults, model: self.model.clone(), ..job });
+            self.queue.push_back(Job { also_without_faults, ..job });
         }
     }
 
@@ -222,62 +215,48 @@ impl<'a> Planner<'a> {
         Job { offset: Some(offset), also_as_written, ..Job::new(Task::Run(Origin::Seed(seed)), Seed(seed)) }
     }
 
-    /// The next job of an executor without snapshots. It never branches, because a branch would repeat the whole start.
+    /// The job of the next seed in a guided search, whose executor reports features and may use what it has learned.
+    fn fresh_job(&mut self, runs: u64) -> Job {
+        let job = self.seed_job(runs);
+        Job { task: Task::Fresh(Root::Swarm(job.seed.0)), ..job }
+    }
+
+    /// The next job of an executor that cannot branch. Stored cases take turns with new ones.
     fn single_job(&mut self) -> Job {
-        let tuning = self.capabilities.tuning;
-        if self.random.chance(tuning.stored_share)
+        if !self.planned.is_multiple_of(2)
             && let Some(recipe) = self.stored.pop_front()
         {
             let seed = Seed(recipe.seed());
-            return Job::new(Task::Repeat(vec![recipe]), seed);
+            return Job::new(Task::Repeat(recipe), seed);
         }
-        let mut job = self.seed_job(self.planned);
-        if self.random.chance(tuning.informed_share) {
-            job.task = Task::Fresh(Root::Swarm(job.seed.0));
-        }
-        job
+        self.fresh_job(self.planned)
     }
 
     fn plan_generation(&mut self, runs: u64) {
-        let stored = self.stored.drain(..self.stored.len().min(GENERATION));
-        let mut tasks: Vec<_> = stored.map(|recipe| (None, Task::Repeat(vec![recipe]))).collect();
+        let size = BRANCHES + BLANK_CASES + SEEDS;
+        let mut tasks: Vec<Task> = self.stored.drain(..self.stored.len().min(size)).map(Task::Repeat).collect();
         if tasks.is_empty() {
-            // A run as written takes longest, and branches come next, so they start first.
-            for _ in 0..SEEDS_PER_GENERATION.min(self.options.runs.map_or(usize::MAX, |runs| runs as usize / 100)) {
-                let job = self.seed_job(runs);
+            // A run as written takes longest, so the seeds start first. They must not use up a short search.
+            for _ in 0..self.options.runs.map_or(SEEDS, |runs| (runs as usize / size).clamp(1, SEEDS)) {
+                let job = self.fresh_job(runs);
                 self.push(job);
             }
-            let [revisits, blanks, randoms] = self.budget.divide(GENERATION, |strategy| match strategy {
-                Strategy::Revisit => self.corpus.features() > 0,
-                Strategy::Explore => self.capabilities.aims_faults,
-                Strategy::Random => true,
-            });
-            let (random, tuning) = (&mut self.random, &self.capabilities.tuning);
-            let checkpoints = self.corpus.choose(revisits, tuning, random).into_iter();
-            tasks.extend(checkpoints.map(|checkpoint| (Some(Strategy::Revisit), revisit(checkpoint, tuning, random))));
-            let mut seeds = std::iter::repeat_with(|| random.next().bits() >> 12);
-            let blank = |seed| (Some(Strategy::Explore), Task::Fresh(Root::Blank { seed, genes: 0 }));
-            tasks.extend(seeds.by_ref().take(blanks).map(blank));
-            tasks.extend(seeds.take(randoms).map(|seed| (Some(Strategy::Random), Task::Fresh(Root::Swarm(seed)))));
+            tasks.extend(self.corpus.choose(BRANCHES, &mut self.random).into_iter().map(Task::Branch));
+            if self.capabilities.aims_faults {
+                for _ in 0..BLANK_CASES {
+                    // JSON readers keep the precision of such a seed.
+                    tasks.push(Task::Fresh(Root::Blank { seed: self.random.next().bits() >> 12, genes: 0 }));
+                }
+            }
         }
-        let generation = Seed(self.random.next().bits());
-        for ((strategy, task), index) in tasks.into_iter().zip(0..) {
-            self.push(Job { strategy, ..Job::new(task, Seed(generation.decide(&[index]).bits())) });
+        for task in tasks {
+            let seed = Seed(self.random.next().bits());
+            self.push(Job::new(task, seed));
         }
     }
 
-    /// Charges a job's strategy for runs of these numbers of events, which have reached new `features`.
-    pub(crate) fn charge(&mut self, job: &Job, events: Vec<u64>, features: usize) {
-        if let Some(strategy) = job.strategy {
-            self.budget.record(strategy, events.into_iter(), features);
-        }
-    }
-
-    /// Adds the features of a run to the corpus, and its events to the model.
+    /// Adds the features of a run to the corpus.
     pub(crate) fn learn(&mut self, run: &RunResult) {
-        if let Some(observed) = &run.observed {
-            self.model.learn(observed);
-        }
         if let Some((recipe, features)) = run.features.as_ref().filter(|_| self.options.is_guided) {
             self.corpus.add(recipe, features, &mut self.random);
         }
@@ -294,16 +273,4 @@ fn runs_as_written(Variation { cost, head_start, varied_parts, .. }: Variation, 
 fn omits_faults(Variation { cost, varied_parts, can_omit_faults, .. }: Variation, runs: u64) -> bool {
     can_omit_faults
         && runs.checked_sub(FIRST_WITHOUT_FAULTS).is_some_and(|runs| runs.is_multiple_of((varied_parts * cost) as u64))
-}
-
-/// A task that makes use of a checkpoint.
-fn revisit(checkpoint: Checkpoint, tuning: &Tuning, random: &mut Random) -> Task {
-    match checkpoint.recipe.root {
-        // The same faults meet other operations.
-        Root::Blank { seed, genes } if random.chance(tuning.operations_share) => {
-            let roots = [(); 3].map(|()| Root::Blank { seed, genes: genes ^ (random.next().bits() << 32) });
-            Task::Repeat(roots.map(|root| Arc::new(Recipe { root, ..Recipe::clone(&checkpoint.recipe) })).into())
-        }
-        _ => Task::Branch(checkpoint),
-    }
 }

@@ -138,10 +138,10 @@ impl<'a> Search<'a> {
     }
 
     fn run(&self, worker: &mut dyn Worker, position: u64, job: &Job) -> Result<JobResults, String> {
-        let Job { purpose, attempt, seed, ref model, .. } = *job;
+        let Job { purpose, attempt, seed, .. } = *job;
         // A regression that the time limit left out would turn a known failure into `valid`.
         let is_required = job.is_required || (purpose == Purpose::Regression && !self.limits.is_stopped());
-        let control = Control { purpose, attempt, seed, model, position, is_required, limits: &self.limits };
+        let control = Control { purpose, attempt, seed, position, is_required, limits: &self.limits };
         let has_failed = |results: &[RunResult]| results.iter().any(|run| !run.failed.is_empty());
         let mut execute = |task: &Task| {
             let mut runs = worker.execute(task, &control)?;

@@ -391,10 +391,15 @@ fn script(faults: &[TimedFault], (pace, operations): (f64, u64), scenario: &Scen
     timed.collect()
 }
 
+/// About half of the kinds, and at least one.
+pub(crate) fn some_kinds(kinds: &[Kind], seed: Seed) -> Vec<Kind> {
+    Draw { seed }.subset(topic::KINDS, kinds)
+}
+
 /// The plan with some of its kinds, victims and effects.
 pub fn subset(plan: &Plan, seed: Seed) -> Plan {
     let draw = Draw { seed };
-    let kinds = draw.subset(topic::KINDS, &plan.kinds);
+    let kinds = some_kinds(&plan.kinds, seed);
     let effects = plan.effects.iter().filter(|(kind, _)| kinds.contains(kind));
     let effects = effects.map(|(kind, all)| (*kind, Draw { seed: seed.derive(kind.name()) }.subset(topic::KINDS, all)));
     Plan {

@@ -149,7 +149,6 @@ impl<'a> Tracker<'a> {
             counts.without_faults += 1;
             fold_into(&mut runs, run);
         }
-        let (events, known) = (runs.iter().map(|run| run.measured.events).collect(), planner.corpus.features());
         for (index, run) in runs.into_iter().enumerate() {
             if index > 0 && self.is_over() {
                 break;
@@ -158,7 +157,6 @@ impl<'a> Tracker<'a> {
             planner.learn(&run);
             self.count_run(run, true);
         }
-        planner.charge(job, events, planner.corpus.features() - known);
         self.sample(planner.corpus.features(), false);
     }
 

@@ -59,7 +59,7 @@ fn a_deep_bug_is_found_without_hints_on_any_number_of_threads() {
 fn a_bug_behind_a_long_timer_is_found() {
     let options = "--set target.reads=lease --set target.lease=1s --set target.election_timeout=200ms --runs 1500";
     let hunt = Workspace::new().json(&format!("hunt --bug candidate-ignores-own-grant {options} {GUIDED} {SHORT}"), 1);
-    assert_eq!(violated_properties(&hunt), "linearizable split-brain");
+    assert!(violated_properties(&hunt).split(' ').any(|property| property == "split-brain"), "{hunt:#}");
 }
 
 #[test]

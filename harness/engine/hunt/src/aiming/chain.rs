@@ -1,7 +1,7 @@
 //! Builds the chain of faults of one round. Each fault waits for an earlier one, and then for an event.
 //!
 //! Times are only estimated here. The limits on overlap rest on the triggers alone: a fault counts as active until a later
-//! one waits for its end, or ends it.
+//! one waits for its end.
 
 mod anchors;
 mod background;
@@ -16,13 +16,13 @@ use duress_fault::{Fault, FaultTransition, Kind, Selector, TimedFault, Trigger};
 use tracing::trace;
 
 use self::anchors::Anchor;
-use super::events::CATEGORIES;
-use super::fault_space::{FaultSpace, Focus};
+use super::fault_space::FaultSpace;
 use super::model::ExpectedEvent;
 use super::observed::Situation;
 use super::script::{ChainedFault, Wait};
 use super::{EventClass, EventModel, ScriptInput};
 use crate::recipe::random::Random;
+use crate::swarm;
 
 const MILLISECOND: Duration = Duration::from_millis(1);
 
@@ -62,8 +62,8 @@ pub(super) struct Chain<'a> {
     model: &'a mut EventModel,
     input: ScriptInput,
     random: Random,
-    /// The weight of each of the kinds of `space` in this round.
-    weights: Vec<f64>,
+    /// The kinds of this round. Each round leaves out others, as in swarm testing.
+    kinds: Vec<Kind>,
     /// The number of nodes that this round may add.
     spare_nodes: usize,
     /// Invariant: each fault's number is its position, starting at 1.
@@ -83,10 +83,9 @@ impl<'a> Chain<'a> {
         input: ScriptInput,
         spare_nodes: usize,
     ) -> Self {
-        let mut random = Random::new(input.seed);
-        let weights = space.draw_weights(&mut random);
+        let (random, kinds) = (Random::new(input.seed), swarm::some_kinds(&space.kinds, input.seed.derive("kinds")));
         let (faults, origin, active, ended) = Default::default();
-        Chain { space, model, input, random, weights, spare_nodes, faults, origin, active, ended }
+        Chain { space, model, input, random, kinds, spare_nodes, faults, origin, active, ended }
     }
 
     /// Continues a run that is paused at `origin`. Later faults treat the `active` ones as if they had started there.
@@ -95,7 +94,7 @@ impl<'a> Chain<'a> {
         self.origin = origin;
         for (timed, number) in active.iter().zip(1..) {
             let timed = TimedFault::new(number, origin, timed.end().saturating_sub(origin), timed.fault.clone());
-            self.faults.push(ChainedFault { timed, wait: None, ends: Vec::new() });
+            self.faults.push(ChainedFault { timed, wait: None });
             self.active.push(Placed { number, start: origin });
         }
     }
@@ -106,7 +105,7 @@ impl<'a> Chain<'a> {
             return;
         };
         let Some(name) = self.space.nodes.get(node) else { return };
-        let focus = Focus { node: Selector::Names(vec![name.clone()]), share: self.space.tuning.focus_share };
+        let focus = self.mostly(Selector::Names(vec![name.clone()]));
         let Some((fault, lasts)) = self.draw_fault(kind, focus) else { return };
         let start = Start::at(self.origin + self.lag());
         self.add(start, fault, lasts, true);
@@ -117,7 +116,8 @@ impl<'a> Chain<'a> {
         let (min, max) = (self.space.tuning.min_faults.max(1.0), self.space.tuning.max_faults);
         let count = if min < max { self.random.next().log_uniform(min, max).round() } else { max };
         for _ in 0..count as usize {
-            let Some((kind, anchor)) = self.choose_next() else { break };
+            let Some(kind) = self.choose_kind(Self::has_room_for) else { break };
+            let anchor = self.choose_anchor(kind);
             // A later fault would have no time to show its effect.
             let is_late = anchor.at + self.input.failover / 2 > self.input.time;
             if is_late || self.add_from(kind, anchor).is_none() {
@@ -128,38 +128,27 @@ impl<'a> Chain<'a> {
 
     /// Adds a fault that waits for an event from an anchor on. `None` if there is no room for it.
     fn add_from(&mut self, kind: Kind, anchor: Anchor) -> Option<()> {
-        let tuning = &self.space.tuning;
-        let no_event_weight = match (anchor.situation, kind) {
-            // Their effect depends on the very moment.
-            (Situation::Calm, Kind::Crash | Kind::PowerLoss | Kind::Stall) => 0.0,
-            (Situation::Calm, _) => tuning.rest_weight,
-            _ => tuning.fault_weight,
-        };
-        let event = self.choose_event(kind, anchor.situation, anchor.lasts, no_event_weight);
-        let mut nth = 1;
-        if let Some(event) = &event
-            && !self.random.chance(0.5)
-        {
-            nth += self.random.below(event.count.min(tuning.max_nth as u32).max(1) as usize) as u32;
+        // After a rest, the effect of these kinds depends on the very moment.
+        let needs_event =
+            anchor.situation == Situation::Calm && matches!(kind, Kind::Crash | Kind::PowerLoss | Kind::Stall);
+        let mut event = None;
+        if needs_event || self.random.chance(self.space.tuning.event_share) {
+            event = self.choose_event(kind, anchor.situation, anchor.lasts);
         }
-        let share = match (&event, &anchor.since) {
-            (Some(_), _) => tuning.focus_share,
-            (None, Some(_)) if anchor.delay.is_zero() => tuning.same_node_share,
-            _ => 0.0,
-        };
-        let (fault, lasts) = self.draw_fault(kind, Focus { node: Selector::TriggerNode, share })?;
+        let focus = if event.is_some() { self.mostly(Selector::TriggerNode) } else { None };
+        let (fault, lasts) = self.draw_fault(kind, focus)?;
         let is_crash_point = matches!(event, Some(ExpectedEvent { class: EventClass::Disk(..), .. }));
 
         let (Anchor { since: when, delay, at, .. }, lag) = (anchor, self.lag());
         let start = match event {
             Some(ExpectedEvent { class, wait: expected, .. }) => {
                 let timeout = Duration::from_millis((expected * 3 / 2 + self.input.failover / 5).as_millis() as u64);
-                let wait = Some(Wait { delay, class: Some(class), nth, timeout });
+                let wait = Some(Wait { delay, class: Some(class), timeout });
                 Start { when, wait, lag, estimate: at + expected + lag }
             }
             // Only a fault with a timeout waits until a membership change is safe.
             None if kind.is_admin() && self.space.limits_admin => {
-                let wait = Some(Wait { delay, class: None, nth, timeout: lag });
+                let wait = Some(Wait { delay, class: None, timeout: lag });
                 Start { when, wait, lag: Duration::ZERO, estimate: at + lag }
             }
             None => Start { when, wait: None, lag: delay + lag, estimate: at + lag },
@@ -167,31 +156,12 @@ impl<'a> Chain<'a> {
         self.add(start, fault, lasts, is_crash_point)
     }
 
-    /// The least tried class of a random category, among those that follow a situation within `max_wait`. `None` stands
-    /// for no event.
-    fn choose_event(
-        &mut self,
-        kind: Kind,
-        situation: Situation,
-        max_wait: Duration,
-        no_event_weight: f64,
-    ) -> Option<ExpectedEvent> {
+    /// The least tried class of a random category, among those that follow a situation within `max_wait`.
+    fn choose_event(&mut self, kind: Kind, situation: Situation, max_wait: Duration) -> Option<ExpectedEvent> {
         let (tuning, failover) = (&self.space.tuning, self.input.failover);
         let mut candidates = self.model.expected(situation, tuning.min_likelihood, failover);
         candidates.retain(|event| event.wait <= failover.mul_f64(tuning.max_wait).min(max_wait));
-
-        let mut weights = vec![0.0; CATEGORIES.len()];
-        for ExpectedEvent { class, .. } in &candidates {
-            let suits_kind = match class {
-                EventClass::Disk(..) => self.space.needs_disk(kind),
-                EventClass::Code(_) => kind == Kind::Stall,
-                _ => false,
-            };
-            weights[class.category()] = class.weight(tuning) * if suits_kind { tuning.affinity } else { 1.0 };
-        }
-        weights.push(no_event_weight);
-        let category = self.random.weighted(&weights)?;
-
+        let category = self.choose_category(candidates.iter().map(|event| &event.class))?;
         candidates.retain(|event| event.class.category() == category);
         let chosen = self.random.least(candidates, |event| self.model.attempts(kind, &event.class))?;
         self.model.count_attempt(kind, &chosen.class);
@@ -199,19 +169,26 @@ impl<'a> Chain<'a> {
         Some(chosen)
     }
 
-    /// A kind by its weight in this round, among those that are allowed.
+    /// The category of one of these classes. All are equally likely, or else hundreds of log lines would crowd out the rest.
+    fn choose_category<'c>(&mut self, classes: impl IntoIterator<Item = &'c EventClass>) -> Option<usize> {
+        let categories: BTreeSet<usize> = classes.into_iter().map(EventClass::category).collect();
+        self.random.next().pick(&Vec::from_iter(categories)).copied()
+    }
+
+    /// One of the kinds of this round that are allowed.
     fn choose_kind(&mut self, is_allowed: impl Fn(&Self, Kind) -> bool) -> Option<Kind> {
-        let mut weights = self.weights.clone();
-        for (weight, kind) in weights.iter_mut().zip(&self.space.kinds) {
-            if !is_allowed(self, *kind) {
-                *weight = 0.0;
-            }
-        }
-        Some(self.space.kinds[self.random.weighted(&weights)?])
+        let mut kinds = self.kinds.clone();
+        kinds.retain(|kind| is_allowed(self, *kind));
+        self.random.next().pick(&kinds).copied()
+    }
+
+    /// The node on which most faults focus, given that of their event.
+    fn mostly(&mut self, node: Selector) -> Option<Selector> {
+        self.random.chance(self.space.tuning.focus_share).then_some(node)
     }
 
     /// A fault of this kind, and its duration.
-    fn draw_fault(&mut self, kind: Kind, focus: Focus) -> Option<(Fault, Duration)> {
+    fn draw_fault(&mut self, kind: Kind, focus: Option<Selector>) -> Option<(Fault, Duration)> {
         self.space.draw(kind, focus, self.input.failover, &mut self.random)
     }
 
@@ -248,24 +225,13 @@ impl<'a> Chain<'a> {
         let timed = TimedFault { when: start.when, ..TimedFault::new(number, start.lag, lasts.min(left), fault) };
         let awaited = timed.when.as_ref().and_then(Trigger::awaited);
         assert!(awaited.is_none_or(|(all, _)| all.last() < Some(&number)), "fault {number} waits for a later one");
-        self.faults.push(ChainedFault { timed, wait: start.wait, ends: Vec::new() });
+        self.faults.push(ChainedFault { timed, wait: start.wait });
         Some(Placed { number, start: start.estimate })
     }
 
-    /// Adds a fault as the end of the chain. Sometimes it ends the active faults of its kind, or of all kinds.
+    /// Adds a fault as the end of the chain.
     fn append(&mut self, start: Start, fault: Fault, lasts: Duration) -> Option<()> {
-        let (own, placed) = (fault.kind(), self.push(start, fault, lasts)?);
-        if self.random.uses(self.space.tuning.heal_share) {
-            let ends_all = self.random.chance(0.5);
-            for other in std::mem::take(&mut self.active) {
-                let kind = self.kind_of(other.number);
-                if self.space.is_free(kind) && (ends_all || kind == own) {
-                    self.faults[placed.number as usize - 1].ends.push(other.number);
-                } else {
-                    self.active.push(other);
-                }
-            }
-        }
+        let placed = self.push(start, fault, lasts)?;
         self.active.push(placed);
         Some(())
     }

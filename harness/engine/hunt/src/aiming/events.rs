@@ -5,8 +5,6 @@ use std::fmt;
 use duress_fault::{DiskCall, Host, LogPattern, ProgramEvent, Trigger, TriggerRole};
 use smol_str::SmolStr;
 
-use crate::Tuning;
-
 /// The number of words that identify the kind of a log line.
 const SHAPE_WORDS: usize = 12;
 /// All messages of at least 2 to the half of this power are one class.
@@ -28,8 +26,6 @@ pub enum EventClass {
     Code(SmolStr),
     /// A node's observed value with this name changes.
     Value(SmolStr),
-    /// A state machine handles a message, a timer or a request of one type, or gives a response of one type.
-    Step(u64),
 }
 
 impl EventClass {
@@ -88,7 +84,7 @@ impl EventClass {
     fn program_event(&self) -> Option<ProgramEvent> {
         let smallest = |magnitude: u32| ((1_u32 << magnitude) - 1).isqrt() + 1;
         match self {
-            EventClass::Role(_) | EventClass::Log(_) | EventClass::Value(_) | EventClass::Step(_) => None,
+            EventClass::Role(_) | EventClass::Log(_) | EventClass::Value(_) => None,
             EventClass::Code(place) => Some(ProgramEvent::Function(place.clone())),
             EventClass::Disk(call, files, completed, site) => {
                 Some(ProgramEvent::Disk { call: *call, files: files.clone(), completed: *completed, site: *site })
@@ -100,25 +96,13 @@ impl EventClass {
         }
     }
 
-    /// The weight of its whole category, among the events that a fault can wait for.
-    pub(super) fn weight(&self, tuning: &Tuning) -> f64 {
-        match self {
-            EventClass::Role(_) => tuning.role_weight,
-            EventClass::Log(_) => tuning.log_weight,
-            EventClass::Disk(..) => tuning.disk_weight,
-            EventClass::Message(..) | EventClass::Step(_) => tuning.message_weight,
-            EventClass::Code(_) => tuning.code_weight,
-            EventClass::Value(_) => tuning.value_weight,
-        }
-    }
-
     /// The position in [`CATEGORIES`].
     pub(super) fn category(&self) -> usize {
         match self {
             EventClass::Role(_) => 0,
             EventClass::Log(_) => 1,
             EventClass::Disk(..) => 2,
-            EventClass::Message(..) | EventClass::Step(_) => 3,
+            EventClass::Message(..) => 3,
             EventClass::Code(_) => 4,
             EventClass::Value(_) => 5,
         }
@@ -141,7 +125,6 @@ impl fmt::Display for EventClass {
             EventClass::Role(role) => write!(f, "becomes {}", role.standard_name()),
             EventClass::Log(shape) => write!(f, "logs `{shape}`"),
             EventClass::Value(name) => write!(f, "changes `{name}`"),
-            EventClass::Step(kind) => write!(f, "takes a step of type {kind:x}"),
             _ => self.program_event().map_or(Ok(()), |event| event.fmt(f)),
         }
     }

@@ -43,13 +43,6 @@ impl Victim {
     }
 }
 
-/// A node that a fault should hit, such as that of its event.
-pub(super) struct Focus {
-    pub(super) node: Selector,
-    /// The probability that the fault hits that node, if its kind allows it.
-    pub(super) share: f64,
-}
-
 /// Whether a kind of fault can destroy data that a node has synced.
 pub(super) fn loses_data(kind: Kind) -> bool {
     use Kind::{BitFlip, Damage, Restore, SyncFails, SyncLies, Wipe};
@@ -93,53 +86,23 @@ impl FaultSpace {
         loses_data(kind) || (self.limits_admin && kind.is_admin() && self.plan.overlap == 1)
     }
 
-    pub(super) fn needs_disk(&self, kind: Kind) -> bool {
-        self.plan.effects(kind).iter().any(|effect| matches!(effect, Effect::Hosts(effect) if effect.needs_disk()))
-    }
-
     pub(super) fn has_leader(&self) -> bool {
         self.target.has_leader() && self.members.len() > 1
     }
 
-    /// The weight of each kind in one round. Each round leaves out other kinds, as in swarm testing.
-    pub(super) fn draw_weights(&self, random: &mut Random) -> Vec<f64> {
-        let mut all = Vec::new();
-        for kind in &self.kinds {
-            all.push(match kind {
-                Kind::Partition | Kind::PowerLoss | Kind::LostReply => self.tuning.major_weight,
-                Kind::Delay => self.tuning.delay_weight,
-                _ => 1.0,
-            });
-        }
-        // Kinds are drawn by weight, so the major ones are in more rounds.
-        let mut used = vec![0.0; all.len()];
-        for _ in 0..=(all.len() as f64 * self.tuning.kind_share).ceil() as usize {
-            if let Some(index) = random.weighted(&all) {
-                used[index] = all[index];
-            }
-        }
-        used
-    }
-
-    /// A fault and its duration. `None` if the plan has no victim or no effect for its kind.
+    /// A fault and its duration. It hits the node `focus`, if its kind allows that. `None` if the plan has no victim or no
+    /// effect for its kind.
     pub(super) fn draw(
         &self,
         kind: Kind,
-        focus: Focus,
+        focus: Option<Selector>,
         failover: Duration,
         random: &mut Random,
     ) -> Option<(Fault, Duration)> {
-        let focus = if random.chance(focus.share) { Some(focus.node) } else { None };
         let fault = match self.draw_effect(kind, failover, random)? {
             Effect::Links(effect) => {
                 let grudge = self.draw_grudge(kind, focus, random)?;
-                let clients = if !grudge.has_sides() {
-                    Sides::Stay
-                } else if self.is_free(kind) && random.uses(self.tuning.client_share) {
-                    Sides::Split
-                } else {
-                    self.plan.clients
-                };
+                let clients = if grudge.has_sides() { self.plan.clients } else { Sides::Stay };
                 Fault::Links { grudge, clients, effect, port: self.plan.port }
             }
             Effect::Hosts(effect) => Fault::Hosts { selector: self.draw_selector(kind, focus, random)?, effect },
@@ -155,7 +118,6 @@ impl FaultSpace {
             // A brief one would meet hardly any request.
             (Kind::LostReply, _) => 0.0,
             (Kind::Crash | Kind::PowerLoss, _) | (_, Victim::Many) => tuning.brief_outage_share,
-            (Kind::Delay, _) => tuning.brief_delay_share,
             _ => tuning.brief_share,
         });
         if kind.is_permanent() || kind == Kind::ReplaceNode {
@@ -204,20 +166,19 @@ impl FaultSpace {
     }
 
     fn draw_grudge(&self, kind: Kind, focus: Option<Selector>, random: &mut Random) -> Option<Grudge> {
-        use Selector::{All, Backup, Backups, Majority, Minority, One, Primary};
+        use Selector::{All, Backup, Backups, Primary};
         let (is_free, choice) = (self.is_free(kind), random.below(8));
         if let Some(node) = focus
             && (is_free || self.plan.grudges.contains(&Grudge::IsolateOne))
         {
-            let is_partial = is_free && self.nodes.len() >= 3 && random.uses(self.tuning.partial_share);
-            let others = if is_partial { [One, One, Minority, Majority][choice % 4].clone() } else { All };
-            return Some(self.draw_direction(kind, node, others, random));
+            return Some(self.draw_direction(kind, node, All, random));
         }
         if !is_free || !self.has_leader() || choice >= 6 {
             return random.next().pick(&self.plan.grudges).cloned();
         }
         Some(match choice {
-            0 | 1 => self.leader_in_minority(),
+            0 | 1 if self.nodes.len() < 5 => Grudge::PrimaryAlone,
+            0 | 1 => Grudge::PrimaryMinority,
             2 => self.draw_direction(kind, Primary, Backups, random),
             3 => self.draw_direction(kind, Primary, Backup, random),
             _ if self.nodes.len() < 5 => Grudge::Between { groups: vec![(Backup, All)], one_way: false },
@@ -233,11 +194,6 @@ impl FaultSpace {
             _ => ((node, others), false),
         };
         Grudge::Between { groups: vec![group], one_way }
-    }
-
-    /// A partition that leaves the leader in a minority, and the others with a bare majority.
-    pub(super) fn leader_in_minority(&self) -> Grudge {
-        if self.nodes.len() < 5 { Grudge::PrimaryAlone } else { Grudge::PrimaryMinority }
     }
 
     /// A fault on links in one direction.

@@ -1,7 +1,6 @@
 //! Learns from runs which events follow each situation, and counts the faults that were aimed at each.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::sync::Arc;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use duress_fault::{FaultTransition, Kind, TimedFault, Trigger, TriggerRole};
@@ -10,16 +9,13 @@ use super::events::CATEGORIES;
 use super::fault_space::Victim;
 use super::observed::Situation;
 use super::{EventClass, EventCoverage, ObservedRound};
-use crate::Tuning;
 
 /// The maximum number of classes in each category, which is more than a hunt can try. The start-up may take only half,
 /// because the set-up of a database alone can have hundreds.
 const MAX_CLASSES: usize = 300;
-/// The number of rounds whose operations decide the length of the rests.
-const RECENT_ROUNDS: usize = 20;
 
 /// The events that followed the occurrences of one situation.
-#[derive(Clone, Default)]
+#[derive(Default)]
 struct Followers {
     /// The length of each occurrence, in ascending order.
     lengths: Vec<Duration>,
@@ -27,7 +23,7 @@ struct Followers {
 }
 
 /// Totals over the occurrences of a situation that had an event of one class.
-#[derive(Clone, Default)]
+#[derive(Default)]
 struct Sums {
     /// Invariant: at least 1.
     occurrences: u32,
@@ -45,21 +41,15 @@ pub(super) struct ExpectedEvent {
     pub(super) count: u32,
 }
 
-/// The default has seen no run. A copy is cheap unless it has aimed faults.
-#[derive(Clone, Default)]
+/// The default has seen no run.
+#[derive(Default)]
 pub struct EventModel {
     /// The classes of each category, with the earliest time at which a round has had each.
-    classes: Arc<[BTreeMap<EventClass, Duration>; CATEGORIES.len()]>,
-    followers: Arc<BTreeMap<Situation, Followers>>,
+    classes: [BTreeMap<EventClass, Duration>; CATEGORIES.len()],
+    followers: BTreeMap<Situation, Followers>,
     /// The number of faults of each kind that were aimed at each class.
     attempts: BTreeMap<EventClass, BTreeMap<Kind, u32>>,
-    /// The number of faults of each kind that were chosen to come in each situation.
-    pairs: BTreeMap<(Situation, Kind), u32>,
-    coverage: Arc<EventCoverage>,
-    /// The number of rounds that it has learned from.
-    pub(crate) rounds: usize,
-    /// The share of the operations that succeeded, in the latest rounds with faults.
-    success_rates: VecDeque<f64>,
+    coverage: EventCoverage,
 }
 
 impl EventModel {
@@ -86,12 +76,7 @@ impl EventModel {
         for occurrence in round.occurrences() {
             self.observe(occurrence.situation, occurrence.length, round.events_of(&occurrence));
         }
-        if round.operations > 0 && !round.faults.is_empty() {
-            self.success_rates.push_front(f64::from(round.successes) / f64::from(round.operations));
-            self.success_rates.truncate(RECENT_ROUNDS);
-        }
-        self.rounds += 1;
-        Arc::make_mut(&mut self.coverage).add(coverage.clone());
+        self.coverage.add(coverage.clone());
         coverage
     }
 
@@ -103,7 +88,7 @@ impl EventModel {
             None if known.len() >= max => return,
             None => coverage.insert(class, None),
         }
-        Arc::make_mut(&mut self.classes)[class.category()].insert(class.clone(), at);
+        self.classes[class.category()].insert(class.clone(), at);
     }
 
     /// Counts one occurrence of a situation, with the time from its start to each of its events.
@@ -118,7 +103,7 @@ impl EventModel {
         for (wait, class) in events {
             firsts.entry(class).or_insert((wait, 0)).1 += 1;
         }
-        let followers = Arc::make_mut(&mut self.followers).entry(situation).or_default();
+        let followers = self.followers.entry(situation).or_default();
         followers.lengths.insert(followers.lengths.partition_point(|other| *other < length), length);
         for (class, (wait, count)) in firsts {
             if self.classes[class.category()].contains_key(class) {
@@ -134,13 +119,6 @@ impl EventModel {
     pub(super) fn awaited(&self, timed: &TimedFault) -> Option<&EventClass> {
         let trigger = timed.when.as_ref()?;
         self.classes.iter().flat_map(BTreeMap::keys).find(|class| class.is_awaited_by(trigger))
-    }
-
-    /// The factor by which rests are longer, so that most operations succeed.
-    pub fn rest_factor(&self, tuning: &Tuning) -> f64 {
-        let wanted = tuning.success_share * self.success_rates.len() as f64;
-        let shortfall = wanted / self.success_rates.iter().sum::<f64>().max(f64::EPSILON);
-        shortfall.powi(4).clamp(1.0, tuning.max_rest_factor.max(1.0))
     }
 
     /// The coverage of all runs so far.
@@ -202,14 +180,6 @@ impl EventModel {
 
     pub(super) fn count_attempt(&mut self, kind: Kind, class: &EventClass) {
         *self.attempts.entry(class.clone()).or_default().entry(kind).or_default() += 1;
-    }
-
-    pub(super) fn pairs(&self, situation: Situation, kind: Kind) -> u32 {
-        self.pairs.get(&(situation, kind)).copied().unwrap_or(0)
-    }
-
-    pub(super) fn count_pair(&mut self, situation: Situation, kind: Kind) {
-        *self.pairs.entry((situation, kind)).or_default() += 1;
     }
 }
 

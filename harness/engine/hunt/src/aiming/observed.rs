@@ -43,10 +43,6 @@ pub struct ObservedRound {
     pub startup: Vec<EventClass>,
     /// The events of the round, in the order of their times.
     pub events: Vec<(Duration, EventClass)>,
-    /// The number of operations that ended.
-    pub operations: u32,
-    /// The number of those that succeeded.
-    pub successes: u32,
 }
 
 /// A situation from which a fault waits for an event.

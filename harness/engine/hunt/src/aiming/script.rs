@@ -12,8 +12,6 @@ pub(crate) struct ChainedFault {
     /// Its trigger names the earlier faults that it follows, and its time counts from the event.
     pub(crate) timed: TimedFault,
     pub(crate) wait: Option<Wait>,
-    /// The active faults that end as this one starts.
-    pub(crate) ends: Vec<u64>,
 }
 
 /// The event for which a fault waits.
@@ -22,18 +20,20 @@ pub(crate) struct Wait {
     pub(crate) delay: Duration,
     /// `None` stands for the end of an operation.
     pub(crate) class: Option<EventClass>,
-    /// The occurrence, starting at 1.
-    pub(crate) nth: u32,
     /// The time after which the fault starts without its event.
     pub(crate) timeout: Duration,
 }
 
 impl ChainedFault {
-    /// The fault with a trigger for programs, which cannot end other faults.
+    pub(crate) fn awaits(&self, class: &EventClass) -> bool {
+        self.wait.as_ref().is_some_and(|wait| wait.class.as_ref() == Some(class))
+    }
+
+    /// The fault with a trigger for programs.
     pub(super) fn into_program_fault(self) -> TimedFault {
-        let ChainedFault { mut timed, wait, .. } = self;
-        if let Some(Wait { delay, class, nth, timeout }) = wait {
-            let event = class.and_then(|class| class.trigger(None, nth)).unwrap_or(Trigger::Operations(1));
+        let ChainedFault { mut timed, wait } = self;
+        if let Some(Wait { delay, class, timeout }) = wait {
+            let event = class.and_then(|class| class.trigger(None, 1)).unwrap_or(Trigger::Operations(1));
             let window = Window { since: timed.when.take(), delay, event, timeout: Some(timeout) };
             timed.when = Some(Trigger::Within(Box::new(window)));
         }

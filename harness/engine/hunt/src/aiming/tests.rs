@@ -95,26 +95,6 @@ fn every_pair_of_a_kind_and_a_class_is_tried_equally_often() {
 }
 
 #[test]
-fn every_kind_soon_comes_during_a_partition_of_the_leader() {
-    let (_, writer) =
-        writer("{kinds: [partition, kill, power-loss, pause, loss, reset, duplicate, full-disk], overlap: 2}");
-    let (mut model, mut seconds) = (knowing(&["a.wal"]), BTreeSet::new());
-    for seed in 0..100 {
-        let faults = writer.script(&mut model, input(seed), 1).0;
-        for timed in &faults {
-            let Some((numbers, FaultTransition::Starts)) = timed.when.as_ref().and_then(Trigger::awaited) else {
-                continue;
-            };
-            let first = &faults[*numbers.first().unwrap() as usize - 1].fault;
-            let is_of_leader =
-                first.kind() == Kind::Partition && fault_space::Victim::of(first) == fault_space::Victim::Leader;
-            seconds.extend(is_of_leader.then(|| timed.fault.kind()));
-        }
-    }
-    assert_eq!(seconds, writer.kinds().iter().copied().collect());
-}
-
-#[test]
 fn faults_that_the_plan_keeps_apart_never_overlap() {
     let (_, writer) = writer("{kinds: [partition, power-loss, kill, pause, sync-lies, loss], kill: [one]}");
     let (mut model, mut seen) = (knowing(&["a.wal"]), BTreeSet::new());
@@ -152,9 +132,9 @@ fn coverage_counts_faults_that_hit_the_node_of_their_event_at_once() {
 
 #[test]
 fn tuning_refuses_what_it_would_ignore() {
-    assert_eq!(Tuning::PROGRAMS.with("log_weight=0").map(|tuning| tuning.log_weight), Ok(0.0));
+    assert_eq!(Tuning::PROGRAMS.with("rare_share=0").map(|tuning| tuning.rare_share), Ok(0.0));
     assert!(
-        ["log_wieght=0", "log_weight", "follow_share=2", "max_rest=NaN"]
+        ["rare_shar=0", "rare_share", "follow_share=2", "max_rest=NaN"]
             .iter()
             .all(|text| Tuning::PROGRAMS.with(text).is_err())
     );

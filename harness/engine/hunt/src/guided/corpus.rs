@@ -9,7 +9,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::features::{Family, Feature};
-use crate::Tuning;
 use crate::recipe::Recipe;
 use crate::recipe::random::Random;
 use crate::recipe::root::Root;
@@ -121,7 +120,7 @@ impl Corpus {
     }
 
     /// Chooses `count` checkpoints, preferring features that are rare and little explored.
-    pub(crate) fn choose(&mut self, count: usize, tuning: &Tuning, random: &mut Random) -> Vec<Checkpoint> {
+    pub(crate) fn choose(&mut self, count: usize, random: &mut Random) -> Vec<Checkpoint> {
         let running_sums = self.cells.each_ref().map(|cells| {
             let add = |sum: &mut f64, cell: &Cell| {
                 *sum += cell.weight();
@@ -129,12 +128,8 @@ impl Corpus {
             };
             cells.iter().scan(0.0, add).collect::<Vec<f64>>()
         });
-        let shares: [f64; Family::COUNT] = std::array::from_fn(|family| {
-            let is_novelty = [Family::Reaction, Family::Mark].map(|one| one as usize).contains(&family);
-            let share = if is_novelty { tuning.novelty_weight } else { 1.0 };
-            // A family whose features are all well explored gives up some of its share.
-            running_sums[family].last().map_or(0.0, |sum| share * sum.min(1.0).sqrt().sqrt())
-        });
+        // A family whose features are all well explored gives up some of its share.
+        let shares = running_sums.each_ref().map(|sums| sums.last().map_or(0.0, |sum| sum.min(1.0).powf(0.25)));
         let choose = |_| {
             let family = random.weighted(&shares)?;
             let point = random.next().unit() * running_sums[family].last()?;

@@ -19,38 +19,8 @@ pub(super) enum Family {
     Reaction,
     /// A reaction, with the abstract states of the node and of the sender.
     Transition,
-    /// The abstract states of all nodes.
-    Cluster,
-    /// The types of a node's inputs on both sides of a crash or a change of its role.
-    Sequence,
     /// A mark in the target's code.
     Mark,
-    /// The first of the [margins](super::margins): the age of a message that lets a leader commit or respond.
-    OldMessage,
-    /// The time for which a node has heard from no other, when it responds or hears from one again.
-    Silence,
-    /// The time since a responding node was replaced as the leader.
-    Superseded,
-    /// The time between the responses of two leaders.
-    Overlap,
-    /// The time between a restart and an election.
-    Restart,
-    /// The time between a leader's response and the election of another.
-    Handover,
-    /// A leader's first commit while only a minority has durable writes from its term.
-    Support,
-    /// The copies of the latest commit when a node's log is replaced or damaged.
-    Loss,
-    /// The copies of the latest commit when one is replaced by a snapshot from before it.
-    Replacement,
-    /// The copies of the latest commit when a leader is elected.
-    Succession,
-    /// The running nodes that have not heard of an election.
-    Unaware,
-    /// The nodes that are still running, or running again, while another one fences its peers.
-    Fencing,
-    /// The leaders since the last commit, and how far the writes of each have spread.
-    Backlog,
 }
 
 impl Family {
@@ -58,21 +28,12 @@ impl Family {
     pub(super) const BITS: u32 = 5;
 
     /// The number of families.
-    pub(super) const COUNT: usize = Family::Backlog as usize + 1;
+    pub(super) const COUNT: usize = Family::Mark as usize + 1;
 }
 
-/// A hash whose lowest bits name its kind.
+/// A hash whose lowest bits name its family.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Deserialize, Serialize)]
-#[serde(try_from = "u64")]
-pub struct Feature(u64);
-
-impl TryFrom<u64> for Feature {
-    type Error = &'static str;
-
-    fn try_from(bits: u64) -> Result<Feature, Self::Error> {
-        if Feature(bits).family() < Family::COUNT { Ok(Feature(bits)) } else { Err("unknown feature") }
-    }
-}
+pub struct Feature(pub(crate) u64);
 
 impl Feature {
     pub(super) fn new(family: Family, contents: impl Hash) -> Feature {
@@ -89,12 +50,9 @@ impl Feature {
         Feature::new(Family::Mark, name)
     }
 
-    pub(crate) fn bits(self) -> u64 {
-        self.0
-    }
-
+    /// The position of the family. The checkpoints of earlier releases have further families, which count as the last one.
     pub(super) fn family(self) -> usize {
-        (self.0 % (1 << Family::BITS)) as usize
+        ((self.0 % (1 << Family::BITS)) as usize).min(Family::COUNT - 1)
     }
 }
 

@@ -11,10 +11,10 @@ use duress_scenario::{Faults, Scenario};
 use serde::{Deserialize, Serialize};
 
 use super::Repertoire;
+use crate::ExtraFaults;
 use crate::recipe::Recipe;
 use crate::recipe::root::{MIN_TIME, Root};
 use crate::repro::{self, Span, TimedRow};
-use crate::{ExtraFaults, Tuning};
 
 const FORMAT: u32 = 1;
 const MAX_ROUNDS: usize = 1_000;
@@ -135,7 +135,7 @@ impl<'a> CaseFormat<'a> {
         if !(1..=MAX_ROUNDS).contains(&(time.div_duration_f64(round.unwrap_or(time)).ceil() as usize)) {
             return Err(format!("a case must have 1 to {MAX_ROUNDS} rounds"));
         }
-        let drawn = self.extras.map(|extras| root.case(scenario, extras, &Tuning::MACHINES).scenario);
+        let drawn = self.extras.map(|extras| root.case(scenario, extras).scenario);
         let drawn = drawn.as_ref().unwrap_or(scenario);
         let hosts: BTreeSet<Host> = drawn.host_names().into_iter().collect();
         let schedule = repro::read_schedule(&line.schedule, &hosts, drawn, self.extras.is_some())?;

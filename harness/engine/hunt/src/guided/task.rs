@@ -5,16 +5,16 @@ use std::time::Duration;
 
 use duress_core::seed::Seed;
 use duress_fault::{Kind, TimedFault};
-use duress_machine_sim::{Cause, SimRun};
+use duress_machine_sim::SimRun;
 use duress_scenario::{Faults, Scenario};
 
 use super::Repertoire;
+use super::cluster::Cluster;
 use super::corpus::{Checkpoint, Moment};
 use super::explorer::{Explorer, FIRST_NUMBER, INTERCEPT_WINDOW};
 use super::features::Feature;
-use super::tracker::Tracker;
-use super::watcher::Watcher;
-use crate::aiming::{EventModel, ObservedRound, ScriptInput, ScriptWriter, Span};
+use super::watcher::{Pause, Watcher};
+use crate::aiming::{ScriptInput, ScriptWriter};
 use crate::recipe::Recipe;
 use crate::recipe::random::Random;
 use crate::recipe::root::{MAX_TIMEOUTS, MIN_TIME, Root};
@@ -27,7 +27,6 @@ pub(crate) struct Explored<'a> {
     pub(crate) run: &'a SimRun,
     /// The events and the virtual time that the run shares with an earlier one.
     pub(crate) shared: (u64, Duration),
-    pub(crate) observed: Option<Box<ObservedRound>>,
 }
 
 /// Receives each run of a task. `Break` ends the task.
@@ -64,7 +63,7 @@ impl Start {
 
 impl SearchSpace<'_> {
     pub(crate) fn case(&self, recipe: &Recipe) -> Case {
-        let mut case = recipe.root.case(self.scenario, self.extras, self.tuning);
+        let mut case = recipe.root.case(self.scenario, self.extras);
         (case.scenario.time, case.schedule) = (recipe.time, recipe.schedule.clone());
         case
     }
@@ -76,7 +75,7 @@ impl SearchSpace<'_> {
 
     /// Starts from a new case. Only a blank one receives faults.
     pub(crate) fn fresh(&self, root: Root) -> Start {
-        let case = root.case(self.scenario, self.extras, self.tuning);
+        let case = root.case(self.scenario, self.extras);
         if let Root::Swarm(_) = root {
             return Start::unchanged(root, case);
         }
@@ -87,77 +86,60 @@ impl SearchSpace<'_> {
         Start { root, from: lead_in.min(case.scenario.time / 3), case, is_branch: false }
     }
 
-    pub(crate) fn run(
-        &self,
-        starts: &[Start],
-        (mut random, mut model): (Random, EventModel),
-        runner: &mut dyn CaseRunner,
-        finished: Finished<'_>,
-    ) {
-        let _ = starts.iter().try_for_each(|start| self.explore(start, (&mut random, &mut model), runner, finished));
-    }
-
-    fn explore(
-        &self,
-        start: &Start,
-        (random, model): (&mut Random, &mut EventModel),
-        runner: &mut dyn CaseRunner,
-        finished: Finished<'_>,
-    ) -> ControlFlow<()> {
-        let (case, tuning, is_calm) = (&start.case, self.tuning, !start.is_branch);
-        let (failover, time) = (case.scenario.target.facts().notice, case.scenario.time);
-        let (mut last, mut flow) = (None, ControlFlow::Continue(()));
+    /// Runs the futures of a starting point, or the case itself if it ends before they begin.
+    pub(crate) fn run(&self, start: &Start, random: &mut Random, runner: &mut dyn CaseRunner, finished: Finished<'_>) {
+        let (case, mut last) = (&start.case, None);
         runner.steer(case, &mut |execution| {
-            let mut prefix = Watcher::new(Tracker::new(case.scenario.target.nodes().into(), failover));
+            let mut prefix = Watcher::new(Cluster::new(case.scenario.target.nodes().into()));
             let pause = match prefix.run_until(execution, start.from) {
                 ControlFlow::Continue(pause) => pause,
                 ControlFlow::Break(run) => {
                     let (recipe, run) = (start.recipe(case.schedule.clone()), &*last.insert(run));
-                    let (features, shared, observed) = (prefix.features, Default::default(), None);
-                    flow = finished(Explored { recipe, features, run, shared, observed });
+                    _ = finished(Explored { recipe, features: prefix.features, run, shared: Default::default() });
                     return;
                 }
             };
             execution.save();
-            let writer = ScriptWriter::for_machines(self.scenario, self.extras, &case.scenario, *tuning);
-            let (writer, origin) = (writer.expect("only a hunt that can aim faults pauses a run"), pause.moment.at);
-            // A fault that outlasts the run only accompanies the others.
-            let is_active = |(_, timed): &(usize, &TimedFault)| {
-                timed.when.is_none() && timed.at <= origin && (origin..=time).contains(&timed.end())
-            };
-            let (adopted, active): (Vec<_>, Vec<_>) = case.schedule.iter().enumerate().filter(is_active).unzip();
-            for future in 0..(tuning.futures / if is_calm { 2.0 } else { 1.0 }).ceil().max(1.0) as usize {
+            let writer = ScriptWriter::for_machines(self.scenario, self.extras, &case.scenario, *self.tuning);
+            let writer = writer.expect("only a hunt that can aim faults pauses a run");
+            let futures = if start.is_branch { self.tuning.futures } else { self.tuning.futures / 2.0 };
+            for future in 0..futures.ceil().max(1.0) as usize {
                 if let Some(run) = last.take() {
                     execution.rewind(run);
                 }
-                let struck = match pause.step.cause {
-                    _ if is_calm => None,
-                    Cause::Message { from, .. } if random.uses(tuning.sender_share) => Some(from),
-                    _ => Some(pause.step.node),
-                };
-                let input = ScriptInput { seed: Seed(random.next().bits()), failover, time, strikes_startup: false };
-                let (links, span) =
-                    (writer.resume(model, input, origin, &active, struck), origin..time.saturating_sub(failover / 2));
-                let mut explorer = Explorer::new((case, tuning), (links, &adopted), span, random.fork());
-                let mut watcher = Watcher::new(prefix.tracker.clone());
-                watcher.events = (is_calm && (model.rounds as f64) < tuning.learning_runs).then(Vec::new);
+                let mut explorer = self.explorer(start, &pause, &writer, random);
+                let mut watcher = Watcher::new(prefix.cluster.clone());
                 let run = watcher.explore(execution, &mut explorer, &pause.step);
                 let shared = if future == 0 { Default::default() } else { (pause.moment.events, pause.simulated) };
-                let observed = watcher.events.map(|events| {
-                    let mut spans = explorer.spans;
-                    spans.values_mut().for_each(|Span { end, .. }| *end = end.filter(|end| *end < time));
-                    let faults = explorer.links.into_iter().map(|link| link.timed).collect();
-                    Box::new(ObservedRound { duration: time, faults, spans, events, ..ObservedRound::default() })
-                });
                 let (recipe, run) = (start.recipe(explorer.schedule), &*last.insert(run));
-                flow = finished(Explored { recipe, features: watcher.features, run, shared, observed });
-                if flow.is_break() {
+                if finished(Explored { recipe, features: watcher.features, run, shared }).is_break() {
                     break;
                 }
             }
         });
-        last.into_iter().for_each(|run| runner.recycle(run));
-        flow
+        if let Some(run) = last {
+            runner.recycle(run);
+        }
+    }
+
+    /// The nemesis of one future, with a new script. That of a branch first strikes the node whose step had the feature.
+    fn explorer<'a>(
+        &'a self,
+        start: &'a Start,
+        pause: &Pause,
+        writer: &ScriptWriter,
+        random: &mut Random,
+    ) -> Explorer<'a> {
+        let (case, origin) = (&start.case, pause.moment.at);
+        let (failover, time) = (case.scenario.target.facts().notice, case.scenario.time);
+        // A fault that outlasts the run only accompanies the others.
+        let is_active =
+            |timed: &&TimedFault| timed.when.is_none() && timed.at <= origin && (origin..=time).contains(&timed.end());
+        let active: Vec<&TimedFault> = case.schedule.iter().filter(is_active).collect();
+        let input = ScriptInput { seed: Seed(random.next().bits()), failover, time, strikes_startup: false };
+        let script = writer.resume(input, origin, &active, start.is_branch.then_some(pause.step.node));
+        let period = origin..time.saturating_sub(failover / 2);
+        Explorer::new((case, self.tuning), (script, &active), period, random.fork())
     }
 
     /// Cuts a case off at a checkpoint, and gives it time for a new ending.
@@ -191,6 +173,7 @@ impl SearchSpace<'_> {
     }
 
     /// Appends the planned faults of another seed, once the case's own have ended. This keeps every limit of the plan.
+    /// Without it, hunts with `--also none` found planted bugs 3 times in 214 s, against 7 times in 138 s.
     fn splice(&self, case: &mut Case, from: Duration, random: &mut Random) {
         let donor = swarm::draw(self.scenario, &ExtraFaults::default(), Seed(random.next().bits())).schedule;
         let planned = case.schedule.iter().filter(|timed| timed.number < swarm::EXTRA_NUMBERS);

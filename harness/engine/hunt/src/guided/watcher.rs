@@ -5,23 +5,16 @@ use std::time::Duration;
 
 use duress_machine_sim::{Controls, Execution, NodeStep, SimRun};
 
-use super::cluster::classify;
+use super::cluster::Cluster;
 use super::corpus::{FeatureMap, Moment};
 use super::explorer::Explorer;
 use super::features::Feature;
-use super::tracker::Tracker;
-use crate::aiming::EventClass;
-
-/// The search learns from at most this many events of a run.
-const MAX_EVENTS: usize = 20_000;
 
 pub(super) struct Watcher {
-    pub(super) tracker: Tracker,
+    pub(super) cluster: Cluster,
     seen: FeatureMap<()>,
     /// The features of the main phase, each with its first moment.
     pub(super) features: Vec<(Feature, Moment)>,
-    /// The events of the main phase, if they are collected.
-    pub(super) events: Option<Vec<(Duration, EventClass)>>,
 }
 
 /// The point at which a run is paused.
@@ -34,13 +27,8 @@ pub(super) struct Pause {
 }
 
 impl Watcher {
-    pub(super) fn new(tracker: Tracker) -> Watcher {
-        Watcher {
-            tracker,
-            seen: FeatureMap::with_capacity_and_hasher(512, Default::default()),
-            features: Vec::new(),
-            events: None,
-        }
+    pub(super) fn new(cluster: Cluster) -> Watcher {
+        Watcher { cluster, seen: FeatureMap::with_capacity_and_hasher(512, Default::default()), features: Vec::new() }
     }
 
     /// Tracks the steps of the last event. Returns the first one to which the explorer reacts.
@@ -48,7 +36,7 @@ impl Watcher {
     fn observe(&mut self, controls: &Controls<'_, '_>, mut explorer: Option<&mut Explorer<'_>>) -> Option<NodeStep> {
         let (mut chosen, main_time) = (None, controls.main_time());
         for step in controls.steps() {
-            let changes = self.tracker.apply(step, controls.now(), &mut |feature| {
+            let changes = self.cluster.track(step, controls.now(), &mut |feature| {
                 if let Some(at) = main_time
                     && self.seen.insert(feature, ()).is_none()
                 {
@@ -56,9 +44,6 @@ impl Watcher {
                 }
             });
             let Some(now) = main_time else { continue };
-            if let Some(events) = self.events.as_mut().filter(|events| events.len() < MAX_EVENTS) {
-                classify(step, changes, &mut |class| events.push((now, class)));
-            }
             if explorer.as_mut().is_some_and(|explorer| explorer.consider(step, changes, now)) && chosen.is_none() {
                 chosen = Some(step.clone());
             }
@@ -89,12 +74,12 @@ impl Watcher {
         explorer: &mut Explorer<'_>,
         step: &NodeStep,
     ) -> SimRun {
-        execution.control(&mut |controls| explorer.react(controls, step, &self.tracker.cluster));
+        execution.control(&mut |controls| explorer.react(controls, step, &self.cluster));
         let run = execution.resume(&mut |controls| {
             if !controls.steps().is_empty()
                 && let Some(step) = self.observe(controls, Some(explorer))
             {
-                explorer.react(controls, &step, &self.tracker.cluster);
+                explorer.react(controls, &step, &self.cluster);
             }
             ControlFlow::Continue(())
         });

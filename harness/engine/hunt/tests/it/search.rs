@@ -78,13 +78,7 @@ impl Executor for Table {
             varied_parts: 12.0,
             can_omit_faults: false,
         });
-        Capabilities {
-            is_exact: self.is_exact,
-            has_snapshots: false,
-            aims_faults: false,
-            variation,
-            tuning: duress_hunt::Tuning::MACHINES,
-        }
+        Capabilities { is_exact: self.is_exact, has_snapshots: false, aims_faults: false, variation }
     }
 
     fn worker(&self) -> Box<dyn Worker + '_> {
@@ -211,6 +205,6 @@ fn a_resumed_search_runs_each_seed_once_and_keeps_its_findings() {
 fn a_guided_search_bounds_the_rate_by_its_independent_runs() {
     let totals = Table::new(|_, _| "valid").search(&SearchOptions { is_guided: true, ..options(100, 1, false) });
     let independent = totals.independent.unwrap().valid;
-    assert!(totals.guided && totals.runs == 100 && (60..95).contains(&independent), "{totals:?}");
+    assert!(totals.guided && totals.runs == 100 && independent == 1, "{totals:?}");
     assert_eq!(totals.failure_rate_at_most(), Some(duress_hunt::statistics::upper_bound(0, independent)));
 }

@@ -8,7 +8,6 @@ use std::time::Duration;
 use duress_core::seed::Seed;
 use duress_fault::{Kind, Plan};
 use duress_hunt::Tuning;
-use duress_hunt::aiming::EventModel;
 use duress_scenario::{Heal, Load, Scenario, Step, StepAction};
 
 use super::pin::whole_millis;
@@ -66,14 +65,9 @@ pub(super) fn guess_failover(plan: &Plan, seed: Seed) -> Duration {
     plan.duration.mul_f64(seed.derive("failover").decide(&[0]).log_uniform(0.12, 0.7))
 }
 
-/// The unit of a run's length. Longer rests would otherwise leave no time for faults.
-pub(super) fn stretched(failover: Duration, model: &EventModel, tuning: &Tuning) -> Duration {
-    failover.mul_f64(model.rest_factor(tuning).sqrt())
-}
-
 /// The length of a run. Steps and workloads with their own pace need the time that the user gave them.
-pub(super) fn length(scenario: &Scenario, unit: Duration, seed: Seed, tuning: &Tuning) -> Duration {
-    let length = whole_millis(unit.mul_f64(
+pub(super) fn length(scenario: &Scenario, failover: Duration, seed: Seed, tuning: &Tuning) -> Duration {
+    let length = whole_millis(failover.mul_f64(
         seed.derive("length").decide(&[0]).log_uniform(tuning.min_length.max(1.0), tuning.max_length.max(1.0)),
     ));
     length.max(min_length(scenario)).min(scenario.time)

@@ -67,7 +67,7 @@ impl<'a> ProgramExecutor<'a> {
         if also.is_none() && backend.lacks(FaultFamily::Frames, &scenario.hosts).is_none() {
             swarm.imply(&implied::kinds(engine, scenario)?);
         }
-        let tuning = tuned(Tuning::PROGRAMS)?;
+        let tuning = tuned(engine, Tuning::PROGRAMS)?;
         let mut swarm = if backend.name() == SIM { swarm.simulated(also, tuning) } else { swarm };
         if let Some(programs) = engine.target_of(scenario)?.programs()
             && programs.initializes_once(scenario.target.options())
@@ -211,14 +211,14 @@ fn runaway(origin: Origin, was_compared: bool) -> RunResult {
 impl Worker for &ProgramExecutor<'_> {
     fn execute(&mut self, task: &Task, control: &Control<'_>) -> Result<Vec<RunResult>, String> {
         let derived = |recipe: Recipe| Origin::Derived(Arc::new(recipe));
-        let origins = match task {
-            Task::Run(origin) => vec![origin.clone()],
-            Task::WithoutFaults => vec![derived(Recipe::new(control.seed.0, self.swarm.base.time, Vec::new()))],
-            Task::Repeat(recipes) => recipes.iter().map(|recipe| derived(self.fitted(recipe, control))).collect(),
-            Task::Fresh(_) => vec![self.informed(control).map_or(Origin::Seed(control.seed.0), derived)],
+        let origin = match task {
+            Task::Run(origin) => origin.clone(),
+            Task::WithoutFaults => derived(Recipe::new(control.seed.0, self.swarm.base.time, Vec::new())),
+            Task::Repeat(recipe) => derived(self.fitted(recipe, control)),
+            Task::Fresh(_) => self.informed(control).map_or(Origin::Seed(control.seed.0), derived),
             Task::Branch(_) => unreachable!("processes have no snapshots"),
         };
-        let results = origins.into_iter().filter_map(|origin| self.run(origin, control)).collect();
+        let results = Vec::from_iter(self.run(origin, control));
         lock(&self.opened().1.misconfigured).as_ref().map_or(Ok(results), |failure| Err(failure.to_string()))
     }
 }
@@ -242,14 +242,7 @@ impl Executor for ProgramExecutor<'_> {
         let varies = matches!(self.swarm.base.faults, Faults::Planned(_))
             || self.swarm.extra.is_some()
             || settings::declared(&self.swarm.base.target).next().is_some();
-        let aims_faults = self.swarm.writer.is_some();
-        Capabilities {
-            is_exact,
-            has_snapshots: false,
-            aims_faults,
-            variation: varies.then_some(variation),
-            tuning: self.swarm.tuning,
-        }
+        Capabilities { is_exact, has_snapshots: false, aims_faults: false, variation: varies.then_some(variation) }
     }
 
     fn worker(&self) -> Box<dyn Worker + '_> {

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use duress_core::history::{Event, EventKind, Fact, FaultEvent, Host, NodeReport, Outcome, Stage};
+use duress_core::history::{Event, EventKind, Fact, FaultEvent, Host, NodeReport, Stage};
 use duress_fault::{Kind, TriggerRole};
 use duress_hunt::aiming::{EventClass, EventCoverage, ObservedRound};
 use duress_hunt::guided::Feature;
@@ -171,11 +171,6 @@ impl<'a> Reader<'a> {
 
     fn event(&mut self, Event { time, kind }: &'a Event) {
         match kind {
-            EventKind::Complete(completion) => {
-                let Some(round) = self.clock.round_at(time.0) else { return };
-                self.rounds[round].operations += 1;
-                self.rounds[round].successes += u32::from(completion.outcome == Outcome::Ok);
-            }
             EventKind::Fact(fact) => self.fact(time.0, fact),
             EventKind::Observation(report) if report.role.is_some() => self.report(time.0, report),
             EventKind::Fault(fault) => self.fault(time.0, fault),

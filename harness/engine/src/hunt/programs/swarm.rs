@@ -210,7 +210,7 @@ impl Swarm {
         let round = self.base.rounds().length;
         match (&self.base.faults, &self.extra) {
             (Faults::Planned(plan), _) if self.is_simulated => {
-                let (plan, input) = self.script_input(plan, seed, None, &EventModel::default());
+                let (plan, input) = self.script_input(plan, seed, None);
                 match self.writer_for(&plan, input) {
                     Some(writer) => (in_order(writer.script(&mut EventModel::default(), input, 1).0), input.time),
                     None => {
@@ -245,7 +245,7 @@ impl Swarm {
         let Faults::Planned(plan) = &self.base.faults else { return None };
         let may_have_rounds = self.with_load(seed).obstacle_to_rounds().is_none();
         let count_rounds = |length: Duration| if may_have_rounds { count_rounds(length) } else { 1 };
-        let (plan, input) = self.script_input(plan, seed, failover, model);
+        let (plan, input) = self.script_input(plan, seed, failover);
         if let Some(writer) = self.writer_for(&plan, input) {
             let (faults, rounds) =
                 writer.script(model, ScriptInput { strikes_startup, ..input }, count_rounds(input.time));
@@ -287,17 +287,10 @@ impl Swarm {
     }
 
     /// The plan of a simulated run, and the input of its script.
-    fn script_input(
-        &self,
-        plan: &Plan,
-        seed: u64,
-        failover: Option<Duration>,
-        model: &EventModel,
-    ) -> (Plan, ScriptInput) {
+    fn script_input(&self, plan: &Plan, seed: u64, failover: Option<Duration>) -> (Plan, ScriptInput) {
         let (choices, longest) = (Seed(seed).derive("swarm"), self.base.rounds().length);
         let failover = failover.unwrap_or_else(|| economy::guess_failover(plan, choices)).min(longest / 6);
-        let unit = economy::stretched(failover, model, &self.tuning);
-        let time = economy::length(&self.base, unit, choices, &self.tuning).min(longest);
+        let time = economy::length(&self.base, failover, choices, &self.tuning).min(longest);
         let plan = economy::compress(subset(plan, choices), failover, choices);
         (plan, ScriptInput { seed: choices, failover, time, strikes_startup: false })
     }

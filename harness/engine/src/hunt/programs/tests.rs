@@ -10,8 +10,8 @@ use duress_core::history::{FaultEvent, Stage};
 use duress_core::plugin::PluginCatalog;
 use duress_fault::{Fault, Kind, Selector};
 use duress_hunt::Tuning;
-use duress_hunt::aiming::{EventModel, ObservedRound};
-use duress_hunt::guided::{CaseFormat, Recipe};
+use duress_hunt::aiming::EventModel;
+use duress_hunt::guided::CaseFormat;
 use duress_hunt::{Anomaly, Origin, Purpose};
 use duress_scenario::Scenario;
 
@@ -175,22 +175,6 @@ fn most_simulated_runs_have_one_of_several_workloads() {
     };
     assert_eq!(Vec::from_iter(labels("")), ["register", "register+set", "set"]);
     assert_eq!(Vec::from_iter(labels(", checkers: [lost-writes]")), ["register+set"]);
-}
-
-#[test]
-fn runs_get_longer_rests_while_few_operations_succeed() {
-    let swarm = simulated("[partition, kill]");
-    let faults_per_minute = |successes| {
-        let (mut model, first) = (EventModel::default(), swarm.draw(0, &plugins()));
-        let (duration, faults) = (first.time, schedule(&first));
-        model.learn(&ObservedRound { duration, faults, operations: 100, successes, ..ObservedRound::default() });
-        let draw = |seed| swarm.informed(seed, Some(Duration::from_secs(1)), &mut model, &|_| 1, false);
-        let runs: Vec<Recipe> = (0..60).filter_map(draw).collect();
-        let seconds = runs.iter().map(|run| run.time().as_secs()).sum::<u64>() as usize;
-        (runs.iter().map(|run| run.schedule().len()).sum::<usize>() * 60 / seconds, seconds)
-    };
-    let (healthy, starved) = (faults_per_minute(90), faults_per_minute(10));
-    assert!(starved.0 * 3 < healthy.0 * 2 && starved.1 > healthy.1, "{healthy:?} {starved:?}");
 }
 
 /// Loses data in every third run with a kill and a pause. A kill alone causes another anomaly.

@@ -1,4 +1,4 @@
-//! Chooses the kind of a chain's next fault, and the moment from which it waits. This keeps the plan's limits on overlap.
+//! Chooses the moment from which a chain's next fault waits. This keeps the plan's limits on overlap.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -25,38 +25,14 @@ fn after_all(numbers: BTreeSet<u64>) -> Option<Trigger> {
 }
 
 impl Chain<'_> {
-    /// `None` if the round can have no further fault.
-    pub(super) fn choose_next(&mut self) -> Option<(Kind, Anchor)> {
-        if let Some(pair) = self.choose_pair() {
-            return Some(pair);
-        }
-        let kind = self.choose_kind(Self::has_room_for)?;
-        Some((kind, self.choose_anchor(kind)))
-    }
-
-    /// Sometimes chooses the kind that has least often come during a fault like the last one, whether or not the round
-    /// uses it. A hunt thus goes through all pairs.
-    fn choose_pair(&mut self) -> Option<(Kind, Anchor)> {
-        let anchor = self.during_last()?;
-        if !self.random.uses(self.space.tuning.pair_share) {
-            return None;
-        }
-        let mut kinds = self.space.kinds.clone();
-        kinds.retain(|kind| self.has_room_for(*kind) && self.needs_no_rest(*kind) && self.may_overlap(*kind));
-        let kind = self.random.least(kinds, |kind| self.model.pairs(anchor.situation, *kind))?;
-        self.model.count_pair(anchor.situation, kind);
-        Some((kind, anchor))
-    }
-
     /// Chooses the start of the last fault, the end of an active one, or a rest after all have ended.
-    fn choose_anchor(&mut self, kind: Kind) -> Anchor {
+    pub(super) fn choose_anchor(&mut self, kind: Kind) -> Anchor {
         let mut latest = self.active.last().map_or(Duration::ZERO, |last| last.start);
         if let Some(during_last) = self.during_last()
             && self.needs_no_rest(kind)
             && self.random.chance(self.space.tuning.follow_share)
         {
-            let overlap_weight = self.space.tuning.overlap_weight as usize;
-            if self.may_overlap(kind) && self.random.below(self.active.len() + overlap_weight) < overlap_weight {
+            if self.may_overlap(kind) && self.random.chance(self.space.tuning.overlap_share) {
                 return during_last;
             }
             // Faults that should have ended by now make room, and so does the next one to end.
@@ -100,18 +76,17 @@ impl Chain<'_> {
 
     /// A time without faults, in which clients work.
     fn rest(&mut self) -> Duration {
-        let (tuning, factor) = (&self.space.tuning, self.model.rest_factor(&self.space.tuning));
-        self.failovers(tuning.min_rest * factor, tuning.max_rest * factor)
+        self.failovers(self.space.tuning.min_rest, self.space.tuning.max_rest)
     }
 
     /// The time of the first fault. The cluster has just served the probes, so it needs less than a rest.
     pub(super) fn first_rest(&mut self) -> Duration {
-        let min_rest = self.space.tuning.min_rest * self.model.rest_factor(&self.space.tuning);
+        let min_rest = self.space.tuning.min_rest;
         self.origin + self.failovers(min_rest / 4.0, min_rest)
     }
 
     /// Whether the round can have another fault of this kind.
-    fn has_room_for(&self, kind: Kind) -> bool {
+    pub(super) fn has_room_for(&self, kind: Kind) -> bool {
         let additions = self.faults.iter().filter(|one| one.timed.fault.kind() == Kind::AddNode);
         kind != Kind::AddNode || additions.count() < self.spare_nodes
     }

@@ -10,14 +10,10 @@ use tracing::trace;
 use super::anchors::holds_threads;
 use super::{Chain, Start};
 use crate::aiming::EventClass;
-use crate::aiming::events::CATEGORIES;
-use crate::aiming::fault_space::Focus;
 use crate::aiming::observed::Situation;
 
 /// A kill during the start-up only has to last until the process is gone.
 const STARTUP_KILL: Duration = Duration::from_millis(100);
-/// Hits the node of the event.
-const TRIGGER_NODE: Focus = Focus { node: Selector::TriggerNode, share: 1.0 };
 
 /// A class that this many faults have missed probably needs a rare state, and must not keep the others waiting.
 const MAX_MISSES: u32 = 5;
@@ -31,16 +27,15 @@ fn whenever(class: &EventClass) -> Option<Start> {
 impl Chain<'_> {
     /// Gives some runs a fault at an event of the start-up.
     pub(in crate::aiming) fn disturb_startup(&mut self) {
-        let mut kinds = self.space.kinds.iter().zip(&self.weights);
-        let is_safe = !kinds.any(|(kind, weight)| *weight > 0.0 && self.space.is_exclusive(*kind));
+        let is_safe = !self.kinds.iter().any(|kind| self.space.is_exclusive(*kind));
         let is_wanted = is_safe && (self.input.strikes_startup || self.random.chance(self.space.tuning.startup_share));
         let kind = self.choose_kind(|chain, kind| is_wanted && chain.space.is_free(kind) && kind != Kind::Pause);
         let Some(kind) = kind else { return };
-        let Some(event) = self.choose_event(kind, Situation::Startup, Duration::MAX, 0.0) else { return };
+        let Some(event) = self.choose_event(kind, Situation::Startup, Duration::MAX) else { return };
         let nodes = &self.space.nodes;
         let nth = 1 + self.random.below((event.count as usize / nodes.len()).max(1)) as u32;
         let Some(trigger) = event.class.trigger(self.random.next().pick(nodes).cloned(), nth) else { return };
-        let Some((fault, lasts)) = self.draw_fault(kind, TRIGGER_NODE) else { return };
+        let Some((fault, lasts)) = self.draw_fault(kind, Some(Selector::TriggerNode)) else { return };
         self.push(Start { when: Some(trigger), ..Start::default() }, fault, lasts);
     }
 
@@ -49,28 +44,29 @@ impl Chain<'_> {
         if self.space.kinds.iter().any(|kind| self.space.is_exclusive(*kind)) {
             return;
         }
-        let Some(event) = self.choose_event(Kind::Crash, Situation::Startup, Duration::MAX, 0.0) else { return };
+        let Some(event) = self.choose_event(Kind::Crash, Situation::Startup, Duration::MAX) else { return };
         let nth = 1 + self.random.below(event.count.max(1) as usize) as u32;
         let Some(trigger) = event.class.trigger(None, nth) else { return };
         let kill = Fault::Hosts { selector: Selector::TriggerNode, effect: HostFault::Kill };
         self.push(Start { when: Some(trigger), ..Start::default() }, kill, STARTUP_KILL);
     }
 
-    /// In some rounds, the least tried rare class of a random category, such as a step of a snapshot. Classes that no fault
-    /// has hit come first.
+    /// In some rounds, the least tried rare call on a file, such as a step of a snapshot, or rare code for a stall. Classes
+    /// that no fault has hit come first.
     pub(in crate::aiming) fn choose_rare_class(&mut self) -> Option<EventClass> {
         let mut classes = self.model.rare_classes(self.input.time, self.space.tuning.min_likelihood);
+        classes.retain(|class| match class {
+            EventClass::Disk(..) => true,
+            EventClass::Code(_) => self.space.kinds.contains(&Kind::Stall),
+            _ => false,
+        });
         if classes.is_empty() || !self.random.uses(self.space.tuning.rare_share) {
             return None;
         }
         if classes.iter().any(|class| self.is_pending(class)) {
             classes.retain(|class| self.is_pending(class));
         }
-        let mut weights = [0.0; CATEGORIES.len()];
-        for class in &classes {
-            weights[class.category()] = class.weight(&self.space.tuning);
-        }
-        let category = self.random.weighted(&weights)?;
+        let category = self.choose_category(&classes)?;
         classes.retain(|class| class.category() == category);
         self.random.least(classes, |class| self.model.attempts_of_any_kind(class))
     }
@@ -109,7 +105,7 @@ impl Chain<'_> {
         let kind = self.kind_for(class, others)?;
         self.model.count_attempt(kind, class);
         trace!(%kind, %class, "aimed a fault at a rare event");
-        self.draw_fault(kind, TRIGGER_NODE)
+        self.draw_fault(kind, Some(Selector::TriggerNode))
     }
 
     /// The kind whose effect depends most on the very moment of an event, or else any that may overlap the `others`.

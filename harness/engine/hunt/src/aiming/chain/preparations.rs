@@ -47,15 +47,11 @@ impl Chain<'_> {
         let space = self.space;
         let (steps, step) = (self.random.pick(&[1, 2, 4, 6]), self.failovers(0.35, 0.8));
         let lasts = self.failovers(space.tuning.max_lasting / 2.0, space.tuning.max_lasting);
-        let peers = match self.random.next().pick(&space.members) {
-            Some(one) if self.random.uses(space.tuning.partial_share) => Selector::Names(vec![one.clone()]),
-            _ => Selector::Backups,
-        };
         for done in 1..=steps {
-            let delay = space.one_way(peers.clone(), Selector::Primary, constant_delay(step * done));
+            let delay = space.one_way(Selector::Backups, Selector::Primary, constant_delay(step * done));
             let delay = self.push(start, delay, lasts + step / 2 * (steps - done + 1))?;
             start = Start::after(delay, if done < steps { step / 2 } else { self.failovers(0.05, 0.5) });
         }
-        self.append(start, space.one_way(Selector::Primary, peers, LinkFault::Cut), lasts)
+        self.append(start, space.one_way(Selector::Primary, Selector::Backups, LinkFault::Cut), lasts)
     }
 }

@@ -6,12 +6,9 @@
 
 use std::time::Duration;
 
-use duress_fault::{Fault, Grudge, Host, Kind, LinkFault, Selector, Sides, TriggerRole};
+use duress_fault::{Fault, Grudge, Host, Kind, LinkFault, Selector, Sides};
 
-use super::{Chain, MILLISECOND, Placed, Start};
-use crate::aiming::EventClass;
-use crate::aiming::fault_space::Focus;
-use crate::aiming::script::Wait;
+use super::{Chain, MILLISECOND, Start};
 
 /// Bounds the loops. A round ends long before this many quorums have had their turn.
 const MAX_QUORUMS: usize = 60;
@@ -26,33 +23,8 @@ impl Chain<'_> {
         }
         let at = self.first_rest();
         let follows_leader = self.random.chance(tuning.isolate_leader_share) && self.space.has_leader();
-        if follows_leader && tuning.heal_share > 0.0 {
-            self.isolate_at_elections(at);
-        } else {
-            self.isolate_in_turn(at, follows_leader);
-        }
+        self.isolate_in_turn(at, follows_leader);
         !self.random.uses(tuning.mixed_share)
-    }
-
-    /// Replaces the partition at each election with one that leaves the winner in a minority.
-    fn isolate_at_elections(&mut self, at: Duration) {
-        let (space, tuning, mut start) = (self.space, &self.space.tuning, Start::at(at));
-        let mut previous: Vec<u64> = self.active.iter().map(|active| active.number).collect();
-        previous.retain(|number| self.kind_of(*number) == Kind::Partition);
-        for _ in 0..MAX_QUORUMS {
-            let grudge =
-                if self.random.chance(tuning.focus_share) { space.leader_in_minority() } else { Grudge::BareMajority };
-            let clients = if self.random.uses(tuning.client_share) { Sides::Split } else { space.plan.clients };
-            let partition = Fault::Links { grudge, clients, effect: LinkFault::Cut, port: space.plan.port };
-            let lasts = self.failovers(2.0 * tuning.min_lasting, tuning.max_lasting);
-            let Some(placed) = self.push(start, partition, lasts) else { break };
-            self.faults[placed.number as usize - 1].ends = std::mem::replace(&mut previous, vec![placed.number]);
-
-            let class = Some(EventClass::Role(TriggerRole::Primary));
-            let wait = Some(Wait { delay: Duration::ZERO, class, nth: 1, timeout: self.input.time });
-            let election = Placed { start: placed.start + self.input.failover / 2, ..placed };
-            start = Start { wait, ..Start::after(election, self.lag()) };
-        }
     }
 
     /// Isolates each leader for about a failover, or else one minority after another, with restarts of the shared nodes.
@@ -69,8 +41,7 @@ impl Chain<'_> {
                 (Grudge::PrimaryAlone, self.failovers(tuning.min_lasting, 2.0 * tuning.min_lasting))
             } else {
                 let groups = vec![(Selector::Names(minority.to_vec()), Selector::Names(majority.to_vec()))];
-                let factor = self.model.rest_factor(tuning);
-                let lasts = self.failovers(tuning.min_lasting * factor, tuning.max_lasting * factor);
+                let lasts = self.failovers(tuning.min_lasting, tuning.max_lasting);
                 (Grudge::Between { groups, one_way: false }, lasts)
             };
             if at + self.input.failover > self.input.time {
@@ -99,7 +70,7 @@ impl Chain<'_> {
             return;
         };
         let selector = Selector::Names(nodes.to_vec());
-        let Some((fault, _)) = self.draw_fault(kind, Focus { node: selector.clone(), share: 1.0 }) else { return };
+        let Some((fault, _)) = self.draw_fault(kind, Some(selector.clone())) else { return };
         if kind == Kind::PowerLoss && self.space.is_free(Kind::SlowDisk) {
             let (slow, wait) = self.hold_syncs(selector);
             self.push(Start::at(at.saturating_sub(wait).max(self.origin)), slow, wait + 2 * MILLISECOND);
