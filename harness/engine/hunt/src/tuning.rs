@@ -107,9 +107,9 @@ tuning! {
     /// A run has only one start, so runs of many rounds would hardly test it.
     startup_time_share: 0.2;
     /// The share of the rounds of programs with a fault that waits throughout for a rare event. A chain cannot wait that long,
-    /// so without it the crash points in snapshots and checkpoints would stay untested. Other bugs come sooner without it, so
-    /// the share is small.
-    rare_share: 0.3;
+    /// so without it the crash points in snapshots and checkpoints would stay untested. With 0.3, three hunts of 80
+    /// runs hit none of the four in the tests' `saver.c`; with 0.6, they hit 10 of 12.
+    rare_share: 0.6;
     /// The share of the runs that follow the plan, among those with faults that lose data. A chain keeps those faults apart
     /// from all others, although the plan may allow them to overlap.
     planned_share: 0.4;
