@@ -178,7 +178,7 @@ fn check_in_scope(
     }));
     let examiner = files.into_iter().fold(examiner, |examiner, check| examiner.with(Box::new(check)));
     let decision = blame::assign(examiner.decide_view(&run, settings), &run);
-    let decision = rounds::require_all(decision, &run, scenario.rounds().count());
+    let decision = rounds::require_all(decision, &run, scenario);
     drop(run);
     Ok(RunResults::new(directory, decision, facts(directory), history))
 }
@@ -196,9 +196,7 @@ pub(crate) fn has_violation(engine: &Engine, directory: &RunDir, scenario: &Scen
     for check in node_logs::examine(directory, scenario, &run.without_operations(), settings.budget.time) {
         examiner = examiner.with(Box::new(check));
     }
-    let mut failed = failed_checks(&examiner.decide_view(&run, &settings));
-    duress_hunt::remove_known(&scenario.limits.known_findings, &mut failed);
-    !failed.is_empty()
+    rounds::has_new_violation(&examiner.decide_view(&run, &settings), scenario)
 }
 
 /// Reads all events of a run's history.

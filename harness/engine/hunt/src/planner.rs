@@ -16,7 +16,7 @@ use crate::guided::{Corpus, Recipe, Root};
 use crate::recipe::random::Random;
 use crate::{Cursor, Totals};
 
-/// The number of branches in a generation. They take about half of its work. Without them, `benchmarks/ablate.py` finds
+/// The number of branches in a generation. Without them, `benchmarks/ablate.py` finds
 /// planted bugs at 0.8 of the rate.
 const BRANCHES: usize = 28;
 /// The number of new cases in a generation that get aimed faults. They keep one configuration from filling the corpus.

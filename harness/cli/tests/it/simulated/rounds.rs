@@ -89,6 +89,18 @@ fn a_known_finding_does_not_end_the_run() {
 
 #[requires("x86_64", "userns", "ptrace", "redis-server")]
 #[test]
+fn a_known_finding_does_not_excuse_skipped_rounds() {
+    let late = "[ $n = 2 ] && echo panic: runtime error: index out of range && limit=1 && \
+                { (sleep 4.5; redis-cli config set maxmemory 0) & }";
+    let here = redis(late, SET, 4, &kills(2));
+    here.write("case.yaml", &(here.read("case.yaml") + "known_findings: [{property: log-patterns, reason: open}]"));
+    here.json(RUN, 1);
+    let results = stored_results(&here.latest("case"));
+    assert!(results.to_string().contains("ended after round 1 of 4"), "{results:#}");
+}
+
+#[requires("x86_64", "userns", "ptrace", "redis-server")]
+#[test]
 fn an_outage_is_found_although_the_next_kill_would_end_it() {
     let here = redis("[ $n = 2 ] && limit=1", SET, 4, &kills(4));
     let hunt = here.json(&format!("{HUNT} --runs 1 --shrink 0s"), 1);

@@ -105,7 +105,7 @@ impl<'a> Chain<'a> {
             return;
         };
         let Some(name) = self.space.nodes.get(node) else { return };
-        let focus = self.mostly(Selector::Names(vec![name.clone()]));
+        let focus = self.draw_focus(Selector::Names(vec![name.clone()]));
         let Some((fault, lasts)) = self.draw_fault(kind, focus) else { return };
         let start = Start::at(self.origin + self.lag());
         self.add(start, fault, lasts, true);
@@ -135,7 +135,7 @@ impl<'a> Chain<'a> {
         if needs_event || self.random.chance(self.space.tuning.event_share) {
             event = self.choose_event(kind, anchor.situation, anchor.lasts);
         }
-        let focus = if event.is_some() { self.mostly(Selector::TriggerNode) } else { None };
+        let focus = if event.is_some() { self.draw_focus(Selector::TriggerNode) } else { None };
         let (fault, lasts) = self.draw_fault(kind, focus)?;
         let is_crash_point = matches!(event, Some(ExpectedEvent { class: EventClass::Disk(..), .. }));
 
@@ -182,8 +182,8 @@ impl<'a> Chain<'a> {
         self.random.next().pick(&kinds).copied()
     }
 
-    /// The node on which most faults focus, given that of their event.
-    fn mostly(&mut self, node: Selector) -> Option<Selector> {
+    /// The node of a fault's event, if the fault is to hit it. Most are.
+    fn draw_focus(&mut self, node: Selector) -> Option<Selector> {
         self.random.chance(self.space.tuning.focus_share).then_some(node)
     }
 
