@@ -23,7 +23,7 @@ WORK = HERE.parent / "target/benchmarks"
 SYSTEMS: dict[str, list[Path | str]] = {
     "postgres": [HERE / "stacks/postgres.yaml"],
     "mongodb": [HERE / "stacks/mongodb.yaml"],
-    "shop": [WORK / "compose/shop", "--test=tests"],
+    "shop": [WORK / "compose/shop/shop.yaml"],
     "libraft": [HERE / "libraft/libraft.yaml", f"--set=target.command.0={WORK}/libraft-0.15.0/bin/libraft-server"],
     "etcd": [HERE / "etcd/etcd.yaml"],
     "flask": [HERE / "stacks/flask.yaml"],

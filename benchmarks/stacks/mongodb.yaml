@@ -1,5 +1,4 @@
-# A MongoDB replica set, which takes long to start. A hunt may find an outage: by default, a new primary waits without a
-# timeout to catch up with a node that is ahead.
+# A MongoDB replica set, which takes long to start and ten seconds to replace a primary.
 target:
   kind: exec
   nodes: 3

@@ -1,4 +1,4 @@
-"""Accepts orders, and queues a job for the invoice of each."""
+"""Accepts and lists orders, and queues a job for the invoice of each."""
 
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
@@ -7,13 +7,11 @@ from stores import execute, jobs
 
 class Handler(BaseHTTPRequestHandler):
     def do_GET(self) -> None:
-        if self.path == "/health":
-            self.reply("ok")
-        else:
-            self.reply(execute("SELECT state FROM orders WHERE id = %s", self.path.removeprefix("/orders/")))
+        self.reply("ok" if self.path == "/health" else execute("SELECT coalesce(json_agg(id), '[]')::text FROM orders"))
 
     def do_POST(self) -> None:
-        order = execute("INSERT INTO orders (state) VALUES ('pending') RETURNING id")
+        order = self.path.removeprefix("/orders/")
+        execute("INSERT INTO orders VALUES (%s, 'pending') ON CONFLICT DO NOTHING", order)
         jobs.rpush("jobs", order)
         self.reply(order)
 
@@ -23,5 +21,4 @@ class Handler(BaseHTTPRequestHandler):
         self.wfile.write(text.encode())
 
 
-execute("CREATE TABLE IF NOT EXISTS orders (id serial PRIMARY KEY, state text)")
 ThreadingHTTPServer(("", 8000), Handler).serve_forever()

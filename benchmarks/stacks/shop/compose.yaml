@@ -2,20 +2,21 @@
 x-common: &common
   image: ${IMAGE:-duress-benchmark}
   pull_policy: never
-  restart: unless-stopped
 services:
   proxy:
     <<: *common
     command: nginx -e stderr -g 'daemon off;'
     volumes: ["./nginx.conf:/etc/nginx/nginx.conf:ro"]
+    ports: ["80"]
     depends_on:
       api: {condition: service_healthy}
   api:
     <<: *common
     command: python3 api.py
     volumes: [".:/app:ro"]
+    networks: {default: {ipv4_address: 172.28.0.50}}
     depends_on:
-      db: {condition: service_healthy}
+      migrate: {condition: service_completed_successfully}
       redis: {condition: service_healthy}
     healthcheck:
       test: curl -fs http://localhost:8000/health
@@ -45,13 +46,15 @@ services:
     healthcheck:
       test: redis-cli ping
       interval: 2s
-  tests:
+  migrate:
     <<: *common
-    command: python3 -m unittest
+    command: python3 migrate.py
     volumes: [".:/app:ro"]
-    restart: "no"
-    profiles: [test]
-    depends_on: [proxy, worker]
+    depends_on:
+      db: {condition: service_healthy}
+networks:
+  default:
+    ipam: {config: [{subnet: 172.28.0.0/24}]}
 volumes:
   db:
   redis:

@@ -62,7 +62,8 @@ pub fn simulate(
     let observers = (origin.clone(), recorder.clone());
     let (debugger, cores) = Debugger::new(options, observers, directory, &mut network, containers.clone());
     let shared = sandbox.coverage.as_ref().map(File::try_clone).transpose()?;
-    let coverage = shared.map(|shared| Coverage::new(shared, origin.clone(), containers.clone()));
+    let coverage =
+        shared.map(|shared| Coverage::new(shared, options.max_covered_bytes, origin.clone(), containers.clone()));
     let directory_for_gdb = sandbox.real_directory.as_ref().map(File::try_clone).transpose()?;
     let gdb =
         options.gdb.clone().zip(directory_for_gdb).map(|(target, directory)| {

@@ -70,6 +70,18 @@ fn a_program_that_verifies_its_code_is_hunted_without_coverage() {
     assert!(gave_up && hunt["real"]["blocks_reached"].is_null(), "{hunt:#}");
 }
 
+#[requires("userns")]
+#[test]
+fn only_a_long_hunt_covers_a_large_program() {
+    let workspace = traps();
+    let program = fs::File::options().write(true).open(workspace.path("traps")).unwrap();
+    program.set_len(70_000_000).unwrap();
+    let (short, gave_up) = hunt(&workspace, "traps", "--runs 1 --no-report --time-limit 45s");
+    let long = assert_covered(&workspace, "traps", "--runs 1 --no-report --time-limit 10m", 30);
+    let [short, long] = [short, long].map(|hunt| hunt["real"]["blocks_known"].as_u64().unwrap_or(0));
+    assert!(!gave_up && short < long, "{short} and {long} blocks");
+}
+
 #[requires("userns", "go")]
 #[test]
 fn go() {

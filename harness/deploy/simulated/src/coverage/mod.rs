@@ -57,9 +57,9 @@ pub(crate) struct Coverage {
 }
 
 impl Coverage {
-    pub(crate) fn new(directory: File, origin: Origin, containers: Containers) -> Coverage {
+    pub(crate) fn new(directory: File, max_bytes: Option<u64>, origin: Origin, containers: Containers) -> Coverage {
         let (processes, faulted, bursts) = Default::default();
-        Coverage { store: Rc::new(Store::new(directory)), origin, containers, processes, faulted, bursts }
+        Coverage { store: Rc::new(Store::new(directory, max_bytes)), origin, containers, processes, faulted, bursts }
     }
 
     /// The results of this subsystem and its clones.

@@ -36,6 +36,8 @@ type Header = [[u8; 8]; 3];
 pub(super) struct Store {
     /// The simulation has no path to the directory.
     directory: File,
+    /// The size of the largest file that is covered.
+    max_bytes: u64,
     /// The second in which the store was opened.
     opened: i64,
     /// The files that this run has looked up, by the hash of their inode and times.
@@ -53,9 +55,10 @@ pub(super) struct Image {
 }
 
 impl Store {
-    pub(super) fn new(directory: File) -> Store {
+    pub(super) fn new(directory: File, max_bytes: Option<u64>) -> Store {
         let opened = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |time| time.as_secs() as i64);
-        Store { directory, opened, images: RefCell::default() }
+        let max_bytes = max_bytes.unwrap_or(MAX_FILE_BYTES).min(MAX_FILE_BYTES);
+        Store { directory, max_bytes, opened, images: RefCell::default() }
     }
 
     fn root(&self) -> PathBuf {
@@ -70,7 +73,7 @@ impl Store {
     pub(super) fn image(&self, file: &Path) -> io::Result<Option<Rc<Image>>> {
         let metadata = fs::metadata(file)?;
         let (version, mut images) = (version(&metadata), self.images.borrow_mut());
-        if !images.contains_key(&version) && metadata.is_file() && metadata.len() <= MAX_FILE_BYTES {
+        if !images.contains_key(&version) && metadata.is_file() && metadata.len() <= self.max_bytes {
             let original = File::open(file)?;
             let image = locked(&self.directory, || self.load(original, &metadata));
             images.insert(version, image.ok().flatten().map(Rc::new));

@@ -5,6 +5,7 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use crate::Engine;
 use crate::program_sim::PATCHED_CODE_EXTENSION;
@@ -12,17 +13,25 @@ use crate::program_sim::PATCHED_CODE_EXTENSION;
 const DIRECTORY: &str = "blocks";
 /// Exists if the breakpoints have changed a run.
 const DISABLED: &str = "disabled";
+/// A hunt covers a file of up to this size for each second of its time limit. Finding and reaching the blocks of 300 MB of
+/// `mongod` takes 20 s, so the largest file costs a tenth of a hunt.
+const BYTES_PER_SECOND: u64 = 1_500_000;
+/// A file of this size is covered in any hunt.
+const MIN_BYTES: u64 = 64_000_000;
 
 pub(super) struct BlockDirectory {
     path: PathBuf,
+    /// The size of the largest file that the hunt has time to cover.
+    pub(super) max_bytes: Option<u64>,
 }
 
 impl BlockDirectory {
     /// Creates or reopens the directory of a hunt.
-    pub(super) fn open(hunt: &Path) -> Option<BlockDirectory> {
+    pub(super) fn open(hunt: &Path, time_limit: Option<Duration>) -> Option<BlockDirectory> {
         let path = std::path::absolute(hunt.join(DIRECTORY)).ok().filter(|path| path.to_str().is_some())?;
         fs::create_dir_all(&path).ok()?;
-        let directory = BlockDirectory { path };
+        let max_bytes = time_limit.map(|limit| limit.as_secs().saturating_mul(BYTES_PER_SECOND).max(MIN_BYTES));
+        let directory = BlockDirectory { path, max_bytes };
         // A crash of the machine may have damaged them.
         directory.remove_patched_code();
         Some(directory)

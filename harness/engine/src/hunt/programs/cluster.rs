@@ -76,9 +76,14 @@ impl<'a> ClusterRunner<'a> {
     }
 
     /// The runner that also collects coverage in a hunt's directory, and the events at which `writer` can aim.
-    pub(super) fn searching(mut self, hunt: &RunDir, writer: Option<&ScriptWriter>) -> Self {
+    pub(super) fn searching(
+        mut self,
+        hunt: &RunDir,
+        time_limit: Option<Duration>,
+        writer: Option<&ScriptWriter>,
+    ) -> Self {
         if self.batch.is_simulated() {
-            self.blocks = BlockDirectory::open(hunt.path());
+            self.blocks = BlockDirectory::open(hunt.path(), time_limit);
         }
         if let Some(writer) = writer {
             self.is_aiming = true;
@@ -96,6 +101,7 @@ impl<'a> ClusterRunner<'a> {
         let blocks = self.blocks.as_ref().filter(|_| purpose == Purpose::Search && !isolated);
         SimulationOptions {
             coverage: blocks.and_then(BlockDirectory::path),
+            max_covered_bytes: blocks.and_then(|blocks| blocks.max_bytes),
             timeline: purpose != Purpose::Confirm,
             callers: purpose == Purpose::Shrink,
             isolated,

@@ -31,6 +31,8 @@ pub(super) fn lighten(scenario: &Scenario, seed: Seed, tuning: &Tuning) -> Scena
     limits.min_ok = limits.min_ok.min(1);
     if limits.heal.is_none() && may_heal_quorum && decide("heal").chance(tuning.quorum_share) {
         limits.heal = Some(Heal::Quorum);
+        // The scenario's limit is for a healed cluster. A quorum must first wait for its timeouts on the other nodes.
+        limits.recovery = limits.recovery.saturating_mul(2);
     }
     if is_separable(&scenario) && decide("solo").chance(tuning.solo_share) {
         scenario.workload = decide("workload").pick(&scenario.workload.parts()).cloned().unwrap_or(scenario.workload);

@@ -300,7 +300,8 @@ impl HuntExecutor for ProgramExecutor<'_> {
         let invents_faults = self.swarm.has_implied_faults
             || (self.swarm.is_simulated && self.can_guide() && !self.swarm.has_requested_faults);
         let batch = batch.varying(invents_faults.then(|| self.swarm.written.faults.clone()));
-        let runner = ClusterRunner::new(self.engine, batch).searching(directory, self.swarm.writer.as_ref());
+        let (time_limit, writer) = (self.request.time_limit(), self.swarm.writer.as_ref());
+        let runner = ClusterRunner::new(self.engine, batch).searching(directory, time_limit, writer);
         self.opened = Some((directory.clone(), runner));
         if let Some(folder) = &self.request.options.regressions {
             self.repros = Some(ReproStore::open(folder, &seeds::name(&self.swarm.written, self.request))?);

@@ -153,6 +153,8 @@ fn simulated_runs_are_light_and_dense_within_the_plan() {
     assert!(!swarm.kinds().contains(&Kind::Pause));
 
     assert!(share(&|run| run.limits.heal.is_some()) > 0);
+    let recovery = |run: &Scenario| Duration::from_secs(if run.limits.heal.is_some() { 40 } else { 20 });
+    assert_eq!(share(&|run| run.limits.recovery == recovery(run)), 100);
     let without_kills = simulated("[partition, pause]");
     assert!((0..20).all(|seed| without_kills.draw(seed, &plugins()).limits.heal.is_none()));
 

@@ -61,6 +61,8 @@ pub struct SimulationOptions {
     pub gdb: Option<GdbTarget>,
     /// An existing directory in which runs share the basic blocks that their nodes have reached.
     pub coverage: Option<PathBuf>,
+    /// The size in bytes above which a program or library gets no coverage.
+    pub max_covered_bytes: Option<u64>,
     /// Whether to keep the simulator's state out of the programs' reach. Every call then stops, which is slower.
     pub isolated: bool,
     /// Whether each [`TrapFiring`] names its function, which takes a look at the program's symbols.
