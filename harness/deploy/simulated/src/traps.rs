@@ -20,7 +20,7 @@ use duress_supervisor::{
 use nix::sys::eventfd::{EfdFlags, EventFd};
 use serde::{Deserialize, Serialize};
 
-use crate::backtrace::{Callers, entries_of};
+use crate::backtrace::Callers;
 use crate::origin::Origin;
 use crate::recorder::{OTHER_FILE_CALLS, Recorder};
 
@@ -96,9 +96,9 @@ impl SetTrap {
         self.count()
     }
 
-    fn insert_breakpoints(&mut self, cx: &mut Context, pid: Pid) {
+    fn insert_breakpoints(&mut self, cx: &mut Context, pid: Pid, callers: &mut Callers) {
         if let (ProgramEvent::Function(name), true) = (&self.event, self.hosts.contains(&cx.host(pid))) {
-            let mut entries = entries_of(pid, name);
+            let mut entries = callers.entries(cx, pid, name);
             entries.retain(|address| cx.set_trap_breakpoint(pid, *address, true).is_ok());
             self.breakpoints.insert(pid, entries);
         }
@@ -143,7 +143,7 @@ impl Traps {
         let (hosts, files) = (hosts.collect(), files.map_err(Error::failed)?);
         let mut trap =
             SetTrap { hosts, event, files, function, calls: 0, left: nth, caller: None, breakpoints: BTreeMap::new() };
-        cx.processes().into_iter().for_each(|pid| trap.insert_breakpoints(cx, pid));
+        cx.processes().into_iter().for_each(|pid| trap.insert_breakpoints(cx, pid, &mut self.callers));
         self.traps.insert(id, trap);
         self.select_events(cx);
         Ok(())
@@ -308,7 +308,7 @@ impl Subsystem for Traps {
 
     /// Only the executable is mapped at this point.
     fn exec(&mut self, cx: &mut Context, pid: Pid) {
-        self.traps.values_mut().for_each(|trap| trap.insert_breakpoints(cx, pid));
+        self.traps.values_mut().for_each(|trap| trap.insert_breakpoints(cx, pid, &mut self.callers));
     }
 
     fn fork(&mut self, _: &mut Context, parent: Pid, child: Pid) {

@@ -2,6 +2,7 @@
 
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
+use std::fs::{self, Metadata};
 use std::io::Read;
 use std::ops::Range;
 use std::path::Path;
@@ -13,6 +14,7 @@ use object::LittleEndian as LE;
 use object::elf::{self, FileHeader64};
 use object::read::elf::{FileHeader as _, ProgramHeader as _, SectionHeader as _, SectionTable, Sym as _};
 
+use crate::coverage::version;
 use crate::place::Place;
 
 const PAGE: u64 = 4096;
@@ -39,6 +41,8 @@ type Section<'a> = EndianSlice<'a, gimli::LittleEndian>;
 pub(super) struct Binary {
     name: String,
     bytes: Vec<u8>,
+    /// The [`version`] of the file that the bytes are from.
+    version: u64,
     /// The contents of the [`LINE_SECTIONS`] that are compressed in the file, once a frame has needed them.
     inflated: OnceCell<BTreeMap<SectionId, Vec<u8>>>,
     /// The addresses of the executable segment.
@@ -51,7 +55,8 @@ pub(super) struct Binary {
 
 impl Binary {
     pub(super) fn read(path: &Path) -> Option<Binary> {
-        let bytes = path.is_file().then(|| std::fs::read(path).ok()).flatten()?;
+        let version = version(&fs::metadata(path).ok().filter(Metadata::is_file)?);
+        let bytes = fs::read(path).ok()?;
         let segments = FileHeader64::<LE>::parse(&*bytes).ok()?.program_headers(LE, &*bytes).ok()?;
         let loaded = segments.iter().filter(|segment| segment.p_type(LE) == elf::PT_LOAD);
         let mut rest = loaded.skip_while(|segment| !segment.p_flags(LE).contains(elf::PF_X));
@@ -59,7 +64,12 @@ impl Binary {
         let code_offset = code.p_offset(LE);
         let code = code.p_vaddr(LE)..code.p_vaddr(LE).checked_add(code.p_memsz(LE))?;
         let (name, data_start) = (path.file_name()?.to_string_lossy().into_owned(), data.p_vaddr(LE) / PAGE * PAGE);
-        Some(Binary { name, bytes, inflated: OnceCell::new(), code, code_offset, data_start })
+        Some(Binary { name, bytes, version, inflated: OnceCell::new(), code, code_offset, data_start })
+    }
+
+    /// Whether the file at this path is still the one that was read.
+    pub(super) fn is_current(&self, path: &Path) -> bool {
+        fs::metadata(path).is_ok_and(|file| version(&file) == self.version)
     }
 
     fn sections(&self) -> Option<SectionTable<'_, FileHeader64<LE>>> {

@@ -1,4 +1,4 @@
-//! Finds the functions that have led a thread to its current call.
+//! Finds the functions that have led a thread to its current call, and the addresses of functions.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,9 +26,17 @@ const COMPILER_SUFFIXES: [&str; 5] = [".part.", ".constprop.", ".isra.", ".cold"
 pub(crate) struct Callers(BTreeMap<Host, Unwinder>);
 
 impl Callers {
+    fn unwinder(&mut self, cx: &Context, tid: Tid) -> &mut Unwinder {
+        self.0.entry(cx.host(tid)).or_insert_with(Unwinder::with_frame_pointers)
+    }
+
     fn stack(&mut self, cx: &Context, tid: Tid) -> Vec<StackFrame> {
-        let unwinder = self.0.entry(cx.host(tid)).or_insert_with(Unwinder::with_frame_pointers);
-        unwinder.stack(cx, tid, &BTreeSet::new())
+        self.unwinder(cx, tid).stack(cx, tid, &BTreeSet::new())
+    }
+
+    /// The addresses of a place or of the functions with this name, in the process of a thread.
+    pub(crate) fn entries(&mut self, cx: &Context, tid: Tid, function: &str) -> BTreeSet<u64> {
+        self.unwinder(cx, tid).entries(tid, function)
     }
 
     /// Whether a stopped thread has this function on its stack.

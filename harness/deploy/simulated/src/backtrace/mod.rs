@@ -12,7 +12,6 @@ use duress_supervisor::{Context, Errno, Pid, Subsystem, Tid, control};
 
 pub(crate) use self::callers::Callers;
 use self::unwind::Unwinder;
-pub(crate) use self::unwind::entries_of;
 
 const NAME: &str = "backtraces";
 /// The signals by which a thread reports its own failure.

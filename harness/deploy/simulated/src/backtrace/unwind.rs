@@ -11,6 +11,7 @@ use duress_supervisor::{Context, Tid};
 use gimli::{CfaRule, Register, RegisterRule, UnwindTableRow, X86_64};
 
 use super::binary::Binary;
+use crate::place::Place;
 use crate::sandbox::RUN_DIRECTORY;
 
 const MAX_FRAMES: usize = 32;
@@ -107,22 +108,43 @@ impl Unwinder {
         frames.truncate(MAX_FRAMES);
         frames
     }
+
+    /// The addresses of a place or of the functions with this name, in the binaries that a process has mapped.
+    pub(super) fn entries(&mut self, tid: Tid, function: &str) -> BTreeSet<u64> {
+        let maps = fs::read_to_string(format!("/proc/{tid}/maps")).unwrap_or_default();
+        let mappings: Vec<Mapping<'_>> = maps.lines().filter_map(Mapping::parse).collect();
+        let (place, mut entries) = (Place::parse(function), BTreeSet::new());
+        for code in mappings.iter().filter(|mapping| mapping.permissions.contains('x')) {
+            // A segment may begin in the middle of its first page, but reaches into its last.
+            let last_page = code.addresses.end - 4096;
+            let Some(data) = following_data(last_page, &mappings) else { continue };
+            // The other libraries can have hundreds of megabytes.
+            if place.is_some_and(|place| !data.path.ends_with(place.file)) {
+                continue;
+            }
+            // A breakpoint at the address from another build would corrupt the program.
+            if self.binaries.get(data.path).is_some_and(|known| !known.is_current(&seen_by(tid, data.path))) {
+                self.binaries.remove(data.path);
+                self.instructions.clear();
+            }
+            if let Some((_, binary, address)) = locate(tid, last_page, &mappings, &mut self.binaries) {
+                let bias = last_page.wrapping_sub(address);
+                entries.extend(binary.entries(function).into_iter().map(|entry| entry.wrapping_add(bias)));
+            }
+        }
+        entries
+    }
 }
 
-/// The addresses of a place or of the functions with this name, in the binaries that a process has mapped.
-pub(crate) fn entries_of(tid: Tid, function: &str) -> BTreeSet<u64> {
-    let maps = fs::read_to_string(format!("/proc/{tid}/maps")).unwrap_or_default();
-    let mappings: Vec<Mapping<'_>> = maps.lines().filter_map(Mapping::parse).collect();
-    let (mut binaries, mut entries) = (BTreeMap::new(), BTreeSet::new());
-    for code in mappings.iter().filter(|mapping| mapping.permissions.contains('x')) {
-        // A segment may begin in the middle of its first page, but reaches into its last.
-        let last_page = code.addresses.end - 4096;
-        if let Some((_, binary, address)) = locate(tid, last_page, &mappings, &mut binaries) {
-            let bias = last_page.wrapping_sub(address);
-            entries.extend(binary.entries(function).into_iter().map(|entry| entry.wrapping_add(bias)));
-        }
-    }
-    entries
+/// The supervisor's path to a thread's file.
+fn seen_by(tid: Tid, path: &Path) -> PathBuf {
+    Path::new(&format!("/proc/{tid}/root")).join(path.strip_prefix("/").unwrap_or(path))
+}
+
+/// The data that follows an instruction. It identifies the file, because coverage maps the code from a copy.
+fn following_data<'a, 'm>(ip: u64, mappings: &'a [Mapping<'m>]) -> Option<&'a Mapping<'m>> {
+    let mut rest = mappings.iter().skip_while(|mapping| !mapping.addresses.contains(&ip));
+    rest.find(|mapping| mapping.permissions.starts_with('r') && !mapping.permissions.contains('x'))
 }
 
 /// The path and the contents of the binary that has an instruction, and the instruction's address in that file.
@@ -132,16 +154,12 @@ fn locate<'m, 'b>(
     mappings: &[Mapping<'m>],
     binaries: &'b mut BTreeMap<PathBuf, Binary>,
 ) -> Option<(&'m Path, &'b Binary, u64)> {
-    // Coverage maps the code from a copy, so the data that follows it identifies the file.
-    let mut rest = mappings.iter().skip_while(|mapping| !mapping.addresses.contains(&ip));
-    let data = rest.find(|mapping| mapping.permissions.starts_with('r') && !mapping.permissions.contains('x'))?;
+    let data = following_data(ip, mappings)?;
     // Reading from a simulated disk would wait for the stopped controller.
     let path = Some(data.path).filter(|path| path.is_absolute() && !path.starts_with(RUN_DIRECTORY))?;
     let binary = match binaries.entry(path.into()) {
         Entry::Occupied(known) => known.into_mut(),
-        Entry::Vacant(new) => {
-            new.insert(Binary::read(&Path::new(&format!("/proc/{tid}/root")).join(path.strip_prefix("/").ok()?))?)
-        }
+        Entry::Vacant(new) => new.insert(Binary::read(&seen_by(tid, path))?),
     };
     let address = ip.wrapping_sub(data.addresses.start).wrapping_add(binary.data_start);
     binary.code.contains(&address).then_some((path, binary, address))

@@ -23,6 +23,7 @@ use duress_program_sim_api::{BlockBurst, BlockCoverage};
 use duress_subsystems::syscalls::Containers;
 use duress_supervisor::{Call, Context, Errno, Host, Nanos, Outcome, Pid, Rule, Subsystem, Tid};
 
+pub(crate) use self::store::version;
 use self::store::{Image, Store};
 use crate::loaded_files::CODE;
 use crate::origin::Origin;

@@ -180,7 +180,7 @@ impl Image {
 }
 
 /// A hash that changes with a file.
-fn version(file: &Metadata) -> u64 {
+pub(crate) fn version(file: &Metadata) -> u64 {
     let fields = [file.dev(), file.ino(), file.len(), file.ctime() as u64, file.ctime_nsec() as u64];
     xxh3_64(fields.map(u64::to_le_bytes).as_flattened())
 }
