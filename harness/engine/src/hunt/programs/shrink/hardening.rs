@@ -37,7 +37,7 @@ enum Change {
     Aim,
     /// The run gets this multiple of the original load.
     Load(f64),
-    /// The run gets its original faults and load back.
+    /// The run gets the faults and the load of its original round back.
     Unshrink,
 }
 
@@ -171,12 +171,15 @@ impl Reduction<'_> {
     }
 
     /// Returns to the original run, up to its violation. A fault that one run can do without may still make the bug likelier.
+    /// Further rounds would do that too, but with so many triggers that no other build reaches the repro's situation.
     fn unshrink(&mut self, original: &ShrunkRun) -> bool {
-        if schedule(&original.scenario).len() <= self.current().faults.len() {
-            return false;
-        }
+        let shrunk_faults = self.current().faults.len();
         let landmarks = (self.shrinker.landmarks)(&original.scenario, &original.outcome);
         self.restore((original.scenario.clone(), original.outcome.clone(), landmarks));
+        self.reduce_rounds();
+        if self.best.scenario.rounds().count() > 1 || schedule(&self.best.scenario).len() <= shrunk_faults {
+            return false;
+        }
         self.cut_at_violation();
         true
     }

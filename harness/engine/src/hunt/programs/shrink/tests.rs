@@ -32,7 +32,8 @@ impl FakeSimulator {
         let (checker, signatures) = ("fake".into(), vec![String::new()]);
         let check = FailedCheck::new(checker, signatures, self.class, String::new());
         let operations = [(scenario.workload.rate().unwrap() * scenario.time.as_secs_f64()) as u32, 0, 0];
-        RunOutcome { failed: Vec::from_iter((self.fails)(scenario).map(|_| check)), operations, ..Default::default() }
+        let failed = Vec::from_iter((self.fails)(scenario).map(|_| check));
+        RunOutcome { failed, operations, situation: Some(Default::default()), ..Default::default() }
     }
 }
 
@@ -65,9 +66,19 @@ fn find(scenario: &Scenario, kind: Kind) -> Option<TimedFault> {
 
 /// The original scenario, the shrunk one and all runs in between.
 fn shrink(faults: &str, class: Class, fails: fn(&Scenario) -> Option<Duration>) -> (Scenario, Scenario, Vec<Scenario>) {
+    reduce(&format!("faults: [{faults}]"), class, fails, |shrinker, run| shrinker.shrink(run))
+}
+
+/// The same for a scenario with these further `keys`, and any steps of the shrinker.
+fn reduce(
+    keys: &str,
+    class: Class,
+    fails: fn(&Scenario) -> Option<Duration>,
+    steps: fn(&Shrinker<'_>, &mut ShrunkRun),
+) -> (Scenario, Scenario, Vec<Scenario>) {
     let (engine, plugins) = (&Engine::new(Registry::standard()), &plugins());
     let load = "workload: {kind: register, rate: 200, concurrency: 8}, duration: 40s, seed: 1";
-    let yaml = format!("{{target: {{kind: paxos, nodes: 5}}, {load}, faults: [{faults}]}}");
+    let yaml = format!("{{target: {{kind: paxos, nodes: 5}}, {load}, {keys}}}");
     let original = Scenario::parse(&yaml, "t", &[], plugins).unwrap();
     let runner = &FakeSimulator { class, fails, executed: Mutex::default() };
     let landmarks = &|scenario: &Scenario, _: &RunOutcome| Landmarks {
@@ -81,7 +92,7 @@ fn shrink(faults: &str, class: Class, fails: fn(&Scenario) -> Option<Duration>) 
     let trials = &Trials { engine, runner, journal: &Mutex::default(), jobs: 1, notify: &|_| {} };
     let mut shrunk = ShrunkRun::new(original.clone(), runner.outcome(&original));
     let anomaly = &shrunk.outcome.failed[0].anomaly();
-    Shrinker {
+    let shrinker = Shrinker {
         trials,
         plugins,
         anomaly,
@@ -90,8 +101,8 @@ fn shrink(faults: &str, class: Class, fails: fn(&Scenario) -> Option<Duration>) 
         tries: 3,
         began: Instant::now(),
         time: Duration::MAX,
-    }
-    .shrink(&mut shrunk);
+    };
+    steps(&shrinker, &mut shrunk);
     assert!(shrunk.complete && shrunk.scenario.can_be_written());
     (original, shrunk.scenario, runner.executed.lock().unwrap().clone())
 }
@@ -148,4 +159,22 @@ fn a_fault_that_depends_on_an_election_gets_a_trigger() {
     });
     let [kill] = &schedule(&shrunk)[..] else { panic!("{}", shrunk.to_yaml()) };
     assert!(matches!(kill.when, Some(Trigger::Becomes { nth: 1, .. })) && kill.at.as_millis() == 10, "{kill:?}");
+}
+
+#[test]
+fn a_fragile_run_gets_back_the_faults_of_only_one_round() {
+    let keys = "limits: {round: 10s}, faults: [{at: 1s, duration: 1s, pause: n1, times: 4, every: 10s}, \
+                {at: 3s, duration: 1s, kill: n2, times: 4, every: 10s}]";
+    // Without the pause, only the first seed fails.
+    let fails = |scenario: &Scenario| {
+        find(scenario, Kind::Crash)?;
+        (scenario.seed == Some(1) || find(scenario, Kind::Pause).is_some()).then_some(Duration::MAX)
+    };
+    let (original, robust, _) = reduce(keys, Class::Bug, fails, |shrinker, run| {
+        let original = ShrunkRun::new(run.scenario.clone(), run.outcome.clone());
+        shrinker.shrink(run);
+        assert_eq!(schedule(&run.scenario).len(), 1);
+        assert_eq!(shrinker.harden(run, Some(&original), 4).map(|rate| (rate.shown, rate.runs)), Some((4, 4)));
+    });
+    assert_eq!((schedule(&original).len(), schedule(&robust).len(), robust.rounds().count()), (8, 2, 1));
 }
