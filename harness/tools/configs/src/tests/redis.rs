@@ -150,6 +150,28 @@ fn monitored_primaries_and_rejections_match_sentinel() {
     assert_agreement(&disagreements);
 }
 
+/// `CONFIG GET *` omits hidden settings, so the server is asked about every word in its executable.
+#[duress_testkit::requires("redis-server", "valkey-server")]
+#[test]
+fn the_catalog_has_the_hidden_settings_of_the_servers() {
+    for program in ["redis-server", "valkey-server"].map(installed) {
+        let files = Files::new("redis.conf", "");
+        let _server = start(&program, &files, false).unwrap();
+        let executable = std::fs::read(&program).unwrap();
+        let is_name = |word: &&[u8]| {
+            (3..80).contains(&word.len()) && word.iter().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'))
+        };
+        let words: Vec<_> = executable.split(|byte| *byte == 0).filter(is_name).map(String::from_utf8_lossy).collect();
+        let mut settings = BTreeMap::new();
+        for words in words.chunks(500) {
+            settings.extend(query(&files, &format!("CONFIG GET {}", words.join(" "))));
+        }
+        assert!(settings.contains_key("key-load-delay"), "a hidden setting of every release is missing");
+        settings.retain(|name, _| !DIRECTIVES.contains(name));
+        assert_eq!(settings, BTreeMap::new(), "{}", program.display());
+    }
+}
+
 #[duress_testkit::requires("userns", "redis-server")]
 #[test]
 fn the_installed_server_decides_an_unknown_name() {
