@@ -8,7 +8,7 @@ use std::time::Duration;
 use duress_core::seed::Seed;
 use duress_fault::{Kind, Plan};
 use duress_hunt::Tuning;
-use duress_scenario::{Heal, Load, Scenario, Step, StepAction};
+use duress_scenario::{Heal, Limits, Load, Scenario, Step, StepAction};
 
 use super::pin::whole_millis;
 
@@ -31,8 +31,10 @@ pub(super) fn lighten(scenario: &Scenario, seed: Seed, tuning: &Tuning) -> Scena
     limits.min_ok = limits.min_ok.min(1);
     if limits.heal.is_none() && may_heal_quorum && decide("heal").chance(tuning.quorum_share) {
         limits.heal = Some(Heal::Quorum);
-        // The scenario's limit is for a healed cluster. A quorum must first wait for its timeouts on the other nodes.
-        limits.recovery = limits.recovery.saturating_mul(2);
+        // The default is for a healed cluster. A quorum must first wait for its timeouts on the other nodes.
+        if limits.recovery == Limits::default().recovery {
+            limits.recovery *= 2;
+        }
     }
     if is_separable(&scenario) && decide("solo").chance(tuning.solo_share) {
         scenario.workload = decide("workload").pick(&scenario.workload.parts()).cloned().unwrap_or(scenario.workload);

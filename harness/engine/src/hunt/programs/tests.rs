@@ -155,6 +155,12 @@ fn simulated_runs_are_light_and_dense_within_the_plan() {
     assert!(share(&|run| run.limits.heal.is_some()) > 0);
     let recovery = |run: &Scenario| Duration::from_secs(if run.limits.heal.is_some() { 40 } else { 20 });
     assert_eq!(share(&|run| run.limits.recovery == recovery(run)), 100);
+    let mut strict = scenario("[partition, kill]");
+    strict.limits.recovery = Duration::from_secs(7);
+    let swarm = Swarm::new(&strict, &[], &plugins()).unwrap().simulated(None, Tuning::PROGRAMS);
+    let limits: Vec<_> = (0..40).map(|seed| swarm.draw(seed, &plugins()).limits).collect();
+    assert!(limits.iter().any(|limits| limits.heal.is_some()));
+    assert!(limits.iter().all(|limits| limits.recovery == strict.limits.recovery));
     let without_kills = simulated("[partition, pause]");
     assert!((0..20).all(|seed| without_kills.draw(seed, &plugins()).limits.heal.is_none()));
 
