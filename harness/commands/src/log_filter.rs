@@ -8,7 +8,7 @@ use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 
 const VARIABLE: &str = "DURESS_LOG";
-const SEARCH_MODULES: [&str; 2] = ["duress_hunt", "duress_engine::hunt"];
+const SEARCH_MODULES: [&str; 3] = ["duress_hunt", "duress_engine::hunt", "duress_engine::real::prepared"];
 
 /// The requested filter, or `info` if there is none that can be parsed.
 pub(crate) fn current() -> Targets {

@@ -9,11 +9,16 @@ use serde::{Deserialize, Serialize};
 
 /// The directory of the cache: `DURESS_IMAGE_CACHE`, or else `duress/images` in the user's cache directory.
 pub fn cache_directory() -> io::Result<PathBuf> {
+    user_cache("DURESS_IMAGE_CACHE", "images")
+}
+
+/// The directory that the variable `setting` names, or else `duress/NAME` in the user's cache directory.
+pub fn user_cache(setting: &str, name: &str) -> io::Result<PathBuf> {
     let variable = |name| env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
     let user = || variable("XDG_CACHE_HOME").or_else(|| Some(env::home_dir()?.join(".cache")));
-    let directory = variable("DURESS_IMAGE_CACHE").or_else(|| Some(user()?.join("duress/images")));
+    let directory = variable(setting).or_else(|| Some(user()?.join("duress").join(name)));
     std::path::absolute(
-        directory.ok_or_else(|| io::Error::other("there is no home directory; set DURESS_IMAGE_CACHE"))?,
+        directory.ok_or_else(|| io::Error::other(format!("there is no home directory; set {setting}")))?,
     )
 }
 

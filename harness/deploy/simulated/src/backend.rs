@@ -142,7 +142,9 @@ impl Simulator {
         if let Some(script) = read_if_present(&directory.join(SCRIPT_FILE))? {
             sandbox.add_input(SCRIPT_FILE, &script)?;
         }
-        sandbox.run(&directory, mask, || simulation::simulate(&sandbox, EXECUTABLE, &args, seed, &options, trace_mask))
+        let simulate = || simulation::simulate(&sandbox, EXECUTABLE, &args, seed, &options, trace_mask);
+        let run = || sandbox.run(&directory, mask, simulate);
+        if options.is_preparation { sandbox::prepare_cached(&sandbox, &original, &directory, run) } else { run() }
     }
 
     /// Whether the preparation in `directory` saw the target's files at the same paths as a relocated scenario does. The

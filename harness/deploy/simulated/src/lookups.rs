@@ -1,4 +1,5 @@
-//! Records the paths that programs look up outside containers, so that a bundle can carry those files.
+//! Records the paths that programs look up outside containers, so that a bundle can carry those files, and
+//! cached disks can be checked against them.
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
@@ -10,6 +11,8 @@ use duress_program_sim_api::{LOOKUPS_FILE, RUN_DIRECTORY};
 use duress_subsystems::syscalls::Containers;
 use duress_supervisor::{Call, Context, Errno, Outcome, Pid, Rule, Subsystem};
 
+use crate::sandbox::HOME;
+
 /// The calls whose first argument is a path. All of them stop in every run.
 #[rustfmt::skip]
 const PLAIN_CALLS: [i64; 7] = [
@@ -20,9 +23,11 @@ const PLAIN_CALLS: [i64; 7] = [
 const RELATIVE_CALLS: [i64; 6] = [
     libc::SYS_faccessat, libc::SYS_faccessat2, libc::SYS_newfstatat, libc::SYS_openat, libc::SYS_readlinkat, libc::SYS_statx,
 ];
+/// The places whose symbolic links exist only during the run.
+const WRITABLE_PLACES: [&str; 3] = [RUN_DIRECTORY, HOME, "/tmp"];
 const MAX_PATHS: usize = 200_000;
 
-/// A subsystem that observes a run without changing it. The shim hides failed lookups, so the run must be isolated.
+/// A subsystem that observes a run without changing it.
 pub(crate) struct Lookups {
     containers: Containers,
     paths: BTreeSet<PathBuf>,
@@ -35,11 +40,28 @@ impl Lookups {
     }
 
     fn add(&mut self, cx: &mut Context, path: PathBuf) {
+        if WRITABLE_PLACES.iter().any(|place| path.starts_with(place)) {
+            self.paths.extend(resolve(&path));
+        }
         self.paths.insert(path);
         if self.paths.len() > MAX_PATHS {
             cx.abort(format!("the programs have looked up more than {MAX_PATHS} paths"));
         }
     }
+}
+
+/// Follows the links in the part of a path that exists.
+fn resolve(path: &Path) -> Option<PathBuf> {
+    for start in path.ancestors() {
+        let resolved = match start.canonicalize() {
+            Ok(resolved) => resolved,
+            Err(_) if start.is_symlink() => start.parent()?.canonicalize().ok()?.join(start.read_link().ok()?),
+            Err(_) => continue,
+        };
+        let rest = path.strip_prefix(start).ok()?;
+        return Some(resolved.components().chain(rest.components()).collect());
+    }
+    None
 }
 
 /// The absolute path that a call names, without following links.
@@ -70,7 +92,7 @@ impl Subsystem for Lookups {
     }
 
     fn start(&mut self, cx: &mut Context) {
-        cx.kernel_mut().storage.inspects_opens = true;
+        cx.kernel_mut().storage.reports_lookups = true;
     }
 
     fn syscall(&mut self, cx: &mut Context, call: &Call) -> Result<Outcome, Errno> {
@@ -96,8 +118,8 @@ impl Subsystem for Lookups {
     }
 
     fn finish(&mut self, cx: &mut Context) {
-        let paths: Vec<&str> =
-            self.paths.iter().filter_map(|path| path.to_str()).filter(|path| path.starts_with('/')).collect();
+        let paths: Vec<_> =
+            self.paths.iter().filter(|path| path.is_absolute()).map(|path| path.to_string_lossy()).collect();
         let json = serde_json::to_vec(&paths).expect("strings can be written as JSON");
         if let Err(error) = fs::write(Path::new(RUN_DIRECTORY).join(LOOKUPS_FILE), json) {
             cx.abort(format!("cannot write {LOOKUPS_FILE}: {error}"));

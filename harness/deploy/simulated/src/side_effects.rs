@@ -119,7 +119,7 @@ impl Subsystem for SideEffects {
     }
 
     fn start(&mut self, cx: &mut Context) {
-        cx.kernel_mut().storage.reports_writable_opens = true;
+        cx.kernel_mut().storage.reports_lookups = true;
     }
 
     fn syscall(&mut self, cx: &mut Context, call: &Call) -> Result<Outcome, Errno> {

@@ -1,14 +1,15 @@
 //! The nodes' directories after their `prepare` steps, from copies of which simulated runs start.
 //!
 //! The steps run in a simulation of their own, which depends only on the target. Every run of a target that allows this
-//! takes that path, so it does not matter to a run whether the result was at hand. The results last for one command, in
-//! which the programs do not change.
+//! takes that path, so it does not matter to a run whether the result was at hand. The programs do not change during a
+//! command, so it asks the simulator only once for each target. The simulator may answer from its cache.
 
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
 use duress_fault::Trigger;
+use duress_program_sim_api::CACHE_NOTE_FILE;
 use duress_scenario::{Faults, Override, Scenario};
 use tempfile::TempDir;
 
@@ -72,9 +73,8 @@ impl PreparedDisks {
             let temporary = tempfile::Builder::new().prefix(".prepared-").tempdir_in(&self.parent).map_err(failed)?;
             let directory = RunDir::open(temporary.path()).map_err(failed)?;
             files::write(&directory.scenario(), text.as_bytes())?;
-            let SimulationOptions { isolated, lookups, surroundings, .. } = options.clone();
-            let options =
-                SimulationOptions { is_preparation: true, isolated, lookups, surroundings, ..Default::default() };
+            let SimulationOptions { isolated, surroundings, .. } = options.clone();
+            let options = SimulationOptions { is_preparation: true, isolated, surroundings, ..Default::default() };
             program_sim::configure(&directory, &options)?;
             *state = match simulate(&directory)? {
                 Ok(true) if is_usable(&directory) => State::Ready(Arc::new(temporary)),
@@ -100,6 +100,9 @@ impl PreparedDisks {
 
 fn is_usable(directory: &RunDir) -> bool {
     let Some(record) = program_sim::record(directory) else { return false };
+    if let Ok(note) = std::fs::read_to_string(directory.path().join(CACHE_NOTE_FILE)) {
+        tracing::debug!("the results of the `prepare` steps: {note}");
+    }
     if let Some(effect) = &record.side_effect {
         tracing::info!("each run repeats the `prepare` steps, because one of them {effect}");
     }

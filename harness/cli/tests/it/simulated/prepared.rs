@@ -1,5 +1,10 @@
 //! Runs that start from a copy of the results of their `prepare` steps.
 
+use std::fs;
+use std::path::PathBuf;
+use std::process::Command;
+use std::time::SystemTime;
+
 use duress_testkit::requires;
 
 use crate::support::Workspace;
@@ -96,7 +101,64 @@ fn a_finding_of_a_hunt_replays_without_its_prepared_disks() {
     let replay = here.json(&format!("replay {} --allow-programs", finding["repro"].as_str().unwrap()), 1);
     assert_eq!((&replay["same_run"], &replay["trace_hash"]), (&true.into(), &finding["trace_hash"]), "{replay:#}");
     for directory in ["duress-runs", "duress-runs/case-hunt/latest"] {
-        let mut entries = std::fs::read_dir(here.path(directory)).unwrap().flatten();
+        let mut entries = fs::read_dir(here.path(directory)).unwrap().flatten();
         assert!(entries.all(|entry| !entry.file_name().to_string_lossy().starts_with(".prepared")));
+    }
+}
+
+/// The identity of the cache's only manifest, which changes whenever the steps run again.
+fn manifest(here: &Workspace) -> (PathBuf, SystemTime) {
+    let entries = fs::read_dir(here.path("disk-cache")).unwrap().flatten();
+    let manifests: Vec<_> =
+        entries.map(|entry| entry.path().join("manifest.json")).filter(|path| path.exists()).collect();
+    let [manifest] = &manifests[..] else { panic!("{manifests:?}") };
+    (manifest.clone(), manifest.metadata().unwrap().modified().unwrap())
+}
+
+#[requires("x86_64", "userns", "ptrace", "redis-server")]
+#[test]
+fn a_run_is_the_same_with_a_full_a_damaged_and_no_cache() {
+    let here = workspace("mkdir -m 710 db; ln -s db link", "stat -c %a link/", "none");
+    let trace = || here.json(&format!("{RUN} --seed 1"), 0)["trace_hash"].as_str().unwrap().to_owned();
+    let (first, stored) = (trace(), manifest(&here));
+    assert_eq!((trace(), manifest(&here)), (first.clone(), stored.clone()));
+
+    fs::write(stored.0.with_file_name("results/nodes/n1/data/id"), "damaged").unwrap();
+    assert_eq!(trace(), first);
+    assert_ne!(manifest(&here), stored);
+
+    fs::remove_dir_all(here.path("disk-cache")).unwrap();
+    here.write("disk-cache", "not a directory");
+    assert_eq!(trace(), first);
+}
+
+#[requires("x86_64", "userns", "ptrace", "redis-server")]
+#[test]
+fn cached_disks_follow_the_files_that_the_steps_have_looked_up() {
+    let inputs = tempfile::tempdir().unwrap();
+    let step = "d=DIR; ln -s $d out; (cat $d/read out/linked out/late; ls $d/listed; readlink $d/link; \
+                [ -e $d/new ] && echo exists; stat -c %a $d/mode) >seen 2>&1";
+    let here = workspace(&step.replace("DIR", inputs.path().to_str().unwrap()), "cat seen", "none");
+    let change = |script: &str| {
+        assert!(Command::new("sh").args(["-c", script]).current_dir(&inputs).status().unwrap().success())
+    };
+    change("echo 1 >read; echo 1 >linked; mkdir listed; ln -s a link; touch mode unrelated");
+    log(&here, 1);
+    let stored = manifest(&here);
+    change("echo 2 >unrelated");
+    log(&here, 1);
+    assert_eq!(manifest(&here), stored);
+    for (script, expected) in [
+        ("echo first >read", "first"),
+        ("echo second >linked", "second"),
+        ("echo third >late", "third"),
+        ("touch listed/fourth", "fourth"),
+        ("ln -sfn fifth link", "fifth"),
+        ("touch new", "exists"),
+        ("chmod 604 mode", "604"),
+    ] {
+        change(script);
+        let log = log(&here, 1);
+        assert!(log.lines().any(|line| line == expected), "{script}: {log}");
     }
 }

@@ -56,7 +56,7 @@ impl Workspace {
     pub(crate) fn command(&self, line: &str) -> Command {
         let mut command = duress(&words(line));
         command.current_dir(self.0.path()).env("XDG_RUNTIME_DIR", self.0.path()).env_remove("GITHUB_ACTIONS");
-        command.env("DURESS_IMAGE_CACHE", self.path("image-cache"));
+        command.env("DURESS_IMAGE_CACHE", self.path("image-cache")).env("DURESS_DISK_CACHE", self.path("disk-cache"));
         command
     }
 

@@ -6,7 +6,9 @@
 #![expect(unsafe_code, reason = "the supervisor is forked")]
 
 mod cpu;
+mod disk_cache;
 mod environment;
+mod file_hasher;
 mod files;
 mod kernel;
 mod mounted_files;
@@ -37,10 +39,11 @@ use nix::sys::wait::{WaitStatus, waitpid};
 use nix::unistd::{ForkResult, Pid, dup2_stderr, dup2_stdin, dup2_stdout, fork};
 use parking_lot::Mutex;
 
+pub(crate) use disk_cache::prepare_cached;
 pub(crate) use environment::CPU_VARIABLES;
 use prepared::PreparationInputs;
 pub(crate) use prepared::wait_for_preparation;
-pub(crate) use root::{BASE, IMAGE_CACHE, MASKS, SPARE_LAYER};
+pub(crate) use root::{BASE, HOME, IMAGE_CACHE, MASKS, SPARE_LAYER};
 pub use root::{EXECUTABLE, RUN_DIRECTORY};
 
 /// The exit code for a harness or infrastructure failure.

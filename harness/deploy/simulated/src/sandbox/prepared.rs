@@ -11,7 +11,7 @@ use duress_program_sim_api::{LOOKUPS_FILE, RECORD_FILE, SimulationRecord};
 use super::root::{self, RUN_DIRECTORY};
 use super::{Sandbox, files};
 
-const NODES: &str = "nodes";
+pub(super) const NODES: &str = "nodes";
 /// Has the virtual duration of the preparation, in nanoseconds.
 const DURATION_FILE: &str = "/duress/preparation-time";
 

@@ -18,7 +18,7 @@ use nix::sched::{CloneFlags, unshare};
 pub(crate) const BASE: &str = "/duress";
 /// This executable, as simulated programs see it.
 pub const EXECUTABLE: &str = "/duress/bin/duress";
-pub(super) const HOME: &str = "/duress/home";
+pub(crate) const HOME: &str = "/duress/home";
 /// The cache of container images, in a run that has any.
 pub(crate) const IMAGE_CACHE: &str = "/duress/cache";
 /// The layers that hide the output of runs in the directories that containers mount.

@@ -35,6 +35,8 @@ pub const GDB_SOCKET: &str = "gdb.sock";
 
 /// The paths of the machine that the programs have looked up, as a list in JSON.
 pub const LOOKUPS_FILE: &str = "lookups.json";
+/// One line that says how a [preparation](SimulationOptions::is_preparation) has used the cache of prepared disks.
+pub const CACHE_NOTE_FILE: &str = "cache.txt";
 /// Stands for the value of a variable that holds a credential.
 pub const HIDDEN_VALUE: &str = "***";
 

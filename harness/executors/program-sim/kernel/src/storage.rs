@@ -92,8 +92,8 @@ shared! {
         pub harness_directory: FileName,
         /// Whether the supervisor inspects the calls of `open` that only read, like those that write.
         pub inspects_opens: bool,
-        /// Whether the supervisor sees every call of `open` that can write, even of an ordinary file.
-        pub reports_writable_opens: bool,
+        /// Whether the supervisor sees every call of `open` and `stat`, even one that fails or finds an ordinary file.
+        pub reports_lookups: bool,
         /// Whether a program uses inotify, so that any call on a file may be an event of a foreign file.
         pub is_watched: bool,
         /// Whether syncs enter the journal.

@@ -37,12 +37,14 @@ impl Kernel {
         if flags & (O_CREAT | O_TRUNC | O_TMPFILE) != 0 || !self.is_ordinary_path(machine, call, path) {
             return Outcome::Next;
         }
+        if self.storage.reports_lookups {
+            return Outcome::Next;
+        }
         if flags & O_ACCMODE == 0 && !self.storage.inspects_opens {
             self.disturb_storage();
             return Outcome::Native;
         }
-        let is_reported = flags & O_ACCMODE != 0 && self.storage.reports_writable_opens;
-        if !is_reported && self.opens_ordinary_file(machine, call) {
+        if self.opens_ordinary_file(machine, call) {
             // Without the shim, the call passes all subsystems, and the supervisor then does the same.
             self.disturb();
             return Outcome::Native;
@@ -64,7 +66,10 @@ impl Kernel {
     /// Outside the shim, that subsystem runs the call too.
     pub(super) fn status(&mut self, machine: &impl Machine, call: &Call) -> Result<Outcome, Errno> {
         let path = call.args[usize::from(matches!(call.number, NEWFSTATAT | STATX))];
-        if machine.require_supervisor().is_ok() || !self.is_ordinary_path(machine, call, path) {
+        if machine.require_supervisor().is_ok()
+            || self.storage.reports_lookups
+            || !self.is_ordinary_path(machine, call, path)
+        {
             return Ok(Outcome::Next);
         }
         match machine.execute(call) {
