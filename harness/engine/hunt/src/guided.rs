@@ -5,6 +5,7 @@ mod cluster;
 mod corpus;
 mod explorer;
 mod features;
+mod margins;
 mod store;
 mod task;
 mod tracker;

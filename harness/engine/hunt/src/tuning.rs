@@ -134,6 +134,9 @@ tuning! {
     solo_share: 0.7;
     /// The share of the runs of programs that first heal only a quorum. No other run checks that a quorum suffices.
     quorum_share: 0.4;
+    /// The share of the runs whose features include their margins from a violation. Ablation: 0.6 for the ten planted bugs
+    /// that hunts often miss. For the easier ones it is within the error.
+    margin_share: 0.0, machines: 1.0;
     /// The number of futures from the snapshot of a branch, which share the cost of reaching it. A new case has half as many.
     futures: 4.0;
 }

@@ -21,6 +21,32 @@ pub(super) enum Family {
     Transition,
     /// A mark in the target's code.
     Mark,
+    /// The first of the [margins](super::margins): the age of a message that lets a leader commit or respond.
+    OldMessage,
+    /// The time for which a node has heard from no other, when it responds or hears from one again.
+    Silence,
+    /// The time since a responding node was replaced as the leader.
+    Superseded,
+    /// The time between the responses of two leaders.
+    Overlap,
+    /// The time between a restart and an election.
+    Restart,
+    /// The time between a leader's response and the election of another.
+    Handover,
+    /// A leader's first commit while only a minority has durable writes from its term.
+    Support,
+    /// The copies of the latest commit when a node's log is replaced or damaged.
+    Loss,
+    /// The copies of the latest commit when one is replaced by a snapshot from before it.
+    Replacement,
+    /// The copies of the latest commit when a leader is elected.
+    Succession,
+    /// The running nodes that have not heard of an election.
+    Unaware,
+    /// The nodes that are still running, or running again, while another one fences its peers.
+    Fencing,
+    /// The leaders since the last commit, and how far the writes of each have spread.
+    Backlog,
 }
 
 impl Family {
@@ -28,7 +54,7 @@ impl Family {
     pub(super) const BITS: u32 = 5;
 
     /// The number of families.
-    pub(super) const COUNT: usize = Family::Mark as usize + 1;
+    pub(super) const COUNT: usize = Family::Backlog as usize + 1;
 }
 
 /// A hash whose lowest bits name its family.

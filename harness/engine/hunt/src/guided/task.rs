@@ -89,8 +89,10 @@ impl SearchSpace<'_> {
     /// Runs the futures of a starting point, or the case itself if it ends before they begin.
     pub(crate) fn run(&self, start: &Start, random: &mut Random, runner: &mut dyn CaseRunner, finished: Finished<'_>) {
         let (case, mut last) = (&start.case, None);
+        let target = &case.scenario.target;
+        let timeout = random.uses(self.tuning.margin_share).then(|| target.facts().notice);
         runner.steer(case, &mut |execution| {
-            let mut prefix = Watcher::new(Cluster::new(case.scenario.target.nodes().into()));
+            let mut prefix = Watcher::new(Cluster::new(target.nodes().into(), timeout));
             let pause = match prefix.run_until(execution, start.from) {
                 ControlFlow::Continue(pause) => pause,
                 ControlFlow::Break(run) => {

@@ -4,6 +4,7 @@ use duress_machine_sim::{Cause, NodeStep};
 
 use super::cluster::{Changes, Cluster, Node};
 use super::features::{Family, Feature, hash, pack};
+use super::margins::Margins;
 
 /// 0, 1 or 2 for less, equal or greater.
 fn compare(left: u64, right: u64) -> u64 {
@@ -35,6 +36,9 @@ impl Cluster {
         report(Feature::new(Family::Reaction, (reaction, age << 2 | superseded)));
         report(Feature::new(Family::Transition, (reaction, summary, sender << 8 | age)));
         step.marks.iter().for_each(|mark| report(Feature::new(Family::Mark, (mark.as_str(), summary))));
+        if let Some(timeout) = self.timeout {
+            Margins { step, changes, before: &before, cluster: self, now, timeout, report }.report_all();
+        }
         changes
     }
 
