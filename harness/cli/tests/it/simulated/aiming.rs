@@ -175,10 +175,6 @@ fn a_fault_strikes_when_an_observed_value_changes() {
     write("[{when: {changes: cuont, since: 1s}, duration: 300ms, kill: trigger-node}]");
     let error = workspace.text(&format!("{RUN} --backend sim"), 255);
     assert!(error.contains("fault 1") && error.contains("(count)"), "{error}");
-
-    write("{kinds: [kill], interval: 500ms, duration: 300ms}");
-    let hunt = workspace.json(&format!("{HUNT} --search guided --runs 30"), 0);
-    assert_eq!(hunt["real"]["events"]["changes of values"]["changes `count`"][0], "kill", "{hunt:#}");
 }
 
 #[requires("userns", "cc")]

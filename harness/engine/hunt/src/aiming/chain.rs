@@ -169,7 +169,7 @@ impl<'a> Chain<'a> {
         Some(chosen)
     }
 
-    /// The category of one of these classes. All are equally likely, or else hundreds of log lines would crowd out the rest.
+    /// The category of one of these classes. All are equally likely, or else many disk operations would crowd out the elections.
     fn choose_category<'c>(&mut self, classes: impl IntoIterator<Item = &'c EventClass>) -> Option<usize> {
         let categories: BTreeSet<usize> = classes.into_iter().map(EventClass::category).collect();
         self.random.next().pick(&Vec::from_iter(categories)).copied()

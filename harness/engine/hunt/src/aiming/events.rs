@@ -24,8 +24,6 @@ pub enum EventClass {
     Message(u16, u32),
     /// A node reaches a block of native code that the hunt first reached after a fault. The text is that of `enters`.
     Code(SmolStr),
-    /// A node's observed value with this name changes.
-    Value(SmolStr),
 }
 
 impl EventClass {
@@ -65,7 +63,6 @@ impl EventClass {
         match (self, trigger.event()) {
             (EventClass::Role(own), Trigger::Becomes { role, .. }) => own == role,
             (EventClass::Log(shape), Trigger::Logs { pattern, .. }) => log_pattern(shape) == pattern.as_str(),
-            (EventClass::Value(own), Trigger::Changes { value, .. }) => own == value,
             (_, Trigger::Program { event, .. }) => self.program_event().as_ref() == Some(event),
             _ => false,
         }
@@ -76,7 +73,6 @@ impl EventClass {
         Some(match self {
             EventClass::Role(role) => Trigger::Becomes { node, role: *role, nth },
             EventClass::Log(shape) => Trigger::Logs { node, pattern: LogPattern::new(&log_pattern(shape)).ok()?, nth },
-            EventClass::Value(name) => Trigger::Changes { node, value: name.clone(), nth },
             _ => Trigger::Program { node, event: self.program_event()?, caller: None, nth },
         })
     }
@@ -84,7 +80,7 @@ impl EventClass {
     fn program_event(&self) -> Option<ProgramEvent> {
         let smallest = |magnitude: u32| ((1_u32 << magnitude) - 1).isqrt() + 1;
         match self {
-            EventClass::Role(_) | EventClass::Log(_) | EventClass::Value(_) => None,
+            EventClass::Role(_) | EventClass::Log(_) => None,
             EventClass::Code(place) => Some(ProgramEvent::Function(place.clone())),
             EventClass::Disk(call, files, completed, site) => {
                 Some(ProgramEvent::Disk { call: *call, files: files.clone(), completed: *completed, site: *site })
@@ -104,7 +100,6 @@ impl EventClass {
             EventClass::Disk(..) => 2,
             EventClass::Message(..) => 3,
             EventClass::Code(_) => 4,
-            EventClass::Value(_) => 5,
         }
     }
 }
@@ -114,7 +109,7 @@ fn log_pattern(shape: &str) -> String {
     shape.replace(' ', ".*")
 }
 
-/// The names of the variants, as reports have them.
+/// The names of the variants, as reports have them. Only the hunts of earlier releases have the last one.
 pub(super) const CATEGORIES: [&str; 6] =
     ["role changes", "log lines", "disk operations", "messages", "rare code", "changes of values"];
 
@@ -124,7 +119,6 @@ impl fmt::Display for EventClass {
         match self {
             EventClass::Role(role) => write!(f, "becomes {}", role.standard_name()),
             EventClass::Log(shape) => write!(f, "logs `{shape}`"),
-            EventClass::Value(name) => write!(f, "changes `{name}`"),
             _ => self.program_event().map_or(Ok(()), |event| event.fmt(f)),
         }
     }

@@ -41,7 +41,7 @@ pub struct ObservedRound {
     pub hits: BTreeSet<u64>,
     /// The events before the main phase, if this is the first round.
     pub startup: Vec<EventClass>,
-    /// The events of the round, in the order of their times.
+    /// The role changes, disk operations and rare code of the round, in the order of their times.
     pub events: Vec<(Duration, EventClass)>,
 }
 

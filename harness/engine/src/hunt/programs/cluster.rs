@@ -11,6 +11,7 @@ use std::time::Duration;
 use duress_checker_api::text::without_numbers;
 use duress_checker_api::{Class, Verdict};
 use duress_core::history::{Event, Host};
+use duress_fault::Kind;
 use duress_health::antithesis::Assertions;
 use duress_health::liveness::is_reported;
 use duress_hunt::aiming::{EventModel, ScriptWriter, StartupFaults};
@@ -52,7 +53,9 @@ pub(super) struct ClusterRunner<'a> {
     pub(super) misconfigured: Mutex<Option<Failure>>,
     /// Whether faults are aimed at events.
     is_aiming: bool,
-    /// The nodes whose first start that includes; `None` for all. Other events of the start-up are no gap that a longer
+    /// Whether that includes rare code. Only a stall depends on the very instruction.
+    aims_at_code: bool,
+    /// The nodes whose first start gets faults; `None` for all. Other events of the start-up are no gap that a longer
     /// hunt could close.
     startup_nodes: Option<Vec<Host>>,
     pub(super) model: Mutex<EventModel>,
@@ -70,6 +73,7 @@ impl<'a> ClusterRunner<'a> {
             has_worked: false.into(),
             misconfigured: Mutex::default(),
             is_aiming: false,
+            aims_at_code: false,
             startup_nodes: Some(Vec::new()),
             model: Mutex::default(),
         }
@@ -87,6 +91,7 @@ impl<'a> ClusterRunner<'a> {
         }
         if let Some(writer) = writer {
             self.is_aiming = true;
+            self.aims_at_code = writer.kinds().contains(&Kind::Stall);
             self.startup_nodes = match writer.startup() {
                 StartupFaults::Any => None,
                 StartupFaults::KillsOf(nodes) => Some(nodes.clone()),
@@ -167,7 +172,7 @@ impl<'a> ClusterRunner<'a> {
         };
         let checked = checked.filter(|_| purpose == Purpose::Search);
         let blocks = run.simulation.as_ref().and_then(|record| record.blocks.as_ref());
-        let bursts = blocks.map_or(&[][..], |blocks| &blocks.bursts);
+        let bursts = blocks.filter(|_| self.aims_at_code).map_or(&[][..], |blocks| &blocks.bursts);
         let features = checked.map(|checked| {
             let (history, timeline, directory) = (checked.events(), timeline.as_deref(), run.directory.as_ref());
             let records = RunRecords { scenario, history, timeline, bursts, directory };

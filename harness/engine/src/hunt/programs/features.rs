@@ -1,15 +1,14 @@
-//! Reads the events of a run of programs: the roles and values in its history and, if it was simulated, its log lines, calls
+//! Reads the events of a run of programs: the roles in its history and, if it was simulated, its log lines, calls
 //! on files, messages and new code.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use duress_core::history::{Event, EventKind, Fact, FaultEvent, Host, NodeReport, Stage};
+use duress_core::history::{Event, EventKind, FaultEvent, Host, NodeReport, Stage};
 use duress_fault::{Kind, TriggerRole};
 use duress_hunt::aiming::{EventClass, EventCoverage, ObservedRound};
 use duress_hunt::guided::Feature;
 use duress_scenario::Scenario;
-use duress_scheduler::ObservedValues;
 use serde::{Deserialize, Serialize};
 
 use super::clock::ScheduleClock;
@@ -121,7 +120,6 @@ struct Reader<'a> {
     first_fault: Option<u64>,
     /// Each node's latest report of its role.
     roles: BTreeMap<&'a Host, &'a NodeReport>,
-    values: BTreeMap<&'a Host, ObservedValues>,
     /// The most recently elected node.
     leader: Option<&'a Host>,
     /// The number of the first active fault on that node, and its start.
@@ -139,7 +137,6 @@ impl<'a> Reader<'a> {
             startup: Vec::new(),
             first_fault: None,
             roles: BTreeMap::new(),
-            values: BTreeMap::new(),
             leader: None,
             fault_on_leader: None,
         }
@@ -164,6 +161,10 @@ impl<'a> Reader<'a> {
             self.startup.push((host.into(), class));
         } else if let Some(round) = self.clock.round_at(time) {
             self.features.add(Feature::of_class(&class));
+            // Faults at these events find no more bugs than faults at random times.
+            if matches!(class, EventClass::Log(_) | EventClass::Message(..)) {
+                return;
+            }
             let at = self.clock.on_schedule(time) - self.clock.rounds.start(round);
             self.rounds[round].events.push((at, class));
         }
@@ -171,19 +172,9 @@ impl<'a> Reader<'a> {
 
     fn event(&mut self, Event { time, kind }: &'a Event) {
         match kind {
-            EventKind::Fact(fact) => self.fact(time.0, fact),
             EventKind::Observation(report) if report.role.is_some() => self.report(time.0, report),
             EventKind::Fault(fault) => self.fault(time.0, fault),
             _ => {}
-        }
-    }
-
-    fn fact(&mut self, time: u64, fact: &'a Fact) {
-        for (name, _) in self.values.entry(&fact.node).or_default().update(fact) {
-            // Triggers count the changes of values and roles only in the main phase.
-            if name != "role" && !self.clock.is_startup(time) {
-                self.add(time, &fact.node, EventClass::Value(name));
-            }
         }
     }
 
