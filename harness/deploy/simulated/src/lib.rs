@@ -21,6 +21,7 @@ mod loaded_files;
 mod locks;
 #[cfg(target_arch = "x86_64")]
 mod logs;
+#[cfg(target_arch = "x86_64")]
 mod lookups;
 #[cfg(target_arch = "x86_64")]
 mod origin;
@@ -38,8 +39,9 @@ mod progress;
 #[cfg(target_arch = "x86_64")]
 mod recorder;
 pub mod sandbox;
-#[cfg_attr(not(target_arch = "x86_64"), path = "unsupported.rs")]
+#[cfg(target_arch = "x86_64")]
 mod side_effects;
+#[cfg_attr(not(target_arch = "x86_64"), path = "unsupported.rs")]
 mod simulation;
 #[cfg(target_arch = "x86_64")]
 mod storm_watch;
