@@ -66,6 +66,8 @@ pub use known::{KnownRuns, KnownTotals, is_known, remove_known};
 pub use machines::Machines;
 pub use nearby::{NearbySearch, Neighbour, Recurrence, search_nearby};
 pub use padding::value_padding;
+#[doc(hidden)]
+pub use planner::SHORT_SEARCH_RUNS;
 pub use planner::SearchOptions;
 pub use repro::{Repro, ReproError};
 pub use search::{Observer, search};

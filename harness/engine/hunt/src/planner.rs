@@ -24,6 +24,8 @@ const BLANK_CASES: usize = 20;
 /// The number of independent seeds in a generation. Some bugs lie near no rare feature, so these bound the factor by which a
 /// guided search can be slower than a random one. They also give the bound on the failure rate.
 const SEEDS: usize = 16;
+/// A guided search with a lower limit on its runs plans fewer seeds. All others take the same course.
+pub const SHORT_SEARCH_RUNS: u64 = (SEEDS * (BRANCHES + BLANK_CASES + SEEDS)) as u64;
 /// The number of seeds that run before the first generation. They find the shallow bugs, and a seed repeats those.
 const OPENING_SEEDS: u64 = 64;
 /// During the head start, one in this many seeds also runs as written.

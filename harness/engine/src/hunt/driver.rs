@@ -199,7 +199,7 @@ impl<'a> Hunt<'a> {
             // The first failing seed repeats the finding, also if a shorter run was shrunk in its place.
             record.repro_seed = searched.totals.findings[at].seed;
             let position = example.position.filter(|_| starts_from_nothing && record.needs_repro);
-            if let Some(seed) = position.and_then(|position| search_seed::encode(base, position)) {
+            if let Some(seed) = position.and_then(|position| search_seed::encode(base, position, self.runs)) {
                 (record.repro_seed, record.needs_repro) = (seed, false);
             }
             searched.totals.findings[at].replace_repro(record);
