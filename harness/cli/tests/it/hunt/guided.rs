@@ -115,7 +115,7 @@ fn a_corpus_is_shared_and_validated() {
     let second = workspace.json(&format!("{hunt} --runs {}", cases + 1), 0);
     assert!(second["features"].as_u64() >= first["features"].as_u64(), "{second:#}");
 
-    let line = stored.lines().find(|line| line.contains("\"partition\"")).unwrap();
+    let line = stored.lines().find(|line| line.contains("\"n1\"")).unwrap();
     for (damaged, problem) in [
         (line[..line.len() / 2].to_owned(), "EOF"),
         (line.replace("\"format\":1", "\"format\":9"), "format 9"),
