@@ -22,6 +22,7 @@ mod partial_outages;
 pub mod project_tests;
 mod quoting;
 pub mod service_level;
+pub mod single_test;
 pub mod stats;
 mod totals;
 pub mod updates;

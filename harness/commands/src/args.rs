@@ -117,7 +117,7 @@ pub(crate) struct RunArgs {
 }
 
 #[derive(Clone, Debug, Default, Args)]
-#[command(next_help_heading = "Tests of a Compose project")]
+#[command(next_help_heading = "Your own tests")]
 pub(crate) struct ProjectArgs {
     /// Run this service as the tests, like `docker compose run`; they may fail under faults, and must pass after healing
     #[arg(long, value_name = "SERVICE", conflicts_with = "workload")]
@@ -126,7 +126,7 @@ pub(crate) struct ProjectArgs {
     #[arg(long, value_name = "SERVICE|COMMAND", conflicts_with = "workload")]
     pub(crate) audit: Option<String>,
     /// Run this command as the tests, in the current directory and against the published ports; with --test, in that
-    /// service
+    /// service; without a project, once in each run
     #[arg(last = true, value_name = "COMMAND")]
     pub(crate) command: Vec<String>,
 }

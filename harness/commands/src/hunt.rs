@@ -44,6 +44,8 @@ Examples:
   duress hunt . --backend sim --test e2e-tests --audit check-orders
   duress hunt . --backend sim -- pytest tests/
   duress hunt . --backend sim
+  # A flaky test, under many schedules of its threads
+  duress hunt --backend sim -- ./store.test -test.run TestClose
 
 Some runs are the scenario as written, with its steps and limits. The others vary the faults and their
 timing; the simulator also varies the network and the load. A failing run is shrunk and saved as a

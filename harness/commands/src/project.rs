@@ -1,4 +1,9 @@
-//! Applies the options with which `run` and `hunt` take a Compose project's own tests.
+//! Applies the options with which `run` and `hunt` take a project's own tests.
+
+use std::fs::File;
+use std::io::Read;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
 
 use duress_core::history::commands::UnrepeatableTests;
 use duress_engine::Failure;
@@ -16,6 +21,9 @@ impl ProjectArgs {
         if tests.is_empty() {
             return options::unseeded_scenario(args, time);
         }
+        if self.is_single_test(args) {
+            return real::scenario_for_command(engine(), &self.command, &args.options(time));
+        }
         if let Some(file) = &args.scenario
             && let Some(scenario) = real::scenario_for_compose_file(engine(), file, &tests, &args.options(time))?
         {
@@ -26,16 +34,21 @@ impl ProjectArgs {
         ))
     }
 
-    /// Takes a single word after `--` for the scenario, if none precedes it.
+    /// Whether the arguments are a command without a project.
+    pub(crate) fn is_single_test(&self, args: &ScenarioArgs) -> bool {
+        args.scenario.is_none() && !self.command.is_empty() && self.test.is_none() && self.audit.is_none()
+    }
+
+    /// Takes a single word after `--` for the scenario, if none precedes it and the word is no program.
     pub(crate) fn yield_scenario(&mut self, args: &mut ScenarioArgs) {
-        if args.scenario.is_none() && self.command.len() == 1 {
+        if args.scenario.is_none() && self.command.len() == 1 && !is_program(&self.command[0]) {
             args.scenario = self.command.pop().map(Into::into);
         }
     }
 
     /// Runs the named tests without faults, and adapts the scenario to them.
     pub(crate) fn try_tests(&self, args: &ScenarioArgs, backend: &str, scenario: &mut Scenario) -> Result<(), Failure> {
-        if self.tests().is_empty() {
+        if self.tests().is_empty() || self.is_single_test(args) {
             return Ok(());
         }
         if !args.json {
@@ -55,4 +68,19 @@ impl ProjectArgs {
     fn tests(&self) -> ProjectTests {
         ProjectTests { service: self.test.clone(), command: self.command.clone(), audit: self.audit.clone() }
     }
+}
+
+/// Whether a word names an executable file that is no scenario, directly or through `PATH`.
+fn is_program(word: &str) -> bool {
+    let is_executable = |path: &Path| path.metadata().is_ok_and(|file| file.is_file() && file.mode() & 0o111 != 0);
+    let path = Path::new(word);
+    if !path.exists() {
+        let directories = std::env::var_os("PATH").unwrap_or_default();
+        return std::env::split_paths(&directories).any(|directory| is_executable(&directory.join(word)));
+    }
+    // Some file systems make every file executable.
+    let mut start = [0; 4];
+    let is_read = is_executable(path) && File::open(path).and_then(|mut file| file.read_exact(&mut start)).is_ok();
+    let is_scenario = path.extension().is_some_and(|extension| extension == "yaml" || extension == "yml");
+    is_read && !is_scenario && (start == *b"\x7fELF" || start.starts_with(b"#!"))
 }

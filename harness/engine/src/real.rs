@@ -33,4 +33,4 @@ pub use duress_containers::RunImages;
 pub(crate) use isolation::Confirmation;
 pub use launch::{LaunchOptions, execute};
 pub use preflight::{backend, check, check_capture};
-pub use project::{ProjectTests, try_tests};
+pub use project::{ProjectTests, scenario_for_command, try_tests};

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::effect::{Checksum, ClockChange, Clocks, DiskFault, HostFault, LinkFault};
 use crate::share::Share;
-use crate::{AdminFault, Damage, DataFault, DelayDistribution, Effect, Kind, LookupFailure};
+use crate::{AdminFault, Damage, DataFault, DelayDistribution, Effect, Kind, LookupFailure, Preemption};
 
 impl Kind {
     /// The default effects of this kind, from which plans draw. Actions and upgrades have none, because each target
@@ -45,6 +45,7 @@ impl Kind {
             Kind::LostReply => hosts(&[10, 30].map(Share::percent).map(HostFault::LostReply)),
             Kind::Failover => hosts(&[HostFault::Failover]),
             Kind::DnsFailure => hosts(&LookupFailure::ALL.map(HostFault::DnsFailure)),
+            Kind::Preempt => hosts(&[HostFault::Preempt(Preemption::default())]),
             Kind::Suspend => hosts(&[HostFault::Suspend]),
             Kind::Slow => hosts(&[HostFault::Slow(Share::percent(5)), HostFault::Slow(Share::percent(30))]),
             Kind::CrashLoop => {

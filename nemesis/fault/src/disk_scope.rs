@@ -1,10 +1,9 @@
 //! The files and the share of calls that a disk fault is limited to.
 
-use std::collections::BTreeSet;
 use std::fmt;
-use std::sync::{Mutex, PoisonError};
 
 use crate::Share;
+use crate::interning::intern;
 
 /// The calls that a disk fault affects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -19,20 +18,10 @@ impl DiskScope {
     /// Every call on the disk.
     pub const ALL: DiskScope = DiskScope { files: None, share: Share::ALL };
 
-    /// Creates a scope. Host faults are `Copy`, so each distinct glob is stored once until the process ends.
+    /// Creates a scope. Each distinct glob is stored until the process ends.
     pub fn new(files: Option<&str>, share: Share) -> DiskScope {
         DiskScope { files: files.map(intern), share }
     }
-}
-
-fn intern(glob: &str) -> &'static str {
-    static GLOBS: Mutex<BTreeSet<&str>> = Mutex::new(BTreeSet::new());
-    let mut globs = GLOBS.lock().unwrap_or_else(PoisonError::into_inner);
-    globs.get(glob).copied().unwrap_or_else(|| {
-        let stored: &'static str = String::from(glob).leak();
-        globs.insert(stored);
-        stored
-    })
 }
 
 impl fmt::Display for DiskScope {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use duress_core::seed::DelayDistribution;
 
-use crate::{AdminFault, DiskScope, Kind, LookupFailure, Share};
+use crate::{AdminFault, DiskScope, Kind, LookupFailure, Preemption, Share};
 
 /// The checksum of a corrupted frame.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -169,6 +169,8 @@ pub enum HostFault {
     Failover,
     /// The name lookups of nodes fail.
     DnsFailure(LookupFailure),
+    /// The threads of nodes lose the CPU at an instruction.
+    Preempt(Preemption),
 }
 
 /// Combines message faults into the forged share and the stall time.
@@ -335,6 +337,7 @@ impl HostFault {
             HostFault::LostReply(_) => Kind::LostReply,
             HostFault::Failover => Kind::Failover,
             HostFault::DnsFailure(_) => Kind::DnsFailure,
+            HostFault::Preempt(_) => Kind::Preempt,
         }
     }
 
@@ -407,6 +410,7 @@ impl fmt::Display for HostFault {
             HostFault::StallThread => f.write_str("stall of one thread"),
             HostFault::LostReply(share) => write!(f, "{kind} of {share}"),
             HostFault::DnsFailure(how) => write!(f, "{kind} ({})", how.name()),
+            HostFault::Preempt(preemption) => write!(f, "{kind} at {preemption}"),
             HostFault::Slow(share) => write!(f, "slow to {share}"),
             HostFault::CrashLoop { every } => write!(f, "crash-loop every {every:?}"),
             HostFault::Memory { headroom } => write!(f, "memory limited to {headroom} more bytes"),

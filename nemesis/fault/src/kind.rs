@@ -89,6 +89,7 @@ kinds! {
     LostReply, Hosts, "lost-reply", "delivers requests to nodes, and resets the connection in place of the reply";
     Failover, Hosts, "failover", "replaces nodes with their data intact, without closing their connections";
     DnsFailure, Hosts, "dns-failure", "fails the name lookups of nodes";
+    Preempt, Hosts, "preempt", "briefly holds the threads that reach an instruction, while other threads run";
 }
 
 impl Kind {

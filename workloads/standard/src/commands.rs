@@ -51,6 +51,7 @@ const TIMES: &[(&str, &str)] = &[
     ("always", "before the faults, repeatedly under them, and after healing"),
     ("healed", "only after healing, for tests that need fresh data"),
     ("trial", "only before the faults, several times, to find out which of the two suits them"),
+    ("once", "once, on a `host` target, until they end"),
 ];
 static PROJECT: &[Opt] = &[
     Opt::phrase("service", "The service that runs the tests. Without `command`, list it in `target.on_demand`."),
@@ -96,7 +97,22 @@ fn check_listed(options: &Opts) -> Result<(), OptionError> {
     })
 }
 
+fn check_single(options: &Opts) -> Result<(), OptionError> {
+    let has_services = ["service", "audit_service"].iter().any(|name| options.maybe_text(name).is_some());
+    let has_audit = !options.words("audit_command").is_empty();
+    let has_test = !options.words("command").is_empty() && options.maybe_text("here").is_some();
+    if options.choice("when") == "once" && has_test && !has_services && !has_audit {
+        return Ok(());
+    }
+    let problem =
+        OptionError::new(&["when", "kind"], "a host target runs one command once, without services or an audit");
+    Err(problem.suggest("write it like `{kind: tests, when: once, command: [./store.test], here: .}`"))
+}
+
 fn check_project(options: &Opts) -> Result<(), OptionError> {
+    if options.choice("when") == "once" {
+        return Err(OptionError::new(&["when"], "`when: once` needs a host target"));
+    }
     for (service, command) in [("service", "command"), ("audit_service", "audit_command")] {
         let runs_on_machine = options.maybe_text(service).is_none() && !options.words(command).is_empty();
         if runs_on_machine && options.maybe_text("here").is_none() {
@@ -120,7 +136,7 @@ impl duress_core::plugin::Workload for CommandWorkload {
         match self {
             CommandWorkload::Listed => "your own test programs, under faults and after healing",
             CommandWorkload::Templates => "the Antithesis test templates in a Compose project",
-            CommandWorkload::Project => "the ordinary tests and the health checks of a Compose project",
+            CommandWorkload::Project => "ordinary tests: those of a Compose project, or one command on a host",
         }
     }
 
@@ -137,13 +153,18 @@ impl duress_core::plugin::Workload for CommandWorkload {
             (CommandWorkload::Listed, "exec" | "compose") => return check_listed(options),
             (CommandWorkload::Templates, "compose") => return Ok(()),
             (CommandWorkload::Project, "compose") => return check_project(options),
+            (CommandWorkload::Project, "host") => return check_single(options),
             (CommandWorkload::Listed, _) => "an exec or compose",
-            (CommandWorkload::Templates | CommandWorkload::Project, _) => "a compose",
+            (CommandWorkload::Templates, _) => "a compose",
+            (CommandWorkload::Project, _) => "a compose or host",
         };
         Err(OptionError::new(&["kind"], format!("the {} workload needs {needed} target", self.name())))
     }
 
-    fn functions(&self, _options: &Opts) -> Vec<&'static str> {
+    fn functions(&self, options: &Opts) -> Vec<&'static str> {
+        if *self == CommandWorkload::Project && options.choice("when") == "once" {
+            return vec![CommandKind::Singleton.name()];
+        }
         KINDS.iter().map(|(name, _)| *name).collect()
     }
 }

@@ -16,7 +16,8 @@ use super::live;
 use crate::console;
 use crate::ticker::Ticker;
 
-/// Prints a line per run of processes, which suits terminals and CI logs, and a spinner for state machines.
+/// Prints a line per run of processes, which suits terminals and CI logs, and a spinner for the many short runs of
+/// state machines and single tests.
 pub(super) struct Progress<'a> {
     request: &'a HuntRequest,
     is_quiet: bool,
@@ -65,7 +66,7 @@ impl<'a> Progress<'a> {
         if !matches!(resume, Resume::No) {
             println!("Resuming after {}", text::count(hunt.earlier_runs() as usize, "run"));
         }
-        if backend.is_some() {
+        if backend.is_some() && !hunt.scenario().workload.runs_single_test() {
             println!();
             self.set_ticker(
                 hunt.directory().map(|hunt| report_slow_runs(hunt.path().join(RunDir::HUNT_RUNS), self.began)),
@@ -83,6 +84,7 @@ impl<'a> Progress<'a> {
             HuntEvent::Repeated(run, hash) => {
                 println!("{clock}  seed {} ran twice with the same trace hash, {hash}", seed(run))
             }
+            HuntEvent::Ran(_, run, _) if run.workload.runs_single_test() => {}
             HuntEvent::Ran(Purpose::Regression, run, result) => {
                 println!("{clock}  regression seed {}: {result}", seed(run))
             }

@@ -14,9 +14,10 @@ use crate::console;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Parses `NODE` or `NODE:PID`.
+/// Parses `NODE` or `NODE:PID`. An empty text is the first node.
 pub(super) fn target(text: &str, scenario: &Scenario) -> Result<GdbTarget, Failure> {
     let nodes = scenario.node_names();
+    let text = if text.is_empty() { &nodes[0] } else { text };
     let refusal = |reason: &str| Failure::Usage(format!("--gdb {text}: {reason}"));
     let (node, pid) = text.split_once(':').map_or((text, None), |(node, pid)| (node, Some(pid)));
     if !nodes.iter().any(|name| name == node) {

@@ -32,8 +32,10 @@ pub(super) struct DebugArgs {
     /// The node that gets a core dump [default: every node]
     #[arg(long, value_name = "NODE", requires = "until")]
     core: Option<String>,
-    /// Serve a process of this node to gdb instead of writing core dumps; the run continues under gdb's control
-    #[arg(long, value_name = "NODE[:PID]", requires = "until", conflicts_with = "core")]
+    /// Serve a process of this node to gdb, at --until or else from the start of its program; the run continues under
+    /// gdb's control [default: the first node]
+    #[arg(long, value_name = "NODE[:PID]", num_args = 0..=1, default_missing_value = "", hide_default_value = true)]
+    #[arg(conflicts_with_all = ["core", "times", "search", "branch", "check_fix"])]
     gdb: Option<String>,
 }
 
@@ -41,10 +43,10 @@ impl DebugArgs {
     /// Refuses these options in any other replay.
     pub(super) fn refuse(&self) -> Result<(), Failure> {
         let option = if self.gdb.is_some() { "--gdb" } else { "--until" };
-        match self.until {
-            Some(_) => Err(Failure::Usage(format!("{option} applies only to a replay of programs in the simulator"))),
-            None => Ok(()),
+        if self.until.is_none() && self.gdb.is_none() {
+            return Ok(());
         }
+        Err(Failure::Usage(format!("{option} applies only to a replay of programs in the simulator")))
     }
 }
 
@@ -63,7 +65,7 @@ fn options(args: &ReplayArgs, scenario: &Scenario) -> Result<SimulationOptions, 
 pub(super) fn replay(repro: &ProgramRepro, args: &ReplayArgs) -> Result<ExitCode, Failure> {
     let (scenario, options) = (&repro.scenario, options(args, &repro.scenario)?);
     let mut follow_up = FollowUp::requested(args, repro.checker.is_some())?;
-    if args.search.is_none() && options.until_ns.is_none() && repro.is_from_another_build() {
+    if args.search.is_none() && options.until_ns.is_none() && options.gdb.is_none() && repro.is_from_another_build() {
         follow_up.get_or_insert(FollowUp::search(SEARCH_AFTER_UPGRADE));
     }
     let backend = real::backend(engine(), SIM)?;

@@ -82,6 +82,10 @@ pub enum CommandStatus {
     Killed,
     /// It could not be started, exceeded its time limit, or its result was lost.
     Unfinished,
+    /// It is the only command of its run, and all of its threads wait for ever.
+    Deadlocked,
+    /// It is the only command of its run, and has exceeded its time limit.
+    TimedOut,
 }
 
 impl CommandStatus {
@@ -93,12 +97,16 @@ impl CommandStatus {
             CommandStatus::Failed => "failed",
             CommandStatus::Killed => "killed",
             CommandStatus::Unfinished => "unfinished",
+            CommandStatus::Deadlocked => "deadlocked",
+            CommandStatus::TimedOut => "timed-out",
         }
     }
 
     fn named(name: &str) -> Option<CommandStatus> {
-        use CommandStatus::{Failed, Killed, Planned, Succeeded, Unfinished};
-        [Planned, Succeeded, Failed, Killed, Unfinished].into_iter().find(|status| status.name() == name)
+        use CommandStatus::{Deadlocked, Failed, Killed, Planned, Succeeded, TimedOut, Unfinished};
+        [Planned, Succeeded, Failed, Killed, Unfinished, Deadlocked, TimedOut]
+            .into_iter()
+            .find(|status| status.name() == name)
     }
 }
 

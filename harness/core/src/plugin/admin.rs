@@ -107,6 +107,13 @@ pub enum Step {
         /// The working directory.
         directory: PathBuf,
     },
+    /// Like [`Step::ProjectTest`], on the node.
+    SingleTest {
+        /// The program and its arguments.
+        words: Vec<String>,
+        /// The working directory.
+        directory: PathBuf,
+    },
     /// Runs a service that starts only on demand. Any words replace its command, and have no placeholders.
     OneOff(Vec<String>),
     /// Succeeds if the node is healthy. The description names the sign of that.

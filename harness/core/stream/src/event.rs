@@ -116,7 +116,7 @@ impl Payload {
     }
 }
 
-/// A thread, just before the harness kills its process or asks it to stop.
+/// A thread, when it is preempted, or just before the harness kills its process or asks it to stop.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 pub struct ThreadSnapshot {
     pub tid: i32,
@@ -134,6 +134,8 @@ pub enum ThreadState {
     Changing(FileCall),
     /// It could run, or a fault's trigger holds it.
     Running,
+    /// A `preempt` fault holds it before its next instruction, for this many nanoseconds.
+    Preempted { hold_ns: u64 },
     /// It is blocked in another system call.
     Waiting {
         call: SmolStr,
@@ -150,6 +152,7 @@ impl fmt::Display for ThreadState {
         match self {
             ThreadState::Changing(call) => write!(f, "has not completed {call}"),
             ThreadState::Running => f.write_str("is running"),
+            ThreadState::Preempted { hold_ns } => write!(f, "is preempted for {:.2} ms", *hold_ns as f64 / 1e6),
             ThreadState::Waiting { call, since, has_timeout, server } => {
                 write!(f, "has waited in {call} since {since}")?;
                 if let Some((host, port)) = server {

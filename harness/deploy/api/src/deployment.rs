@@ -176,6 +176,24 @@ pub trait DirectAccess: Send + Sync {
     #[doc(hidden)]
     fn clear_trap(&self, id: u64) -> Result<(), Error>;
 
+    /// Starts to preempt threads.
+    ///
+    /// # Errors
+    /// If the backend cannot hold threads at instructions.
+    #[doc(hidden)]
+    fn set_preemption(&self, _point: crate::traps::PreemptionPoint) -> Result<(), Error> {
+        Err(Error::failed("this backend cannot preempt threads"))
+    }
+
+    /// Removes the preemption point with this ID, if it is set. Threads that it holds continue in their own time.
+    ///
+    /// # Errors
+    /// If the request fails.
+    #[doc(hidden)]
+    fn clear_preemption(&self, _id: u64) -> Result<crate::traps::PreemptionCounts, Error> {
+        Ok(crate::traps::PreemptionCounts::default())
+    }
+
     /// Returns a function that waits until traps spring, and returns their IDs and hosts. Call this before the first
     /// trap is set, and only once.
     ///

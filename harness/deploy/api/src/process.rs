@@ -168,6 +168,13 @@ pub trait Process: Send + Sync + fmt::Debug {
     fn stalled_threads(&self) -> usize {
         0
     }
+
+    /// The CPU time of the process and its descendants, if all their threads wait without a timeout. Only the simulator
+    /// knows that.
+    #[doc(hidden)]
+    fn cpu_time_if_blocked(&self) -> Option<std::time::Duration> {
+        None
+    }
 }
 
 /// The duty cycle of a throttled process.

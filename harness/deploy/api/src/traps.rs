@@ -97,3 +97,42 @@ pub struct Trap {
     /// The occurrence that springs the trap, starting at 1.
     pub nth: u32,
 }
+
+/// A [`PreemptionPoint`] ignores the further executions on a host, because each costs a stop.
+pub const MAX_EXECUTIONS: u32 = 5_000;
+
+/// A request to hold the threads that reach an instruction.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+pub struct PreemptionPoint {
+    /// Unique among the points that are set.
+    pub id: u64,
+    /// The hosts whose threads are held.
+    pub hosts: Vec<Host>,
+    /// The same names as in [`ProgramEvent::Function`].
+    pub code: Option<SmolStr>,
+    /// The function whose calls and accesses to memory stand for the code, in a program that lacks it.
+    pub within: Option<SmolStr>,
+    /// The longest hold.
+    pub max_hold: Duration,
+    pub executions: Executions,
+}
+
+/// The executions of an instruction that are preempted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
+pub enum Executions {
+    /// This many in a million.
+    Share(u32),
+    /// Only this one on each host, starting at 1.
+    Nth(u32),
+}
+
+/// The effect that a [`PreemptionPoint`] has had.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+pub struct PreemptionCounts {
+    /// The number of processes that had the code.
+    pub processes: u64,
+    /// The number of times that a thread reached it.
+    pub executions: u64,
+    /// The number of times that a thread was held.
+    pub preemptions: u64,
+}

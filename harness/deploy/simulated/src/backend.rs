@@ -133,7 +133,7 @@ impl Simulator {
         if let Some(prepared) = prepared {
             sandbox.add_prepared(prepared)?;
         }
-        sandbox.add_containers(&directory)?;
+        sandbox.add_mounts(&directory)?;
         sandbox.cpus = target.cpus.unwrap_or(1).clamp(1, MAX_CPUS);
         sandbox.coverage = options.coverage.as_ref().and_then(|shared| File::open(shared).ok());
         sandbox.real_directory = options.gdb.as_ref().map(|_| File::open(&directory)).transpose()?;

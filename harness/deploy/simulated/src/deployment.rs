@@ -13,7 +13,7 @@ use duress_deploy_api::clocks::Clocks;
 use duress_deploy_api::data::{DataOperation, DataReport};
 use duress_deploy_api::disks::Disks;
 use duress_deploy_api::links::Links;
-use duress_deploy_api::traps::Trap;
+use duress_deploy_api::traps::{PreemptionCounts, PreemptionPoint, Trap};
 use duress_deploy_api::{
     DeployOptions, Deployment, DirectAccess, Error, HostSpec, Process, ProcessSpec, UnsupportedFamily,
 };
@@ -27,7 +27,7 @@ use parking_lot::Mutex;
 use crate::process::SimulatedProcess;
 use crate::process_control::Request;
 use crate::sandbox::{CPU_VARIABLES, IMAGE_CACHE};
-use crate::traps;
+use crate::{preemptions, traps};
 
 /// The host of the controller. The deployment's hosts are numbered from 1.
 const CONTROLLER: Host = 0;
@@ -188,6 +188,14 @@ impl DirectAccess for SimulatedDeployment {
 
     fn clear_trap(&self, id: u64) -> Result<(), Error> {
         traps::Request::Clear(id).send().map(drop)
+    }
+
+    fn set_preemption(&self, point: PreemptionPoint) -> Result<(), Error> {
+        preemptions::Request::Set(point).send().map(drop)
+    }
+
+    fn clear_preemption(&self, id: u64) -> Result<PreemptionCounts, Error> {
+        preemptions::Request::Clear(id).send()
     }
 
     fn sprung_traps(&self) -> Result<Box<dyn FnMut() -> Result<traps::Sprung, Error> + Send>, Error> {

@@ -31,9 +31,13 @@ mod output_hash;
 mod output_limit;
 #[cfg(target_arch = "x86_64")]
 mod place;
+#[cfg(target_arch = "x86_64")]
+mod preemptions;
 mod process;
 #[cfg(target_arch = "x86_64")]
 mod process_control;
+#[cfg(target_arch = "x86_64")]
+mod profiler;
 #[cfg(target_arch = "x86_64")]
 mod progress;
 #[cfg(target_arch = "x86_64")]

@@ -168,6 +168,10 @@ impl Process for SimulatedProcess {
         self.request(Operation::StalledThreads).unwrap_or(0) as usize
     }
 
+    fn cpu_time_if_blocked(&self) -> Option<Duration> {
+        self.request(Operation::CpuTimeIfBlocked).ok().filter(|time| *time > 0).map(Duration::from_nanos)
+    }
+
     fn backtrace(&self) -> Vec<StackFrame> {
         self.exit.get().map(|exit| crate::backtrace::of_exit(self.pid, *exit)).unwrap_or_default()
     }

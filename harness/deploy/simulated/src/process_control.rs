@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::io;
 
 use duress_deploy_api::{DutyCycle, Error, Resource};
+use duress_kernel::State;
 use duress_local::limits;
 use duress_supervisor::{Context, Errno, Host, Nanos, Pid, Rule, Subsystem, Tid, control};
 use serde::{Deserialize, Serialize};
@@ -37,6 +38,8 @@ pub(crate) enum Operation {
     /// Replies with 1 if every process of the tree is stopped.
     IsStopped,
     CpuTime,
+    /// Replies with the CPU time of the root's descendants if they all wait without a timeout, and otherwise with 0.
+    CpuTimeIfBlocked,
     Used(Resource),
     Limit(Resource),
     LimitWithSpare(Resource, u64),
@@ -78,6 +81,7 @@ impl ProcessControl {
         match operation {
             Operation::IsStopped => return Ok(tree.all(|pid| cx.is_stopped(pid)).into()),
             Operation::CpuTime => return Ok(cx.cpu_time(program() as Pid)),
+            Operation::CpuTimeIfBlocked => return Ok(cpu_time_if_blocked(cx, root).unwrap_or(0)),
             Operation::Used(resource) => return limits::used(program(), resource),
             Operation::Limit(resource) => return limits::soft_limit(program(), resource),
             Operation::LimitWithSpare(resource, spare) => return limits::with_spare(program(), resource, spare),
@@ -121,6 +125,21 @@ impl ProcessControl {
 
 fn executable(pid: Pid) -> Option<std::path::PathBuf> {
     std::fs::read_link(format!("/proc/{pid}/exe")).ok()
+}
+
+fn cpu_time_if_blocked(cx: &Context, root: Pid) -> Option<Nanos> {
+    let mut time = 0;
+    for pid in cx.family(root).into_iter().filter(|pid| *pid != root) {
+        for thread in cx.threads(pid).into_iter().filter_map(|tid| cx.scheduled(tid)) {
+            match thread.state() {
+                State::Parked(wait) if wait.deadline.is_none() && thread.wall_deadline.is_none() => {}
+                State::Exited => {}
+                _ => return None,
+            }
+        }
+        time += cx.cpu_time(pid);
+    }
+    Some(time)
 }
 
 /// Stalls the thread that a trap holds. Otherwise a thread of the busiest process is stalled at one of its next calls.

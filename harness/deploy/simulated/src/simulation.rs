@@ -24,7 +24,9 @@ use crate::locks::Locks;
 use crate::lookups::Lookups;
 use crate::origin::Origin;
 use crate::output_limit::OutputLimit;
+use crate::preemptions::Preemptions;
 use crate::process_control::ProcessControl;
+use crate::profiler::Profiler;
 use crate::progress::Progress;
 use crate::recorder::Recorder;
 use crate::sandbox::{RUN_DIRECTORY, Sandbox};
@@ -65,13 +67,18 @@ pub fn simulate(
     let coverage =
         shared.map(|shared| Coverage::new(shared, options.max_covered_bytes, origin.clone(), containers.clone()));
     let directory_for_gdb = sandbox.real_directory.as_ref().map(File::try_clone).transpose()?;
-    let gdb =
-        options.gdb.clone().zip(directory_for_gdb).map(|(target, directory)| {
-            GdbServer::new(target, options.until_ns.unwrap_or(0), origin.clone(), directory)
-        });
+    let gdb = options
+        .gdb
+        .clone()
+        .zip(directory_for_gdb)
+        .map(|(target, directory)| GdbServer::new(target, options.until_ns, origin.clone(), directory));
     let progress = sandbox.progress.as_ref().map(File::try_clone).transpose()?;
     let progress = progress.map(|file| Progress::new(file, origin.clone()));
     let loaded = LoadedFiles::new(containers.clone());
+    let preemptions = Preemptions::new(origin.clone(), recorder.clone());
+    let has_profile = options.profile && !options.is_isolated();
+    let profiler = Profiler::new(origin.clone(), has_profile.then(|| preemptions.began.clone()));
+    let profile = profiler.profile.clone();
     let mut traps = Traps::new(origin, &mut network, options.callers);
     traps.moved = options.moved_trap.clone().zip(recorder.clone());
     let processes = ProcessControl::new(recorder.clone());
@@ -86,6 +93,8 @@ pub fn simulate(
     }
     // The network reports its packets before the traps settle.
     subsystems.push(Box::new(traps));
+    subsystems.push(Box::new(preemptions));
+    subsystems.push(Box::new(profiler));
     subsystems.push(Box::new(Backtraces::default()));
     // It writes its file after the debugger has read the last log lines.
     subsystems.extend(recorder.map(|recorder| Box::new(recorder) as Box<dyn Subsystem>));
@@ -116,6 +125,7 @@ pub fn simulate(
         fs::remove_file(directory.join(STOPS_FILE))?;
     }
 
+    let profile = profile.take();
     let mut record = SimulationRecord {
         trace_hash: format!("{:016x}", crate::output_hash::fold_output(report.stop_hash, directory)?),
         message_hash: format!("{:016x}", report.message_hash),
@@ -127,6 +137,8 @@ pub fn simulate(
         files: loaded.take().map(|path| (path.display().to_string(), path)).collect(),
         blocks: coverage.as_ref().map(Coverage::results),
         firings: firings.take(),
+        has_threads: profile.has_threads,
+        shared_instructions: has_profile.then(|| profile.instructions.into_values().collect()),
         side_effect: side_effect.get().cloned(),
         ..SimulationRecord::default()
     };

@@ -98,7 +98,7 @@ fn last_call<'s>(stream: &'s EventStream, host: &Host, before: usize) -> Option<
 /// The number of calls on files that a host had completed when a fault killed it, and the last of them.
 pub fn calls_before_fault<'s>(stream: &'s EventStream, fault: &FaultSpan, host: &Host) -> Option<(u64, &'s FileCall)> {
     let own = FaultSpan { hosts: vec![host.clone()], ..fault.clone() };
-    let killed = struck_thread(stream, &own, |_| true)?;
+    let killed = struck_thread(stream, &own, |state| !matches!(state, ThreadState::Preempted { .. }))?;
     let (_, number, call) = last_call(stream, host, killed)?;
     Some((number, call))
 }

@@ -6,6 +6,7 @@
 mod context;
 mod faults;
 mod identifiers;
+mod preemptions;
 mod promise;
 mod selection;
 mod test_output;
@@ -62,6 +63,7 @@ pub fn explain(run: &RunView<'_>, report: &Report, time: Option<Time>, stream: &
     let start = witness.as_ref().map(Witness::start);
     let faults = faults::relevant(run, start, end);
     faults::add_starts(&mut selection, run, &faults);
+    preemptions::add(&mut selection, witness.as_ref());
     faults::add_disk_error(&mut selection, start.unwrap_or_default());
     match &witness {
         Some(witness) => witness.follow(&mut selection, run),

@@ -9,7 +9,7 @@ use duress_stream::{Detail, ThreadSnapshot, ThreadState};
 use crate::selection::Selection;
 use crate::test_output;
 
-const MAX_THREADS: usize = 2;
+const MAX_THREADS: usize = 3;
 /// A shorter wait is no hang, in nanoseconds.
 const MIN_WAIT_NS: u64 = 1_000_000_000;
 
@@ -22,7 +22,13 @@ pub(crate) fn add(selection: &mut Selection<'_>, run: &RunView<'_>, report: &Rep
         return;
     }
     let (mut for_servers, mut for_threads, mut seen) = (Vec::new(), Vec::new(), BTreeSet::new());
-    for (position, event) in selection.between(healed, Time(u64::MAX)) {
+    // A test that hangs is killed when it has exceeded its time, which may be before any heal.
+    let start = if report.checker == test_output::CHECKER {
+        healed.min(Time(selection.end.0.saturating_sub(MIN_WAIT_NS)))
+    } else {
+        healed
+    };
+    for (position, event) in selection.between(start, Time(u64::MAX)) {
         let Detail::Thread(ThreadSnapshot { state, stack, .. }) = &event.detail else { continue };
         let ThreadState::Waiting { call, since, has_timeout: false, server } = state else { continue };
         let is_long = *since >= main && event.time >= Some(Time(since.0.saturating_add(MIN_WAIT_NS)));

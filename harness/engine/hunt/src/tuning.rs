@@ -134,6 +134,10 @@ tuning! {
     solo_share: 0.7;
     /// The share of the runs of programs that first heal only a quorum. No other run checks that a quorum suffices.
     quorum_share: 0.4;
+    /// The share of a search of programs with threads that looks for races between those.
+    race_share: 0.15;
+    /// The same for a single node, which has far fewer combinations of other faults.
+    single_node_race_share: 0.5;
     /// The share of the runs whose features include their margins from a violation. Ablation: 0.6 for the ten planted bugs
     /// that hunts often miss. For the easier ones it is within the error.
     margin_share: 0.0, machines: 1.0;

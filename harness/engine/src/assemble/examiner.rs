@@ -9,6 +9,7 @@ use duress_health::faults::{FaultsVerified, PlannedFaults};
 use duress_health::final_checks::FinalChecks;
 use duress_health::generator::GeneratorHealth;
 use duress_health::project_tests::ProjectTests;
+use duress_health::single_test::SingleTest;
 use duress_health::updates::Updates;
 use duress_scenario::{Faults, Scenario, StepAction};
 
@@ -32,6 +33,8 @@ pub fn examiner(engine: &Engine, scenario: &Scenario, scope: Scope) -> Examiner 
     let mut checkers = checkers(engine, scenario, None);
     if let Some(tests) = project_tests(scenario) {
         checkers.insert(0, Box::new(tests));
+    } else if scenario.workload.runs_single_test() {
+        checkers.insert(0, Box::new(SingleTest));
     }
     for part in scenario.workload.parts().iter().filter(|part| part.runs_commands() && !part.runs_project_tests()) {
         let (may_fail, recovery) = (part.options.words("may_fail").into(), scenario.limits.recovery);
@@ -52,8 +55,11 @@ pub fn examiner(engine: &Engine, scenario: &Scenario, scope: Scope) -> Examiner 
     complete(scenario, checkers, updates)
 }
 
-/// The checker of the workload `tests`, if the scenario has that.
+/// The checker of the workload `tests`, if the scenario has that for a Compose project.
 pub(crate) fn project_tests(scenario: &Scenario) -> Option<ProjectTests> {
+    if scenario.workload.runs_single_test() {
+        return None;
+    }
     let options = scenario.workload.parts().into_iter().find(|part| part.runs_project_tests())?.options;
     let runs_at_end = |service, command| {
         options.choice("when") != "trial"

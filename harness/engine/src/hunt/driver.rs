@@ -55,7 +55,8 @@ fn executor<'a>(
 impl<'a> Hunt<'a> {
     /// Validates a hunt that another machine may run, and returns the kind of search that it would use.
     pub fn validate(engine: &Engine, scenario: &Scenario, request: &HuntRequest) -> Result<Search, Failure> {
-        request.options.choose_search(executor(engine, scenario, request, &|_| {})?.can_guide())
+        let executor = executor(engine, scenario, request, &|_| {})?;
+        request.options.choose_search(executor.can_guide(), executor.needs_guidance())
     }
 
     /// Validates the hunt, and creates or reopens its directory if it has one. A scenario without a seed gets a random
@@ -80,7 +81,7 @@ impl<'a> Hunt<'a> {
         let mut executor = executor(engine, &scenario, request, notify)?;
         let (search, runs) = match repeated.filter(|_| executor.can_guide()) {
             Some((_, runs)) => (Search::Guided, Some(runs)),
-            None => (options.choose_search(executor.can_guide())?, options.seeds),
+            None => (options.choose_search(executor.can_guide(), executor.needs_guidance())?, options.seeds),
         };
         executor.check_machine()?;
         for warning in crate::check::known_finding_warnings(engine, &scenario) {

@@ -54,6 +54,11 @@ pub(super) trait HuntExecutor: Executor {
     /// Whether a guided search has any faults to choose.
     fn can_guide(&self) -> bool;
 
+    /// Whether a random search would leave out what the hunt is for.
+    fn needs_guidance(&self) -> bool {
+        false
+    }
+
     /// The kinds of faults that varied runs have beside the scenario's.
     fn additional_faults(&self) -> Vec<Kind>;
 

@@ -84,10 +84,10 @@ impl HuntOptions {
     }
 
     /// The requested search, or the default: guided unless the runs are counted or the faults are fixed.
-    pub(super) fn choose_search(&self, can_guide: bool) -> Result<Search, Failure> {
+    pub(super) fn choose_search(&self, can_guide: bool, needs_guidance: bool) -> Result<Search, Failure> {
         let search = match self.search {
             Some(search) => search,
-            None if can_guide && self.seeds.is_none() => Search::Guided,
+            None if needs_guidance || (can_guide && self.seeds.is_none()) => Search::Guided,
             None => Search::Random,
         };
         let problem = match search {
@@ -139,10 +139,11 @@ pub struct HuntRequest {
 }
 
 impl HuntRequest {
-    /// The default hunt of a scenario on a backend. Without one, a target is simulated if it has state machines, and
-    /// runs on the default backend otherwise.
+    /// The default hunt of a scenario on a backend. Without one, a target is simulated if it has state machines or a
+    /// single test, and runs on the default backend otherwise.
     pub fn new(engine: &Engine, scenario: &Scenario, backend: Option<&str>) -> Result<HuntRequest, Failure> {
-        let default = if engine.target_of(scenario)?.machines().is_some() { SIM } else { engine.default_backend() };
+        let is_simulated = engine.target_of(scenario)?.machines().is_some() || scenario.workload.runs_single_test();
+        let default = if is_simulated { SIM } else { engine.default_backend() };
         let backend = backend.unwrap_or(default);
         if backend == SIM && !program_sim::applies(engine, scenario) {
             return Ok(HuntRequest::simulated(HuntOptions::default()));

@@ -6,6 +6,7 @@
 
 mod assumptions;
 mod blocks;
+mod candidates;
 mod clock;
 mod cluster;
 mod determinism;
@@ -16,6 +17,7 @@ mod experience;
 mod features;
 mod finding;
 mod fix_check;
+mod flakiness;
 mod implied;
 mod informed;
 mod journal;
@@ -25,6 +27,7 @@ mod nearby;
 mod outcome;
 mod pin;
 mod probe;
+mod races;
 mod recheck;
 mod regressions;
 mod replacements;

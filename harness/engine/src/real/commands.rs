@@ -27,7 +27,11 @@ pub(super) fn plan(scenario: &Scenario) -> Result<Option<CommandPlan>, Failure> 
         TestCommand { name: name.clone(), kind: kind(command), step, nodes }
     };
     let may_fail: Vec<SmolStr> = if options.has("may_fail") { options.words("may_fail").into() } else { Vec::new() };
-    let source = if part.runs_project_tests() {
+    let source = if part.runs_single_test() {
+        let words = options.words("command").iter().map(ToString::to_string).collect();
+        let step = Step::SingleTest { words, directory: options.text("here").as_str().into() };
+        CommandSource::Single(TestCommand { name: "test".into(), kind: CommandKind::Singleton, step, nodes: vec![0] })
+    } else if part.runs_project_tests() {
         CommandSource::Project {
             commands: project_commands(scenario, options),
             is_trial: options.choice("when") == "trial",

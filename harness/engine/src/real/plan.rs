@@ -53,7 +53,8 @@ pub(super) fn assemble(engine: &Engine, scenario: &Scenario, directory: &Path) -
         round_check: (scenario.rounds().count() > 1).then(|| round_check(engine, scenario, directory)),
         self_tests: super::self_tests::plan(engine, scenario)?,
         closing_tests: crate::assemble::self_tests::closing(engine, scenario),
-        has_client: !options.has("client") || options.group("client").is_some(),
+        has_client: !scenario.workload.runs_single_test()
+            && (!options.has("client") || options.group("client").is_some()),
         commands: super::commands::plan(scenario)?,
         directory: directory.to_path_buf(),
         ready_timeout: scenario.target.facts().ready,

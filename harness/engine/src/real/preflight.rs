@@ -62,7 +62,8 @@ pub fn check(engine: &Engine, backend: &dyn Backend, scenario: &Scenario) -> Res
     }
     if backend.name() != SIM && options.has("cpus") {
         let is_variable = options.pairs("environment").iter().any(|(name, _)| name == "cpus");
-        let varies = !is_variable && options.groups("vary").iter().any(|(name, _)| name == "cpus");
+        let varies =
+            !is_variable && options.has("vary") && options.groups("vary").iter().any(|(name, _)| name == "cpus");
         if varies || options.maybe_integer("cpus").is_some() {
             engine.warn(
                 "warning: target.cpus and target.vary.cpus have no effect on real processes; use `--backend sim`",
@@ -123,6 +124,9 @@ pub fn check(engine: &Engine, backend: &dyn Backend, scenario: &Scenario) -> Res
 fn check_reach(backend: &str, scenario: &Scenario, kinds: &[Kind]) -> Result<(), String> {
     if kinds.contains(&Kind::Stall) && ![SIM, "local"].contains(&backend) {
         return Err(format!("cannot inject stall on the {backend} backend; use `--backend local` or `--backend sim`"));
+    }
+    if kinds.contains(&Kind::Preempt) && backend != SIM {
+        return Err(format!("cannot inject preempt on the {backend} backend; use `--backend sim`"));
     }
     let script = if let Faults::Scripted(faults) = &scenario.faults { &faults[..] } else { &[] };
     let trapped = script.iter().find_map(|timed| match timed.when.as_ref()?.event() {

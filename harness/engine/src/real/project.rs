@@ -1,4 +1,4 @@
-//! The scenario for a Compose project that has ordinary tests, or none.
+//! The scenarios for ordinary tests: those of a Compose project, which may have none, and a single command.
 
 use std::path::Path;
 use std::time::Duration;
@@ -18,6 +18,9 @@ use crate::{Engine, Failure};
 
 /// Ordinary applications reconnect with back-offs of up to half a minute.
 const RECOVERY: &str = "60s";
+
+/// The time for which a single test has faults. It is the default of the test's time limit.
+const SINGLE_TEST_DURATION: &str = "300s";
 
 /// The tests that the command line names.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -91,6 +94,25 @@ pub(super) fn scenario(
     let Some(faults) = faults(engine, &scenario, has_own_kinds, has_host_traffic)? else { return Ok(scenario) };
     document["faults"] = faults;
     parse(&document, &Options { faults: None, ..options.clone() })
+}
+
+/// The scenario that runs a command once, in the current directory and without any service.
+///
+/// # Errors
+/// If the options do not suit it.
+pub fn scenario_for_command(engine: &Engine, command: &[String], options: &Options) -> Result<Scenario, Failure> {
+    let here = std::env::current_dir().map_err(|e| Failure::infrastructure("cannot find the current directory", e))?;
+    let document = json!({
+        "name": "test",
+        "target": {"kind": "host"},
+        "workload": {"kind": "tests", "when": "once", "command": command, "here": here.to_string_lossy()},
+        "clients": 1,
+        "duration": SINGLE_TEST_DURATION,
+        "faults": "none",
+    });
+    let yaml = serde_yaml::to_string(&document).map_err(|error| Failure::Usage(error.to_string()))?;
+    let (path, overrides) = (here.join("test.yaml"), options.overrides().map_err(usage)?);
+    Scenario::parse(&yaml, &path.to_string_lossy(), &overrides, &engine.definitions()).map_err(usage)
 }
 
 fn without_tests(document: &Json) -> Json {

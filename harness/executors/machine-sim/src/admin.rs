@@ -70,6 +70,7 @@ pub fn unsupported_effect(effect: &Effect, port: Option<u16>) -> Option<&'static
             Some("disk faults with `files` or `share`, because simulated disks have no files or system calls")
         }
         (_, Kind::Stall) => Some("`stall`, because state machines have no threads"),
+        (_, Kind::Preempt) => Some("`preempt`, because state machines have no threads"),
         (_, Kind::LostReply | Kind::Failover) => {
             Some("`lost-reply` or `failover`, because state machines have no sockets")
         }

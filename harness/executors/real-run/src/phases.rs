@@ -211,6 +211,9 @@ impl Driver<'_> {
     async fn execute(&mut self, task: Task, main: &mut MainPhase) -> Result<Milestone, RunError> {
         let timed_out = Milestone::TimedOut(self.lifecycle.stage());
         let milestone = match task {
+            Task::RunWorkload if self.plan.commands.as_ref().is_some_and(CommandPlan::is_single) => {
+                self.run_single_test().await?
+            }
             Task::RunWorkload => Some(self.run_workload(main).await),
             Task::Heal { quorum_first } => Some(self.heal(main, quorum_first).await?),
             Task::HealRemaining => {
@@ -301,6 +304,14 @@ impl Driver<'_> {
             self.lifecycle.skip_later_rounds();
         }
         if self.summary.seen_enough { Milestone::ViolationFound } else { Milestone::MainOver }
+    }
+
+    /// The main phase lasts as long as the test, whatever the scenario's duration.
+    async fn run_single_test(&mut self) -> Result<Option<Milestone>, RunError> {
+        let Some(commands) = self.commands.clone() else { return Ok(Some(Milestone::MainOver)) };
+        let _over = self.cluster.scheduler.begin(self.plan.rounds.duration(0));
+        let ended = unless_stopped(&mut self.stop, tasks::boxed(commands.run_single())).await;
+        Ok(ended.transpose()?.map(|()| Milestone::MainOver))
     }
 
     async fn run_interactively(&mut self, mut control: ControlChannel, main: Instant) -> Milestone {

@@ -226,6 +226,12 @@ impl Workload {
         self.each().any(|part| is_for_project(part.kind(), &part.options))
     }
 
+    /// Whether the workload runs one test once, without any service.
+    #[doc(hidden)]
+    pub fn runs_single_test(&self) -> bool {
+        is_for_project(self.kind(), &self.options) && self.options.choice("when") == "once"
+    }
+
     /// Whether the workload checks a project only with commands that may run any number of times.
     pub(crate) fn has_repeatable_tests(&self) -> bool {
         if !self.runs_project_tests() {
@@ -234,7 +240,7 @@ impl Workload {
         let has_tests = self.options.maybe_text("service").is_some() || !self.options.words("command").is_empty();
         match self.options.choice("when") {
             "always" => true,
-            "trial" => false,
+            "trial" | "once" => false,
             _ => !has_tests,
         }
     }

@@ -7,6 +7,7 @@
 //! - `monitor` watches one node from a separate process on its host, using `probe` and `sidecars`.
 //! - `observe` plans which values the invariants need, and `collect` extracts them and the roles, using `pattern`.
 //! - `admin` plans the steps of actions, membership changes and final checks, and `step` executes one.
+//! - `host` is the target without a server.
 //! - `templates` holds the scenarios for `duress init`.
 //!
 //! The clients are in `duress-clients`. The `compose` and `maelstrom` targets build on the items exported here. This
@@ -15,6 +16,7 @@
 
 mod admin;
 mod collect;
+mod host;
 mod images;
 mod launch;
 mod monitor;
@@ -43,4 +45,4 @@ pub use step::{PrepareCommand, StepRunner};
 pub use target::{Exec, declared_facts, facts, has_client};
 
 /// The targets of this crate.
-pub static TARGETS: &[&dyn TargetAdapter] = &[&Exec];
+pub static TARGETS: &[&dyn TargetAdapter] = &[&Exec, &host::Host];

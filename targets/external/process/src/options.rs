@@ -196,6 +196,9 @@ const GROUP: &[Opt] = &[
 
 /// The directory that `{here}` expands to.
 pub const HERE: Opt = Opt::folder("here", "The value of `{here}`. The default is the scenario's directory.");
+pub(crate) const CPUS: Opt =
+    Opt::integer("cpus", 1..=8, 1, "The number of CPUs that a simulated host reports. Real hosts have their own.")
+        .unset();
 /// How to read a node's role.
 pub const ROLES: Opt = Opt::group(
     "role",
@@ -257,8 +260,7 @@ pub(crate) static OPTIONS: &[Opt] = &[
         "Groups of nodes that do not serve clients, by name. The group `proxy` has the nodes `proxy1`, `proxy2`, ….",
     ),
     HERE,
-    Opt::integer("cpus", 1..=8, 1, "The number of CPUs that a simulated host reports. Real hosts have their own.")
-        .unset(),
+    CPUS,
     crate::vary::VARY,
     Opt::group("dns", DNS, "Resolves the nodes' names through DNS, and expands address placeholders to those names."),
     READINESS,

@@ -23,6 +23,7 @@ mod machine;
 mod network;
 mod prepared;
 mod projects;
+mod races;
 mod recovery;
 mod repros;
 mod restarts;

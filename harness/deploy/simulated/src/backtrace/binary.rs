@@ -7,6 +7,7 @@ use std::io::Read;
 use std::ops::Range;
 use std::path::Path;
 
+use duress_blocks::Operation;
 use duress_core::history::fault_details::StackFrame;
 use flate2::bufread::ZlibDecoder;
 use gimli::{BaseAddresses, Dwarf, EhFrame, EndianSlice, SectionId, UnwindContext, UnwindSection as _, UnwindTableRow};
@@ -141,6 +142,39 @@ impl Binary {
             described.push((name, frame.location.and_then(|at| Some(format!("{}:{}", at.file?, at.line?)))));
         }
         Some(described)
+    }
+
+    /// The name of the instruction at an address of the executable segment.
+    pub(super) fn place(&self, address: u64) -> Option<Place<'_>> {
+        let offset = address.checked_sub(self.code.start)?.checked_add(self.code_offset)?;
+        let code = self.bytes.get(usize::try_from(offset).ok()?..)?.first_chunk()?;
+        Some(Place::new(&self.name, offset, code))
+    }
+
+    /// The calls and the accesses to memory in a function.
+    pub(super) fn operations(&self, function: &Range<u64>) -> Vec<(u64, Operation)> {
+        let offset = |address: u64| usize::try_from(address.checked_sub(self.code.start)? + self.code_offset).ok();
+        let code = offset(function.start).zip(offset(function.end)).and_then(|(start, end)| self.bytes.get(start..end));
+        duress_blocks::operations(code.unwrap_or_default(), function.start)
+    }
+
+    /// The addresses of all functions in ascending order, each with its mangled name if it has one.
+    pub(super) fn all_functions(&self) -> Vec<(Range<u64>, Option<&[u8]>)> {
+        let mut names = BTreeMap::new();
+        for kind in [elf::SHT_DYNSYM, elf::SHT_SYMTAB] {
+            let Some(table) = self.sections().and_then(|all| all.symbols(LE, &*self.bytes, kind).ok()) else {
+                continue;
+            };
+            for symbol in table.iter().filter(|symbol| symbol.st_type() == elf::STT_FUNC) {
+                names.extend(table.symbol_name(LE, symbol).map(|name| (symbol.st_value(LE), name)));
+            }
+        }
+        let mut functions = Vec::new();
+        for range in duress_blocks::functions(&self.bytes) {
+            let name = names.get(&range.start).copied();
+            functions.push((range, name));
+        }
+        functions
     }
 
     fn symbol(&self, address: u64) -> Option<String> {

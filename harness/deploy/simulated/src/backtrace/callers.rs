@@ -3,15 +3,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use duress_core::history::fault_details::StackFrame;
+use duress_linux::procfs;
 use duress_supervisor::{Context, Host, Tid};
 
 use super::binary::has_name;
+use super::generated;
 use super::unwind::Unwinder;
+use crate::place::Place;
 
 /// The starts of the names of the libraries and functions through which C, C++, Rust and Go programs reach a file.
 const RUNTIME_LIBRARIES: [&str; 4] = ["libc.so", "libc-", "libpthread", "libstdc++"];
 #[rustfmt::skip]
-const RUNTIME_PREFIXES: [&str; 15] = [
+pub(super) const RUNTIME_PREFIXES: [&str; 15] = [
     "_", "std::", "core::", "alloc::", "<std::", "<&std::", "<core::", "<alloc::", "syscall.", "runtime.", "runtime/",
     "internal/", "os.", "io.", "bufio.",
 ];
@@ -26,7 +29,7 @@ const COMPILER_SUFFIXES: [&str; 5] = [".part.", ".constprop.", ".isra.", ".cold"
 pub(crate) struct Callers(BTreeMap<Host, Unwinder>);
 
 impl Callers {
-    fn unwinder(&mut self, cx: &Context, tid: Tid) -> &mut Unwinder {
+    pub(super) fn unwinder(&mut self, cx: &Context, tid: Tid) -> &mut Unwinder {
         self.0.entry(cx.host(tid)).or_insert_with(Unwinder::with_frame_pointers)
     }
 
@@ -36,7 +39,11 @@ impl Callers {
 
     /// The addresses of a place or of the functions with this name, in the process of a thread.
     pub(crate) fn entries(&mut self, cx: &Context, tid: Tid, function: &str) -> BTreeSet<u64> {
-        self.unwinder(cx, tid).entries(tid, function)
+        let Some(place) = Place::parse(function).filter(|place| place.file == generated::FILE) else {
+            return self.unwinder(cx, tid).entries(tid, function);
+        };
+        let is_here = generated::place(cx, tid, place.offset) == Some(place);
+        BTreeSet::from_iter((is_here && generated::is_stable(&procfs::mappings(tid))).then_some(place.offset))
     }
 
     /// Whether a stopped thread has this function on its stack.
@@ -46,8 +53,7 @@ impl Callers {
 
     /// The innermost frames of the program's own code that have names. A program in an interpreter has none.
     pub(crate) fn own_frames(&mut self, cx: &Context, tid: Tid, count: usize) -> Vec<StackFrame> {
-        let executable = std::fs::read_link(format!("/proc/{tid}/exe")).unwrap_or_default();
-        if is_interpreter(&executable.file_name().unwrap_or_default().to_string_lossy()) {
+        if runs_interpreter(tid) {
             return Vec::new();
         }
         let mut frames = self.stack(cx, tid);
@@ -63,8 +69,10 @@ impl Callers {
     }
 }
 
-/// Whether a file name is that of an interpreter, with or without its version.
-fn is_interpreter(name: &str) -> bool {
+/// Whether the executable of a thread is an interpreter, with or without its version in its name.
+pub(super) fn runs_interpreter(tid: Tid) -> bool {
+    let executable = std::fs::read_link(format!("/proc/{tid}/exe")).unwrap_or_default();
+    let name = executable.file_name().unwrap_or_default().to_string_lossy();
     INTERPRETERS.contains(&name.trim_end_matches(|c: char| c.is_ascii_digit() || c == '.'))
 }
 
@@ -78,7 +86,7 @@ fn is_runtime(frame: &StackFrame) -> bool {
 }
 
 /// The name that a function has at every optimization level.
-fn source_name(symbol: &str) -> &str {
+pub(super) fn source_name(symbol: &str) -> &str {
     let end = COMPILER_SUFFIXES.iter().filter_map(|suffix| symbol.find(suffix)).min();
     &symbol[..end.unwrap_or(symbol.len())]
 }

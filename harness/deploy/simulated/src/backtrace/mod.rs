@@ -2,6 +2,8 @@
 
 mod binary;
 mod callers;
+pub(crate) mod generated;
+pub(crate) mod sites;
 mod unwind;
 
 use std::collections::{BTreeMap, BTreeSet};

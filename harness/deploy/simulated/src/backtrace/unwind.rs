@@ -109,29 +109,42 @@ impl Unwinder {
         frames
     }
 
-    /// The addresses of a place or of the functions with this name, in the binaries that a process has mapped.
-    pub(super) fn entries(&mut self, tid: Tid, function: &str) -> BTreeSet<u64> {
+    /// Calls `visit` for each binary of a process that `is_wanted`, with its path and the amount by which it was moved when
+    /// it was loaded.
+    pub(super) fn each_binary(
+        &mut self,
+        tid: Tid,
+        is_wanted: &dyn Fn(&Path) -> bool,
+        visit: &mut dyn FnMut(&Path, &Binary, u64),
+    ) {
         let maps = fs::read_to_string(format!("/proc/{tid}/maps")).unwrap_or_default();
         let mappings: Vec<Mapping<'_>> = maps.lines().filter_map(Mapping::parse).collect();
-        let (place, mut entries) = (Place::parse(function), BTreeSet::new());
+        let mut visited = BTreeSet::new();
         for code in mappings.iter().filter(|mapping| mapping.permissions.contains('x')) {
             // A segment may begin in the middle of its first page, but reaches into its last.
             let last_page = code.addresses.end - 4096;
-            let Some(data) = following_data(last_page, &mappings) else { continue };
-            // The other libraries can have hundreds of megabytes.
-            if place.is_some_and(|place| !data.path.ends_with(place.file)) {
-                continue;
-            }
+            let Some(data) = following_data(last_page, &mappings).filter(|data| is_wanted(data.path)) else { continue };
             // A breakpoint at the address from another build would corrupt the program.
             if self.binaries.get(data.path).is_some_and(|known| !known.is_current(&seen_by(tid, data.path))) {
                 self.binaries.remove(data.path);
                 self.instructions.clear();
             }
-            if let Some((_, binary, address)) = locate(tid, last_page, &mappings, &mut self.binaries) {
-                let bias = last_page.wrapping_sub(address);
-                entries.extend(binary.entries(function).into_iter().map(|entry| entry.wrapping_add(bias)));
+            if let Some((path, binary, address)) = locate(tid, last_page, &mappings, &mut self.binaries)
+                && visited.insert(data.addresses.start)
+            {
+                visit(path, binary, last_page.wrapping_sub(address));
             }
         }
+    }
+
+    /// The addresses of a place or of the functions with this name, in the binaries that a process has mapped.
+    pub(super) fn entries(&mut self, tid: Tid, function: &str) -> BTreeSet<u64> {
+        let (place, mut entries) = (Place::parse(function), BTreeSet::new());
+        // The other libraries can have hundreds of megabytes.
+        let is_wanted = |path: &Path| place.is_none_or(|place| path.ends_with(place.file));
+        self.each_binary(tid, &is_wanted, &mut |_, binary, bias| {
+            entries.extend(binary.entries(function).into_iter().map(|entry| entry.wrapping_add(bias)));
+        });
         entries
     }
 }

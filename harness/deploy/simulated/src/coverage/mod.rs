@@ -23,6 +23,7 @@ use duress_program_sim_api::{BlockBurst, BlockCoverage};
 use duress_subsystems::syscalls::Containers;
 use duress_supervisor::{Call, Context, Errno, Host, Nanos, Outcome, Pid, Rule, Subsystem, Tid};
 
+pub(crate) use self::selection::is_own_library;
 pub(crate) use self::store::version;
 use self::store::{Image, Store};
 use crate::loaded_files::CODE;
@@ -143,7 +144,7 @@ impl Subsystem for Coverage {
         if protection as u32 == CODE
             && self.processes.contains_key(&call.pid)
             && let Some((image, path)) =
-                self.image(call.host, &format!("/proc/{}/fd/{}", call.tid, fd as i32), selection::library)
+                self.image(call.host, &format!("/proc/{}/fd/{}", call.tid, fd as i32), is_own_library)
             && image.pages.start == offset
         {
             let result = cx.execute_call(call);

@@ -37,8 +37,8 @@ pub(super) fn process(pid: Pid) -> bool {
     !(is_installed && !path.starts_with("/duress") && is_listed(&path, PROGRAMS, &['.']))
 }
 
-/// Whether a library of a covered process is covered.
-pub(super) fn library(path: &Path) -> bool {
+/// Whether a library is part of the program, and so is covered in a covered process.
+pub(crate) fn is_own_library(path: &Path) -> bool {
     is_readable(path) && !is_listed(path, LIBRARIES, &['.', '-', '_'])
 }
 

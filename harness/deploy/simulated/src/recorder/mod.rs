@@ -1,5 +1,5 @@
 //! A subsystem that records the events of a run without changing it: messages, log lines, processes, calls that change
-//! files, and the threads of a process that is about to be stopped.
+//! files, preemptions, and the threads of a process that is about to be stopped.
 //!
 //! The events stay in memory until the run ends, so that programs cannot notice them.
 
@@ -89,6 +89,11 @@ impl Recorder {
     /// Records the threads of a process and of its descendants.
     pub(crate) fn add_threads(&self, cx: &Context, root: Pid) {
         self.0.borrow_mut().add_threads(cx, root);
+    }
+
+    /// Records that a thread is held before its next instruction.
+    pub(crate) fn add_preemption(&self, cx: &Context, tid: Tid, hold: Nanos) {
+        self.0.borrow_mut().add_preemption(cx, tid, hold);
     }
 
     /// The number of calls that its host has completed, if a thread is in a call that changes a file.

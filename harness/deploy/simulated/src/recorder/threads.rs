@@ -3,7 +3,7 @@
 use duress_core::history::Time;
 use duress_kernel::State;
 use duress_stream::{Detail, ThreadSnapshot, ThreadState};
-use duress_supervisor::{Call, Context, Pid, Tid, syscall_name};
+use duress_supervisor::{Call, Context, Nanos, Pid, Tid, syscall_name};
 
 use super::Record;
 
@@ -28,6 +28,13 @@ impl Record {
                 self.push_on(cx, host, Detail::Thread(snapshot), 0);
             }
         }
+    }
+
+    pub(super) fn add_preemption(&mut self, cx: &Context, tid: Tid, hold_ns: Nanos) {
+        let Some((host, program)) = cx.pid(tid).and_then(|pid| self.programs.get(&pid)).cloned() else { return };
+        let stack = self.callers.own_frames(cx, tid, MAX_FRAMES);
+        let snapshot = ThreadSnapshot { tid, program, state: ThreadState::Preempted { hold_ns }, stack };
+        self.push_on(cx, host, Detail::Thread(snapshot), 0);
     }
 
     /// `None` for a thread that has exited.

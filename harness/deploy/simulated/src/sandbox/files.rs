@@ -62,10 +62,6 @@ pub(super) fn stage_mounts(scenario: &RelocatedScenario, run: &Path) -> io::Resu
         fs::create_dir_all(&spare)?;
         root::bind(&spare, SPARE_LAYER.as_ref())?;
     }
-    if let Some((path, original)) = &scenario.test_directory {
-        let failed = |error| io::Error::other(format!("cannot mount {} for the tests: {error}", original.display()));
-        stage_test_directory(path, original, run).map_err(failed)?;
-    }
     for (path, original) in &scenario.mounts {
         if scenario.layered.iter().any(|inner| inner.starts_with(path)) {
             stage_layers(scenario, path, original, run)?;
@@ -92,7 +88,7 @@ pub(super) fn stage_mounts(scenario: &RelocatedScenario, run: &Path) -> io::Resu
 }
 
 /// Mounts `original` at `path` below a layer in memory, so that the caches and reports of tests cannot change later runs.
-fn stage_test_directory(path: &Path, original: &Path, run: &Path) -> io::Result<()> {
+pub(super) fn stage_test_directory(path: &Path, original: &Path, run: &Path) -> io::Result<()> {
     let [mask, upper, work] = ["mask", "upper", "work"].map(|name| staged(TEST_LAYERS).join(name));
     root::mount_tmpfs(TEST_LAYERS, "mode=755")?;
     duress_containers::create_mask(original, run, &mask)?;
@@ -145,6 +141,10 @@ pub(super) fn on_machine(scenario: &RelocatedScenario, system: &Path, path: &Pat
         Some(project(scenario)?.join(relative))
     } else if let Ok(relative) = path.strip_prefix(IMAGE_CACHE) {
         Some(duress_containers::cache_directory().ok()?.join(relative))
+    } else if let Some((checkout, original)) = &scenario.test_directory
+        && let Ok(relative) = path.strip_prefix(checkout)
+    {
+        Some(original.join(relative)).filter(|file| file.exists())
     } else if path.starts_with(BASE) {
         scenario.files.get(path).map(|file| file.original.clone())
     } else {

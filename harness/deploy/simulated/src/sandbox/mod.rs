@@ -156,8 +156,13 @@ impl Sandbox {
         self.environment.clone()
     }
 
-    /// Adds the images of the run in `directory`, and the files that its containers mount.
-    pub(crate) fn add_containers(&mut self, directory: &Path) -> io::Result<()> {
+    /// Adds the images of the run in `directory`, the files that its containers mount, and the directory of its tests.
+    pub(crate) fn add_mounts(&mut self, directory: &Path) -> io::Result<()> {
+        if let Some((path, original)) = &self.scenario.test_directory {
+            let failed =
+                |error| io::Error::other(format!("cannot mount {} for the tests: {error}", original.display()));
+            files::stage_test_directory(path, original, &directory.canonicalize()?).map_err(failed)?;
+        }
         self.images = RunImages::read(directory)?;
         if self.images.0.is_empty() {
             return Ok(());

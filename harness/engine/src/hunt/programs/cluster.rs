@@ -25,6 +25,7 @@ use super::events::{RunEvents, take_timeline};
 use super::experience::RunCost;
 use super::features::RunRecords;
 use super::outcome::RunOutcome;
+use super::races::{self, RaceSearch};
 use super::trials::{IsOverdue, Runner};
 use super::{assumptions, liveness};
 use crate::check::{failed_checks, masked};
@@ -59,6 +60,8 @@ pub(super) struct ClusterRunner<'a> {
     /// hunt could close.
     startup_nodes: Option<Vec<Host>>,
     pub(super) model: Mutex<EventModel>,
+    /// Present if the hunt looks for races.
+    pub(super) races: Option<Mutex<RaceSearch>>,
 }
 
 impl<'a> ClusterRunner<'a> {
@@ -76,6 +79,7 @@ impl<'a> ClusterRunner<'a> {
             aims_at_code: false,
             startup_nodes: Some(Vec::new()),
             model: Mutex::default(),
+            races: None,
         }
     }
 
@@ -131,6 +135,9 @@ impl<'a> ClusterRunner<'a> {
 
     /// Summarizes a finished run of `scenario`, and deletes its needless files. Returns `None` if it was interrupted.
     pub(super) fn outcome(&self, scenario: &Scenario, mut run: BatchRun, purpose: Purpose) -> Option<RunOutcome> {
+        if let (Some(races), Some(record)) = (&self.races, &mut run.simulation) {
+            lock(races).add_record(record);
+        }
         let (mut failed, had_coverage) = (self.violations(scenario, &run), has_breakpoints(&run));
         let is_searched = matches!(purpose, Purpose::Regression | Purpose::Search);
         let is_new = |check: &FailedCheck| !lock(&self.confirmed).contains_key(&check.anomaly());
@@ -177,7 +184,7 @@ impl<'a> ClusterRunner<'a> {
             let (history, timeline, directory) = (checked.events(), timeline.as_deref(), run.directory.as_ref());
             let records = RunRecords { scenario, history, timeline, bursts, directory };
             let (mut features, rounds) = records.read(self.startup_nodes.as_deref());
-            for round in rounds.iter().filter(|_| self.is_aiming) {
+            for round in rounds.iter().filter(|_| self.is_aiming && !races::is_race_run(scenario)) {
                 features.aimed.add(lock(&self.model).learn(round));
             }
             features
@@ -276,7 +283,9 @@ impl Runner for ClusterRunner<'_> {
     }
 
     fn execute(&self, scenario: &Scenario, purpose: Purpose, is_overdue: IsOverdue<'_>) -> Option<RunOutcome> {
-        let options = self.batch.is_simulated().then(|| self.options(purpose));
+        let races = self.races.as_ref().filter(|_| races::is_race_run(scenario));
+        let profile = races.is_some_and(|races| lock(races).start_run(purpose));
+        let options = self.batch.is_simulated().then(|| SimulationOptions { profile, ..self.options(purpose) });
         self.outcome(scenario, self.batch.launch(scenario, RunDir::HUNT_RUNS, options.as_ref(), is_overdue), purpose)
     }
 

@@ -20,15 +20,22 @@ const BURST_OPERATIONS: f64 = 150.0;
 /// The shortest main phase that a scenario can have.
 const MIN_TIME: Duration = Duration::from_secs(1);
 
-/// The scenario with the load of a seed, and without the limits that describe only the load and faults as written.
+/// The scenario without the limits that describe only the load and faults as written.
+pub(super) fn without_service_limits(scenario: &Scenario) -> Scenario {
+    let mut scenario = scenario.clone();
+    let limits = &mut scenario.limits;
+    (limits.min_available, limits.max_latency, limits.max_messages) = (None, None, None);
+    limits.min_ok = limits.min_ok.min(1);
+    scenario
+}
+
+/// The scenario with the load of a seed, and [without its limits](without_service_limits).
 pub(super) fn lighten(scenario: &Scenario, seed: Seed, tuning: &Tuning) -> Scenario {
-    let (mut scenario, decide) = (scenario.clone(), |topic: &str| seed.derive(topic).decide(&[0]));
+    let (mut scenario, decide) = (without_service_limits(scenario), |topic: &str| seed.derive(topic).decide(&[0]));
     // The nodes outside the quorum are killed or isolated, so the scenario must allow both.
     let may_heal_quorum = scenario.target.quorum().is_some()
         && [Kind::Crash, Kind::Partition].iter().all(|kind| scenario.fault_kinds().contains(kind));
     let limits = &mut scenario.limits;
-    (limits.min_available, limits.max_latency, limits.max_messages) = (None, None, None);
-    limits.min_ok = limits.min_ok.min(1);
     if limits.heal.is_none() && may_heal_quorum && decide("heal").chance(tuning.quorum_share) {
         limits.heal = Some(Heal::Quorum);
         // The default is for a healed cluster. A quorum must first wait for its timeouts on the other nodes.

@@ -19,12 +19,13 @@ use super::cluster::ClusterRunner;
 use super::experience::{Experience, default_run_limit};
 use super::journal::{Journal, TrialKey};
 use super::outcome::RunOutcome;
+use super::races::Races;
 use super::regressions::ReproStore;
 use super::swarm::{Swarm, recipe_of};
 use super::trials::Trials;
-use super::{determinism, economy, implied, settings};
+use super::{determinism, economy, implied, races, settings};
 use crate::hunt::executor::{HuntExecutor, Investigation, tuned};
-use crate::hunt::{HuntRequest, Notify, seeds};
+use crate::hunt::{HuntRequest, Notify, Search, seeds};
 use crate::real::pool::lock;
 use crate::real::{self, Batch, Keep};
 use crate::{Engine, Failure, Interrupt, RunDir, SIM, scenario};
@@ -64,6 +65,14 @@ impl<'a> ProgramExecutor<'a> {
         let backend = real::backend(engine, backend)?;
         let also = request.options.also.as_deref();
         let mut swarm = Swarm::new(scenario, also.unwrap_or_default(), &engine.definitions())?;
+        let can_seek_races = backend.name() == SIM && request.options.search != Some(Search::Random);
+        if swarm.races == Races::Requested && !can_seek_races {
+            return Err(Failure::Usage("--also preempt needs `--backend sim` and a guided search".into()));
+        }
+        if also.is_none() && can_seek_races {
+            let is_guided = request.options.choose_search(true, false).is_ok_and(|search| search == Search::Guided);
+            swarm.races = Races::default_for(scenario, is_guided);
+        }
         if also.is_none() && backend.lacks(FaultFamily::Frames, &scenario.hosts).is_none() {
             swarm.imply(&implied::kinds(engine, scenario)?);
         }
@@ -141,7 +150,9 @@ impl<'a> ProgramExecutor<'a> {
         // Runs as written and runs without faults last longer than the others.
         let is_long =
             matches!(origin, Origin::Written(_)) || (origin.recipe().is_some() && scenario.faults == Faults::None);
-        let (is_varied, rounds) = (self.swarm.is_simulated && !is_long, scenario.rounds().count());
+        // A run for races costs far more than a usual one, so it must neither be compared with those nor plan their rounds.
+        let seeks_races = races::is_race_run(&scenario);
+        let (is_varied, rounds) = (self.swarm.is_simulated && !is_long && !seeks_races, scenario.rounds().count());
         let (began, limit) = (Instant::now(), lock(&self.experience).run_limit(rounds).filter(|_| is_varied));
         if self.abandoned.get().is_some_and(|key| *key == TrialKey::new(control.purpose, &scenario, control.attempt)) {
             return Some(runaway(origin, false));
@@ -160,7 +171,7 @@ impl<'a> ProgramExecutor<'a> {
                 control.report_violations(&outcome.failed);
                 let mut experience = lock(&self.experience);
                 experience.add_failovers(&outcome.features.failovers);
-                if let Some(cost) = outcome.cost.filter(|_| scenario.faults != Faults::None) {
+                if let Some(cost) = outcome.cost.filter(|_| scenario.faults != Faults::None && !seeks_races) {
                     experience.add_cost(cost);
                 }
                 // A run from the journal took no time.
@@ -168,6 +179,9 @@ impl<'a> ProgramExecutor<'a> {
                     experience.add_run(began.elapsed(), rounds);
                 }
                 drop(experience);
+                if let Some(races) = &self.opened().1.races {
+                    lock(races).add_time(seeks_races, began.elapsed());
+                }
                 let mut run = outcome.result(origin.clone(), Some(&scenario));
                 // The first to see an event may have been a run that the totals leave out.
                 run.measured.aimed = lock(&self.opened().1.model).coverage().clone();
@@ -234,12 +248,13 @@ impl Executor for ProgramExecutor<'_> {
                 },
                 economy::relative_cost(&self.swarm.base, plan, &self.swarm.tuning),
             ),
+            _ if self.swarm.races == Races::Requested => ("preempt threads", 1.0),
             Faults::Scripted(_) | Faults::None if self.swarm.extra.is_none() => ("vary the target's settings", 1.0),
             _ => ("vary the faults and their timing", 1.0),
         };
-        let can_omit_faults = self.can_guide();
+        let can_omit_faults = matches!(self.swarm.base.faults, Faults::Planned(_));
         let variation = Variation { description, cost, head_start: 0.0, varied_parts: 12.0, can_omit_faults };
-        let varies = matches!(self.swarm.base.faults, Faults::Planned(_))
+        let varies = self.can_guide()
             || self.swarm.extra.is_some()
             || settings::declared(&self.swarm.base.target).next().is_some();
         Capabilities { is_exact, has_snapshots: false, aims_faults: false, variation: varies.then_some(variation) }
@@ -260,16 +275,29 @@ impl HuntExecutor for ProgramExecutor<'_> {
     }
 
     fn can_guide(&self) -> bool {
-        matches!(self.swarm.base.faults, Faults::Planned(_))
+        matches!(self.swarm.base.faults, Faults::Planned(_)) || self.needs_guidance()
+    }
+
+    fn needs_guidance(&self) -> bool {
+        self.swarm.races == Races::Requested
     }
 
     fn additional_faults(&self) -> Vec<Kind> {
         let own = self.swarm.written.fault_kinds();
-        self.swarm.kinds().into_iter().filter(|kind| !own.contains(kind)).collect()
+        let mut kinds = self.swarm.kinds();
+        let races = self.opened.as_ref().and_then(|(_, runner)| runner.races.as_ref());
+        if races.is_some_and(|races| lock(races).has_started()) && !kinds.contains(&Kind::Preempt) {
+            kinds.push(Kind::Preempt);
+        }
+        kinds.retain(|kind| !own.contains(kind));
+        kinds
     }
 
     fn case_format(&self) -> CaseFormat<'_> {
-        CaseFormat::new(self.swarm.largest(), None).implying(self.swarm.kinds())
+        let mut kinds = self.swarm.kinds();
+        // A regression may come from a hunt with another search.
+        kinds.extend(self.swarm.is_simulated.then_some(Kind::Preempt));
+        CaseFormat::new(self.swarm.largest(), None).implying(kinds)
     }
 
     fn empty_totals(&self) -> Totals {
@@ -298,10 +326,12 @@ impl HuntExecutor for ProgramExecutor<'_> {
         self.journal = Mutex::new(Journal::open(&path).map_err(failed)?);
         let batch = Batch::new(self.engine, self.backend, directory.path(), self.request.options.jobs, Keep::Failures);
         let invents_faults = self.swarm.has_implied_faults
+            || self.swarm.races != Races::Never
             || (self.swarm.is_simulated && self.can_guide() && !self.swarm.has_requested_faults);
         let batch = batch.varying(invents_faults.then(|| self.swarm.written.faults.clone()));
         let (time_limit, writer) = (self.request.time_limit(), self.swarm.writer.as_ref());
-        let runner = ClusterRunner::new(self.engine, batch).searching(directory, time_limit, writer);
+        let mut runner = ClusterRunner::new(self.engine, batch).searching(directory, time_limit, writer);
+        runner.races = (self.swarm.races != Races::Never).then(Mutex::default);
         self.opened = Some((directory.clone(), runner));
         if let Some(folder) = &self.request.options.regressions {
             self.repros = Some(ReproStore::open(folder, &seeds::name(&self.swarm.written, self.request))?);

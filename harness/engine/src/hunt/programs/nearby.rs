@@ -12,6 +12,7 @@ use duress_scenario::{Faults, Scenario};
 
 use super::outcome::RunOutcome;
 use super::pin::{schedule, whole_millis};
+use super::races::preemption_mut;
 use super::swarm::{script, validated};
 use crate::check::known_findings;
 use crate::replay::{Rate, Situation};
@@ -53,7 +54,8 @@ pub(super) struct Neighbourhood {
 }
 
 impl Neighbourhood {
-    /// Call sites are left out of the triggers, because any rebuild changes them.
+    /// Call sites are left out of the triggers, because any rebuild changes them. For the same reason, preemptions
+    /// are widened.
     pub(super) fn new(repro: &Scenario, anomaly: &Anomaly, situation: &Situation) -> Neighbourhood {
         let (mut scenario, mut situation) = (repro.clone(), situation.clone());
         if let Faults::Planned(_) = scenario.faults {
@@ -65,6 +67,9 @@ impl Neighbourhood {
         }
         if let Faults::Scripted(faults) = &mut scenario.faults {
             faults.iter_mut().for_each(remove_site);
+            for preemption in faults.iter_mut().filter_map(preemption_mut) {
+                *preemption = preemption.widened();
+            }
         }
         Neighbourhood { scenario, anomaly: anomaly.clone(), situation }
     }
@@ -75,8 +80,8 @@ impl Neighbourhood {
         let first = repro.seed.unwrap_or_default();
         let seed = first.wrapping_add(number);
         let reseeded = Scenario { seed: Some(seed), ..repro.clone() };
-        // A limit says nothing about a run with other times or another load.
-        if property.is_limit() {
+        // A limit says nothing about a run with other times or another load, and a single test has neither.
+        if property.is_limit() || repro.workload.runs_single_test() {
             return reseeded;
         }
         let mut neighbour = Neighbour::new(first, number);

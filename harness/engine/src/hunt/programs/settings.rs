@@ -74,9 +74,15 @@ fn variable<'a>(target: &'a Target, name: &str) -> Option<&'a str> {
     target.options().pairs(ENVIRONMENT).iter().find(|(key, _)| key == name).map(|(_, value)| value.as_str())
 }
 
-/// The variables of `target` that differ from those of the scenario as `written`.
+/// The settings of `target` that differ from those of the scenario as `written`.
 pub(super) fn changed<'a>(target: &Target, written: &'a Target) -> Vec<&'a str> {
-    declared(written).map(|(name, _)| name).filter(|name| value(target, name) != value(written, name)).collect()
+    let mut names: Vec<&str> = declared(written).map(|(name, _)| name).collect();
+    // A search for races changes the CPUs without a declaration.
+    if written.options().has(CPUS) && !names.contains(&CPUS) {
+        names.push(CPUS);
+    }
+    names.retain(|name| value(target, name) != value(written, name));
+    names
 }
 
 /// Describes each [changed] variable.

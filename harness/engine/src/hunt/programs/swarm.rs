@@ -17,7 +17,8 @@ use duress_hunt::{Origin, Tuning, subset};
 use duress_scenario::{Faults, Override, Scenario};
 
 use super::pin::{schedule, whole_millis};
-use super::{economy, settings, sizes};
+use super::races::Races;
+use super::{economy, races, settings, sizes};
 use crate::Failure;
 
 /// The range of the factor by which a plan's interval and duration are multiplied.
@@ -36,6 +37,7 @@ pub(super) struct Swarm {
     pub(super) has_requested_faults: bool,
     /// Whether the plan has [implied](super::implied) faults, which no run needs to verify.
     pub(super) has_implied_faults: bool,
+    pub(super) races: Races,
     pub(super) is_simulated: bool,
     /// Present if the runs are simulated, and the plan allows faults to be aimed.
     pub(super) writer: Option<ScriptWriter>,
@@ -88,7 +90,11 @@ pub(super) fn in_order(faults: Vec<TimedFault>) -> Faults {
 impl Swarm {
     /// `also` names the fault kinds and actions to add.
     pub(super) fn new(scenario: &Scenario, also: &[String], plugins: &PluginCatalog<'_>) -> Result<Swarm, Failure> {
-        let names: Vec<&str> = also.iter().map(String::as_str).filter(|name| *name != "none").collect();
+        let mut names: Vec<&str> = also.iter().map(String::as_str).filter(|name| *name != "none").collect();
+        let preempt = Kind::Preempt.name();
+        let is_action = scenario.target.administration().actions.iter().any(|action| action.name == preempt);
+        let seeks_races = names.contains(&preempt) && !is_action;
+        names.retain(|name| *name != preempt || !seeks_races);
         let only_added = Override::option("--also", "faults", &format!("[{}]", names.join(",")));
         let (mut base, mut extra) = (scenario.clone(), None);
         match (&mut base.faults, reparse(scenario, &[only_added], plugins)?.faults) {
@@ -107,6 +113,7 @@ impl Swarm {
             Ok::<_, Failure>(Swarm {
                 has_requested_faults: base.faults != scenario.faults,
                 has_implied_faults: false,
+                races: if seeks_races { Races::Requested } else { Races::Never },
                 written: scenario.clone(),
                 base: validated(varied, plugins)?,
                 extra,
@@ -174,6 +181,7 @@ impl Swarm {
     pub(super) fn kinds(&self) -> Vec<Kind> {
         let mut kinds = self.base.fault_kinds();
         kinds.extend(self.extra.iter().flat_map(|plan| &plan.kinds));
+        add_missing(&mut kinds, Vec::from_iter((self.races == Races::Requested).then_some(Kind::Preempt)));
         add_missing(&mut kinds, self.writer.iter().flat_map(ScriptWriter::kinds).copied().collect());
         kinds
     }
@@ -188,11 +196,12 @@ impl Swarm {
         };
         let mut faults = recipe.schedule().to_vec();
         faults.sort_by_key(|timed| timed.number);
+        let loaded = if races::only_preempts(&faults) { swarm.contended(seed) } else { swarm.with_load(seed) };
         let faults = match recipe.round() {
             Some(_) if faults.is_empty() => swarm.faults_of(seed).0,
             _ => in_order(faults),
         };
-        let derived = swarm.complete(seed, faults, (recipe.time(), recipe.round()), plugins);
+        let derived = swarm.complete(loaded, faults, (recipe.time(), recipe.round()), plugins);
         derived.unwrap_or_else(|| self.draw(seed, plugins))
     }
 
@@ -200,7 +209,7 @@ impl Swarm {
     pub(super) fn draw(&self, seed: u64, plugins: &PluginCatalog<'_>) -> Scenario {
         let swarm = self.sized(seed);
         let (faults, time) = swarm.faults_of(seed);
-        let varied = swarm.complete(seed, faults, (time, swarm.base.limits.round), plugins);
+        let varied = swarm.complete(swarm.with_load(seed), faults, (time, swarm.base.limits.round), plugins);
         varied.unwrap_or_else(|| Scenario { seed: Some(seed), ..swarm.base.clone() })
     }
 
@@ -269,20 +278,25 @@ impl Swarm {
         }
     }
 
-    /// The scenario with these faults, this length and this length of its rounds.
+    /// The scenario with the load and the CPUs that races need.
+    pub(super) fn contended(&self, seed: u64) -> Scenario {
+        races::contended(&Scenario { seed: Some(seed), ..self.base.clone() }, Seed(seed).derive("load"))
+    }
+
+    /// The scenario of a seed with these faults, this length and this length of its rounds.
     fn complete(
         &self,
-        seed: u64,
+        loaded: Scenario,
         faults: Faults,
         (time, round): (Duration, Option<Duration>),
         plugins: &PluginCatalog<'_>,
     ) -> Option<Scenario> {
-        let mut scenario = Scenario { faults, time, ..self.with_load(seed) };
+        let mut scenario = Scenario { faults, time, ..loaded };
         scenario.limits.round = round.filter(|round| *round < time);
         scenario.steps.retain(|step| step.at < time);
         // Healing only a quorum injects faults of its own.
         scenario.limits.heal.take_if(|_| scenario.faults == Faults::None && self.base.faults != Faults::None);
-        let settings = settings::draw(&scenario.target, seed);
+        let settings = settings::draw(&scenario.target, scenario.seed.unwrap_or_default());
         reparse(&scenario, &settings, plugins).inspect_err(|error| _ = self.rejected.set(error.to_string())).ok()
     }
 

@@ -4,6 +4,7 @@
 
 mod abort;
 mod coverage;
+mod profile;
 mod relocated;
 mod timeline;
 
@@ -14,6 +15,7 @@ use serde::{Deserialize, Serialize};
 
 pub use abort::{Abort, AbortCause};
 pub use coverage::{BlockBurst, BlockCoverage, PATCHED_CODE_EXTENSION};
+pub use profile::SharedInstruction;
 pub use relocated::{RelocatedFile, RelocatedScenario};
 pub use timeline::{TIMELINE_FILE, TimelineEntry, TimelineEvent};
 
@@ -69,6 +71,8 @@ pub struct SimulationOptions {
     pub isolated: bool,
     /// Whether each [`TrapFiring`] names its function, which takes a look at the program's symbols.
     pub callers: bool,
+    /// Whether to look for [`SharedInstruction`]s, after the first `preempt` fault. An isolated run never does.
+    pub profile: bool,
     /// Whether to write [`LOOKUPS_FILE`].
     pub lookups: bool,
     /// Whether the run only prepares the nodes' directories. Its record then names any other effect.
@@ -176,6 +180,12 @@ pub struct SimulationRecord {
     /// The events that have sprung traps on calls or on code.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub firings: Vec<TrapFiring>,
+    /// Whether a program on a node has created a thread.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_threads: bool,
+    /// The result of [`SimulationOptions::profile`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub shared_instructions: Option<Vec<SharedInstruction>>,
     /// An effect of a [preparation](SimulationOptions::is_preparation) that a copy of the nodes' directories would lack, as
     /// in "uses the network".
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -8,7 +8,7 @@ use std::ops::Range;
 
 use iced_x86::{Decoder, DecoderOptions, Instruction, Mnemonic, OpKind};
 
-use crate::{BREAKPOINT, Text};
+use crate::{BREAKPOINT, Operation, Text};
 
 /// The effect of an instruction on the control flow. A call continues with the next instruction.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -67,6 +67,31 @@ pub(crate) fn blocks(text: Text<'_>, functions: &[Range<u64>], is_fixed: bool) -
     blocks.into_iter().flatten().filter(is_patchable).collect()
 }
 
+/// The calls and the accesses to memory that a function can reach, given its `code` and its `address`. It has none if it
+/// does not decode, or may contain data.
+pub fn operations(code: &[u8], address: u64) -> Vec<(u64, Operation)> {
+    let function = address..address.saturating_add(code.len() as u64);
+    let Ok(decoder) = Decoder::try_with_ip(64, code, address, DecoderOptions::NONE) else { return Vec::new() };
+    let (mut flows, mut all) = (Vec::new(), Vec::new());
+    for instruction in decoder {
+        let points_inside = pointer(&instruction, false).is_some_and(|at| at != address && function.contains(&at));
+        if instruction.is_invalid() || points_inside {
+            return Vec::new();
+        }
+        flows.push((instruction.ip(), Flow::of(&instruction)));
+        all.push(Operation::of(&instruction));
+    }
+    let (leaders, mut reached, mut is_reached) = (leaders(&flows, &function).unwrap_or_default(), Vec::new(), false);
+    for ((at, flow), operation) in flows.into_iter().zip(all) {
+        is_reached |= leaders.binary_search(&at).is_ok();
+        if is_reached && operation != Operation::Other {
+            reached.push((at, operation));
+        }
+        is_reached &= flow.continues();
+    }
+    reached
+}
+
 /// The operand that may be an address.
 fn pointer(instruction: &Instruction, is_fixed: bool) -> Option<u64> {
     match instruction.op1_kind() {
@@ -121,6 +146,19 @@ fn cases(instructions: &[(u64, Flow)]) -> impl Iterator<Item = usize> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn operations_are_reachable_instructions() {
+        #[rustfmt::skip]
+        let cases: [(&str, &[u8], &[u64]); 3] = [
+            ("call, store, ret, and data that looks like a store", &[0xff, 0xd0, 0x89, 7, 0xc3, 0x89, 7], &[0, 2]),
+            ("a branch past a lock prefix", &[0x74, 1, 0xf0, 0xff, 0, 0xc3], &[]),
+            ("a table after a jump", &[0x48, 0x8d, 5, 2, 0, 0, 0, 0xff, 0xe0, 0x89, 7, 0xc3], &[]),
+        ];
+        for (name, code, expected) in cases {
+            assert_eq!(Vec::from_iter(operations(code, 0).iter().map(|(at, _)| *at)), expected, "{name}");
+        }
+    }
 
     #[test]
     fn blocks_start_at_instructions_and_never_in_data() {

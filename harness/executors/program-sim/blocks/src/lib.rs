@@ -5,6 +5,7 @@
 
 mod disassembly;
 mod functions;
+mod operation;
 mod prologue;
 
 use std::ops::Range;
@@ -13,6 +14,8 @@ use object::LittleEndian as LE;
 use object::elf::{self, FileHeader64};
 use object::read::elf::{Dyn as _, FileHeader as _, ProgramHeader as _};
 
+pub use self::disassembly::operations;
+pub use self::operation::{MemoryAccess, Operation};
 pub use self::prologue::Prologue;
 
 /// The one-byte instruction that stands for a breakpoint: `hlt`, which raises a protection fault. No block starts with it.
@@ -50,29 +53,50 @@ impl<'a> Text<'a> {
 /// Analyses an ELF file. Returns `None` if it is malformed, is for another machine, or has code that is modified when it
 /// is loaded.
 pub fn analyse(file: &[u8]) -> Option<Code> {
-    let header = FileHeader64::<LE>::parse(file).ok().filter(|header| header.e_machine(LE) == elf::EM_X86_64)?;
-    let segments = header.program_headers(LE, file).ok()?;
-    let dynamic = segments.iter().find_map(|segment| segment.dynamic(LE, file).ok()?).unwrap_or_default();
-    let relocates_code = dynamic.iter().any(|entry| {
-        entry.d_tag(LE) == elf::DT_TEXTREL
-            || entry.d_tag(LE) == elf::DT_FLAGS && entry.d_val(LE) & elf::DF_TEXTREL.0 != 0
-    });
-    let segment = segments
-        .iter()
-        .filter(|segment| segment.p_type(LE) == elf::PT_LOAD && segment.p_flags(LE) == elf::PF_R | elf::PF_X)
-        .max_by_key(|segment| segment.p_filesz(LE))
-        .filter(|segment| segment.p_memsz(LE) == segment.p_filesz(LE) && !relocates_code)?;
-    let text = Text { address: segment.p_vaddr(LE), bytes: segment.data(LE, file).ok()? };
-    let (start, length) = segment.file_range(LE);
-    let end = u32::try_from(start.checked_add(length)?).ok()?;
-    text.address.checked_add(length)?;
-
-    let functions = functions::ranges(&header.sections(LE, file).ok()?, file, text);
-    let blocks = disassembly::blocks(text, &functions, header.e_type(LE) == elf::ET_EXEC);
+    let Segment { text, offset, functions, is_fixed } = Segment::read(file)?;
+    let blocks = disassembly::blocks(text, &functions, is_fixed);
     Some(Code {
-        pages: start / PAGE * PAGE..u64::from(end).next_multiple_of(PAGE),
-        blocks: blocks.into_iter().map(|address| (address - text.address + start) as u32).collect(),
+        pages: offset / PAGE * PAGE..(offset + text.bytes.len() as u64).next_multiple_of(PAGE),
+        blocks: blocks.into_iter().map(|address| (address - text.address + offset) as u32).collect(),
     })
+}
+
+/// The addresses of the functions of a file that [`analyse`] accepts, in ascending order.
+pub fn functions(file: &[u8]) -> Vec<Range<u64>> {
+    Segment::read(file).map(|segment| segment.functions).unwrap_or_default()
+}
+
+/// The largest executable segment of a file. It ends within the first 4 GiB.
+struct Segment<'a> {
+    text: Text<'a>,
+    /// The position in the file.
+    offset: u64,
+    functions: Vec<Range<u64>>,
+    /// Whether it is always loaded at its own address.
+    is_fixed: bool,
+}
+
+impl Segment<'_> {
+    fn read(file: &[u8]) -> Option<Segment<'_>> {
+        let header = FileHeader64::<LE>::parse(file).ok().filter(|header| header.e_machine(LE) == elf::EM_X86_64)?;
+        let segments = header.program_headers(LE, file).ok()?;
+        let dynamic = segments.iter().find_map(|segment| segment.dynamic(LE, file).ok()?).unwrap_or_default();
+        let relocates_code = dynamic.iter().any(|entry| {
+            entry.d_tag(LE) == elf::DT_TEXTREL
+                || entry.d_tag(LE) == elf::DT_FLAGS && entry.d_val(LE) & elf::DF_TEXTREL.0 != 0
+        });
+        let segment = segments
+            .iter()
+            .filter(|segment| segment.p_type(LE) == elf::PT_LOAD && segment.p_flags(LE) == elf::PF_R | elf::PF_X)
+            .max_by_key(|segment| segment.p_filesz(LE))
+            .filter(|segment| segment.p_memsz(LE) == segment.p_filesz(LE) && !relocates_code)?;
+        let text = Text { address: segment.p_vaddr(LE), bytes: segment.data(LE, file).ok()? };
+        let (offset, length) = segment.file_range(LE);
+        u32::try_from(offset.checked_add(length)?).ok()?;
+        text.address.checked_add(length)?;
+        let functions = functions::ranges(&header.sections(LE, file).ok()?, file, text);
+        Some(Segment { text, offset, functions, is_fixed: header.e_type(LE) == elf::ET_EXEC })
+    }
 }
 
 #[cfg(all(test, target_os = "linux", target_arch = "x86_64"))]

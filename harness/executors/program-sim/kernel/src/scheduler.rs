@@ -11,6 +11,8 @@ use crate::{Call, Kernel, Nanos, State, ThreadId, Wait, Wake};
 /// Threads that become runnable within this time of each other run in random order. No thread starves, since its rank
 /// is the time at which it was queued plus a jitter below this bound.
 const MAX_JITTER: Nanos = 50_000;
+/// A demoted thread ranks behind those that become runnable within this time after it.
+const DEMOTION: Nanos = 1_000_000;
 /// A thread loses its turn at one in this many stops.
 const MEAN_TURN: u64 = 32;
 /// The largest number of stops in one turn. One turn in 3,000 reaches it.
@@ -86,7 +88,8 @@ impl Kernel {
 
     /// Puts a thread in the run queue.
     pub fn enqueue(&mut self, id: ThreadId) {
-        let rank = self.now + self.decide(id, Decision::Rank) % MAX_JITTER;
+        let demotion = if self.now < self.threads[id].demoted_until { DEMOTION } else { 0 };
+        let rank = self.now + demotion + self.decide(id, Decision::Rank) % MAX_JITTER;
         self.set_state(id, State::Ready(rank));
     }
 
@@ -230,6 +233,7 @@ impl Kernel {
     pub fn may_use_shim(&self, id: ThreadId) -> bool {
         self.is_shim_enabled
             && !self.threads[id].signalled
+            && !self.process_of(id).is_stepped
             && !self.hosts[self.process_of(id).host as usize].is_drifting
     }
 

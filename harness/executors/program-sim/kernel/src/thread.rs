@@ -88,6 +88,8 @@ shared! {
         pub is_watched: bool,
         /// The instant before which a trap keeps the thread from running.
         pub trapped_until: Nanos,
+        /// Until this instant, it runs only if no other thread can.
+        pub demoted_until: Nanos,
     }
 }
 
@@ -124,6 +126,8 @@ shared! {
         pub browses_kernel_files: bool,
         /// The number of further calls up to the one whose thread is stalled, or 0.
         pub calls_until_stall: u32,
+        /// Whether the supervisor follows its threads instruction by instruction. They stay out of the shim.
+        pub is_stepped: bool,
         /// The stack pointer with which the program began.
         pub first_sp: u64,
         pub(crate) table: Id<Table>,
@@ -176,6 +180,7 @@ impl Kernel {
             calibration_budget,
             browses_kernel_files: parent.is_some_and(|parent| self.processes[parent].browses_kernel_files),
             calls_until_stall: 0,
+            is_stepped: false,
             first_sp: parent.map_or(0, |parent| self.processes[parent].first_sp),
             table,
             threads,
@@ -217,6 +222,7 @@ impl Kernel {
             is_stalled: false,
             is_watched: false,
             trapped_until: 0,
+            demoted_until: 0,
         });
         let id = self.allocated(id)?;
         self.turns[id.index()].store(0, Ordering::Relaxed);

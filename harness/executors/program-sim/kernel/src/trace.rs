@@ -23,6 +23,8 @@ const MAX_POLL_BACKOFF: Nanos = 1_000_000;
 const MAX_FREE_WRITES: u32 = 256;
 /// The kind of a stop in a spin loop. It lies below those of all signals.
 const SPIN: i64 = -100;
+/// The kind of a stop at which a thread is preempted.
+const PREEMPTION: i64 = -101;
 
 /// The number under which the emulation of `rdtsc` counts as a call.
 pub const CLOCK_TRAP: i64 = -1;
@@ -36,6 +38,8 @@ pub enum Cause {
     Signal(i32),
     /// A loop that waits for another thread without any call.
     Spin,
+    /// A fault that takes the CPU away at an instruction.
+    Preemption,
 }
 
 shared! {
@@ -101,6 +105,7 @@ impl Kernel {
             Cause::Call(number) => (number, Some(number)),
             Cause::Signal(signal) => (CLOCK_TRAP - i64::from(signal), None),
             Cause::Spin => (SPIN, None),
+            Cause::Preemption => (PREEMPTION, None),
         };
         self.threads[id].events.add(code);
         self.count_stop(id);

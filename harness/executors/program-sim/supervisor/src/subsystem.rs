@@ -64,6 +64,9 @@ pub trait Subsystem {
     /// A process has created another, which has not run yet.
     fn fork(&mut self, cx: &mut Context, parent: Pid, child: Pid) {}
 
+    /// A process has created a thread, which has not run yet.
+    fn thread_created(&mut self, cx: &mut Context, pid: Pid) {}
+
     /// A process has exited with a `wait` status, and its descriptors are closed.
     fn exit(&mut self, cx: &mut Context, pid: Pid, status: i32) {}
 
@@ -78,6 +81,15 @@ pub trait Subsystem {
     fn trapped(&mut self, cx: &mut Context, tid: Tid) -> bool {
         false
     }
+
+    /// A thread is at a breakpoint of [`Context::set_preemption_point`]. Returns the time for which it is held there.
+    fn preempts(&mut self, cx: &mut Context, tid: Tid) -> Option<Nanos> {
+        None
+    }
+
+    /// A thread is about to execute an instruction, after [`Context::set_observed`] or [`Context::set_stepping`]. It may
+    /// not complete it.
+    fn executes(&mut self, cx: &mut Context, tid: Tid) {}
 
     /// A thread has stopped at a signal, which it receives next.
     fn signal(&mut self, cx: &mut Context, tid: Tid, signal: i32) {}

@@ -1,5 +1,7 @@
 //! The main loop: follows the kernel's schedule, and dispatches the calls that stop to the kernel and the subsystems.
 
+mod hidden_stops;
+
 use std::io;
 
 use duress_kernel::{CLOCK_TRAP, Cause, MAX_HOSTS, Next, STOP_COST, SUSTAINABLE_RATE, is_lookup_call};
@@ -11,12 +13,9 @@ use crate::filter::Rules;
 use crate::names::CONTROL_CALL;
 use crate::subsystem::Builtin;
 use crate::{
-    Call, Config, Context, Emulated, End, Errno, Nanos, Outcome, Pause, Pid, Report, Subsystem, Tid, Wait, control,
-    launch, switching, sys, syscall_name,
+    Call, Config, Context, End, Errno, Nanos, Outcome, Pause, Pid, Report, Subsystem, Tid, Wait, control, launch,
+    switching, sys, syscall_name,
 };
-
-/// A thread that executes this many hidden instructions without another stop is in a spin loop.
-const MAX_HIDDEN_INSTRUCTIONS: u32 = 10_000;
 
 /// Simulates a program and its descendants until the program exits, and then kills the remaining processes.
 ///
@@ -57,15 +56,6 @@ pub fn run(mut config: Config, mut subsystems: Vec<Box<dyn Subsystem>>) -> io::R
     let (stops, direct_messages) = (cx.stops(), cx.kernel.messages.delivered);
     let (message_hash, messages) = (cx.trace.message_hash, cx.trace.messages);
     Ok(Report { end, stop_hash, message_hash, stops, shim_calls, messages, direct_messages, virtual_time: cx.now() })
-}
-
-fn is_protection_fault(info: &sys::SignalInfo) -> bool {
-    (info[0], info[2]) == (libc::SIGSEGV, libc::SI_KERNEL)
-}
-
-/// The first three bytes of the instruction at which a thread has stopped, or the two that end its mapping.
-fn instruction(cx: &Context, tid: Tid) -> Vec<u8> {
-    [3, 2].into_iter().find_map(|length| cx.read_vec(tid, cx.registers(tid).rip, length).ok()).unwrap_or_default()
 }
 
 struct Supervisor {
@@ -196,6 +186,7 @@ impl Supervisor {
             self.each(|subsystem, cx| match event {
                 Event::Fork { parent, child } => subsystem.fork(cx, parent, child),
                 Event::Exec(pid) => subsystem.exec(cx, pid),
+                Event::Thread(pid) => subsystem.thread_created(cx, pid),
                 Event::Exit { pid, status, .. } => subsystem.exit(cx, pid, status),
             });
             self.cx.events.pop_front();
@@ -248,51 +239,6 @@ impl Supervisor {
             Stop::Breakpoint | Stop::Stepped => unreachable!("hidden stops have been passed"),
         }
         Ok(())
-    }
-
-    fn run_past_breakpoints(&mut self, tid: Tid) -> Result<Option<(Tid, Stop)>, Errno> {
-        let mut stop = self.cx.run_until_stop(tid)?;
-        let mut hidden_instructions = 0;
-        loop {
-            stop = match stop {
-                Some((tid, Stop::Breakpoint)) => {
-                    if self.cx.is_at_trap(tid) && self.subsystems.iter_mut().any(|one| one.trapped(&mut self.cx, tid)) {
-                        return self.cx.stop_at_trap(tid).map(|()| None);
-                    }
-                    if self.cx.must_pause(tid) {
-                        self.pause(Pause::Breakpoint(tid));
-                    }
-                    self.cx.pass_breakpoint(tid)?
-                }
-                Some((tid, Stop::Stepped)) => {
-                    self.cx.request_step(None);
-                    self.pause(Pause::Stepped(tid));
-                    self.cx.run_until_stop(tid)?
-                }
-                Some((tid, Stop::Signal(libc::SIGSEGV))) if is_protection_fault(&sys::signal_info(tid)) => {
-                    if !self.subsystems.iter_mut().any(|subsystem| subsystem.breakpoint(&mut self.cx, tid)) {
-                        match self.emulate(tid) {
-                            None => return Ok(stop),
-                            Some(Emulated::ClockRead) => {
-                                return self.cx.undo_fault(tid).map(|()| Some((tid, Stop::Counter)));
-                            }
-                            Some(Emulated::Hidden) => hidden_instructions += 1,
-                        }
-                    }
-                    self.cx.undo_fault(tid)?;
-                    if hidden_instructions == MAX_HIDDEN_INSTRUCTIONS {
-                        return Ok(Some((tid, Stop::Spin)));
-                    }
-                    self.cx.run_until_stop(tid)?
-                }
-                _ => return Ok(stop),
-            };
-        }
-    }
-
-    fn emulate(&mut self, tid: Tid) -> Option<Emulated> {
-        let code = instruction(&self.cx, tid);
-        self.subsystems.iter_mut().find_map(|subsystem| subsystem.emulate(&mut self.cx, tid, &code))
     }
 
     fn dispatch(&mut self, call: &Call) -> Result<(), Errno> {

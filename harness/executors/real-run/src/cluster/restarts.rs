@@ -142,7 +142,8 @@ impl Cluster {
     fn disturbed_dependency(&self, node: usize, started: Instant, has_policy: bool) -> Option<Host> {
         let (name, dependencies) = (&self.node_names[node], self.dependencies(node, has_policy));
         for fault in self.disturbances.lock().values().rev() {
-            if fault.until.is_some_and(|until| until < started) {
+            // A dependency whose threads are preempted stays available.
+            if fault.kind == Kind::Preempt || fault.until.is_some_and(|until| until < started) {
                 continue;
             }
             let fails_lookups = fault.kind == Kind::DnsFailure;

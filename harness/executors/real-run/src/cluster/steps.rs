@@ -65,6 +65,12 @@ impl Cluster {
         Some(result).filter(|result| result.is_success() || !has_ended())
     }
 
+    /// The CPU time of the test on a node, if all of its threads wait without a timeout.
+    pub(crate) fn cpu_time_of_blocked_test(&self, node: usize) -> Option<Duration> {
+        let test = self.nodes[node].lock().commands.last()?.upgrade()?;
+        test.cpu_time_if_blocked()
+    }
+
     /// `log` is relative to the run directory.
     async fn run_step_on(
         self: &Arc<Self>,

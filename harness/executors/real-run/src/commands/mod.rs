@@ -3,6 +3,7 @@
 mod drivers;
 mod project;
 mod schedule;
+mod single;
 mod templates;
 
 use std::collections::BTreeMap;
@@ -57,6 +58,7 @@ impl Commands {
         let (cluster, seed) = (clients.cluster.clone(), seed.derive("commands"));
         let all = match &plan.source {
             CommandSource::Listed(listed) | CommandSource::Project { commands: listed, .. } => listed.clone(),
+            CommandSource::Single(test) => vec![test.clone()],
             CommandSource::Templates { name, awaits_setup, required } => {
                 if *awaits_setup {
                     tokio::select! {

@@ -8,6 +8,7 @@ mod data;
 mod deadline;
 pub(crate) mod disks;
 mod links;
+mod preemption;
 mod processes;
 mod quiet_periods;
 mod requests;
@@ -70,6 +71,7 @@ struct FaultState {
     disks: disks::DiskFaultState,
     data: data::DataFaultState,
     stalls: stall::StallState,
+    preemptions: preemption::PreemptionState,
     requests: requests::RequestFaultState,
     /// The process of each host that was suspended last, and the lead of its monotonic clock then, in nanoseconds.
     suspended: HashMap<Host, (ProcessId, i64)>,
@@ -395,6 +397,7 @@ impl Nemesis {
             }
             Effect::Hosts(HostFault::Suspend) => boxed(self.suspend(resolved, state, real)),
             Effect::Hosts(HostFault::StallThread) => boxed(self.stall_threads(&active, state, real)),
+            Effect::Hosts(HostFault::Preempt(fault)) => boxed(ready(self.start_preempting(&active, fault, real))),
             Effect::Hosts(fault @ (HostFault::LostReply(_) | HostFault::DnsFailure(_))) => {
                 boxed(ready(self.fail_requests(&active, fault, &mut state.requests, real)))
             }
@@ -423,6 +426,7 @@ impl Nemesis {
             Effect::Hosts(HostFault::Clock { clocks, change }) => boxed(self.heal_clocks(resolved, (clocks, change))),
             Effect::Hosts(HostFault::Suspend) => boxed(self.resume(resolved, state)),
             Effect::Hosts(HostFault::StallThread) => boxed(self.release_threads(active, state)),
+            Effect::Hosts(HostFault::Preempt(_)) => boxed(ready(self.stop_preempting(active, &mut state.preemptions))),
             Effect::Hosts(fault @ (HostFault::LostReply(_) | HostFault::DnsFailure(_))) => {
                 boxed(ready(self.heal_requests(active, fault, &mut state.requests)))
             }
@@ -448,8 +452,8 @@ impl Nemesis {
             }
             Effect::Hosts(HostFault::Clock { clocks, .. }) => Ok(self.clock_problems(resolved, clocks).await),
             Effect::Hosts(fault) if fault.needs_disk() => self.disk_problems(resolved, fault, state).await,
+            Effect::Hosts(HostFault::Preempt(_)) | Effect::Admin(_) => Ok(Vec::new()),
             Effect::Hosts(_) => Ok(self.process_problems(resolved, state).await),
-            Effect::Admin(_) => Ok(Vec::new()),
         }
     }
 
@@ -478,6 +482,9 @@ impl Nemesis {
             }
             Effect::Hosts(HostFault::Suspend) => infallible(self.measure_suspended(active, state, stage)),
             Effect::Hosts(HostFault::StallThread) => infallible(ready(self.measure_stalls(active, state, stage))),
+            Effect::Hosts(HostFault::Preempt(fault)) => {
+                infallible(ready(preemption::measure(active, fault, &state.preemptions, stage)))
+            }
             Effect::Hosts(fault @ (HostFault::LostReply(_) | HostFault::DnsFailure(_))) => {
                 boxed(ready(self.measure_requests(active, fault, &state.requests, stage)))
             }

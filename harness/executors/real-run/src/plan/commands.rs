@@ -26,6 +26,10 @@ impl CommandPlan {
         matches!(self.source, CommandSource::Project { .. })
     }
 
+    pub(crate) fn is_single(&self) -> bool {
+        matches!(self.source, CommandSource::Single(_))
+    }
+
     pub(crate) fn has_templates(&self) -> bool {
         matches!(self.source, CommandSource::Templates { .. })
     }
@@ -43,6 +47,8 @@ pub enum CommandSource {
         /// Whether the run finds out if the first commands can be repeated.
         is_trial: bool,
     },
+    /// One test, which runs once at the start of the main phase, and ends it.
+    Single(TestCommand),
     /// The Antithesis test templates on the nodes. A run uses one template, with one first and one final command.
     Templates {
         /// The template. By default the seed chooses one.

@@ -6,13 +6,15 @@
 use std::time::Duration;
 
 use duress_core::plugin::duration;
+use duress_deploy_api::traps::MAX_EXECUTIONS;
 use duress_fault::{
     AdminFault, Checksum, ClockChange, Clocks, DataFault, DelayDistribution, DiskFault, DiskModel, DiskScope, Effect,
-    HostFault, Kind, LinkFault, LookupFailure, Nanos, Share,
+    HostFault, Kind, LinkFault, LookupFailure, Nanos, Preemption, Share,
 };
 use serde_yaml::Value;
 
 use super::admin;
+use super::trigger::short_text;
 use crate::document;
 use crate::error::Problem;
 use crate::fields::{Field, Fields};
@@ -52,6 +54,7 @@ pub(crate) fn example(kind: Kind) -> Option<&'static str> {
         Kind::ClockStrobe => "by: 200ms, every: 10ms",
         Kind::SlowDisk | Kind::Adversary => "by: 20ms",
         Kind::LostReply => "share: 20%",
+        Kind::Preempt => "code: pthread_mutex_lock, by: 5ms",
         Kind::Byzantine => "share: 30%",
         Kind::Action => "name: compact",
         Kind::Restore => "age: 3s",
@@ -98,6 +101,7 @@ pub(crate) fn read<'a>(kind: Kind, fields: &mut Fields<'a>, owner: &Field<'a>) -
                 keys.fields.get("how").map(|field| field.choice(&LookupFailure::ALL.map(|how| (how.name(), how))));
             Effect::Hosts(HostFault::DnsFailure(how.transpose()?.unwrap_or_default()))
         }
+        Kind::Preempt => Effect::Hosts(HostFault::Preempt(keys.preemption()?)),
         Kind::Suspend => Effect::Hosts(HostFault::Suspend),
         Kind::NewAddress => Effect::Hosts(HostFault::NewAddress),
         Kind::Slow => Effect::Hosts(HostFault::Slow(keys.share()?)),
@@ -205,6 +209,25 @@ impl<'f> ParameterReader<'_, 'f> {
         let files = files.map(read_glob).transpose()?;
         let share = if share.is_some() { self.share()? } else { Share::ALL };
         Ok(Effect::Hosts(HostFault::disk(fault, DiskScope::new(files, share))))
+    }
+
+    fn preemption(&mut self) -> Result<Preemption, Problem> {
+        let (share, nth) = (self.fields.get("share"), self.fields.get("nth"));
+        let (code, within) = (self.fields.get("code"), self.fields.get("within"));
+        let by = self.required("by")?.duration(Duration::from_micros(1)..=Preemption::MAX_HOLD)?;
+        let within = within.as_ref().map(|field| short_text(field, "the name of a function")).transpose()?;
+        let preemption = match (code, within) {
+            (None, Some(function)) => Preemption::within(function, by),
+            _ => Preemption::at(short_text(&self.required("code")?, "the name of a function")?, by).or_within(within),
+        };
+        match (share, nth) {
+            (None, None) => Ok(preemption),
+            (Some(_), None) => Ok(preemption.with_share(self.share()?)),
+            (None, Some(nth)) => Ok(preemption.only(nth.integer(1..=MAX_EXECUTIONS.into())? as u32)),
+            (Some(_), Some(nth)) => {
+                Err(nth.problem(format!("{} has both `share` and `nth`", self.owner.path)).suggest("remove one"))
+            }
+        }
     }
 
     fn delay(&mut self) -> Result<LinkFault, Problem> {
@@ -373,6 +396,17 @@ pub(crate) fn write(effect: &Effect) -> Vec<(&'static str, Value)> {
             }
             HostFault::Slow(value) | HostFault::Lie(value) | HostFault::LostReply(value) => vec![share(*value)],
             HostFault::DnsFailure(how) => vec![("how", how.name().into())],
+            HostFault::Preempt(preemption) => {
+                let mut keys = Vec::from_iter(preemption.code.map(|code| ("code", code.into())));
+                keys.extend(preemption.within.map(|function| ("within", function.into())));
+                keys.push(("by", time(preemption.by)));
+                match preemption.nth {
+                    Some(nth) => keys.push(("nth", nth.into())),
+                    None if preemption.share < Share::ALL => keys.push(share(preemption.share)),
+                    None => {}
+                }
+                keys
+            }
             HostFault::CrashLoop { every } => vec![("every", time(*every))],
             HostFault::Memory { headroom } => vec![("headroom", unit(*headroom, BYTES))],
             HostFault::Descriptors { spare } => vec![("spare", (*spare).into())],

@@ -112,7 +112,7 @@ fn other_faults<'a>(key: &str, field: &Field<'a>) -> Result<Unresolved<'a>, Prob
     Ok((Trigger::Faults { numbers: BTreeSet::new(), transition }, names))
 }
 
-fn short_text<'a>(field: &Field<'a>, expected: &str) -> Result<&'a str, Problem> {
+pub(super) fn short_text<'a>(field: &Field<'a>, expected: &str) -> Result<&'a str, Problem> {
     let text = field.text(expected)?;
     let fits = (1..=MAX_NAME_BYTES).contains(&text.len()) && !text.contains(char::is_control);
     if fits { Ok(text) } else { Err(field.mismatch(expected)) }

@@ -20,8 +20,10 @@ use crate::origin::Origin;
 pub(crate) struct GdbServer {
     /// `None` once the time has come.
     target: Option<GdbTarget>,
-    /// The time in the history at which to attach.
-    time: Nanos,
+    /// The time in the history at which to attach. `None` waits for the node's first program.
+    time: Option<Nanos>,
+    /// Whether the node has started a program.
+    has_program: bool,
     origin: Origin,
     /// The real run directory.
     directory: File,
@@ -29,8 +31,8 @@ pub(crate) struct GdbServer {
 }
 
 impl GdbServer {
-    pub(crate) fn new(target: GdbTarget, time: Nanos, origin: Origin, directory: File) -> GdbServer {
-        GdbServer { target: Some(target), time, origin, directory, session: None }
+    pub(crate) fn new(target: GdbTarget, time: Option<Nanos>, origin: Origin, directory: File) -> GdbServer {
+        GdbServer { target: Some(target), time, has_program: false, origin, directory, session: None }
     }
 
     fn choose_process(&self, cx: &Context, target: &GdbTarget) -> Result<Pid, String> {
@@ -74,7 +76,10 @@ impl Subsystem for GdbServer {
     }
 
     fn pause(&mut self, cx: &mut Context, pause: Pause) {
-        let is_due = self.origin.time().is_some_and(|origin| cx.now() - origin >= self.time);
+        let is_due = match self.time {
+            Some(time) => self.origin.time().is_some_and(|origin| cx.now() - origin >= time),
+            None => self.has_program,
+        };
         match self.target.take_if(|_| is_due && pause == Pause::Idle) {
             Some(target) => self.attach(cx, &target).unwrap_or_else(|reason| cx.abort(target.error(&reason))),
             None => self.with_session(cx, |session, cx| session.pause(cx, pause)),
@@ -82,6 +87,9 @@ impl Subsystem for GdbServer {
     }
 
     fn exec(&mut self, cx: &mut Context, pid: Pid) {
+        if let Some(target) = &self.target {
+            self.has_program |= !cx.is_harness(pid) && self.origin.host(&target.node) == Some(cx.host(pid));
+        }
         self.with_session(cx, |session, cx| if session.pid == pid { session.report_exec(cx) } else { Ok(()) });
     }
 

@@ -7,7 +7,7 @@ use duress_hunt::reduce::{self, Count, Input, Reducer};
 use super::candidate::{Aim, Candidate};
 use super::{Reduction, Severity, nodes};
 use crate::hunt::programs::pin::pin_victims;
-use crate::hunt::programs::settings;
+use crate::hunt::programs::{races, settings};
 
 /// The time that a run keeps after its last fault, and a real run also before its first fault and after the violation.
 const MARGIN: Duration = Duration::from_secs(3);
@@ -21,9 +21,16 @@ const MIN_RATE: f64 = 10.0;
 const MIN_EXACT_RATE: f64 = 1.0;
 /// A run with no more operations is not worth further runs.
 const FEW_OPERATIONS: u32 = 12;
+/// The executions of an instruction at which a single preemption is tried. A hunt's fault meets about as many.
+const MAX_NTH: u32 = 32;
 
 impl Reduction<'_> {
     pub(super) fn run_passes(&mut self) {
+        if self.best.scenario.workload.runs_single_test() {
+            reduce::remove_faults(self);
+            self.restore_settings();
+            return self.preempt_once();
+        }
         self.reduce_rounds();
         self.cut_end();
         if self.is_exact && self.operations() > MANY_OPERATIONS {
@@ -45,7 +52,24 @@ impl Reduction<'_> {
         if has_more_faults {
             reduce::remove_faults(self);
         }
+        self.preempt_once();
         self.cut_at_violation();
+    }
+
+    /// Limits each `preempt` fault to one execution of its instruction.
+    fn preempt_once(&mut self) {
+        for index in 0..self.current().faults.len() {
+            let mut candidates = Vec::new();
+            for nth in 1..=MAX_NTH {
+                let mut candidate = self.current();
+                let Some(preemption) = races::preemption_mut(&mut candidate.faults[index]) else { break };
+                if preemption.nth.is_none() {
+                    *preemption = preemption.only(nth);
+                    candidates.push(candidate);
+                }
+            }
+            self.improve_with(candidates, &[Aim::Unchanged], 1);
+        }
     }
 
     fn operations(&self) -> u32 {

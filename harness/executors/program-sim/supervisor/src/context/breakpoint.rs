@@ -23,6 +23,10 @@ pub(super) enum Owner {
     Debugger = 4,
     /// The entry of a function that a trap waits for.
     Trap = 8,
+    /// An instruction before which threads may be preempted.
+    Preemption = 16,
+    /// An instruction whose executions a subsystem observes.
+    Observer = 32,
 }
 
 #[derive(Clone, Copy)]
@@ -94,13 +98,27 @@ impl Context {
         self.write_code(tid, address, &[original])
     }
 
-    pub(super) fn replace_lifted(&mut self) {
-        if let Some((tid, address)) = self.lifted_breakpoint.take()
-            && self.breakpoint(tid, address).is_some()
-        {
-            // The instruction may have unmapped itself.
-            let _ = self.write_code(tid, address, &[HLT]);
+    /// Whether a thread has yet to complete the instruction whose breakpoint was lifted for it.
+    pub(crate) fn is_at_lifted_breakpoint(&self, tid: Tid) -> bool {
+        self.lifted_breakpoint == Some((tid, self.registers(tid).rip))
+    }
+
+    pub(crate) fn replace_lifted(&mut self) {
+        let Some((tid, address)) = self.lifted_breakpoint.take() else { return };
+        let Some(Breakpoint { original, .. }) = self.breakpoint(tid, address) else { return };
+        // The instruction may have unmapped itself.
+        let _ = self.insert_lifted(tid, address, original);
+    }
+
+    fn insert_lifted(&self, tid: Tid, address: u64, original: u8) -> Result<(), Errno> {
+        // This breakpoint was set on top of a subsystem's, which has been removed meanwhile.
+        if original == HLT {
+            let uncovered = self.get(tid, address)?;
+            if let Some(breakpoint) = self.process(tid)?.patches.borrow_mut().breakpoints.get_mut(&address) {
+                breakpoint.original = uncovered;
+            }
         }
+        self.write_code(tid, address, &[HLT])
     }
 
     /// Like [`step`](Self::step), for any instruction and for a thread that is about to take a signal. The trap flag

@@ -4,7 +4,6 @@ use std::rc::Rc;
 
 use super::breakpoint::Owner;
 use super::run::Stop;
-use crate::sys::{Resume, Status};
 use crate::{Context, Errno, Pid, Tid};
 
 /// An occasion on which a debugger can inspect the stopped programs.
@@ -76,17 +75,9 @@ impl Context {
     /// first ends at its stop, and the second finds it done.
     pub(super) fn continue_step(&mut self, tid: Tid) -> Result<Stop, Errno> {
         let thread = self.thread(tid)?;
-        let status = if thread.at_entry {
-            // Linux has yet to run or skip the call.
-            Some(self.resume_and_wait(tid, Resume::UntilSyscall)?).filter(|status| *status != Status::Syscall)
-        } else if self.debugging.step != Some((tid, thread.registers.rip)) {
+        if !thread.at_entry && self.debugging.step != Some((tid, thread.registers.rip)) {
             return Ok(Stop::Stepped);
-        } else {
-            self.step_any(tid)?
-        };
-        match status {
-            Some(status) => self.accept_stop(tid, status, false),
-            None => self.load_registers(tid, false).map(|()| Stop::Stepped),
         }
+        Ok(self.step_once(tid)?.unwrap_or(Stop::Stepped))
     }
 }

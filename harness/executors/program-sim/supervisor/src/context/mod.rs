@@ -13,6 +13,7 @@ mod machine;
 mod memory;
 mod namespaces;
 mod patch;
+mod preemption;
 pub(crate) mod process;
 mod refusal;
 pub(crate) mod run;
@@ -20,6 +21,7 @@ mod scheduler;
 mod signals;
 mod spin;
 mod spinner;
+mod stepping;
 pub(crate) mod thread;
 pub(crate) mod trace;
 mod unlocks;
@@ -55,6 +57,7 @@ use crate::{Call, Config, End, Errno, Host, Nanos, Outcome, Pid, Tid, procfs, sy
 pub(crate) enum Event {
     Fork { parent: Pid, child: Pid },
     Exec(Pid),
+    Thread(Pid),
     Exit { pid: Pid, host: Host, status: i32 },
 }
 

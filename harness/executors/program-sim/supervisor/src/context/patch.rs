@@ -58,6 +58,10 @@ pub(super) fn is_shim_code(address: u64) -> bool {
     (shim::BASE..shim::BASE + shim::CODE_BYTES).contains(&address)
 }
 
+pub(super) fn is_call_stub(address: u64) -> bool {
+    stub_area(address).is_some()
+}
+
 fn stub_area(address: u64) -> Option<usize> {
     STUB_AREAS.iter().position(|start| (*start..start + AREA_BYTES).contains(&address))
 }

@@ -125,6 +125,11 @@ impl Context {
         self.controller
     }
 
+    /// Whether a process runs the same executable as the first one.
+    pub fn is_harness(&self, pid: Pid) -> bool {
+        self.process(pid).is_ok_and(|process| process.is_harness)
+    }
+
     /// The process of a live thread.
     pub fn pid(&self, tid: Tid) -> Option<Pid> {
         self.thread(tid).ok().map(|thread| thread.pid)

@@ -99,20 +99,24 @@ impl Context {
         Ok(true)
     }
 
-    /// Like [`run_until_stop`](Self::run_until_stop), for a thread that has hit a breakpoint.
-    pub(crate) fn pass_breakpoint(&mut self, tid: Tid) -> Result<Option<(Tid, Stop)>, Errno> {
+    /// Runs the instruction under the breakpoint that a thread has hit. Returns the stop that it has reached instead.
+    pub(crate) fn pass_breakpoint(&mut self, tid: Tid) -> Result<Option<Stop>, Errno> {
         if self.has_breakpoint(tid, self.registers(tid).rip, Owner::Spin) && self.spins_again(tid)? {
-            return Ok(Some((tid, Stop::Spin)));
+            return Ok(Some(Stop::Spin));
         }
         self.lift_breakpoint(tid)?;
+        if self.lifted_breakpoint.is_none() && !self.debugging.is_stepping(tid) {
+            // A subsystem has removed the breakpoint, which saves the step.
+            return Ok(None);
+        }
         match self.step_any(tid)? {
-            None => self.load_registers(tid, false).and_then(|()| self.run_until_stop(tid)),
+            None => self.load_registers(tid, false).map(|()| None),
             Some(status) => {
                 // A call may end the thread or copy its memory.
                 if status == Status::Seccomp {
                     self.replace_lifted();
                 }
-                Ok(Some((tid, self.accept_stop(tid, status, false)?)))
+                self.accept_stop(tid, status, false).map(Some)
             }
         }
     }

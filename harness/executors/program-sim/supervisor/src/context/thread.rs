@@ -27,6 +27,8 @@ pub(crate) struct Thread {
     pub acts_for: Option<Host>,
     pub backoff: Option<Backoff>,
     pub hits: Hits,
+    /// The address of the instruction before which the thread was preempted, until it reaches that breakpoint again.
+    pub preempted_at: Option<u64>,
     /// A reply that exceeded the buffer of the last control call.
     pub control_reply: Vec<u8>,
 }
@@ -46,6 +48,7 @@ impl Thread {
             acts_for: None,
             backoff: None,
             hits: Hits::default(),
+            preempted_at: None,
             control_reply: Vec::new(),
         })
     }

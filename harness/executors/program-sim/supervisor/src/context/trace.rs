@@ -72,6 +72,7 @@ impl Context {
                 Cause::Call(number) => syscall_name(number),
                 Cause::Signal(signal) => format!("signal_{signal}"),
                 Cause::Spin => "spin".to_owned(),
+                Cause::Preemption => "preemption".to_owned(),
             };
             let (host, args, Registers { rip, rsp, .. }) = (self.host(tid), arguments(registers), registers);
             self.note(format_args!("host {host} thread {tid} {name} # ip={rip:#x} sp={rsp:#x} {args:x?}"));

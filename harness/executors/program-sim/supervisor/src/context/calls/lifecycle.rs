@@ -52,6 +52,10 @@ pub(super) fn clone(cx: &mut Context, call: &Call, flags: i32) -> Result<Outcome
         cx.thread_mut(child)?.clear_tid = call.args[3];
     }
 
+    if has(libc::CLONE_THREAD) && !cx.is_harness(call.pid) {
+        cx.events.push_back(Event::Thread(call.pid));
+    }
+
     if has(libc::CLONE_VFORK) {
         cx.set_state(call.tid, State::Vforking);
     } else {

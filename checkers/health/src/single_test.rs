@@ -1,0 +1,55 @@
+//! The `commands` checker for a test that runs once, and needs no service.
+
+use duress_checker_api::evidence::Evidence;
+use duress_checker_api::{Checker, Examination, Obligation, Reads, Report, Run, Settings};
+use duress_core::history::commands::{CommandRecord, CommandStatus};
+
+use crate::commands::NAME;
+
+/// Checks that the test exits with status 0. Its signatures are `failure`, `deadlock` and `timeout`.
+#[derive(Clone, Copy, Debug)]
+pub struct SingleTest;
+
+impl Checker for SingleTest {
+    fn name(&self) -> &'static str {
+        NAME
+    }
+
+    fn about(&self) -> &'static str {
+        "the test exits with status 0: any operations"
+    }
+
+    fn obligations(&self) -> Vec<Obligation> {
+        vec![Obligation::Drivers]
+    }
+
+    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
+        self.examine(run, settings).into_report()
+    }
+
+    fn reads(&self) -> Reads {
+        Reads::OtherEvents
+    }
+
+    fn examine(&self, run: &Run<'_>, _: &Settings) -> Examination {
+        let undecided = |reason: String| {
+            Examination::valid(NAME, "The test did not fail.").with(Evidence::new(Obligation::Drivers, Some(reason)))
+        };
+        let Some((ended, record)) = CommandRecord::all(run.events).pop() else {
+            return undecided("The test did not run to its end.".into());
+        };
+        let met = Evidence::new(Obligation::Drivers, None);
+        let description = record.description.replace(char::is_control, " ");
+        let (signature, event) = match record.status {
+            CommandStatus::Succeeded => return Examination::valid(NAME, "The test passed.").with(met),
+            CommandStatus::Failed => ("failure", "failed"),
+            CommandStatus::Deadlocked => ("deadlock", "deadlocked, with all threads waiting without a timeout"),
+            CommandStatus::TimedOut => ("timeout", "exceeded `workload.within`"),
+            _ => return undecided(format!("The test has no result: {description}")),
+        };
+        Examination::invalid(NAME, format!("The test {event}: {description}"))
+            .with(met)
+            .with_signatures(vec![signature.to_owned()])
+            .at(Some(ended))
+    }
+}

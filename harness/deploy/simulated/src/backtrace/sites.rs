@@ -1,0 +1,171 @@
+//! Finds the instructions in the files of a process before which a preemption can matter.
+//!
+//! In the program's own code, those are the accesses to memory and the calls of other code. In the runtime of its language
+//! they are the atomic instructions, with which all locks are built. An interpreter stands for the program that it runs,
+//! so its accesses count too.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+use std::path::Path;
+
+use duress_blocks::Operation;
+use duress_kernel::mix;
+use duress_program_sim_api::SharedInstruction;
+use duress_supervisor::{Context, Tid};
+
+use super::binary::{Binary, has_name};
+use super::callers::{Callers, RUNTIME_PREFIXES, runs_interpreter, source_name};
+use crate::coverage::is_own_library;
+use crate::sandbox::BASE;
+
+/// The packages of Go's standard library that [`RUNTIME_PREFIXES`] lacks, and the prefix of its compiler's own functions.
+const GO_PACKAGES: &str = "bytes compress container context crypto database encoding errors flag fmt hash io log math mime \
+    net os path reflect regexp sort strconv strings sync testing text time type unicode vendor";
+/// The limits on a sample of one file: the code that is decoded, and the sites. A breakpoint takes a few microseconds to set.
+const MAX_DECODED_BYTES: u64 = 4 << 20;
+const MAX_SITES: usize = 10_000;
+/// The limit of a scenario on the name of a function.
+const MAX_NAME_BYTES: usize = 256;
+
+/// An instruction that may affect other threads.
+pub(crate) struct Site {
+    /// The address in its process.
+    pub(crate) address: u64,
+    pub(crate) operation: Operation,
+    pub(crate) description: SharedInstruction,
+}
+
+/// The part that a file has in a program.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Part {
+    /// It has the program's own code, and perhaps a runtime too.
+    Program,
+    Interpreter,
+    Library,
+}
+
+impl Part {
+    fn of(path: &Path, interpreter: Option<&Path>) -> Part {
+        let is_python = path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"libpython"));
+        match interpreter {
+            Some(executable) if path == executable || is_python => Part::Interpreter,
+            // The extensions that are installed with an interpreter are not the user's.
+            Some(_) if !path.starts_with(BASE) => Part::Library,
+            _ if is_own_library(path) => Part::Program,
+            _ => Part::Library,
+        }
+    }
+}
+
+struct Function {
+    addresses: Range<u64>,
+    /// The name in the source. Only the functions of a [`Part::Program`] have it.
+    name: Option<String>,
+    is_own: bool,
+}
+
+/// The functions of a binary, in ascending order.
+struct Functions<'a> {
+    binary: &'a Binary,
+    part: Part,
+    all: Vec<Function>,
+}
+
+impl Functions<'_> {
+    fn new(binary: &Binary, part: Part) -> Functions<'_> {
+        let symbols = binary.all_functions();
+        let is_go = symbols.iter().any(|(_, symbol)| *symbol == Some(b"runtime.main"));
+        let mut all = Vec::new();
+        for (addresses, symbol) in symbols {
+            let mut name = None;
+            if let (Some(symbol), Part::Program) = (symbol, part) {
+                let demangled = addr2line::demangle_auto(String::from_utf8_lossy(symbol), None);
+                name = Some(source_name(&demangled).to_owned());
+            }
+            let is_own = part == Part::Program && name.as_ref().is_none_or(|name| !is_standard_library(name, is_go));
+            all.push(Function { addresses, name, is_own });
+        }
+        Functions { binary, part, all }
+    }
+
+    /// Whether a call with this target leads to a function of the program, which has sites of its own. One without a name
+    /// may be a stub that jumps into a library.
+    fn is_own_target(&self, target: Option<u64>) -> bool {
+        let index = target.and_then(|at| self.all.binary_search_by_key(&at, |one| one.addresses.start).ok());
+        index.is_some_and(|index| self.all[index].is_own && self.all[index].name.is_some())
+    }
+
+    fn sites(&self, function: &Function) -> Vec<(u64, Operation)> {
+        let mut operations = self.binary.operations(&function.addresses);
+        operations.retain(|(_, operation)| match operation {
+            Operation::Call(target) => function.is_own && !self.is_own_target(*target),
+            _ => operation.is_atomic() || function.is_own || self.part == Part::Interpreter,
+        });
+        operations
+    }
+
+    /// Adds the sites of random functions. The program's own come first.
+    fn add_sample(&self, seed: u64, bias: u64, sample: &mut Vec<Site>) {
+        let mut order: Vec<&Function> = self.all.iter().collect();
+        order.sort_by_cached_key(|function| (!function.is_own, mix(seed, [function.addresses.start])));
+        let (limit, mut decoded) = (sample.len() + MAX_SITES, 0);
+        for function in order {
+            if decoded >= MAX_DECODED_BYTES || sample.len() >= limit {
+                break;
+            }
+            decoded += function.addresses.end - function.addresses.start;
+            for (address, operation) in self.sites(function) {
+                let Some(place) = self.binary.place(address) else { continue };
+                let description = SharedInstruction {
+                    code: place.to_string(),
+                    function: function.name.clone().filter(|name| fits_scenario(name)),
+                    synchronizes: operation.is_atomic() || matches!(operation, Operation::Call(_)),
+                    is_own: function.is_own,
+                    repetitions: 1,
+                };
+                sample.push(Site { address: address.wrapping_add(bias), operation, description });
+            }
+        }
+    }
+}
+
+impl Callers {
+    /// The sites of a process. The seed chooses among those of a large file.
+    pub(crate) fn sample_sites(&mut self, cx: &Context, tid: Tid) -> Vec<Site> {
+        let interpreter = std::fs::read_link(format!("/proc/{tid}/exe")).ok().filter(|_| runs_interpreter(tid));
+        let mut sample = Vec::new();
+        self.unwinder(cx, tid).each_binary(tid, &|_| true, &mut |path, binary, bias| {
+            Functions::new(binary, Part::of(path, interpreter.as_deref())).add_sample(cx.seed(), bias, &mut sample);
+        });
+        sample
+    }
+
+    /// The addresses of the sites in the program's functions with this name.
+    pub(crate) fn sites_within(&mut self, cx: &Context, tid: Tid, name: &str) -> BTreeSet<u64> {
+        let mut addresses = BTreeSet::new();
+        self.unwinder(cx, tid).each_binary(tid, &is_own_library, &mut |_, binary, bias| {
+            let functions = Functions::new(binary, Part::Program);
+            for function in &functions.all {
+                if function.name.as_ref().is_some_and(|own| has_name(own, name)) {
+                    addresses.extend(functions.sites(function).iter().map(|(address, _)| address.wrapping_add(bias)));
+                }
+            }
+        });
+        addresses
+    }
+}
+
+fn fits_scenario(name: &str) -> bool {
+    (1..=MAX_NAME_BYTES).contains(&name.len()) && !name.contains(char::is_control)
+}
+
+fn is_standard_library(function: &str, is_go: bool) -> bool {
+    if RUNTIME_PREFIXES.iter().any(|prefix| function.starts_with(prefix)) {
+        return true;
+    }
+    // The assembly routines of Go's runtime have no package.
+    match function.split_once(['.', '/', ':']) {
+        Some((package, _)) => is_go && GO_PACKAGES.split_whitespace().any(|listed| listed == package),
+        None => is_go,
+    }
+}

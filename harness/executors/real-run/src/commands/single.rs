@@ -1,0 +1,48 @@
+//! Runs a test that needs no service, and tells a deadlock from a slow test.
+
+use std::time::Duration;
+
+use duress_core::history::commands::CommandStatus;
+use tokio::time::{Instant, sleep, sleep_until};
+
+use super::{Commands, log_name};
+use crate::RunError;
+use crate::error::LogTail;
+
+/// The time in which the faults at the start of the schedule take effect.
+const START_DELAY: Duration = Duration::from_millis(2);
+/// The test is examined at this interval. Threads that have not run between two examinations, and have no timeouts, could
+/// only be woken by a timer with a longer period.
+const DEADLOCK_INTERVAL: Duration = Duration::from_secs(30);
+const SHOWN_LINES: usize = 10;
+
+impl Commands {
+    /// Runs the test to its end.
+    ///
+    /// # Errors
+    /// If it cannot be started.
+    pub(crate) async fn run_single(&self) -> Result<(), RunError> {
+        sleep(START_DELAY).await;
+        self.wait_for_injection().await;
+        let record = self.execute(0, self.watch_single()).await;
+        if record.status != CommandStatus::Unfinished {
+            return Ok(());
+        }
+        let output = LogTail::read(&self.cluster.directory.join(log_name(&record.host, 1))).indented(SHOWN_LINES);
+        Err(RunError::Commands(format!("the test's command did not run: {}{output}", record.description)))
+    }
+
+    /// Waits until the test has deadlocked or exceeded its time limit.
+    async fn watch_single(&self) -> CommandStatus {
+        let (deadline, mut earlier) = (Instant::now() + self.cluster.scaled(self.plan.timeout), None);
+        while Instant::now() < deadline {
+            sleep_until(deadline.min(Instant::now() + DEADLOCK_INTERVAL)).await;
+            let cpu_time = self.cluster.cpu_time_of_blocked_test(0);
+            if cpu_time.is_some() && cpu_time == earlier {
+                return CommandStatus::Deadlocked;
+            }
+            earlier = cpu_time;
+        }
+        CommandStatus::TimedOut
+    }
+}
