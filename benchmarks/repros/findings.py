@@ -70,6 +70,16 @@ PYTHON = store("store.py", "install store.py store", {
     "log lines": before("store.py", "return self.last", 'print("issued", self.last, flush=True)\n        '),
     "edit": before("store.py", "import socket", "import json\n"),
 })
+C_RACES = Project(["repros/races.c", "repros/races.yaml"], "races.yaml", "cc -O2 -g -pthread races.c -o races", {
+    "optimization": [(BUILD, "-O2", "-O0")],
+    "log lines": before("races.c", "issue(text);", 'fputs("request\\n", stderr);'),
+    "edit": before("races.c", "issue(text);", "if (request[0] != 'P') break;"),
+})
+GO_RACES = Project(["repros/races.go", "repros/races.yaml"], "races.yaml", "CGO_ENABLED=0 go build -o races races.go", {
+    "optimization": [(BUILD, "go build", "go build -gcflags='-N -l'")],
+    "log lines": before("races.go", "fmt.Fprint(", "log.Println(request.Method, request.URL)\n"),
+    "edit": before("races.go", "fmt.Fprint(", 'response.Header().Set("Server", "races/1.1")\n'),
+})
 
 
 def compose(name: str, tests: str) -> Project:
@@ -116,6 +126,8 @@ SYNC_LOG = "require(fdatasync(log_file) == 0);"
 LOCK = "pthread_mutex_lock(&counter_mutex);"
 APPEND = "fs.appendFileSync("
 SYNC_NODE_LOG = 'const file = fs.openSync("log", "a"); fs.fsyncSync(file); fs.closeSync(file);\n'
+UNLOCK = "pthread_mutex_unlock(&counter_mutex);"
+LOCK_RECORD = "pthread_mutex_lock(&record_mutex);"
 RENAME = 'fs::rename("numbers.tmp", "numbers")?;'
 
 FINDINGS = {
@@ -211,6 +223,21 @@ FINDINGS = {
         [],
         wrong_fix=after(BUILD, '"$@"', " --backend-batch-interval=50ms"),
         fix=[(BUILD, "$PACKAGES/etcd-3.4.16", "/usr")],
+    ),
+    "preempt-c-increment": Finding(
+        C_RACES, "",
+        bug=[("races.c", f"{LOCK} /* issue */", ""), ("races.c", f"{UNLOCK} /* issued */", "")],
+        wrong_fix=[("races.c", "last = number;", f"{LOCK} last = number; {UNLOCK}")],
+    ),
+    "preempt-c-lock-order": Finding(
+        C_RACES, "",
+        bug=[("races.c", f"{LOCK} {LOCK_RECORD} /* record */", f"{LOCK_RECORD} {LOCK}")],
+        wrong_fix=[("races.c", "if (client % 2) record();", "if (client % 4 == 1) record();")],
+    ),
+    "preempt-go-two-sections": Finding(
+        GO_RACES, "",
+        bug=after("races.go", "number := last + 1", "\nmutex.Unlock()\nmutex.Lock()"),
+        wrong_fix=[("races.go", "last = number", "if number > last {\nlast = number\n}")],
     ),
     # The remaining findings were chosen after the design of the check was complete.
     "late-go-unlocked-save": Finding(

@@ -52,7 +52,7 @@ impl Preemption {
         match (self.code, self.within) {
             (Some(code), Some(function)) => format!("`{code}` in `{function}`"),
             (Some(code), None) => format!("`{code}`"),
-            (None, function) => format!("a few instructions in `{}`", function.unwrap_or_default()),
+            (None, function) => format!("the instructions in `{}`", function.unwrap_or_default()),
         }
     }
 
@@ -79,6 +79,7 @@ impl fmt::Display for Preemption {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.nth {
             Some(nth) => write!(f, "execution {nth}")?,
+            None if self.share == Share::ALL && self.code.is_none() => f.write_str("some executions")?,
             None if self.share == Share::ALL => f.write_str("each execution")?,
             None => write!(f, "{} of the executions", self.share)?,
         }

@@ -169,6 +169,13 @@ pub trait Process: Send + Sync + fmt::Debug {
         0
     }
 
+    /// Asks the runtimes of a hung program to print the stacks of their threads. Returns whether any was asked. Only the
+    /// simulator does that. Unless the program `may_exit`, only a JVM is asked.
+    #[doc(hidden)]
+    fn request_stacks(&self, _may_exit: bool) -> bool {
+        false
+    }
+
     /// The CPU time of the process and its descendants, if all their threads wait without a timeout. Only the simulator
     /// knows that.
     #[doc(hidden)]

@@ -4,7 +4,7 @@
 //! only on the seed, the point's code and the number of the execution on its host.
 
 use std::cell::OnceCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use duress_deploy_api::Error;
@@ -44,10 +44,8 @@ struct Point {
     key: u64,
     /// The number of executions so far, on each host that can still have a preemption.
     executions: BTreeMap<Host, u32>,
-    /// The addresses of the code, in each process that has it.
-    breakpoints: BTreeMap<Pid, BTreeSet<u64>>,
-    /// The number of instructions that stand for the request's function, or 0 if the programs have its code.
-    spread: u64,
+    /// The addresses of the code, in each process that has it. Each comes with the number of those in its function.
+    breakpoints: BTreeMap<Pid, BTreeMap<u64, u64>>,
     /// The number of the latest period in which each thread was held, and the sum of its holds in that.
     held: BTreeMap<Tid, (u64, Nanos)>,
     counts: PreemptionCounts,
@@ -55,31 +53,32 @@ struct Point {
 
 impl Point {
     fn is_at(&self, pid: Pid, address: u64) -> bool {
-        self.breakpoints.get(&pid).is_some_and(|addresses| addresses.contains(&address))
+        self.breakpoints.get(&pid).is_some_and(|addresses| addresses.contains_key(&address))
     }
 
     fn insert_breakpoints(&mut self, cx: &mut Context, pid: Pid, callers: &mut Callers) {
         if !self.executions.contains_key(&cx.host(pid)) || cx.is_harness(pid) || self.breakpoints.contains_key(&pid) {
             return;
         }
-        let mut addresses = BTreeSet::new();
+        let mut addresses = BTreeMap::new();
         if let Some(code) = &self.request.code {
-            addresses = callers.entries(cx, pid, code);
+            addresses.extend(callers.entries(cx, pid, code).into_iter().map(|address| (address, 1)));
         }
         if let Some(function) = self.request.within.as_ref().filter(|_| addresses.is_empty()) {
-            addresses = callers.sites_within(cx, pid, function);
-            self.spread = self.spread.max(addresses.len() as u64);
+            for sites in callers.sites_within(cx, pid, function) {
+                addresses.extend(sites.iter().map(|address| (*address, sites.len() as u64)));
+            }
         }
-        addresses.retain(|address| cx.set_preemption_point(pid, *address, true).is_ok());
+        addresses.retain(|address, _| cx.set_preemption_point(pid, *address, true).is_ok());
         if !addresses.is_empty() {
             self.counts.processes += 1;
             self.breakpoints.insert(pid, addresses);
         }
     }
 
-    /// Counts an execution, and returns the time for which its thread is held.
-    fn count(&mut self, cx: &Context, tid: Tid) -> Option<Nanos> {
-        let host = cx.host(tid);
+    /// Counts the execution of an instruction, if the point has it. Returns the time for which its thread is held.
+    fn count(&mut self, cx: &Context, tid: Tid, address: u64) -> Option<Nanos> {
+        let (host, sites) = (cx.host(tid), *self.breakpoints.get(&cx.pid(tid)?)?.get(&address)?);
         let executions = self.executions.get_mut(&host)?;
         *executions += 1;
         self.counts.executions += 1;
@@ -87,7 +86,7 @@ impl Point {
         let decision = mix(self.key, [host.into(), number.into()]);
         let (is_chosen, last) = match self.request.executions {
             Executions::Share(ppm) => {
-                let ppm = u64::from(ppm) * HOLDS_PER_FUNCTION / self.spread.max(HOLDS_PER_FUNCTION);
+                let ppm = u64::from(ppm) * HOLDS_PER_FUNCTION / sites.max(HOLDS_PER_FUNCTION);
                 (decision % 1_000_000 < ppm, MAX_EXECUTIONS)
             }
             Executions::Nth(nth) => (number == nth, nth),
@@ -134,7 +133,6 @@ impl Preemptions {
         let name = request.code.as_ref().or(request.within.as_ref()).map_or("", |name| name.as_str());
         let mut point = Point {
             key: xxh3_64_with_seed(name.as_bytes(), cx.seed()),
-            spread: 0,
             held: BTreeMap::new(),
             executions: hosts.map(|host| (host, 0)).collect(),
             breakpoints: BTreeMap::new(),
@@ -150,7 +148,7 @@ impl Preemptions {
     fn clear(&mut self, cx: &mut Context, id: u64) -> PreemptionCounts {
         let Some(point) = self.points.remove(&id) else { return PreemptionCounts::default() };
         for (pid, addresses) in point.breakpoints {
-            for address in addresses {
+            for address in addresses.into_keys() {
                 self.remove_if_unused(cx, pid, address);
             }
         }
@@ -175,8 +173,8 @@ impl Subsystem for Preemptions {
     fn preempts(&mut self, cx: &mut Context, tid: Tid) -> Option<Nanos> {
         let (pid, address) = (cx.pid(tid)?, cx.registers(tid).rip);
         let mut hold = None;
-        for point in self.points.values_mut().filter(|point| point.is_at(pid, address)) {
-            hold = hold.max(point.count(cx, tid));
+        for point in self.points.values_mut() {
+            hold = hold.max(point.count(cx, tid, address));
         }
         self.remove_if_unused(cx, pid, address);
         if let (Some(recorder), Some(hold)) = (&self.recorder, hold) {

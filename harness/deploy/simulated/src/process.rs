@@ -172,6 +172,10 @@ impl Process for SimulatedProcess {
         self.request(Operation::CpuTimeIfBlocked).ok().filter(|time| *time > 0).map(Duration::from_nanos)
     }
 
+    fn request_stacks(&self, may_exit: bool) -> bool {
+        self.request(Operation::RequestStacks { may_exit }).is_ok_and(|asked| asked > 0)
+    }
+
     fn backtrace(&self) -> Vec<StackFrame> {
         self.exit.get().map(|exit| crate::backtrace::of_exit(self.pid, *exit)).unwrap_or_default()
     }

@@ -5,6 +5,7 @@ use std::io;
 
 use duress_deploy_api::{DutyCycle, Error, Resource};
 use duress_kernel::State;
+use duress_linux::procfs;
 use duress_local::limits;
 use duress_supervisor::{Context, Errno, Host, Nanos, Pid, Rule, Subsystem, Tid, control};
 use serde::{Deserialize, Serialize};
@@ -48,6 +49,10 @@ pub(crate) enum Operation {
     Stall(u64),
     ReleaseThreads,
     StalledThreads,
+    /// Replies with the number of processes that were asked to print their stacks.
+    RequestStacks {
+        may_exit: bool,
+    },
 }
 
 impl Request {
@@ -88,6 +93,7 @@ impl ProcessControl {
             Operation::StalledThreads => {
                 return Ok(tree.flat_map(|pid| cx.threads(pid)).filter(|tid| cx.is_stalled(*tid)).count() as u64);
             }
+            Operation::RequestStacks { may_exit } => return Ok(request_stacks(cx, root, may_exit)),
             Operation::Stall(choice) => stall(cx, root, choice),
             Operation::ReleaseThreads => tree.for_each(|pid| {
                 cx.stall_at_call(pid, 0);
@@ -125,6 +131,24 @@ impl ProcessControl {
 
 fn executable(pid: Pid) -> Option<std::path::PathBuf> {
     std::fs::read_link(format!("/proc/{pid}/exe")).ok()
+}
+
+/// The JVM and Go print their stacks on SIGQUIT, and Python's `faulthandler`, which pytest enables, on SIGABRT. Only the
+/// JVM then continues.
+fn request_stacks(cx: &mut Context, root: Pid, may_exit: bool) -> u64 {
+    let mut asked = 0;
+    for pid in cx.family(root) {
+        let is_jvm = procfs::mappings(pid).iter().any(|mapping| mapping.path.ends_with("/libjvm.so"));
+        if cx.is_harness(pid) || !(may_exit || is_jvm) {
+            continue;
+        }
+        let signals = if is_jvm { &[libc::SIGQUIT][..] } else { &[libc::SIGQUIT, libc::SIGABRT] };
+        if let Some(&signal) = signals.iter().find(|signal| cx.survives(pid, **signal)) {
+            cx.signal(pid, signal);
+            asked += 1;
+        }
+    }
+    asked
 }
 
 fn cpu_time_if_blocked(cx: &Context, root: Pid) -> Option<Nanos> {

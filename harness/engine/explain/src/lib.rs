@@ -12,6 +12,7 @@ mod selection;
 mod test_output;
 #[cfg(test)]
 mod tests;
+mod thread_dumps;
 mod trail;
 mod values;
 mod waits;

@@ -7,7 +7,7 @@ use duress_core::history::{Phase, Time};
 use duress_stream::{Detail, ThreadSnapshot, ThreadState};
 
 use crate::selection::Selection;
-use crate::test_output;
+use crate::{test_output, thread_dumps};
 
 const MAX_THREADS: usize = 3;
 /// A shorter wait is no hang, in nanoseconds.
@@ -21,6 +21,7 @@ pub(crate) fn add(selection: &mut Selection<'_>, run: &RunView<'_>, report: &Rep
     if !may_hang {
         return;
     }
+    thread_dumps::add(selection);
     let (mut for_servers, mut for_threads, mut seen) = (Vec::new(), Vec::new(), BTreeSet::new());
     // A test that hangs is killed when it has exceeded its time, which may be before any heal.
     let start = if report.checker == test_output::CHECKER {

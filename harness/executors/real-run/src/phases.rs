@@ -30,6 +30,9 @@ use crate::{CommandPlan, ControlChannel, Progress, RealRunSummary, RunError, Run
 /// How long actions and membership changes may continue after the stop signal.
 const STOP_GRACE: Duration = Duration::from_secs(2);
 
+/// The time that a hung program gets to print the stacks of its threads.
+pub(crate) const STACKS_TIME: Duration = Duration::from_millis(500);
+
 /// A run whose processes have been started.
 pub(crate) struct Driver<'a> {
     pub(crate) plan: &'a RunPlan,
@@ -87,12 +90,26 @@ impl Driver<'_> {
         self.nemesis.end(&nemesis_tasks).await;
         tasks::boxed(self.nemesis.check_outside_state()).await?;
         samples.abort();
+        if ending == Ending::Unavailable {
+            self.request_stacks().await;
+        }
         self.progress.phase(Phase::End);
         self.cluster.finish_logs();
         // A history is marked as complete only if no host was lost.
         self.cluster.site.is_whole()?;
         self.record(next.phase);
         self.shut_down(ending)
+    }
+
+    /// Lets the nodes log the stacks that only their runtimes know.
+    async fn request_stacks(&self) {
+        let mut was_asked = false;
+        for process in self.cluster.node_names.iter().filter_map(|node| self.cluster.process(node)) {
+            was_asked |= process.request_stacks(false);
+        }
+        if was_asked {
+            sleep(STACKS_TIME).await;
+        }
     }
 
     fn advance(&mut self, milestone: Milestone) -> Transition {

@@ -4,7 +4,6 @@
 //! they are the atomic instructions, with which all locks are built. An interpreter stands for the program that it runs,
 //! so its accesses count too.
 
-use std::collections::BTreeSet;
 use std::ops::Range;
 use std::path::Path;
 
@@ -24,6 +23,8 @@ const GO_PACKAGES: &str = "bytes compress container context crypto database enco
 /// The limits on a sample of one file: the code that is decoded, and the sites. A breakpoint takes a few microseconds to set.
 const MAX_DECODED_BYTES: u64 = 4 << 20;
 const MAX_SITES: usize = 10_000;
+/// The limit on the further functions that belong to a named one.
+const MAX_CALLEES: usize = 32;
 /// The limit of a scenario on the name of a function.
 const MAX_NAME_BYTES: usize = 256;
 
@@ -88,17 +89,37 @@ impl Functions<'_> {
         Functions { binary, part, all }
     }
 
-    /// Whether a call with this target leads to a function of the program, which has sites of its own. One without a name
+    /// The function of the program that a call with this target leads to, which has sites of its own. One without a name
     /// may be a stub that jumps into a library.
-    fn is_own_target(&self, target: Option<u64>) -> bool {
-        let index = target.and_then(|at| self.all.binary_search_by_key(&at, |one| one.addresses.start).ok());
-        index.is_some_and(|index| self.all[index].is_own && self.all[index].name.is_some())
+    fn own_callee(&self, target: Option<u64>) -> Option<&Function> {
+        let index = self.all.binary_search_by_key(&target?, |one| one.addresses.start).ok()?;
+        Some(&self.all[index]).filter(|callee| callee.is_own && callee.name.is_some())
+    }
+
+    /// The functions with this name, and then those of the program that they call, the nearest first.
+    fn with_callees(&self, name: &str) -> Vec<&Function> {
+        let is_named = |function: &&Function| function.name.as_ref().is_some_and(|own| has_name(own, name));
+        let mut found: Vec<&Function> = self.all.iter().filter(is_named).collect();
+        let (limit, mut next) = (found.len() + MAX_CALLEES, 0);
+        while next < found.len() {
+            for (_, operation) in self.binary.operations(&found[next].addresses) {
+                if let Operation::Call(target) = operation
+                    && let Some(callee) = self.own_callee(target)
+                    && found.len() < limit
+                    && found.iter().all(|known| known.addresses != callee.addresses)
+                {
+                    found.push(callee);
+                }
+            }
+            next += 1;
+        }
+        found
     }
 
     fn sites(&self, function: &Function) -> Vec<(u64, Operation)> {
         let mut operations = self.binary.operations(&function.addresses);
         operations.retain(|(_, operation)| match operation {
-            Operation::Call(target) => function.is_own && !self.is_own_target(*target),
+            Operation::Call(target) => function.is_own && self.own_callee(*target).is_none(),
             _ => operation.is_atomic() || function.is_own || self.part == Part::Interpreter,
         });
         operations
@@ -140,18 +161,17 @@ impl Callers {
         sample
     }
 
-    /// The addresses of the sites in the program's functions with this name.
-    pub(crate) fn sites_within(&mut self, cx: &Context, tid: Tid, name: &str) -> BTreeSet<u64> {
-        let mut addresses = BTreeSet::new();
+    /// The addresses of the sites in the program's functions with this name and in those that they call, by function. A
+    /// rebuild may move an instruction into a function that was inlined before.
+    pub(crate) fn sites_within(&mut self, cx: &Context, tid: Tid, name: &str) -> Vec<Vec<u64>> {
+        let mut all = Vec::new();
         self.unwinder(cx, tid).each_binary(tid, &is_own_library, &mut |_, binary, bias| {
             let functions = Functions::new(binary, Part::Program);
-            for function in &functions.all {
-                if function.name.as_ref().is_some_and(|own| has_name(own, name)) {
-                    addresses.extend(functions.sites(function).iter().map(|(address, _)| address.wrapping_add(bias)));
-                }
+            for function in functions.with_callees(name) {
+                all.push(functions.sites(function).iter().map(|(address, _)| address.wrapping_add(bias)).collect());
             }
         });
-        addresses
+        all
     }
 }
 

@@ -55,7 +55,7 @@ pub(super) struct Neighbourhood {
 
 impl Neighbourhood {
     /// Call sites are left out of the triggers, because any rebuild changes them. For the same reason, preemptions
-    /// are widened.
+    /// are widened, and they last to the end so that more requests meet them.
     pub(super) fn new(repro: &Scenario, anomaly: &Anomaly, situation: &Situation) -> Neighbourhood {
         let (mut scenario, mut situation) = (repro.clone(), situation.clone());
         if let Faults::Planned(_) = scenario.faults {
@@ -67,8 +67,10 @@ impl Neighbourhood {
         }
         if let Faults::Scripted(faults) = &mut scenario.faults {
             faults.iter_mut().for_each(remove_site);
-            for preemption in faults.iter_mut().filter_map(preemption_mut) {
+            for timed in faults.iter_mut() {
+                let Some(preemption) = preemption_mut(timed) else { continue };
                 *preemption = preemption.widened();
+                timed.lasts = timed.lasts.max(repro.time.saturating_sub(timed.at));
             }
         }
         Neighbourhood { scenario, anomaly: anomaly.clone(), situation }

@@ -65,10 +65,9 @@ impl Cluster {
         Some(result).filter(|result| result.is_success() || !has_ended())
     }
 
-    /// The CPU time of the test on a node, if all of its threads wait without a timeout.
-    pub(crate) fn cpu_time_of_blocked_test(&self, node: usize) -> Option<Duration> {
-        let test = self.nodes[node].lock().commands.last()?.upgrade()?;
-        test.cpu_time_if_blocked()
+    /// The process that runs the latest test command on a node.
+    pub(crate) fn test_process(&self, node: usize) -> Option<Arc<dyn Process>> {
+        self.nodes[node].lock().commands.last()?.upgrade()
     }
 
     /// `log` is relative to the run directory.

@@ -45,6 +45,8 @@ struct Results {
     succeeded: BTreeMap<usize, Duration>,
     /// Whether an execution did not run to its end, which rules out the `finally` commands.
     has_incomplete: bool,
+    /// The state in which a single test hangs, and its duration until then. It may exit once it has printed its stacks.
+    hang: Option<(CommandStatus, Duration)>,
 }
 
 impl Commands {
@@ -192,6 +194,10 @@ impl Commands {
                 Some(result) => (CommandStatus::Unfinished, result.description),
             },
             status = interruption => (status, format!("it was still running after {:.1?}", began.elapsed())),
+        };
+        let (status, ending) = match self.results.lock().hang.take() {
+            Some((hang, duration)) => (hang, format!("it was still running after {duration:.1?}")),
+            None => (status, ending),
         };
         record.status = status;
         let outcome = match status {

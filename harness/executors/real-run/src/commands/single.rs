@@ -8,6 +8,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use super::{Commands, log_name};
 use crate::RunError;
 use crate::error::LogTail;
+use crate::phases::STACKS_TIME;
 
 /// The time in which the faults at the start of the schedule take effect.
 const START_DELAY: Duration = Duration::from_millis(2);
@@ -32,12 +33,22 @@ impl Commands {
         Err(RunError::Commands(format!("the test's command did not run: {}{output}", record.description)))
     }
 
-    /// Waits until the test has deadlocked or exceeded its time limit.
+    /// Waits until the test hangs, and lets it print its stacks.
     async fn watch_single(&self) -> CommandStatus {
+        let began = Instant::now();
+        let status = self.wait_for_hang().await;
+        self.results.lock().hang = Some((status, began.elapsed()));
+        if self.cluster.test_process(0).is_some_and(|test| test.request_stacks(true)) {
+            sleep(STACKS_TIME).await;
+        }
+        status
+    }
+
+    async fn wait_for_hang(&self) -> CommandStatus {
         let (deadline, mut earlier) = (Instant::now() + self.cluster.scaled(self.plan.timeout), None);
         while Instant::now() < deadline {
             sleep_until(deadline.min(Instant::now() + DEADLOCK_INTERVAL)).await;
-            let cpu_time = self.cluster.cpu_time_of_blocked_test(0);
+            let cpu_time = self.cluster.test_process(0).and_then(|test| test.cpu_time_if_blocked());
             if cpu_time.is_some() && cpu_time == earlier {
                 return CommandStatus::Deadlocked;
             }
