@@ -7,11 +7,15 @@ use std::time::Duration;
 use duress_checker_api::text::count;
 use duress_fault::Kind;
 use duress_hunt::Repro;
+use duress_logs::one_line;
 use duress_scenario::{Faults, Options, Scenario};
 
 use crate::files::read;
 use crate::project::{self, Project};
 use crate::{Engine, Failure, RunDir};
+
+/// A summary cuts the command of a single test after this many characters.
+const MAX_COMMAND_CHARS: usize = 200;
 
 /// Like [`resolve`], and draws a random seed if the scenario has none.
 pub fn load(engine: &Engine, file: Option<&Path>, options: &Options) -> Result<Scenario, Failure> {
@@ -115,6 +119,10 @@ pub fn describe(scenario: &Scenario) -> String {
 
 /// Like [`describe`], with the given description of the faults.
 pub fn describe_with(scenario: &Scenario, faults: &str) -> String {
+    if scenario.workload.runs_single_test() {
+        let command = one_line(&scenario.workload.options.words("command").join(" "), MAX_COMMAND_CHARS);
+        return format!("{}: `{command}` on one host, seed {}", scenario.name, scenario.seed.unwrap_or_default());
+    }
     let bug = scenario.target.bug().map(|bug| format!("planted bug: {}. {}\n", bug.name, bug.about));
     format!(
         "{}{}: {}, {} workload, {} on {}, {}, {}, seed {}",

@@ -47,6 +47,7 @@ impl<'a> Progress<'a> {
         } else if matches!(hunt.scenario().faults, Faults::Scripted(_)) && !draws_faults {
             println!("Every run follows the script. Use --faults or --also for random faults.");
         }
+        let has_clusters = backend.is_some() && !hunt.scenario().workload.runs_single_test();
         let is_adaptive =
             options.jobs.is_none() && hunt.jobs() > 1 && backend.as_deref().is_some_and(|name| name != SIM);
         let limits =
@@ -55,7 +56,7 @@ impl<'a> Progress<'a> {
             "Backend {}: {} search, up to {} at once{}, for at most {}",
             backend.as_deref().unwrap_or(SIM),
             hunt.search(),
-            text::count(hunt.jobs(), if backend.is_some() { "cluster" } else { "run" }),
+            text::count(hunt.jobs(), if has_clusters { "cluster" } else { "run" }),
             if is_adaptive { " as CPU load allows" } else { "" },
             limits.into_iter().flatten().collect::<Vec<_>>().join(" or ")
         );
@@ -66,7 +67,7 @@ impl<'a> Progress<'a> {
         if !matches!(resume, Resume::No) {
             println!("Resuming after {}", text::count(hunt.earlier_runs() as usize, "run"));
         }
-        if backend.is_some() && !hunt.scenario().workload.runs_single_test() {
+        if has_clusters {
             println!();
             self.set_ticker(
                 hunt.directory().map(|hunt| report_slow_runs(hunt.path().join(RunDir::HUNT_RUNS), self.began)),

@@ -12,6 +12,7 @@ use duress_stream::{Detail, EventStream, Message, Payload, StreamEvent};
 
 use crate::faults::last_exit;
 use crate::selection::Selection;
+use crate::thread_dumps;
 use crate::values::{Marks, words};
 use crate::witness::Witness;
 
@@ -137,7 +138,8 @@ impl Ranking<'_> {
         let first_fault = self.run.faults.iter().filter_map(|fault| fault.start).min();
         let started = self.run.phase_start(Phase::Main).filter(|main| first_fault.is_none_or(|fault| *main <= fault));
         let (mut lines, mut counts, mut at_start) = (Vec::new(), BTreeMap::<u64, f64>::new(), BTreeSet::new());
-        for (position, event) in selection.between(Time(0), self.end).chain(selection.at(selection.stream.untimed())) {
+        let end = thread_dumps::time_before_dump(selection.stream).map_or(self.end, |time| time.min(self.end));
+        for (position, event) in selection.between(Time(0), end).chain(selection.at(selection.stream.untimed())) {
             let Detail::Log { text, sidecar } = &event.detail else { continue };
             let shape = shape(text);
             *counts.entry(shape).or_default() += 1.0;

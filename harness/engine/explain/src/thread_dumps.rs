@@ -1,6 +1,7 @@
 //! Finds the blocked threads in the stacks that the JVM, Go or Python has printed for a hung program.
 
-use duress_stream::Detail;
+use duress_core::history::Time;
+use duress_stream::{Detail, EventStream};
 
 use crate::selection::Selection;
 
@@ -65,6 +66,18 @@ impl Part {
         }
         None
     }
+}
+
+/// The last time before a JVM printed its threads. Apart from the blocked threads, that dump explains nothing.
+pub(crate) fn time_before_dump(stream: &EventStream) -> Option<Time> {
+    // A line with the date precedes the heading.
+    const DATE_LINE_NS: u64 = 1_000_000;
+    for event in stream.events() {
+        if matches!(&event.detail, Detail::Log { text, .. } if text.starts_with("Full thread dump ")) {
+            return Some(Time(event.time?.0.saturating_sub(DATE_LINE_NS)));
+        }
+    }
+    None
 }
 
 /// Adds the last blocked threads, each with the line at which it waits. The first ones usually only wait for those.

@@ -31,13 +31,16 @@ pub fn record(directory: &RunDir) -> Option<SimulationRecord> {
     files::read_json(&directory.path().join(RECORD_FILE))
 }
 
-/// A function that replaces the simulation's paths in a text with those of this machine.
+/// A function that replaces the simulation's paths in a text with those of this machine. Those in the directory of the
+/// tests become relative to it.
 pub(crate) fn user_paths(directory: &RunDir) -> impl Fn(&str) -> String + use<> {
+    const TEST_DIRECTORY: &str = "/duress/checkout/";
     let with_run = |record: SimulationRecord| {
         record.files.into_iter().chain([(super::RUN_DIRECTORY.into(), directory.path().into())])
     };
     let paths = record(directory).into_iter().flat_map(with_run).map(|(from, to)| (from, to.display().to_string()));
     let mut paths: Vec<(String, String)> = paths.filter(|(from, to)| from != to && !from.is_empty()).collect();
+    paths.push((TEST_DIRECTORY.into(), String::new()));
     // One path may be the start of another.
     paths.sort_by_key(|(from, _)| std::cmp::Reverse(from.len()));
     move |mut rest| {

@@ -178,7 +178,7 @@ impl ProgramExecutor<'_> {
             consequences: failed.consequences.iter().map(Into::into).collect(),
             needs_repro: example.origin.recipe().is_some() || self.failing_neighbour(&example.origin).is_some(),
             remarks: self.remarks(&example.origin, (original, first), shrunk, reruns),
-            schedule: schedule(&shrunk.scenario).iter().map(describe_fault).collect(),
+            schedule: describe_schedule(&shrunk.scenario),
             ..FindingRecord::new(
                 &example.anomaly,
                 original.seed.unwrap_or_default(),
@@ -293,6 +293,9 @@ pub(super) fn explain(record: &mut FindingRecord, directory: &RunDir, outcome: &
 
 fn describe_size(scenario: &Scenario, outcome: &RunOutcome) -> String {
     let CaseSize { faults, nodes, operations, .. } = size(scenario, outcome);
+    if scenario.workload.runs_single_test() {
+        return text::count(faults, "fault");
+    }
     let clients = scenario.workload.concurrency().into();
     let counts = [(faults, "fault"), (nodes.into(), "node"), (clients, "client"), (operations, "operation")];
     let length = match scenario.rounds() {
@@ -311,6 +314,19 @@ fn size(scenario: &Scenario, outcome: &RunOutcome) -> CaseSize {
         operations: outcome.operations.iter().map(|count| *count as usize).sum(),
         random_messages: 0,
     }
+}
+
+/// A line for each fault. Those of a single test last for all of it.
+pub(super) fn describe_schedule(scenario: &Scenario) -> Vec<String> {
+    let mut lines = Vec::new();
+    for timed in schedule(scenario) {
+        if scenario.workload.runs_single_test() && timed.at.is_zero() && timed.lasts >= scenario.time {
+            lines.push(format!("during the test: {:#}", timed.fault));
+        } else {
+            lines.push(describe_fault(&timed));
+        }
+    }
+    lines
 }
 
 pub(super) fn describe_fault(timed: &TimedFault) -> String {

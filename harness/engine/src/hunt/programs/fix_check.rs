@@ -12,7 +12,7 @@ use duress_hunt::{Anomaly, FindingRecord, GRACE, HuntProgress};
 use duress_scenario::Scenario;
 
 use super::cluster::ClusterRunner;
-use super::finding::{describe_fault, explain};
+use super::finding::{describe_fault, describe_schedule, explain};
 use super::outcome::RunOutcome;
 use super::pin::schedule;
 use super::probe::{Findings, Goal, Probe};
@@ -164,7 +164,7 @@ impl FixCheck<'_> {
         let mut record = FindingRecord::new(anomaly, seed, failed.class, failed.summary_of(anomaly).into());
         record.needs_repro = true;
         record.remarks = vec!["It is a run near another repro, and was not shrunk.".into()];
-        record.schedule = schedule(scenario).iter().map(describe_fault).collect();
+        record.schedule = describe_schedule(scenario);
         let mut header = ReproHeader::new(anomaly.clone(), run.as_ref(), self.provenance.checkout.clone());
         let target = self.reproduction().target;
         header.reproduction = outcome.reproduction(None).map(|own| Reproduction { target, ..own });

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use duress_core::history::commands::CommandStatus;
+use duress_core::plugin::admin::Step;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::{Commands, log_name};
+use super::Commands;
 use crate::RunError;
-use crate::error::LogTail;
 use crate::phases::STACKS_TIME;
 
 /// The time in which the faults at the start of the schedule take effect.
@@ -15,7 +15,6 @@ const START_DELAY: Duration = Duration::from_millis(2);
 /// The test is examined at this interval. Threads that have not run between two examinations, and have no timeouts, could
 /// only be woken by a timer with a longer period.
 const DEADLOCK_INTERVAL: Duration = Duration::from_secs(30);
-const SHOWN_LINES: usize = 10;
 
 impl Commands {
     /// Runs the test to its end.
@@ -29,8 +28,11 @@ impl Commands {
         if record.status != CommandStatus::Unfinished {
             return Ok(());
         }
-        let output = LogTail::read(&self.cluster.directory.join(log_name(&record.host, 1))).indented(SHOWN_LINES);
-        Err(RunError::Commands(format!("the test's command did not run: {}{output}", record.description)))
+        let program = match &self.all[0].step {
+            Step::SingleTest { words, .. } => words.first().map_or("", String::as_str),
+            _ => "",
+        };
+        Err(RunError::Commands(format!("the test's program {program:?} did not run: {}", record.description)))
     }
 
     /// Waits until the test hangs, and lets it print its stacks.
