@@ -145,7 +145,7 @@ impl HuntArgs {
         request.tries = tries.map_or(request.tries, usize::from);
         request.confirm = confirm.map_or(request.confirm, usize::from);
         request.resume = if self.resume { Resume::Latest } else { Resume::No };
-        request.source.clone_from(&self.scenario_args.scenario);
+        request.source = self.project.source(&self.scenario_args);
         let options = &mut request.options;
         (options.seeds, options.search, options.keep_going) = (self.seeds, self.search, self.keep_going);
         (options.corpus, options.also, options.jobs) =

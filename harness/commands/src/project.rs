@@ -3,7 +3,7 @@
 use std::fs::File;
 use std::io::Read;
 use std::os::unix::fs::MetadataExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use duress_core::history::commands::UnrepeatableTests;
 use duress_engine::Failure;
@@ -13,6 +13,19 @@ use duress_scenario::Scenario;
 use crate::args::{ProjectArgs, ScenarioArgs};
 use crate::frontend::engine;
 use crate::options;
+
+/// The files that mark the root of a project without a scenario.
+const MANIFESTS: [&str; 9] = [
+    "go.mod",
+    "Cargo.toml",
+    "pyproject.toml",
+    "setup.py",
+    "package.json",
+    "pom.xml",
+    "build.gradle",
+    "CMakeLists.txt",
+    "Makefile",
+];
 
 impl ProjectArgs {
     /// The scenario that all arguments describe, without drawing a seed.
@@ -37,6 +50,24 @@ impl ProjectArgs {
     /// Whether the arguments are a command without a project.
     pub(crate) fn is_single_test(&self, args: &ScenarioArgs) -> bool {
         args.scenario.is_none() && !self.command.is_empty() && self.test.is_none() && self.audit.is_none()
+    }
+
+    /// The file by which a stored run finds another checkout. For a single test, a manifest is preferred to a file of the
+    /// command, which a checkout may lack before its build.
+    pub(crate) fn source(&self, args: &ScenarioArgs) -> Option<PathBuf> {
+        if !self.is_single_test(args) {
+            return args.scenario.clone();
+        }
+        let mut files: Vec<&Path> = MANIFESTS.iter().map(Path::new).collect();
+        // pytest names a test as `FILE::NAME`.
+        files.extend(self.command.iter().filter_map(|word| word.split("::").next()).map(Path::new));
+        let current = std::env::current_dir().ok()?.canonicalize().ok()?;
+        for file in files {
+            if file.is_file() && file.canonicalize().is_ok_and(|file| file.starts_with(&current)) {
+                return Some(file.into());
+            }
+        }
+        None
     }
 
     /// Takes a single word after `--` for the scenario, if none precedes it and the word is no program.

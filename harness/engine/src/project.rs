@@ -22,7 +22,7 @@ const COMPOSE_FILES: [&str; 4] = ["compose.yaml", "compose.yml", "docker-compose
 pub struct Project {
     /// The working directory of the command, or else the directory of the scenario file.
     pub root: PathBuf,
-    /// The scenario file, relative to `root`.
+    /// The scenario file, relative to `root`. A single test has none, so another file of its project stands in.
     pub file: PathBuf,
 }
 

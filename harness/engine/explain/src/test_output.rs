@@ -14,11 +14,12 @@ const LAST_LINES: usize = 2;
 
 /// The starts of the lines with which pytest, unittest, `go test`, `cargo test` and Jest report a failure.
 #[rustfmt::skip]
-const STARTS: [&str; 10] = [
-    "E  ", "FAIL: ", "ERROR: ", "--- FAIL", "assertion ", "left:", "right:", "Expected:", "Received:", "● ",
+const STARTS: [&str; 12] = [
+    "E  ", "FAIL: ", "ERROR: ", "--- FAIL", "panic: ", "fatal error: ", "assertion ", "left:", "right:", 
+    "Expected:", "Received:", "● ",
 ];
 /// The same for parts of lines.
-const PARTS: [&str; 5] = ["Error: ", "Exception: ", "AssertionError", "_test.go:", "panicked at"];
+const PARTS: [&str; 6] = ["Error: ", "Exception: ", "AssertionError", ": Assertion `", "_test.go:", "panicked at"];
 
 /// Adds the assertion of the last test that failed before the violation.
 pub(crate) fn add(selection: &mut Selection<'_>, report: &Report) {
@@ -51,5 +52,9 @@ pub(crate) fn add(selection: &mut Selection<'_>, report: &Report) {
 
 fn is_assertion(line: &str) -> bool {
     let line = line.trim_start();
+    // A frame of a goroutine's stack has no message after its file and line.
+    if line.starts_with("\\t") && line.contains(".go:") && !line.contains(": ") {
+        return false;
+    }
     STARTS.iter().any(|start| line.starts_with(start)) || PARTS.iter().any(|part| line.contains(part))
 }

@@ -132,7 +132,7 @@ pub struct HuntRequest {
     pub preceding: u64,
     /// The earlier results.
     pub resume: Resume,
-    /// The scenario's file, by which a repro finds its programs in another checkout.
+    /// The scenario's file, or another of its project, by which a repro finds its programs in another checkout.
     pub source: Option<PathBuf>,
     /// Lets another thread watch or stop the hunt.
     pub progress: Arc<HuntProgress>,

@@ -26,7 +26,7 @@ impl TargetOrigin {
     /// The origin of the target in a repro of a hunt of `source`. `None` if that is no file of the user's, or is only valid
     /// together with the hunt's options.
     pub(crate) fn new(engine: &Engine, repro: &Scenario, source: &Path, project: &Project) -> Option<TargetOrigin> {
-        if Project::recorded_for(source).is_some() {
+        if repro.workload.runs_single_test() || Project::recorded_for(source).is_some() {
             return None;
         }
         let source = source.canonicalize().ok()?;

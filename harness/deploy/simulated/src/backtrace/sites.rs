@@ -17,9 +17,10 @@ use super::callers::{Callers, RUNTIME_PREFIXES, runs_interpreter, source_name};
 use crate::coverage::is_own_library;
 use crate::sandbox::BASE;
 
-/// The packages of Go's standard library that [`RUNTIME_PREFIXES`] lacks, and the prefix of its compiler's own functions.
-const GO_PACKAGES: &str = "bytes compress container context crypto database encoding errors flag fmt hash io log math mime \
-    net os path reflect regexp sort strconv strings sync testing text time type unicode vendor";
+/// The first elements of the paths of Go's standard library, and the prefixes of its compiler's own functions.
+const GO_PACKAGES: &str = "archive bufio bytes cmp compress container context crypto database debug embed encoding errors \
+    expvar flag fmt go hash html image index internal io iter log maps math mime net os path plugin reflect regexp runtime \
+    slices sort strconv strings sync syscall testing text time type unicode unique vendor weak";
 /// The limits on a sample of one file: the code that is decoded, and the sites. A breakpoint takes a few microseconds to set.
 const MAX_DECODED_BYTES: u64 = 4 << 20;
 const MAX_SITES: usize = 10_000;
@@ -183,9 +184,37 @@ fn is_standard_library(function: &str, is_go: bool) -> bool {
     if RUNTIME_PREFIXES.iter().any(|prefix| function.starts_with(prefix)) {
         return true;
     }
-    // The assembly routines of Go's runtime have no package.
-    match function.split_once(['.', '/', ':']) {
-        Some((package, _)) => is_go && GO_PACKAGES.split_whitespace().any(|listed| listed == package),
-        None => is_go,
+    if !is_go {
+        return false;
+    }
+    // The receiver and the type arguments may have paths of their own.
+    let name = function.split(['(', '[']).next().unwrap_or(function);
+    // A module's path starts with a host, such as `go.etcd.io`. The assembly routines of the runtime have no package.
+    match name.split_once([':', '/']).or_else(|| name.split_once('.')) {
+        Some((first, _)) => first.starts_with("type..") || GO_PACKAGES.split_whitespace().any(|listed| listed == first),
+        None => true,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::is_standard_library;
+
+    #[test]
+    fn functions_of_go_belong_to_the_first_element_of_their_path() {
+        for (function, is_standard) in [
+            ("go/parser.init", true),
+            ("sync.(*Mutex).Lock", true),
+            ("slices.Sort[example.org/store.Key]", true),
+            ("type:.eq.example.org/store.Key", true),
+            ("type..eq.example.org/store.Key", true),
+            ("memeqbody", true),
+            ("main.main", false),
+            ("store/cache.(*Cache).Get", false),
+            ("go.etcd.io/etcd/raft.(*node).run", false),
+            ("net.example/store.Open", false),
+        ] {
+            assert_eq!(is_standard_library(function, true), is_standard, "{function}");
+        }
     }
 }

@@ -136,7 +136,7 @@ impl<'a> ClusterRunner<'a> {
     /// Summarizes a finished run of `scenario`, and deletes its needless files. Returns `None` if it was interrupted.
     pub(super) fn outcome(&self, scenario: &Scenario, mut run: BatchRun, purpose: Purpose) -> Option<RunOutcome> {
         if let (Some(races), Some(record)) = (&self.races, &mut run.simulation) {
-            lock(races).add_record(record);
+            lock(races).add_record(scenario, record);
         }
         let (mut failed, had_coverage) = (self.violations(scenario, &run), has_breakpoints(&run));
         let is_searched = matches!(purpose, Purpose::Regression | Purpose::Search);
@@ -284,7 +284,7 @@ impl Runner for ClusterRunner<'_> {
 
     fn execute(&self, scenario: &Scenario, purpose: Purpose, is_overdue: IsOverdue<'_>) -> Option<RunOutcome> {
         let races = self.races.as_ref().filter(|_| races::is_race_run(scenario));
-        let profile = races.is_some_and(|races| lock(races).start_run(purpose));
+        let profile = races.is_some_and(|races| lock(races).start_run(scenario, purpose));
         let options = self.batch.is_simulated().then(|| SimulationOptions { profile, ..self.options(purpose) });
         self.outcome(scenario, self.batch.launch(scenario, RunDir::HUNT_RUNS, options.as_ref(), is_overdue), purpose)
     }

@@ -10,7 +10,7 @@ use duress_core::seed::Seed;
 use duress_fault::{Fault, HostFault, Kind, Preemption, Selector, Share, TimedFault};
 use duress_hunt::Purpose;
 use duress_hunt::guided::Recipe;
-use duress_program_sim_api::SimulationRecord;
+use duress_program_sim_api::{SharedInstruction, SimulationRecord};
 use duress_scenario::{Faults, Scenario, Target};
 
 use super::candidates::Candidates;
@@ -36,6 +36,11 @@ const MAX_HOLD: Duration = Duration::from_millis(20);
 /// to let another goroutine run. The longest are those of a busy CI runner.
 const MAX_TEST_FAULTS: usize = 16;
 const TEST_HOLDS: (Duration, Duration) = (Duration::from_millis(2), Duration::from_millis(50));
+/// Every so many runs of a single test get a profile, which adds between a third and all of a run's cost. One execution
+/// takes only one side of each branch, unlike the many requests to a server.
+const TEST_PROFILE_INTERVAL: u32 = 4;
+/// The share of the runs of a single test that keep the faults with which their first instruction was reached.
+const KEPT_FAULTS_SHARE: f64 = 0.5;
 /// The share of the faults that leave out some executions. The others hold all threads that run the same code alike.
 const PARTIAL_SHARE: f64 = 0.4;
 /// The CPUs of each host, unless the scenario sets them. Go and thread pools need a spare one for each held thread.
@@ -132,20 +137,25 @@ impl RaceSearch {
 
     /// Notes the start of a run for races, and returns whether it gets a profile. Later profiles see the code that only a
     /// preemption leads to, and other samples of a large program.
-    pub(super) fn start_run(&mut self, purpose: Purpose) -> bool {
+    pub(super) fn start_run(&mut self, scenario: &Scenario, purpose: Purpose) -> bool {
         if purpose != Purpose::Search {
             return self.profiles == 0;
         }
         self.started += 1;
         self.started.is_power_of_two()
+            || (scenario.workload.runs_single_test() && self.started.is_multiple_of(TEST_PROFILE_INTERVAL))
     }
 
     /// Takes the threads and the profile from the record of any run.
-    pub(super) fn add_record(&mut self, record: &mut SimulationRecord) {
+    pub(super) fn add_record(&mut self, scenario: &Scenario, record: &mut SimulationRecord) {
         self.has_threads |= record.has_threads;
         if let Some(instructions) = record.shared_instructions.take() {
             self.profiles += 1;
-            self.candidates.add(instructions);
+            let faults = match &scenario.faults {
+                Faults::Scripted(faults) if scenario.workload.runs_single_test() => faults.as_slice(),
+                _ => &[],
+            };
+            self.candidates.add(instructions, faults);
         }
     }
 
@@ -196,8 +206,16 @@ impl RaceSearch {
         let mut faults = Vec::new();
         for number in 1..=count {
             let hold = choices.decide(&[number]).log_uniform(TEST_HOLDS.0.as_secs_f64(), TEST_HOLDS.1.as_secs_f64());
-            let Some(fault) = self.fault(choices, number, whole_millis(Duration::from_secs_f64(hold))) else { break };
-            faults.push(TimedFault::new(number, Duration::ZERO, time, fault));
+            let (hold, choices) = (whole_millis(Duration::from_secs_f64(hold)), choices_of_fault(choices, number));
+            let Some(candidate) = self.candidates.choose(choices) else { break };
+            faults.push(TimedFault::new(number, Duration::ZERO, time, fault_at(&candidate.instruction, choices, hold)));
+            let keeps_faults = number == 1 && choices.derive("kept").decide(&[0]).chance(KEPT_FAULTS_SHARE);
+            if keeps_faults && !candidate.reached_with.is_empty() {
+                for (kept, number) in candidate.reached_with.iter().take(MAX_TEST_FAULTS).zip(2..) {
+                    faults.push(TimedFault::new(number, Duration::ZERO, time, kept.fault.clone()));
+                }
+                break;
+            }
         }
         faults
     }
@@ -213,21 +231,25 @@ impl RaceSearch {
         for (index, number) in (0..slots * FAULTS_AT_ONCE).zip(1..) {
             let intervals = choices.decide(&[number]).log_uniform(HOLD_INTERVALS.0, HOLD_INTERVALS.1);
             let hold = whole_millis(interval.mul_f64(intervals)).clamp(MIN_HOLD, MAX_HOLD);
-            let Some(fault) = self.fault(choices, number, hold) else { break };
+            let choices = choices_of_fault(choices, number);
+            let Some(candidate) = self.candidates.choose(choices) else { break };
+            let fault = fault_at(&candidate.instruction, choices, hold);
             faults.push(TimedFault::new(number, duration * (index / FAULTS_AT_ONCE) as u32, duration, fault));
         }
         (time, faults)
     }
+}
 
-    /// Preempts at most about once between two system calls.
-    fn fault(&mut self, choices: Seed, number: u64, hold: Duration) -> Option<Fault> {
-        let choices = Seed(choices.derive("fault").decide(&[number]).bits());
-        let instruction = self.candidates.choose(choices)?;
-        let rarity = if choices.derive("partial").decide(&[0]).chance(PARTIAL_SHARE) { 3 } else { 1 };
-        let share = Share::ppm(Share::ALL.parts() / (rarity * instruction.repetitions.max(1)));
-        let preemption = Preemption::at(&instruction.code, hold).or_within(instruction.function.as_deref());
-        Some(on_all_nodes(preemption.with_share(share)))
-    }
+fn choices_of_fault(choices: Seed, number: u64) -> Seed {
+    Seed(choices.derive("fault").decide(&[number]).bits())
+}
+
+/// Preempts at most about once between two system calls.
+fn fault_at(instruction: &SharedInstruction, choices: Seed, hold: Duration) -> Fault {
+    let rarity = if choices.derive("partial").decide(&[0]).chance(PARTIAL_SHARE) { 3 } else { 1 };
+    let share = Share::ppm(Share::ALL.parts() / (rarity * instruction.repetitions.max(1)));
+    let preemption = Preemption::at(&instruction.code, hold).or_within(instruction.function.as_deref());
+    on_all_nodes(preemption.with_share(share))
 }
 
 fn on_all_nodes(preemption: Preemption) -> Fault {

@@ -23,6 +23,8 @@ use crate::replay::Rate;
 
 /// A measurement ends after this many runs for each failing run that it waits for.
 const MAX_RUNS_PER_HIT: u32 = 25;
+/// The same for a single test. It meets its race at most once, so two preemptions at random places rarely show it.
+const MAX_TEST_RUNS_PER_HIT: u32 = 100;
 /// The number of seeds with which a variant with more load must fail once.
 const LOAD_TRIES: usize = 4;
 /// The factor for the original rate, in the variant with the most load. The chance of a race in each request grows with it.
@@ -84,7 +86,9 @@ impl Reduction<'_> {
 
     /// The rate of the best run, if it could be measured at all.
     pub(super) fn rate(&self, hits: u32) -> Option<Rate> {
-        Some(self.measure(hits, hits.saturating_mul(MAX_RUNS_PER_HIT))).filter(|rate| rate.runs > 0)
+        let is_test = self.best.scenario.workload.runs_single_test();
+        let runs_per_hit = if is_test { MAX_TEST_RUNS_PER_HIT } else { MAX_RUNS_PER_HIT };
+        Some(self.measure(hits, hits.saturating_mul(runs_per_hit))).filter(|rate| rate.runs > 0)
     }
 
     fn variant(&self) -> Variant {
