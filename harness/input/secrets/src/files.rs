@@ -124,6 +124,22 @@ impl Files {
         }
     }
 
+    /// Adds the files of a command that runs in `here` and may read anything there: the whole folder if it fits, and the
+    /// files that the words name, which may be in a folder such as `target`.
+    pub(crate) fn add_command<'a>(&mut self, words: impl Iterator<Item = &'a str>) {
+        let here = self.here.clone();
+        for word in words {
+            let path = normalize(&here.join(word.split(is_separator).next().unwrap_or(word)));
+            if path.starts_with(&here) && path.is_file() {
+                self.add(&path, false);
+            }
+        }
+        if !self.add(&here, true) {
+            self.external.insert(here);
+        }
+        self.add_includes();
+    }
+
     /// The existing paths that `text` names, as `{here}/…` or as an absolute path.
     fn references(&self, text: &str) -> Vec<(Range<usize>, PathBuf)> {
         /// How many separators a path may contain, such as the spaces of `my server.conf`.

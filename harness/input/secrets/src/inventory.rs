@@ -43,6 +43,10 @@ impl Inventory {
             None => Files::collect(&texts, "/".as_ref(), Reach::Nothing),
         };
         files.add_loaded(loaded);
+        if reach == Reach::Everything && scenario["workload"]["when"] == "once" {
+            let words = scenario["workload"]["command"].as_sequence().into_iter().flatten();
+            files.add_command(words.filter_map(Value::as_str));
+        }
         let mut inventory = Inventory { here, files, secret_files: compose_secret_files(&scenario), secrets };
         inventory.search_files();
         let contents = inventory.files.packed.values().filter_map(files::Input::text);

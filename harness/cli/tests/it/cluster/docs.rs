@@ -174,6 +174,7 @@ page_tests! {
     maelstrom: "docs/maelstrom.md", ("userns", "python3");
     operators: "docs/operators.md", ("userns", "ptrace", "curl");
     own_system: "docs/own-system.md", ("userns", "python3");
+    races: "docs/races.md", ("x86_64", "userns", "ptrace", "go");
     regression_tests: "docs/regression-tests.md", ("x86_64", "userns", "ptrace", "python3");
     simulation: "docs/simulation.md", ("x86_64", "userns", "ptrace", "python3", "redis-server");
     troubleshooting: "docs/troubleshooting.md", ("userns");

@@ -11,6 +11,7 @@ use serde_json::Value;
 
 use super::failures::store;
 use super::runtimes::{simulate, tokio_node, tool};
+use super::single_tests::{flaky, hunt};
 use crate::support::{TIMEOUT, Workspace, eventually, kill, reap, root, start, transcript};
 
 /// Replays the latest run of a scenario, calls `client` with the directory of the socket, and checks that the run is
@@ -95,6 +96,17 @@ fn a_run_of_threads_continues_unchanged_after_gdb_detaches() {
     let output = debug(&workspace, "tokio", "--until 200ms --gdb n1", |directory| gdb(directory, &commands));
     assert_eq!(output.split("\nThread ").filter(|thread| thread.contains("worker::run")).count(), 4, "{output}");
     assert_shows(&output, &["hit Breakpoint 1", "detached]"]);
+}
+
+#[requires("userns", "gdb", "cc")]
+#[test]
+fn breakpoints_and_steps_at_a_preemption_keep_the_deadlock_of_a_test() {
+    let workspace = flaky();
+    let results = hunt(&workspace, "--runs 200 --shrink 0s --confirm 0", "lock-order", 1);
+    workspace.json(&format!("run {} --backend sim --no-report", results["findings"][0]["repro"].as_str().unwrap()), 1);
+    let commands = ["break lock_both", "continue", "stepi 100", "continue", "backtrace", "detach"];
+    let output = debug(&workspace, "test", "--gdb", |directory| gdb(directory, &commands));
+    assert_shows(&output, &["hit Breakpoint 1, lock_both (", "detached]"]);
 }
 
 #[requires("userns", "cc")]

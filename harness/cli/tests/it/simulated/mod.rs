@@ -33,5 +33,6 @@ mod sandbox;
 mod search;
 mod secrets;
 mod self_tests;
+mod single_tests;
 mod storage;
 mod templates;

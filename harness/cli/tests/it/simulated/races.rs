@@ -20,9 +20,9 @@ fn tickets() -> Workspace {
 }
 
 /// Whether a line of a finding's explanation names the line of the source that has this comment.
-fn shows_line(workspace: &Workspace, finding: &Value, comment: &str) -> bool {
-    let number = workspace.read("tickets.c").lines().position(|line| line.contains(comment)).unwrap() + 1;
-    finding["excerpt"].to_string().contains(&format!("tickets.c:{number}"))
+pub(super) fn shows_line(workspace: &Workspace, source: &str, finding: &Value, comment: &str) -> bool {
+    let number = workspace.read(source).lines().position(|line| line.contains(comment)).unwrap() + 1;
+    finding["excerpt"].to_string().contains(&format!("{source}:{number}"))
 }
 
 #[requires("userns", "cc")]
@@ -33,14 +33,18 @@ fn an_unlocked_increment_shrinks_to_one_preemption_that_replays() {
     let finding = &hunt["findings"][0];
     assert_eq!(violated_properties(&hunt), "unique-ids");
     assert_eq!(finding["excerpt"].to_string().matches("is preempted").count(), 1, "{finding:#}");
-    assert!(shows_line(&workspace, finding, "the racy store"), "{finding:#}");
+    assert!(shows_line(&workspace, "tickets.c", finding, "the racy store"), "{finding:#}");
 
     let replay = format!("replay {} --allow-programs", finding["repro"].as_str().unwrap());
     assert_eq!(workspace.json(&replay, 1)["same_run"], true);
 
-    // The repro names an instruction of one build, so it says nothing about another.
+    // Other builds lack the repro's instruction, so the check preempts anywhere in its function.
+    let check = format!("{replay} --check-fix");
     tool(&workspace, "cc", &["-g", "-O0", "-pthread", "-o", "tickets", "tickets.c"]);
-    workspace.json(&format!("{replay} --check-fix"), 2);
+    workspace.json(&check, 1);
+    workspace.write("tickets.c", &workspace.read("tickets.c").replace("? issue_unlocked()", "? issue_locked(false)"));
+    tool(&workspace, "cc", &["-g", "-O1", "-pthread", "-o", "tickets", "tickets.c"]);
+    workspace.json(&check, 0);
 }
 
 #[requires("userns", "cc")]
@@ -50,7 +54,19 @@ fn a_deadlock_shows_the_lock_for_which_its_threads_wait() {
     let options = "--runs 4 --shrink 0s --confirm 1 --set target.environment.BUG=lock-order";
     let hunt = workspace.json(&format!("{HUNT} {options}"), 1);
     assert_eq!(violated_properties(&hunt), "unavailable");
-    assert!(shows_line(&workspace, &hunt["findings"][0], "the second lock"), "{hunt:#}");
+    assert!(shows_line(&workspace, "tickets.c", &hunt["findings"][0], "the second lock"), "{hunt:#}");
+}
+
+#[requires("userns", "cc")]
+#[test]
+fn a_default_hunt_preempts_threads_unless_it_may_add_no_faults() {
+    let workspace = tickets();
+    for (options, is_preempted) in [("", true), ("--also none", false)] {
+        let line =
+            format!("hunt tickets.yaml --backend sim --jobs 1 --search guided --faults pause --runs 4 {options}");
+        let hunt = workspace.json(&format!("{line} --no-report"), 0);
+        assert_eq!(hunt["real"]["faults"]["preempt"].as_u64() > Some(0), is_preempted, "{hunt:#}");
+    }
 }
 
 #[requires("userns", "cc")]
