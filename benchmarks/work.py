@@ -2,7 +2,8 @@
 """Measures how much default hunts get done in a CPU second, alternating between builds of Duress.
 
 The work of a hunt is the geometric mean of its successful operations and its injected faults. The CPU time is that of the
-whole command, with its servers. A hunt neither stops at a finding nor shrinks it.
+whole command, with its servers. A hunt neither stops at a finding nor shrinks it. It has no runs for races, whose
+hundreds of preemptions would swamp the count of the other faults.
 """
 
 import argparse
@@ -63,9 +64,10 @@ def hunt(binary: Path, system: str, seed: int, seconds: int) -> Rates:
     command += [f"--time-limit={seconds}s", "--keep-going", "--shrink=0s", "--confirm=0", "--json"]
     with tempfile.TemporaryDirectory() as runs:
         before = cpu_seconds()
-        done = subprocess.run(
-            [*command, "--runs-dir", runs], capture_output=True, text=True, timeout=seconds * TIMEOUT_FACTOR, check=False
-        )
+        command += ["--runs-dir", runs]
+        environment = os.environ | {"DURESS_TUNING": "race_share=0,single_node_race_share=0"}
+        timeout = seconds * TIMEOUT_FACTOR
+        done = subprocess.run(command, capture_output=True, text=True, env=environment, timeout=timeout, check=False)
         used = cpu_seconds() - before
     if done.returncode > 2:
         sys.exit(f"the hunt of {system} with {binary} failed:\n{done.stderr or done.stdout}")

@@ -14,7 +14,7 @@ use crate::place::Place;
 /// The starts of the names of the libraries and functions through which C, C++, Rust and Go programs reach a file.
 const RUNTIME_LIBRARIES: [&str; 4] = ["libc.so", "libc-", "libpthread", "libstdc++"];
 #[rustfmt::skip]
-pub(super) const RUNTIME_PREFIXES: [&str; 15] = [
+const RUNTIME_PREFIXES: [&str; 15] = [
     "_", "std::", "core::", "alloc::", "<std::", "<&std::", "<core::", "<alloc::", "syscall.", "runtime.", "runtime/",
     "internal/", "os.", "io.", "bufio.",
 ];
@@ -81,8 +81,12 @@ fn is_unnamed(frame: &StackFrame) -> bool {
 }
 
 fn is_runtime(frame: &StackFrame) -> bool {
-    RUNTIME_LIBRARIES.iter().any(|library| frame.binary.starts_with(library))
-        || RUNTIME_PREFIXES.iter().any(|prefix| frame.function.starts_with(prefix))
+    RUNTIME_LIBRARIES.iter().any(|library| frame.binary.starts_with(library)) || has_runtime_prefix(&frame.function)
+}
+
+pub(super) fn has_runtime_prefix(function: &str) -> bool {
+    // Go names a package outside of any module after its directory, as in `_/home/store`.
+    !function.starts_with("_/") && RUNTIME_PREFIXES.iter().any(|prefix| function.starts_with(prefix))
 }
 
 /// The name that a function has at every optimization level.

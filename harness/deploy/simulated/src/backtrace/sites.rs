@@ -13,7 +13,7 @@ use duress_program_sim_api::SharedInstruction;
 use duress_supervisor::{Context, Tid};
 
 use super::binary::{Binary, has_name};
-use super::callers::{Callers, RUNTIME_PREFIXES, runs_interpreter, source_name};
+use super::callers::{Callers, has_runtime_prefix, runs_interpreter, source_name};
 use crate::coverage::is_own_library;
 use crate::sandbox::BASE;
 
@@ -181,11 +181,8 @@ fn fits_scenario(name: &str) -> bool {
 }
 
 fn is_standard_library(function: &str, is_go: bool) -> bool {
-    if RUNTIME_PREFIXES.iter().any(|prefix| function.starts_with(prefix)) {
-        return true;
-    }
     if !is_go {
-        return false;
+        return has_runtime_prefix(function);
     }
     // The receiver and the type arguments may have paths of their own.
     let name = function.split(['(', '[']).next().unwrap_or(function);
@@ -210,6 +207,7 @@ mod tests {
             ("type..eq.example.org/store.Key", true),
             ("memeqbody", true),
             ("main.main", false),
+            ("_/home/store.Open", false),
             ("store/cache.(*Cache).Get", false),
             ("go.etcd.io/etcd/raft.(*node).run", false),
             ("net.example/store.Open", false),

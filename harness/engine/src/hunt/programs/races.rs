@@ -178,7 +178,7 @@ impl RaceSearch {
         } else {
             f64::from(own.runs) <= share * f64::from(own.runs + others.runs)
         };
-        let is_taken = is_due && self.is_promising();
+        let is_taken = is_due && share > 0.0 && self.is_promising();
         let cost = if is_taken { &mut self.own } else { &mut self.others };
         cost.runs += 1;
         is_taken
