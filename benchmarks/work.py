@@ -65,7 +65,10 @@ def hunt(binary: Path, system: str, seed: int, seconds: int) -> Rates:
     with tempfile.TemporaryDirectory() as runs:
         before = cpu_seconds()
         command += ["--runs-dir", runs]
-        environment = os.environ | {"DURESS_TUNING": "race_share=0,single_node_race_share=0"}
+        environment = dict(os.environ)
+        # A build without such runs refuses these names.
+        if b"single_node_race_share" in binary.read_bytes():
+            environment["DURESS_TUNING"] = "race_share=0,single_node_race_share=0"
         timeout = seconds * TIMEOUT_FACTOR
         done = subprocess.run(command, capture_output=True, text=True, env=environment, timeout=timeout, check=False)
         used = cpu_seconds() - before

@@ -73,7 +73,7 @@ PYTHON = store("store.py", "install store.py store", {
 C_RACES = Project(["repros/races.c", "repros/races.yaml"], "races.yaml", "cc -O2 -g -pthread races.c -o races", {
     "optimization": [(BUILD, "-O2", "-O0")],
     "log lines": before("races.c", "issue(text);", 'fputs("request\\n", stderr);'),
-    "edit": before("races.c", "issue(text);", "if (request[0] != 'P') break;"),
+    "edit": before("races.c", "issue(text);", "if (request[0] == '#') break;"),
 })
 GO_RACES = Project(["repros/races.go", "repros/races.yaml"], "races.yaml", "CGO_ENABLED=0 go build -o races races.go", {
     "optimization": [(BUILD, "go build", "go build -gcflags='-N -l'")],

@@ -236,6 +236,9 @@ pub struct FindingRecord {
     /// The violations that followed from this one.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub consequences: Vec<Consequence>,
+    /// For a single test, whether it has passed under another schedule.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub flaky: Option<bool>,
     /// The details that only the hunt that made the finding has.
     #[serde(skip)]
     pub local: LocalDetails,
@@ -314,6 +317,7 @@ impl FindingRecord {
             excerpt: Vec::new(),
             stack: Vec::new(),
             consequences: Vec::new(),
+            flaky: None,
             local: LocalDetails::default(),
         }
     }

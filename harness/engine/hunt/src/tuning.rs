@@ -134,7 +134,8 @@ tuning! {
     solo_share: 0.7;
     /// The share of the runs of programs that first heal only a quorum. No other run checks that a quorum suffices.
     quorum_share: 0.4;
-    /// The share of a search of programs with threads that looks for races between those.
+    /// The share of a search of programs with threads that looks for races between those. Most published bugs of
+    /// clusters need other faults, and the races in small servers show within 10 CPU seconds of such runs.
     race_share: 0.15;
     /// The same for a single node, which has far fewer combinations of other faults.
     single_node_race_share: 0.5;

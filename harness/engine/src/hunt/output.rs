@@ -214,6 +214,9 @@ pub struct FindingRow {
     /// The violations that followed from this one.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub consequences: Vec<ConsequenceRow>,
+    /// For a single test, whether it has passed under another schedule.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub flaky: Option<bool>,
     pub explanation: Vec<String>,
     /// The counterexample, step by step.
     pub story: Vec<String>,
@@ -394,6 +397,7 @@ impl From<&FindingRecord> for FindingRow {
             class: record.class,
             summary: record.summary.clone(),
             consequences: record.consequences.iter().cloned().map(ConsequenceRow::from).collect(),
+            flaky: record.flaky,
             explanation: record.explanation.clone(),
             story: record.counterexample.clone(),
             excerpt: record.excerpt.clone(),

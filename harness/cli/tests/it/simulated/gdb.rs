@@ -20,7 +20,7 @@ fn debug<T>(workspace: &Workspace, scenario: &str, options: &str, client: impl F
     let line = format!("replay duress-runs/{scenario}/latest --allow-programs --runs-dir replays --json {options}");
     let [output, errors] = ["output", "errors"].map(|name| File::create(workspace.path(name)).unwrap());
     let mut replay = start(workspace.command(&line).stdout(output).stderr(errors));
-    let errors = eventually(TIMEOUT, || workspace.read("errors"), |text| text.ends_with('\n'));
+    let errors = eventually(TIMEOUT, || workspace.read("errors"), |text| text.ends_with("gdb.sock'\n"));
     let directory = errors.split_once("gdb -cd ").and_then(|(_, rest)| rest.split(' ').next());
     let result = client(workspace.path(directory.unwrap_or_else(|| panic!("{errors}"))).to_str().unwrap());
     reap(&mut replay, TIMEOUT);

@@ -83,7 +83,7 @@ fn a_scripted_preemption_counts_only_if_it_holds_a_thread() {
     let scenario = workspace.read("tickets.yaml");
     for (keys, code) in [
         ("code: pthread_mutex_lock, nth: 3", 0),
-        ("code: pthread_mutex_lock, nth: 9000", 2),
+        ("code: pthread_mutex_lock, nth: 4000", 2),
         ("code: missing_function", 2),
         ("code: pthread_mutex_lock, nth: 3, share: 5%", 255),
     ] {

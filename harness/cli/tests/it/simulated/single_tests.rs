@@ -34,7 +34,7 @@ fn a_race_behind_another_preemption_is_found_and_replays_from_a_bundle() {
     let finding = &results["findings"][0];
     assert_eq!((&finding["signature"], &finding["faults"]), (&"failure".into(), &2.into()), "{finding:#}");
     assert!(shows_line(&workspace, "flaky.c", finding, "the late use"), "{finding:#}");
-    assert!(finding["remarks"][0].as_str().unwrap().starts_with("The test is flaky"), "{finding:#}");
+    assert_eq!(finding["flaky"], true, "{finding:#}");
 
     workspace.json(&format!("bundle {} -o bug.zip", finding["repro"].as_str().unwrap()), 0);
     let recipient = Workspace::new();
@@ -57,7 +57,7 @@ fn the_repro_of_a_deadlock_checks_the_program_of_another_checkout() {
 
     checkout.write("deadlock.repro.yaml", &workspace.read(finding["repro"].as_str().unwrap()));
     let check = "replay deadlock.repro.yaml --allow-programs --check-fix";
-    tool(&checkout, "cc", &["-g", "-O2", "-pthread", "-o", "flaky", "flaky.c"]);
+    tool(&checkout, "cc", &["-g", "-O2", "-fno-inline", "-pthread", "-o", "flaky", "flaky.c"]);
     checkout.json(check, 1);
     checkout.write("flaky.c", &checkout.read("flaky.c").replace("(&second, &first)", "(&first, &second)"));
     tool(&checkout, "cc", &["-g", "-pthread", "-o", "flaky", "flaky.c"]);
@@ -82,7 +82,7 @@ fn a_test_that_never_passes_is_not_called_flaky() {
         let results = hunt(&workspace, "--shrink 0s --confirm 0", case, 1);
         let finding = &results["findings"][0];
         assert_eq!(finding["signature"], signature, "{finding:#}");
-        assert!(finding["remarks"][0].as_str().unwrap().contains("fails under every schedule"), "{finding:#}");
+        assert_eq!(finding["flaky"], false, "{finding:#}");
     }
 }
 

@@ -58,7 +58,7 @@ impl ProgramExecutor<'_> {
         let original = self.failing_neighbour(&example.origin).unwrap_or_else(|| self.scenario(&example.origin));
         let (runner, first) = (&self.opened().1, self.outcome_of(example, &original)?);
         let is_active = || investigates && !runner.batch.is_stopped();
-        let flakiness = if is_active() { self.describe_flakiness() } else { None };
+        let schedules = if is_active() { self.count_schedules() } else { None };
         // A limit says nothing about a run with other faults.
         let shrinks = investigates && !Property::from_name(&anomaly.checker).is_limit();
         let time = if shrinks { self.request.options.shrink } else { Duration::ZERO };
@@ -112,7 +112,10 @@ impl ProgramExecutor<'_> {
         }
         let mut record = self.record(example, (&original, &first), &shrunk, &reruns)?;
         record.needs_repro |= is_substituted;
-        record.remarks.splice(0..0, flakiness);
+        if let Some(schedules) = schedules {
+            record.flaky = Some(schedules.passed > 0);
+            record.remarks.insert(0, schedules.describe());
+        }
         if investigates && !is_substituted {
             self.store_repro(
                 example,

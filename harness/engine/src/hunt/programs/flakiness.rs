@@ -19,9 +19,28 @@ fn has_passed(outcome: &RunOutcome) -> bool {
     outcome.failed.is_empty() && outcome.undecided.is_none()
 }
 
+/// The schedules under which a test has run.
+pub(super) struct Schedules {
+    pub(super) passed: usize,
+    tried: usize,
+}
+
+impl Schedules {
+    pub(super) fn describe(&self) -> String {
+        let Schedules { passed, tried } = *self;
+        if passed > 0 {
+            return format!("The test is flaky: it passed under {passed} of {}.", text::count(tried, "schedule"));
+        }
+        format!(
+            "The test fails under every schedule that was tried ({tried}), so this is no sign of a race. If it passes \
+             outside the simulator, it may lack a variable or a service, or need a longer `workload.within`."
+        )
+    }
+}
+
 impl ProgramExecutor<'_> {
-    /// Says under how many schedules the test has passed. `None` for any other hunt.
-    pub(super) fn describe_flakiness(&self) -> Option<String> {
+    /// Counts the schedules of a single test, and tries more until one passes. `None` for any other hunt.
+    pub(super) fn count_schedules(&self) -> Option<Schedules> {
         let runner = &self.opened().1;
         let races = runner.races.as_ref().filter(|_| self.swarm.written.workload.runs_single_test())?;
         let (mut passed, mut tried) = (0, 0);
@@ -42,13 +61,6 @@ impl ProgramExecutor<'_> {
             passed += usize::from(result.get() == Some(true));
             tried += usize::from(result.get().is_some());
         }
-        let schedules = text::count(tried, "schedule");
-        Some(match passed {
-            0 => format!(
-                "The test fails under every schedule that was tried ({tried}), so this is no sign of a race. If it passes \
-                 outside the simulator, it may lack a variable or a service, or need a longer `workload.within`."
-            ),
-            _ => format!("The test is flaky: it passed under {passed} of {schedules}."),
-        })
+        Some(Schedules { passed, tried })
     }
 }
