@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::capabilities::is_simulated;
 use crate::clients::{Clients, SharedGenerator};
-use crate::cluster::{Cluster, MemberStatus};
+use crate::cluster::{Cluster, MemberStatus, STACKS_TIME};
 use crate::commands::Commands;
 use crate::error::LogTail;
 use crate::final_checks::run_final_checks;
@@ -29,9 +29,6 @@ use crate::{CommandPlan, ControlChannel, Progress, RealRunSummary, RunError, Run
 
 /// How long actions and membership changes may continue after the stop signal.
 const STOP_GRACE: Duration = Duration::from_secs(2);
-
-/// The time that a hung program gets to print the stacks of its threads.
-pub(crate) const STACKS_TIME: Duration = Duration::from_millis(500);
 
 /// A run whose processes have been started.
 pub(crate) struct Driver<'a> {

@@ -126,6 +126,14 @@ impl<'a> Field<'a> {
         }
     }
 
+    /// A string that can be a name: it is short, not empty, and has no control characters.
+    pub(crate) fn short_text(&self, expected: &str) -> Result<&'a str, Problem> {
+        const MAX_NAME_BYTES: usize = 256;
+        let text = self.text(expected)?;
+        let fits = (1..=MAX_NAME_BYTES).contains(&text.len()) && !text.contains(char::is_control);
+        if fits { Ok(text) } else { Err(self.mismatch(expected)) }
+    }
+
     /// A string, quoted or not. `Null` and `NULL` are words here, as in a command line with SQL.
     pub(crate) fn text(&self, expected: &str) -> Result<&'a str, Problem> {
         match &self.node.value {

@@ -33,7 +33,9 @@ impl ProgramExecutor<'_> {
     fn race_case(&self, swarm: &Swarm, seed: Seed) -> Option<Recipe> {
         let mut races = lock(self.opened().1.races.as_ref()?);
         let tuning = &swarm.tuning;
-        let share = if swarm.base.target.nodes() == 1 { tuning.single_node_race_share } else { tuning.race_share };
+        // The share is that of the whole hunt, so it must not follow a size that varies.
+        let share =
+            if self.swarm.largest().target.nodes() == 1 { tuning.single_node_race_share } else { tuning.race_share };
         let is_due = match swarm.base.faults {
             Faults::Planned(_) => races.takes_turn(share, self.request.options.seeds.is_none()),
             _ => races.is_promising(),

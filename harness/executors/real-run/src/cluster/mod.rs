@@ -64,6 +64,8 @@ pub(crate) use members::MemberStatus;
 
 /// How often disk counters are sampled.
 const DISK_SAMPLE_INTERVAL: Duration = Duration::from_millis(250);
+/// The time that a hung program gets to print the stacks of its threads.
+pub(crate) const STACKS_TIME: Duration = Duration::from_millis(500);
 
 /// The deployed target.
 pub(crate) struct Cluster {

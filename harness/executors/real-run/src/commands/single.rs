@@ -8,7 +8,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use super::Commands;
 use crate::RunError;
-use crate::phases::STACKS_TIME;
+use crate::cluster::STACKS_TIME;
 
 /// The time in which the faults at the start of the schedule take effect.
 const START_DELAY: Duration = Duration::from_millis(2);

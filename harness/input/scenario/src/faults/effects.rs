@@ -14,7 +14,6 @@ use duress_fault::{
 use serde_yaml::Value;
 
 use super::admin;
-use super::trigger::short_text;
 use crate::document;
 use crate::error::Problem;
 use crate::fields::{Field, Fields};
@@ -215,10 +214,10 @@ impl<'f> ParameterReader<'_, 'f> {
         let (share, nth) = (self.fields.get("share"), self.fields.get("nth"));
         let (code, within) = (self.fields.get("code"), self.fields.get("within"));
         let by = self.required("by")?.duration(Duration::from_micros(1)..=Preemption::MAX_HOLD)?;
-        let within = within.as_ref().map(|field| short_text(field, "the name of a function")).transpose()?;
+        let within = within.as_ref().map(|field| field.short_text("the name of a function")).transpose()?;
         let preemption = match (code, within) {
             (None, Some(function)) => Preemption::within(function, by),
-            _ => Preemption::at(short_text(&self.required("code")?, "the name of a function")?, by).or_within(within),
+            _ => Preemption::at(self.required("code")?.short_text("the name of a function")?, by).or_within(within),
         };
         match (share, nth) {
             (None, None) => Ok(preemption),

@@ -14,7 +14,6 @@ use crate::yaml::{list, map_of, time};
 
 const CONDITIONS: [&str; 11] =
     ["becomes", "logs", "changes", "starts", "ends", "operations", "writes", "syncs", "renames", "receives", "enters"];
-const MAX_NAME_BYTES: usize = 256;
 /// The maximum duration or delay.
 pub(super) const MAX_DURATION: Duration = Duration::from_secs(24 * 3600);
 
@@ -46,7 +45,7 @@ pub(super) fn read<'a>(field: &Field<'a>, context: &FaultContext<'_>) -> Result<
     }
     let node = node.map(|node| read_node(&node, context)).transpose()?.flatten();
     let nth = nth.map_or(Ok(1), |nth| nth.integer(1..=MAX_FAULTS as u64))? as u32;
-    let caller = caller.as_ref().map(|field| short_text(field, "the name of a function")).transpose()?;
+    let caller = caller.as_ref().map(|field| field.short_text("the name of a function")).transpose()?;
     let of_program =
         |event| (Trigger::Program { node: node.clone(), event, caller: caller.map(Into::into), nth }, Vec::new());
     let (event, names) = match (*key, call) {
@@ -56,10 +55,10 @@ pub(super) fn read<'a>(field: &Field<'a>, context: &FaultContext<'_>) -> Result<
             of_program(ProgramEvent::Disk { call, files: file_glob(condition)?.into(), completed, site })
         }
         ("receives", _) => of_program(message(condition)?),
-        ("enters", _) => of_program(ProgramEvent::Function(short_text(condition, "the name of a function")?.into())),
+        ("enters", _) => of_program(ProgramEvent::Function(condition.short_text("the name of a function")?.into())),
         ("logs", _) => (Trigger::Logs { node, pattern: crate::log_patterns::compile(condition)?, nth }, Vec::new()),
         ("changes", _) => (
-            Trigger::Changes { node, value: short_text(condition, "the name of an observed value")?.into(), nth },
+            Trigger::Changes { node, value: condition.short_text("the name of an observed value")?.into(), nth },
             Vec::new(),
         ),
         ("becomes", _) => (Trigger::Becomes { node, role: role(condition, context)?, nth }, Vec::new()),
@@ -112,14 +111,8 @@ fn other_faults<'a>(key: &str, field: &Field<'a>) -> Result<Unresolved<'a>, Prob
     Ok((Trigger::Faults { numbers: BTreeSet::new(), transition }, names))
 }
 
-pub(super) fn short_text<'a>(field: &Field<'a>, expected: &str) -> Result<&'a str, Problem> {
-    let text = field.text(expected)?;
-    let fits = (1..=MAX_NAME_BYTES).contains(&text.len()) && !text.contains(char::is_control);
-    if fits { Ok(text) } else { Err(field.mismatch(expected)) }
-}
-
 fn file_glob<'a>(field: &Field<'a>) -> Result<&'a str, Problem> {
-    let text = short_text(field, "a file's name or a glob, such as '*.wal'")?;
+    let text = field.short_text("a file's name or a glob, such as '*.wal'")?;
     if text.contains('/') {
         let problem = field.problem(format!("{} matches only the last component of a path", field.path));
         return Err(problem.suggest("remove the directories"));
