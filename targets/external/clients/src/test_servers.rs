@@ -66,7 +66,8 @@ impl Server {
         command.env("PATH", format!("{}:/usr/sbin:/sbin", std::env::var("PATH").unwrap()));
         let child = command.process_group(0).stdout(output()).stderr(output()).spawn().expect("the server starts");
         let mut server = Server { child: Some(child), address };
-        let until = Instant::now() + Duration::from_secs(120);
+        // RabbitMQ can take more than two minutes to start beside the other tests.
+        let until = Instant::now() + Duration::from_secs(300);
         while TcpStream::connect(address).is_err() {
             if Instant::now() > until
                 || server

@@ -3,7 +3,7 @@
 use duress_testkit::requires;
 
 use super::runtimes::tool;
-use crate::support::{Workspace, root, share_machine, stored_history};
+use crate::support::{Workspace, finish, printed, root, share_machine, stored_history};
 
 const SCENARIO: &str = "\
 target:
@@ -130,8 +130,13 @@ fn a_hunt_kills_at_every_disk_operation() {
 fn a_hunt_returns_to_disk_operations_that_few_runs_reach() {
     let workspace = compiled();
     set_faults(&workspace, "{kinds: [kill], interval: 500ms, duration: 300ms}");
-    let hunt =
-        workspace.json(&format!("{HUNT} --search guided --runs 80 --set target.environment.DEFECT=checkpoint"), 0);
+    let line = format!("{HUNT} --search guided --runs 80 --set target.environment.DEFECT=checkpoint --json");
+    // The program has threads, so half of these runs would otherwise look for races.
+    let mut command = workspace.command(&line);
+    command.env("DURESS_TUNING", "single_node_race_share=0");
+    let output = finish(command);
+    assert!(output.status.success(), "{}", printed(&output));
+    let hunt: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
     let events = hunt["real"]["events"]["disk operations"].as_object().unwrap();
     let rare: Vec<_> = events.iter().filter(|(event, _)| event.contains("checkpoint")).collect();
     assert!(rare.len() == 4 && rare.iter().all(|(_, kinds)| kinds[0] == "kill"), "{events:#?}");

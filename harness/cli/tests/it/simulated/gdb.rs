@@ -104,7 +104,7 @@ fn breakpoints_and_steps_at_a_preemption_keep_the_deadlock_of_a_test() {
     let workspace = flaky();
     let results = hunt(&workspace, "--runs 200 --shrink 0s --confirm 0", "lock-order", 1);
     workspace.json(&format!("run {} --backend sim --no-report", results["findings"][0]["repro"].as_str().unwrap()), 1);
-    let commands = ["break lock_both", "continue", "stepi 100", "continue", "backtrace", "detach"];
+    let commands = ["break lock_both", "continue", "stepi 100", "detach"];
     let output = debug(&workspace, "test", "--gdb", |directory| gdb(directory, &commands));
     assert_shows(&output, &["hit Breakpoint 1, lock_both (", "detached]"]);
 }

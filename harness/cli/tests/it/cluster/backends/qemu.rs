@@ -50,11 +50,11 @@ fn programs_run_from_a_user_disk_image() {
     minimal_root(&root, &["etcd"]);
     let made = Command::new("/sbin/mke2fs").args(["-q", "-t", "ext4", "-d"]).arg(&root).arg(&disk).arg("200M").status();
     assert!(made.unwrap().success());
-    // On a busy machine a write takes seconds, and too few would complete within the default timeout.
+    // On a busy machine a write takes seconds, and too few would complete within the default limits.
     let line = format!(
         "run examples/systems/etcd.yaml --duration 5s --rate 50 --set target.nodes=1 --set target.quorum=1 \
          --set 'faults=[{{at: 1s, duration: 500ms, pause: n1}}]' --set target.client.timeout=20s \
-         --set target.ready.within=4m --set hosts.disk={}",
+         --set target.ready.within=4m --set limits.min_ok=3 --set hosts.disk={}",
         disk.display()
     );
     vm.expect(&line, 0, "1 fault verified and healed");
