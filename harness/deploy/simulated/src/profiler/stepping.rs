@@ -1,4 +1,4 @@
-//! Finds the sites in generated code, in bursts of single steps. Such code cannot be told from data until it runs.
+//! Finds the sites in generated code, in bursts of single steps. Until it runs, it is indistinguishable from data.
 
 use std::collections::BTreeSet;
 
