@@ -49,7 +49,7 @@ pub use probe::Prober;
 pub use tree::PROBE_PREFIX;
 pub use volume::layer::{LAYER, LAYER_FILES, LAYER_MOUNTS, LAYER_MOUNTS_WORK, LAYER_WORK};
 pub use volume::{
-    DiskConditions, DiskCounters, FlippedBit, InterruptedWrite, LossReport, LossTotals, LostChange, LostPath, Model,
-    PowerCut, SyncBehavior, VirtualClock,
+    DirectCall, DirectCalls, DirectOperation, DiskConditions, DiskCounters, FlippedBit, InterruptedWrite, LossReport,
+    LossTotals, LostChange, LostPath, Model, PowerCut, SyncBehavior, VirtualClock,
 };
 pub use wire::DEVICE;

@@ -23,7 +23,7 @@ use crate::delay::{Delays, Latency};
 use crate::overlays::OverlayDevices;
 use crate::server::{Server, Shared};
 use crate::volume::{DiskConditions, DiskCounters, FlippedBit, LossReport, LossTotals, Model, PowerCut, Volume};
-use crate::{DiskError, OutsideFiles, VirtualClock, on_isolated_thread, wire};
+use crate::{DirectCalls, DiskError, OutsideFiles, VirtualClock, on_isolated_thread, wire};
 
 /// How long to wait for the server threads after unmounting.
 const UNMOUNT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -82,12 +82,21 @@ impl FuseDisk {
 
     /// Like [`mount`](FuseDisk::mount), but deterministic and in virtual time. The disk never delays a reply: the caller
     /// delays calls and [counts](FuseDisk::count_slowed) them. Before any other method, the caller makes a `statfs`
-    /// call on the mount, which waits for the kernel's queued requests and makes the disk read the clock.
+    /// call on the mount, which waits for the kernel's queued requests and the `direct_calls`, and makes the disk read
+    /// the clock.
     ///
     /// # Errors
     /// As [`mount`](FuseDisk::mount).
-    pub fn mount_simulated(directory: &Path, clock: VirtualClock) -> Result<FuseDisk, DiskError> {
-        FuseDisk::mount_with(directory, false, Some(clock))
+    pub fn mount_simulated(
+        directory: &Path,
+        clock: VirtualClock,
+        direct_calls: Option<Box<dyn DirectCalls>>,
+    ) -> Result<FuseDisk, DiskError> {
+        let disk = FuseDisk::mount_with(directory, false, Some(clock))?;
+        if let Some(volume) = disk.shared.lock().as_mut() {
+            volume.direct_calls = direct_calls;
+        }
+        Ok(disk)
     }
 
     fn mount_with(directory: &Path, cached: bool, clock: Option<VirtualClock>) -> Result<FuseDisk, DiskError> {
@@ -155,6 +164,7 @@ impl FuseDisk {
         };
         let mut guard = self.shared.lock();
         let volume = guard.as_mut()?;
+        volume.suspend_direct_calls();
         // Background work that was due belongs to the old faults. If it fails, so does the next request.
         let _ = volume.tick(volume.now());
         let (before, was_slow) = (read_errors(volume), volume.is_slow());

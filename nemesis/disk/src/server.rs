@@ -74,10 +74,29 @@ impl Server {
     }
 
     /// Returns the reply to a request, unless a slow disk delays it.
-    fn serve(&mut self, volume: &mut Volume, mut request: Request<'_>, message: &[u8]) -> nix::Result<Option<Body>> {
+    fn serve(&mut self, volume: &mut Volume, request: Request<'_>, message: &[u8]) -> nix::Result<Option<Body>> {
         if lookups::OPCODES.contains(&request.opcode) {
             return lookups::answer(volume, request).map(Some);
         }
+        volume.apply_direct_calls();
+        // Linux writes back and invalidates its pages of a file only for the calls that it runs itself.
+        if transfer::fills_page_cache(request.clone()) {
+            volume.exclude_from_direct_calls(request.inode);
+        }
+        let reply = self.serve_in_order(volume, request, message);
+        if !self.cached {
+            volume.update_direct_calls();
+        }
+        reply
+    }
+
+    /// Like [`serve`](Self::serve), for a request that follows all direct calls so far.
+    fn serve_in_order(
+        &mut self,
+        volume: &mut Volume,
+        mut request: Request<'_>,
+        message: &[u8],
+    ) -> nix::Result<Option<Body>> {
         if let Some(pages) = transfer::Write::parse(request.clone()).ok().filter(|write| write.is_writeback) {
             volume.receive_pages(request.inode, pages.handle, pages.offset, pages.data);
             return Ok(Some(Body::written(pages.data.len() as u64)));

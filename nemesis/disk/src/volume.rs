@@ -1,5 +1,6 @@
 //! A disk without its mount: the effect of each file system call under the active fault conditions.
 
+mod direct;
 mod durability;
 mod files;
 mod flip;
@@ -29,6 +30,7 @@ use crate::DiskError;
 use crate::backing::{Backing, set_mode};
 use crate::content::FileContent;
 use crate::tree::{Directory, InodeKind, InodeTree, Owner, ROOT, errno, file_time, is_probe_name};
+pub use direct::{DirectCall, DirectCalls, DirectOperation};
 pub use durability::InterruptedWrite;
 use durability::{Metadata, Pending};
 use handles::Handles;
@@ -57,6 +59,8 @@ pub(crate) struct Volume {
     /// The flipped bits that have been neither restored nor overwritten.
     flips: Vec<FlippedBit>,
     simulation: Option<Simulation>,
+    /// The calls that a simulator completes without FUSE, if it does.
+    pub(crate) direct_calls: Option<Box<dyn DirectCalls>>,
 }
 
 impl Volume {
@@ -115,11 +119,13 @@ impl Volume {
             unsynced: 0,
             flips: Vec::new(),
             simulation: None,
+            direct_calls: None,
         })
     }
 
     /// Removes the probe files, makes everything else durable, and releases the directory.
     pub(crate) fn close(mut self) -> io::Result<()> {
+        self.suspend_direct_calls();
         self.apply_all_pages();
         let names = self.tree.directory(ROOT)?.entries.keys().filter(|name| is_probe_name(name)).cloned();
         for name in names.collect::<Vec<_>>() {
@@ -227,11 +233,13 @@ impl Volume {
         Ok(())
     }
 
-    /// Stops tracking the changes of a file that no longer exists.
+    /// Follows a file that has lost a name or a handle. The changes of one that no longer exists are no longer tracked.
     fn forget_if_gone(&mut self, inode: u64) {
-        if self.tree.inode(inode).is_err() {
-            self.pending.forget(inode);
-        }
+        let Ok(file) = self.tree.inode(inode) else {
+            self.handles.set_unnamed(inode, false);
+            return self.pending.forget(inode);
+        };
+        self.handles.set_unnamed(inode, file.names == 0 && file.opens > 0);
     }
 
     /// Renames, with the flags of `renameat2`.

@@ -131,6 +131,7 @@ pub fn simulate(
         message_hash: format!("{:016x}", report.message_hash),
         stops: report.stops,
         direct_messages: report.direct_messages,
+        direct_disk_calls: report.direct_disk_calls,
         virtual_ns: report.virtual_time,
         real_main_ns: main_began.get().map_or(0, |began| began.elapsed().as_nanos() as u64),
         cores: cores.take(),

@@ -35,6 +35,18 @@ impl<'a> Write<'a> {
     }
 }
 
+/// Whether a request reads pages into the kernel's cache, as for a mapping. Only the read of a program has a lock owner.
+pub(super) fn fills_page_cache(mut request: Request<'_>) -> bool {
+    const HAS_LOCK_OWNER: u32 = 2;
+    if request.opcode != op::READ {
+        return false;
+    }
+    match (request.u64s(), request.u32s()) {
+        (Ok([_handle, _offset]), Ok([_size, read_flags])) => read_flags & HAS_LOCK_OWNER == 0,
+        _ => true,
+    }
+}
+
 /// Performs a request. `is_cached` says whether its file goes through the page cache.
 pub(super) fn perform(volume: &mut Volume, mut request: Request<'_>, is_cached: bool) -> nix::Result<Body> {
     const DATA_ONLY: u32 = 1;
@@ -48,7 +60,8 @@ pub(super) fn perform(volume: &mut Volume, mut request: Request<'_>, is_cached: 
         }
         op::FSYNC => {
             let ([handle], [flags]) = (request.u64s()?, request.u32s()?);
-            let sync = SyncRequest { inode, handle, range: WHOLE_FILE, is_data_only: flags & DATA_ONLY != 0 };
+            let sync =
+                SyncRequest { inode, handle: Some(handle), range: WHOLE_FILE, is_data_only: flags & DATA_ONLY != 0 };
             volume.sync_expected(thread, sync).map(|()| Body::default())
         }
         op::FSYNCDIR => volume.sync_directory(inode).map(|()| Body::default()),
@@ -61,7 +74,7 @@ pub(super) fn perform(volume: &mut Volume, mut request: Request<'_>, is_cached: 
                 true if is_cached => volume.expect_sync_of_write(thread, inode, range),
                 true => {
                     let is_data_only = !write.has(libc::O_SYNC);
-                    volume.sync_file(SyncRequest { inode, handle: write.handle, range, is_data_only })?;
+                    volume.sync_file(SyncRequest { inode, handle: Some(write.handle), range, is_data_only })?;
                 }
                 false if write.has(libc::O_DIRECT) => volume.submit_early(inode, range)?,
                 false => {}

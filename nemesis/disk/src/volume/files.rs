@@ -64,7 +64,7 @@ impl Volume {
         }
     }
 
-    fn store(&mut self, inode: u64, offset: u64, data: &[u8]) -> nix::Result<Range<u64>> {
+    pub(super) fn store(&mut self, inode: u64, offset: u64, data: &[u8]) -> nix::Result<Range<u64>> {
         self.count(inode, |counters| &mut counters.writes);
         let range = offset..self.check_write(inode, offset..offset.saturating_add(data.len() as u64))?;
         let (content, _) = self.tree.content(inode)?;

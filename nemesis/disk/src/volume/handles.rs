@@ -1,6 +1,6 @@
 //! The open files and directories, and the writeback errors that each has yet to report.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use nix::errno::Errno;
 
@@ -23,12 +23,33 @@ pub(super) struct Handles {
     /// The latest handle. Handles are never reused.
     latest: u64,
     disk_errors: WritebackErrors,
+    /// The open inodes without a name, whose content ends with their last handle.
+    unnamed: BTreeSet<u64>,
+    /// The handles that a power loss has invalidated, until they are closed.
+    invalid: BTreeSet<u64>,
 }
 
 impl Handles {
     /// Invalidates all handles, for a power loss.
     pub(super) fn clear(&mut self) {
-        *self = Handles { latest: self.latest, ..Handles::default() };
+        let invalid = self.open.keys().chain(&self.invalid).copied().collect();
+        *self = Handles { latest: self.latest, invalid, ..Handles::default() };
+    }
+
+    pub(super) fn has_invalid_handles(&self) -> bool {
+        !self.invalid.is_empty()
+    }
+
+    pub(super) fn set_unnamed(&mut self, inode: u64, is_unnamed: bool) {
+        if is_unnamed {
+            self.unnamed.insert(inode);
+        } else {
+            self.unnamed.remove(&inode);
+        }
+    }
+
+    pub(super) fn has_unnamed_files(&self) -> bool {
+        !self.unnamed.is_empty()
     }
 
     pub(super) fn is_synchronous(&self, handle: u64) -> bool {
@@ -50,6 +71,7 @@ impl Volume {
         // The machine is still running, so no power loss interrupted these writes.
         self.pending.interrupted.clear();
         self.tree.open(inode)?;
+        self.handles.set_unnamed(inode, self.tree.inode(inode)?.names == 0);
         let (file, disk) = (self.tree.inode(inode)?.errors.new_cursor(), self.handles.disk_errors.new_cursor());
         self.handles.latest += 1;
         self.handles
@@ -61,6 +83,7 @@ impl Volume {
     /// Closes a file or a directory.
     pub(crate) fn close_file(&mut self, inode: u64, handle: u64) -> nix::Result<()> {
         if self.handles.open.remove(&handle).is_none() {
+            self.handles.invalid.remove(&handle);
             return Ok(());
         }
         if self.pending.emptied.remove(&inode) {
@@ -76,6 +99,7 @@ impl Volume {
         if let Some(failed) = self.tree.inodes.get_mut(&inode).filter(|failed| !failed.is_probe) {
             failed.errors.record(errno);
             self.handles.disk_errors.record(errno);
+            self.exclude_from_direct_calls(inode);
         }
     }
 

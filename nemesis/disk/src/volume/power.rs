@@ -40,6 +40,7 @@ impl Volume {
     /// Discards everything that is not durable, except what `cut` lets survive, and invalidates all open files. Also
     /// returns the directory entries that have changed.
     pub(crate) fn power_loss(&mut self, cut: PowerCut) -> nix::Result<(LossReport, Vec<Entry>)> {
+        self.suspend_direct_calls();
         self.tick(self.now())?;
         take(&mut self.pending.interrupted).into_iter().for_each(|write| self.resume_write(&write));
         let mut report = LossReport::default();

@@ -68,6 +68,17 @@ impl Volume {
         }
     }
 
+    /// Moves the clock to the time of a call that has completed earlier.
+    pub(super) fn set_clock(&mut self, time: Duration) {
+        if let Some(simulation) = &mut self.simulation {
+            simulation.now = time;
+        }
+    }
+
+    pub(super) fn has_deferred_pages(&self) -> bool {
+        self.simulation.as_ref().is_some_and(|simulation| !simulation.pages.is_empty())
+    }
+
     /// Accepts mapped pages that the kernel has written back. A simulation sets them aside.
     pub(crate) fn receive_pages(&mut self, inode: u64, handle: u64, offset: u64, data: &[u8]) {
         for (offset, page) in (offset..).step_by(PAGE as usize).zip(data.chunks(PAGE as usize)) {

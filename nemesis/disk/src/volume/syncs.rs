@@ -14,7 +14,8 @@ use crate::tree::ROOT;
 #[derive(Clone, Debug)]
 pub(crate) struct SyncRequest {
     pub(crate) inode: u64,
-    pub(crate) handle: u64,
+    /// `None` for a [direct call](super::DirectCall), which has no error to report.
+    pub(crate) handle: Option<u64>,
     /// The sync covers the pages that overlap this range.
     pub(crate) range: Range<u64>,
     /// Whether it is like `fdatasync`, and not like `fsync`.
@@ -55,7 +56,9 @@ impl Volume {
     /// Syncs a file, and reports any writeback error that the handle has not seen.
     pub(crate) fn sync_file(&mut self, request: SyncRequest) -> nix::Result<()> {
         let SyncRequest { inode, handle, range, is_data_only } = request;
-        self.handles.check(handle)?;
+        if let Some(handle) = handle {
+            self.handles.check(handle)?;
+        }
         let range = pages(range);
         self.apply_pages(inode, range.clone());
         self.count(inode, |counters| &mut counters.syncs);
@@ -69,7 +72,7 @@ impl Volume {
             SyncBehavior::Work => self.submit_early(inode, range.clone())?,
             SyncBehavior::Lie => {}
         }
-        let reported = self.take_file_error(inode, handle);
+        let reported = handle.map_or(Ok(()), |handle| self.take_file_error(inode, handle));
         self.conclude(inode, if reported.is_err() { SyncBehavior::Fail } else { behavior }, |volume| {
             // btrfs does not sync a removed file, although a power loss may undo the removal.
             let file = volume.tree.inode(inode)?;

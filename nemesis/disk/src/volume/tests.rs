@@ -52,7 +52,7 @@ fn apply(volume: &mut Volume, step: Step) -> nix::Result<()> {
         }
         Truncate(name, size) => with(name, &|volume, inode, _| volume.truncate(inode, size)),
         Sync(name) => with(name, &|volume, inode, handle| {
-            volume.sync_file(SyncRequest { inode, handle, range: WHOLE_FILE, is_data_only: false })
+            volume.sync_file(SyncRequest { inode, handle: Some(handle), range: WHOLE_FILE, is_data_only: false })
         }),
         Rename(from, to) => volume.rename((ROOT, from.as_ref()), (ROOT, to.as_ref()), 0),
         Remove(name) => volume.unlink(ROOT, name.as_ref(), false),

@@ -108,7 +108,7 @@ pub(crate) fn lookups_do_not_advance_a_simulated_disk() {
     let readings = Arc::new(AtomicU64::new(0));
     let counter = Arc::clone(&readings);
     let clock = VirtualClock::new(move || counter.fetch_add(1, Ordering::Relaxed));
-    let _disk = FuseDisk::mount_simulated(&root, clock).unwrap();
+    let _disk = FuseDisk::mount_simulated(&root, clock, None).unwrap();
 
     assert!(root.join("directory").is_dir());
     assert!(!root.join("directory/missing").exists());

@@ -9,6 +9,7 @@ mod containers;
 mod coverage;
 mod crashes;
 mod debugging;
+mod direct_disk_calls;
 mod disks;
 pub(crate) mod explanations;
 mod failures;

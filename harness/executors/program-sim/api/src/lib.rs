@@ -156,6 +156,8 @@ pub struct SimulationRecord {
     pub stops: u64,
     /// The number of messages that the shared kernel has delivered without the supervisor.
     pub direct_messages: u64,
+    /// The number of writes and syncs that have reached disks with faults without FUSE. It may differ between replays.
+    pub direct_disk_calls: u64,
     /// The virtual duration of the run, including start-up, in nanoseconds.
     pub virtual_ns: u64,
     /// The real CPU time of the supervisor and all programs, in nanoseconds.

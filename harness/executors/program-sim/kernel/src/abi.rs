@@ -8,6 +8,7 @@ pub(crate) const CLOSE: i64 = 3;
 pub(crate) const STAT: i64 = 4;
 pub(crate) const LSTAT: i64 = 6;
 pub(crate) const POLL: i64 = 7;
+pub(crate) const LSEEK: i64 = 8;
 pub(crate) const IOCTL: i64 = 16;
 pub(crate) const PREAD64: i64 = 17;
 pub(crate) const PWRITE64: i64 = 18;
@@ -81,15 +82,23 @@ pub(crate) const READABLE: u32 = 0x41;
 /// `POLLOUT` and `POLLWRNORM`.
 pub(crate) const WRITABLE: u32 = 0x104;
 
+pub(crate) const F_GETFL: u64 = 3;
 pub(crate) const F_SETFL: u32 = 4;
+pub(crate) const O_WRONLY: u64 = 1;
+pub(crate) const O_RDWR: u64 = 2;
 pub(crate) const O_ACCMODE: u64 = 3;
 pub(crate) const O_CREAT: u64 = 0x40;
 pub(crate) const O_TRUNC: u64 = 0x200;
+pub(crate) const O_APPEND: u64 = 0x400;
 pub(crate) const O_NONBLOCK: u64 = 0x800;
+pub(crate) const O_DSYNC: u64 = 0x1000;
 pub(crate) const O_ASYNC: u64 = 0x2000;
 pub(crate) const O_DIRECT: u64 = 0x4000;
+pub(crate) const O_PATH: u64 = 0x20_0000;
 /// Without the `O_DIRECTORY` that the C constant includes.
 pub(crate) const O_TMPFILE: u64 = 0x40_0000;
+pub(crate) const SEEK_SET: u64 = 0;
+pub(crate) const SEEK_CUR: u64 = 1;
 pub(crate) const FIONREAD: u32 = 0x541b;
 pub(crate) const FIONBIO: u32 = 0x5421;
 

@@ -32,27 +32,35 @@ shared! {
     }
 }
 
-/// Looks up a regular file or a directory in the process that makes `call`, if that takes no stop. `path` is the
-/// address of a path relative to the descriptor `directory`. The empty path stands for that descriptor, and a symbolic
-/// link at the end is not followed. The result has only the inode and the type.
-///
-/// Cached attributes suffice, which saves a request to a disk with faults.
-pub(crate) fn identify(machine: &impl Machine, call: &Call, directory: i32, path: u64) -> Option<Stored> {
+/// Runs `statx` in the process that makes `call`, if that takes no stop, and returns the words of its result. Cached
+/// attributes suffice, which saves a request to a disk with faults.
+fn cached_status(machine: &impl Machine, call: &Call, directory: i32, path: u64) -> Option<[u32; 64]> {
     const AT_SYMLINK_NOFOLLOW: u64 = 0x100;
     const AT_EMPTY_PATH: u64 = 0x1000;
     const AT_STATX_DONT_SYNC: u64 = 0x4000;
-    const STATX_TYPE_AND_INO: u64 = 0x101;
+    const STATX_TYPE_INO_AND_SIZE: u64 = 0x301;
+
+    let mut words = [0_u32; 64];
+    let flags = AT_SYMLINK_NOFOLLOW | AT_EMPTY_PATH | AT_STATX_DONT_SYNC;
+    let args = [directory as u64, path, flags, STATX_TYPE_INO_AND_SIZE, words.as_mut_ptr() as u64, 0];
+    (machine.execute(&Call { number: STATX, args, ..*call })? == 0).then_some(words)
+}
+
+/// The length that Linux has cached for the file in a call's first argument.
+pub(crate) fn cached_length(machine: &impl Machine, call: &Call) -> Option<u64> {
+    let words = cached_status(machine, call, call.args[0] as i32, c"".as_ptr() as u64)?;
+    Some(u64::from(words[11]) << 32 | u64::from(words[10]))
+}
+
+/// Looks up a regular file or a directory in the process that makes `call`, if that takes no stop. `path` is the
+/// address of a path relative to the descriptor `directory`. The empty path stands for that descriptor, and a symbolic
+/// link at the end is not followed. The result has only the inode and the type.
+pub(crate) fn identify(machine: &impl Machine, call: &Call, directory: i32, path: u64) -> Option<Stored> {
     const S_IFMT: u32 = 0o170_000;
     const S_IFREG: u32 = 0o100_000;
     const S_IFDIR: u32 = 0o040_000;
 
-    // A `struct statx`.
-    let mut words = [0_u32; 64];
-    let flags = AT_SYMLINK_NOFOLLOW | AT_EMPTY_PATH | AT_STATX_DONT_SYNC;
-    let args = [directory as u64, path, flags, STATX_TYPE_AND_INO, words.as_mut_ptr() as u64, 0];
-    if machine.execute(&Call { number: STATX, args, ..*call })? != 0 {
-        return None;
-    }
+    let words = cached_status(machine, call, directory, path)?;
     let is_directory = match words[7] & S_IFMT {
         S_IFREG => false,
         S_IFDIR => true,

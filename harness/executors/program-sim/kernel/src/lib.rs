@@ -14,6 +14,7 @@ mod abi;
 mod call;
 mod calls;
 mod clock;
+mod disk_queue;
 mod event;
 mod files;
 mod inode;
@@ -34,6 +35,7 @@ pub use calls::{
     AioEvent, AioRing, CALLS, COMMANDS, SHIM_CALLS, is_lookup_call, may_enter_kernel_files, message_flags,
 };
 pub use clock::{ClockPage, EPOCH_NS, HostClock, MAX_READS, READ_COST, UPTIME};
+pub use disk_queue::{DiskQueue, DiskQueues, QueuedCall, QueuedOperation};
 pub use event::mix;
 pub use files::{Channel, Delivery, Epoll, File, Kind, MAX_DESCRIPTORS, Messages, Route, Socket, Timer};
 pub use inode::{Inode, Stored};

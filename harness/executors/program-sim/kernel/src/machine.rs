@@ -2,7 +2,7 @@
 
 use crate::abi::{EINVAL, SECOND};
 use crate::plain::{Plain, bytes_of, bytes_of_mut, zeroed};
-use crate::{Call, Errno, FileId, FutexKey, Host, Kernel, Nanos};
+use crate::{Call, DiskQueue, Errno, FileId, FutexKey, Host, Kernel, Nanos};
 
 /// The memory of the calling process, and the real machine. The default methods do nothing.
 #[expect(unused_variables, reason = "the default methods name their parameters")]
@@ -25,6 +25,11 @@ pub trait Machine {
 
     /// Lets Linux run a call, if that takes no stop, and returns its raw result.
     fn execute(&self, call: &Call) -> Option<i64> {
+        None
+    }
+
+    /// The queue of a host's disk, if calls can be [executed](Self::execute).
+    fn disk_queue(&self, host: Host) -> Option<&DiskQueue> {
         None
     }
 

@@ -100,6 +100,8 @@ shared! {
         pub records_syncs: bool,
         /// Whether the supervisor must see every write and sync, because a trap waits for one.
         pub inspects_changes: bool,
+        /// The number of calls that have reached a disk with faults without FUSE.
+        pub direct_calls: u64,
         /// The `st_dev` of each host's disk with faults, or 0.
         disks: [u64; MAX_HOSTS],
         /// The disks whose faults delay calls.

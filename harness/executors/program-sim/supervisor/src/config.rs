@@ -79,6 +79,8 @@ pub struct Report {
     pub messages: u64,
     /// The number of those that the kernel has delivered without the supervisor.
     pub direct_messages: u64,
+    /// The number of calls that the shim has passed to disks without FUSE.
+    pub direct_disk_calls: u64,
     /// The virtual time at the end.
     pub virtual_time: Nanos,
 }

@@ -29,6 +29,7 @@ pub use duress_kernel::{
 use duress_linux::procfs;
 pub use names::syscall_name;
 pub use rule::Rule;
+pub use shared::SharedDiskQueue;
 pub use subsystem::{Emulated, Subsystem};
 pub use supervisor::run;
 pub use switching::share_traps;

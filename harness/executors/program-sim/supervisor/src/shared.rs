@@ -8,9 +8,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
-use duress_kernel::{Kernel, ThreadId, shim};
+use duress_kernel::{DiskQueue, DiskQueues, Kernel, ThreadId, shim};
 
-use crate::{Nanos, Tid, sys};
+use crate::{Host, Nanos, Tid, sys};
 
 /// The supervisor's mapping of the segment. The programs change the kernel only while [`Running`] borrows this value.
 pub(crate) struct SharedKernel {
@@ -19,6 +19,7 @@ pub(crate) struct SharedKernel {
 }
 
 /// The start of an attached segment.
+#[derive(Debug)]
 struct Attachment(*mut u8);
 
 // SAFETY: other threads only read the time or use an atomic field, and any thread may detach a segment.
@@ -70,6 +71,10 @@ impl SharedKernel {
             let now = unsafe { AtomicU64::from_ptr(&raw mut (*attachment.kernel()).now) };
             now.load(Ordering::Relaxed)
         }
+    }
+
+    pub(crate) fn disk_queue(&self, host: Host) -> SharedDiskQueue {
+        SharedDiskQueue { attachment: self.attachment.clone(), host }
     }
 
     pub(crate) fn relay(&self) -> Relay {
@@ -152,6 +157,24 @@ impl Relay {
         // SAFETY: the word is mapped, and `timeout` has the layout of a `timespec`.
         unsafe { libc::syscall(libc::SYS_futex, word.as_ptr(), libc::FUTEX_WAIT, 0, &raw const timeout) };
         word.swap(0, Ordering::AcqRel) != 0
+    }
+}
+
+/// Any thread's access to the queue of a host's disk.
+#[derive(Debug)]
+pub struct SharedDiskQueue {
+    attachment: Arc<Attachment>,
+    host: Host,
+}
+
+impl Deref for SharedDiskQueue {
+    type Target = DiskQueue;
+
+    fn deref(&self) -> &DiskQueue {
+        let queues: *const DiskQueues = self.attachment.0.wrapping_add(shim::DISK_QUEUES_OFFSET as usize).cast();
+        // SAFETY: the queues stay mapped, lie outside the kernel and have only atomic fields.
+        let queues = unsafe { &*queues };
+        &queues[self.host as usize]
     }
 }
 

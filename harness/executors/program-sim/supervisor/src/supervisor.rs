@@ -53,9 +53,17 @@ pub fn run(mut config: Config, mut subsystems: Vec<Box<dyn Subsystem>>) -> io::R
     cx.kill_all();
     cx.trace.flush()?;
     let duress_kernel::Trace { hash: stop_hash, shim_calls, .. } = cx.kernel.trace;
-    let (stops, direct_messages) = (cx.stops(), cx.kernel.messages.delivered);
-    let (message_hash, messages) = (cx.trace.message_hash, cx.trace.messages);
-    Ok(Report { end, stop_hash, message_hash, stops, shim_calls, messages, direct_messages, virtual_time: cx.now() })
+    Ok(Report {
+        end,
+        stop_hash,
+        message_hash: cx.trace.message_hash,
+        stops: cx.stops(),
+        shim_calls,
+        messages: cx.trace.messages,
+        direct_messages: cx.kernel.messages.delivered,
+        direct_disk_calls: cx.kernel.storage.direct_calls,
+        virtual_time: cx.now(),
+    })
 }
 
 struct Supervisor {

@@ -5,6 +5,7 @@
 
 mod aio;
 mod descriptor;
+mod direct_disk;
 mod epoll;
 mod futex;
 mod lookup;
@@ -31,9 +32,9 @@ pub const CALLS: [i64; 37] = [
 ];
 /// The calls that the shim makes, the most frequent first. The seccomp filter must let those pass.
 #[rustfmt::skip]
-pub const SHIM_CALLS: [i64; 21] = [
+pub const SHIM_CALLS: [i64; 22] = [
     FUTEX, TGKILL, WRITE, READ, PREAD64, PWRITE64, CLOSE, FSYNC, FDATASYNC, STATX, FCNTL, OPENAT, NEWFSTATAT, READLINK,
-    WRITEV, READV, PWRITEV, PREADV, IOCTL, STAT, LSTAT,
+    LSEEK, WRITEV, READV, PWRITEV, PREADV, IOCTL, STAT, LSTAT,
 ];
 /// The calls that it handles if their second argument has the given value.
 pub const COMMANDS: [(i64, u32); 3] = [(FCNTL, F_SETFL), (IOCTL, FIONBIO), (IOCTL, FIONREAD)];

@@ -50,19 +50,20 @@ impl Kernel {
         if file.is_directory || is_write && file.syncs_writes {
             return Outcome::Next;
         }
-        let Ok(Some(Buffers { length, .. })) = Buffers::of(machine, call) else { return Outcome::Next };
+        let Ok(Some(buffers)) = Buffers::of(machine, call) else { return Outcome::Next };
         // Writes to standard output and standard error fire no trap.
         if is_write && self.storage.records_syncs && !file.is_named && !matches!(call.args[0] as i32, 1 | 2) {
             self.files[id].stored = Just(Stored { is_named: true, ..file });
             self.storage.record(call, file.inode, AccessKind::Name(self.name_of(machine, call)));
         }
         let kind = if is_write { AccessKind::Write } else { AccessKind::Read };
-        self.storage.record(call, file.inode, kind(length as u64));
-        if is_write {
-            self.announce_write(file.inode);
-        }
+        self.storage.record(call, file.inode, kind(buffers.length as u64));
         self.disturb_storage();
-        Outcome::Native
+        if !is_write {
+            return Outcome::Native;
+        }
+        self.announce_write(file.inode);
+        self.complete_write(machine, call, file, buffers)
     }
 
     /// Parks a sync until its latency has passed. Until then it has no effect.
@@ -71,7 +72,7 @@ impl Kernel {
             self.storage.record(call, file.inode, AccessKind::Sync(self.name_of(machine, call)));
         }
         match call.started + self.sync_latency(call) {
-            done if done <= self.now => Outcome::Native,
+            done if done <= self.now => self.complete_sync(machine, call, file),
             done => Outcome::Park(Wait { deadline: Just(done), interrupt: Interrupt::Never, ..Wait::default() }),
         }
     }

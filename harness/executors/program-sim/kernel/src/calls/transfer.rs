@@ -68,9 +68,26 @@ impl Buffers {
         Ok(())
     }
 
+    /// Fills `bytes` with the data from position `start`, of which there must be enough.
+    pub(super) fn gather(self, machine: &impl Machine, mut start: usize, mut bytes: &mut [u8]) -> Result<(), Errno> {
+        for buffer in self.iter(machine) {
+            let (address, length) = buffer?;
+            let skipped = start.min(length);
+            let (piece, rest) = bytes.split_at_mut((length - skipped).min(bytes.len()));
+            machine.read(address.wrapping_add(skipped as u64), piece)?;
+            (start, bytes) = (start - skipped, rest);
+        }
+        Ok(())
+    }
+
+    /// The number of buffers.
+    pub(super) fn count(self) -> u64 {
+        self.count.unwrap_or(1)
+    }
+
     /// The address and the length of each buffer.
     fn iter(self, machine: &impl Machine) -> impl Iterator<Item = Result<(u64, usize), Errno>> {
-        (0..self.count.unwrap_or(1)).map(move |index| match self.count {
+        (0..self.count()).map(move |index| match self.count {
             Some(_) => {
                 machine.get(self.address.wrapping_add(index * 16)).map(|[at, length]: [u64; 2]| (at, length as usize))
             }

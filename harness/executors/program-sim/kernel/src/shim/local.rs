@@ -2,9 +2,10 @@
 
 use core::arch::asm;
 
-use crate::abi::{FCNTL, READLINK};
+use super::{BASE, DISK_QUEUES_OFFSET};
+use crate::abi::{F_GETFL, FCNTL, O_DSYNC, READLINK};
 use crate::inode::identify;
-use crate::{Call, Errno, FileId, Kernel, Machine, Stored};
+use crate::{Call, DiskQueue, DiskQueues, Errno, FileId, Host, Kernel, Machine, Stored};
 
 unsafe extern "C" {
     /// Returns 0 or an error number.
@@ -36,19 +37,18 @@ unsafe fn syscall(mut number: i64, [rdi, rsi, rdx, r10, r8, r9]: [u64; 6]) -> i6
     number
 }
 
-/// Lets Linux run a call of the program, or the `statx` of [`identify`].
+/// Lets Linux run a call of the program, or one that inspects or positions its descriptor.
 pub(super) fn execute(call: &Call) -> i64 {
-    // SAFETY: the program has made this call itself, or it writes only to a buffer that `identify` holds.
+    // SAFETY: the program has made this call itself, or it writes only to a buffer that the kernel holds.
     unsafe { syscall(call.number, call.args) }
 }
 
 /// Describes a descriptor if it is a stored file.
 fn stored(call: &Call, fd: i32) -> Option<Stored> {
-    const F_GETFL: u64 = 3;
-    const O_DSYNC: i64 = 0x1000;
     let file = identify(&Local, call, fd, c"".as_ptr() as u64)?;
     // SAFETY: the call takes no pointers.
-    let syncs_writes = !file.is_directory && unsafe { syscall(FCNTL, [fd as u64, F_GETFL, 0, 0, 0, 0]) } & O_DSYNC != 0;
+    let flags = || unsafe { syscall(FCNTL, [fd as u64, F_GETFL, 0, 0, 0, 0]) } as u64;
+    let syncs_writes = !file.is_directory && flags() & O_DSYNC != 0;
     Some(Stored { syncs_writes, ..file })
 }
 
@@ -67,6 +67,12 @@ impl Machine for Local {
 
     fn execute(&self, call: &Call) -> Option<i64> {
         Some(execute(call))
+    }
+
+    fn disk_queue(&self, host: Host) -> Option<&DiskQueue> {
+        // SAFETY: the segment is mapped at `BASE`, and the queues have only atomic fields.
+        let queues = unsafe { &*((BASE + DISK_QUEUES_OFFSET) as *const DiskQueues) };
+        queues.get(host as usize)
     }
 
     fn path_of(&self, fd: i32, path: &mut [u8]) -> usize {

@@ -77,9 +77,13 @@ extern "C" fn run(frame: &mut Frame, word: *const AtomicU32) -> HandOver {
         };
         match kernel.dispatch(&mut Local, &call) {
             Ok(Outcome::Next) | Err(Errno::DEFERRED) => return RETURN,
-            Ok(Outcome::Native | Outcome::Executed(_)) => {
+            Ok(Outcome::Native) => {
                 kernel.finish_call(id);
                 kernel.thread_mut(id).result = execute(&call);
+            }
+            Ok(Outcome::Executed(value)) => {
+                kernel.finish_call(id);
+                kernel.thread_mut(id).result = value;
             }
             Ok(Outcome::Return(value)) => kernel.complete_call(id, value),
             Ok(Outcome::Park(wait)) => kernel.park(&call, wait),

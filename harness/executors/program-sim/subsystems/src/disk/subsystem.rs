@@ -143,7 +143,7 @@ impl DiskSubsystem {
     fn serve(&mut self, cx: &mut Context, (host, operation): Request) -> Reply {
         match (self.mounts.get_mut(&host), &operation) {
             (None, Operation::Mount(directory)) => {
-                let worker = Worker::mount(directory, VirtualClock::new(cx.clock()))?;
+                let worker = Worker::mount(directory, VirtualClock::new(cx.clock()), cx.disk_queue(host))?;
                 let device = stat(directory).map_err(Error::failed)?.st_dev;
                 cx.kernel_mut().storage.set_disk(host, device);
                 self.mounts.insert(
@@ -243,7 +243,12 @@ impl Subsystem for DiskSubsystem {
 
     fn settle(&mut self, cx: &mut Context) {
         self.aio.complete_due(cx);
-        self.mounts.values_mut().for_each(|mount| mount.outside.sample(Duration::from_nanos(cx.now())));
+        for mount in self.mounts.values_mut() {
+            mount.outside.sample(Duration::from_nanos(cx.now()));
+            if let Err(error) = mount.worker.check() {
+                cx.abort(error.to_string());
+            }
+        }
         if cx.now() < self.next_writeback {
             return;
         }
@@ -278,7 +283,7 @@ impl Subsystem for DiskSubsystem {
     fn finish(&mut self, cx: &mut Context) {
         self.aio = Aio::default();
         for mount in take(&mut self.mounts).into_values() {
-            if let Err(error) = mount.worker.apply(Operation::Unmount) {
+            if let Err(error) = mount.worker.apply(Operation::Unmount).and_then(|_| mount.worker.check()) {
                 cx.abort(error.to_string());
             }
         }

@@ -5,17 +5,19 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{self, Sender};
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::thread;
 
 use duress_core::seed::Seed;
 use duress_deploy_api::Error;
 use duress_disk::{FuseDisk, VirtualClock, on_isolated_thread};
-use duress_supervisor::share_traps;
+use duress_supervisor::{SharedDiskQueue, share_traps};
+use nix::errno::Errno;
 use nix::sys::signal::{SigSet, Signal};
 use nix::sys::statfs::statfs;
 use serde::Serialize;
 
+use crate::disk::direct::ShimCalls;
 use crate::disk::protocol::{Operation, Reply};
 
 type Job = Box<dyn FnOnce(&FuseDisk) + Send>;
@@ -27,16 +29,20 @@ pub(crate) struct Worker {
     jobs: Sender<Job>,
     /// The thread keeps the disk alive until `jobs` is dropped.
     disk: Weak<FuseDisk>,
+    /// See [`ShimCalls::failure`].
+    failure: Arc<OnceLock<Errno>>,
 }
 
 impl Worker {
-    pub(crate) fn mount(directory: &Path, clock: VirtualClock) -> Result<Self, Error> {
+    pub(crate) fn mount(directory: &Path, clock: VirtualClock, queue: SharedDiskQueue) -> Result<Self, Error> {
+        let failure = Arc::new(OnceLock::new());
+        let direct_calls = Box::new(ShimCalls { queue, failure: Arc::clone(&failure) });
         let ((jobs, queue), (report, mounted)) = (mpsc::channel::<Job>(), mpsc::channel());
         let path = directory.to_owned();
         let serve = move || {
             // The server inherits this setting, and takes turns with the programs at every request.
             share_traps(true);
-            let disk = FuseDisk::mount_simulated(&path, clock).map(Arc::new);
+            let disk = FuseDisk::mount_simulated(&path, clock, Some(direct_calls)).map(Arc::new);
             if let (Ok(()), Ok(disk)) = (report.send(disk.as_ref().map(Arc::downgrade).map_err(Error::failed)), disk) {
                 queue.into_iter().for_each(|job| job(&disk));
             }
@@ -46,7 +52,17 @@ impl Worker {
         blocked.remove(Signal::SIGSEGV);
         let start = move || blocked.thread_block().map(|()| on_isolated_thread(serve));
         thread::Builder::new().name("disk control".into()).spawn(start).map_err(Error::failed)?;
-        Ok(Self { directory: directory.into(), jobs, disk: mounted.recv().map_err(|_| ended())?? })
+        Ok(Self { directory: directory.into(), jobs, disk: mounted.recv().map_err(|_| ended())??, failure })
+    }
+
+    /// Fails if the disk could not apply a call that has already succeeded. The run then says nothing about the target.
+    pub(crate) fn check(&self) -> Result<(), Error> {
+        match self.failure.get() {
+            Some(errno) => {
+                Err(Error::failed(format!("cannot store a change in {}: {errno}", self.directory.display())))
+            }
+            None => Ok(()),
+        }
     }
 
     /// Like [`run`](Self::run), on the calling thread, for a method that uses no descriptor.

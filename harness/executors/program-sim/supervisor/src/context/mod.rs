@@ -49,7 +49,7 @@ use self::process::Process;
 use self::thread::Thread;
 use self::trace::Trace;
 use self::watchdog::Watchdog;
-use crate::shared::SharedKernel;
+use crate::shared::{SharedDiskQueue, SharedKernel};
 use crate::{Call, Config, End, Errno, Host, Nanos, Outcome, Pid, Tid, procfs, sys, syscall_name};
 
 /// A change that the subsystems have not been notified of yet.
@@ -171,6 +171,11 @@ impl Context {
     /// A function with which other threads of the supervisor can read the virtual time, also while a program runs.
     pub fn clock(&self) -> impl Fn() -> Nanos + Send + Sync + use<> {
         self.kernel.clock()
+    }
+
+    /// The queue through which the shim passes calls to a host's disk.
+    pub fn disk_queue(&self, host: Host) -> SharedDiskQueue {
+        self.kernel.disk_queue(host)
     }
 
     /// The number of stops so far, including the calls in the shim.
