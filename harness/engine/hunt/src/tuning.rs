@@ -134,10 +134,12 @@ tuning! {
     solo_share: 0.7;
     /// The share of the runs of programs that first heal only a quorum. No other run checks that a quorum suffices.
     quorum_share: 0.4;
-    /// The share of a search of programs with threads that looks for races between those. Most published bugs of
-    /// clusters need other faults, and the races in small servers show within 10 CPU seconds of such runs.
+    /// The share of a search of programs with threads that looks for races between those. The races in small servers
+    /// show within 10 CPU seconds of such runs.
     race_share: 0.15;
-    /// The same for a single node, which has far fewer combinations of other faults.
+    /// The same after those 10 seconds. Only one of the 26 published bugs in the benchmark's clusters is such a race.
+    late_race_share: 0.05;
+    /// The share for a single node, which has far fewer combinations of other faults.
     single_node_race_share: 0.5;
     /// The share of the runs whose features include their margins from a violation. Ablation: 0.6 for the ten planted bugs
     /// that hunts often miss. For the easier ones it is within the error.

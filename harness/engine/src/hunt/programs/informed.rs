@@ -34,10 +34,16 @@ impl ProgramExecutor<'_> {
         let mut races = lock(self.opened().1.races.as_ref()?);
         let tuning = &swarm.tuning;
         // The share is that of the whole hunt, so it must not follow a size that varies.
-        let share =
-            if self.swarm.largest().target.nodes() == 1 { tuning.single_node_race_share } else { tuning.race_share };
+        let is_timed = self.request.options.seeds.is_none();
+        let share = if self.swarm.largest().target.nodes() == 1 {
+            tuning.single_node_race_share
+        } else if is_timed && races.is_late() {
+            tuning.late_race_share.min(tuning.race_share)
+        } else {
+            tuning.race_share
+        };
         let is_due = match swarm.base.faults {
-            Faults::Planned(_) => races.takes_turn(share, self.request.options.seeds.is_none()),
+            Faults::Planned(_) => races.takes_turn(share, is_timed),
             _ => races.is_promising(),
         };
         is_due.then(|| races.draw(&swarm.contended(seed.0), seed.0))

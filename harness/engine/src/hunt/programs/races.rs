@@ -45,6 +45,8 @@ const KEPT_FAULTS_SHARE: f64 = 0.5;
 const PARTIAL_SHARE: f64 = 0.4;
 /// The CPUs of each host, unless the scenario sets them. Go and thread pools need a spare one for each held thread.
 const CPUS: u64 = 4;
+/// The time for races after which a hunt in a cluster lowers their share. The races in small servers show within it.
+const EARLY_TIME: Duration = Duration::from_secs(10);
 
 /// Whether a hunt has such runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -133,6 +135,11 @@ pub(super) struct RaceSearch {
 impl RaceSearch {
     pub(super) fn has_started(&self) -> bool {
         self.started > 0
+    }
+
+    /// Whether the runs for races have had enough time for the races that are easy to find.
+    pub(super) fn is_late(&self) -> bool {
+        self.own.time > EARLY_TIME
     }
 
     /// Notes the start of a run for races, and returns whether it gets a profile. Later profiles see the code that only a

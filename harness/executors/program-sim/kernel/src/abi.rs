@@ -16,6 +16,7 @@ pub(crate) const READV: i64 = 19;
 pub(crate) const WRITEV: i64 = 20;
 pub(crate) const SELECT: i64 = 23;
 pub(crate) const SCHED_YIELD: i64 = 24;
+pub(crate) const DUP: i64 = 32;
 pub(crate) const NANOSLEEP: i64 = 35;
 pub(crate) const ACCEPT: i64 = 43;
 pub(crate) const SENDTO: i64 = 44;

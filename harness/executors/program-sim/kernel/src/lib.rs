@@ -32,7 +32,7 @@ use core::sync::atomic::{AtomicI32, AtomicU32};
 
 pub use call::{Call, Errno, FutexKey, Host, Interrupt, Nanos, Outcome, Pid, Tid, Wait, Wake};
 pub use calls::{
-    AioEvent, AioRing, CALLS, COMMANDS, SHIM_CALLS, is_lookup_call, may_enter_kernel_files, message_flags,
+    AioEvent, AioRing, CALLS, COMMANDS, SHIM_CALLS, is_executed_by_shim, may_enter_kernel_files, message_flags,
 };
 pub use clock::{ClockPage, EPOCH_NS, HostClock, MAX_READS, READ_COST, UPTIME};
 pub use disk_queue::{DiskQueue, DiskQueues, QueuedCall, QueuedOperation};

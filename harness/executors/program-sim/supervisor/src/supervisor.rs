@@ -4,7 +4,7 @@ mod hidden_stops;
 
 use std::io;
 
-use duress_kernel::{CLOCK_TRAP, Cause, MAX_HOSTS, Next, STOP_COST, SUSTAINABLE_RATE, is_lookup_call};
+use duress_kernel::{CLOCK_TRAP, Cause, MAX_HOSTS, Next, STOP_COST, SUSTAINABLE_RATE, is_executed_by_shim};
 use duress_program_sim_api::{Abort, AbortCause};
 
 use crate::context::run::Stop;
@@ -256,7 +256,7 @@ impl Supervisor {
         let watcher = self.watcher_of(call);
         let (outcome, handler) = match self.cx.dispatch_to_kernel(call) {
             Ok(Outcome::Next) => {
-                if is_lookup_call(call.number) {
+                if is_executed_by_shim(call.number) {
                     self.cx.count_call_site(call);
                 }
                 self.dispatch_to_subsystems(call)

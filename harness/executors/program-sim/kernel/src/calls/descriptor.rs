@@ -1,4 +1,4 @@
-//! `close`, and the commands of `fcntl` and `ioctl` that concern simulated files.
+//! `close`, `dup`, and the commands of `fcntl` and `ioctl` that concern simulated files.
 
 use crate::abi::{F_SETFL, FCNTL, FIONBIO, FIONREAD, IOCTL, O_ASYNC, O_DIRECT, O_NONBLOCK};
 use crate::{Call, Errno, Kernel, Kind, Machine, Outcome};
@@ -18,6 +18,20 @@ impl Kernel {
             false => self.disturb(),
         }
         Ok(Outcome::Native)
+    }
+
+    /// Runs `dup` in the shim. Servers such as PostgreSQL count their free descriptors with it, at every start.
+    pub(super) fn duplicate(&mut self, machine: &impl Machine, call: &Call) -> Result<Outcome, Errno> {
+        let Some(file) = self.file_of(call) else {
+            self.disturb();
+            return Ok(Outcome::Native);
+        };
+        let Some(result) = machine.execute(call) else { return Ok(Outcome::Next) };
+        self.disturb();
+        if result >= 0 {
+            self.install(self.threads[call.thread].process, result as i32, Some(file))?;
+        }
+        Ok(Outcome::Return(result))
     }
 
     pub(super) fn control(&mut self, machine: &impl Machine, call: &Call) -> Result<Outcome, Errno> {

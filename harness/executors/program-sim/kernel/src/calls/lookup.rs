@@ -12,11 +12,6 @@ pub fn may_enter_kernel_files(path: &[u8]) -> bool {
     path.split(|byte| *byte == b'/').any(|part| matches!(part, b"proc" | b"sys" | b"mtab"))
 }
 
-/// Whether the shim can save a stop of a call, although the kernel leaves the call to a subsystem.
-pub fn is_lookup_call(number: i64) -> bool {
-    matches!(number, STAT | LSTAT | NEWFSTATAT | STATX | OPENAT)
-}
-
 impl Kernel {
     fn is_ordinary_path(&self, machine: &impl Machine, call: &Call, address: u64) -> bool {
         let mut bytes = [0; MAX_PATH_BYTES];

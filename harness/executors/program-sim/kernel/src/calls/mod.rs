@@ -16,7 +16,7 @@ mod timer;
 mod transfer;
 
 pub use aio::{AioEvent, AioRing};
-pub use lookup::{is_lookup_call, may_enter_kernel_files};
+pub use lookup::may_enter_kernel_files;
 pub use transfer::message_flags;
 
 use crate::abi::*;
@@ -24,20 +24,25 @@ use crate::{Call, Errno, Kernel, Machine, Outcome};
 
 /// The calls that [`Kernel::dispatch`] handles.
 #[rustfmt::skip]
-pub const CALLS: [i64; 37] = [
+pub const CALLS: [i64; 38] = [
     READ, WRITE, FUTEX, EPOLL_PWAIT, EPOLL_WAIT, NANOSLEEP, RECVFROM, SENDTO, EPOLL_CTL, CLOSE, WRITEV, READV, POLL,
     SCHED_YIELD, CLOCK_NANOSLEEP, RECVMSG, SENDMSG, PPOLL, SELECT, PSELECT6, EPOLL_PWAIT2, ACCEPT, ACCEPT4,
     PREAD64, PWRITE64, PREADV, PWRITEV, FSYNC, FDATASYNC, OPENAT, NEWFSTATAT, STATX, STAT, LSTAT, IO_GETEVENTS,
-    TIMERFD_SETTIME, TIMERFD_GETTIME,
+    TIMERFD_SETTIME, TIMERFD_GETTIME, DUP,
 ];
 /// The calls that the shim makes, the most frequent first. The seccomp filter must let those pass.
 #[rustfmt::skip]
-pub const SHIM_CALLS: [i64; 22] = [
+pub const SHIM_CALLS: [i64; 23] = [
     FUTEX, TGKILL, WRITE, READ, PREAD64, PWRITE64, CLOSE, FSYNC, FDATASYNC, STATX, FCNTL, OPENAT, NEWFSTATAT, READLINK,
-    LSEEK, WRITEV, READV, PWRITEV, PREADV, IOCTL, STAT, LSTAT,
+    LSEEK, WRITEV, READV, PWRITEV, PREADV, IOCTL, STAT, LSTAT, DUP,
 ];
 /// The calls that it handles if their second argument has the given value.
 pub const COMMANDS: [(i64, u32); 3] = [(FCNTL, F_SETFL), (IOCTL, FIONBIO), (IOCTL, FIONREAD)];
+
+/// Whether the shim can save a stop of a call, although the kernel in the supervisor leaves it to another handler.
+pub fn is_executed_by_shim(number: i64) -> bool {
+    matches!(number, STAT | LSTAT | NEWFSTATAT | STATX | OPENAT | DUP)
+}
 
 impl Kernel {
     /// Whether a call is among [`CALLS`] or [`COMMANDS`].
@@ -67,6 +72,7 @@ impl Kernel {
             TIMERFD_GETTIME => self.get_timer(machine, call),
             SCHED_YIELD => Ok(self.yield_turn(call)),
             CLOSE => self.close(machine, call),
+            DUP => self.duplicate(machine, call),
             FCNTL | IOCTL => self.control(machine, call),
             _ => Ok(Outcome::Next),
         }
