@@ -29,6 +29,7 @@ use self::candidate::{Aim, Candidate};
 use super::journal::TrialKey;
 use super::landmarks::Landmarks;
 use super::outcome::RunOutcome;
+use super::pin::schedule;
 use super::swarm::validated;
 use super::trials::Trials;
 use crate::real::pool::{self, lock};
@@ -48,11 +49,13 @@ pub(super) struct ShrunkRun {
     /// Whether every rejected candidate had all of its tries.
     pub(super) complete: bool,
     pub(super) elapsed: Duration,
+    /// The smallest failing run with each number of faults that the shrinker has passed through.
+    steps: BTreeMap<usize, (Scenario, RunOutcome)>,
 }
 
 impl ShrunkRun {
     pub(super) fn new(scenario: Scenario, outcome: RunOutcome) -> ShrunkRun {
-        ShrunkRun { scenario, outcome, runs: 0, complete: true, elapsed: Duration::ZERO }
+        ShrunkRun { scenario, outcome, runs: 0, complete: true, elapsed: Duration::ZERO, steps: BTreeMap::new() }
     }
 }
 
@@ -86,7 +89,7 @@ impl Shrinker<'_> {
         let mut robust = ShrunkRun::new(best.scenario.clone(), best.outcome.clone());
         let mut reduction = self.reduction(&mut robust)?;
         let rate = match original {
-            Some(original) => reduction.harden(original, hits),
+            Some(original) => reduction.harden(original, &best.steps, hits),
             None => reduction.rate(hits),
         };
         (best.scenario, best.outcome) = (robust.scenario, robust.outcome);
@@ -227,6 +230,7 @@ impl Reduction<'_> {
         let round = |round| each.iter().enumerate().filter_map(move |(index, own)| Some((index, own.get(round)?)));
         let (indexes, trials): (Vec<usize>, Vec<&Trial>) = (0..tries).flat_map(round).unzip();
         let (at, (outcome, landmarks)) = self.run(&trials).into_iter().min_by_key(|(at, _)| (indexes[*at], *at))?;
+        self.best.steps.insert(schedule(&trials[at].0).len(), (trials[at].0.clone(), outcome.clone()));
         (self.best.scenario, self.best.outcome, self.landmarks) = (trials[at].0.clone(), outcome, landmarks);
         Some(indexes[at])
     }

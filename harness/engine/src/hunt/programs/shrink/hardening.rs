@@ -29,23 +29,31 @@ const MAX_TEST_RUNS_PER_HIT: u32 = 100;
 const LOAD_TRIES: usize = 4;
 /// The factor for the original rate, in the variant with the most load. The chance of a race in each request grows with it.
 const LOAD_FACTOR: f64 = 10.0;
+/// The limit on the runs between the shrunk and the original one that are measured.
+const MAX_STEPS: usize = 2;
 
 /// A failing run.
 type Variant = (Scenario, RunOutcome, Landmarks);
 
 /// A way to make a shrunk run fail more often.
-enum Change {
+enum Change<'a> {
     /// The last fault waits for a call.
     Aim,
     /// The run gets this multiple of the original load.
     Load(f64),
-    /// The run gets the faults and the load of its original round back.
-    Unshrink,
+    /// The run gets the faults and the load of an earlier step of the shrinker back.
+    Unshrink(&'a Scenario, &'a RunOutcome),
 }
 
 impl Reduction<'_> {
-    /// Makes the best run robust, and returns its rate. A measurement waits for `hits` failing runs.
-    pub(super) fn harden(&mut self, original: &ShrunkRun, hits: u32) -> Option<Rate> {
+    /// Makes the best run robust, and returns its rate. `steps` has the runs that led to it, by their number of faults. A
+    /// measurement waits for `hits` failing runs.
+    pub(super) fn harden(
+        &mut self,
+        original: &ShrunkRun,
+        steps: &BTreeMap<usize, (Scenario, RunOutcome)>,
+        hits: u32,
+    ) -> Option<Rate> {
         let has_triggers = self.current().faults.iter().any(duress_scheduler::is_precise);
         // A script with times also runs on real processes, so it is preferred if it is reliable.
         if has_triggers {
@@ -62,7 +70,15 @@ impl Reduction<'_> {
             return None;
         }
         let (shrunk, mut best) = (self.variant(), (self.measure(hits, hits), self.variant()));
-        for change in [Change::Aim, Change::Load(1.0), Change::Unshrink, Change::Load(LOAD_FACTOR)] {
+        let mut changes = vec![Change::Aim, Change::Load(1.0)];
+        let counts = self.current().faults.len() + 1..;
+        for (count, (scenario, outcome)) in steps.range(counts).take(MAX_STEPS) {
+            if *count < schedule(&original.scenario).len() && scenario.rounds().count() <= 1 {
+                changes.push(Change::Unshrink(scenario, outcome));
+            }
+        }
+        changes.extend([Change::Unshrink(&original.scenario, &original.outcome), Change::Load(LOAD_FACTOR)]);
+        for change in changes {
             if is_reliable(best.0) {
                 break;
             }
@@ -70,7 +86,7 @@ impl Reduction<'_> {
             let still_fails = match change {
                 Change::Aim => self.aim_last_fault(),
                 Change::Load(factor) => self.add_load(&original.scenario.workload, factor),
-                Change::Unshrink => self.unshrink(original),
+                Change::Unshrink(scenario, outcome) => self.unshrink(scenario, outcome),
             };
             if still_fails {
                 let rate = self.measure(hits, hits);
@@ -174,12 +190,12 @@ impl Reduction<'_> {
         Some(candidate)
     }
 
-    /// Returns to the original run, up to its violation. A fault that one run can do without may still make the bug likelier.
+    /// Returns to a larger run, up to its violation. A fault that one run can do without may still make the bug likelier.
     /// Further rounds would do that too, but with so many triggers that no other build reaches the repro's situation.
-    fn unshrink(&mut self, original: &ShrunkRun) -> bool {
+    fn unshrink(&mut self, scenario: &Scenario, outcome: &RunOutcome) -> bool {
         let shrunk_faults = self.current().faults.len();
-        let landmarks = (self.shrinker.landmarks)(&original.scenario, &original.outcome);
-        self.restore((original.scenario.clone(), original.outcome.clone(), landmarks));
+        let landmarks = (self.shrinker.landmarks)(scenario, outcome);
+        self.restore((scenario.clone(), outcome.clone(), landmarks));
         self.reduce_rounds();
         if self.best.scenario.rounds().count() > 1 || schedule(&self.best.scenario).len() <= shrunk_faults {
             return false;

@@ -178,3 +178,21 @@ fn a_fragile_run_gets_back_the_faults_of_only_one_round() {
     });
     assert_eq!((schedule(&original).len(), schedule(&robust).len(), robust.rounds().count()), (8, 2, 1));
 }
+
+#[test]
+fn a_fragile_run_gets_back_only_the_faults_that_make_it_reliable() {
+    let keys = "faults: [{at: 1s, duration: 100ms, partition: halves, times: 6, every: 500ms}, \
+                {at: 5s, duration: 1s, pause: n1}, {at: 7s, duration: 1s, kill: n2}]";
+    // Without the pause, only the first seed fails.
+    let fails = |scenario: &Scenario| {
+        find(scenario, Kind::Crash)?;
+        (scenario.seed == Some(1) || find(scenario, Kind::Pause).is_some()).then_some(Duration::MAX)
+    };
+    let (original, robust, _) = reduce(keys, Class::Bug, fails, |shrinker, run| {
+        let original = ShrunkRun::new(run.scenario.clone(), run.outcome.clone());
+        shrinker.shrink(run);
+        assert_eq!(schedule(&run.scenario).len(), 1);
+        assert_eq!(shrinker.harden(run, Some(&original), 4).map(|rate| (rate.shown, rate.runs)), Some((4, 4)));
+    });
+    assert_eq!((schedule(&original).len(), schedule(&robust).len()), (8, 2));
+}
