@@ -144,6 +144,19 @@ pub enum ThreadState {
         /// The host and the port of the server, if the call is on a connection that the program has opened.
         server: Option<(Host, u16)>,
     },
+    /// It is a goroutine that waits for another. Its snapshot has the ID of the process.
+    Goroutine(GoroutineWait),
+}
+
+/// The reason why a goroutine is blocked. The first two are rare in a program that is merely idle.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum GoroutineWait {
+    Lock,
+    Send,
+    Receive,
+    Condition,
+    WaitGroup,
 }
 
 impl fmt::Display for ThreadState {
@@ -160,6 +173,13 @@ impl fmt::Display for ThreadState {
                 }
                 if *has_timeout { Ok(()) } else { f.write_str(", without a timeout") }
             }
+            ThreadState::Goroutine(wait) => f.write_str(match wait {
+                GoroutineWait::Lock => "waits for a lock",
+                GoroutineWait::Send => "waits to send on a channel",
+                GoroutineWait::Receive => "waits to receive from a channel",
+                GoroutineWait::Condition => "waits for a condition variable",
+                GoroutineWait::WaitGroup => "waits for a wait group",
+            }),
         }
     }
 }
@@ -200,7 +220,10 @@ impl fmt::Display for StreamEvent {
                 }
             }
             Detail::Thread(ThreadSnapshot { tid, program, state, stack }) => {
-                write!(f, "{host} {program} (thread {tid}) {state}")?;
+                match state {
+                    ThreadState::Goroutine(_) => write!(f, "{host} {program} (a goroutine) {state}")?,
+                    _ => write!(f, "{host} {program} (thread {tid}) {state}")?,
+                }
                 if stack.is_empty() { Ok(()) } else { write!(f, ", {}", describe_stack(stack)) }
             }
         }

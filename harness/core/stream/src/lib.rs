@@ -11,7 +11,7 @@ mod text;
 mod timestamp;
 
 pub use disk::{FaultWindow, FileCall, FileChange, WindowEdge};
-pub use event::{Detail, Message, Payload, StreamEvent, ThreadSnapshot, ThreadState};
+pub use event::{Detail, GoroutineWait, Message, Payload, StreamEvent, ThreadSnapshot, ThreadState};
 pub use stream::{EventStream, Recording};
 pub use text::{describe_stack, escape, legible};
 pub use timestamp::Timestamp;

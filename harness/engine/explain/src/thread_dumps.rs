@@ -80,8 +80,9 @@ pub(crate) fn time_before_dump(stream: &EventStream) -> Option<Time> {
     None
 }
 
-/// Adds the last blocked threads, each with the line at which it waits. The first ones usually only wait for those.
-pub(crate) fn add(selection: &mut Selection<'_>) {
+/// Adds the last blocked threads, each with the line at which it waits. The first ones usually only wait for those. Returns
+/// whether there were any.
+pub(crate) fn add(selection: &mut Selection<'_>) -> bool {
     let (mut part, mut threads) = (Part::default(), Vec::new());
     for (position, event) in selection.at(0..selection.stream.events().len()) {
         let (Detail::Log { text, .. } | Detail::TestOutput { text, .. }) = &event.detail else { continue };
@@ -97,4 +98,5 @@ pub(crate) fn add(selection: &mut Selection<'_>) {
         selection.add(thread);
         selection.add_note(thread, place);
     }
+    !threads.is_empty()
 }

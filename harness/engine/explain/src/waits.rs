@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use duress_checker_api::{Class, Report, RunView};
 use duress_core::history::{Phase, Time};
-use duress_stream::{Detail, ThreadSnapshot, ThreadState};
+use duress_stream::{Detail, GoroutineWait, ThreadSnapshot, ThreadState};
 
 use crate::selection::Selection;
 use crate::{test_output, thread_dumps};
@@ -21,7 +21,9 @@ pub(crate) fn add(selection: &mut Selection<'_>, run: &RunView<'_>, report: &Rep
     if !may_hang {
         return;
     }
-    thread_dumps::add(selection);
+    let has_dump = thread_dumps::add(selection);
+    // Go does not record when a goroutine began to wait, so one that may be idle counts only after a preemption.
+    let is_race = selection.stream.events().iter().any(|event| is_preemption(&event.detail));
     let (mut for_servers, mut for_threads, mut seen) = (Vec::new(), Vec::new(), BTreeSet::new());
     // A test that hangs is killed when it has exceeded its time, which may be before any heal.
     let start = if report.checker == test_output::CHECKER {
@@ -31,6 +33,11 @@ pub(crate) fn add(selection: &mut Selection<'_>, run: &RunView<'_>, report: &Rep
     };
     for (position, event) in selection.between(start, Time(u64::MAX)) {
         let Detail::Thread(ThreadSnapshot { state, stack, .. }) = &event.detail else { continue };
+        if let ThreadState::Goroutine(wait) = state
+            && (is_race || matches!(wait, GoroutineWait::Lock | GoroutineWait::Send))
+        {
+            for_threads.push((position, stack));
+        }
         let ThreadState::Waiting { call, since, has_timeout: false, server } = state else { continue };
         let is_long = *since >= main && event.time >= Some(Time(since.0.saturating_add(MIN_WAIT_NS)));
         let place = stack.first().map(|frame| (&frame.function, &frame.source));
@@ -43,8 +50,16 @@ pub(crate) fn add(selection: &mut Selection<'_>, run: &RunView<'_>, report: &Rep
             for_threads.push((position, stack));
         }
     }
+    // The runtime has named the same threads.
+    if has_dump {
+        for_threads.clear();
+    }
     for (position, stack) in for_servers.into_iter().chain(for_threads).take(MAX_THREADS) {
         selection.add(position);
         selection.add_stack(position, stack);
     }
+}
+
+fn is_preemption(detail: &Detail) -> bool {
+    matches!(detail, Detail::Thread(ThreadSnapshot { state: ThreadState::Preempted { .. }, .. }))
 }

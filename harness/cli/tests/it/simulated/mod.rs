@@ -35,5 +35,6 @@ mod search;
 mod secrets;
 mod self_tests;
 mod single_tests;
+mod stacks;
 mod storage;
 mod templates;

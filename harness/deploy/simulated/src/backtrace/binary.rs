@@ -188,6 +188,20 @@ impl Binary {
         Some(addr2line::demangle_auto(String::from_utf8_lossy(name), None).into_owned())
     }
 
+    /// The addresses of the function or the variable with this mangled name.
+    pub(super) fn find_symbol(&self, name: &str) -> Option<Range<u64>> {
+        let sections = self.sections()?;
+        for kind in [elf::SHT_DYNSYM, elf::SHT_SYMTAB] {
+            let Ok(table) = sections.symbols(LE, &*self.bytes, kind) else { continue };
+            for symbol in table.iter().filter(|symbol| !symbol.is_undefined(LE)) {
+                if table.symbol_name(LE, symbol) == Ok(name.as_bytes()) {
+                    return Some(symbol.st_value(LE)..symbol.st_value(LE).checked_add(symbol.st_size(LE))?);
+                }
+            }
+        }
+        None
+    }
+
     /// The instruction at a [`Place`], or else the first instructions of the functions with this name.
     pub(super) fn entries(&self, name: &str) -> Vec<u64> {
         let Some(place) = Place::parse(name) else { return self.functions(name).collect() };

@@ -4,10 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use duress_core::history::fault_details::StackFrame;
 use duress_linux::procfs;
-use duress_supervisor::{Context, Host, Tid};
+use duress_supervisor::{Context, Host, Pid, Tid};
 
 use super::binary::has_name;
 use super::generated;
+use super::runtimes::go::{self, Goroutine};
+use super::runtimes::java::Jvms;
+use super::runtimes::python;
 use super::unwind::Unwinder;
 use crate::place::Place;
 
@@ -24,13 +27,16 @@ const INTERPRETERS: [&str; 11] =
 /// GCC appends these to the name of a function that it has split or specialized.
 const COMPILER_SUFFIXES: [&str; 5] = [".part.", ".constprop.", ".isra.", ".cold", ".lto_priv."];
 
-/// The unwinder of each host. Two containers can have different programs at the same path.
+/// What has been read from the programs of each host. Two containers can have different programs at the same path.
 #[derive(Default)]
-pub(crate) struct Callers(BTreeMap<Host, Unwinder>);
+pub(crate) struct Callers {
+    unwinders: BTreeMap<Host, Unwinder>,
+    jvms: BTreeMap<Host, Jvms>,
+}
 
 impl Callers {
     pub(super) fn unwinder(&mut self, cx: &Context, tid: Tid) -> &mut Unwinder {
-        self.0.entry(cx.host(tid)).or_insert_with(Unwinder::with_frame_pointers)
+        self.unwinders.entry(cx.host(tid)).or_insert_with(Unwinder::with_frame_pointers)
     }
 
     fn stack(&mut self, cx: &Context, tid: Tid) -> Vec<StackFrame> {
@@ -51,15 +57,29 @@ impl Callers {
         self.stack(cx, tid).iter().any(|frame| has_name(source_name(&frame.function), function))
     }
 
-    /// The innermost frames of the program's own code that have names. A program in an interpreter has none.
+    /// The innermost frames of the program's own code that have names.
     pub(crate) fn own_frames(&mut self, cx: &Context, tid: Tid, count: usize) -> Vec<StackFrame> {
+        let mut frames;
         if runs_interpreter(tid) {
-            return Vec::new();
+            frames = self.interpreted_frames(cx, tid).unwrap_or_default();
+        } else {
+            frames = self.stack(cx, tid);
+            frames.retain(|frame| !is_runtime(frame) && !is_unnamed(frame));
         }
-        let mut frames = self.stack(cx, tid);
-        frames.retain(|frame| !is_runtime(frame) && !is_unnamed(frame));
         frames.truncate(count);
         frames
+    }
+
+    /// `None` for other interpreters than those of Python and Java.
+    fn interpreted_frames(&mut self, cx: &Context, tid: Tid) -> Option<Vec<StackFrame>> {
+        let unwinder = self.unwinders.entry(cx.host(tid)).or_insert_with(Unwinder::with_frame_pointers);
+        let jvms = self.jvms.entry(cx.host(tid)).or_default();
+        python::own_frames(unwinder, cx, tid).or_else(|| jvms.own_frames(unwinder, cx, tid))
+    }
+
+    /// The goroutines of a process that wait for other goroutines.
+    pub(crate) fn blocked_goroutines(&mut self, cx: &Context, pid: Pid) -> Vec<Goroutine> {
+        if runs_interpreter(pid) { Vec::new() } else { go::blocked(self.unwinder(cx, pid), cx, pid) }
     }
 
     /// The innermost function of the program's own code, if it has a name.

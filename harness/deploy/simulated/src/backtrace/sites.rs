@@ -180,7 +180,7 @@ fn fits_scenario(name: &str) -> bool {
     (1..=MAX_NAME_BYTES).contains(&name.len()) && !name.contains(char::is_control)
 }
 
-fn is_standard_library(function: &str, is_go: bool) -> bool {
+pub(super) fn is_standard_library(function: &str, is_go: bool) -> bool {
     if !is_go {
         return has_runtime_prefix(function);
     }

@@ -14,7 +14,7 @@ use super::binary::Binary;
 use crate::place::Place;
 use crate::sandbox::RUN_DIRECTORY;
 
-const MAX_FRAMES: usize = 32;
+pub(super) const MAX_FRAMES: usize = 32;
 /// `mov rax, SYS_rt_sigreturn`, with which the code that a signal handler returns to begins.
 const SIGNAL_RETURN: [u8; 7] = [0x48, 0xc7, 0xc0, 0x0f, 0, 0, 0];
 /// The offset of the general registers in `ucontext_t`.
@@ -28,7 +28,7 @@ const PRESERVED: [(Register, i32); 8] = [
 ];
 
 /// The known registers of a frame. `RA` is its instruction pointer.
-type Registers = BTreeMap<Register, u64>;
+pub(super) type Registers = BTreeMap<Register, u64>;
 
 /// A line of `/proc/PID/maps`.
 struct Mapping<'a> {
@@ -67,19 +67,47 @@ impl Unwinder {
     /// The frames of a thread, innermost first. If it crashed while handling a signal that arrived at one of the `caught`
     /// instructions, the stack starts there: the handler only reports the earlier crash.
     pub(super) fn stack(&mut self, cx: &Context, tid: Tid, caught: &BTreeSet<u64>) -> Vec<StackFrame> {
+        self.walk(cx, tid, &mut Unwinder::registers(cx, tid), true, caught)
+    }
+
+    /// The frames of a goroutine that has saved these registers in a call.
+    pub(super) fn stack_of_goroutine(&mut self, cx: &Context, tid: Tid, mut registers: Registers) -> Vec<StackFrame> {
+        self.walk(cx, tid, &mut registers, false, &BTreeSet::new())
+    }
+
+    /// The registers of a thread's innermost frame whose code is in no binary.
+    pub(super) fn skip_binaries(&mut self, cx: &Context, tid: Tid) -> Registers {
+        let mut registers = Unwinder::registers(cx, tid);
+        self.walk(cx, tid, &mut registers, true, &BTreeSet::new());
+        registers
+    }
+
+    /// The registers of a thread's innermost frame.
+    pub(super) fn registers(cx: &Context, tid: Tid) -> Registers {
+        let libc::user_regs_struct { rip, rsp, rbp, rbx, r12, r13, r14, r15, .. } = cx.registers(tid);
+        let names = PRESERVED.into_iter().map(|(name, _)| name);
+        names.zip([rip, rsp, rbp, rbx, r12, r13, r14, r15]).collect()
+    }
+
+    /// Unwinds `registers` as far as possible. Unless `is_interrupted`, their instruction is a return address.
+    fn walk(
+        &mut self,
+        cx: &Context,
+        tid: Tid,
+        registers: &mut Registers,
+        mut is_interrupted: bool,
+        caught: &BTreeSet<u64>,
+    ) -> Vec<StackFrame> {
         let maps = fs::read_to_string(format!("/proc/{tid}/maps")).unwrap_or_default();
         let mappings: Vec<Mapping<'_>> = maps.lines().filter_map(Mapping::parse).collect();
         let read = |address| cx.get::<u64>(tid, address).ok();
-        let libc::user_regs_struct { rip, rsp, rbp, rbx, r12, r13, r14, r15, .. } = cx.registers(tid);
-        let names = PRESERVED.into_iter().map(|(name, _)| name);
-        let mut registers: Registers = names.zip([rip, rsp, rbp, rbx, r12, r13, r14, r15]).collect();
-        let (mut frames, mut is_interrupted) = (Vec::new(), true);
+        let mut frames = Vec::new();
         // Each signal frame takes a step too.
         for _ in 0..4 * MAX_FRAMES {
             let (Some(&ip), Some(&sp)) = (registers.get(&X86_64::RA), registers.get(&X86_64::RSP)) else { break };
             if cx.read_vec(tid, ip, SIGNAL_RETURN.len()).is_ok_and(|code| code == SIGNAL_RETURN) {
                 let saved = |(name, index)| Some((name, read(sp.checked_add(SAVED_REGISTERS + 8 * index as u64)?)?));
-                (registers, is_interrupted) = (PRESERVED.into_iter().filter_map(saved).collect(), true);
+                (*registers, is_interrupted) = (PRESERVED.into_iter().filter_map(saved).collect(), true);
                 if registers.get(&X86_64::RA).is_some_and(|ip| caught.contains(ip)) {
                     frames.clear();
                 }
@@ -92,11 +120,11 @@ impl Unwinder {
                 let (own, row) = instruction.or_insert_with(|| (binary.frames(address), binary.row(address)));
                 frames.extend(own.iter().cloned());
                 let outer = match row {
-                    Some(row) => caller(row, &registers, &read),
-                    None if self.follows_frame_pointers => caller_by_frame_pointer(&registers, &read),
+                    Some(row) => caller(row, registers, &read),
+                    None if self.follows_frame_pointers => caller_by_frame_pointer(registers, &read),
                     None => None,
                 };
-                registers = outer.unwrap_or_default();
+                *registers = outer.unwrap_or_default();
             } else if let Some(from) = read(sp).filter(|_| is_interrupted) {
                 // A call through a bad pointer has only pushed its return address.
                 registers.extend([(X86_64::RA, from), (X86_64::RSP, sp + 8)]);
@@ -135,6 +163,24 @@ impl Unwinder {
                 visit(path, binary, last_page.wrapping_sub(address));
             }
         }
+    }
+
+    /// The addresses of the symbols with these mangled names, in the first binary that `is_wanted` and has them all.
+    pub(super) fn symbols<const N: usize>(
+        &mut self,
+        tid: Tid,
+        is_wanted: &dyn Fn(&Path) -> bool,
+        names: [&str; N],
+    ) -> Option<[Range<u64>; N]> {
+        let mut found = None;
+        self.each_binary(tid, is_wanted, &mut |_, binary, bias| {
+            let symbols = names.iter().map_while(|name| binary.find_symbol(name));
+            let moved = symbols.map(|symbol| symbol.start.wrapping_add(bias)..symbol.end.wrapping_add(bias));
+            if found.is_none() {
+                found = moved.collect::<Vec<_>>().try_into().ok();
+            }
+        });
+        found
     }
 
     /// The addresses of a place or of the functions with this name, in the binaries that a process has mapped.
