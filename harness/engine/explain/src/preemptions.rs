@@ -20,6 +20,10 @@ pub(crate) fn add(selection: &mut Selection<'_>, witness: Option<&Witness>) {
             preemptions.push((position, start, Time(start.0.saturating_add(*hold_ns)), stack));
         }
     }
+    // Of many preemptions, those in the program's own code are the likelier causes.
+    if preemptions.len() > MAX_PREEMPTIONS && preemptions.iter().any(|(.., stack)| !stack.is_empty()) {
+        preemptions.retain(|(.., stack)| !stack.is_empty());
+    }
     let last = preemptions.len().saturating_sub(MAX_PREEMPTIONS);
     let during = witness.and_then(|witness| preemptions.iter().position(|(_, _, end, _)| *end >= witness.start()));
     for &(position, start, end, stack) in preemptions.iter().skip(during.unwrap_or(last)).take(MAX_PREEMPTIONS) {

@@ -35,9 +35,9 @@ faults: [{faults}]"
     transcript(workspace.command("replay duress-runs/s/latest --allow-programs --trace")).1
 }
 
-/// Asserts that a program has announced this many stacks, and that a killed thread has each.
+/// Asserts that a program has announced this many stacks, and that a killed thread has each. Returns the trace.
 #[track_caller]
-fn assert_stacks(workspace: &Workspace, command: &str, count: usize) {
+fn assert_stacks(workspace: &Workspace, command: &str, count: usize) -> String {
     let trace = trace(workspace, command, KILL);
     let log = workspace.read("duress-runs/s/latest/nodes/n1/log");
     let expected: Vec<&str> = log.lines().filter_map(|line| line.strip_prefix("expected ")).take(count).collect();
@@ -45,6 +45,7 @@ fn assert_stacks(workspace: &Workspace, command: &str, count: usize) {
     for stack in expected {
         assert!(trace.lines().any(|line| line.ends_with(stack) && !line.contains("expected")), "{stack}:\n{trace}");
     }
+    trace
 }
 
 /// The programs in a variable that lists paths, or else the default. They test further versions of a runtime.
@@ -102,6 +103,8 @@ fn blocked_goroutines_have_their_frames() {
     for go in versions("DURESS_TEST_GOS", "go") {
         let workspace = workspace_with("stacks.go");
         tool(&workspace, &go, &["build", "-o", "stacks", "stacks.go"]);
-        assert_stacks(&workspace, "'{here}/stacks'", 5);
+        let trace = assert_stacks(&workspace, "'{here}/stacks'", 5);
+        let mut threads = trace.lines().filter(|line| line.contains("stacks (thread"));
+        assert!(threads.all(|line| !line.contains(", in ")), "an idle thread has a stack:\n{trace}");
     }
 }

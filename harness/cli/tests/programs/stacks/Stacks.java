@@ -38,10 +38,20 @@ public class Stacks {
         }
     }
 
+    /** The JVM calls this initializer. */
+    static class Lazy {
+        static final int VALUE;
+
+        static {
+            announce().acquireUninterruptibly();
+            VALUE = 1;
+        }
+    }
+
     public static void main(String[] arguments) {
         synchronized (closed) {
             new Worker().start();
-            announce().acquireUninterruptibly();
+            total += Lazy.VALUE;
         }
     }
 }

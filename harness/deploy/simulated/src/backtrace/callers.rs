@@ -21,6 +21,7 @@ const RUNTIME_PREFIXES: [&str; 15] = [
     "_", "std::", "core::", "alloc::", "<std::", "<&std::", "<core::", "<alloc::", "syscall.", "runtime.", "runtime/",
     "internal/", "os.", "io.", "bufio.",
 ];
+const GO_SCHEDULER: [&str; 2] = ["runtime.schedule", "runtime.mcall"];
 /// The executables whose frames say nothing about the program that they run.
 const INTERPRETERS: [&str; 11] =
     ["bash", "beam.smp", "busybox", "dash", "java", "node", "nodejs", "perl", "php", "python", "ruby"];
@@ -64,6 +65,10 @@ impl Callers {
             frames = self.interpreted_frames(cx, tid).unwrap_or_default();
         } else {
             frames = self.stack(cx, tid);
+            // Beyond Go's scheduler, the frame pointers lead to a goroutine that the thread has left.
+            if let Some(scheduler) = frames.iter().position(|frame| GO_SCHEDULER.contains(&frame.function.as_str())) {
+                frames.truncate(scheduler);
+            }
             frames.retain(|frame| !is_runtime(frame) && !is_unnamed(frame));
         }
         frames.truncate(count);

@@ -14,8 +14,10 @@ use gimli::X86_64;
 use self::method::Position;
 use self::structs::{Jvm, Structs, is_jvm};
 use super::Memory;
-use crate::backtrace::unwind::{MAX_FRAMES, Registers, Unwinder};
+use crate::backtrace::unwind::{Registers, Unwinder};
 
+/// The limit on the frames that are read. Many may be the JDK's.
+const MAX_FRAMES: usize = 100;
 /// The starts of the names of the JDK's classes.
 const JDK_PACKAGES: [&str; 5] = ["java.", "javax.", "jdk.", "sun.", "com.sun."];
 
@@ -74,6 +76,9 @@ impl Jvm<'_> {
         positions: &mut Vec<Position>,
     ) -> Option<Registers> {
         let ip = *registers.get(&X86_64::RA)?;
+        if self.pointer(0, "StubRoutines::_call_stub_return_address") == Some(ip) {
+            return self.skip_jvm(registers);
+        }
         let blob = self.blob_at(ip)?;
         match self.memory.string(self.address(blob, "CodeBlob::_name")?, 0)?.as_str() {
             "Interpreter" => return self.add_interpreted_frame(registers, is_return_address, positions),
@@ -93,6 +98,18 @@ impl Jvm<'_> {
         let words = self.int(blob, "CodeBlob::_frame_size").filter(|words| *words >= 2)?;
         let sp = registers.get(&X86_64::RSP)?.checked_add(8 * words)?;
         let [bp, ip] = self.memory.get::<[u64; 2]>(sp - 16, 0)?;
+        Some([(X86_64::RA, ip), (X86_64::RSP, sp), (X86_64::RBP, bp)].into())
+    }
+
+    /// Continues past the frame through which the JVM has called Java code, as it does to load or initialize a class.
+    fn skip_jvm(self, registers: &Registers) -> Option<Registers> {
+        let wrapper = self.memory.pointer(registers.get(&X86_64::RBP)?.checked_sub(48)?, 0)?;
+        let anchor = self.address(wrapper, "JavaCallWrapper::_anchor")?;
+        let sp = self.pointer(anchor, "JavaFrameAnchor::_last_Java_sp")?;
+        let bp = self.get(anchor, "JavaFrameAnchor::_last_Java_fp")?;
+        let ip = self
+            .pointer(anchor, "JavaFrameAnchor::_last_Java_pc")
+            .or_else(|| self.memory.get(sp.checked_sub(8)?, 0))?;
         Some([(X86_64::RA, ip), (X86_64::RSP, sp), (X86_64::RBP, bp)].into())
     }
 
